@@ -36,4 +36,6 @@ pub(super) fn module(calls: &Weak<Calls>) -> Module {
                 None => (atom("error"), atom("missing")).into(),
             })),
         )
+        // Describing a module's types takes much longer for some modules than for others.
+        .own_task()
 }

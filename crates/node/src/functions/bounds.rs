@@ -6,6 +6,7 @@ use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_term::codec::Decoder;
 use beamline_term::serde;
+use beamline_term::serde::shape::Shape;
 
 use super::Raise;
 
@@ -35,6 +36,8 @@ impl<T: DeserializeOwned + Send + 'static> Argument for T {}
 /// A tuple of arguments.
 pub trait ArgumentList: Sized + Send + 'static {
     const LENGTH: usize;
+
+    fn shapes() -> Vec<Shape>;
 
     /// Decodes the elements of a list. An error comes with the position of its argument, counted from 1.
     fn read(decoder: &mut Decoder<'_>) -> Result<Self, (usize, serde::Error)>;
@@ -99,6 +102,10 @@ macro_rules! impl_arity {
 
         impl<$($name: Argument,)*> ArgumentList for ($($name,)*) {
             const LENGTH: usize = $length;
+
+            fn shapes() -> Vec<Shape> {
+                vec![$(Shape::of::<$name>()),*]
+            }
 
             fn read(_decoder: &mut Decoder<'_>) -> Result<Self, (usize, serde::Error)> {
                 Ok(($(serde::read::<$name>(_decoder).map_err(|error| ($index + 1, error))?,)*))

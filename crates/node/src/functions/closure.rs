@@ -8,6 +8,7 @@ use beamline_term::{atom, serde};
 use bytes::Bytes;
 
 use super::bounds::{ArgumentList, AsyncBody, Callable, Outcome};
+use super::docs::Signature;
 use super::{CallFuture, Raise, blocking_pool, explain};
 use crate::process::Mfa;
 
@@ -23,6 +24,9 @@ pub trait Function<Arguments>: Send + Sync + 'static {
     const ARITY: usize;
 
     #[doc(hidden)]
+    const SIGNATURE: Signature = Signature::UNKNOWN;
+
+    #[doc(hidden)]
     fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture;
 }
 
@@ -33,6 +37,7 @@ where
     Arguments: ArgumentList,
 {
     const ARITY: usize = Arguments::LENGTH;
+    const SIGNATURE: Signature = Signature::of::<Arguments, <F::Output as AsyncBody>::Outcome>();
 
     fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture {
         let mfa = Mfa { module, function, arity: Arguments::LENGTH };
@@ -51,12 +56,15 @@ where
 /// and result as a [`Function`].
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be exported with `Module::blocking`",
-    note = "it must not be async, take at most 8 owned, deserializable arguments, and return `Result<T, Raise>`",
+    note = "it must be a plain closure, take at most 8 owned, deserializable arguments, and return `Result<T, Raise>`",
     note = "for example: `|path: String| Ok(std::fs::read_to_string(path)?)`"
 )]
 pub trait BlockingFunction<Arguments>: Send + Sync + 'static {
     /// The number of arguments.
     const ARITY: usize;
+
+    #[doc(hidden)]
+    const SIGNATURE: Signature = Signature::UNKNOWN;
 
     #[doc(hidden)]
     fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture;
@@ -69,6 +77,7 @@ where
     Arguments: ArgumentList,
 {
     const ARITY: usize = Arguments::LENGTH;
+    const SIGNATURE: Signature = Signature::of::<Arguments, F::Output>();
 
     fn call(self: Arc<Self>, module: &'static str, function: &'static str, arguments: Bytes) -> CallFuture {
         let mfa = Mfa { module, function, arity: Arguments::LENGTH };

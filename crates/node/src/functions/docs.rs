@@ -1,8 +1,12 @@
 //! Module and function documentation for the shell's `h` and for `code:get_doc/1`, in the format of [EEP
 //! 48](https://www.erlang.org/eeps/eep-0048).
 
+use beamline_term::serde::shape::Shape;
+use beamline_term::serde::to_term;
 use beamline_term::{Atom, Term, atom};
+use serde::de::DeserializeOwned;
 
+use super::bounds::{ArgumentList, Outcome};
 use super::{FunctionTable, HashMap, Module};
 
 /// The documentation of a module and its functions.
@@ -20,7 +24,50 @@ impl Docs {
     }
 }
 
+/// The types of a function, for `beamline bindings`. They are only worked out when a peer asks for them.
+#[derive(Clone, Copy, Debug)]
+pub struct Signature {
+    arguments: fn() -> Vec<Shape>,
+    result: fn() -> Shape,
+}
+
+impl Signature {
+    pub(super) const UNKNOWN: Signature = Signature { arguments: Vec::new, result: || Shape::Any };
+
+    pub(super) const fn of<Arguments: ArgumentList, Out: Outcome>() -> Signature {
+        Signature { arguments: Arguments::shapes, result: Shape::from_type_name::<Out::Value> }
+    }
+
+    fn metadata(self) -> Term {
+        let shapes = to_term(&((self.arguments)(), (self.result)()));
+        Term::map(shapes.map(|shapes| (Term::atom("beamline_shapes"), shapes)))
+    }
+}
+
 impl Module {
+    /// Declares the result type of the most recently added function, for the specs that `beamline bindings` writes.
+    ///
+    /// Without it, your own structs and enums appear as `term()` in a result, because `Serialize` alone does not reveal
+    /// their fields. The declaration is not checked against the function.
+    ///
+    /// ```
+    /// # use beamline::node::Module;
+    /// #[derive(serde::Serialize, serde::Deserialize)]
+    /// struct Quote {
+    ///     total: u64,
+    /// }
+    ///
+    /// let module = Module::new("Elixir.Pricing")
+    ///     .function("quote", |qty: u64| async move { Ok(Quote { total: 5 * qty }) })
+    ///     .returns::<Quote>();
+    /// ```
+    pub fn returns<T: DeserializeOwned>(mut self) -> Module {
+        if let Some(entry) = self.last_entry() {
+            entry.signature.result = Shape::of::<T>;
+        }
+        self
+    }
+
     /// Documents the most recently added function, or the module if it has no functions yet. The text is Markdown, and
     /// its first line is the summary.
     ///
@@ -56,7 +103,8 @@ impl FunctionTable {
             let (function, arity) = name;
             let key = (atom("function"), Atom::from_static(function), *arity as u64);
             let signature = Term::list([Term::from(format!("{function}/{arity}"))]);
-            Term::from((key, 0, signature, text(module.docs.functions.get(name).copied()), Term::map([])))
+            let metadata = module.functions[name].signature.metadata();
+            Term::from((key, 0, signature, text(module.docs.functions.get(name).copied()), metadata))
         });
         let about = text(module.docs.about);
         let format = "text/markdown";

@@ -140,3 +140,42 @@ impl WarningLimit {
         Some(std::mem::take(suppressed))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::functions::Module;
+
+    #[test]
+    fn function_that_holds_the_reader_is_logged_once_and_leaves_it() {
+        let module = Module::new("m").function("f", || async { Ok(()) });
+        let function = &module.functions[&("f", 0)].function;
+        (0..100).for_each(|_| function.record_inline(Duration::ZERO, true));
+        assert!(function.runs_inline());
+        let file = tempfile::NamedTempFile::new().unwrap();
+        tracing::subscriber::with_default(
+            tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish(),
+            || {
+                (0..3).for_each(|_| function.record_inline(Duration::from_millis(11), true));
+            },
+        );
+        let log = std::fs::read_to_string(&file).unwrap();
+        assert_eq!(log.matches("held the connection's reader for 11ms").count(), 1, "{log}");
+        assert!(!function.runs_inline());
+        assert_eq!(function.blocking_warnings.admit(Instant::now() + WARNING_INTERVAL), Some(2));
+    }
+
+    #[test]
+    fn own_task_applies_to_the_last_function_or_the_module() {
+        let quick = || async { Ok(()) };
+        let runs_inline = |module: Module| {
+            ["a", "b"].map(|name| {
+                let function = &module.functions[&(name, 0)].function;
+                (0..100).for_each(|_| function.record_in_task(Duration::ZERO, true));
+                function.runs_inline()
+            })
+        };
+        assert_eq!(runs_inline(Module::new("m").function("a", quick).own_task().function("b", quick)), [false, true]);
+        assert_eq!(runs_inline(Module::new("m").own_task().function("a", quick).function("b", quick)), [false, false]);
+    }
+}

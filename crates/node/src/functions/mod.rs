@@ -27,6 +27,7 @@ use crate::process::{EntryPoint, Mfa};
 
 pub(crate) use apply::{CLOSURE_ADVICE, closure_reason, last_element};
 pub use closure::{BlockingFunction, Function};
+use docs::Signature;
 use exported::{ExportedFunction, Placement};
 use inline_score::InlineScore;
 pub use raise::{Kind, Raise};
@@ -116,6 +117,7 @@ pub struct Module {
 #[derive(Clone)]
 struct Entry {
     function: Arc<ExportedFunction>,
+    signature: Signature,
     access: Access,
 }
 
@@ -194,7 +196,7 @@ impl Module {
         let handler = Handler::Plain(Arc::new(move |mfa: Mfa, arguments| {
             F::call(Arc::clone(&function), mfa.module, mfa.function, arguments)
         }));
-        self.insert(name, F::ARITY, handler, self.placement);
+        self.insert(name, F::ARITY, F::SIGNATURE, handler, self.placement);
         self
     }
 
@@ -213,7 +215,7 @@ impl Module {
         let handler = Handler::Plain(Arc::new(move |mfa: Mfa, arguments| {
             F::call(Arc::clone(&function), mfa.module, mfa.function, arguments)
         }));
-        self.insert(name, F::ARITY, handler, Placement::Task);
+        self.insert(name, F::ARITY, F::SIGNATURE, handler, Placement::Task);
         self
     }
 
@@ -229,7 +231,7 @@ impl Module {
     ///     .own_task();
     /// ```
     pub fn own_task(mut self) -> Module {
-        match self.last.and_then(|name| self.functions.get_mut(&name)) {
+        match self.last_entry() {
             Some(Entry { function, .. }) => {
                 *function = ExportedFunction::new(function.mfa, function.handler.clone(), Placement::Task);
             }
@@ -238,12 +240,23 @@ impl Module {
         self
     }
 
-    fn insert(&mut self, function: &'static str, arity: usize, handler: Handler, placement: Placement) {
+    fn last_entry(&mut self) -> Option<&mut Entry> {
+        self.functions.get_mut(&self.last?)
+    }
+
+    fn insert(
+        &mut self,
+        function: &'static str,
+        arity: usize,
+        signature: Signature,
+        handler: Handler,
+        placement: Placement,
+    ) {
         let mfa = Mfa { module: self.name, function, arity };
         let name = (function, arity);
         self.last = Some(name);
         let function = ExportedFunction::new(mfa, handler, placement);
-        self.functions.insert(name, Entry { function, access: self.access.clone() });
+        self.functions.insert(name, Entry { function, signature, access: self.access.clone() });
     }
 
     /// Adds a function that receives its caller's [`Origin`], and its `arity` arguments as untyped terms.
@@ -261,7 +274,7 @@ impl Module {
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
     {
-        self.insert(name, arity, origin_handler(function), self.placement);
+        self.insert(name, arity, Signature::UNKNOWN, origin_handler(function), self.placement);
         self
     }
 
@@ -272,7 +285,7 @@ impl Module {
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Term, Raise>> + Send + 'static,
     {
-        self.insert(name, arity, origin_handler(function), Placement::Process);
+        self.insert(name, arity, Signature::UNKNOWN, origin_handler(function), Placement::Process);
         self
     }
 

@@ -126,7 +126,7 @@ impl FunctionTable {
             let functions: &HashMap<(&str, usize), _> = &module.functions;
             functions.get(&(named.function, apply::length(&arguments).ok()?))
         });
-        let Some(Entry { function, access }) = entry else {
+        let Some(Entry { function, access, .. }) = entry else {
             return match apply::unwrap(named, &arguments) {
                 Ok(Some((name, inner))) if depth < apply::MAX_DEPTH => {
                     let call = self.start_nested((&name).into(), inner, caller_info, local_node, depth + 1);

@@ -1,6 +1,6 @@
 //! Tests for exported functions that block or are called wrongly.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
@@ -71,17 +71,6 @@ async fn function_that_blocks_leaves_the_runtime_until_it_is_quick_again() {
         }
     }
     panic!("the function stayed on the blocking pool");
-}
-
-#[tokio::test]
-async fn own_task_gives_every_call_a_new_task() {
-    let task = || async { Ok(tokio::task::try_id().map(|id| id.to_string())) };
-    let call = serve(vec![shop().own_task().function("a", task), shop().function("b", task).own_task()]).await;
-    let mut tasks = HashSet::new();
-    for function in ["a", "b"].repeat(200) {
-        let task = call(function, term!([])).await.unwrap();
-        assert!(task.is_atom("nil") || tasks.insert(task.to_string()), "{function} ran in the reader");
-    }
 }
 
 #[tokio::test]

@@ -267,6 +267,7 @@ mod passthrough;
 mod readable;
 mod result;
 mod ser;
+pub mod shape;
 
 pub use error::{Error, ErrorKind, Segment};
 pub use helpers::{atom, charlist, keyword, proplist, undefined};

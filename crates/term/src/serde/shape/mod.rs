@@ -1,0 +1,205 @@
+//! Describes the terms that a Rust type maps to, so that tools can write type specifications.
+
+mod probe;
+mod type_name;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use self::probe::{Finding, Probe, Step};
+use super::marker;
+use super::module::StructModule;
+use crate::{Atom, atom};
+
+/// The number of levels that are described. Deeper values are [`Shape::Any`].
+const MAX_DEPTH: usize = 16;
+/// The number of values in one type that are described. Further values are [`Shape::Any`].
+const MAX_VALUES: usize = 2000;
+
+/// A set of terms, like a type in an Erlang or Elixir spec.
+///
+/// ```
+/// use beamline::term::serde::shape::Shape;
+///
+/// assert_eq!(Shape::of::<Vec<String>>(), Shape::List(Box::new(Shape::Text)));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Shape {
+    /// Any term, or a type that cannot be described.
+    Any,
+    /// `true` or `false`.
+    Boolean,
+    /// An integer.
+    Integer,
+    /// An integer that is not negative.
+    Unsigned,
+    /// A float.
+    Float,
+    /// A UTF-8 binary.
+    Text,
+    /// A binary.
+    Binary,
+    /// An atom.
+    Atom,
+    /// A pid.
+    Pid,
+    /// A reference.
+    Reference,
+    /// One specific atom.
+    Literal(Atom),
+    /// A list with such elements.
+    List(Box<Shape>),
+    /// A tuple with these elements.
+    Tuple(Vec<Shape>),
+    /// A map with such keys and values.
+    Map(Box<Shape>, Box<Shape>),
+    /// A map with known atom keys, and its module if it is an Elixir struct.
+    Struct(Option<Atom>, Vec<Field>),
+    /// Any of these shapes.
+    Union(Vec<Shape>),
+    /// A shape that has a name in its source code.
+    Named(String, Box<Shape>),
+}
+
+/// An entry of a [`Shape::Struct`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Field {
+    /// The key.
+    pub name: Atom,
+    /// The value.
+    pub shape: Shape,
+    /// Whether the key must be present.
+    pub is_required: bool,
+}
+
+impl Shape {
+    /// Describes a type by observing what its `Deserialize` implementation asks for.
+    ///
+    /// Untagged enums and the recursive parts of a type are [`Any`](Shape::Any). So is anything beyond 16 levels or 2000
+    /// values.
+    pub fn of<T: DeserializeOwned>() -> Shape {
+        let deserialize = |probe: Probe<'_>| T::deserialize(probe).err().unwrap_or(Finding::Unknown);
+        Explorer { deserialize, path: Vec::new(), enclosing: Vec::new(), budget: MAX_VALUES }.describe()
+    }
+
+    /// Describes a type that cannot be deserialized, from its name. This recognises the common types of the standard
+    /// library and of this crate. Other types are [`Any`](Shape::Any).
+    pub fn from_type_name<T: ?Sized>() -> Shape {
+        type_name::parse(std::any::type_name::<T>())
+    }
+
+    /// Returns the shape without its names.
+    pub fn unnamed(&self) -> &Shape {
+        match self {
+            Shape::Named(_, shape) => shape.unnamed(),
+            shape => shape,
+        }
+    }
+
+    fn nil() -> Shape {
+        Shape::Literal(atom("nil"))
+    }
+
+    fn result(ok: Shape, error: Shape) -> Shape {
+        let tagged = |tag, value| {
+            let tag = Shape::Literal(atom(tag));
+            if value == Shape::nil() { tag } else { Shape::Tuple(vec![tag, value]) }
+        };
+        Shape::Union(vec![tagged("ok", ok), tagged("error", error)])
+    }
+}
+
+/// A depth-first walk over a type, which sends one [`Probe`] to each of its values.
+struct Explorer {
+    deserialize: fn(Probe<'_>) -> Finding,
+    path: Vec<Step>,
+    /// The Rust names of the structs and enums along the path.
+    enclosing: Vec<&'static str>,
+    budget: usize,
+}
+
+impl Explorer {
+    fn probe(&self) -> Finding {
+        (self.deserialize)(Probe::along(&self.path))
+    }
+
+    fn at<T>(&mut self, step: Step, visit: impl FnOnce(&mut Explorer) -> T) -> T {
+        self.path.push(step);
+        let value = visit(self);
+        self.path.pop();
+        value
+    }
+
+    fn child(&mut self, index: usize) -> Shape {
+        self.at(Step::Child(index), Explorer::describe)
+    }
+
+    fn describe(&mut self) -> Shape {
+        if self.budget == 0 || self.path.len() > MAX_DEPTH {
+            return Shape::Any;
+        }
+        self.budget -= 1;
+        match self.probe() {
+            Finding::Leaf(shape) => shape,
+            Finding::Newtype => self.child(0),
+            Finding::Option => Shape::Union(vec![self.child(0), Shape::nil()]),
+            Finding::List => Shape::List(self.child(0).into()),
+            Finding::Map => Shape::Map(self.child(0).into(), self.child(1).into()),
+            Finding::Tuple(length) => Shape::Tuple((0..length).map(|index| self.child(index)).collect()),
+            Finding::Struct { rust, name, fields } => self.named(rust, name, |this| this.structure(name, fields)),
+            Finding::Enum { name, variants, .. } if super::result::is_std_result(name, variants) => {
+                let [ok, error] = [0, 1].map(|index| self.child(index));
+                Shape::result(ok, error)
+            }
+            Finding::Enum { rust, name, variants } => self.named(rust, name, |this| {
+                let variant = |(index, tag)| this.at(Step::Child(index), |this| this.variant(tag));
+                Shape::Union(
+                    variants.iter().map(|tag| super::result::atom(name, tag)).enumerate().map(variant).collect(),
+                )
+            }),
+            Finding::MissingField(_) | Finding::Complete | Finding::Unknown => Shape::Any,
+        }
+    }
+
+    fn named(&mut self, rust: &'static str, name: &str, describe: impl FnOnce(&mut Explorer) -> Shape) -> Shape {
+        if self.enclosing.contains(&rust) {
+            return Shape::Any;
+        }
+        self.enclosing.push(rust);
+        let shape = describe(self);
+        self.enclosing.pop();
+        Shape::Named(name.to_owned(), shape.into())
+    }
+
+    fn structure(&mut self, name: &'static str, fields: &[&'static str]) -> Shape {
+        if fields.contains(&marker::REST) {
+            return Shape::Map(Shape::Any.into(), Shape::Any.into());
+        }
+        // Supply the fields that the type misses, until it stops asking.
+        let mut required = Vec::new();
+        while let Finding::MissingField(field) = self.at(Step::Fields(required.clone()), |this| this.probe())
+            && !required.contains(&field)
+        {
+            required.push(field);
+        }
+        let fields = fields.iter().enumerate().filter_map(|(index, name)| {
+            Some(Field { name: Atom::new(name).ok()?, shape: self.child(index), is_required: required.contains(name) })
+        });
+        Shape::Struct(StructModule::from_type_name(name).map(|module| module.atom()), fields.collect())
+    }
+
+    fn variant(&mut self, tag: &'static str) -> Shape {
+        if let Some(module) = StructModule::from_variant_name(tag) {
+            return Shape::Struct(Some(module.atom()), Vec::new());
+        }
+        let tag = Atom::new(tag).map_or(Shape::Atom, Shape::Literal);
+        match (self.probe(), self.describe()) {
+            (Finding::Complete, _) => tag,
+            (Finding::Tuple(_), Shape::Tuple(values)) => Shape::Tuple([vec![tag], values].concat()),
+            (Finding::Newtype | Finding::Struct { .. }, value) => Shape::Tuple(vec![tag, value]),
+            _ => Shape::Any,
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! A deserializer that follows a path into a type, and reports what the type asks for at its end.
+//!
+//! The report travels as the error, so most values never have to be built. Only values that come before the target, such
+//! as earlier tuple elements, are filled with placeholders.
+
+use std::any::type_name;
+use std::fmt::Display;
+
+use serde::de::value::{MapDeserializer, SeqDeserializer};
+use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, VariantAccess, Visitor};
+
+use super::{MAX_DEPTH, Shape};
+use crate::serde::marker;
+
+type Names = &'static [&'static str];
+
+/// One step of a path.
+pub(super) enum Step {
+    /// Enters a field, element or variant. In a map, 0 is the key and 1 is the value.
+    Child(usize),
+    /// Offers a struct only these fields, to find out whether it needs another.
+    Fields(Vec<&'static str>),
+}
+
+/// The value at the end of a path.
+#[derive(Debug, thiserror::Error)]
+#[error("the probe has stopped")]
+pub(super) enum Finding {
+    Leaf(Shape),
+    Newtype,
+    Option,
+    List,
+    Map,
+    Tuple(usize),
+    Struct {
+        rust: &'static str,
+        name: &'static str,
+        fields: Names,
+    },
+    Enum {
+        rust: &'static str,
+        name: &'static str,
+        variants: Names,
+    },
+    MissingField(&'static str),
+    /// The struct or variant needs no further values.
+    Complete,
+    Unknown,
+}
+
+impl de::Error for Finding {
+    fn custom<T: Display>(_: T) -> Finding {
+        Finding::Unknown
+    }
+
+    fn missing_field(field: &'static str) -> Finding {
+        Finding::MissingField(field)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Probe<'a> {
+    /// The rest of the path, or `None` for a placeholder.
+    path: Option<&'a [Step]>,
+    depth: usize,
+}
+
+impl<'a> Probe<'a> {
+    pub(super) fn along(path: &'a [Step]) -> Probe<'a> {
+        Probe { path: Some(path), depth: 0 }
+    }
+
+    fn placeholder(self) -> Probe<'a> {
+        Probe { path: None, depth: self.depth + 1 }
+    }
+
+    /// Stops with `finding` at the end of the path. Otherwise returns the child to enter, and its probe.
+    fn enter(self, finding: Finding) -> Result<(usize, Probe<'a>), Finding> {
+        match self.path {
+            Some([]) => Err(finding),
+            Some([Step::Child(index), rest @ ..]) => Ok((*index, Probe::along(rest))),
+            None if self.depth < MAX_DEPTH => Ok((0, self.placeholder())),
+            _ => Err(Finding::Unknown),
+        }
+    }
+}
+
+impl IntoDeserializer<'_, Finding> for Probe<'_> {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
+        self
+    }
+}
+
+macro_rules! leaves {
+    ($($shape:expr, $visit:ident $placeholder:tt: $($method:ident)*;)*) => {
+        $($(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+            self.enter(Finding::Leaf($shape))?;
+            visitor.$visit $placeholder
+        })*)*
+    };
+}
+
+impl<'de> Deserializer<'de> for Probe<'_> {
+    type Error = Finding;
+
+    leaves! {
+        Shape::Any, visit_unit(): deserialize_any deserialize_ignored_any deserialize_identifier;
+        Shape::nil(), visit_unit(): deserialize_unit;
+        Shape::Boolean, visit_bool(false): deserialize_bool;
+        Shape::Integer, visit_i64(1): deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128;
+        Shape::Unsigned, visit_u64(1): deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128;
+        Shape::Unsigned, visit_char('a'): deserialize_char;
+        Shape::Float, visit_f64(1.0): deserialize_f32 deserialize_f64;
+        Shape::Text, visit_str("a"): deserialize_str deserialize_string;
+        Shape::Binary, visit_bytes(&[]): deserialize_bytes deserialize_byte_buf;
+    }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Finding> {
+        self.deserialize_unit(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+        let (_, inner) = self.enter(Finding::Option)?;
+        if inner.path.is_some() { visitor.visit_some(inner) } else { visitor.visit_none() }
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Finding> {
+        let finding = match name {
+            marker::TERM | marker::ATOM => Finding::Leaf(Shape::from_type_name::<V::Value>()),
+            marker::KEYWORD | marker::PROPLIST => Finding::Leaf(Shape::List(Shape::Any.into())),
+            _ if name.starts_with(marker::PREFIX) => Finding::Leaf(Shape::Any),
+            _ => Finding::Newtype,
+        };
+        let (_, inner) = self.enter(finding)?;
+        if name == marker::TERM { visitor.visit_unit() } else { visitor.visit_newtype_struct(inner) }
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+        let (_, element) = self.enter(Finding::List)?;
+        visitor.visit_seq(SeqDeserializer::new(element.path.map(Probe::along).into_iter()))
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Finding> {
+        let (target, inner) = self.enter(Finding::Tuple(length))?;
+        let elements = (0..length).map(|index| if index == target { inner } else { self.placeholder() });
+        visitor.visit_seq(SeqDeserializer::new(elements))
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        length: usize,
+        visitor: V,
+    ) -> Result<V::Value, Finding> {
+        self.deserialize_tuple(length, visitor)
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+        let (target, inner) = self.enter(Finding::Map)?;
+        let key = if target == 0 { inner } else { self.placeholder() };
+        visitor.visit_map(MapDeserializer::new(inner.path.map(|_| (key, inner)).into_iter()))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, Finding> {
+        let visit = |names: &[&'static str], value: Self| {
+            visitor.visit_map(MapDeserializer::new(names.iter().map(|name| (*name, value))))
+        };
+        if let Some([Step::Fields(offered)]) = self.path {
+            return visit(offered, self.placeholder()).and(Err(Finding::Complete));
+        }
+        let (target, inner) = self.enter(Finding::Struct { rust: type_name::<V>(), name, fields })?;
+        visit(fields.get(target..).unwrap_or_default(), inner)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        variants: Names,
+        visitor: V,
+    ) -> Result<V::Value, Finding> {
+        let (target, inner) = self.enter(Finding::Enum { rust: type_name::<V>(), name, variants })?;
+        visitor.visit_enum(Variant(variants.get(target).ok_or(Finding::Unknown)?, inner))
+    }
+}
+
+/// The name of a variant, and the probe for its values.
+struct Variant<'a>(&'static str, Probe<'a>);
+
+impl<'de> EnumAccess<'de> for Variant<'_> {
+    type Error = Finding;
+    type Variant = Self;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Finding> {
+        seed.deserialize(self.0.into_deserializer()).map(|tag| (tag, self))
+    }
+}
+
+impl<'de> VariantAccess<'de> for Variant<'_> {
+    type Error = Finding;
+
+    fn unit_variant(self) -> Result<(), Finding> {
+        self.1.enter(Finding::Complete).map(drop)
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, Finding> {
+        seed.deserialize(self.1.enter(Finding::Newtype)?.1)
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Finding> {
+        self.1.deserialize_tuple(length, visitor)
+    }
+
+    fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Finding> {
+        self.1.deserialize_struct(self.0, fields, visitor)
+    }
+}
