@@ -3,6 +3,7 @@
 mod beam_to_beam;
 mod browser;
 mod browser_notebook;
+mod bindings;
 mod calls;
 mod common;
 mod connect_all;

@@ -7,6 +7,7 @@ use beamline::flags::{ErlFlags, NodeFlags, TopologyFlags};
 use beamline::node::{Cookie, Environment, EnvironmentError, Tls};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use super::bindings::BindingsArguments;
 use super::certs::CertsCommand;
 #[cfg(feature = "cli")]
 pub(crate) use super::{
@@ -114,6 +115,8 @@ pub(crate) enum Command {
     Nodes(TargetArguments),
     /// Check whether a node is reachable (prints pong or pang)
     Ping(TargetArguments),
+    /// Write typed Rust or Elixir calls for a module on a node
+    Bindings(BindingsArguments),
     /// Inspect peer discovery on a Beamline node
     #[command(subcommand)]
     Cluster(ClusterCommand),

@@ -1,6 +1,7 @@
 //! The `beamline` program, with one module per command. Results go to stdout and diagnostics go to stderr.
 
 mod arguments;
+mod bindings;
 mod certs;
 #[cfg(feature = "cli")]
 mod client;
@@ -58,6 +59,7 @@ pub(crate) async fn main() -> ExitCode {
     let filter = env_filter.unwrap_or_else(|| EnvFilter::new(default_filter));
     tracing_subscriber::fmt().with_env_filter(filter).with_ansi(ansi).with_writer(std::io::stderr).init();
     let exit = match arguments.command {
+        Command::Bindings(arguments) => bindings::run(&arguments).await,
         Command::Certs(command) => certs::run(&command),
         Command::Env(arguments) => env::run(&arguments),
         Command::Epmd { arguments } => epmd::run(&arguments).await,

@@ -1,0 +1,56 @@
+//! Makes identifiers from arbitrary names. They only contain ASCII letters, digits and underscores.
+
+use std::collections::HashSet;
+
+/// The identifiers that are taken in one scope.
+pub(super) struct Namespace(HashSet<String>);
+
+impl Namespace {
+    /// Creates a scope in which the space-separated `words` are taken.
+    pub(super) fn reserving(words: &str) -> Namespace {
+        Namespace(words.split_whitespace().map(str::to_owned).collect())
+    }
+
+    /// Takes `name`. If it is already taken, this appends a number.
+    pub(super) fn claim(&mut self, name: &str) -> String {
+        let (mut candidate, mut number) = (name.to_owned(), 1);
+        while !self.0.insert(candidate.clone()) {
+            number += 1;
+            candidate = format!("{name}{number}");
+        }
+        candidate
+    }
+}
+
+/// Converts the last segment of a dotted name: `Shop.LineItem` becomes `line_item`.
+pub(super) fn snake_case(name: &str) -> String {
+    let (mut spaced, mut follows_lowercase) = (String::new(), false);
+    for character in name.rsplit('.').next().unwrap_or_default().chars() {
+        if follows_lowercase && character.is_ascii_uppercase() {
+            spaced.push(' ');
+        }
+        follows_lowercase = character.is_ascii_lowercase();
+        spaced.push(if character.is_ascii_alphanumeric() { character.to_ascii_lowercase() } else { ' ' });
+    }
+    let name = spaced.split_whitespace().collect::<Vec<_>>().join("_");
+    if name.starts_with(char::is_alphabetic) { name } else { format!("value{name}") }
+}
+
+pub(super) fn camel_case(name: &str) -> String {
+    let capitalise = |(first, rest): (&str, &str)| first.to_uppercase() + rest;
+    snake_case(name).split('_').filter_map(|word| word.split_at_checked(1)).map(capitalise).collect()
+}
+
+/// Returns whether Elixir can write this atom or function name without quotes.
+pub(super) fn is_plain(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_lowercase()) && is_word(name.strip_suffix(['?', '!']).unwrap_or(name))
+}
+
+pub(super) fn is_word(text: &str) -> bool {
+    text.chars().all(|character| character.is_ascii_alphanumeric() || character == '_')
+}
+
+/// Returns whether a character can end a line or change the direction of text, which would disguise code.
+pub(super) fn is_invisible(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
