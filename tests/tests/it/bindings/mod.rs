@@ -128,7 +128,7 @@ fn elixir_bindings_call_rust(otp: Otp) {
     assert_matches_file(&code, "pricing.ex");
     assert!(warnings.contains("skipped :\"a, do: "), "{warnings}");
     compile(&mut beam, &code);
-    beam.eval("File.rm_rf!(dir)");
+    beam.eval("Code.ensure_loaded!(Pricing); File.rm_rf!(dir)");
 
     assert_eq!(beam.eval(r#"Pricing.quote(%{sku: "tea", qty: 2})"#), "{:ok, %{total: 10}}");
     assert_eq!(beam.eval("Pricing.known?(self(), %{})"), ":ok");
