@@ -1,9 +1,9 @@
 //! Cluster tests that can run in parallel. They form one binary, with a module per topic.
 
 mod beam_to_beam;
+mod bindings;
 mod browser;
 mod browser_notebook;
-mod bindings;
 mod calls;
 mod common;
 mod connect_all;

@@ -39,7 +39,7 @@ impl Types {
         Types { names: Namespace::reserving(RESERVED_TYPES), defined: HashMap::new(), definitions: String::new() }
     }
 
-    /// Returns the type for a shape. A new struct or enum without a name of its own is named after `place`.
+    /// Returns the type for a shape. An anonymous struct or enum is named after `place`.
     pub(super) fn of(&mut self, shape: &Shape, place: &str) -> String {
         match shape {
             Shape::Named(name, shape) => self.of(shape, name),
