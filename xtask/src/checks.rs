@@ -22,9 +22,9 @@ pub(crate) fn all(report: &mut Report, quick: bool) {
     );
     report.check("clippy", clippy);
     // With all features enabled, one feature can hide a dependency that another forgets to declare.
-    let tool_only = ["check", "-p", "beamline", "--no-default-features", "--features", "tool", "--quiet"];
-    let compiles = succeeds(cargo().args(tool_only).env("RUSTFLAGS", "-D warnings"));
-    report.check("build with only the `tool` feature (cargo check)", compiles);
+    let tool_only = ["clippy", "-p", "beamline", "--no-default-features", "--features", "tool", "--quiet"];
+    let compiles = succeeds(cargo().args(tool_only).args(["--", "-D", "warnings"]));
+    report.check("build with only the `tool` feature (cargo clippy)", compiles);
 
     if quick {
         report.skipped.push("documentation: skipped by --quick".to_owned());
