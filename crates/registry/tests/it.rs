@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed test may panic anywhere")]
 
-#[path = "../../node/tests/it/common/mod.rs"]
 mod common;
 
 use std::collections::BTreeSet;

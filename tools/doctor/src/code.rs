@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn docs_list_every_code() {
-        let page = include_str!("../../../docs/doctor.md");
+        let page = include_str!("../doctor.md");
         assert!(
             page.contains(&Code::markdown()),
             "docs/doctor.md is out of date; replace its list of codes with:\n{}",

@@ -6,7 +6,7 @@ use beamline_elixir::{Event, Session, documentation, functions};
 
 #[test]
 fn language_page_lists_every_function() {
-    let page = include_str!("../../../../docs/shell-language.md");
+    let page = include_str!("../../shell-language.md");
     let mut listed: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
     for row in page.lines().skip_while(|line| *line != "## Functions").filter(|line| line.starts_with("| `")) {
         let mut cells = row.trim_matches('|').splitn(2, " | ");

@@ -8,7 +8,7 @@ use super::*;
 const FOLDERS: [&str; 4] = ["k8s_dns_deployment", "k8s_gossip_deployment", "k8s_gossip_statefulset", "k8s_statefulset"];
 
 fn deploy_folder(folder: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy").join(folder)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/deploy").join(folder)
 }
 
 fn article_folder(folder: &str) -> PathBuf {
