@@ -41,7 +41,8 @@ pub fn tls(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -
     }
     let mut pairs = Pairs::new(testbed, two_cores());
     for size in [64 << 10, 1 << 20] {
-        let set = pairs.measure(&ROWS, options, |_, limit| format!("oneway {size} {limit}"));
+        // OTP's receiving rate changes with where its threads run, so short samples vary widely.
+        let set = pairs.measure(&ROWS, options, |_, _| format!("oneway {size} 1500ms"));
         let throughput = |sample: &Sample| sample.rate() * f64::from(size) / 1e6;
         let mut targets = Targets::new(set.noisy);
         targets.check("vs OTP", set.ratio(BEAMLINE, OTP, throughput), AtLeast(10.0), AtLeast(10.0));
