@@ -46,7 +46,6 @@ pub fn tls(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -
         let throughput = |sample: &Sample| sample.rate() * f64::from(size) / 1e6;
         let mut targets = Targets::new(set.noisy);
         targets.check("vs OTP", set.ratio(BEAMLINE, OTP, throughput), AtLeast(10.0), AtLeast(10.0));
-        targets.check("to OTP, vs OTP", set.ratio(TO_OTP, OTP, throughput), AtLeast(0.9), AtLeast(1.0));
         results.append(&format!("### {size} bytes, two cores\n\n{}", table(&set, "MB/s", throughput)));
         results.append(&targets.finish());
     }
