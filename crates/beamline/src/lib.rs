@@ -187,21 +187,21 @@ mod tests {
 
 // Compile the examples in the README and the manual as doctests.
 #[cfg(doctest)]
-#[doc = include_str!("../../../README.md")]
+#[doc = include_str!("../README.md")]
 struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/service.md")]
+#[doc = include_str!("../docs/service.md")]
 struct Service;
 
 #[cfg(all(doctest, feature = "cli"))]
-#[doc = include_str!("../../../docs/elixir.md")]
+#[doc = include_str!("../docs/elixir.md")]
 struct ForElixir;
 
 #[cfg(all(doctest, feature = "web"))]
-#[doc = include_str!("../../../docs/dashboard.md")]
+#[doc = include_str!("../docs/dashboard.md")]
 struct Dashboard;
 
 #[cfg(all(doctest, feature = "testing", unix))]
-#[doc = include_str!("../../../docs/testing.md")]
+#[doc = include_str!("../docs/testing.md")]
 struct Testing;
