@@ -1,6 +1,6 @@
 //! Encrypted connections, compatible with `-proto_dist inet_tls`.
 //!
-//! TLS runs on top of the node's [`Transport`](crate::transport::Transport). Queries to epmd stay unencrypted, as in
+//! TLS runs on top of the node's [`Transport`]. Queries to epmd stay unencrypted, as in
 //! OTP. A node that is configured for TLS never falls back to a plain connection.
 //!
 //! Without the feature `tls`, every constructor of [`Tls`] fails with [`TlsError::Disabled`].
