@@ -523,7 +523,7 @@ mod tests {
             .filter_map(|line| line.split_whitespace().next())
             .collect();
         let optional = if cfg!(feature = "cli") { &["observer", "dashboard", "notebook"][..] } else { &[] };
-        let before = ["rpc", "shell", "nodes", "ping", "cluster", "doctor"];
+        let before = ["rpc", "shell", "nodes", "ping", "bindings", "cluster", "doctor"];
         assert_eq!(commands, [&before, optional, &["k8s", "certs", "node", "env", "epmd", "help"]].concat());
         assert!(help.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{help}");
     }
