@@ -12,6 +12,7 @@ use super::error::QueryError;
 use super::identity::Kind;
 use super::terms::{Props, nodes};
 use super::topology::Topology;
+use super::utilisation::Utilisation;
 
 /// The maximum number of peers read from one node.
 pub(crate) const MAX_PEERS: usize = 1024;
@@ -121,31 +122,39 @@ async fn topologies(
     Ok(topologies)
 }
 
-/// Polls the node. `has_probe` is whether our process for measuring utilisation runs on it.
+/// Polls the node, and returns the sample and the node's creation.
 ///
-/// On a BEAM node every call is a process, so the run queue and the process count are each read alone. The run queue is
-/// the lower of two readings, because a viewer's query can coincide with one.
+/// Waking up costs an idle node more than answering, so calls are sent together unless they would count each other. The
+/// process count is therefore read alone. So is the run queue of a BEAM node, and it is the lower of two readings,
+/// because a viewer's query can coincide with one.
 pub(crate) async fn sample(
     client: &NodeClient<'_>,
     kind: Kind,
-    has_probe: bool,
+    utilisation: &mut Utilisation,
     discovery: &mut Option<LastDiscovery>,
-) -> Result<Sample, QueryError> {
+) -> Result<(Sample, Option<u64>), QueryError> {
     let number = |reply: Result<Term, QueryError>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
-    let run_queue = || client.call("erlang", "statistics", (atom("run_queue"),));
-    let first_run_queue = number(run_queue().await)?;
-    let own_processes = u64::from(kind != Kind::Rust) + u64::from(has_probe);
+    let is_beam = kind != Kind::Rust;
+    let run_queue_if = async |is_due: bool| match is_due {
+        true => number(client.call("erlang", "statistics", (atom("run_queue"),)).await),
+        false => Ok(None),
+    };
+    let before = run_queue_if(is_beam).await?;
+    let own_processes = u64::from(is_beam) + u64::from(utilisation.has_process());
     let processes = number(client.system_info("process_count").await)?;
-    let (memory, io, visible, hidden) = tokio::join!(
+    let (during, memory, io, visible, hidden, creation, ()) = tokio::join!(
+        run_queue_if(!is_beam),
         client.call("erlang", "memory", ()),
         client.call("erlang", "statistics", (atom("io"),)),
         client.call("erlang", "nodes", ()),
         client.call("erlang", "nodes", (atom("hidden"),)),
+        client.system_info("creation"),
+        utilisation.poll(client),
     );
     let visible = nodes(&visible?, MAX_PEERS).ok_or_else(|| client.unexpected_reply("erlang:nodes"))?;
-    let run_queue = first_run_queue.min(number(run_queue().await)?);
-    let topologies = if kind == Kind::Rust { topologies(client, &visible, discovery).await? } else { Vec::new() };
-    Ok(Sample {
+    let run_queue = during?.or(before.min(run_queue_if(is_beam).await?));
+    let topologies = if is_beam { Vec::new() } else { topologies(client, &visible, discovery).await? };
+    let sample = Sample {
         figures: Metrics {
             memory: optional(memory)?.as_ref().and_then(Memory::of),
             io: optional(io)?.as_ref().and_then(parse_io),
@@ -155,7 +164,8 @@ pub(crate) async fn sample(
         visible,
         hidden: optional(hidden)?.as_ref().and_then(|list| nodes(list, MAX_PEERS)).unwrap_or_default(),
         topologies,
-    })
+    };
+    Ok((sample, number(creation)?))
 }
 
 /// Parses `{{input, In}, {output, Out}}`.

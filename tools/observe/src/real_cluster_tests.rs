@@ -1,5 +1,6 @@
 //! Tests the sampler against real nodes of three OTP releases.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use beamline_node::{Epmd as UsedEpmd, Listen, Node, NodeName};
@@ -164,10 +165,27 @@ fn hung_node_does_not_delay_others(otp: Otp) {
     observer.until("the node recovers", Duration::from_secs(10), |cluster| !is_late(cluster));
 }
 
+fn polls_only_the_shown_node_at_the_full_rate(otp: Otp) {
+    let (epmd, runtime) = (Epmd::erlang(otp), Runtime::new().expect("a runtime"));
+    let (shown, other) = (rust(&runtime, "a", &epmd), rust(&runtime, "b", &epmd));
+    let observer = TestSampler::of(&[shown.name().as_str(), other.name().as_str()], &epmd);
+    let (start, mut samples) = (Instant::now(), [BTreeSet::new(), BTreeSet::new()]);
+    wait_until("the shown node has six samples", DEADLINE, || {
+        let _ = observer.runtime.block_on(observer.sampler.member(shown.name()));
+        for member in observer.runtime.block_on(observer.sampler.peek_cluster()).members {
+            samples[usize::from(member.name == *other.name())].extend(member.sample.map(|(_, at)| at));
+        }
+        if samples[0].len() >= 6 { Ok(()) } else { Err(format!("{samples:?}")) }
+    });
+    // The first poll and the new viewer account for two samples.
+    assert!(samples[1].len() as u64 <= 2 + start.elapsed().as_secs() / 5, "{samples:?}");
+}
+
 for_each_otp!(
     ;
     long:
     discovers_cluster_and_removes_stopped_node,
     detects_missing_connection,
     hung_node_does_not_delay_others,
+    polls_only_the_shown_node_at_the_full_rate,
 );

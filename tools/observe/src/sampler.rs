@@ -1,6 +1,7 @@
 //! Polls the cluster with one task per node, so that a slow or dead node does not delay the others.
 
 mod poll;
+mod viewers;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
@@ -24,9 +25,7 @@ use super::snapshot::SnapshotStore;
 use super::state::{CONNECT_GRACE, Departed, Effects, Member, Reachability, State};
 use super::top::LastScans;
 use poll::poll_node;
-
-/// A viewer counts as active for this long after its last request. An open page refreshes every few seconds.
-const VIEWER_TIMEOUT: Duration = Duration::from_secs(10);
+use viewers::Viewers;
 
 /// When a connection closes, the other nodes are polled after each of these delays, because they can notice the loss
 /// later than this node does.
@@ -56,7 +55,7 @@ struct Shared {
     event_task: Mutex<Option<AbortHandle>>,
     changes: watch::Sender<u64>,
     poll_now: watch::Sender<u64>,
-    last_viewed: Mutex<Option<Instant>>,
+    viewers: Mutex<Viewers>,
     cache: QueryCache,
     snapshots: SnapshotStore,
     reduction_history: ReductionHistory,
@@ -110,7 +109,7 @@ impl Sampler {
             event_task: Mutex::default(),
             changes: watch::Sender::new(0),
             poll_now: watch::Sender::new(0),
-            last_viewed: Mutex::default(),
+            viewers: Mutex::default(),
             cache: QueryCache::default(),
             snapshots: SnapshotStore::default(),
             reduction_history: ReductionHistory::default(),
@@ -142,12 +141,15 @@ impl Sampler {
         &self.shared().node
     }
 
-    /// Records that a viewer is active, which raises the polling rate for a while.
+    /// Records that a viewer is active, which raises the polling rate of all nodes for a while.
     pub fn mark_viewed(&self) {
+        self.record_viewer(None);
+    }
+
+    fn record_viewer(&self, node: Option<&NodeName>) {
         self.start();
         let shared = self.shared();
-        let before = lock(&shared.last_viewed).replace(Instant::now());
-        if before.is_none_or(|before| before.elapsed() > VIEWER_TIMEOUT) {
+        if lock(&shared.viewers).record(node, Instant::now()) {
             shared.poll_now.send_modify(|count| *count += 1);
         }
     }
@@ -203,10 +205,12 @@ impl Sampler {
         lock(&self.shared().state).members().map(|member| member.name.clone()).collect()
     }
 
-    /// Returns the state of one member. Nodes outside the cluster are never queried.
+    /// Returns the state of one member, and raises its polling rate. Nodes outside the cluster are never queried.
     pub async fn member(&self, name: &NodeName) -> Result<Member, QueryError> {
-        self.cluster().await;
+        self.peek_cluster().await;
         let found = || lock(&self.shared().state).member(name).cloned();
+        // A node that has just joined is found by polling the others.
+        self.record_viewer(found().map(|_| name));
         let mut changes = self.shared().changes.subscribe();
         let first = async {
             while found().is_some_and(|member| member.identity.is_none() && member.reach == Reachability::New) {
@@ -231,8 +235,9 @@ impl Sampler {
 
     /// Returns the last 15 minutes of a node's metrics, even if the node has left.
     pub fn history(&self, name: &NodeName) -> Option<History> {
-        self.mark_viewed();
-        lock(&self.shared().state).history(name).cloned()
+        let history = lock(&self.shared().state).history(name).cloned();
+        self.record_viewer(history.as_ref().map(|_| name));
+        history
     }
 
     /// Returns up to `limit` events, newest first, and the total number of events.
@@ -259,7 +264,6 @@ impl Sampler {
         key: String,
         fetch: impl Fetch<T>,
     ) -> Result<Cached<T>, QueryError> {
-        self.mark_viewed();
         self.shared().cache.get(policy, key, fetch).await
     }
 
@@ -288,8 +292,8 @@ impl Sampler {
 }
 
 impl Shared {
-    fn has_viewer(&self) -> bool {
-        lock(&self.last_viewed).is_some_and(|last_viewed| last_viewed.elapsed() <= VIEWER_TIMEOUT)
+    fn has_viewer(&self, node: &NodeName) -> bool {
+        lock(&self.viewers).is_viewed(node, Instant::now())
     }
 
     fn apply(self: &Arc<Shared>, effects: Effects) {

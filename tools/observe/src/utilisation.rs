@@ -1,5 +1,4 @@
-//! Measures scheduler utilisation. A node only collects it on request, so an `observer_backend` process runs on the
-//! node while a viewer is active.
+//! Measures scheduler utilisation while a viewer shows the node.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -7,9 +6,60 @@ use beamline_node::{Node, NodeName, Process};
 use beamline_term::{Term, atom};
 use tokio::sync::oneshot;
 
+use super::client::NodeClient;
+use super::identity::{Identity, Kind};
+
 const INTERVAL_MS: u32 = 1000;
 
-/// A running measurement. Dropping it stops the remote process.
+/// The measurement for one node.
+#[derive(Debug)]
+pub(super) enum Utilisation {
+    Off,
+    /// A Rust node always counts scheduler time, so each sample reads the totals.
+    Polled {
+        times: Option<(u64, u64)>,
+        latest: Option<f32>,
+    },
+    /// A BEAM node only counts while a process asks it to.
+    Probed(UtilisationProbe),
+}
+
+impl Utilisation {
+    /// Starts measuring, unless that has already happened.
+    pub(super) fn start(&mut self, node: &Node, peer: &NodeName, identity: &Identity) {
+        if let Utilisation::Off = self {
+            *self = match identity.kind {
+                Kind::Rust => Utilisation::Polled { times: None, latest: None },
+                _ => Utilisation::Probed(UtilisationProbe::follow(node, peer, identity.schedulers)),
+            };
+        }
+    }
+
+    /// Returns whether the measurement runs a process on the node.
+    pub(super) fn has_process(&self) -> bool {
+        matches!(self, Utilisation::Probed(_))
+    }
+
+    /// Reads the totals, if the node has to be polled for them.
+    pub(super) async fn poll(&mut self, client: &NodeClient<'_>) {
+        let Utilisation::Polled { times, latest } = self else { return };
+        let reply = client.call("erlang", "statistics", (atom("scheduler_wall_time"),)).await;
+        let now = reply.ok().and_then(|list| total_times(&list, u64::MAX));
+        *latest = times.zip(now).and_then(|(before, now)| utilisation(before, now));
+        *times = now;
+    }
+
+    /// Returns the recent utilisation of all schedulers, from 0 to 1.
+    pub(super) fn latest(&self) -> Option<f32> {
+        match self {
+            Utilisation::Off => None,
+            Utilisation::Polled { latest, .. } => *latest,
+            Utilisation::Probed(probe) => *probe.latest.lock().unwrap_or_else(PoisonError::into_inner),
+        }
+    }
+}
+
+/// An `observer_backend` process that reports scheduler times. Dropping this stops the process.
 #[derive(Debug)]
 pub(super) struct UtilisationProbe {
     latest: Arc<Mutex<Option<f32>>>,
@@ -18,17 +68,12 @@ pub(super) struct UtilisationProbe {
 
 impl UtilisationProbe {
     /// Starts measuring. A node that does not support it produces no values and no error.
-    pub(super) fn follow(node: &Node, peer: &NodeName, schedulers: u64) -> UtilisationProbe {
+    fn follow(node: &Node, peer: &NodeName, schedulers: u64) -> UtilisationProbe {
         let latest = Arc::new(Mutex::new(None));
         let (stop, stopped) = oneshot::channel();
         let (peer, shared) = (peer.clone(), Arc::clone(&latest));
         node.spawn(move |me| follow(me, peer, schedulers, shared, stopped));
         UtilisationProbe { latest, _stop: stop }
-    }
-
-    /// Returns the utilisation of all schedulers over the last second, from 0 to 1.
-    pub(super) fn latest(&self) -> Option<f32> {
-        *self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -67,9 +112,10 @@ async fn follow(
 /// Sums the active and total times of the normal schedulers in `{stats, 1, [{Id, Active, Total}], _, _}`.
 fn scheduler_times(message: &Term, schedulers: u64) -> Option<(u64, u64)> {
     let [tag, _, list, _, _] = message.as_tuple()? else { return None };
-    if !tag.is_atom("stats") {
-        return None;
-    }
+    tag.is_atom("stats").then(|| total_times(list, schedulers))?
+}
+
+fn total_times(list: &Term, schedulers: u64) -> Option<(u64, u64)> {
     let (mut active, mut total) = (0_u64, 0_u64);
     for scheduler in list.as_list()?.iter() {
         let [id, busy, all] = scheduler.as_tuple()? else { return None };

@@ -12,9 +12,9 @@ use crate::error::QueryError;
 use crate::identity::Identity;
 use crate::metrics::{LastDiscovery, sample};
 use crate::state::Reading;
-use crate::utilisation::UtilisationProbe;
+use crate::utilisation::Utilisation;
 
-/// The polling interval while a viewer is active.
+/// The polling interval while a viewer shows the node.
 const ACTIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The polling interval without viewers, which is still enough for the history.
@@ -38,22 +38,23 @@ const IDENTITY_TTL: Duration = Duration::from_secs(30);
 pub(super) async fn poll_node(shared: Arc<Shared>, name: NodeName) {
     let mut poll_now = shared.poll_now.subscribe();
     let mut identity: Option<(Arc<Identity>, Instant)> = None;
-    let mut probe: Option<UtilisationProbe> = None;
+    let mut utilisation = Utilisation::Off;
     let mut discovery = None;
     loop {
         let start = Instant::now();
-        let reading = read(&shared, &name, &mut identity, &mut discovery, probe.as_ref()).await;
+        let reading = read(&shared, &name, &mut identity, &mut discovery, &mut utilisation).await;
         let cost = start.elapsed();
-        probe = match (&reading, probe) {
-            (Ok(reading), probe) if reading.identity.has_observer && shared.has_viewer() => Some(
-                probe.unwrap_or_else(|| UtilisationProbe::follow(&shared.node, &name, reading.identity.schedulers)),
-            ),
-            _ => None,
-        };
+        let has_viewer = shared.has_viewer(&name);
+        match &reading {
+            Ok(Reading { identity, .. }) if identity.has_observer && has_viewer => {
+                utilisation.start(&shared.node, &name, identity);
+            }
+            _ => utilisation = Utilisation::Off,
+        }
         let timed_out = matches!(reading, Err(QueryError::Late { .. }));
         let effects = lock(&shared.state).record_poll(&name, reading, cost, Instant::now());
         shared.apply(effects);
-        let pause = if shared.has_viewer() { ACTIVE_INTERVAL } else { IDLE_INTERVAL };
+        let pause = if has_viewer { ACTIVE_INTERVAL } else { IDLE_INTERVAL };
         let pause = if timed_out { TIMEOUT_RETRY_DELAY } else { pause.max(cost * PAUSE_FACTOR).min(MAX_INTERVAL) };
         tokio::select! {
             () = sleep(pause) => {}
@@ -69,7 +70,7 @@ async fn read(
     name: &NodeName,
     cached: &mut Option<(Arc<Identity>, Instant)>,
     discovery: &mut Option<LastDiscovery>,
-    probe: Option<&UtilisationProbe>,
+    utilisation: &mut Utilisation,
 ) -> Result<Reading, QueryError> {
     let client = NodeClient::new(&shared.node, name).with_timeout(SAMPLE_TIMEOUT);
     let fresh = cached.take().filter(|(_, at)| at.elapsed() < IDENTITY_TTL);
@@ -78,10 +79,8 @@ async fn read(
         Some(fresh) => fresh,
         None => read().await?,
     };
-    let sample = sample(&client, identity.kind, probe.is_some(), discovery).await;
-    let creation = if sample.is_ok() { client.system_info("creation").await.ok() } else { None };
-    let has_restarted = creation.and_then(|it| it.as_u64()).is_some_and(|it| it != u64::from(identity.creation));
-    if has_restarted {
+    let sample = sample(&client, identity.kind, utilisation, discovery).await;
+    if matches!(sample, Ok((_, Some(creation))) if creation != u64::from(identity.creation)) {
         // The node restarted so quickly that no query failed.
         (identity, at) = read().await?;
     }
@@ -89,5 +88,5 @@ async fn read(
     if matches!(sample, Ok(_) | Err(QueryError::Late { .. })) {
         *cached = Some((Arc::clone(&identity), at));
     }
-    Ok(Reading { identity, sample: sample?, utilisation: probe.and_then(UtilisationProbe::latest) })
+    Ok(Reading { identity, sample: sample?.0, utilisation: utilisation.latest() })
 }

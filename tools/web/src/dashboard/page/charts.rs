@@ -112,8 +112,8 @@ impl Page for Charts {
                 (draw("io", "Ports and connections", Unit::BytesPerSecond, &[("in", Series::IoIn), ("out", Series::IoOut)]))
             }
             p.hint {
-                "One sample per second while a page is open, otherwise one every 5 seconds. "
-                "Scheduler use is only measured while a page is open."
+                "One sample per second while a page shows this node, otherwise one every 5 seconds. "
+                "Scheduler use is only measured while the node is shown."
             }
         }
     }
