@@ -103,6 +103,7 @@
     const url = new URL(window.location.href);
     url.hash = "";
     url.searchParams.set("version", main().dataset.version || "");
+    url.searchParams.set("patches", "");
     return url;
   };
 
@@ -120,10 +121,17 @@
       retryDelay = minRetryDelay;
       setStatus("on", "live");
     });
-    source.addEventListener("page", (event) => {
-      show(JSON.parse(event.data), event.lastEventId);
+    // A patch replaces some parts of the stream's previous content, split at every "<".
+    let parts = [];
+    const receive = (event) => {
+      const data = JSON.parse(event.data);
+      if (event.type === "page") parts = data.main.split("<");
+      else for (const [index, part] of data.parts) parts[index] = part;
+      show({ title: data.title, main: parts.join("<") }, event.lastEventId);
       setStatus("on", "live");
-    });
+    };
+    source.addEventListener("page", receive);
+    source.addEventListener("patch", receive);
     source.addEventListener("over", onSessionExpired);
     source.addEventListener("error", () => {
       const isRefused = source && source.readyState === EventSource.CLOSED;

@@ -78,6 +78,17 @@ async fn change_during_load_triggers_another_update() {
 }
 
 #[tokio::test]
+async fn later_updates_are_patches_on_request() {
+    let site = TestSite::new().await;
+    let mut stream = site.bearer(MAIN).events("/items/six?refresh=pause&patches=").await;
+    read_until(&mut stream, "event: page").await;
+    change();
+    let events = read_until(&mut stream, "event: patch").await;
+    let patch = events.split("event: patch").nth(1).unwrap();
+    assert!(patch.contains("shown ") && !patch.contains("End"), "{patch}");
+}
+
+#[tokio::test]
 async fn live_page_is_notified_when_session_expires() {
     let timeouts = SessionTimeouts { idle: Duration::from_secs(60), absolute: Duration::from_secs(2) };
     let site = TestSite::with(SiteConfig { timeouts, ..SiteConfig::default() }).await;
