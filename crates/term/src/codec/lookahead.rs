@@ -65,6 +65,19 @@ impl<'a> Decoder<'a> {
         }
     }
 
+    /// Reads an atom in the current encoding if it is one of `names`, and returns that name. Unlike
+    /// [`Decoder::atom_text`], this does not have to validate UTF-8.
+    #[inline]
+    pub(crate) fn known_atom(&mut self, names: &[&'static str]) -> Option<&'static str> {
+        let [tag::SMALL_ATOM_UTF8, length, after @ ..] = self.remaining else { return None };
+        let (text, remaining) = after.split_at_checked(usize::from(*length))?;
+        // The length and the first byte rule out most names without a call to `memcmp`.
+        let is_match = |name: &[u8]| name.len() == text.len() && name.first() == text.first() && name == text;
+        let name = names.iter().find(|name| is_match(name.as_bytes()))?;
+        self.remaining = remaining;
+        Some(name)
+    }
+
     /// Reads a binary and borrows its bytes from the input.
     ///
     /// # Errors

@@ -238,6 +238,10 @@ impl<'de> de::MapAccess<'de> for FieldAccess<'_, 'de> {
             self.remaining -= 1;
             self.decoder.set_pending_elements(self.outer, 2 * self.remaining + 1);
             self.key = self.decoder.position();
+            if let Some(field) = self.decoder.known_atom(self.fields) {
+                let key = seed.deserialize(IntoDeserializer::<Error>::into_deserializer(field));
+                return key.map(Some).map_err(|error| error.at_offset(self.key));
+            }
             let text = match self.decoder.peek_tag()? {
                 tag if is_text(tag) => read_text(self.decoder)?,
                 _ => None,
