@@ -1,15 +1,16 @@
 //! The [`PubSub`] handle, its builder, and broadcasting.
 
 use std::collections::HashSet;
+use std::future::poll_fn;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 
 use beamline_node::{ErrorChain, Node, Pg, PgError, SendError};
 use beamline_proto::NodeName;
 use beamline_term::codec::Decoder;
 use beamline_term::{Atom, Binary, DecodeError, Pid, Term, atom};
 use bytes::Bytes;
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use crate::pool::{CloseGuard, group, supervise};
@@ -243,8 +244,17 @@ impl PubSub {
     ) -> Result<(), PubSubError> {
         let message = forward_to_local(topic, message, dispatcher)?;
         self.deliver(&message);
-        let sent = join_all(self.remote_workers(topic).iter().map(|pid| self.send(pid, &message))).await;
-        sent.into_iter().collect()
+        // Send concurrently, so that a node with a full queue does not delay the others.
+        let workers = self.remote_workers(topic);
+        let mut sends: Vec<_> = workers.iter().map(|pid| Box::pin(self.send(pid, &message))).collect();
+        let mut error = None;
+        poll_fn(|context| {
+            sends.retain_mut(|send| {
+                send.as_mut().poll(context).map(|sent| error = error.take().or(sent.err())).is_pending()
+            });
+            if sends.is_empty() { Poll::Ready(error.take().map_or(Ok(()), Err)) } else { Poll::Pending }
+        })
+        .await
     }
 
     /// Returns the worker on each remote node that receives broadcasts for `topic`.

@@ -17,7 +17,7 @@ pub fn long_host() -> Option<String> {
 }
 
 fn full_host() -> String {
-    let host = gethostname::gethostname().to_string_lossy().into_owned();
+    let host = hostname::get().unwrap_or_default().to_string_lossy().into_owned();
     if host.contains('.') {
         return host;
     }

@@ -134,6 +134,6 @@ fn guest_host(peer: &NodeName, local_ip: IpAddr) -> String {
     if peer.is_long() {
         return local_ip.to_string();
     }
-    let name = gethostname::gethostname().to_string_lossy().into_owned();
+    let name = hostname::get().unwrap_or_default().to_string_lossy().into_owned();
     name.split('.').next().filter(|name| !name.is_empty()).unwrap_or("guest").to_owned()
 }
