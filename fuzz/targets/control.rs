@@ -1,4 +1,4 @@
-//! Decodes arbitrary bytes as a control message. Checks that decoded signals round-trip, that the call fast path agrees
+//! Decodes arbitrary bytes as a control message. Checks that decoded signals round-trip, that the fast paths agree
 //! with the full decoder, and that replies go to the caller.
 #![no_main]
 
@@ -76,6 +76,14 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         Ok(Some(Frame::Message(other))) => assert_eq!(Some(other), message),
         _ => assert!(message.is_none()),
     }
+    let sender = message.as_ref().and_then(|message| match &message.control {
+        Control::Send { from: Some(from), .. } | Control::RegSend { from, .. } => Some(from),
+        control => control.required_sender(),
+    });
+    let peer = sender.map_or(&own, Pid::origin);
+    let mut reader = Reader::new(Flags::OFFERED, 1 << 20, framed(&[131, 68, 0], data)).between(&own, peer);
+    let is_inbound = reader.offer_inbound(|_| true);
+    assert!(!is_inbound || sender.is_some(), "the fast path accepted a signal that the full decoder rejects");
     let Some(message) = message else { return };
     let mut out = Vec::new();
     frame::write(&mut out, Flags::OFFERED, &message.control, |out| out.extend_from_slice(&message.payload))

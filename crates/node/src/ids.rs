@@ -96,8 +96,13 @@ impl IdAllocator {
 
     /// Returns a pid's number, if this incarnation created it.
     pub(crate) fn number_of_pid(&self, pid: &Pid) -> Option<u64> {
-        (*pid.origin() == self.origin).then(|| u64::from(pid.id()) | u64::from(pid.serial()) << 32)
+        (*pid.origin() == self.origin).then(|| pid_number(pid.id(), pid.serial()))
     }
+}
+
+/// Returns the number of the local pid with this ID and serial.
+pub(crate) fn pid_number(id: u32, serial: u32) -> u64 {
+    u64::from(id) | u64::from(serial) << 32
 }
 
 /// The number of references that a thread allocates at a time.
@@ -111,6 +116,9 @@ pub(crate) struct NumberHasher(u64);
 /// The builder for [`NumberHasher`].
 pub(crate) type BuildNumberHasher = BuildHasherDefault<NumberHasher>;
 
+/// This many consecutive numbers get adjacent slots. They tend to be used together, and then share cache lines.
+const NEIGHBOURS: u64 = 8;
+
 impl Hasher for NumberHasher {
     fn write(&mut self, bytes: &[u8]) {
         for byte in bytes {
@@ -120,8 +128,9 @@ impl Hasher for NumberHasher {
 
     fn write_u64(&mut self, number: u64) {
         // Fibonacci hashing. The high bits are the best, but hash tables use both the high and the low bits.
-        let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        self.0 = spread ^ (spread >> 32);
+        let spread = (number / NEIGHBOURS).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let offset = number % NEIGHBOURS;
+        self.0 = ((spread ^ (spread >> 32)) & !(NEIGHBOURS - 1)) ^ offset ^ (offset << 61);
     }
 
     fn finish(&self) -> u64 {

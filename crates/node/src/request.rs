@@ -20,18 +20,20 @@ impl Request {
     /// # Errors
     /// Returns the message unchanged if it is not a call.
     pub fn from_term(message: Term) -> Result<Request, Term> {
-        Request::parse_tagged("$gen_call", &message).ok_or(message)
+        Request::parse_tagged("$gen_call", message)
     }
 
-    /// Parses a `{Marker, {From, Tag}, Body}` message.
-    pub(crate) fn parse_tagged(expected: &str, message: &Term) -> Option<Request> {
-        if let Some([marker, from, body]) = message.as_tuple()
+    /// Parses a `{Marker, {From, Tag}, Body}` message, or returns it unchanged.
+    pub(crate) fn parse_tagged(expected: &str, mut message: Term) -> Result<Request, Term> {
+        if let Term::Tuple(elements) = &mut message
+            && let [marker, Term::Tuple(from), body] = &mut **elements
             && marker.is_atom(expected)
-            && let Some([Term::Pid(from), tag]) = from.as_tuple()
+            && let [Term::Pid(from), tag] = &mut **from
         {
-            return Some(Request { from: from.clone(), tag: tag.clone(), body: body.clone() });
+            let take = |term| std::mem::replace(term, Term::Integer(0));
+            return Ok(Request { from: from.clone(), tag: take(tag), body: take(body) });
         }
-        None
+        Err(message)
     }
 }
 

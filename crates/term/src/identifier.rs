@@ -169,17 +169,17 @@ impl Port {
 /// A unique reference, also used as the address of a process alias.
 ///
 /// As in Erlang, references are ordered by node first, then by their words from last to first.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Reference(Words);
 
 /// The storage of a reference. Almost all references have at most three words, which are stored inline.
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 enum Words {
     Inline { words: [u32; 3], length: u8, origin: Origin },
     Heap(Arc<HeapWords>),
 }
 
-#[derive(PartialEq, Eq, Hash)]
+#[derive(PartialEq, Eq)]
 struct HeapWords {
     words: [u32; Reference::MAX_WORDS],
     length: u8,
@@ -203,6 +203,7 @@ impl Reference {
     ///
     /// # Errors
     /// Fails if there are more than five words.
+    #[inline]
     pub fn at(origin: &Origin, words: &[u32]) -> Result<Reference, ReferenceError> {
         let (length, origin) = (words.len() as u8, origin.clone());
         if let Some(words) = padded(words) {
@@ -244,6 +245,21 @@ impl Reference {
             Words::Inline { origin, .. } => origin,
             Words::Heap(heap) => &heap.origin,
         }
+    }
+}
+
+impl Hash for Reference {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match &self.0 {
+            // Every server call hashes its monitor twice, so pass the numbers in one piece.
+            Words::Inline { words, origin, .. } => {
+                let numbers =
+                    words.iter().fold(u128::from(origin.creation().0), |all, word| all << 32 | u128::from(*word));
+                state.write_u128(numbers);
+            }
+            Words::Heap(heap) => (heap.words, heap.origin.creation()).hash(state),
+        }
+        self.node().hash(state);
     }
 }
 

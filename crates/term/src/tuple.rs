@@ -1,6 +1,6 @@
 //! Tuples.
 
-use std::ops::Deref;
+use std::ops::{Deref, DerefMut};
 
 use crate::free::free_children;
 use crate::{Term, clone};
@@ -25,6 +25,12 @@ impl Deref for Tuple {
     type Target = [Term];
     fn deref(&self) -> &[Term] {
         &self.0
+    }
+}
+
+impl DerefMut for Tuple {
+    fn deref_mut(&mut self) -> &mut [Term] {
+        &mut self.0
     }
 }
 

@@ -14,6 +14,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use beamline_proto::NodeName;
+use beamline_term::codec::encode;
 use beamline_term::{Pid, Reference, Term};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -286,7 +287,10 @@ impl Process {
     /// If the send queue to the caller's node is full, the reply is buffered. When too much is buffered, the next
     /// receive waits until it has been sent.
     pub fn reply(&self, request: &Request, reply: impl Into<Term>) {
-        self.processes().reply(&self.state, &request.from, &request.tag, &encoded(&reply.into()));
+        // `encoded` would allocate again to make the bytes shareable.
+        let mut out = Vec::with_capacity(64);
+        encode::term(&mut out, &reply.into());
+        self.processes().reply(&self.state, &request.from, &request.tag, &out);
     }
 
     /// Creates an alias: a reference that delivers messages to this process until it is deactivated.

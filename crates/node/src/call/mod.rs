@@ -21,7 +21,7 @@ pub(crate) use self::refuse::refuse_server_call;
 use self::running::RunningCalls;
 pub(crate) use self::running::{CallPermit, InFlightCall};
 pub use self::serve::Spawned;
-pub(crate) use self::server::ServerCall;
+pub(crate) use self::server::{MonitorGuard, ServerCall};
 use self::spawn_on::PendingSpawns;
 pub use self::spawn_on::SpawnOn;
 use crate::connection::{Connection, Connections};

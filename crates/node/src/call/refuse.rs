@@ -24,7 +24,7 @@ pub(crate) fn refuse_server_call(
     }
     let Some((from, reference)) = server_call(message) else { return false };
     let line = ConnectionRef(Arc::clone(connection));
-    if process.with(|state| state.links.unwatched(&reference, Some(&line))) != Some(true) {
+    if !process.remove_remote_monitor(&line, &reference) {
         return false;
     }
     let down = Control::MonitorExit { from: to, to: from, reference };

@@ -20,7 +20,7 @@ use super::arguments::arity;
 use super::deadline::{CallDeadline, sweep_deadline};
 use super::server::{self, LocalServerCall, ServerCall};
 use super::spawn_on::require_spawn_support;
-use crate::connection::{Closed, Connection, EnqueueError};
+use crate::connection::{Closed, Connection, EnqueueError, yield_for};
 use crate::erpc::{self, ErpcResult};
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
@@ -317,6 +317,7 @@ impl Request {
         arguments: Bytes,
         deadline: &CallDeadline,
     ) -> Result<Bytes, CallError> {
+        yield_for(arguments.len()).await;
         let connection = self.connection().await?;
         require_spawn_support(&connection)?;
         let calls = &*self.calls;

@@ -11,7 +11,7 @@ use beamline_term::{Pid, Reference, Term};
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::connection::Connection;
+use crate::connection::{Connection, SignalBatch};
 use crate::destination::Destination;
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
@@ -44,7 +44,7 @@ impl ServerCall {
         let message = Envelope { from: &from, to: server.into() }.to_control();
         let mut payload = Vec::with_capacity(request.len() + CALL_OVERHEAD);
         write_call(&mut payload, &from, &reference, request);
-        let batch = connection.batch();
+        let batch = SignalBatch::new(&*connection);
         let sent = connection.send(&monitor, |_| {}).and_then(|()| connection.send_bytes(&message, &payload.into()));
         drop(batch);
         sent.map_err(|error| CallError::Arguments(Error::message(ErrorChain(&error))))?;
@@ -54,13 +54,19 @@ impl ServerCall {
 
     /// Waits for the reply. Fails if the server exits, its node disconnects or the deadline passes. `after` is the
     /// timeout to report in the error.
-    pub(crate) async fn reply(mut self, after: Duration) -> Result<Bytes, CallError> {
+    pub(crate) async fn reply(self, after: Duration) -> Result<Bytes, CallError> {
+        self.reply_and_monitor(after).await.0
+    }
+
+    /// Like [`ServerCall::reply`], but lets the caller choose when to remove the monitor, if it still exists.
+    pub(crate) async fn reply_and_monitor(
+        mut self,
+        after: Duration,
+    ) -> (Result<Bytes, CallError>, Option<MonitorGuard>) {
         let outcome = (&mut self.pending).await;
-        let node = self.guard.connection.peer.name.clone();
-        if outcome.ends_monitor() {
-            self.guard.disarm();
-        }
-        into_reply(outcome, node, after)
+        let node = self.guard.peer().clone();
+        self.guard.control.take_if(|_| outcome.ends_monitor());
+        (into_reply(outcome, node, after), Some(self.guard).filter(|guard| guard.control.is_some()))
     }
 }
 
@@ -146,14 +152,21 @@ impl Drop for LocalMonitorGuard<'_> {
 }
 
 /// A guard that removes the monitor of a remote server call when the call completes or is cancelled.
-struct MonitorGuard {
+pub(crate) struct MonitorGuard {
     connection: Arc<Connection>,
     control: Option<Control>,
 }
 
 impl MonitorGuard {
-    fn disarm(mut self) {
-        self.control = None;
+    pub(crate) fn peer(&self) -> &NodeName {
+        &self.connection.peer.name
+    }
+
+    /// Removes the monitor without handing the write to the writer task.
+    pub(crate) fn remove_now(mut self) {
+        if let Some(control) = self.control.take() {
+            let _ = self.connection.send(&control, |_| {});
+        }
     }
 }
 

@@ -53,7 +53,7 @@ pub use self::connections::NodeSet;
 pub(crate) use self::cookies::Cookies;
 pub(crate) use self::dependents::Dependents;
 pub(crate) use self::handler::{ConnectionHandler, FRAMES_PER_YIELD, FrameCounts, ReadState};
-pub(crate) use self::send::{EnqueueError, OwnedWaitingReply, payload, yield_for};
+pub(crate) use self::send::{EnqueueError, OwnedWaitingReply, SignalBatch, payload, yield_for};
 pub(crate) use self::table::ConnectIntent;
 pub use self::tick_time::{TickTime, TickTimeChange};
 

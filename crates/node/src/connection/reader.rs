@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use beamline_proto::frame::Reader;
+use beamline_term::Origin;
 use bytes::BytesMut;
 use tokio::io::AsyncReadExt;
 use tokio::task::coop::unconstrained;
@@ -29,7 +30,8 @@ pub(super) async fn run(
 ) -> DownReason {
     let buffer_len = buffer.len();
     let frames = Reader::new(connection.peer.flags, context.limits().max_message, buffer);
-    let frames = frames.with_total_limit(context.limits().max_backlog()).for_node(context.ids().origin());
+    let peer = Origin::new(connection.peer.name.to_atom(), connection.peer.creation);
+    let frames = frames.with_total_limit(context.limits().max_backlog()).between(context.ids().origin(), &peer);
     let mut state = ReadState { frames, wakers: Vec::new(), held: None };
     let mut backpressure = Backpressure::default();
     let (mut bytes_read, mut bytes_since_yield) = (buffer_len, 0);

@@ -91,7 +91,6 @@ impl Drop for SendTicket<'_> {
 impl Connection {
     /// Queues a message, waiting for capacity if necessary. It will be written unless the connection closes.
     pub(crate) async fn deliver(&self, control: &Control, payload: &Payload) -> Result<(), EnqueueError> {
-        yield_for(payload.len()).await;
         if !control.is_supported(self.peer.flags) {
             return Ok(());
         }
@@ -318,12 +317,6 @@ impl Connection {
         size > set_aside && drawn + size > reserve / 2
     }
 
-    /// Holds back the following signals until the guard is dropped, so that they go out in one write.
-    pub(crate) fn batch(&self) -> SignalBatch<'_> {
-        self.lock().cork();
-        SignalBatch(self)
-    }
-
     fn push_urgent(&self, push: impl FnOnce(&mut SendState) -> Result<(), FrameError>) -> Result<(), FrameError> {
         let mut state = self.lock();
         if state.closed {
@@ -345,10 +338,17 @@ impl Connection {
     }
 }
 
-/// A guard that combines signals into one write.
-pub(crate) struct SignalBatch<'a>(&'a Connection);
+/// A guard that holds back a connection's signals until it is dropped, so that they go out in one write.
+pub(crate) struct SignalBatch<C: Deref<Target = Connection>>(C);
 
-impl Drop for SignalBatch<'_> {
+impl<C: Deref<Target = Connection>> SignalBatch<C> {
+    pub(crate) fn new(connection: C) -> SignalBatch<C> {
+        connection.lock().cork();
+        SignalBatch(connection)
+    }
+}
+
+impl<C: Deref<Target = Connection>> Drop for SignalBatch<C> {
     fn drop(&mut self) {
         let next = self.0.lock().uncork();
         self.0.start_write(next);

@@ -10,6 +10,7 @@ use beamline_term::Reference;
 use beamline_term::codec::Decoder;
 use bytes::Bytes;
 
+use super::inbound::InboundHandler;
 use crate::call::{Calls, refuse_server_call, serve};
 use crate::connection::{Connection, FRAMES_PER_YIELD, FrameCounts, ReadState};
 use crate::destination::Destination;
@@ -32,6 +33,7 @@ pub(super) fn handle_frames(
         handle_message(calls, connection, *message, &mut None).map_err(violation)?;
     }
     let (mut count, mut ticks, mut clock, mut completer) = (0, 0, None, calls.processes().pending_calls().completer());
+    let mut inbound = None;
     while count + ticks < FRAMES_PER_YIELD {
         if let Some(reply) = frames.next_reply()
             && handle_reply(calls, reply, &mut completer, wakers)
@@ -46,6 +48,14 @@ pub(super) fn handle_frames(
             continue;
         }
         completer.release();
+        if frames.offer_inbound(|signal| {
+            inbound.get_or_insert_with(|| InboundHandler::new(connection)).handle(calls, signal).is_some()
+        }) {
+            (count, clock) = (count + 1, None);
+            continue;
+        }
+        // Any other signal can change a name.
+        inbound = None;
         let message = match frames.next_frame() {
             Ok(Some(Frame::Message(message))) => message,
             // Borrow it in place. A move would stall until the CPU has finished storing it.

@@ -5,6 +5,7 @@ mod calls;
 mod connections;
 mod dispatch;
 mod drain;
+mod inbound;
 mod processes;
 mod renewal;
 mod running;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use beamline_proto::control::{Control, Target};
 use beamline_proto::links::Watcher;
 use beamline_term::codec::encode;
-use beamline_term::{Pid, Reference};
+use beamline_term::{Atom, Pid, Reference};
 use bytes::Bytes;
 
 use super::linked::ConnectionRef;
@@ -13,6 +13,28 @@ use super::message::reason;
 use super::{Message, Outcome, ProcessState, Processes};
 use crate::connection::Connection;
 use crate::destination::Destination;
+
+impl ProcessState {
+    /// Adds a peer's monitor. `name` is the name that the peer used, if any. Returns `None` if the process has exited.
+    pub(crate) fn add_remote_monitor(
+        &self,
+        line: &ConnectionRef,
+        from: Pid,
+        name: Option<Atom>,
+        reference: Reference,
+    ) -> Option<()> {
+        self.with(|state| {
+            if state.attach(line, self.number) {
+                state.links.watched(reference, Watcher { pid: from, name, line: Some(line.clone()) });
+            }
+        })
+    }
+
+    /// Removes a peer's monitor, and returns whether it existed.
+    pub(crate) fn remove_remote_monitor(&self, line: &ConnectionRef, reference: &Reference) -> bool {
+        self.with(|state| state.links.unwatched(reference, Some(line))) == Some(true)
+    }
+}
 
 impl Processes {
     pub(crate) fn handle_link(&self, connection: &Arc<Connection>, from: Pid, to: Pid) {
@@ -87,14 +109,8 @@ impl Processes {
     pub(crate) fn handle_monitor(&self, connection: &Arc<Connection>, from: Pid, to: Target, reference: Reference) {
         let line = ConnectionRef(Arc::clone(connection));
         let (process, name) = self.target(&to);
-        let watched = process.and_then(|process| {
-            process.with(|state| {
-                if state.attach(&line, process.number) {
-                    let watcher = Watcher { pid: from.clone(), name, line: Some(line) };
-                    state.links.watched(reference.clone(), watcher);
-                }
-            })
-        });
+        let watched =
+            process.and_then(|process| process.add_remote_monitor(&line, from.clone(), name, reference.clone()));
         if watched.is_none() {
             let exit = Control::MonitorExit { from: to, to: from, reference };
             let _ = connection.send(&exit, |out| encode::atom_str(out, "noproc"));
@@ -103,9 +119,7 @@ impl Processes {
 
     pub(crate) fn handle_demonitor(&self, connection: &Arc<Connection>, to: &Target, reference: &Reference) {
         let line = ConnectionRef(Arc::clone(connection));
-        let unwatch = |process: Arc<ProcessState>| {
-            process.with(|state| state.links.unwatched(reference, Some(&line))) == Some(true)
-        };
+        let unwatch = |process: Arc<ProcessState>| process.remove_remote_monitor(&line, reference);
         let found = self.target(to).0.is_some_and(unwatch);
         // The name has moved to another process. Its previous owner is among the processes registered with this
         // connection.

@@ -115,6 +115,11 @@ impl Message {
         Message { payload: detached(payload) }
     }
 
+    /// Like [`Message::from_peer`], for a borrowed payload. Returns `None` if it is too large to copy.
+    pub(crate) fn copy_if_small(payload: &[u8]) -> Option<Message> {
+        (payload.len() < COPY_THRESHOLD).then(|| Message { payload: Bytes::copy_from_slice(payload) })
+    }
+
     pub(crate) fn from_term(term: &Term) -> Message {
         Message { payload: encoded(term) }
     }

@@ -42,9 +42,9 @@ impl Processes {
             }
         };
         let envelope = Envelope { from: &from.pid, to: recipient };
+        yield_for(message.len()).await;
         let payload = match message.into_buffer() {
             Ok(buffer) => {
-                yield_for(buffer.len()).await;
                 let write = |out: &mut Vec<u8>| out.extend_from_slice(&buffer);
                 if !from.has_pending_signals()
                     && self.connections.with(node, |it| it.try_deliver(&envelope, buffer.len(), write)).is_some()

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use beamline_term::{Atom, Pid};
 
 use super::ProcessState;
-use crate::ids::BuildNumberHasher;
+use crate::ids::{BuildNumberHasher, pid_number};
 
 #[derive(Default)]
 pub(crate) struct ProcessTable {
@@ -62,6 +62,12 @@ impl ProcessTable {
 
     pub(super) fn get(&self, number: u64) -> Option<Arc<ProcessState>> {
         self.processes.pin().get(&number).cloned()
+    }
+
+    /// Runs `work` on the process with this pid ID and serial, which is cheaper than sharing it.
+    #[inline]
+    pub(crate) fn with<T>(&self, id: u32, serial: u32, work: impl FnOnce(&ProcessState) -> Option<T>) -> Option<T> {
+        work(self.processes.pin().get(&pid_number(id, serial))?)
     }
 
     pub(crate) fn count(&self) -> usize {

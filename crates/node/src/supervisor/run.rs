@@ -115,9 +115,10 @@ async fn handle_message(
         return Ok(children.exited(me, &exit.from, &exit.reason).await.unwrap_or(Outcome::Done));
     }
     let Ok(term) = message.term() else { return Ok(Outcome::Done) };
-    if let Some(request) = Request::parse_tagged("system", &term) {
-        return system.handle(me, None, &request).map_or(Ok(Outcome::Done), Err);
-    }
+    let term = match Request::parse_tagged("system", term) {
+        Ok(request) => return system.handle(me, None, &request).map_or(Ok(Outcome::Done), Err),
+        Err(term) => term,
+    };
     if let Ok(request) = Request::from_term(term) {
         let reply = handle_call(me, children, &request.body).await;
         me.reply(&request, reply);

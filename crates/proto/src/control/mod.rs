@@ -8,6 +8,7 @@ mod caller;
 mod decode;
 mod encode;
 mod execute;
+mod inbound;
 mod order;
 mod reply;
 mod signal;
@@ -21,6 +22,8 @@ pub use caller::{CallRequest, Caller};
 pub(crate) use decode::Head;
 pub use encode::PayloadPosition;
 pub use execute::Execute;
+pub(crate) use inbound::InboundParser;
+pub use inbound::{Inbound, LocalTarget};
 pub(crate) use reply::ReferencePrefix;
 pub use signal::{Down, Envelope, MonitorChange, Recipient, Signal, Spawn, Started};
 

@@ -9,7 +9,7 @@ use super::fragment::{CONTINUATION_HEADER_LEN, FRAGMENT_SIZE, Reassembly};
 use super::pool::BufferPool;
 use super::reply::{AliasMessage, Reply};
 use super::{Form, Frame, FrameError};
-use crate::control::{Execute, Message, ReferencePrefix};
+use crate::control::{Execute, Inbound, InboundParser, Message, ReferencePrefix};
 use crate::flags::Flags;
 
 /// Frames of at least this size get a dedicated buffer, unless they fit in the read buffer.
@@ -51,6 +51,7 @@ pub struct Reader {
     pool: BufferPool,
     /// Identifies replies to the local node, if the fast paths are enabled.
     pub(super) reference_prefix: Option<ReferencePrefix>,
+    inbound: Option<InboundParser>,
 }
 
 /// A partly received frame that is being read directly into its final buffer.
@@ -85,6 +86,7 @@ impl Reader {
             body: None,
             pool,
             reference_prefix: None,
+            inbound: None,
         }
     }
 
@@ -102,6 +104,12 @@ impl Reader {
     #[must_use]
     pub fn for_node(self, origin: &Origin) -> Reader {
         Reader { reference_prefix: Some(ReferencePrefix::new(origin)), ..self }
+    }
+
+    /// Like [`Reader::for_node`], and also enables [`Reader::offer_inbound`] for the signals of `peer`.
+    #[must_use]
+    pub fn between(self, local: &Origin, peer: &Origin) -> Reader {
+        Reader { inbound: Some(InboundParser::new(local, peer)), ..self.for_node(local) }
     }
 
     /// Returns true if no part of any message is buffered.
@@ -179,7 +187,7 @@ impl Reader {
     /// Returns the next frame if it is complete and is a reply to one of this node's requests.
     #[inline]
     pub fn next_reply(&mut self) -> Option<Reply<'_>> {
-        let (prefix, body) = self.peek_plain_frame(ReferencePrefix::REPLIES)?;
+        let (prefix, body) = self.peek_plain_frame(ReferencePrefix::REPLIES, |reader| &reader.reference_prefix)?;
         let (reply, frame) = (prefix.parse_reply(body)?, BODY_OFFSET + body.len());
         Some(Reply { reader: self, frame, reason: reply.reason.map(|start| BODY_OFFSET + start), words: reply.words })
     }
@@ -187,14 +195,33 @@ impl Reader {
     /// Returns the next frame if it is complete and is a message to one of this node's aliases, as servers send them.
     #[inline]
     pub fn next_alias_message(&mut self) -> Option<AliasMessage<'_>> {
-        let (prefix, body) = self.peek_plain_frame(ReferencePrefix::ALIAS_MESSAGES)?;
+        let (prefix, body) =
+            self.peek_plain_frame(ReferencePrefix::ALIAS_MESSAGES, |reader| &reader.reference_prefix)?;
         let ((words, start), frame) = (prefix.parse_alias_message(body)?, BODY_OFFSET + body.len());
         Some(AliasMessage { reader: self, frame, payload: BODY_OFFSET + start, words })
     }
 
-    /// Returns the body of the next frame, if it has one of these operations and the fast paths can read it.
+    /// Passes the next frame to `handle` if it is a complete [`Inbound`] signal. Consumes the frame and returns true if
+    /// `handle` does. Otherwise [`Reader::next_frame`] returns the frame as an ordinary message.
     #[inline]
-    fn peek_plain_frame(&mut self, operations: [u8; 2]) -> Option<(&ReferencePrefix, &[u8])> {
+    pub fn offer_inbound(&mut self, handle: impl FnOnce(Inbound<'_>) -> bool) -> bool {
+        let Some((parser, body)) = self.peek_plain_frame(InboundParser::OPERATIONS, |reader| &reader.inbound) else {
+            return false;
+        };
+        let (frame, is_handled) = (BODY_OFFSET + body.len(), parser.parse(body).is_some_and(handle));
+        if is_handled {
+            self.buffer.advance(frame);
+        }
+        is_handled
+    }
+
+    /// Returns a fast path's parser and the body of the next frame, if it has one of these operations.
+    #[inline]
+    fn peek_plain_frame<P, const N: usize>(
+        &mut self,
+        operations: [u8; N],
+        parser: impl FnOnce(&Reader) -> &Option<P>,
+    ) -> Option<(&P, &[u8])> {
         // Every frame passes through here, so reject most of them by a single byte.
         if !operations.contains(self.buffer.get(BODY_OFFSET + ReferencePrefix::OPERATION)?) || self.body.is_some() {
             return None;
@@ -205,7 +232,7 @@ impl Reader {
         if self.form != Form::Header || length.saturating_add(self.reassembly.buffered()) > self.limit {
             return None;
         }
-        Some((self.reference_prefix.as_ref()?, after.get(..length)?.strip_prefix(PLAIN_HEADER)?))
+        Some((parser(self).as_ref()?, after.get(..length)?.strip_prefix(PLAIN_HEADER)?))
     }
 
     /// Returns the next frame, or `None` if more bytes are needed.

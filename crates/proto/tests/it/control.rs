@@ -1,6 +1,8 @@
 //! Tests for control messages: the exact bytes of each form, and round trips.
 
-use beamline_proto::control::{Caller, Control, ControlError, Message, Signal, SpawnOptions, SpawnRequest, Target};
+use beamline_proto::control::{
+    Caller, Control, ControlError, Inbound, LocalTarget, Message, Signal, SpawnOptions, SpawnRequest, Target,
+};
 use beamline_proto::flags::Flags;
 use beamline_proto::frame::{Frame, FrameError, Reader, TICK, write, write_reply};
 use beamline_term::codec::{Decoder, encode};
@@ -14,6 +16,21 @@ fn read(flags: Flags, bytes: &[u8]) -> Result<Message, FrameError> {
         Some(Frame::Message(message)) => Ok(message),
         other => panic!("expected a message, got {other:?}"),
     }
+}
+
+/// Converts a fully decoded signal to the form that the fast path returns on the node `local`.
+fn inbound<'a>(Message { control, payload }: &'a Message, local: &Origin) -> Option<Inbound<'a>> {
+    let target = |target| match target {
+        Target::Pid(pid) => (pid.origin() == local).then(|| LocalTarget::Pid { id: pid.id(), serial: pid.serial() }),
+        Target::Name(name) => Some(LocalTarget::Name(name)),
+    };
+    Some(match control.clone() {
+        Control::Send { to, .. } => Inbound::Message { to: target(Target::Pid(to))?, payload },
+        Control::RegSend { to, .. } => Inbound::Message { to: LocalTarget::Name(to), payload },
+        Control::Monitor { from, to, reference } => Inbound::Monitor { from, to: target(to)?, reference },
+        Control::Demonitor { to, reference, .. } => Inbound::Demonitor { to: target(to)?, reference },
+        _ => return None,
+    })
 }
 
 /// Builds a frame from a control tuple and a payload, and decodes it.
@@ -413,6 +430,41 @@ proptest! {
             prop_assert_eq!(message.parts(), Some((&encoded[..], &expected.payload[..])));
             prop_assert_eq!(message.into_payload(), expected.payload);
             prop_assert_eq!(reader.next_frame(), Ok(Some(Frame::Tick)));
+        }
+    }
+
+    #[test]
+    fn inbound_fast_path_matches_the_full_decoder(
+        (from, to, name) in (any_pid(), any_pid(), any_atom()),
+        (kind, by_name, words) in (0..3, any::<bool>(), prop::collection::vec(any::<u32>(), 3..=5)),
+        change in any::<Option<(usize, u8)>>(),
+    ) {
+        let reference = Reference::at(from.origin(), &words).unwrap();
+        let target = if by_name { Target::Name(name.clone()) } else { Target::Pid(to.clone()) };
+        let control = match kind {
+            0 if by_name => Control::RegSend { from: from.clone(), to: name },
+            0 => Control::Send { from: Some(from.clone()), to: to.clone() },
+            1 => Control::Monitor { from: from.clone(), to: target, reference },
+            _ => Control::Demonitor { from: from.clone(), to: target, reference },
+        };
+        let mut out = Vec::new();
+        write(&mut out, Flags::OFFERED, &control, |out| encode::atom_str(out, "hi")).unwrap();
+        if let Some((index, byte)) = change {
+            let index = 4 + index % (out.len() - 4);
+            out[index] = byte;
+        }
+        let expected = read(Flags::OFFERED, &out).ok();
+        out.extend_from_slice(&TICK);
+        let mut reader = Reader::new(Flags::OFFERED, 1 << 20, BytesMut::from(&out[..])).between(to.origin(), from.origin());
+        prop_assert!(!reader.offer_inbound(|_| false), "a declined frame stays in the reader");
+        let is_handled = reader.offer_inbound(|signal| {
+            assert_eq!(Some(signal), expected.as_ref().and_then(|message| inbound(message, to.origin())));
+            true
+        });
+        if is_handled {
+            prop_assert_eq!(reader.next_frame(), Ok(Some(Frame::Tick)));
+        } else {
+            prop_assert!(change.is_some() || (kind > 0 && words.len() == 4));
         }
     }
 

@@ -3,13 +3,13 @@
 use std::sync::{Arc, OnceLock};
 
 use beamline_proto::NodeName;
-use beamline_proto::global::{Completion, LockId, Method};
+use beamline_proto::global::{CallFailure, CallId, Completion, LockId, Method};
 use beamline_term::{Pid, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::Resolve;
-use crate::call::Calls;
+use crate::call::{Calls, MonitorGuard};
 use crate::connection::Connections;
 use crate::context::NodeContext;
 use crate::function_name::FunctionName;
@@ -34,8 +34,9 @@ pub(crate) enum Input {
     Exclude(NodeName, Mark),
     /// A process cannot be monitored, because its node is not connected.
     MonitorFailed(Pid),
-    CallReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
-    RpcReplied(beamline_proto::global::CallId, Result<Term, beamline_proto::global::CallFailure>),
+    /// The outcome of a call, and its monitor if that still exists.
+    CallReplied(CallId, Result<Term, CallFailure>, Option<MonitorGuard>),
+    RpcReplied(CallId, Result<Term, CallFailure>),
     Request(Request, oneshot::Sender<Completion>),
     /// The audit asks for this node's state.
     Info(oneshot::Sender<Term>),

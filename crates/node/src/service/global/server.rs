@@ -17,9 +17,9 @@ use super::super::restart::{StopNode, stop_node_on_exit};
 use super::registry::{Input, Inputs, Request};
 use super::{NameRegistry, audit};
 use crate::actor::Process;
-use crate::call::{Call, Calls, ServerCall};
+use crate::call::{Call, Calls, MonitorGuard, ServerCall};
 use crate::cause::{Cause, ConnectError};
-use crate::connection::{ConnectIntent, Connections};
+use crate::connection::{ConnectIntent, Connections, SignalBatch};
 use crate::error::CallError;
 use crate::events::DownReason;
 use crate::function_name::FunctionName;
@@ -89,6 +89,8 @@ struct NameServer {
     core: global::Global,
     started: Instant,
     monitors: HashMap<Pid, Reference>,
+    /// The monitors of completed calls. Removing one would wake up the peer, so that waits for the next call to it.
+    spent_monitors: HashMap<NodeName, Vec<MonitorGuard>>,
     requests: HashMap<RequestId, oneshot::Sender<Completion>>,
     next_request: u64,
     cluster_changed: watch::Sender<()>,
@@ -113,6 +115,7 @@ impl NameServer {
             core: global::Global::new(config),
             started: Instant::now(),
             monitors: HashMap::new(),
+            spent_monitors: HashMap::new(),
             requests: HashMap::new(),
             next_request: 0,
             cluster_changed: watch::Sender::new(()),
@@ -152,6 +155,7 @@ impl NameServer {
             Input::NodeDown(node, on_purpose, mark) => {
                 self.cluster_changed.send_replace(());
                 self.messages_before(mark);
+                self.spent_monitors.remove(&node);
                 self.core.node_down(&node, on_purpose, self.started.elapsed());
             }
             Input::Exclude(node, mark) => {
@@ -162,7 +166,12 @@ impl NameServer {
             Input::ConnectFailed(node, reason) => self.core.connect_failed_because(&node, &reason, now),
             Input::ConnectedHidden(node) => self.core.connected_hidden(&node, now),
             Input::Disconnect(node) => self.core.disconnect_gracefully(&node, now),
-            Input::CallReplied(id, outcome) => self.core.reply(id, outcome, now),
+            Input::CallReplied(id, outcome, monitor) => {
+                if let Some(monitor) = monitor.filter(|monitor| self.is_member(monitor.peer())) {
+                    self.spent_monitors.entry(monitor.peer().clone()).or_default().push(monitor);
+                }
+                self.core.reply(id, outcome, now);
+            }
             Input::RpcReplied(id, outcome) => self.core.rpc_reply(id, outcome, now),
             Input::Info(sender) => drop(sender.send(self.core.info())),
             Input::Repair(node, message) if node == *self.registry.context().name() => self.core.message(&message, now),
@@ -174,6 +183,11 @@ impl NameServer {
                 self.request(id, request, now);
             }
         }
+    }
+
+    /// Returns whether the peer is connected and visible, so that its loss will be reported.
+    fn is_member(&self, peer: &NodeName) -> bool {
+        self.registry.connections().get(peer.as_atom()).is_some_and(|connection| !connection.is_hidden())
     }
 
     /// Handles the messages that arrived before a connection event.
@@ -228,8 +242,12 @@ impl NameServer {
     }
 
     fn apply_effects(&mut self) {
-        let mut is_changed = false;
+        let (mut is_changed, mut batches) = (false, Vec::new());
         while let Some(effect) = self.core.next_effect() {
+            // A monitor on a caller shares a write with the reply, so that the caller's node wakes up only once.
+            if let Effect::Monitor(pid) | Effect::Demonitor(pid) = &effect {
+                batches.extend(self.registry.connections().get(pid.node()).map(SignalBatch::new));
+            }
             match effect {
                 Effect::Name { name, pid } => {
                     is_changed = true;
@@ -332,24 +350,27 @@ impl NameServer {
     }
 
     /// Sends the request synchronously, because the locking protocol depends on the order.
-    fn call(&self, id: CallId, peer: &NodeName, from: Pid, request: &Term) {
+    fn call(&mut self, id: CallId, peer: &NodeName, from: Pid, request: &Term) {
         let registry = Arc::clone(&self.registry);
         let Some(connection) = registry.connections().get(peer.as_atom()) else {
-            return registry.notify(Input::CallReplied(id, Err(CallFailure::NodeDown)));
+            return registry.notify(Input::CallReplied(id, Err(CallFailure::NodeDown), None));
         };
+        let _batch = SignalBatch::new(Arc::clone(&connection));
+        self.spent_monitors.remove(peer).into_iter().flatten().for_each(MonitorGuard::remove_now);
         let mut body = Vec::new();
         encode::term(&mut body, request);
         match ServerCall::send(registry.processes(), connection, &Target::Name(NAME), from, &body, None) {
             Ok(call) => drop(self.registry.context().spawn(async move {
-                let reply = call.reply(Duration::MAX).await.and_then(|reply| {
+                let (reply, monitor) = call.reply_and_monitor(Duration::MAX).await;
+                let reply = reply.and_then(|reply| {
                     Decoder::new(&reply).term().map_err(|source| CallError::Answer {
                         node: registry.context().name().clone(),
                         source: source.into(),
                     })
                 });
-                registry.notify(Input::CallReplied(id, reply.map_err(|error| failure(&error))));
+                registry.notify(Input::CallReplied(id, reply.map_err(|error| failure(&error)), monitor));
             })),
-            Err(error) => registry.notify(Input::CallReplied(id, Err(failure(&error)))),
+            Err(error) => registry.notify(Input::CallReplied(id, Err(failure(&error)), None)),
         }
     }
 
