@@ -21,8 +21,8 @@ const IMAGES: [&str; 4] = ["beamline", "app-a", "app-b", "notebook"];
 const PROGRAMS: [(&str, &str); 4] =
     [("beamline", "beamline"), ("app_a", "app_a"), ("app_b", "app_b"), ("beamline", "beamline-with-web")];
 
-/// The crates that handle every message. They are optimised for speed, although the profile optimises for size. The
-/// `beamline` tool in an application image is rarely used, so all of it is optimised for size.
+/// The crates that the profile optimises for speed. The `beamline` tool in an application image is rarely used, so all
+/// of it is optimised for size.
 const HOT_PATH_CRATES: [&str; 6] = ["beamline-term", "beamline-proto", "beamline-node", "bytes", "papaya", "tokio"];
 
 /// The flags for static linking. Packing keeps the relocation table from taking up a megabyte.
@@ -162,9 +162,10 @@ fn build_programs(target: &str, context: &Path) -> Result<(), String> {
     let built = target_folder().join(target).join("image");
     // Build the tool separately, with fewer features. In an application image it is only used to query nodes.
     let tool = ["-p", "beamline", "--no-default-features", "--features", "beamline/tool"].map(str::to_owned);
+    let for_size = HOT_PATH_CRATES.map(|package| format!("--config=profile.image.package.{package}.opt-level='z'"));
+    let tool = [&tool[..], &for_size].concat();
     // Build everything else together, so that shared dependencies are compiled once.
     let rest = ["-p", "app_a", "-p", "app_b", "-p", "beamline", "--features", "beamline/cli"].map(str::to_owned);
-    let rest: Vec<String> = rest.into_iter().chain(hot_path_options()).collect();
     let (tool_programs, rest_programs) = PROGRAMS.split_at(1);
     for (packages, flags, programs) in [(&tool[..], &NO_UNWINDING[..], tool_programs), (&rest, &[], rest_programs)] {
         let mut build = cargo();
@@ -179,11 +180,6 @@ fn build_programs(target: &str, context: &Path) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-/// Returns the cargo options that optimise the message path for speed in the `image` profile.
-pub(crate) fn hot_path_options() -> impl Iterator<Item = String> {
-    HOT_PATH_CRATES.into_iter().map(|package| format!("--config=profile.image.package.{package}.opt-level=3"))
 }
 
 /// Adds the Dockerfile, user database and notebooks to the build context.

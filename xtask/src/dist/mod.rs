@@ -8,7 +8,7 @@ use std::path::{self, Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use self::platform::Platform;
-use crate::image::{STATIC_FLAGS, hot_path_options, io_error};
+use crate::image::{STATIC_FLAGS, io_error};
 use crate::run::{cargo, on_path, output, root, succeeds, target_folder};
 
 const USAGE: &str = "\
@@ -104,7 +104,7 @@ fn install_command(manifest: &Path, platform: Platform, is_tool: bool) -> Comman
     install.args(["install", "--locked", "--no-track", "--target", platform.triple]);
     install.arg("--path").arg(manifest.with_file_name("."));
     if is_tool {
-        install.args(["--profile=image", "--features=cli"]).args(hot_path_options());
+        install.args(["--profile=image", "--features=cli"]);
     } else {
         install.env("CARGO_PROFILE_RELEASE_STRIP", "true");
     }
