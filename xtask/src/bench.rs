@@ -6,9 +6,22 @@ use crate::run::{cargo, succeeds};
 
 const MANIFEST: &str = "bench/Cargo.toml";
 
-/// The network suites. If no suite is named, all of them run, followed by the term benchmarks.
-const SUITES: [&str; 11] =
-    ["calls", "mixed", "oneway", "tls", "connect", "memory", "mesh", "names", "processes", "pubsub", "costs"];
+/// The driver's suites. If no suite is named, all of them run, followed by the term benchmarks.
+const SUITES: [&str; 13] = [
+    "calls",
+    "mixed",
+    "oneway",
+    "tls",
+    "connect",
+    "memory",
+    "mesh",
+    "names",
+    "processes",
+    "pubsub",
+    "costs",
+    "structs",
+    "build",
+];
 
 /// Runs `bench [SUITE...] [OPTIONS]`.
 ///

@@ -1,19 +1,23 @@
 //! The `costs` suite: the instructions, atomic operations and allocations of a call, which do not depend on the machine.
 
 use crate::Error;
-use crate::peer::Testbed;
+use crate::peer::{Program, Testbed};
 use crate::results::ResultsSection;
 use crate::table::{Table, format_number};
 
 const CALLS: u32 = 12_800;
 
 /// Under Valgrind, no function is quick enough to run inline.
-const ROWS: [(&str, &str); 3] =
-    [("`call`, in a separate task", "erpc"), ("`call_server`", "gen_server"), ("`send` echo", "send")];
+const ROWS: [(&str, Program, &str); 4] = [
+    ("tokio, multiplexed", Program::Tokio, "echo"),
+    ("`call`, in a separate task", Program::Beamline, "erpc"),
+    ("`call_server`", Program::Beamline, "gen_server"),
+    ("`send` echo", Program::Beamline, "send"),
+];
 
 /// Runs both ends under Valgrind, and returns the three totals.
-fn count(testbed: &Testbed, kind: &str, calls: u32) -> Result<Vec<f64>, Error> {
-    let output = testbed.callgrind().args(["costs", kind, &calls.to_string()]).output()?;
+fn count(testbed: &Testbed, program: Program, kind: &str, calls: u32) -> Result<Vec<f64>, Error> {
+    let output = testbed.callgrind(program).args(["costs", kind, &calls.to_string()]).output()?;
     let text = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
     let totals = text.lines().filter_map(|line| line.split_once("Collected :").or(line.split_once("ready")));
     let totals: Vec<f64> = totals.flat_map(|(_, rest)| rest.split_whitespace().flat_map(str::parse)).collect();
@@ -27,9 +31,9 @@ pub fn costs(testbed: &Testbed, results: &mut ResultsSection) -> Result<(), Erro
     }
     let mut table =
         Table::new(&["per call, both ends, 64 callers", "instructions", "atomic operations", "allocations"]);
-    for (label, kind) in ROWS {
+    for (label, program, kind) in ROWS {
         // The difference between two runs leaves out starting and connecting.
-        let (short, long) = (count(testbed, kind, CALLS)?, count(testbed, kind, 2 * CALLS)?);
+        let (short, long) = (count(testbed, program, kind, CALLS)?, count(testbed, program, kind, 2 * CALLS)?);
         let each = short.iter().zip(long).map(|(short, long)| format_number((long - short) / f64::from(CALLS)));
         table.row(&[vec![label.to_owned()], each.collect()].concat());
     }

@@ -3,6 +3,7 @@
 //!
 //! `cargo xtask bench` builds and runs it. See `bench/README.md`.
 
+mod build;
 mod calls;
 mod costs;
 mod machine;
@@ -15,6 +16,7 @@ mod processes;
 mod pubsub;
 mod results;
 mod rounds;
+mod structs;
 mod table;
 mod tls;
 
@@ -38,6 +40,8 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   processes Starting a million processes, and a message around a ring
   pubsub    Broadcasts to 10 000 subscribers, compared with Phoenix.PubSub
   costs     Instructions, atomic operations and allocations per call
+  structs   Decoding into Rust structs, compared with OTP, eetf and erltf_serde
+  build     The first build of a small program, and the size of `app_a`
   terms     Encoding and decoding, compared with OTP, eetf and erltf
   serde     serde, compared with plain terms and erltf_serde
   all       All suites [default]
@@ -45,6 +49,23 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   --rounds N   Number of quiet rounds to take the median of [default: 5]
   --callers N  Numbers of concurrent callers for `calls` [default: 1,16,64,256]
   --quick      Run a smoke test: 2 short rounds with fewer sizes and callers";
+
+/// The suites, in the order of their sections in the results.
+const SUITES: [&str; 13] = [
+    "calls",
+    "costs",
+    "mixed",
+    "oneway",
+    "tls",
+    "connect",
+    "memory",
+    "processes",
+    "mesh",
+    "names",
+    "pubsub",
+    "structs",
+    "build",
+];
 
 /// The command-line options.
 pub struct Options {
@@ -86,8 +107,6 @@ fn main() -> ExitCode {
 }
 
 fn parse(arguments: &[String]) -> Result<(Vec<&'static str>, Options), String> {
-    const SUITES: [&str; 11] =
-        ["calls", "mixed", "oneway", "tls", "connect", "memory", "mesh", "names", "processes", "pubsub", "costs"];
     let mut options = Options { rounds: 5, callers: vec![1, 16, 64, 256], quick: false };
     let mut suites = Vec::new();
     let mut rest = arguments.iter();
@@ -131,6 +150,8 @@ fn run(suites: &[&'static str], options: &Options) -> Result<(), Error> {
             "processes" => processes::processes(&testbed, options, &mut section)?,
             "pubsub" => pubsub::pubsub(&testbed, options, &mut section)?,
             "costs" => costs::costs(&testbed, &mut section)?,
+            "structs" => structs::structs(options, &mut section)?,
+            "build" => build::build(&mut section)?,
             _ => mesh::mesh(&testbed, options, &mut section)?,
         }
         section.finish()?;

@@ -167,12 +167,12 @@ impl Testbed {
     }
 
     /// Builds a command that runs the Beamline rival under Callgrind, which also counts atomic operations.
-    pub fn callgrind(&self) -> Command {
+    pub fn callgrind(&self, program: Program) -> Command {
         let mut command = self.command("valgrind", None, Network::Loopback);
         command
             .args(["--tool=callgrind", "--collect-bus=yes"])
             .arg(format!("--callgrind-out-file={}", self.folder.join("callgrind.out").display()));
-        command.arg(self.binary(Program::Beamline));
+        command.arg(self.binary(program));
         command
     }
 

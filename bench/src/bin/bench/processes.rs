@@ -23,7 +23,7 @@ pub fn processes(testbed: &Testbed, options: &Options, results: &mut ResultsSect
     let count = if options.quick { 100_000 } else { 1_000_000 };
     let (start, ring) = (format!("starting {count}, s"), format!("a lap of {}, ms", count / 10));
     let (mut table, mut targets) = (Table::new(&["", &start, "bytes each", &ring]), Targets::new(false));
-    for (label, program) in [("Beamline", Program::Beamline), ("OTP", Program::Otp)] {
+    for (label, program) in [("tokio tasks", Program::Tokio), ("Beamline", Program::Beamline), ("OTP", Program::Otp)] {
         if !testbed.has(program, Network::Loopback) {
             continue;
         }

@@ -269,7 +269,7 @@ async fn mesh(name: &str) -> Result<(), Error> {
     loop {
         match read_line().await?.split_whitespace().collect::<Vec<_>>().as_slice() {
             [] => return Ok(()),
-            ["register", count] => print_result(registrations(&node, count.parse()?).await),
+            ["register", count] => print_result(tokio::spawn(registrations(node.clone(), count.parse()?)).await?),
             ["whereis", count] => print_result(lookups(&node, count.parse()?).await),
             ["subscribe", count] => {
                 bus = Some(pubsub::subscribe(&node, count.parse()?).await?);
@@ -294,7 +294,7 @@ async fn idle(mut process: Process) {
 }
 
 /// Registers names one at a time, each for a new process. Unregistering is not timed.
-async fn registrations(node: &Node, count: u64) -> Result<Report, Error> {
+async fn registrations(node: Node, count: u64) -> Result<Report, Error> {
     let started = Instant::now();
     let mut latencies = Vec::new();
     for number in 0..count {

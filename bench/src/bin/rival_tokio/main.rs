@@ -1,12 +1,16 @@
 //! The tokio baseline: many callers send numbered 20-byte requests over one connection, and both ends batch their
 //! writes. It has no names, terms, timeouts or processes, so it does the minimum possible work.
 
+#[path = "../terms/allocations.rs"]
+mod allocations;
+mod tasks;
+
 use std::collections::HashMap;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use beamline_bench::asynchronous::{self, Commands};
-use beamline_bench::protocol::{Command, Error, print_line, print_result};
+use beamline_bench::protocol::{Command, Error, Limit, Report, print_line, print_result};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,7 +20,25 @@ use tokio::sync::{Notify, oneshot};
 const FRAME: usize = 20;
 
 fn main() -> ExitCode {
-    asynchronous::main(serve, client)
+    asynchronous::main_with(serve, client, |arguments| async move {
+        match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
+            ["idle", count] => tasks::idle(count.parse()?).await,
+            ["ring", count] => tasks::ring(count.parse()?).await,
+            ["costs", _, count] => costs(count.parse()?),
+            _ => Err("expected `serve`, `client`, `idle`, `ring` or `costs`, with arguments".into()),
+        }
+    })
+}
+
+/// Runs a server and 64 callers on one thread, and prints `ready ALLOCATIONS`.
+fn costs(count: u64) -> Result<(), Error> {
+    tokio::task::block_in_place(|| {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let mux = runtime.block_on(async { connect(&serve().await?.0).await })?;
+        let (run, mut result) = (calls(mux, 64, Limit::Count(count)), Ok(()));
+        print_line(format_args!("ready {}", allocations::count(|| result = runtime.block_on(run).map(drop))));
+        result
+    })
 }
 
 async fn serve() -> Result<(String, ()), Error> {
@@ -76,8 +98,8 @@ impl Mux {
     }
 }
 
-async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
-    let stream = TcpStream::connect(&address).await?;
+async fn connect(address: &str) -> Result<Arc<Mux>, Error> {
+    let stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let (mut reader, mut writer) = stream.into_split();
     let mux = Arc::new(Mux::default());
@@ -111,17 +133,23 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
             buffer.reserve(64 << 10);
         }
     });
+    Ok(mux)
+}
+
+async fn calls(mux: Arc<Mux>, callers: usize, limit: Limit) -> Result<Report, Error> {
+    let call = move || {
+        let mux = Arc::clone(&mux);
+        async move { mux.call(42).await }
+    };
+    asynchronous::calls(callers, limit, call).await
+}
+
+async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
+    let mux = connect(&address).await?;
     print_line("ready");
     while let Some(command) = commands.next().await {
         print_result(match command {
-            Command::Calls { callers, limit, .. } => {
-                let mux = Arc::clone(&mux);
-                let call = move || {
-                    let mux = Arc::clone(&mux);
-                    async move { mux.call(42).await }
-                };
-                asynchronous::calls(callers, limit, call).await
-            }
+            Command::Calls { callers, limit, .. } => calls(Arc::clone(&mux), callers, limit).await,
             Command::OneWay { .. } | Command::Connect { .. } => Err("see rival_std".into()),
         });
     }

@@ -1,0 +1,63 @@
+//! The `build` suite: the first build of the library without features, and the size of `app_a`.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::Error;
+use crate::results::ResultsSection;
+use crate::table::{Bound, Table, Targets, format_number};
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// Runs `cargo build` in the repository. Returns the number of compiled crates and the CPU time in seconds.
+fn cargo_build(arguments: &[&str], target: &Path) -> Result<(usize, f64), Error> {
+    let before = children_cpu_time()?;
+    let mut cargo = Command::new("cargo");
+    cargo.args(["build", "--color=never"]).args(arguments).arg("--target-dir").arg(target);
+    let output = cargo.current_dir(ROOT).stdin(Stdio::null()).output()?;
+    let log = String::from_utf8_lossy(&output.stderr);
+    if !output.status.success() {
+        return Err(log.into());
+    }
+    Ok((log.matches(" Compiling ").count(), children_cpu_time()? - before))
+}
+
+/// Returns the CPU time of all child processes that have exited, in seconds.
+fn children_cpu_time() -> Result<f64, Error> {
+    let stat = fs::read_to_string("/proc/self/stat")?;
+    let (_, fields) = stat.rsplit_once(')').ok_or("cannot parse /proc/self/stat")?;
+    let ticks: f64 = fields.split_whitespace().skip(13).take(2).map(str::parse::<f64>).sum::<Result<_, _>>()?;
+    Ok(ticks / 100.0)
+}
+
+pub fn build(results: &mut ResultsSection) -> Result<(), Error> {
+    let (target, empty) = (Path::new(ROOT).join("target"), Path::new(ROOT).join("target/first-build"));
+    _ = fs::remove_dir_all(&empty);
+    let mut table = Table::new(&["first debug build", "crates", "CPU s"]);
+    let (crates, total) = cargo_build(&["-p", "beamline"], &empty)?;
+    let own =
+        ["term", "proto", "node", "cluster", "registry", "pubsub", "derive"].map(|name| format!("-pbeamline-{name}"));
+    Command::new("cargo")
+        .args(["clean", "--quiet", "--target-dir"])
+        .arg(&empty)
+        .args(own)
+        .current_dir(ROOT)
+        .status()?;
+    let (own_crates, own_time) = cargo_build(&["-p", "beamline"], &empty)?;
+    table.row(&["everything".to_owned(), crates.to_string(), format_number(total)]);
+    table.row(&["Beamline's own crates".to_owned(), own_crates.to_string(), format_number(own_time)]);
+    results.append(&table.finish());
+
+    cargo_build(&["--release", "-p", "app_a"], &target)?;
+    let (program, stripped) = (target.join("release/app_a"), empty.join("app_a"));
+    Command::new("strip").arg("-o").args([&stripped, &program]).status()?;
+    let megabytes = |path| fs::metadata(path).ok().map(|file| file.len() as f64 / 1e6);
+    let mut targets = Targets::new(false);
+    targets.check("first build, crates", Some(crates as f64), Bound::AtMost(90.0), Bound::AtMost(45.0));
+    targets.check("first build, CPU s", Some(total), Bound::AtMost(106.0), Bound::AtMost(53.0));
+    targets.check("`app_a`, MB", megabytes(&program), Bound::AtMost(170.0), Bound::AtMost(170.0));
+    targets.check("`app_a` stripped, MB", megabytes(&stripped), Bound::AtMost(24.0), Bound::AtMost(12.0));
+    results.append(&targets.finish());
+    Ok(fs::remove_dir_all(empty)?)
+}
