@@ -55,7 +55,11 @@ fn navigates_between_views(otp: Otp) {
     screen.wait_for(&format!("Distribution on {rust}"));
     screen.press("q");
     screen.wait_for_exit();
-    assert!(!screen.contents().contains("Distribution"), "{}", screen.contents());
+    // The terminal can still be reading the program's last output.
+    wait_until("the screen is restored", DEADLINE, || {
+        let contents = screen.contents();
+        if contents.contains("Distribution") { Err(contents) } else { Ok(()) }
+    });
 }
 
 for_each_otp!(; long: navigates_between_views);
