@@ -32,6 +32,9 @@ impl PidList {
 
     /// Removes each pid up to its count in `leaving` times `repeats`, and returns the removed pids.
     pub(super) fn take(&mut self, leaving: &HashMap<&Pid, usize>, repeats: usize) -> Vec<Pid> {
+        if leaving.len() > CHUNK_LEN.max(self.pids.len() / 8) {
+            return self.take_in_one_pass(leaving, repeats);
+        }
         // A peer's message can list far more pids than the group contains.
         let candidates: BTreeSet<&Pid> = if leaving.len() <= self.pids.len() {
             leaving.keys().copied().collect()
@@ -42,6 +45,24 @@ impl PidList {
         for pid in candidates {
             taken.extend((0..leaving[pid].saturating_mul(repeats)).map_while(|_| self.take_one(pid)));
         }
+        taken
+    }
+
+    /// Rebuilds the list. When many members leave together, that is cheaper than updating the index for each.
+    fn take_in_one_pass(&mut self, leaving: &HashMap<&Pid, usize>, repeats: usize) -> Vec<Pid> {
+        let (before, mut taken) = (std::mem::take(&mut self.pids), Vec::new());
+        self.index = None;
+        let mut counts: HashMap<&Pid, usize> = HashMap::new();
+        for pid in before.iter() {
+            let count = counts.entry(pid).or_default();
+            if *count < leaving.get(pid).map_or(0, |limit| limit.saturating_mul(repeats)) {
+                *count += 1;
+                taken.push(pid.clone());
+            } else {
+                self.pids.push(pid.clone());
+            }
+        }
+        taken.sort();
         taken
     }
 
@@ -85,7 +106,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn behaves_like_a_vec(steps in prop::collection::vec((any::<bool>(), prop::collection::vec(0..600_u32, 0..300)), 1..12)) {
+        fn behaves_like_a_vec(steps in prop::collection::vec((any::<bool>(), prop::collection::vec(0..600_u32, 0..600)), 1..12)) {
             let origin = Origin::new(atom("a@b"), Creation::new(1));
             let (mut pids, mut model) = (PidList::default(), Vec::new());
             let sorted = |pids: &mut Vec<Pid>| {
