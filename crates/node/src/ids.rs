@@ -130,6 +130,7 @@ impl Hasher for NumberHasher {
         // Fibonacci hashing. The high bits are the best, but hash tables use both the high and the low bits.
         let spread = (number / NEIGHBOURS).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let offset = number % NEIGHBOURS;
+        // The offset also goes into the top bits, which tables use to tell adjacent entries apart.
         self.0 = ((spread ^ (spread >> 32)) & !(NEIGHBOURS - 1)) ^ offset ^ (offset << 61);
     }
 

@@ -250,7 +250,9 @@ impl PubSub {
         let mut error = None;
         poll_fn(|context| {
             sends.retain_mut(|send| {
-                send.as_mut().poll(context).map(|sent| error = error.take().or(sent.err())).is_pending()
+                let Poll::Ready(sent) = send.as_mut().poll(context) else { return true };
+                error = error.take().or(sent.err());
+                false
             });
             if sends.is_empty() { Poll::Ready(error.take().map_or(Ok(()), Err)) } else { Poll::Pending }
         })

@@ -162,16 +162,7 @@ impl Sampler {
 
     /// Returns a snapshot like [`Self::cluster`], but does not raise the polling rate. Use it for automated clients.
     pub async fn peek_cluster(&self) -> Cluster {
-        self.start();
-        let mut changes = self.shared().changes.subscribe();
-        let first_sample = async {
-            while lock(&self.shared().state).members().all(|member| member.sample.is_none()) {
-                if changes.changed().await.is_err() {
-                    break;
-                }
-            }
-        };
-        let _ = timeout(FIRST_SAMPLE_WAIT, first_sample).await;
+        self.wait_for_first_sample().await;
         let state = lock(&self.shared().state);
         let members: Vec<Member> = state.members().cloned().collect();
         let mut hidden: BTreeMap<NodeName, usize> = BTreeMap::new();
@@ -182,6 +173,19 @@ impl Sampler {
         let (absent, unread) = (state.absent().cloned().collect(), state.unread);
         let departed = state.all_departed().map(|(name, at)| (name.clone(), at)).collect();
         Cluster { members, absent, hidden, departed, unread, at: Instant::now() }
+    }
+
+    async fn wait_for_first_sample(&self) {
+        self.start();
+        let mut changes = self.shared().changes.subscribe();
+        let first_sample = async {
+            while lock(&self.shared().state).members().all(|member| member.sample.is_none()) {
+                if changes.changed().await.is_err() {
+                    break;
+                }
+            }
+        };
+        let _ = timeout(FIRST_SAMPLE_WAIT, first_sample).await;
     }
 
     /// Waits until every node has replied or failed once, and missing connections are confirmed. Use it for one-off
@@ -207,9 +211,9 @@ impl Sampler {
 
     /// Returns the state of one member, and raises its polling rate. Nodes outside the cluster are never queried.
     pub async fn member(&self, name: &NodeName) -> Result<Member, QueryError> {
-        self.peek_cluster().await;
+        self.wait_for_first_sample().await;
         let found = || lock(&self.shared().state).member(name).cloned();
-        // A node that has just joined is found by polling the others.
+        // An unknown node may have just joined, so speed up all nodes to find it.
         self.record_viewer(found().map(|_| name));
         let mut changes = self.shared().changes.subscribe();
         let first = async {
@@ -264,6 +268,7 @@ impl Sampler {
         key: String,
         fetch: impl Fetch<T>,
     ) -> Result<Cached<T>, QueryError> {
+        self.start();
         self.shared().cache.get(policy, key, fetch).await
     }
 

@@ -65,8 +65,11 @@ impl ServerCall {
     ) -> (Result<Bytes, CallError>, Option<MonitorGuard>) {
         let outcome = (&mut self.pending).await;
         let node = self.guard.peer().clone();
-        self.guard.control.take_if(|_| outcome.ends_monitor());
-        (into_reply(outcome, node, after), Some(self.guard).filter(|guard| guard.control.is_some()))
+        if outcome.ends_monitor() {
+            self.guard.control = None;
+            return (into_reply(outcome, node, after), None);
+        }
+        (into_reply(outcome, node, after), Some(self.guard))
     }
 }
 

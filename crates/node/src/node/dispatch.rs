@@ -136,9 +136,7 @@ fn handle_message(
             return Err(TOO_MANY_LINKS);
         }
         Control::Send { to, .. } => {
-            // A peer without aliases sends every reply to the caller's pid. From other peers, only replies to the
-            // node's own caller process are matched by the alias in their tag.
-            if (to == *processes.caller() || !connection.peer.flags.supports_aliases())
+            if processes.may_be_reply(connection, &to)
                 && let Some(alias) = tag_alias(&payload)
                 && processes.pending_calls().complete(calls.context().ids(), &alias, Outcome::Reply(payload.clone()))
             {

@@ -30,10 +30,7 @@ impl InboundHandler {
         match signal {
             Inbound::Message { to, payload } if !calls.refuses_calls() => {
                 with_process(processes, last_named, &to, |process| {
-                    // A pending call may be waiting for a message to one of these pids.
-                    let may_be_reply = matches!(to, LocalTarget::Pid { .. })
-                        && (process.pid == *processes.caller() || !line.0.peer.flags.supports_aliases());
-                    if may_be_reply {
+                    if matches!(to, LocalTarget::Pid { .. }) && processes.may_be_reply(&line.0, &process.pid) {
                         return None;
                     }
                     process.deliver(Message::copy_if_small(payload)?);

@@ -37,6 +37,13 @@ impl ProcessState {
 }
 
 impl Processes {
+    /// Returns whether a message to this pid can be the reply to a pending call. A peer without aliases sends every reply
+    /// to the caller's pid. Other peers only do that for the node's own caller process.
+    #[inline]
+    pub(crate) fn may_be_reply(&self, connection: &Connection, to: &Pid) -> bool {
+        to == self.caller() || !connection.peer.flags.supports_aliases()
+    }
+
     pub(crate) fn handle_link(&self, connection: &Arc<Connection>, from: Pid, to: Pid) {
         let line = ConnectionRef(Arc::clone(connection));
         let linked = self.get(&to).and_then(|process| {

@@ -64,7 +64,7 @@ impl ProcessTable {
         self.processes.pin().get(&number).cloned()
     }
 
-    /// Runs `work` on the process with this pid ID and serial, which is cheaper than sharing it.
+    /// Runs `work` on the process whose pid has these numbers. This is cheaper than [`ProcessTable::get`].
     #[inline]
     pub(crate) fn with<T>(&self, id: u32, serial: u32, work: impl FnOnce(&ProcessState) -> Option<T>) -> Option<T> {
         work(self.processes.pin().get(&pid_number(id, serial))?)

@@ -89,7 +89,7 @@ struct NameServer {
     core: global::Global,
     started: Instant,
     monitors: HashMap<Pid, Reference>,
-    /// The monitors of completed calls. Removing one would wake up the peer, so that waits for the next call to it.
+    /// The monitors of completed calls. They are removed with the next call to the same peer, to save it a wake-up.
     spent_monitors: HashMap<NodeName, Vec<MonitorGuard>>,
     requests: HashMap<RequestId, oneshot::Sender<Completion>>,
     next_request: u64,
