@@ -4,15 +4,16 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::Error;
 use crate::results::ResultsSection;
 use crate::table::{Bound, Table, Targets, format_number};
+use crate::{Error, machine};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// Runs `cargo build` in the repository. Returns the number of compiled crates and the CPU time in seconds.
 fn cargo_build(arguments: &[&str], target: &Path) -> Result<(usize, f64), Error> {
-    let before = children_cpu_time()?;
+    let cpu_time = || machine::children_cpu_time().ok_or("cannot read the CPU time from /proc");
+    let before = cpu_time()?;
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--color=never"]).args(arguments).arg("--target-dir").arg(target);
     let output = cargo.current_dir(ROOT).stdin(Stdio::null()).output()?;
@@ -20,15 +21,7 @@ fn cargo_build(arguments: &[&str], target: &Path) -> Result<(usize, f64), Error>
     if !output.status.success() {
         return Err(log.into());
     }
-    Ok((log.matches(" Compiling ").count(), children_cpu_time()? - before))
-}
-
-/// Returns the CPU time of all child processes that have exited, in seconds.
-fn children_cpu_time() -> Result<f64, Error> {
-    let stat = fs::read_to_string("/proc/self/stat")?;
-    let (_, fields) = stat.rsplit_once(')').ok_or("cannot parse /proc/self/stat")?;
-    let ticks: f64 = fields.split_whitespace().skip(13).take(2).map(str::parse::<f64>).sum::<Result<_, _>>()?;
-    Ok(ticks / 100.0)
+    Ok((log.matches(" Compiling ").count(), (cpu_time()? - before).as_secs_f64()))
 }
 
 pub fn build(results: &mut ResultsSection) -> Result<(), Error> {

@@ -38,17 +38,21 @@ pub fn otp() -> Option<String> {
 
 /// Returns the total CPU time used by all threads of these processes.
 pub fn cpu_time(processes: impl IntoIterator<Item = u32>) -> Duration {
-    processes
-        .into_iter()
-        .filter_map(|id| {
-            let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-            // The name can contain spaces, so split after its closing parenthesis. utime and stime are fields 14 and
-            // 15.
-            let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-            let ticks = fields.get(11)?.parse::<u32>().ok()? + fields.get(12)?.parse::<u32>().ok()?;
-            Some(TICK * ticks)
-        })
-        .sum()
+    processes.into_iter().filter_map(|id| stat_time(id, 14)).sum()
+}
+
+/// Returns the CPU time of all the driver's child processes that have exited.
+pub fn children_cpu_time() -> Option<Duration> {
+    stat_time(std::process::id(), 16)
+}
+
+/// Adds the user time in this field of `/proc/PID/stat` to the system time in the next one.
+fn stat_time(process: u32, field: usize) -> Option<Duration> {
+    let stat = fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    // The name is field 2 and can contain spaces, so split after its closing parenthesis.
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(field - 3);
+    let mut ticks = || fields.next()?.parse::<u32>().ok();
+    Some(TICK * (ticks()? + ticks()?))
 }
 
 /// Returns the CPU time of every process except `ours` and the driver.

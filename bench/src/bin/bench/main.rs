@@ -41,7 +41,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   pubsub    Broadcasts to 10 000 subscribers, compared with Phoenix.PubSub
   costs     Instructions, atomic operations and allocations per call
   structs   Decoding into Rust structs, compared with OTP, eetf and erltf_serde
-  build     The first build of a small program, and the size of `app_a`
+  build     The time of a first build of the library, and the size of `app_a`
   terms     Encoding and decoding, compared with OTP, eetf and erltf
   serde     serde, compared with plain terms and erltf_serde
   all       All suites [default]

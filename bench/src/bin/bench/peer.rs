@@ -166,7 +166,7 @@ impl Testbed {
         command
     }
 
-    /// Builds a command that runs the Beamline rival under Callgrind, which also counts atomic operations.
+    /// Builds a command that runs a rival under Callgrind, which also counts atomic operations.
     pub fn callgrind(&self, program: Program) -> Command {
         let mut command = self.command("valgrind", None, Network::Loopback);
         command

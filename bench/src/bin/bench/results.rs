@@ -64,7 +64,7 @@ impl ResultsSection {
         sections.retain(|section| !section.starts_with(&heading));
         sections.push(format!("{}\n", self.text.trim_end()));
         sections.sort_by_key(|section| {
-            // Sections that were written by hand come first.
+            // Sections that no suite generates come first.
             SUITES.iter().position(|suite| section.starts_with(&format!("## {suite}\n")))
         });
         Ok(fs::write(path, format!("{HEAD}\n{}", sections.join("\n")))?)
