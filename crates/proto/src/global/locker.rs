@@ -110,7 +110,7 @@ impl Global {
 
     /// Schedules an attempt if any session needs the lock.
     pub(super) fn wake_locker(&mut self) {
-        if self.locker.next_try.is_none() && !self.candidates().is_empty() {
+        if self.locker.next_try.is_none() && self.waiting_sessions().next().is_some() {
             self.locker.next_try = Some(self.now + self.delay());
         }
     }
@@ -133,16 +133,19 @@ impl Global {
         self.random.within(Duration::from_millis((first << self.locker.failures.min(12)).min(longest)))
     }
 
-    /// Returns the sessions that need the lock. As in OTP, peers on the same host take priority.
-    fn candidates(&self) -> Vec<(NodeName, Tag)> {
-        let ready = |(node, session): &(&NodeName, &Session)| {
+    /// Returns the sessions that need the lock.
+    fn waiting_sessions(&self) -> impl Iterator<Item = (&NodeName, &Session)> {
+        self.sessions.iter().filter(|(node, session)| {
             session.peer.is_some() && session.lock.is_none() && !self.known.contains_key(*node)
-        };
-        let ready: Vec<_> = self.sessions.iter().filter(ready).collect();
-        let is_same_host = |node: &NodeName| node.host() == self.config.node.host();
-        let any_same_host = ready.iter().any(|(node, _)| is_same_host(node));
-        let chosen = ready.into_iter().filter(|(node, _)| is_same_host(node) == any_same_host);
-        chosen.map(|(node, session)| (node.clone(), session.tag.clone())).collect()
+        })
+    }
+
+    /// Returns the sessions to choose the next one from. As in OTP, peers on the same host take priority.
+    fn candidates(&self) -> Vec<(NodeName, Tag)> {
+        let host = self.config.node.host();
+        let (near, far): (Vec<_>, Vec<_>) = self.waiting_sessions().partition(|(node, _)| node.host() == host);
+        let chosen = if near.is_empty() { far } else { near };
+        chosen.into_iter().map(|(node, session)| (node.clone(), session.tag.clone())).collect()
     }
 
     pub(super) fn tick_locker(&mut self) {
@@ -157,12 +160,12 @@ impl Global {
             return self.restart_session(&node, true);
         }
         self.locker.next_try = None;
+        if self.locks.is_set(&Term::Atom(GLOBAL)) {
+            return self.wake_locker();
+        }
         let candidates = self.candidates();
         if candidates.is_empty() {
             return;
-        }
-        if self.locks.is_set(&Term::Atom(GLOBAL)) {
-            return self.wake_locker();
         }
         let (node, tag) = candidates[self.random.below(candidates.len())].clone();
         self.try_locking(node, tag, true);
