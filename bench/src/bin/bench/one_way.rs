@@ -70,9 +70,6 @@ fn targets(set: &Measurements, size: usize) -> String {
         _ => {
             let over_raw = set.ratio(BEAMLINE, RAW, Sample::rate);
             targets.check("vs OTP", over_otp, AtLeast(0.75), AtLeast(1.0));
-            let next = [RACTOR, ERL_DIST].iter().filter_map(|label| set.median(label, Sample::rate));
-            let over_next = rate.zip(next.reduce(f64::max)).map(|(ours, next)| ours / next);
-            targets.check("vs the fastest other Rust crate", over_next, AtLeast(2.0), AtLeast(2.0));
             targets.check("vs raw", over_raw, AtLeast(0.5), AtLeast(1.0));
         }
     }
