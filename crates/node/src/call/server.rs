@@ -1,6 +1,9 @@
 //! Server calls: monitor the server, send the request, and receive the reply through an alias.
 
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use beamline_proto::NodeName;
@@ -54,22 +57,22 @@ impl ServerCall {
 
     /// Waits for the reply. Fails if the server exits, its node disconnects or the deadline passes. `after` is the
     /// timeout to report in the error.
-    pub(crate) async fn reply(self, after: Duration) -> Result<Bytes, CallError> {
-        self.reply_and_monitor(after).await.0
+    pub(crate) async fn reply(mut self, after: Duration) -> Result<Bytes, CallError> {
+        poll_fn(|context| self.poll_reply(context, after)).await
     }
 
-    /// Like [`ServerCall::reply`], but lets the caller choose when to remove the monitor, if it still exists.
-    pub(crate) async fn reply_and_monitor(
-        mut self,
-        after: Duration,
-    ) -> (Result<Bytes, CallError>, Option<MonitorGuard>) {
-        let outcome = (&mut self.pending).await;
-        let node = self.guard.peer().clone();
+    /// Polls for the result of [`ServerCall::reply`].
+    pub(crate) fn poll_reply(&mut self, context: &mut Context<'_>, after: Duration) -> Poll<Result<Bytes, CallError>> {
+        let outcome = ready!(Pin::new(&mut self.pending).poll(context));
         if outcome.ends_monitor() {
             self.guard.control = None;
-            return (into_reply(outcome, node, after), None);
         }
-        (into_reply(outcome, node, after), Some(self.guard))
+        Poll::Ready(into_reply(outcome, self.guard.peer().clone(), after))
+    }
+
+    /// Returns the call's monitor if it still exists, so that the caller can choose when to remove it.
+    pub(crate) fn into_monitor(self) -> Option<MonitorGuard> {
+        self.guard.control.is_some().then_some(self.guard)
     }
 }
 

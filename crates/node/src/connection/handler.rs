@@ -46,8 +46,11 @@ pub(crate) struct ReadState {
 }
 
 /// The number of frames in a batch.
+#[derive(Clone, Copy, Default)]
 pub(crate) struct FrameCounts {
     /// Signals and their fragments.
     pub(crate) signals: usize,
+    /// The monitors and demonitors among the signals.
+    pub(crate) monitors: usize,
     pub(crate) ticks: usize,
 }

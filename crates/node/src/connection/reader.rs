@@ -43,11 +43,11 @@ pub(super) async fn run(
             return connection.closed().await;
         }
         connection.cork();
-        let handled = handler.handle_frames(connection, &mut state).map(|FrameCounts { signals, ticks }| {
-            connection.metrics.read.add(std::mem::take(&mut bytes_read), signals, ticks);
-            signals + ticks
-        });
-        connection.uncork(*handled.as_ref().unwrap_or(&0));
+        let handled = handler.handle_frames(connection, &mut state);
+        let FrameCounts { signals, monitors, ticks } = handled.as_ref().copied().unwrap_or_default();
+        connection.metrics.read.add(std::mem::take(&mut bytes_read), signals, ticks);
+        // A single server call brings a monitor and the previous call's demonitor, which are no sign of load.
+        connection.uncork(signals + ticks - monitors.min(2));
         // Wake the callers together. Waking them one by one would rouse another worker repeatedly, for one task each
         // time.
         state.wakers.drain(..).for_each(Waker::wake);
@@ -56,7 +56,7 @@ pub(super) async fn run(
             continue;
         }
         match handled {
-            Ok(count) if count >= FRAMES_PER_YIELD => {
+            Ok(_) if signals + ticks >= FRAMES_PER_YIELD => {
                 bytes_since_yield = 0;
                 tokio::task::yield_now().await;
                 continue;

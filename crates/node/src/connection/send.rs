@@ -286,7 +286,7 @@ impl Connection {
         if signal.is_supported(self.peer.flags) {
             // A signal without a payload always fits in a frame.
             let _ = self.push_urgent(|state| {
-                state.expect_more();
+                state.defer_write();
                 let SendState { queue, set_aside, reserved, .. } = state;
                 queue.write(signal, |_| {}, |size| charge(set_aside, reserved, size, false))
             });
@@ -345,6 +345,11 @@ impl<C: Deref<Target = Connection>> SignalBatch<C> {
     pub(crate) fn new(connection: C) -> SignalBatch<C> {
         connection.lock().cork();
         SignalBatch(connection)
+    }
+
+    /// Ends the batch without waiting for other senders to add to it. That saves waking the writer task.
+    pub(crate) fn flush(self) {
+        self.0.lock().stop_batching();
     }
 }
 

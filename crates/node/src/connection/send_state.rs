@@ -80,6 +80,10 @@ pub(super) struct SendState {
     woken: bool,
     /// Whether more signals are likely to follow soon, which makes batching worthwhile.
     busy: bool,
+    /// Whether the queued signals are left to the writer task, even if the connection is not busy.
+    deferred: bool,
+    /// The number of consecutive reads that held a single frame.
+    single_reads: u8,
     /// The number of tasks that are about to queue more and will then trigger the write: the reader during a batch, and
     /// senders of several related signals.
     corked: usize,
@@ -114,6 +118,8 @@ impl SendState {
             sink: None,
             woken: false,
             busy: false,
+            deferred: false,
+            single_reads: 0,
             corked: 0,
             closed: false,
             wrote: false,
@@ -133,7 +139,7 @@ impl SendState {
             return WriteAction::Nothing;
         }
         // Batching only helps until a chunk is full.
-        if self.should_batch() {
+        if self.should_batch() || self.deferred {
             self.woken = true;
             return WriteAction::Wake;
         }
@@ -144,6 +150,7 @@ impl SendState {
     /// Takes the socket with the next batch. Returns `None` if another task is writing or there is nothing to write.
     pub(super) fn take(&mut self) -> Option<Box<Sink>> {
         self.woken = false;
+        self.deferred = false;
         let mut sink = self.sink.take()?;
         self.queue.take(&mut sink.batch);
         if sink.batch.is_empty() && !sink.needs_flush {
@@ -182,9 +189,16 @@ impl SendState {
         wake
     }
 
-    /// Leaves the next write to the writer task.
-    pub(super) fn expect_more(&mut self) {
-        self.busy = true;
+    /// Leaves the next write to the writer task. With a single caller it does not wait for more signals, because
+    /// yielding wakes another worker.
+    pub(super) fn defer_write(&mut self) {
+        self.deferred = true;
+        self.busy |= self.single_reads < SINGLE_CALLER_READS;
+    }
+
+    /// Lets the next sender write by itself, as on an idle connection.
+    pub(super) fn stop_batching(&mut self) {
+        self.busy = false;
     }
 
     /// Holds back writes until the matching call of [`SendState::uncork`].
@@ -200,10 +214,11 @@ impl SendState {
     /// Like [`SendState::uncork`], after the reader has handled `frames` frames.
     pub(super) fn uncork_batch(&mut self, frames: usize) -> WriteAction {
         // Write everything that the batch produced right away.
-        self.busy = false;
+        self.stop_batching();
         let next = self.uncork();
         // More frames than one call needs mean that more replies will follow, which can be batched.
         self.busy = frames > FRAMES_PER_CALL;
+        self.single_reads = if frames > 1 { 0 } else { self.single_reads.saturating_add(1) };
         next
     }
 
@@ -269,3 +284,6 @@ impl SendState {
 
 /// The maximum number of frames in a single request or reply.
 const FRAMES_PER_CALL: usize = 2;
+
+/// The number of consecutive single replies after which a connection is assumed to have one caller.
+const SINGLE_CALLER_READS: u8 = 4;

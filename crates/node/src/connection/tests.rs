@@ -74,6 +74,43 @@ async fn gauge_shows_bytes_that_peer_has_not_read() {
     assert!((queue_bytes(&snapshotter), connection.queued()) == (0.0, 0));
 }
 
+/// Returns a connection whose socket accepts everything. It has no writer task, so what is left to that stays queued.
+fn connection_without_writer() -> Connection {
+    let connection = new_connection(&Limits::default());
+    connection.open(Box::pin(tokio::io::sink()));
+    connection
+}
+
+#[test]
+fn lazy_signal_starts_a_batch_unless_replies_arrive_singly() {
+    for (reads, batching_count) in [([2, 1, 1, 1, 1], None), ([1, 1, 1, 2, 1], Some(1))] {
+        let connection = connection_without_writer();
+        for replies in reads {
+            connection.cork();
+            connection.uncork(replies);
+        }
+        connection.send_lazily(&message());
+        assert!(connection.queued() > 0, "the signal is left to the writer");
+        assert_eq!(connection.batching_count(), batching_count);
+    }
+}
+
+#[test]
+fn only_flushed_batch_bypasses_writer_on_busy_connection() {
+    for is_flushed in [false, true] {
+        let connection = connection_without_writer();
+        connection.send(&message(), |_| {}).unwrap();
+        let batch = SignalBatch::new(&connection);
+        connection.send(&message(), |_| {}).unwrap();
+        if is_flushed {
+            batch.flush()
+        } else {
+            drop(batch)
+        }
+        assert_eq!(connection.queued() == 0, is_flushed);
+    }
+}
+
 /// Runs a reader on the socket, closes the connection, and checks that the reader exits.
 async fn reads_until_closed(socket: ReadHalf) {
     let node = Node::builder("a@h").cookie("secret").epmd(Epmd::None).transport(Memory::new()).start().await.unwrap();

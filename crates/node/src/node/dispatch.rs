@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
-use beamline_proto::control::{Control, Execute, Message, Target};
+use beamline_proto::control::{Control, Execute, Inbound, Message, Target};
 use beamline_proto::frame::{AliasMessage, Frame, FrameError, MAX_UNFRAGMENTED, Reply};
 use beamline_term::Reference;
 use beamline_term::codec::Decoder;
@@ -33,7 +33,7 @@ pub(super) fn handle_frames(
         handle_message(calls, connection, *message, &mut None).map_err(violation)?;
     }
     let (mut count, mut ticks, mut clock, mut completer) = (0, 0, None, calls.processes().pending_calls().completer());
-    let mut inbound = None;
+    let (mut inbound, mut monitors) = (None, 0);
     while count + ticks < FRAMES_PER_YIELD {
         if let Some(reply) = frames.next_reply()
             && handle_reply(calls, reply, &mut completer, wakers)
@@ -49,7 +49,10 @@ pub(super) fn handle_frames(
         }
         completer.release();
         if frames.offer_inbound(|signal| {
-            inbound.get_or_insert_with(|| InboundHandler::new(connection)).handle(calls, signal).is_some()
+            let is_monitor = !matches!(signal, Inbound::Message { .. });
+            let handled = inbound.get_or_insert_with(|| InboundHandler::new(connection)).handle(calls, signal);
+            monitors += usize::from(is_monitor && handled.is_some());
+            handled.is_some()
         }) {
             (count, clock) = (count + 1, None);
             continue;
@@ -82,7 +85,7 @@ pub(super) fn handle_frames(
         }
         handle_message(calls, connection, message, &mut clock).map_err(violation)?;
     }
-    Ok(FrameCounts { signals: count, ticks })
+    Ok(FrameCounts { signals: count, monitors, ticks })
 }
 
 /// Describes a framing error, and names the setting if a limit caused it.

@@ -6,6 +6,7 @@
 mod audit;
 mod election;
 mod lock;
+mod peer_calls;
 mod registry;
 mod server;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The state that the name server shares with the rest of the node: its input channel and its name table.
 
 use std::sync::{Arc, OnceLock};
+use std::task::{Wake, Waker};
 
 use beamline_proto::NodeName;
 use beamline_proto::global::{CallFailure, CallId, Completion, LockId, Method};
@@ -9,7 +10,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::Resolve;
-use crate::call::{Calls, MonitorGuard};
+use crate::call::Calls;
 use crate::connection::Connections;
 use crate::context::NodeContext;
 use crate::function_name::FunctionName;
@@ -34,8 +35,8 @@ pub(crate) enum Input {
     Exclude(NodeName, Mark),
     /// A process cannot be monitored, because its node is not connected.
     MonitorFailed(Pid),
-    /// The outcome of a call, and its monitor if that still exists.
-    CallReplied(CallId, Result<Term, CallFailure>, Option<MonitorGuard>),
+    /// A call to a peer's name server has a reply, or has failed.
+    CallReady(CallId),
     RpcReplied(CallId, Result<Term, CallFailure>),
     Request(Request, oneshot::Sender<Completion>),
     /// The audit asks for this node's state.
@@ -66,6 +67,17 @@ pub(crate) struct NameRegistry {
     resolvers: papaya::HashSet<FunctionName>,
     /// The local processes that hold the name of a singleton, and since when.
     pub(super) elected: papaya::HashMap<Pid, Instant>,
+}
+
+struct CallWaker {
+    inputs: mpsc::UnboundedSender<Input>,
+    id: CallId,
+}
+
+impl Wake for CallWaker {
+    fn wake(self: Arc<Self>) {
+        let _ = self.inputs.send(Input::CallReady(self.id));
+    }
 }
 
 impl NameRegistry {
@@ -130,6 +142,11 @@ impl NameRegistry {
     pub(super) fn notify(&self, input: Input) {
         // The receiver is gone once the node has stopped.
         let _ = self.inputs.send(input);
+    }
+
+    /// Returns a waker that sends [`Input::CallReady`].
+    pub(super) fn call_waker(&self, id: CallId) -> Waker {
+        Arc::new(CallWaker { inputs: self.inputs.clone(), id }).into()
     }
 
     pub(crate) fn node_up(&self, node: &NodeName) {

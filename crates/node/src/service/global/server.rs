@@ -5,22 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beamline_proto::NodeName;
-use beamline_proto::control::{Control, Target};
+use beamline_proto::control::Control;
 use beamline_proto::global::{self, CallFailure, CallId, Completion, Config, Effect, RequestId};
-use beamline_term::codec::{Decoder, encode};
+use beamline_term::codec::encode;
 use beamline_term::{Atom, Pid, Reference, Term, atom, escape_controls};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
 use super::super::restart::{StopNode, stop_node_on_exit};
+use super::peer_calls::{PeerCalls, failure};
 use super::registry::{Input, Inputs, Request};
 use super::{NameRegistry, audit};
 use crate::actor::Process;
-use crate::call::{Call, Calls, MonitorGuard, ServerCall};
+use crate::call::{Call, Calls};
 use crate::cause::{Cause, ConnectError};
 use crate::connection::{ConnectIntent, Connections, SignalBatch};
-use crate::error::CallError;
 use crate::events::DownReason;
 use crate::function_name::FunctionName;
 use crate::process::{Mark, Message, encoded};
@@ -89,8 +89,7 @@ struct NameServer {
     core: global::Global,
     started: Instant,
     monitors: HashMap<Pid, Reference>,
-    /// The monitors of completed calls. They are removed with the next call to the same peer, to save it a wake-up.
-    spent_monitors: HashMap<NodeName, Vec<MonitorGuard>>,
+    calls: PeerCalls,
     requests: HashMap<RequestId, oneshot::Sender<Completion>>,
     next_request: u64,
     cluster_changed: watch::Sender<()>,
@@ -115,7 +114,7 @@ impl NameServer {
             core: global::Global::new(config),
             started: Instant::now(),
             monitors: HashMap::new(),
-            spent_monitors: HashMap::new(),
+            calls: PeerCalls::new(registry),
             requests: HashMap::new(),
             next_request: 0,
             cluster_changed: watch::Sender::new(()),
@@ -155,7 +154,7 @@ impl NameServer {
             Input::NodeDown(node, on_purpose, mark) => {
                 self.cluster_changed.send_replace(());
                 self.messages_before(mark);
-                self.spent_monitors.remove(&node);
+                self.calls.node_down(&node);
                 self.core.node_down(&node, on_purpose, self.started.elapsed());
             }
             Input::Exclude(node, mark) => {
@@ -166,11 +165,10 @@ impl NameServer {
             Input::ConnectFailed(node, reason) => self.core.connect_failed_because(&node, &reason, now),
             Input::ConnectedHidden(node) => self.core.connected_hidden(&node, now),
             Input::Disconnect(node) => self.core.disconnect_gracefully(&node, now),
-            Input::CallReplied(id, outcome, monitor) => {
-                if let Some(monitor) = monitor.filter(|monitor| self.is_member(monitor.peer())) {
-                    self.spent_monitors.entry(monitor.peer().clone()).or_default().push(monitor);
+            Input::CallReady(id) => {
+                if let Some(outcome) = self.calls.finish(id) {
+                    self.core.reply(id, outcome, now);
                 }
-                self.core.reply(id, outcome, now);
             }
             Input::RpcReplied(id, outcome) => self.core.rpc_reply(id, outcome, now),
             Input::Info(sender) => drop(sender.send(self.core.info())),
@@ -183,11 +181,6 @@ impl NameServer {
                 self.request(id, request, now);
             }
         }
-    }
-
-    /// Returns whether the peer is connected and visible, so that its loss will be reported.
-    fn is_member(&self, peer: &NodeName) -> bool {
-        self.registry.connections().get(peer.as_atom()).is_some_and(|connection| !connection.is_hidden())
     }
 
     /// Handles the messages that arrived before a connection event.
@@ -244,8 +237,7 @@ impl NameServer {
     fn apply_effects(&mut self) {
         let (mut is_changed, mut batches) = (false, Vec::new());
         while let Some(effect) = self.core.next_effect() {
-            // A monitor on a caller shares a write with the reply, so that the caller's node wakes up only once.
-            if let Effect::Monitor(pid) | Effect::Demonitor(pid) = &effect {
+            if let Some(pid) = caller_of(&effect) {
                 batches.extend(self.registry.connections().get(pid.node()).map(SignalBatch::new));
             }
             match effect {
@@ -265,6 +257,7 @@ impl NameServer {
                 effect => self.effect(effect),
             }
         }
+        batches.into_iter().for_each(SignalBatch::flush);
         if is_changed {
             self.registry.changed.send_replace(());
         }
@@ -285,7 +278,7 @@ impl NameServer {
                     self.registry.processes().reply_from_service(self.me.state(), pid, tag, reply);
                 }
             }
-            Effect::Call { id, node, from, request } => self.call(id, &node, from, &request),
+            Effect::Call { id, node, from, request } => self.calls.start(id, &node, from, &request),
             Effect::Rpc { id, node, module, function, arguments } => {
                 self.rpc(id, &node, (&module, &function), &arguments);
             }
@@ -349,31 +342,6 @@ impl NameServer {
         }
     }
 
-    /// Sends the request synchronously, because the locking protocol depends on the order.
-    fn call(&mut self, id: CallId, peer: &NodeName, from: Pid, request: &Term) {
-        let registry = Arc::clone(&self.registry);
-        let Some(connection) = registry.connections().get(peer.as_atom()) else {
-            return registry.notify(Input::CallReplied(id, Err(CallFailure::NodeDown), None));
-        };
-        let _batch = SignalBatch::new(Arc::clone(&connection));
-        self.spent_monitors.remove(peer).into_iter().flatten().for_each(MonitorGuard::remove_now);
-        let mut body = Vec::new();
-        encode::term(&mut body, request);
-        match ServerCall::send(registry.processes(), connection, &Target::Name(NAME), from, &body, None) {
-            Ok(call) => drop(self.registry.context().spawn(async move {
-                let (reply, monitor) = call.reply_and_monitor(Duration::MAX).await;
-                let reply = reply.and_then(|reply| {
-                    Decoder::new(&reply).term().map_err(|source| CallError::Answer {
-                        node: registry.context().name().clone(),
-                        source: source.into(),
-                    })
-                });
-                registry.notify(Input::CallReplied(id, reply.map_err(|error| failure(&error)), monitor));
-            })),
-            Err(error) => registry.notify(Input::CallReplied(id, Err(failure(&error)), None)),
-        }
-    }
-
     fn rpc(&self, id: CallId, peer: &NodeName, (module, function): (&Term, &Term), arguments: &[Term]) {
         let registry = Arc::clone(&self.registry);
         let (Term::Atom(module), Term::Atom(function)) = (module, function) else { return };
@@ -392,10 +360,11 @@ impl NameServer {
     }
 }
 
-fn failure(error: &CallError) -> CallFailure {
-    match error {
-        CallError::Timeout { .. } => CallFailure::Timeout,
-        CallError::Exited { .. } => CallFailure::NoProcess,
-        _ => CallFailure::NodeDown,
+/// Returns the process that a reply or a monitor goes to. These share a write, so that its node wakes up only once.
+fn caller_of(effect: &Effect) -> Option<&Pid> {
+    match effect {
+        Effect::Monitor(pid) | Effect::Demonitor(pid) => Some(pid),
+        Effect::Reply { to, .. } => to.as_tuple()?.first()?.as_pid(),
+        _ => None,
     }
 }
