@@ -29,7 +29,12 @@ const HOT_PATH_CRATES: [&str; 6] = ["beamline-term", "beamline-proto", "beamline
 pub(crate) const STATIC_FLAGS: [&str; 2] = ["-Ctarget-feature=+crt-static", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
 
 /// The tool in an application image runs one query and exits, so it does not need the code and tables for unwinding.
-const NO_UNWINDING: [&str; 2] = ["-Cpanic=abort", "-Cforce-unwind-tables=no"];
+const NO_UNWINDING: [&str; 4] = [
+    "-Cpanic=abort",
+    "-Cforce-unwind-tables=no",
+    "-Clink-arg=-fuse-ld=bfd",
+    concat!("-Clink-arg=-T", env!("CARGO_MANIFEST_DIR"), "/no-unwind-tables.ld"),
+];
 
 /// The base image for tests, which contains shared libraries.
 const LIBRARIES_IMAGE: &str = "beamline-libraries";
