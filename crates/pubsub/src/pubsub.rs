@@ -1,26 +1,19 @@
-//! The [`PubSub`] handle, its builder, and broadcasting.
+//! The [`PubSub`] handle, its builder, its errors and the messages that it delivers.
 
-use std::collections::HashSet;
-use std::future::poll_fn;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::Poll;
 
-use beamline_node::{ErrorChain, Node, Pg, PgError, SendError};
-use beamline_proto::NodeName;
+use beamline_node::{Node, Pg, PgError, SendError};
 use beamline_term::codec::Decoder;
-use beamline_term::{Atom, Binary, DecodeError, Pid, Term, atom};
+use beamline_term::{Atom, DecodeError, Pid, Term, atom};
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
+use crate::names;
 use crate::pool::{CloseGuard, group, supervise};
 use crate::topics::Topics;
 
 /// The scope in which the adapter's processes find each other.
 const SCOPE: Atom = atom("Elixir.Phoenix.PubSub");
-
-/// The default dispatcher module on Elixir nodes, which sends the message unchanged to each subscriber.
-const DISPATCHER: Atom = atom("Elixir.Phoenix.PubSub");
 
 /// A handle to a PubSub on this node.
 ///
@@ -28,15 +21,18 @@ const DISPATCHER: Atom = atom("Elixir.Phoenix.PubSub");
 #[derive(Debug, Clone)]
 #[must_use = "the node leaves the PubSub when the last handle is dropped"]
 pub struct PubSub {
-    inner: Arc<PubSubState>,
+    pub(crate) inner: Arc<PubSubState>,
 }
 
 #[derive(Debug)]
 pub(crate) struct PubSubState {
     pub(crate) node: Node,
     pub(crate) scope: Pg,
-    /// The groups to broadcast to. Each has a local worker registered under the group's name.
-    pub(crate) groups: Vec<Atom>,
+    /// The name under which Elixir nodes register the PubSub, unless it is too long for an atom.
+    pub(crate) name: Option<Atom>,
+    /// The groups to broadcast to, for each of the [adapter names](names::adapters). Each group has a local worker
+    /// registered under the group's name.
+    pub(crate) pools: Vec<Vec<Atom>>,
     /// The workers and their supervisor.
     processes: Mutex<Vec<Pid>>,
     topics: Arc<Topics>,
@@ -148,6 +144,13 @@ pub enum PubSubError {
     /// The message could not be serialised as a term.
     #[error("cannot encode the message")]
     Message(#[from] beamline_term::serde::Error),
+    /// Phoenix could not encode the channel event, so it was not sent.
+    #[error("cannot broadcast the channel event: {reason}")]
+    #[non_exhaustive]
+    Payload {
+        /// What is wrong with the event, and what to use instead.
+        reason: String,
+    },
 }
 
 /// A builder for a [`PubSub`].
@@ -160,8 +163,8 @@ pub struct PubSubBuilder {
 }
 
 impl PubSubBuilder {
-    /// Sets the adapter's name, which must match the `adapter_name` option on Elixir nodes. As in Phoenix, it defaults
-    /// to the PubSub's name followed by `.Adapter`.
+    /// Sets the adapter's name, which must be the same on all nodes. Phoenix always uses the default,
+    /// `Module.concat(name, "Adapter")`.
     pub fn adapter(mut self, name: impl Into<String>) -> PubSubBuilder {
         self.adapter = Some(name.into());
         self
@@ -179,35 +182,38 @@ impl PubSubBuilder {
     /// # Errors
     /// Fails if a process name is too long or is already registered on this node.
     pub async fn start(self) -> Result<PubSub, PubSubError> {
-        let adapter = elixir_module_name(&self.adapter.unwrap_or_else(|| format!("{}.Adapter", self.name)));
-        let groups: Vec<Atom> = (1..=self.pool_size).map(|number| group(&adapter, number)).collect::<Result<_, _>>()?;
+        let adapters = match &self.adapter {
+            Some(adapter) => vec![names::atom_text(adapter)],
+            None => names::adapters(&self.name),
+        };
+        let mut pools: Vec<Vec<Atom>> = Vec::new();
+        for adapter in &adapters {
+            pools.push((1..=self.pool_size).map(|number| group(adapter, number)).collect::<Result<_, _>>()?);
+        }
+        let name = Atom::new(&names::atom_text(&self.name)).ok();
         let scope = self.node.pg(SCOPE)?;
         scope.stay_while_draining();
         let topics = Arc::new(Topics::new());
         let close_guard = Arc::new(CloseGuard(Arc::clone(&topics)));
-        let inner = Arc::new(PubSubState { node: self.node, scope, groups, processes: Mutex::default(), topics });
-        let mut workers = Vec::new();
-        for group in &inner.groups {
-            workers.push((group.clone(), inner.start_worker(group, Arc::clone(&close_guard)).await?));
+        let inner = Arc::new(PubSubState { node: self.node, scope, name, pools, processes: Mutex::default(), topics });
+        for pool in &inner.pools {
+            let mut workers = Vec::new();
+            for group in pool {
+                workers.push((group.clone(), inner.start_worker(group, Arc::clone(&close_guard)).await?));
+            }
+            let weak = Arc::downgrade(&inner);
+            let scope = inner.scope.clone();
+            let close_guard = Arc::clone(&close_guard);
+            let supervisor = inner.node.spawn(|me| supervise(me, weak, scope, workers, close_guard));
+            inner.processes().push(supervisor);
         }
-        let weak = Arc::downgrade(&inner);
-        let scope = inner.scope.clone();
-        let supervisor = inner.node.spawn(|me| supervise(me, weak, scope, workers, close_guard));
-        inner.processes().push(supervisor);
         Ok(PubSub { inner })
     }
 }
 
-/// Converts an Elixir alias to its atom text, so `MyApp.PubSub` becomes `Elixir.MyApp.PubSub`.
-fn elixir_module_name(name: &str) -> String {
-    match name.starts_with("Elixir.") || !name.starts_with(|first: char| first.is_ascii_uppercase()) {
-        true => name.to_owned(),
-        false => format!("Elixir.{name}"),
-    }
-}
-
 impl PubSub {
-    /// Starts a PubSub with Phoenix's default options. `name` is the name used in Elixir, such as `MyApp.PubSub`.
+    /// Starts a PubSub with Phoenix's default options. `name` is the name used in Elixir, such as `MyApp.PubSub`, or
+    /// `my_pubsub` for the atom `:my_pubsub`.
     ///
     /// # Errors
     /// See [`PubSubBuilder::start`].
@@ -220,104 +226,6 @@ impl PubSub {
         PubSubBuilder { node: node.clone(), name: name.into(), adapter: None, pool_size: 1 }
     }
 
-    /// Sends a message to all subscribers of a topic, on this node and on every connected node.
-    ///
-    /// Returns once the message has been queued for every node. A slow node delays the return, but not delivery to
-    /// other nodes. As in Phoenix, it is not an error if a node disconnects during the broadcast.
-    ///
-    /// # Errors
-    /// Fails if the message cannot be serialised or is too large.
-    pub async fn broadcast(&self, topic: &str, message: &impl Serialize) -> Result<(), PubSubError> {
-        self.broadcast_with_dispatcher(topic, message, &DISPATCHER).await
-    }
-
-    /// Sends a message like [`broadcast`](PubSub::broadcast), with a custom dispatcher. Elixir nodes deliver the
-    /// message by calling that module's `dispatch/3`.
-    ///
-    /// # Errors
-    /// See [`broadcast`](PubSub::broadcast).
-    pub async fn broadcast_with_dispatcher(
-        &self,
-        topic: &str,
-        message: &impl Serialize,
-        dispatcher: &Atom,
-    ) -> Result<(), PubSubError> {
-        let message = forward_to_local(topic, message, dispatcher)?;
-        self.deliver(&message);
-        // Send concurrently, so that a node with a full queue does not delay the others.
-        let workers = self.remote_workers(topic);
-        let mut sends: Vec<_> = workers.iter().map(|pid| Box::pin(self.send(pid, &message))).collect();
-        let mut error = None;
-        poll_fn(|context| {
-            sends.retain_mut(|send| {
-                let Poll::Ready(sent) = send.as_mut().poll(context) else { return true };
-                error = error.take().or(sent.err());
-                false
-            });
-            if sends.is_empty() { Poll::Ready(error.take().map_or(Ok(()), Err)) } else { Poll::Pending }
-        })
-        .await
-    }
-
-    /// Returns the worker on each remote node that receives broadcasts for `topic`.
-    fn remote_workers(&self, topic: &str) -> Vec<Pid> {
-        let members = |group: &Atom| self.inner.scope.members(&group.clone().into());
-        let mut workers = members(self.group(topic)).remote().to_vec();
-        // A node with a smaller pool may be missing from this group, but it is always in the first.
-        let nodes: HashSet<_> = workers.iter().map(|pid| pid.node().clone()).collect();
-        let first = members(&self.inner.groups[0]);
-        workers.extend(first.remote().iter().filter(|pid| !nodes.contains(pid.node())).cloned());
-        workers
-    }
-
-    /// Sends to a group member, unless its node has disconnected.
-    async fn send(&self, pid: &Pid, message: &Term) -> Result<(), PubSubError> {
-        let node = &self.inner.node;
-        // Never dial here. The group can still list members on a node that has just left or is unresponsive.
-        if !NodeName::from_atom(pid.node()).is_ok_and(|name| node.is_connected(&name)) {
-            return Ok(());
-        }
-        match node.send(pid, message).await {
-            Err(error @ (SendError::Connect(_) | SendError::NodeDown { .. })) => {
-                tracing::debug!("skipped a broadcast to a disconnected node: {}", ErrorChain(&error));
-                Ok(())
-            }
-            sent => Ok(sent?),
-        }
-    }
-
-    /// Sends a message to the subscribers of a topic on one node.
-    ///
-    /// # Errors
-    /// Fails if the message cannot be serialised or is too large, or if the node cannot be reached.
-    pub async fn direct_broadcast(
-        &self,
-        node: &NodeName,
-        topic: &str,
-        message: &impl Serialize,
-    ) -> Result<(), PubSubError> {
-        let message = forward_to_local(topic, message, &DISPATCHER)?;
-        if node == self.inner.node.name() {
-            self.deliver(&message);
-            return Ok(());
-        }
-        match self.remote_workers(topic).iter().find(|pid| pid.node() == node.as_atom()) {
-            Some(pid) => Ok(self.inner.node.send(pid, &message).await?),
-            // The node's workers are not known yet. If it runs this PubSub, its first worker is registered under this
-            // name.
-            None => Ok(self.inner.node.send((self.inner.groups[0].clone(), node), &message).await?),
-        }
-    }
-
-    /// Sends a message to the subscribers of a topic on this node only.
-    ///
-    /// # Errors
-    /// Fails if the message cannot be serialised.
-    pub fn local_broadcast(&self, topic: &str, message: &impl Serialize) -> Result<(), PubSubError> {
-        self.deliver(&forward_to_local(topic, message, &DISPATCHER)?);
-        Ok(())
-    }
-
     pub(crate) fn table(&self) -> &Topics {
         &self.inner.topics
     }
@@ -325,57 +233,5 @@ impl PubSub {
     /// Returns the number of topics that have subscribers on this node.
     pub fn topic_count(&self) -> usize {
         self.inner.topics.count()
-    }
-
-    /// Returns the group for `topic`. A topic always uses the same group, which keeps its messages in order.
-    fn group(&self, topic: &str) -> &Atom {
-        let mut hasher = DefaultHasher::new();
-        topic.hash(&mut hasher);
-        &self.inner.groups[(hasher.finish() % self.inner.groups.len() as u64) as usize]
-    }
-
-    fn deliver(&self, message: &Term) {
-        let mut encoded = Vec::new();
-        beamline_term::codec::encode::term(&mut encoded, message);
-        if let Some(broadcast) = Broadcast::parse(&encoded.into()) {
-            self.inner.topics.deliver(&broadcast);
-        }
-    }
-}
-
-fn forward_to_local(topic: &str, message: &impl Serialize, dispatcher: &Atom) -> Result<Term, PubSubError> {
-    let message = beamline_term::serde::to_term(message)?;
-    Ok(Term::from((atom("forward_to_local"), Binary::from(topic), message, dispatcher.clone())))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn converts_aliases_to_elixir_module_names() {
-        assert_eq!(elixir_module_name("MyApp.PubSub"), "Elixir.MyApp.PubSub");
-        assert_eq!(elixir_module_name("Elixir.MyApp.PubSub"), "Elixir.MyApp.PubSub");
-        assert_eq!(elixir_module_name("my_pubsub"), "my_pubsub");
-    }
-
-    #[test]
-    fn parses_only_valid_broadcasts() {
-        let parse = |term: Term| {
-            let mut encoded = Vec::new();
-            beamline_term::codec::encode::term(&mut encoded, &term);
-            Broadcast::parse(&encoded.into())
-        };
-        let valid = parse(forward_to_local("t", &("a", 1), &DISPATCHER).expect("a term")).expect("a broadcast");
-        assert_eq!((valid.topic(), valid.decode::<(String, i64)>().expect("a pair")), ("t", ("a".to_owned(), 1)));
-        assert_eq!(valid.dispatcher(), &DISPATCHER.into());
-        for invalid in [
-            Term::from(1),
-            (atom("forward_to_local"), "t", 1).into(),
-            (atom("other"), "t", 1, 2).into(),
-            (atom("forward_to_local"), Term::binary(vec![0xff_u8]), 1, 2).into(),
-        ] {
-            assert!(parse(invalid).is_none());
-        }
     }
 }

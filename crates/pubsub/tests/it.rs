@@ -205,3 +205,31 @@ async fn pools_of_different_sizes_interoperate() {
         assert!(message.contains(&format!("\"{topic}\"")), "{message}");
     }
 }
+
+/// Older nodes derive `my_pubsub.Adapter` from the name, and Phoenix derives `Elixir.my_pubsub.Adapter`.
+#[tokio::test(flavor = "multi_thread")]
+async fn plain_atom_name_reaches_each_kind_of_node_once() {
+    for adapter in [Some("my_pubsub.Adapter"), Some("Elixir.my_pubsub.Adapter"), None] {
+        let (a, b) = connected_pair().await;
+        a.disconnect(b.name());
+        let current = PubSub::new(&a, "my_pubsub").await.unwrap();
+        let mut builder = PubSub::builder(&b, "my_pubsub").pool_size(2);
+        if let Some(adapter) = adapter {
+            builder = builder.adapter(adapter);
+        }
+        let other = builder.start().await.unwrap();
+        let mut here = current.subscribe("from other");
+        let mut there = other.subscribe("from current");
+        // The nodes are not connected, so the peer's workers are unknown.
+        current.direct_broadcast(b.name(), "from current", &"early").await.unwrap();
+        assert_eq!(next_message(&mut there).await, "\"early\"", "{adapter:?}");
+
+        wait_for_workers(&a, &b, adapter.unwrap_or("my_pubsub.Adapter")).await;
+        for number in 0..3 {
+            current.broadcast("from current", &number).await.unwrap();
+            other.broadcast("from other", &number).await.unwrap();
+            assert_eq!(next_message(&mut there).await, number.to_string(), "{adapter:?}");
+            assert_eq!(next_message(&mut here).await, number.to_string(), "{adapter:?}");
+        }
+    }
+}
