@@ -7,7 +7,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use beamline_cluster::{Cluster, Topologies, Topology};
-use beamline_node::{DownReason, Epmd, Events, Limits, Module, Node, NodeEvent, Pg, epmd};
+use beamline_node::{DownReason, Epmd, Events, Limits, Module, Node, NodeEvent, Pg, Visibility, epmd};
 use beamline_pubsub::PubSub;
 use beamline_registry::NodeRegistry;
 use beamline_term::{Pid, Term, atom};
@@ -21,6 +21,7 @@ use crate::otp::OtpGlobal;
 #[derive(Clone)]
 pub(crate) struct AppConfig {
     pub(crate) global: GlobalMode,
+    pub(crate) visibility: Visibility,
     pub(crate) discovery: Discovery,
     pub(crate) tick_time: Duration,
     pub(crate) limits: Limits,
@@ -119,6 +120,7 @@ async fn start_node(interface: &Interface, config: &AppConfig) -> Node {
             .epmd(Epmd::External((Ipv4Addr::LOCALHOST, epmd::DEFAULT_PORT).into()))
             .net_ticktime(config.tick_time)
             .limits(config.limits.clone())
+            .visibility(config.visibility)
             .connect_all(config.global == GlobalMode::Beamline)
             .module(Module::new("sim").function("echo", echo));
         match builder.start().await {

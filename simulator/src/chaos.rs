@@ -3,7 +3,7 @@
 use std::hash::Hasher;
 use std::time::Duration;
 
-use beamline_node::Limits;
+use beamline_node::{Limits, Visibility};
 use rand::seq::SliceRandom;
 use tokio::sync::watch;
 use tracing::info;
@@ -30,15 +30,36 @@ const STABLE_TIME: Duration = Duration::from_secs(6);
 /// How much more memory an idle connection may keep after the faults, in buffers and in `global`'s loss history.
 const GROWTH_PER_CONNECTION: usize = 1 << 20;
 
+/// The numbers of nodes in a run. Those that are `None` are chosen at random.
+#[derive(Clone, Copy)]
+pub struct Population {
+    /// The visible nodes.
+    pub visible: Option<u16>,
+    /// How many of the visible nodes follow OTP's `global`.
+    pub otp: Option<u16>,
+    /// Whether to add two or three rust-only nodes and one or two hidden nodes.
+    pub mixed: bool,
+}
+
 /// Runs rounds until `duration` has passed, and returns a summary. `heap` returns the number of allocated bytes.
-pub fn run(nodes: Option<u16>, otp: Option<u16>, duration: Duration, heap: fn() -> usize) -> Result<String, Violation> {
-    let nodes = nodes.unwrap_or(rand::random_range(3..=7));
-    let otp = otp.unwrap_or(if rand::random_ratio(1, 3) { 0 } else { rand::random_range(1..nodes) }).min(nodes);
-    let mut world = World::start(random_configs(nodes, otp));
+pub fn run(population: Population, duration: Duration, heap: fn() -> usize) -> Result<String, Violation> {
+    let visible = population.visible.unwrap_or(rand::random_range(3..=7));
+    let otp = population.otp.unwrap_or(if rand::random_ratio(1, 3) { 0 } else { rand::random_range(1..visible) });
+    let otp = otp.min(visible);
+    let mut configs = random_configs(visible, otp);
+    let mut kinds = format!("{otp} like OTP");
+    if population.mixed {
+        let rust_only = rand::random_range(2..=3);
+        let hidden = rand::random_range(1..=2);
+        add_invisible_nodes(&mut configs, rust_only, hidden);
+        kinds = format!("{kinds}, {rust_only} rust-only, {hidden} hidden");
+    }
+    let nodes = configs.len();
+    let mut world = World::start(configs);
     world.run_until(PATIENCE, |world| check::full_mesh(world).and(check::names(world)))?;
     world.run_for(STABLE_TIME)?;
     let idle_tasks = world.task_counts();
-    let heap_limit = heap() + usize::from(nodes) * usize::from(nodes - 1) * GROWTH_PER_CONNECTION;
+    let heap_limit = heap() + nodes * (nodes - 1) * GROWTH_PER_CONNECTION;
     let mut slowest = Duration::ZERO;
     loop {
         let phase = watch::Sender::new(Phase::Faults);
@@ -61,7 +82,7 @@ pub fn run(nodes: Option<u16>, otp: Option<u16>, duration: Duration, heap: fn() 
     let traffic = world.network.traffic();
     world.shut_down()?;
     Ok(format!(
-        "{nodes} nodes ({otp} like OTP), {:.0?} simulated, healed in {:.1} s, {} messages, digest {:016x}",
+        "{nodes} nodes ({kinds}), {:.0?} simulated, healed in {:.1} s, {} messages, digest {:016x}",
         now(),
         slowest.as_secs_f64(),
         traffic.messages,
@@ -77,9 +98,36 @@ fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
     // A small send queue makes senders wait.
     limits.queue_bytes = 1 << rand::random_range(12..=20);
     info!("nodes: {modes:?}, discovery: {discovery:?}, send queue: {} bytes", limits.queue_bytes);
-    let config =
-        |global| AppConfig { global, discovery: discovery.clone(), tick_time: TICK_TIME, limits: limits.clone() };
+    let config = |global| AppConfig {
+        global,
+        visibility: Visibility::Visible,
+        discovery: discovery.clone(),
+        tick_time: TICK_TIME,
+        limits: limits.clone(),
+    };
     modes.into_iter().map(config).collect()
+}
+
+/// Adds rust-only and hidden nodes. Without gossip, no visible node discovers them, and a rust-only node discovers one
+/// visible node and must find the others itself.
+fn add_invisible_nodes(configs: &mut Vec<AppConfig>, rust_only: u16, hidden: u16) {
+    let visible = configs.len() as u16;
+    let mut for_rust_only = vec![Host(rand::random_range(0..visible))];
+    // Only a BEAM node can introduce rust-only nodes to each other.
+    if configs.iter().all(|config| config.global != GlobalMode::Otp) {
+        for_rust_only.extend((visible..visible + rust_only).map(Host));
+    }
+    let everyone = (0..visible + rust_only + hidden).map(Host).collect();
+    for (visibility, count, hosts) in
+        [(Visibility::RustOnly, rust_only, for_rust_only), (Visibility::Hidden, hidden, everyone)]
+    {
+        let discovery = match configs[0].discovery {
+            Discovery::Gossip => Discovery::Gossip,
+            Discovery::List(_) => Discovery::List(hosts),
+        };
+        let config = AppConfig { global: GlobalMode::Beamline, visibility, discovery, ..configs[0].clone() };
+        configs.extend(std::iter::repeat_n(config, count.into()));
+    }
 }
 
 fn inject_faults(world: &mut World, phase: &watch::Sender<Phase>) -> Result<(), Violation> {

@@ -1,34 +1,56 @@
 //! The checks on the whole cluster, which must pass once the faults have ended.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use beamline_node::{NodeName, NodeSet};
 use beamline_term::{Pid, Term};
 use tokio::time::{sleep, timeout};
 
 use crate::Violation;
+use crate::app::App;
 use crate::network::Host;
 use crate::workload::{KEYS, key};
 use crate::world::World;
 
+/// Checks that all nodes are connected, and that each lists exactly the nodes that it should see.
 pub(crate) fn full_mesh(world: &World) -> Result<(), Violation> {
-    match world.apps()?.into_iter().find(|app| app.node.list().len() + 1 != world.hosts().len()) {
-        Some(app) => Err(format!("the mesh is incomplete: {} has {} peers", app.host, app.node.list().len())),
-        None => Ok(()),
+    let apps = world.apps()?;
+    for mesh in world.meshes() {
+        let expected: BTreeSet<NodeName> = mesh.iter().map(|host| host.node_name()).collect();
+        for host in mesh {
+            let node = &apps[usize::from(host.0)].node;
+            let peers = node.nodes(NodeSet::Connected).len();
+            if peers + 1 != apps.len() {
+                return Err(format!("the mesh is incomplete: {host} has {peers} peers"));
+            }
+            let seen: BTreeSet<NodeName> = node.list().into_iter().chain([host.node_name()]).collect();
+            if seen != expected {
+                return Err(format!("{host} sees {seen:?} instead of {expected:?}"));
+            }
+        }
     }
+    Ok(())
 }
 
-/// Checks that all nodes have the same global names, that their owners are alive, and that none was lost.
+/// Checks that the nodes of each mesh have the same global names, that their owners are alive and in that mesh, and
+/// that none was lost.
 pub(crate) fn names(world: &World) -> Result<(), Violation> {
-    let live = world.ledger.live_processes();
-    let mut owners: BTreeMap<Term, Pid> = world.apps()?[0].names().into_iter().collect();
-    owners.retain(|_, pid| live.contains_key(pid));
-    owners.extend(live.into_iter().filter_map(|(pid, record)| Some((record.unique_name?, pid))));
-    for app in world.apps()? {
-        let table: BTreeMap<Term, Pid> = app.names().into_iter().collect();
-        if let Some(name) = owners.keys().chain(table.keys()).find(|name| table.get(name) != owners.get(name)) {
-            let (found, expected) = (table.get(name), owners.get(name));
-            return Err(format!("the names differ: {} has {name} as {found:?} instead of {expected:?}", app.host));
+    let apps = world.apps()?;
+    for mesh in world.meshes() {
+        let members: Vec<&App> = mesh.iter().map(|host| &**apps[usize::from(host.0)]).collect();
+        let mut live = world.ledger.live_processes();
+        live.retain(|pid, _| members.iter().any(|app| app.node.name().as_atom() == pid.node()));
+        let mut owners: BTreeMap<Term, Pid> = members[0].names().into_iter().collect();
+        owners.retain(|_, pid| live.contains_key(pid));
+        owners.extend(live.into_iter().filter_map(|(pid, record)| Some((record.unique_name?, pid))));
+        for app in members {
+            let table: BTreeMap<Term, Pid> = app.names().into_iter().collect();
+            if let Some(name) = owners.keys().chain(table.keys()).find(|name| table.get(name) != owners.get(name)) {
+                let found = table.get(name);
+                let expected = owners.get(name);
+                return Err(format!("the names differ: {} has {name} as {found:?} instead of {expected:?}", app.host));
+            }
         }
     }
     Ok(())
@@ -51,17 +73,19 @@ pub(crate) fn groups(world: &World) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that every lock can be acquired on all nodes.
+/// Checks that every lock can be acquired on all nodes of each mesh.
 pub(crate) fn locks(world: &mut World) -> Result<(), Violation> {
-    let operation = world.ledger.begin(Host(0), "the check of the locks");
-    world.spawn(Host(0), |app| async move {
-        for resource in (0..KEYS).map(|number| key("lock", number)).chain([Term::atom("global")]) {
-            if !app.try_lock(resource.clone(), Duration::ZERO).await {
-                app.ledger.fail(format!("the lock {resource} was never released"));
+    for mesh in world.meshes() {
+        let operation = world.ledger.begin(mesh[0], "the check of the locks");
+        world.spawn(mesh[0], |app| async move {
+            for resource in (0..KEYS).map(|number| key("lock", number)).chain([Term::atom("global")]) {
+                if !app.try_lock(resource.clone(), Duration::ZERO).await {
+                    app.ledger.fail(format!("the lock {resource} was never released"));
+                }
             }
-        }
-        drop(operation);
-    });
+            drop(operation);
+        });
+    }
     world.run_until(Duration::from_secs(2), |world| world.ledger.all_finished()).map(drop)
 }
 

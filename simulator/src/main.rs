@@ -25,12 +25,15 @@ const STATIC_BYTES: usize = 8 << 10;
 struct Arguments {
     /// The seed for every random choice
     seed: u64,
-    /// The number of nodes [default: 3 to 7]
+    /// The number of visible nodes [default: 3 to 7]
     #[arg(long, value_parser = clap::value_parser!(u16).range(2..))]
     nodes: Option<u16>,
     /// How many of the nodes follow OTP's `global` [default: random]
     #[arg(long)]
     otp: Option<u16>,
+    /// Add rust-only and hidden nodes [default: for every fourth seed, unless --nodes is given]
+    #[arg(long, conflicts_with = "scale")]
+    mixed: bool,
     /// Repeat rounds of faults for this many simulated hours [default: one round]
     #[arg(long, value_parser = hours)]
     hours: Option<Duration>,
@@ -75,12 +78,13 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(Arguments { nodes, otp, hours, scale, .. }: Arguments) -> Result<String, Violation> {
+fn run(Arguments { seed, nodes, otp, mixed, hours, scale, .. }: Arguments) -> Result<String, Violation> {
+    let population = chaos::Population { visible: nodes, otp, mixed: mixed || nodes.is_none() && seed % 4 == 0 };
     let before = HEAP.allocated();
     // A new thread has not drawn any entropy yet, and frees its thread-local caches when it exits.
     let simulation = std::thread::spawn(move || match scale.zip(nodes) {
         Some((shape, nodes)) => scale::run(shape, nodes, || HEAP.allocated()),
-        None => chaos::run(nodes, otp, hours.unwrap_or_default(), || HEAP.allocated()),
+        None => chaos::run(population, hours.unwrap_or_default(), || HEAP.allocated()),
     });
     let summary = simulation.join().map_err(|_| "the simulation panicked")??;
     match HEAP.allocated().saturating_sub(before) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline_node::Limits;
+use beamline_node::{Limits, Visibility};
 use beamline_term::{Term, atom, term};
 use tokio::sync::oneshot;
 
@@ -15,11 +15,18 @@ use crate::world::World;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// Returns the configuration of a node that discovers the first `known` machines.
+fn config(global: GlobalMode, visibility: Visibility, known: usize) -> AppConfig {
+    let discovery = Discovery::List((0..known as u16).map(Host).collect());
+    AppConfig { global, visibility, discovery, tick_time: 60 * SECOND, limits: Limits::default() }
+}
+
 fn cluster(modes: &[GlobalMode]) -> Result<World, Violation> {
-    let discovery = || Discovery::List((0..modes.len() as u16).map(Host).collect());
-    let config =
-        |&global| AppConfig { global, discovery: discovery(), tick_time: 60 * SECOND, limits: Limits::default() };
-    let mut world = World::start(modes.iter().map(config).collect());
+    start(modes.iter().map(|&global| config(global, Visibility::Visible, modes.len())).collect())
+}
+
+fn start(configs: Vec<AppConfig>) -> Result<World, Violation> {
+    let mut world = World::start(configs);
     world.run_until(60 * SECOND, |world| {
         check::full_mesh(world).and(world.ledger.all_finished()).and(check::names(world))
     })?;
@@ -116,5 +123,52 @@ fn crash_costs_each_node_a_linear_number_of_messages() -> Result<(), Violation> 
     world.set_running(Host(8), false);
     let per_node = messages_during(&mut world, SECOND / 2)? / 16;
     assert!(per_node < 3 * 16, "{per_node} messages");
+    Ok(())
+}
+
+#[test]
+fn scope_that_starts_late_is_found_within_two_seconds() -> Result<(), Violation> {
+    for visibility in [Visibility::Hidden, Visibility::RustOnly] {
+        let mut world = start(vec![config(Otp, Visibility::Visible, 1), config(Beamline, visibility, 1)])?;
+        for host in [Host(1), Host(0)] {
+            world.run_for(5 * SECOND)?;
+            world.spawn(host, |app| async move {
+                let member = app.node.spawn(|_| std::future::pending());
+                app.node.pg("late").expect("the name is free").join("group", &[member]).await;
+            });
+        }
+        world.run_for(2 * SECOND)?;
+        for app in world.apps()? {
+            let members = app.node.pg("late").expect("the scope runs").members(&"group".into());
+            assert_eq!(members.remote().len(), 1, "{visibility}: {}", app.host);
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn rust_only_node_polls_one_member_however_many_there_are() -> Result<(), Violation> {
+    let mut configs = vec![config(Otp, Visibility::Visible, 6); 6];
+    configs.push(config(Beamline, Visibility::RustOnly, 1));
+    let mut world = start(configs)?;
+    // Each poll takes two requests and at most four replies. The rest are ticks.
+    let messages = messages_during(&mut world, 10 * SECOND)?;
+    assert!((10..=10 * 6 + 7 * 6).contains(&messages), "{messages} messages");
+    Ok(())
+}
+
+#[test]
+fn rust_only_node_finds_a_new_member_after_the_polled_one_hangs() -> Result<(), Violation> {
+    for hanging in [Host(0), Host(1)] {
+        let mut configs = vec![config(Otp, Visibility::Visible, 2); 3];
+        configs.push(config(Beamline, Visibility::RustOnly, 1));
+        let mut world = start(configs)?;
+        world.set_running(Host(2), false);
+        world.run_for(5 * SECOND)?;
+        world.set_paused(hanging, true);
+        world.set_running(Host(2), true);
+        world.run_for(8 * SECOND)?;
+        assert!(world.apps()?[3].node.is_connected(&Host(2).node_name()));
+    }
     Ok(())
 }

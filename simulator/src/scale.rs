@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use beamline_node::Limits;
+use beamline_node::{Limits, Visibility};
 
 use crate::app::{AppConfig, Discovery, GlobalMode};
 use crate::network::Host;
@@ -36,6 +36,7 @@ pub fn run(shape: Shape, nodes: u16, heap: fn() -> usize) -> Result<String, Viol
     let peers = (2 * usize::from(dialed)).min(usize::from(nodes - 1));
     let config = |host: u16| AppConfig {
         global: if shape == Shape::Mesh { GlobalMode::Beamline } else { GlobalMode::Off },
+        visibility: Visibility::Visible,
         discovery: Discovery::List((host + 1..nodes).chain(0..host).take(dialed.into()).map(Host).collect()),
         tick_time: TICK_TIME,
         limits: Limits::default(),

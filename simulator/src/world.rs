@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use beamline_node::Visibility;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, advance, sleep_until};
@@ -86,6 +87,17 @@ impl World {
 
     pub(crate) fn hosts(&self) -> impl ExactSizeIterator<Item = Host> + use<> {
         (0..self.configs.len() as u16).map(Host)
+    }
+
+    /// Returns the sets of machines that see each other and share global names.
+    pub(crate) fn meshes(&self) -> Vec<Vec<Host>> {
+        let with =
+            |visibility| self.hosts().filter(move |host| self.configs[usize::from(host.0)].visibility == visibility);
+        let mut meshes: Vec<Vec<Host>> = with(Visibility::Hidden).map(|host| vec![host]).collect();
+        meshes.push(with(Visibility::Visible).collect());
+        meshes.push(with(Visibility::RustOnly).collect());
+        meshes.retain(|mesh| !mesh.is_empty());
+        meshes
     }
 
     /// Returns the application on a machine, if it has started.

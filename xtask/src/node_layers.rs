@@ -5,11 +5,11 @@
 /// The modules from the lowest up. Each may use those before it.
 const LAYERS: [&[&str]; 6] = [
     &["error_chain", "reason", "destination", "function_name", "request", "erpc", "ids", "trace"],
-    &["auto_connect", "stopped", "events"],
+    &["auto_connect", "visibility", "stopped", "events"],
     &["resolver", "dns", "host_resolver", "transport", "epmd", "environment"],
     &["cause", "tls", "error", "config", "metrics", "context"],
     &["connection", "probe", "process", "functions", "call", "actor"],
-    &["typed", "service", "builtin", "node", "supervisor"],
+    &["typed", "service", "builtin", "node", "supervisor", "internal"],
 ];
 
 fn rank(module: &str) -> Option<usize> {

@@ -77,7 +77,7 @@ pub trait Connector: Clone + Send + Sync + 'static {
     /// Completes once a connection has opened or closed since this call. Spurious wake-ups are harmless.
     fn changes(&self) -> impl Future<Output = ()> + Send + 'static;
 
-    /// Completes once any visible node is connected. With the default implementation,
+    /// Completes once any visible node is connected, or a rust-only node has joined a BEAM cluster. By default,
     /// [`Cluster::joined`](crate::Cluster::joined) only notices nodes that a topology has discovered.
     fn first_peer(&self) -> impl Future<Output = ()> + Send + 'static {
         std::future::pending()
@@ -179,13 +179,21 @@ impl Connector for Node {
 
     fn first_peer(&self) -> impl Future<Output = ()> + Send + 'static {
         let node = self.weak();
-        async move {
+        let joined = beamline_node::internal::joined_as_rust_only(&node);
+        let visible_peer = async move {
             loop {
                 let changed = Connector::changes(&node);
                 if !node.list().is_empty() {
                     return;
                 }
                 changed.await;
+            }
+        };
+        async move {
+            tokio::select! {
+                biased;
+                () = visible_peer => {}
+                () = joined => {}
             }
         }
     }

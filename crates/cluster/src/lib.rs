@@ -131,6 +131,9 @@ impl Cluster {
     /// The node has joined once a visible node has connected, and discovery has tried each node that it has listed so
     /// far. A node cannot know that it is the first, so a node that is alone waits for the whole `limit`.
     ///
+    /// A [rust-only](beamline_node::Visibility::RustOnly) node has also joined once it has tried all members of a BEAM
+    /// cluster, and all rust-only nodes that are connected to them.
+    ///
     /// The future does not borrow the cluster, so you can pass it to
     /// [`ChildSpec::singleton`](beamline_node::ChildSpec::singleton).
     pub fn joined(&self, limit: Duration) -> impl Future<Output = bool> + Send + use<> {

@@ -8,6 +8,7 @@ use crate::epmd::Epmd;
 use crate::resolver::{Family, Resolver};
 use crate::tls::Tls;
 use crate::transport::Transport;
+use crate::visibility::Visibility;
 
 /// The default `net_ticktime`, the same as in OTP. A peer that is silent for this long is considered down.
 pub(crate) const TICK_TIME: Duration = Duration::from_secs(60);
@@ -114,7 +115,7 @@ impl Limits {
 
 /// The configuration of a running node.
 pub(crate) struct Settings {
-    pub(crate) hidden: bool,
+    pub(crate) visibility: Visibility,
     pub(crate) epmd: Epmd,
     pub(crate) peer_port: Option<u16>,
     /// The tick time at startup. `Connections::tick_time` returns the current one.

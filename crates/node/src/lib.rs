@@ -41,6 +41,8 @@ mod function_name;
 mod functions;
 mod host_resolver;
 mod ids;
+#[doc(hidden)]
+pub mod internal;
 pub mod metrics;
 mod node;
 pub mod probe;
@@ -55,6 +57,7 @@ pub mod tls;
 mod trace;
 pub mod transport;
 pub mod typed;
+mod visibility;
 
 pub use actor::gen_server::{
     Answer, Caller, GenServer, MultiCall, Next, Replies, Server, StartServer, StartServerError,
@@ -91,6 +94,7 @@ pub use supervisor::{
     SupervisorHandle,
 };
 pub use tls::Tls;
+pub use visibility::Visibility;
 
 #[doc(hidden)]
 #[deprecated(since = "0.2.0", note = "use `LocalRegisterError`")]

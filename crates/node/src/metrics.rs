@@ -101,7 +101,7 @@ impl NodeMetrics {
 
     /// Creates the metrics for a connection to this peer.
     pub(crate) fn connection(&self, peer: &Peer) -> ConnectionMetrics {
-        let is_hidden = !peer.flags.contains(beamline_proto::flags::Flags::PUBLISHED);
+        let is_hidden = crate::visibility::is_hidden(peer.flags);
         let (node, peer) = (&self.node, if is_hidden { "hidden" } else { peer.name.as_str() });
         ConnectionMetrics {
             read: FlowMetrics::new(node, peer, "in"),

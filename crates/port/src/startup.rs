@@ -6,7 +6,8 @@ use std::path::Path;
 use beamline_bindings::docs::Docs;
 use beamline_bindings::{Interface, elixir};
 use beamline_node::dispatcher::Dispatcher;
-use beamline_node::{Epmd, Module, Node};
+use beamline_node::internal::{parse_visibility, visibility_from_env};
+use beamline_node::{Epmd, ErlFlags, Module, Node};
 use beamline_term::serde::from_bytes;
 use beamline_term::{Atom, atom};
 use serde::Deserialize;
@@ -25,7 +26,10 @@ struct Settings {
 
 #[derive(Deserialize)]
 struct NodeSettings {
+    /// The VM uses the second key if it sets a visibility, so that a program that would ignore that does not start.
+    #[serde(alias = "node")]
     name: String,
+    visibility: Option<String>,
     cookie: String,
     parent: String,
     flags: String,
@@ -75,8 +79,15 @@ fn serve(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxE
     Ok(())
 }
 
-async fn join(NodeSettings { name, cookie, parent, flags }: NodeSettings, module: Module) -> Result<Node, BoxError> {
-    let builder = Node::builder(name).cookie(cookie.as_str()).epmd(Epmd::from_env()).erl_flags(flags.parse()?);
+async fn join(settings: NodeSettings, module: Module) -> Result<Node, BoxError> {
+    let NodeSettings { name, visibility, cookie, parent, flags } = settings;
+    let visibility = match visibility {
+        Some(name) => Some(parse_visibility(&name).ok_or_else(|| format!("unknown visibility {name}"))?),
+        None => None,
+    };
+    let mut flags: ErlFlags = flags.parse()?;
+    flags.visibility = if visibility.is_some() || flags.hidden { visibility } else { visibility_from_env()? };
+    let builder = Node::builder(name).cookie(cookie.as_str()).epmd(Epmd::from_env()).erl_flags(flags);
     let node = builder.module(module).start().await?;
     node.connect(&parent.parse()?).await?;
     Ok(node)

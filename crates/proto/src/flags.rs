@@ -94,6 +94,22 @@ impl Flags {
     /// always empty and frames can be decoded in any order.
     pub const OFFERED: Flags = Flags(0x2D_07DF_5FBC);
 
+    /// Offered instead of `PUBLISHED` by a rust-only node. OTP does not assign this bit and ignores it, so the
+    /// connection is hidden unless both ends offer it.
+    #[doc(hidden)]
+    pub const RUST_ONLY: Flags = Flags(1 << 56);
+
+    /// Marks a connection between a visible node and a rust-only node. It is never sent.
+    #[doc(hidden)]
+    pub const HIDDEN_MEMBER: Flags = Flags(1 << 57);
+
+    /// Returns the flags of a connection on which we offered these flags and the peer offered `theirs`.
+    pub(crate) fn negotiate(self, theirs: Flags) -> Flags {
+        let shared = self & theirs;
+        let only_one_end = (self | theirs).without(shared);
+        if only_one_end.contains(Flags::PUBLISHED | Flags::RUST_ONLY) { shared | Flags::HIDDEN_MEMBER } else { shared }
+    }
+
     /// Creates a set from its raw bits.
     pub const fn from_bits(bits: u64) -> Flags {
         Flags(bits)
@@ -169,6 +185,15 @@ mod tests {
         for word in [0x0D_07DF_7FBD, 0x0D_07DF_7FBC, 0x6D_07DF_7FBD, 0x4_0600_0000] {
             assert_eq!(Flags::from_bits(word).missing(), Flags::NONE, "{word:#x}");
         }
+    }
+
+    #[test]
+    fn only_a_visible_and_a_rust_only_node_are_hidden_members_to_each_other() {
+        let kinds = [Flags::PUBLISHED, Flags::RUST_ONLY, Flags::NONE];
+        let negotiated = kinds.map(|ours| kinds.map(|theirs| ours.negotiate(theirs | Flags::HIDDEN_MEMBER)));
+        assert_eq!(negotiated[0], [Flags::PUBLISHED, Flags::HIDDEN_MEMBER, Flags::NONE]);
+        assert_eq!(negotiated[1], [Flags::HIDDEN_MEMBER, Flags::RUST_ONLY, Flags::NONE]);
+        assert_eq!(negotiated[2], [Flags::NONE; 3]);
     }
 
     #[test]

@@ -32,7 +32,9 @@ defmodule Beamline do
     * `:timeout` - the default timeout of a call. Defaults to 5000 ms.
     * `:start_timeout` - the time that the program has to become ready. Defaults to 30 000 ms.
     * `:cancel_timeout` - the time that a cancelled call has to stop before the program is killed. Defaults to 5000 ms.
-    * `:node` - a node name. With it, the program also joins this node's cluster.
+    * `:node` - a node name, or `[name: name, visibility: visibility]`. With it, the program also joins this node's
+      cluster. The visibility is `:visible` (the default), `:hidden`, or `:rust_only`, which keeps the node out of
+      `Node.list/0` but lets the cluster's Rust nodes see each other.
     * `:erl_flags` - `erl` flags for that node, as a string.
 
   Each timeout can be `:infinity`.
@@ -41,8 +43,19 @@ defmodule Beamline do
   def start_link(options) do
     defaults = [env: [], timeout: 5000, start_timeout: 30_000, cancel_timeout: 5000, erl_flags: ""]
     options = Keyword.validate!(options, [:name, :crate, :program, :node | defaults])
+    validate_node!(options[:node])
     GenServer.start_link(Server, Map.new(options), name: Keyword.fetch!(options, :name))
   end
+
+  defp validate_node!([{_, _} | _] = node) do
+    Keyword.validate!(node, [:name, :visibility])
+    node[:name] || raise ArgumentError, "the option :node needs a :name"
+
+    node[:visibility] in [nil, :visible, :rust_only, :hidden] ||
+      raise ArgumentError, ":visibility must be :visible, :rust_only or :hidden, not #{inspect(node[:visibility])}"
+  end
+
+  defp validate_node!(_name), do: :ok
 
   @doc """
   Calls a function. The generated module does this for you; call it directly to pass a `:timeout`.

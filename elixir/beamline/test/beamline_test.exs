@@ -155,4 +155,26 @@ defmodule BeamlineTest do
     wait_until(fn -> Process.whereis(Fixture) not in [nil, server] end)
     assert call(:os_pid) == :erpc.call(:"rust@127.0.0.1", Fixture, :os_pid, [])
   end
+
+  @tag :cluster
+  test "joins with the chosen visibility" do
+    {:ok, _} = Node.start(:"host@127.0.0.1")
+    on_exit(&Node.stop/0)
+    env = [{"BEAMLINE_VISIBILITY", "rust-only"}]
+
+    for {options, node, visibility, kind} <- [
+          {[node: [name: :one, visibility: :rust_only]], :"one@127.0.0.1", :"rust-only", :hidden},
+          {[node: [name: :two, visibility: :visible], env: env], :"two@127.0.0.1", :visible, :visible},
+          {[node: [name: :three], env: env], :"three@127.0.0.1", :"rust-only", :hidden}
+        ] do
+      stop_supervised!(Fixture)
+      start_supervised!(spec(options))
+      wait_until(fn -> Node.list(kind) == [node] end)
+      assert :erpc.call(node, :erlang, :system_info, [:beamline_visibility]) == visibility
+    end
+
+    assert_raise ArgumentError, ~r/must be :visible, :rust_only or :hidden, not :rust/, fn ->
+      Beamline.start_link(name: Other, node: [name: :four, visibility: :rust])
+    end
+  end
 end

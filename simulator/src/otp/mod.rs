@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use beamline_node::{Node, NodeName};
+use beamline_node::{CallError, Module, Node, NodeName, Raise};
 use beamline_term::{Atom, Pid, Term, term};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::coop::unconstrained;
@@ -49,6 +49,7 @@ impl OtpGlobal {
         node.spawn(|me| Client::new(&peer, me).run_registrar(inbox));
         node.export(tables::ets_module(&peer));
         node.export(names::global_module(&peer));
+        node.export(erpc_module(node.weak()));
         OtpGlobal { peer, changes }
     }
 
@@ -131,6 +132,22 @@ impl Peer {
             self.outbox.send(node, (SERVER, &name), message);
         }
     }
+}
+
+/// Builds `erpc:call/5`, through which rust-only nodes find each other.
+fn erpc_module(node: Node) -> Module {
+    let call = move |peer: Atom, module: Atom, function: Atom, arguments: Term, millis: u64| {
+        let node = node.clone();
+        async move {
+            let peer = NodeName::from_atom(&peer).map_err(|_| Raise::error(term!({:erpc, :badarg})))?;
+            let call = node.call::<Term>(&peer, (module, function), arguments);
+            call.timeout(Duration::from_millis(millis)).await.map_err(|error| match error {
+                CallError::Raised { reason, stack, .. } => Raise::error(term!({:exception, reason, stack})),
+                _ => Raise::error(term!({:erpc, :noconnection})),
+            })
+        }
+    };
+    Module::new("erpc").function("call", call)
 }
 
 /// Splits a tagged tuple into its tag and fields. An atom is a tag without fields.

@@ -15,6 +15,15 @@ fn fixed_seeds_pass() -> Result<(), String> {
     (1..=40).try_for_each(|seed| simulate(&seed.to_string()).map(drop))
 }
 
+#[test]
+fn clusters_with_all_three_visibilities_pass() -> Result<(), String> {
+    for seed in 1..=4 {
+        let summary = simulate(&format!("{seed} --nodes 3 --otp 2 --mixed"))?;
+        assert!(summary.contains(" rust-only, "), "{summary}");
+    }
+    Ok(())
+}
+
 /// `src/regressions.rs` has a script for each of these faults.
 #[test]
 fn seeds_that_found_faults_pass() -> Result<(), String> {

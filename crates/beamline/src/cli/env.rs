@@ -4,7 +4,7 @@
 use beamline::flags::cookie;
 use beamline::node::environment::IgnoredFlag;
 use beamline::node::epmd::DEFAULT_PORT;
-use beamline::node::{Environment, EnvironmentError, ErrorChain, Family};
+use beamline::node::{Environment, EnvironmentError, ErrorChain, Family, Visibility};
 use serde::Serialize;
 
 use super::arguments::{EnvArguments, EnvFormat};
@@ -70,6 +70,11 @@ fn settings(
     let epmd_port = variable("ERL_EPMD_PORT").filter(|port| !port.is_empty());
     let epmd_addresses = variable("ERL_EPMD_ADDRESS").filter(|list| !list.is_empty());
     let tick_time = flags.net_ticktime.map_or(60, |time| time.as_secs());
+    let (visibility, visibility_source) = match flags.visibility {
+        Some(visibility) => (visibility, variable_source("BEAMLINE_VISIBILITY")),
+        None if flags.hidden => (Visibility::Hidden, flag_source("-hidden")),
+        None => (Visibility::Visible, flag_source("-hidden")),
+    };
     let mut settings = vec![
         (
             "node name",
@@ -90,7 +95,8 @@ fn settings(
         ("epmd addresses", epmd_addresses.unwrap_or("all".to_owned()), variable_source("ERL_EPMD_ADDRESS")),
         ("start epmd", yes_no(flags.start_epmd != Some(false)), flag_source("-start_epmd")),
         ("tick time", format!("{tick_time} s"), flag_source("-kernel net_ticktime")),
-        ("hidden", yes_no(flags.hidden), flag_source("-hidden")),
+        ("hidden", yes_no(visibility == Visibility::Hidden), visibility_source.clone()),
+        ("visibility", visibility.to_string(), visibility_source),
         ("connect to all nodes", yes_no(flags.connect_all != Some(false)), flag_source("-connect_all")),
     ];
     // These settings are rare, so they are only listed when set.

@@ -1,7 +1,7 @@
 //! Command-line flags for programs that run a node.
 //!
-//! `--name`, `--sname`, `--cookie`, `--hidden` and `--erl '...'` work like they do in `iex`. `--config` selects the
-//! discovery configuration.
+//! `--name`, `--sname`, `--cookie`, `--hidden` and `--erl '...'` work like they do in `iex`. `--visibility` sets
+//! the node's [`Visibility`](beamline_node::Visibility), and `--config` selects the discovery configuration.
 //!
 //! [`NodeFlags`] and [`TopologyFlags`] are groups of `clap` arguments that you flatten into your program's parser.
 //! Settings without a flag come from the environment: `ERL_EPMD_PORT`, `BEAMLINE_COOKIE`, the cookie files, and the
@@ -23,9 +23,9 @@
 //! # Ok::<(), beamline::flags::FlagError>(())
 //! ```
 
+mod parser;
 mod topologies;
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 
 pub use beamline_node::environment::{CookieError, ErlFlagError, ErlFlags, cookie, short_host};
@@ -35,31 +35,25 @@ use beamline_proto::{Cookie, NameError, NodeName};
 pub use topologies::TopologyFlags;
 
 /// The command-line flags that configure a node.
-#[derive(Debug, Clone, clap::Args)]
+///
+/// The value of `--visibility` is stored in [`erl`](NodeFlags::erl).
+#[derive(Debug, Clone)]
 pub struct NodeFlags {
     /// Node name with a full host name or IP address, such as app@127.0.0.1 [default: RELEASE_NODE, if set]
-    #[arg(long, value_name = "NAME@HOST", required_unless_present_any = required_unless())]
     pub name: Option<String>,
     /// Like --name, but with a short host name. The host defaults to this machine
-    #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub sname: Option<String>,
     /// Cluster cookie. Other users can see it in the process list, so prefer --cookie-file
-    #[arg(long, value_name = "COOKIE", value_parser = read_cookie)]
     pub cookie: Option<Cookie>,
     /// Read the cookie from this file, which must not be world-readable [default: ~/.erlang.cookie]
-    #[arg(long, value_name = "FILE", conflicts_with = "cookie")]
     pub cookie_file: Option<PathBuf>,
     /// Run as a hidden node, which does not appear in Node.list()
-    #[arg(long)]
     pub hidden: bool,
     /// Flags in erl syntax, such as '-dist_listen false -erl_epmd_port 9000'
-    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     pub erl: Option<ErlFlags>,
     /// Port that epmd listens on [default: 4369]
-    #[arg(long, value_name = "PORT", env = "ERL_EPMD_PORT")]
     pub epmd_port: Option<u16>,
     /// Skip epmd and connect to nodes on this port. This node listens on it too
-    #[arg(long, value_name = "PORT")]
     pub peer_port: Option<u16>,
 }
 
@@ -93,17 +87,6 @@ pub enum FlagError {
     Environment(#[from] EnvironmentError),
 }
 
-/// Returns the arguments that make `--name` optional. If the environment names the node, the list is empty and `--name`
-/// is never required.
-fn required_unless() -> Vec<&'static str> {
-    let is_unnamed = Environment::read().is_ok_and(|environment| environment.name_source().is_none());
-    if is_unnamed { vec!["sname"] } else { Vec::new() }
-}
-
-fn read_cookie(text: &str) -> Result<Cookie, Infallible> {
-    Ok(Cookie::from(text))
-}
-
 impl NodeFlags {
     /// Returns the node's full name, from the flags or the environment.
     pub fn node_name(&self) -> Result<NodeName, FlagError> {
@@ -123,9 +106,9 @@ impl NodeFlags {
     /// Merges the `erl` flags. `--erl` takes precedence over the environment.
     fn erl_flags(&self) -> Result<ErlFlags, FlagError> {
         let environment = Environment::read()?;
-        let explicit = self.erl.clone().unwrap_or_default();
+        let mut explicit = self.erl.clone().unwrap_or_default();
+        explicit.hidden |= self.hidden;
         let mut flags = explicit.or(environment.flags().clone());
-        flags.hidden |= self.hidden;
         flags.erl_epmd_port = self.peer_port.or(flags.erl_epmd_port);
         // The cookie has more sources, so `find_cookie` handles it.
         flags.cookie = None;
@@ -206,6 +189,31 @@ mod tests {
         assert!(name(&["--sname", "undefined"]).unwrap_err().contains("guest"));
         assert!(name(&[]).unwrap_err().contains("--name"));
         assert!(name(&["--name", "a@b", "--sname", "a"]).is_err());
+    }
+
+    #[test]
+    fn visibility_flag_is_validated_and_keeps_other_erl_flags() {
+        let flags = read(&["--name", "a@b", "--erl", "-connect_all false", "--visibility", "rust-only"]).unwrap();
+        let merged = flags.erl_flags().unwrap();
+        assert_eq!(merged.visibility, Some(beamline_node::Visibility::RustOnly));
+        assert_eq!(merged.connect_all, Some(false));
+        assert_eq!(read(&["--name", "a@b"]).unwrap().erl, None);
+        assert!(read(&["--name", "a@b", "--visibility", "rust"]).unwrap_err().contains("visible, rust-only, hidden"));
+        assert!(read(&["--name", "a@b", "--visibility", "visible", "--hidden"]).is_err());
+    }
+
+    #[test]
+    fn program_keeps_its_own_visibility_flag() {
+        #[derive(Parser)]
+        struct Album {
+            #[command(flatten)]
+            node: Option<NodeFlags>,
+            #[arg(long)]
+            visibility: String,
+        }
+        let album = Album::parse_from(["album", "--name", "a@b", "--visibility", "friends"]);
+        assert_eq!(album.visibility, "friends");
+        assert_eq!(album.node.unwrap().erl, None);
     }
 
     #[test]

@@ -151,6 +151,12 @@ impl Connections {
         nodes
     }
 
+    /// Returns the visible peers of a rust-only node, or the rust-only peers of a visible node.
+    pub(crate) fn hidden_members(&self) -> Vec<NodeName> {
+        let members = self.table.all().into_iter().filter(|connection| connection.is_hidden_member());
+        members.map(|connection| connection.peer.name.clone()).collect()
+    }
+
     pub(crate) async fn connect(self: &Arc<Self>, peer: &NodeName, intent: ConnectIntent) -> Result<(), ConnectError> {
         let failed = |cause| ConnectError::new(peer.clone(), cause);
         dial::connect(self, peer, intent).await.map_err(failed)
@@ -205,10 +211,9 @@ impl Connections {
 impl Connections {
     /// Returns our side's details for a handshake.
     pub(super) fn local(&self) -> Local {
-        let visible = if self.context.settings().hidden { Flags::NONE } else { Flags::PUBLISHED };
         Local {
             name: self.context.name().clone(),
-            flags: Flags::OFFERED | visible,
+            flags: Flags::OFFERED | self.context.settings().visibility.flag(),
             creation: self.context.ids().origin().creation(),
         }
     }

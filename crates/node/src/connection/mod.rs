@@ -134,7 +134,12 @@ impl Connection {
     }
 
     pub(crate) fn is_hidden(&self) -> bool {
-        !self.peer.flags.contains(Flags::PUBLISHED)
+        crate::visibility::is_hidden(self.peer.flags)
+    }
+
+    /// Returns whether one end is a visible node and the other is rust-only.
+    pub(crate) fn is_hidden_member(&self) -> bool {
+        self.peer.flags.contains(Flags::HIDDEN_MEMBER)
     }
 
     /// Returns whether a pid of the peer belongs to the incarnation at the other end.

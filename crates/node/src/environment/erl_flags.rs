@@ -13,6 +13,7 @@ use beamline_proto::{Cookie, NameError, NodeName};
 
 use crate::auto_connect::AutoConnect;
 use crate::resolver::Family;
+use crate::visibility::Visibility;
 
 /// A set of parsed `erl` flags. A flag that is not set is `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,6 +28,8 @@ pub struct ErlFlags {
     pub start_epmd: Option<bool>,
     /// `-hidden`.
     pub hidden: bool,
+    /// The value of `--visibility` or `BEAMLINE_VISIBILITY`, which `erl` has no flag for. It overrides `hidden`.
+    pub visibility: Option<Visibility>,
     /// `-setcookie COOKIE`.
     pub cookie: Option<Cookie>,
     /// `-setcookie NODE COOKIE`, once for each node that uses a different cookie.
@@ -127,6 +130,11 @@ impl FromStr for ErlFlags {
 }
 
 impl ErlFlags {
+    /// Returns the visibility that these flags ask for, if any.
+    pub(crate) fn chosen_visibility(&self) -> Option<Visibility> {
+        self.visibility.or(self.hidden.then_some(Visibility::Hidden))
+    }
+
     /// Returns these flags, with unset ones filled in from `other`.
     pub fn or(self, other: ErlFlags) -> ErlFlags {
         // The two ends of the port range belong together.
@@ -137,6 +145,8 @@ impl ErlFlags {
             erl_epmd_port: self.erl_epmd_port.or(other.erl_epmd_port),
             start_epmd: self.start_epmd.or(other.start_epmd),
             hidden: self.hidden || other.hidden,
+            // Our `-hidden` takes precedence over their visibility.
+            visibility: if self.hidden { self.visibility } else { self.visibility.or(other.visibility) },
             cookie: self.cookie.or(other.cookie),
             // If a node appears twice, the last entry wins.
             cookies: [other.cookies, self.cookies].concat(),
@@ -367,6 +377,7 @@ mod tests {
                 erl_epmd_port: None,
                 start_epmd: Some(false),
                 hidden: true,
+                visibility: None,
                 cookie: Some(Cookie::from("a b")),
                 cookies: vec![("b@h".parse().unwrap(), Cookie::from("c"))],
                 family: Some(Family::V6),

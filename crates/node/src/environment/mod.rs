@@ -8,6 +8,7 @@
 //! | `RELEASE_NODE` | the node's name, with or without a host; defaults to `RELEASE_NAME` |
 //! | `RELEASE_DISTRIBUTION` | `sname` (default) for a short host name, `name` for a full one, `none` for no name |
 //! | `RELEASE_COOKIE` | the cookie |
+//! | `BEAMLINE_VISIBILITY` | `visible` (default), `rust-only` or `hidden`; see [`Visibility`]. It overrides `-hidden`. |
 //! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name` and `-sname` |
 //!
 //! Other flags are ignored. The exception is a TLS flag that cannot take effect, which causes an error.
@@ -26,6 +27,7 @@ use beamline_proto::{NameError, NodeName};
 use command_line::Flag;
 
 use crate::error_chain::ErrorChain;
+use crate::visibility::Visibility;
 
 pub use cookie::CookieError;
 pub use erl_flags::{ErlFlagError, ErlFlags};
@@ -156,6 +158,12 @@ pub enum EnvironmentError {
         /// The invalid value.
         value: String,
     },
+    /// An invalid `BEAMLINE_VISIBILITY`.
+    #[error("BEAMLINE_VISIBILITY must be visible, rust-only or hidden, not {value:?}")]
+    Visibility {
+        /// The invalid value.
+        value: String,
+    },
     /// No usable cookie was found.
     #[error(transparent)]
     Cookie(#[from] CookieError),
@@ -175,7 +183,7 @@ impl Environment {
     /// # Errors
     /// Fails if a value is invalid or a TLS flag cannot take effect.
     pub fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Environment, EnvironmentError> {
-        let flags = command_line::read(variable)?;
+        let flags = command_line::read(&variable)?;
         let encryption: Vec<Flag> = flags.iter().filter(|flag| flag.wants_encryption()).cloned().collect();
         let (used, repeated) = command_line::select(flags);
         // Never ignore such a flag, because the user expects encryption.
@@ -185,6 +193,7 @@ impl Environment {
             return Err(EnvironmentError::Encryption { source_name: flag.source, flag: flag.name });
         }
         let mut environment = Environment::default();
+        environment.flags.visibility = read_visibility(variable)?;
         for flag in used {
             environment.apply(flag)?;
         }
@@ -279,6 +288,17 @@ impl Environment {
     /// Returns the flags that have no effect.
     pub fn ignored(&self) -> &[IgnoredFlag] {
         &self.ignored
+    }
+}
+
+/// Reads `BEAMLINE_VISIBILITY`. An empty value counts as unset.
+pub(crate) fn read_visibility(
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<Option<Visibility>, EnvironmentError> {
+    let value = variable("BEAMLINE_VISIBILITY").unwrap_or_default();
+    match value.trim() {
+        "" => Ok(None),
+        name => Visibility::from_name(name).map(Some).ok_or(EnvironmentError::Visibility { value }),
     }
 }
 

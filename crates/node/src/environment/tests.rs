@@ -151,3 +151,24 @@ fn program_flags_override_environment() {
         (Some(Duration::from_secs(15)), Some(Ipv4Addr::LOCALHOST.into()))
     );
 }
+
+#[test]
+fn visibility_variable_overrides_hidden_flag_and_rejects_unknown_values() {
+    let read = |value: &str| {
+        Environment::from_variables(|name| match name {
+            "BEAMLINE_VISIBILITY" => Some(value.to_owned()),
+            "ERL_FLAGS" => Some("-hidden".to_owned()),
+            _ => None,
+        })
+    };
+    let chosen = |value| read(value).unwrap().flags().chosen_visibility();
+    assert_eq!(chosen("rust-only\r\n"), Some(Visibility::RustOnly));
+    assert_eq!(chosen("visible"), Some(Visibility::Visible));
+    assert_eq!(chosen(""), Some(Visibility::Hidden));
+    let error = read("rust_only").unwrap_err().to_string();
+    assert_eq!(error, "BEAMLINE_VISIBILITY must be visible, rust-only or hidden, not \"rust_only\"");
+
+    let explicit: ErlFlags = "-hidden".parse().unwrap();
+    let merged = explicit.or(read("rust-only").unwrap().flags().clone());
+    assert_eq!(merged.chosen_visibility(), Some(Visibility::Hidden));
+}

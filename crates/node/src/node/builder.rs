@@ -25,6 +25,7 @@ use crate::host_resolver::HostResolver;
 use crate::resolver::{Family, Resolver};
 use crate::tls::{Tls, TlsError};
 use crate::transport::{Listener, Tcp, Transport};
+use crate::visibility::Visibility;
 
 /// The port on which a node accepts connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,7 +74,7 @@ impl fmt::Debug for NodeBuilder {
 impl NodeBuilder {
     pub(crate) fn new(identity: Identity) -> NodeBuilder {
         let settings = Settings {
-            hidden: false,
+            visibility: Visibility::default(),
             epmd: Epmd::default(),
             peer_port: None,
             net_ticktime: TICK_TIME,
@@ -127,12 +128,22 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets whether the node is hidden. Defaults to `false`.
+    /// Sets which peers list this node in `Node.list()` and share `global` with it. Defaults to
+    /// [`Visibility::Visible`]. A node that does not [listen](NodeBuilder::listen) is always hidden.
+    pub fn visibility(mut self, visibility: Visibility) -> NodeBuilder {
+        self.settings.visibility = visibility;
+        self
+    }
+
+    /// Sets whether the node is [hidden](Visibility::Hidden). Defaults to `false`, which leaves a rust-only node as it is.
     ///
     /// A hidden node can make and serve calls, but does not appear in its peers' `nodes()` or take part in `global`.
-    pub fn hidden(mut self, hidden: bool) -> NodeBuilder {
-        self.settings.hidden = hidden;
-        self
+    pub fn hidden(self, hidden: bool) -> NodeBuilder {
+        match (hidden, self.settings.visibility) {
+            (true, _) => self.visibility(Visibility::Hidden),
+            (false, Visibility::Hidden) => self.visibility(Visibility::Visible),
+            (false, _) => self,
+        }
     }
 
     /// Sets the port to listen on. Defaults to any free port.
@@ -237,7 +248,7 @@ impl NodeBuilder {
     pub fn erl_flags(mut self, flags: ErlFlags) -> NodeBuilder {
         self.flags = flags.clone().or(self.flags);
         let epmd_port = self.settings.epmd.port();
-        self.settings.hidden |= flags.hidden;
+        self.settings.visibility = flags.chosen_visibility().unwrap_or(self.settings.visibility);
         self.listen = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
             (Some(false), ..) => Listen::Off,
             (_, Some(port), ..) => Listen::Ports(port, port),
@@ -321,12 +332,14 @@ impl NodeBuilder {
             return Err(TlsError::NoServerCertificate.into());
         }
         let listener = bind(&self.settings, self.listen, self.listen_address, name.host()).await?;
-        self.settings.hidden |= listener.is_none();
+        if listener.is_none() {
+            self.settings.visibility = Visibility::Hidden;
+        }
         let port = listener.as_ref().map(|listener| listener.address().port());
         let registration = match port {
             Some(port) => {
                 let mut registrant = Registrant::new(name.clone(), port);
-                registrant.hidden = self.settings.hidden;
+                registrant.hidden = self.settings.visibility != Visibility::Visible;
                 registrant.family = self.settings.family;
                 registrant.deadline = self.settings.limits.setup_time;
                 let transport = Arc::clone(&self.settings.transport);
@@ -344,7 +357,7 @@ impl NodeBuilder {
     }
 
     async fn start_as_guest(mut self, host: NodeName, cookies: Cookies) -> Result<Node, StartError> {
-        self.settings.hidden = true;
+        self.settings.visibility = Visibility::Hidden;
         let span =
             info_span!("connection", node = field::Empty, peer = %host, direction = "out", hidden = field::Empty);
         let failed = |cause| StartError::Guest(ConnectError::new(host.clone(), cause));

@@ -214,7 +214,7 @@ impl Node {
         self.handle.running.calls()
     }
 
-    fn services(&self) -> &Services {
+    pub(crate) fn services(&self) -> &Services {
         self.handle.running.services()
     }
 }

@@ -7,6 +7,7 @@ mod io_lib;
 #[cfg(test)]
 mod log_capture;
 mod logger;
+pub(crate) mod mesh;
 mod net_kernel;
 pub(crate) mod pg;
 mod restart;
@@ -15,6 +16,7 @@ mod rex;
 use std::sync::Arc;
 
 use beamline_term::Term;
+use tokio::sync::watch;
 
 use self::global::NameRegistry;
 use self::pg::Scopes;
@@ -28,6 +30,7 @@ use crate::events::DownReason;
 pub(crate) struct Services {
     global: Arc<NameRegistry>,
     scopes: Arc<Scopes>,
+    joined: watch::Receiver<bool>,
 }
 
 impl Services {
@@ -43,7 +46,7 @@ impl Services {
         let registry = Arc::clone(&global);
         let handle = move |me: &Process, message| global_group::handle(&registry, me, message);
         Service::new("global_group", move |me| serve(me, handle.clone())).supervise(calls);
-        Services { global, scopes: Arc::new(Scopes::new(Arc::clone(calls))) }
+        Services { global, scopes: Arc::new(Scopes::new(Arc::clone(calls))), joined: mesh::start(calls) }
     }
 
     pub(crate) fn global(&self) -> &Arc<NameRegistry> {
@@ -52,6 +55,11 @@ impl Services {
 
     pub(crate) fn scopes(&self) -> &Arc<Scopes> {
         &self.scopes
+    }
+
+    /// Subscribes to whether this node is rust-only and has tried all nodes of a BEAM cluster.
+    pub(crate) fn joined(&self) -> watch::Receiver<bool> {
+        self.joined.clone()
     }
 
     /// Notifies the services of a new connection.

@@ -42,7 +42,8 @@ impl ChildSpec {
     /// name `(atom("Elixir.Highlander"), child_id)`.
     ///
     /// During a network partition, each side runs the child. When the sides reconnect, the newer child is shut down,
-    /// which does not count as a restart. Hidden nodes do not share global names, so each of them runs the child.
+    /// which does not count as a restart. The child runs once among the nodes that
+    /// [share global names](crate::Visibility), so every hidden node runs its own.
     pub fn singleton(self, node: &Node, name: impl Into<Term>, joined: impl Future + Send + 'static) -> ChildSpec {
         let global = node.global();
         global.election_modules().into_iter().for_each(|module| node.export(module));

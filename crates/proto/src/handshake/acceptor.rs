@@ -194,7 +194,7 @@ impl Acceptor {
         }
         let mut ack = vec![b'a'];
         ack.extend_from_slice(&digest::digest(&peer.cookie, challenge));
-        let flags = (peer.flags & peer.local_flags).without(Flags::NAME_ME);
+        let flags = peer.local_flags.negotiate(peer.flags).without(Flags::NAME_ME);
         Ok(Progress::Done(Peer { name: peer.name, flags, creation: peer.creation }, Some(ack)))
     }
 

@@ -152,7 +152,7 @@ impl Initiator {
         let mut reply = vec![b'r'];
         reply.extend_from_slice(&self.challenge.to_be_bytes());
         reply.extend_from_slice(&digest::digest(&self.cookie, challenge));
-        self.state = State::Ack(Peer { name: self.dialed.clone(), flags: flags & self.flags, creation });
+        self.state = State::Ack(Peer { name: self.dialed.clone(), flags: self.flags.negotiate(flags), creation });
         Ok(Progress::Send(reply))
     }
 }

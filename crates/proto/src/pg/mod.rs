@@ -111,6 +111,7 @@ impl Scope {
     }
 
     /// Handles a new connection. Call this for visible nodes only, or for all nodes if this node is hidden.
+    /// A hidden node repeats it until the peer is among [`Scope::peers`], because the peer's scope may start later.
     pub fn node_up(&mut self, node: &NodeName) {
         self.effects.push_back(Effect::SendName { node: node.clone(), message: message::discover(&self.me) });
     }

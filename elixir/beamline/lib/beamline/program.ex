@@ -96,6 +96,16 @@ defmodule Beamline.Program do
     end
   end
 
+  defp node_settings(%{node: [{_, _} | _] = node} = options) do
+    {name, settings} = Map.pop!(node_settings(%{options | node: node[:name]}), :name)
+
+    # Older programs ignore unknown keys. Without `:name`, they refuse to start instead of joining as visible nodes.
+    case node[:visibility] do
+      nil -> Map.put(settings, :name, name)
+      visibility -> Map.merge(settings, %{node: name, visibility: String.replace("#{visibility}", "_", "-")})
+    end
+  end
+
   defp node_settings(%{node: name, erl_flags: flags}) when name != nil do
     Node.alive?() || fail("the option :node needs a distributed VM; start it with --name or --sname")
     [_, host] = String.split("#{node()}", "@")

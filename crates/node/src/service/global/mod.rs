@@ -33,7 +33,7 @@ use crate::stopped::StopSignal;
 
 pub use lock::{Lock, LockError};
 pub(crate) use registry::NameRegistry;
-pub(super) use server::start;
+pub(super) use server::{STALE_REPORT_WINDOW, start};
 
 /// The error returned when a global name cannot be registered.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

@@ -24,11 +24,12 @@ use crate::connection::{ConnectIntent, Connections, SignalBatch};
 use crate::events::DownReason;
 use crate::function_name::FunctionName;
 use crate::process::{Mark, Message, encoded};
+use crate::visibility::Visibility;
 
 pub(super) const NAME: Atom = atom("global_name_server");
 
 /// How long after losing a node we distrust reports that it is a member. Its loss may still be propagating.
-const STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
+pub(crate) const STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long discovery gets to find a restarted member at its new address. Gossip repeats within 5 s.
 const NEW_ADDRESS_TIMEOUT: Duration = Duration::from_secs(6);
@@ -77,7 +78,8 @@ fn spawn(registry: &Arc<NameRegistry>, inputs: Inputs, stop: &StopNode) {
     // Names are exchanged when nodes connect, so a restarted name server could not recover them.
     stop_node_on_exit(registry.context(), stop, &process, "global_name_server");
     let server = NameServer::new(registry, me, stop);
-    if registry.context().settings().connect_all && !registry.context().settings().hidden {
+    let settings = registry.context().settings();
+    if settings.connect_all && settings.visibility != Visibility::Hidden {
         registry.context().spawn(audit::run(Arc::clone(registry), server.cluster_changed.subscribe()));
     }
     registry.processes().run(process, server.run(inputs));

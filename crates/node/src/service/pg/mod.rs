@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::call::Calls;
 use crate::context::NodeContext;
+use crate::visibility::Visibility;
 
 pub use watch::{Change, GroupWatch};
 
@@ -72,9 +73,9 @@ impl Scopes {
     }
 
     /// Notifies the scopes of a new connection. Like in OTP, a visible node only discovers scopes on visible peers. A
-    /// hidden node is never discovered, so it contacts all its peers.
+    /// hidden or rust-only node is never discovered, so it contacts all its peers.
     pub(crate) fn node_up(&self, node: &NodeName, hidden: bool) {
-        if hidden && !self.calls.context().settings().hidden {
+        if hidden && self.calls.context().settings().visibility == Visibility::Visible {
             return;
         }
         for scope in self.running.pin().values() {
@@ -147,8 +148,8 @@ impl Default for PgName {
 /// There is no locking or consensus: each node announces which of its processes are in a group. A join therefore
 /// costs one message per node, and after a partition the groups are consistent again as soon as the nodes reconnect.
 ///
-/// A hidden node can take part too. It discovers scopes when it connects, so a scope that a BEAM node starts later is
-/// only found after the two reconnect.
+/// Hidden and rust-only nodes take part too. A peer does not announce its scope to them, so they look for it every
+/// second until it runs, and again if it exits.
 ///
 /// ```no_run
 /// # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {

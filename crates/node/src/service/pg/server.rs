@@ -1,9 +1,12 @@
 //! The process that runs one `pg` scope.
 
 use std::collections::{HashMap, HashSet};
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use beamline_proto::control::Control;
+use beamline_proto::flags::Flags;
 use beamline_proto::pg::{Effect, Scope};
 use beamline_term::{Atom, Pid, Reference, Term};
 use bytes::Bytes;
@@ -16,9 +19,13 @@ use super::{Input, Scopes, Shared};
 use crate::actor::Process;
 use crate::connection::NodeSet;
 use crate::process::{LocalRegisterError, Message, encoded, reason_term};
+use crate::visibility::Visibility;
 
 /// The most messages to handle before the changed groups are published.
 const MAX_BATCH: usize = 256;
+
+/// How often a hidden or rust-only node looks for the scopes that it has not found yet.
+const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 
 struct ScopeServer {
     name: Atom,
@@ -79,7 +86,7 @@ fn spawn(
     let (name, shared) = (name.clone(), Arc::clone(shared));
     let mut server = ScopeServer { name, me, core, shared, monitors: HashMap::new(), changed: HashSet::new() };
     server.restore();
-    let set = if scopes.calls.context().settings().hidden { NodeSet::Connected } else { NodeSet::Visible };
+    let set = if server.is_visible() { NodeSet::Visible } else { NodeSet::Connected };
     for peer in scopes.calls.connections().nodes(set) {
         server.core.node_up(&peer);
     }
@@ -89,6 +96,10 @@ fn spawn(
 }
 
 impl ScopeServer {
+    fn is_visible(&self) -> bool {
+        self.me.connections().context().settings().visibility == Visibility::Visible
+    }
+
     /// Restores the local members that the scope's previous process left in the table.
     fn restore(&mut self) {
         let groups = self.shared.groups.pin();
@@ -102,11 +113,17 @@ impl ScopeServer {
     }
 
     async fn run(mut self, inputs: &mut mpsc::UnboundedReceiver<Input>) {
+        let is_visible = self.is_visible();
+        let mut discovery = pin!(sleep(DISCOVERY_INTERVAL));
         loop {
             self.apply_effects();
             self.publish();
             tokio::select! {
                 biased;
+                () = &mut discovery, if !is_visible => {
+                    self.discover_missing_scopes();
+                    discovery.as_mut().reset(Instant::now() + DISCOVERY_INTERVAL);
+                }
                 input = inputs.recv() => match input {
                     Some(input) => self.input(input),
                     None => return,
@@ -115,6 +132,18 @@ impl ScopeServer {
                     Some(message) => self.messages(&message),
                     None => return,
                 },
+            }
+        }
+    }
+
+    /// Contacts the hidden peers that have no known scope. A scope that starts only announces itself to visible nodes.
+    fn discover_missing_scopes(&mut self) {
+        let known: HashSet<Atom> = self.core.peers().map(|scope| scope.node().clone()).collect();
+        for connection in self.me.connections().all() {
+            let peer = &connection.peer;
+            // C and Java nodes, which cannot spawn, run no scopes and may mistake the message for a request.
+            if connection.is_hidden() && peer.flags.contains(Flags::SPAWN) && !known.contains(peer.name.as_atom()) {
+                self.core.node_up(&peer.name);
             }
         }
     }

@@ -1,0 +1,77 @@
+//! Items for Beamline's other crates. They are not part of the API, and can change in any release.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use beamline_proto::NodeName;
+use beamline_term::{Atom, atom};
+use tokio::task::JoinSet;
+
+use crate::environment::{EnvironmentError, process_variable, read_visibility};
+use crate::error::CallError;
+use crate::node::Node;
+use crate::service::mesh;
+use crate::visibility::Visibility;
+
+/// Completes once a rust-only node has reached a cluster of visible nodes, and has tried to connect to all its members
+/// and rust-only nodes. For any other node, it never completes.
+pub fn joined_as_rust_only(node: &Node) -> impl Future<Output = ()> + Send + use<> {
+    let mut joined = node.services().joined();
+    async move {
+        if joined.wait_for(|joined| *joined).await.is_err() {
+            std::future::pending().await
+        }
+    }
+}
+
+/// Finds the members of a cluster among one node's hidden peers: the rust-only peers of a visible node, or the visible
+/// peers of a rust-only node. It asks about each peer once while that peer stays connected.
+#[derive(Debug, Default)]
+pub struct HiddenMembers {
+    is_member: BTreeMap<NodeName, bool>,
+}
+
+impl HiddenMembers {
+    /// Returns the members among `hidden`, which are the hidden peers of `via`. A peer that does not reply is left out.
+    pub async fn select(&mut self, node: &Node, via: &NodeName, hidden: &[NodeName]) -> Vec<NodeName> {
+        // Tools are never members.
+        let hidden: BTreeSet<&NodeName> = hidden.iter().filter(|peer| !peer.as_str().starts_with("rem-")).collect();
+        self.is_member.retain(|peer, _| hidden.contains(peer));
+        let unknown: Vec<NodeName> =
+            hidden.into_iter().filter(|peer| !self.is_member.contains_key(*peer)).cloned().collect();
+        if !unknown.is_empty() {
+            self.is_member.extend(ask_about(node, via, unknown).await);
+        }
+        self.is_member.iter().filter(|(_, is_member)| **is_member).map(|(peer, _)| peer.clone()).collect()
+    }
+}
+
+async fn ask_about(node: &Node, via: &NodeName, peers: Vec<NodeName>) -> Vec<(NodeName, bool)> {
+    match node.call::<Vec<Atom>>(via, ("erlang", "system_info"), (atom("beamline_hidden_members"),)).await {
+        Ok(members) => peers.into_iter().map(|peer| (peer.clone(), members.contains(peer.as_atom()))).collect(),
+        // A BEAM node does not know the item, but can ask its peers.
+        Err(CallError::Raised { .. }) => {
+            let mut answers = JoinSet::new();
+            for peer in peers {
+                let calls = Arc::clone(node.calls());
+                let via = via.clone();
+                answers.spawn(async move {
+                    let is_member = mesh::is_rust_only(&calls, &via, &peer).await.unwrap_or(false);
+                    (peer, is_member)
+                });
+            }
+            answers.join_all().await
+        }
+        Err(_) => Vec::new(),
+    }
+}
+
+/// Parses `visible`, `rust-only` or `hidden`.
+pub fn parse_visibility(name: &str) -> Option<Visibility> {
+    Visibility::from_name(name)
+}
+
+/// Reads `BEAMLINE_VISIBILITY`.
+pub fn visibility_from_env() -> Result<Option<Visibility>, EnvironmentError> {
+    read_visibility(process_variable)
+}

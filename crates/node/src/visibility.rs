@@ -1,0 +1,72 @@
+//! Which peers list a node as a member of their cluster.
+
+use std::fmt;
+
+use beamline_proto::flags::Flags;
+
+/// Which peers list a node in `Node.list()` and share `global` with it.
+///
+/// Many Elixir applications assume that every node in `Node.list()` runs their code. Choose
+/// [`RustOnly`](Visibility::RustOnly) to join such an application, and [`Visible`](Visibility::Visible) if Rust and
+/// BEAM nodes must share global names or locks.
+///
+/// ```
+/// use beamline::node::{Node, Visibility};
+///
+/// let builder = Node::builder("prices@127.0.0.1").visibility(Visibility::RustOnly);
+/// ```
+///
+/// Calls, messages, links, monitors, `pg` and PubSub work between all connected nodes, whatever their visibility.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Visibility {
+    /// The node is a full member, like a BEAM node. It shares `global` with BEAM nodes and other visible Rust nodes.
+    #[default]
+    Visible,
+    /// The node is hidden from BEAM nodes, and visible to other rust-only nodes.
+    ///
+    /// Rust-only nodes share `global`, singletons and NodeRegistry with each other. They treat a visible Rust node like
+    /// a BEAM node, so a singleton that both kinds supervise runs twice.
+    ///
+    /// Once it is connected to one BEAM node, the node connects to all members of that cluster, and to the other
+    /// rust-only nodes that have joined it. It checks for missing connections every second, unless
+    /// [`connect_all`](crate::NodeBuilder::connect_all) is off or the node is draining.
+    RustOnly,
+    /// The node is hidden from all peers, like `erl -hidden`. Its global names are private, and it only has the
+    /// connections that it or a peer opens.
+    Hidden,
+}
+
+impl Visibility {
+    /// Parses a value of `--visibility` or `BEAMLINE_VISIBILITY`.
+    pub(crate) fn from_name(name: &str) -> Option<Visibility> {
+        let all = [Visibility::Visible, Visibility::RustOnly, Visibility::Hidden];
+        all.into_iter().find(|visibility| visibility.to_string() == name)
+    }
+
+    /// Returns the flag that announces this visibility in a handshake.
+    pub(crate) fn flag(self) -> Flags {
+        match self {
+            Visibility::Visible => Flags::PUBLISHED,
+            Visibility::RustOnly => Flags::RUST_ONLY,
+            Visibility::Hidden => Flags::NONE,
+        }
+    }
+}
+
+/// Writes `visible`, `rust-only` or `hidden`.
+impl fmt::Display for Visibility {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Visibility::Visible => "visible",
+            Visibility::RustOnly => "rust-only",
+            Visibility::Hidden => "hidden",
+        })
+    }
+}
+
+/// Returns whether a connection with these negotiated flags is hidden. Both ends must be visible, or both rust-only, to
+/// see each other. No node belongs to both groups, so `global` never sees a partial mesh.
+pub(crate) fn is_hidden(flags: Flags) -> bool {
+    !flags.contains(Flags::PUBLISHED) && !flags.contains(Flags::RUST_ONLY)
+}

@@ -1,0 +1,211 @@
+//! Rust-only and hidden nodes in a cluster of BEAM nodes.
+
+use std::collections::BTreeMap;
+
+use beamline::node::{Epmd as EpmdConfig, NodeBuilder, NodeSet, SupervisorHandle, Visibility};
+use beamline::prelude::*;
+use tokio::runtime::Runtime;
+use whole_clusters::{Beam, DEADLINE, Epmd, Foreign, Otp, Program, for_each_otp, unique, wait_until};
+
+for_each_otp!(
+    rust_only_nodes_find_everyone_and_stay_out_of_node_list,
+    hidden_node_finds_a_scope_that_starts_late_or_restarts;
+    long: visible_rust_node_stays_with_the_beam_nodes,
+    other_hidden_nodes_are_left_alone,
+    flag_and_variable_choose_the_visibility
+);
+
+/// The runtime and the epmd of one test.
+struct Machine {
+    runtime: Runtime,
+    epmd: Epmd,
+}
+
+impl Machine {
+    fn new() -> Machine {
+        Machine { runtime: Runtime::new().expect("a runtime"), epmd: Epmd::beamline() }
+    }
+
+    fn beam(&self, otp: Otp, name: &str) -> Beam {
+        Beam::start(otp, &unique(name), self.epmd.port(), "secret")
+    }
+
+    fn builder(&self, visibility: Visibility) -> NodeBuilder {
+        Node::builder(unique("rust"))
+            .cookie("secret")
+            .epmd(EpmdConfig::on_port(self.epmd.port()))
+            .visibility(visibility)
+    }
+
+    /// Starts a node and connects it to one peer.
+    fn join(&self, visibility: Visibility, peer: &str) -> Node {
+        let node = self.runtime.block_on(self.builder(visibility).start()).expect("the node should start");
+        self.runtime.block_on(node.connect(&peer.parse().expect("a name"))).expect("the nodes should connect");
+        node
+    }
+
+    /// Waits until the node has joined, and then supervises a singleton that registers itself locally as `job`.
+    fn supervise_singleton(&self, node: &Node) -> SupervisorHandle {
+        self.runtime.block_on(async {
+            let cluster = Cluster::builder(node, Topologies::default()).start().await.expect("there is no topology");
+            assert!(cluster.joined(DEADLINE).await, "{node:?} should join");
+            let weak = node.weak();
+            let job = ChildSpec::process("job", move |me| {
+                weak.register("job", me.pid()).expect("the name should be free");
+                std::future::pending()
+            });
+            let supervisor = Supervisor::new(Strategy::OneForOne).child(job.singleton(node, atom("job"), async {}));
+            supervisor.start(node).await.expect("the supervisor should start")
+        })
+    }
+}
+
+#[track_caller]
+fn wait_for_peers(node: &Node, set: NodeSet, expected: &[&str]) {
+    let mut expected = expected.to_vec();
+    expected.sort_unstable();
+    wait_until(&format!("{node:?} has the {set:?} peers {expected:?}"), DEADLINE, || {
+        let peers = node.nodes(set);
+        if peers.iter().map(NodeName::as_str).eq(expected.iter().copied()) { Ok(()) } else { Err(format!("{peers:?}")) }
+    });
+}
+
+#[track_caller]
+fn wait_for_job(node: &Node) {
+    wait_until(&format!("{node:?} runs the singleton"), DEADLINE, || {
+        node.whereis("job").map(drop).ok_or_else(String::new)
+    });
+}
+
+fn rust_only_nodes_find_everyone_and_stay_out_of_node_list(otp: Otp) {
+    let machine = Machine::new();
+    let mut a = machine.beam(otp, "a");
+    let mut b = machine.beam(otp, "b");
+    a.eval(&format!("true = Node.connect({}); :yes = :global.register_name(:job, self())", b.atom()));
+    b.eval_until(":global.registered_names()", "[:job]");
+    a.eval(":net_kernel.monitor_nodes(true)");
+
+    // Each Rust node knows one BEAM node and nothing else.
+    let first = machine.join(Visibility::RustOnly, a.name());
+    let _first_supervisor = machine.supervise_singleton(&first);
+    wait_for_job(&first);
+    let second = machine.join(Visibility::RustOnly, b.name());
+    let _second_supervisor = machine.supervise_singleton(&second);
+    assert_eq!(second.list(), [first.name().clone()], "the node has only joined once it has found the other");
+    wait_for_peers(&first, NodeSet::Visible, &[second.name().as_str()]);
+    for node in [&first, &second] {
+        wait_for_peers(node, NodeSet::Hidden, &[a.name(), b.name()]);
+    }
+    let _entry = machine.runtime.block_on(NodeRegistry::new(&second).register("prices")).expect("a free name");
+    for node in [&first, &second] {
+        machine.runtime.block_on(node.global().sync());
+    }
+    let names = |node: &Node| BTreeMap::from_iter(node.global().names());
+    assert_eq!(names(&first).len(), 2);
+    assert_eq!(names(&first), names(&second));
+    assert_eq!(second.whereis("job"), None);
+
+    assert_eq!(a.eval("Node.list()"), format!("[{}]", b.atom()));
+    assert_eq!(a.eval(":erpc.multicall(Node.list(), Enum, :sum, [[1, 2]])"), "[ok: 3]");
+    assert_eq!(b.eval(":global.sync(); :global.registered_names()"), "[:job]");
+    assert_eq!(a.eval(":global.whereis_name(:job) == self()"), "true");
+
+    machine.runtime.block_on(first.stop());
+    wait_for_job(&second);
+    assert_eq!(a.eval("receive do message -> message after 0 -> :silence end"), ":silence");
+
+    let mut c = machine.beam(otp, "c");
+    c.eval(&format!("true = Node.connect({})", b.atom()));
+    wait_for_peers(&second, NodeSet::Hidden, &[a.name(), b.name(), c.name()]);
+    c.eval_until("length(Node.list())", "2");
+    for beam in [a, b, c] {
+        assert_eq!(beam.log(), "");
+    }
+}
+
+fn visible_rust_node_stays_with_the_beam_nodes(otp: Otp) {
+    let machine = Machine::new();
+    let mut beam = machine.beam(otp, "beam");
+    let visible = machine.join(Visibility::Visible, beam.name());
+    // These two only know the visible Rust node, which cannot introduce them to each other.
+    let first = machine.join(Visibility::RustOnly, visible.name().as_str());
+    let second = machine.join(Visibility::RustOnly, visible.name().as_str());
+    wait_for_peers(&first, NodeSet::Visible, &[second.name().as_str()]);
+    wait_for_peers(&first, NodeSet::Hidden, &[beam.name(), visible.name().as_str()]);
+    wait_for_peers(&visible, NodeSet::Visible, &[beam.name()]);
+
+    let _supervisors = [&visible, &first].map(|node| machine.supervise_singleton(node));
+    wait_for_job(&visible);
+    wait_for_job(&first);
+    assert_eq!(beam.eval("Node.list()"), format!("[{:?}]", visible.name()));
+    assert_eq!(beam.eval(":global.sync(); node(:global.whereis_name(:job))"), format!("{:?}", visible.name()));
+    assert_eq!(beam.log(), "");
+}
+
+fn other_hidden_nodes_are_left_alone(otp: Otp) {
+    let machine = Machine::new();
+    let c_name = unique("c");
+    let Some(mut c_node) = Foreign::C.start(&c_name, machine.epmd.port(), "secret") else { return };
+    let mut member = machine.beam(otp, "member");
+    let mut gateway =
+        Beam::start_with(otp, &unique("gate"), machine.epmd.port(), "secret", "-hidden -start_epmd false");
+    member.eval(&format!("true = Node.connect({}); true = Node.connect(:{c_name:?})", gateway.atom()));
+    let hidden = machine.join(Visibility::Hidden, member.name());
+    let c_output = c_node.log();
+
+    let node = machine.join(Visibility::RustOnly, member.name());
+    let _supervisor = machine.supervise_singleton(&node);
+    wait_for_peers(&node, NodeSet::Connected, &[member.name()]);
+    wait_for_peers(&hidden, NodeSet::Connected, &[member.name()]);
+    assert_eq!(gateway.eval("Node.list(:connected)"), format!("[{}]", member.atom()));
+    c_node.assert_running();
+    assert_eq!(c_node.log(), c_output);
+    assert_eq!(gateway.log(), "");
+    assert_eq!(member.log(), "");
+}
+
+fn flag_and_variable_choose_the_visibility(otp: Otp) {
+    let machine = Machine::new();
+    let mut beam = machine.beam(otp, "beam");
+    for (flags, variable, expected) in [
+        (&["--visibility", "rust-only"][..], "", r#"{:"rust-only", false}"#),
+        (&[], "rust-only", r#"{:"rust-only", false}"#),
+        (&["--hidden"], "rust-only", "{:hidden, false}"),
+        (&["--visibility", "visible"], "hidden", "{:visible, true}"),
+    ] {
+        let name = unique("app");
+        let arguments = [&["--name", &name, "--cookie", "secret"], flags].concat();
+        let _program = Program::start("app_a", machine.epmd.port(), &arguments, &[("BEAMLINE_VISIBILITY", variable)]);
+        beam.eval_until(&format!("app = :{name:?}; Node.connect(app)"), "true");
+        let state = "{:erpc.call(app, :erlang, :system_info, [:beamline_visibility]), app in Node.list()}";
+        assert_eq!(beam.eval(state), expected, "{flags:?} {variable}");
+    }
+}
+
+fn hidden_node_finds_a_scope_that_starts_late_or_restarts(otp: Otp) {
+    let machine = Machine::new();
+    let mut beam = machine.beam(otp, "beam");
+    let nodes = [Visibility::Hidden, Visibility::RustOnly].map(|visibility| machine.join(visibility, beam.name()));
+    for node in &nodes {
+        let member = node.spawn(|_| std::future::pending());
+        machine.runtime.block_on(node.pg("late").expect("a free name").join("workers", &[member]));
+        // The reply shows that the scope's first announcement has reached the BEAM node and was dropped.
+        machine.runtime.block_on(node.ping(&beam.name().parse().expect("a name"))).expect("a pong");
+    }
+    for _ in 0..2 {
+        beam.eval(r#"{:ok, scope} = :pg.start(:late); worker = spawn(fn -> Process.sleep(:infinity) end)"#);
+        beam.eval(r#":ok = :pg.join(:late, "workers", worker); Process.register(worker, :worker)"#);
+        beam.eval_until(r#"length(:pg.get_members(:late, "workers"))"#, "3");
+        for node in &nodes {
+            let peer = beam.name().parse().expect("a name");
+            let lookup = node.call::<Pid>(&peer, ("erlang", "whereis"), (atom("worker"),));
+            let worker = machine.runtime.block_on(async { lookup.await }).expect("a pid");
+            wait_until("the Rust node sees the worker", DEADLINE, || {
+                let members = node.pg("late").expect("a running scope").members(&"workers".into());
+                if members.iter().any(|pid| *pid == worker) { Ok(()) } else { Err(format!("{members:?}")) }
+            });
+        }
+        beam.eval("Process.unregister(:worker); :ok = GenServer.stop(scope)");
+    }
+    assert_eq!(beam.log(), "");
+}
