@@ -169,7 +169,8 @@ impl Sampler {
         for (sample, _) in members.iter().filter_map(|member| member.sample.as_ref()) {
             sample.hidden.iter().for_each(|name| *hidden.entry(name.clone()).or_default() += 1);
         }
-        hidden.remove(self.shared().node.name());
+        hidden
+            .retain(|name, _| name != self.shared().node.name() && state.members().all(|member| member.name != *name));
         let (absent, unread) = (state.absent().cloned().collect(), state.unread);
         let departed = state.all_departed().map(|(name, at)| (name.clone(), at)).collect();
         Cluster { members, absent, hidden, departed, unread, at: Instant::now() }

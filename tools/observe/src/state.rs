@@ -34,8 +34,8 @@ pub struct Member {
     pub name: NodeName,
     /// Whether the local node can query it. This is independent of its connections to other peers.
     pub reach: Reachability,
-    /// Whether other members list it as hidden and none lists it as visible. The local view is not used, because every
-    /// peer looks hidden to a hidden node.
+    /// Whether it is a rust-only node among visible ones, or other members list it as hidden and none lists it as
+    /// visible. The local view is not used, because every peer looks hidden to a hidden node.
     pub is_hidden: bool,
     /// The node's identity, or `None` until its first reply.
     pub identity: Option<Arc<Identity>>,
@@ -82,6 +82,18 @@ pub(crate) struct Reading {
     pub(crate) identity: Arc<Identity>,
     pub(crate) sample: Sample,
     pub(crate) utilisation: Option<f32>,
+    pub(crate) other_side: OtherSide,
+}
+
+/// The members that a node is connected to but does not list, because only one of the two is rust-only.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum OtherSide {
+    #[default]
+    None,
+    /// The node is visible, and these peers are rust-only.
+    RustOnly(Vec<NodeName>),
+    /// The node is rust-only, and these peers are visible.
+    Visible(Vec<NodeName>),
 }
 
 /// The actions that a state change requires.
@@ -115,6 +127,7 @@ struct Entry {
     reported_missing: BTreeSet<NodeName>,
     /// The reason why the last connection to the node closed, if it did.
     close_reason: Option<String>,
+    other_side: OtherSide,
 }
 
 impl Entry {
@@ -129,7 +142,14 @@ impl Entry {
             cost: Duration::ZERO,
             missing: BTreeMap::new(),
         };
-        Entry { member, is_listed, history: History::default(), reported_missing: BTreeSet::new(), close_reason: None }
+        Entry {
+            member,
+            is_listed,
+            history: History::default(),
+            reported_missing: BTreeSet::new(),
+            close_reason: None,
+            other_side: OtherSide::None,
+        }
     }
 }
 
@@ -213,11 +233,22 @@ impl State {
     /// Recomputes the member list after a node's report changed.
     fn update_membership(&mut self) -> Effects {
         let (mut peers, mut hidden, mut listed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut rust_only = BTreeSet::new();
         for entry in self.entries.values().filter(|entry| entry.member.reach == Reachability::Up) {
             listed.insert(entry.member.name.clone());
-            if let Some((sample, _)) = &entry.member.sample {
-                peers.extend(sample.visible.iter().cloned());
-                hidden.extend(sample.hidden.iter().cloned());
+            let Some((sample, _)) = &entry.member.sample else { continue };
+            // Record what the visible nodes see, so that rust-only nodes are members but stay out of their mesh.
+            if let OtherSide::Visible(visible) = &entry.other_side {
+                peers.extend(visible.iter().cloned());
+                listed.extend(sample.visible.iter().cloned());
+                rust_only.extend(sample.visible.iter().chain([&entry.member.name]).cloned());
+                continue;
+            }
+            peers.extend(sample.visible.iter().cloned());
+            hidden.extend(sample.hidden.iter().cloned());
+            if let OtherSide::RustOnly(members) = &entry.other_side {
+                listed.extend(members.iter().cloned());
+                rust_only.extend(members.iter().cloned());
             }
         }
         listed.extend(peers.iter().cloned());
@@ -232,7 +263,7 @@ impl State {
                 self.events.add(name, EventKind::NodeUp);
             }
             entry.is_listed = listed.contains(name);
-            entry.member.is_hidden = hidden.contains(name) && !peers.contains(name);
+            entry.member.is_hidden = rust_only.contains(name) || hidden.contains(name) && !peers.contains(name);
         }
         let leaving = self.entries.extract_if(.., |name, _| gone(name) && !self.roots.contains(name));
         for (name, entry) in leaving {
@@ -254,7 +285,9 @@ impl State {
             }
             self.events.add(&name, EventKind::NodeUp);
             self.departed.retain(|departed| departed.member.name != name);
-            self.entries.insert(name.clone(), Entry::new(name.clone(), true));
+            let mut entry = Entry::new(name.clone(), true);
+            entry.member.is_hidden = rust_only.contains(&name);
+            self.entries.insert(name.clone(), entry);
             effects.start.push(name);
         }
         effects
@@ -329,7 +362,7 @@ impl Member {
 impl Entry {
     /// Records a sample, and returns whether the membership may have changed.
     fn record_success(&mut self, reading: Reading, now: Instant, events: &mut Events) -> bool {
-        let Reading { identity, sample, utilisation } = reading;
+        let Reading { identity, sample, utilisation, other_side } = reading;
         let member = &mut self.member;
         self.history.add(now, &sample.figures, utilisation);
         if member.identity.as_ref().is_some_and(|before| before.creation != identity.creation) {
@@ -339,6 +372,8 @@ impl Entry {
         log_topology_changes(&member.name, before.map_or(&[], |(sample, _)| &sample.topologies), &sample, events);
         let peers_differ = |before: &Sample| (&before.visible, &before.hidden) != (&sample.visible, &sample.hidden);
         let has_changed = member.reach != Reachability::Up || before.is_none_or(|(before, _)| peers_differ(before));
+        let has_changed = has_changed || self.other_side != other_side;
+        self.other_side = other_side;
         (member.reach, self.close_reason) = (Reachability::Up, None);
         (member.identity, member.utilisation) = (Some(identity), utilisation);
         member.sample = Some((Arc::new(sample), now));

@@ -26,7 +26,7 @@ fn connected_to(peers: &[&str]) -> Result<Reading, QueryError> {
     let mut visible: Vec<NodeName> = peers.iter().map(|peer| name(peer)).collect();
     visible.sort();
     let sample = Sample { figures: Metrics::default(), visible, hidden: Vec::new(), topologies: Vec::new() };
-    Ok(Reading { identity: identity(1), sample, utilisation: None })
+    Ok(Reading { identity: identity(1), sample, utilisation: None, other_side: OtherSide::None })
 }
 
 fn fails(node: &str) -> Result<Reading, QueryError> {

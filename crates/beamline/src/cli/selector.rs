@@ -3,8 +3,9 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use beamline::node::internal::HiddenMembers;
 use beamline::node::{CallError, Node, NodeName};
-use beamline::term::{Atom, Term};
+use beamline::term::{Atom, Term, atom};
 use beamline_console::Kind;
 
 /// A command's `NODE` argument.
@@ -12,7 +13,7 @@ use beamline_console::Kind;
 pub(crate) enum Selector {
     /// One node, as the user wrote it.
     Node(String),
-    /// `@all`: every visible node.
+    /// `@all`: every visible or rust-only node.
     All,
     /// `@elixir`: the BEAM nodes that have Elixir.
     Elixir,
@@ -80,11 +81,17 @@ impl Selector {
         via: &NodeName,
         timeout: Duration,
     ) -> Result<Vec<NodeName>, CallError> {
-        let peers: Vec<Atom> = match self {
-            Selector::Node(_) => Vec::new(),
-            _ => node.call(via, ("erlang", "nodes"), ()).timeout(timeout).await?,
+        if self.node().is_some() {
+            return Ok(vec![via.clone()]);
+        }
+        let peers = async |kind| -> Result<Vec<NodeName>, CallError> {
+            let names: Vec<Atom> = node.call(via, ("erlang", "nodes"), (atom(kind),)).timeout(timeout).await?;
+            Ok(names.iter().filter_map(|name| NodeName::from_atom(name).ok()).collect())
         };
-        Ok(peers.iter().filter_map(|name| NodeName::from_atom(name).ok()).chain([via.clone()]).collect())
+        let mut members = peers("visible").await?;
+        members.extend(HiddenMembers::default().select(node, via, &peers("hidden").await?).await);
+        members.push(via.clone());
+        Ok(members)
     }
 
     /// Checks one member, with at most two calls.

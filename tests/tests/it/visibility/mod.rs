@@ -1,6 +1,6 @@
 //! Rust-only and hidden nodes in a cluster of BEAM nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use beamline::node::{Epmd as EpmdConfig, NodeBuilder, NodeSet, SupervisorHandle, Visibility};
 use beamline::prelude::*;
@@ -12,7 +12,8 @@ for_each_otp!(
     hidden_node_finds_a_scope_that_starts_late_or_restarts;
     long: visible_rust_node_stays_with_the_beam_nodes,
     other_hidden_nodes_are_left_alone,
-    flag_and_variable_choose_the_visibility
+    flag_and_variable_choose_the_visibility,
+    tools_find_rust_only_nodes
 );
 
 /// The runtime and the epmd of one test.
@@ -179,6 +180,40 @@ fn flag_and_variable_choose_the_visibility(otp: Otp) {
         beam.eval_until(&format!("app = :{name:?}; Node.connect(app)"), "true");
         let state = "{:erpc.call(app, :erlang, :system_info, [:beamline_visibility]), app in Node.list()}";
         assert_eq!(beam.eval(state), expected, "{flags:?} {variable}");
+    }
+}
+
+fn tools_find_rust_only_nodes(otp: Otp) {
+    let machine = Machine::new();
+    let beam = machine.beam(otp, "beam");
+    let visible = machine.join(Visibility::Visible, beam.name());
+    let _hidden = machine.join(Visibility::Hidden, beam.name());
+    let first = machine.join(Visibility::RustOnly, beam.name());
+    let second = machine.join(Visibility::RustOnly, beam.name());
+    let rust = [&visible, &first, &second].map(|node| node.name().as_str());
+    wait_for_peers(&first, NodeSet::Connected, &[beam.name(), rust[0], rust[2]]);
+    wait_for_peers(&second, NodeSet::Connected, &[beam.name(), rust[0], rust[1]]);
+    let run = |arguments: &[&str]| {
+        let arguments = [arguments, &["--cookie", "secret", "--timeout", "60s"]].concat();
+        let output = Program::run("beamline", machine.epmd.port(), &arguments);
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success(), "{arguments:?}: {text}{}", String::from_utf8_lossy(&output.stderr));
+        text
+    };
+    let nodes_in = |text: &str| -> BTreeSet<String> {
+        let words = text.split(|character: char| !character.is_alphanumeric() && !"_@.".contains(character));
+        words.filter(|word| word.ends_with("@127.0.0.1")).map(str::to_owned).collect()
+    };
+    let members: BTreeSet<String> = rust.into_iter().chain([beam.name()]).map(str::to_owned).collect();
+    for via in [beam.name(), rust[0], rust[1]] {
+        assert_eq!(nodes_in(&run(&["rpc", "@all", "node()", "--via", via])), members, "via {via}");
+    }
+    for via in [beam.name(), rust[1]] {
+        let table = run(&["observer", via, "--once", "nodes"]);
+        assert_eq!(nodes_in(&table), members, "{table}");
+        for line in table.lines().filter(|line| line.contains('@')) {
+            assert_eq!(line.ends_with("hidden"), line.contains(rust[1]) || line.contains(rust[2]), "{table}");
+        }
     }
 }
 

@@ -4,14 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beamline_node::NodeName;
+use beamline_node::internal::HiddenMembers;
 use tokio::time::{Instant, sleep};
 
 use super::{Shared, lock};
 use crate::client::NodeClient;
 use crate::error::QueryError;
-use crate::identity::Identity;
+use crate::identity::{Identity, Kind};
 use crate::metrics::{LastDiscovery, sample};
-use crate::state::Reading;
+use crate::state::{OtherSide, Reading};
 use crate::utilisation::Utilisation;
 
 /// The polling interval while a viewer shows the node.
@@ -40,9 +41,10 @@ pub(super) async fn poll_node(shared: Arc<Shared>, name: NodeName) {
     let mut identity: Option<(Arc<Identity>, Instant)> = None;
     let mut utilisation = Utilisation::Off;
     let mut discovery = None;
+    let mut hidden_members = HiddenMembers::default();
     loop {
         let start = Instant::now();
-        let reading = read(&shared, &name, &mut identity, &mut discovery, &mut utilisation).await;
+        let reading = read(&shared, &name, &mut identity, &mut discovery, &mut utilisation, &mut hidden_members).await;
         let cost = start.elapsed();
         let has_viewer = shared.has_viewer(&name);
         match &reading {
@@ -71,6 +73,7 @@ async fn read(
     cached: &mut Option<(Arc<Identity>, Instant)>,
     discovery: &mut Option<LastDiscovery>,
     utilisation: &mut Utilisation,
+    hidden_members: &mut HiddenMembers,
 ) -> Result<Reading, QueryError> {
     let client = NodeClient::new(&shared.node, name).with_timeout(SAMPLE_TIMEOUT);
     let fresh = cached.take().filter(|(_, at)| at.elapsed() < IDENTITY_TTL);
@@ -88,5 +91,14 @@ async fn read(
     if matches!(sample, Ok(_) | Err(QueryError::Late { .. })) {
         *cached = Some((Arc::clone(&identity), at));
     }
-    Ok(Reading { identity, sample: sample?.0, utilisation: utilisation.latest() })
+    let (sample, _) = sample?;
+    let members = hidden_members.select(&shared.node, name, &sample.hidden).await;
+    let other_side = if members.is_empty() {
+        OtherSide::None
+    } else if identity.kind == Kind::Rust && client.system_info("beamline_visibility").await?.is_atom("rust-only") {
+        OtherSide::Visible(members)
+    } else {
+        OtherSide::RustOnly(members)
+    };
+    Ok(Reading { identity, sample, utilisation: utilisation.latest(), other_side })
 }
