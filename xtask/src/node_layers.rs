@@ -6,7 +6,7 @@
 const LAYERS: [&[&str]; 6] = [
     &["error_chain", "reason", "destination", "function_name", "request", "erpc", "ids", "trace"],
     &["auto_connect", "visibility", "stopped", "events"],
-    &["resolver", "dns", "host_resolver", "transport", "epmd", "environment"],
+    &["resolver", "dns", "host_resolver", "transport", "epmd", "environment", "tool_name"],
     &["cause", "tls", "error", "config", "metrics", "context"],
     &["connection", "probe", "process", "functions", "call", "actor"],
     &["typed", "service", "builtin", "node", "supervisor", "internal"],

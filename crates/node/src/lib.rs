@@ -54,6 +54,8 @@ mod service;
 mod stopped;
 mod supervisor;
 pub mod tls;
+#[doc(hidden)]
+pub mod tool_name;
 mod trace;
 pub mod transport;
 pub mod typed;

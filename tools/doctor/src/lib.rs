@@ -20,11 +20,12 @@
 //! The [`report`], [`code`](mod@code) and [`render`] modules do no I/O. The checks use the same networking code as a
 //! node, with a timeout for every step.
 //!
-//! The doctor never joins the cluster. It connects as a guest (a hidden node with a dynamic name), or as a hidden node
-//! with a name that you choose. Reports never contain a cookie, only its length and the first digits of its hash.
+//! The doctor never joins the cluster. It connects as a hidden node whose name starts with `rem-`, or with a name that
+//! you choose. Reports never contain a cookie, only its length and the first digits of its hash.
 
 mod check;
 pub mod code;
+mod connect;
 mod deprecated;
 mod doctor;
 mod local;

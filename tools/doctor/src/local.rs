@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use beamline_node::epmd::{Client, EpmdError, Name};
 use beamline_node::probe::{Probe, ProbeError};
+use beamline_node::tool_name::ToolName;
 use beamline_node::{Cause, Cookie, NodeName, Tls};
+
+use crate::connect;
 
 /// The timeout for each request to epmd or a node.
 const STEP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -74,7 +77,8 @@ async fn full_name(guess: &NodeName, port: u16, tls: Option<&Tls>) -> Option<Nod
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     // The host is not known yet. The connection that follows checks it.
     let tls = tls.cloned().map(Tls::without_host_check);
-    match Probe::new(guess, address, STEP_TIMEOUT).tls(tls.as_ref()).connect(Cookie::from("")).await {
+    let probe = Probe::new(guess, address, STEP_TIMEOUT).tls(tls.as_ref());
+    match connect::probe(probe, guess, &mut ToolName::reserve(connect::TOOL), Cookie::from("")).await {
         Ok(_) => Some(guess.clone()),
         Err(ProbeError::Failed(Cause::OtherName { found })) => found.parse().ok(),
         Err(ProbeError::Failed(Cause::NameKind { found })) => Some(found),

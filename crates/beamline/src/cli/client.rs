@@ -2,21 +2,21 @@
 
 use std::time::Duration;
 
-use beamline::flags::{CookieError, FlagError, NodeFlags};
-use beamline::node::{CallError, Cookie, Epmd, Limits, Listen, Node};
+use beamline::flags::{CookieError, FlagError, NodeFlags, short_host};
+use beamline::node::environment::long_host;
+use beamline::node::tool_name::ToolName;
+use beamline::node::{CallError, Cause, Cookie, Epmd, Limits, Listen, Node, NodeBuilder};
 use beamline::proto::NodeName;
 use clap::Args;
 
 use super::arguments::{CookieArguments, PortArguments, parse_duration};
 use super::exit::Exit;
-use super::remote::format_call_error;
 use super::start::{report_call_error, start};
-use super::tool_name;
 
 /// The settings of a tool's client node. By default, the node is hidden and does not listen.
 #[derive(Debug, Args)]
 pub(crate) struct ClientArguments {
-    /// Name of this tool's node, with a full host name or IP address [default: the first free name on this machine]
+    /// Name of this tool's node, with a full host name or IP address [default: a free name that starts with rem-]
     #[arg(long, value_name = "NAME@HOST")]
     pub(crate) name: Option<String>,
     /// Like --name, but with a short host name. The host defaults to this machine
@@ -39,12 +39,17 @@ pub(crate) struct ClientArguments {
 const MAX_MESSAGE_SIZE: usize = 64 << 20;
 
 /// Starts a client node. If targets are given, at least one of them must be reachable.
-pub(super) async fn start_client(arguments: ClientArguments, targets: &[NodeName], tool: &str) -> Result<Node, Exit> {
+pub(super) async fn start_client(
+    arguments: ClientArguments,
+    targets: &[NodeName],
+    tool: &'static str,
+) -> Result<Node, Exit> {
     let is_long = targets.first().is_none_or(NodeName::is_long);
     let is_nameless = arguments.name.is_none() && arguments.sname.is_none();
+    let mut tool_name = is_nameless.then(|| ToolName::reserve(tool));
     let mut flags = NodeFlags {
-        name: arguments.name.or_else(|| (is_nameless && is_long).then(|| tool_name::reserve(tool, true))),
-        sname: arguments.sname.or_else(|| (is_nameless && !is_long).then(|| tool_name::reserve(tool, false))),
+        name: arguments.name,
+        sname: arguments.sname,
         cookie: arguments.cookie.cookie.map(|cookie| Cookie::from(cookie.as_str())),
         cookie_file: arguments.cookie.cookie_file,
         hidden: !arguments.visible,
@@ -55,22 +60,65 @@ pub(super) async fn start_client(arguments: ClientArguments, targets: &[NodeName
     if targets.is_empty() && matches!(flags.find_cookie(), Err(FlagError::Cookie(CookieError::Nowhere(_)))) {
         flags.cookie = Some(random_cookie());
     }
-    let mut limits = Limits::default();
-    limits.max_message = MAX_MESSAGE_SIZE;
-    let mut builder = flags.builder().map(|builder| builder.limits(limits));
-    if !arguments.visible {
-        // A node that does not listen has no need to start or register with epmd.
-        builder = builder.map(|builder| builder.listen(Listen::Off).epmd(Epmd::on_port(flags.epmd_port())));
+    loop {
+        if let Some(name) = &tool_name {
+            set_name(&mut flags, name, is_long, arguments.visible);
+        }
+        let node = start(client_builder(&flags, arguments.visible)).await?;
+        let errors = connect_to_all(&node, targets, arguments.timeout).await;
+        if errors.iter().any(is_name_clash) && tool_name.as_mut().is_some_and(ToolName::advance) {
+            node.stop().await;
+            continue;
+        }
+        let mut exit = Exit::Unreachable;
+        for error in &errors {
+            exit = report_call_error(error);
+        }
+        if !targets.is_empty() && errors.len() == targets.len() {
+            return Err(exit);
+        }
+        if let Some(name) = tool_name {
+            name.keep();
+        }
+        return Ok(node);
     }
-    let node = start(builder).await?;
-    if let Err(error) = connect_to_any(&node, targets, arguments.timeout).await {
-        return Err(report_call_error(&error));
-    }
-    Ok(node)
 }
 
-/// Connects to all targets concurrently. Succeeds if any connection does, and prints the errors of the others.
-async fn connect_to_any(node: &Node, targets: &[NodeName], timeout: Duration) -> Result<(), CallError> {
+fn set_name(flags: &mut NodeFlags, name: &ToolName, is_long: bool, is_visible: bool) {
+    // Peers dial a visible node, so its name needs this machine's real host.
+    let host = match (is_visible, is_long) {
+        (false, _) => None,
+        (true, true) => long_host(),
+        (true, false) => Some(short_host()),
+    };
+    let full = match host {
+        Some(host) => format!("{}@{host}", name.alive()),
+        None => name.node_name(is_long).to_string(),
+    };
+    if is_long {
+        flags.name = Some(full);
+    } else {
+        flags.sname = Some(full);
+    }
+}
+
+fn client_builder(flags: &NodeFlags, is_visible: bool) -> Result<NodeBuilder, FlagError> {
+    let mut limits = Limits::default();
+    limits.max_message = MAX_MESSAGE_SIZE;
+    let builder = flags.builder()?.limits(limits);
+    if is_visible {
+        return Ok(builder);
+    }
+    // A node that does not listen has no need to start or register with epmd.
+    Ok(builder.listen(Listen::Off).epmd(Epmd::on_port(flags.epmd_port())))
+}
+
+fn is_name_clash(error: &CallError) -> bool {
+    matches!(error, CallError::Connect(error) if matches!(error.cause(), Cause::NameClash))
+}
+
+/// Connects to all targets concurrently, and returns the errors.
+async fn connect_to_all(node: &Node, targets: &[NodeName], timeout: Duration) -> Vec<CallError> {
     let mut attempts = tokio::task::JoinSet::new();
     for target in targets {
         let (node, target) = (node.clone(), target.clone());
@@ -81,14 +129,7 @@ async fn connect_to_any(node: &Node, targets: &[NodeName], timeout: Duration) ->
             }
         });
     }
-    let mut errors: Vec<CallError> = attempts.join_all().await.into_iter().filter_map(Result::err).collect();
-    if errors.len() < targets.len() {
-        errors.iter().for_each(|error| eprintln!("{}", format_call_error(error)));
-        return Ok(());
-    }
-    let last = errors.pop();
-    errors.iter().for_each(|error| eprintln!("{}", format_call_error(error)));
-    last.map_or(Ok(()), Err)
+    attempts.join_all().await.into_iter().filter_map(Result::err).collect()
 }
 
 /// Generates a random cookie for a node that does not need to connect to others.

@@ -34,8 +34,6 @@ mod site;
 mod start;
 mod targets;
 #[cfg(feature = "cli")]
-mod tool_name;
-#[cfg(feature = "cli")]
 mod watch;
 
 use std::io::IsTerminal;

@@ -3,15 +3,15 @@
 //! These commands connect as a guest and disconnect after the reply.
 
 use beamline::flags::short_host;
-use beamline::node::{CallError, Cause, ErrorChain, Limits, Node, StartError};
+use beamline::node::{CallError, Cause, ErrorChain, Limits, Node};
 use beamline::proto::NodeName;
 use beamline::term::{Atom, escape_controls};
 use tokio::time::{Instant, timeout_at};
 
 use super::arguments::{ConnectArguments, TargetArguments, tool_flags};
-use super::exit::{Exit, fail};
+use super::exit::Exit;
 use super::output::print;
-use super::start::{guest_builder, report_call_error};
+use super::start::{report_call_error, start_guest};
 use super::targets::{full_name, with_host};
 
 /// Runs `beamline nodes NODE`.
@@ -57,19 +57,15 @@ where
     let mut limits = Limits::default();
     // Let a slow connection step time out before the overall deadline, so that the error can name the step.
     limits.setup_time = limits.setup_time.min(connection.timeout * 4 / 5);
-    let builder = match guest_builder(&tool_flags(&connection.name, &connection.cookie, &connection.ports), &peer) {
-        Ok(builder) => builder.limits(limits),
-        Err(error) => return fail(&error, Exit::Config),
-    };
+    let flags = tool_flags(&connection.name, &connection.cookie, &connection.ports);
     let timed_out = |_| {
         let after = connection.timeout;
         eprintln!("no reply from {peer} within {after:?}; increase --timeout, or run: beamline doctor {peer}");
         Exit::Timeout
     };
-    let node = match timeout_at(deadline, builder.start()).await {
+    let node = match timeout_at(deadline, start_guest(&flags, &peer, "rpc", limits)).await {
         Ok(Ok(node)) => node,
-        Ok(Err(StartError::Guest(error))) => return report_call_error(&CallError::Connect(error)),
-        Ok(Err(error)) => return fail(&error, Exit::Config),
+        Ok(Err(exit)) => return exit,
         Err(elapsed) => return timed_out(elapsed),
     };
     let result = timeout_at(deadline, request(&node, &peer)).await;

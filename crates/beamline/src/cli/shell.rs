@@ -1,13 +1,13 @@
 //! `beamline shell`: an interactive shell with the same flags as `iex`. Without `--remsh`, it runs on a new local node.
 
 use beamline::flags::NodeFlags;
-use beamline::node::Cookie;
+use beamline::node::{Cookie, Limits};
 use beamline::registry::NodeRegistry;
 use beamline_console::{Shell, ShellError};
 
 use super::arguments::ShellArguments;
 use super::exit::{Exit, fail};
-use super::start::{report_call_error, start};
+use super::start::{report_call_error, start, start_guest};
 use super::targets::full_name;
 
 /// Runs the shell until Ctrl-D.
@@ -37,12 +37,12 @@ pub(crate) async fn shell(arguments: ShellArguments) -> Exit {
         eprintln!("no node given; pass --remsh NODE to connect to a node, or --name NAME@HOST to start one");
         return Exit::Usage;
     }
-    let builder = match &target {
-        // A guest gets its name from the target and does not register with epmd.
-        Some(target) if is_nameless => flags.guest(target),
-        _ => flags.builder(),
+    let started = match &target {
+        // A guest does not listen or register with epmd.
+        Some(target) if is_nameless => start_guest(&flags, target, "shell", Limits::default()).await,
+        _ => start(flags.builder()).await,
     };
-    let node = match start(builder).await {
+    let node = match started {
         Ok(node) => node,
         Err(exit) => return exit,
     };

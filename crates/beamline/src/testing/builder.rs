@@ -126,7 +126,7 @@ fn name(base: &str, number: usize) -> Result<NodeName, Error> {
 /// Starts the hidden client node. It ticks often, so that nodes with a short `net_ticktime` do not disconnect it.
 async fn start_client(network: &Network, cookie: &str) -> Result<Node, Error> {
     let epmd = Epmd::External(([127, 0, 0, 1], network.epmd_port(CLIENT)).into());
-    let name = format!("outside_{:016x}@{HOST}", rand::random::<u64>());
+    let name = format!("rem-test-{:016x}@{HOST}", rand::random::<u64>());
     let builder = Node::builder(name).cookie(cookie).epmd(epmd).listen(Listen::Off).net_tickintensity(240);
     builder.start().await.map_err(Error::Outside)
 }

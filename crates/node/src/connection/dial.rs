@@ -8,7 +8,7 @@ use std::time::Duration;
 use beamline_proto::handshake::{Local, Peer};
 use beamline_proto::{Cookie, NodeName};
 use beamline_term::Creation;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::{Instrument, field, info_span};
 
 use super::handshake::{GuestHandshake, OutgoingHandshake, Response};
@@ -20,12 +20,16 @@ use crate::cause::{Cause, Step};
 use crate::config::Settings;
 use crate::epmd::Directory;
 use crate::resolver::Route;
+use crate::tool_name;
 
 /// The number of attempts to make when the peer prefers its own attempt but that never arrives.
 const MAX_CLASHES: u32 = 3;
 
 /// How long to wait for the peer's own attempt. It may have been abandoned, or may come from an impostor.
 const INCOMING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a tool waits for the peer to notice that an earlier connection with the tool's name has closed.
+const CLOSE_DELAY: Duration = Duration::from_millis(100);
 
 /// The time within which a running peer normally accepts a connection.
 const EXPECTED_CONNECT_TIME: Duration = Duration::from_millis(250);
@@ -88,6 +92,7 @@ async fn join_attempt(connections: &Arc<Connections>, peer: &NodeName, intent: C
 async fn dial(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
     for _ in 0..MAX_CLASHES {
         match attempt(connections, peer, intent).await {
+            Err(Cause::NameClash) if is_tool(connections) => sleep(CLOSE_DELAY).await,
             Err(Cause::NameClash) if peer_connects(connections, peer).await => return Ok(()),
             Err(Cause::NameClash) => {}
             // A peer that we cannot reach may be connecting to us.
@@ -98,6 +103,11 @@ async fn dial(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIn
         }
     }
     Err(Cause::for_rejected_name(connections.context.name()))
+}
+
+/// Returns whether this node is a tool that no peer can dial, and whose name another tool may be using.
+fn is_tool(connections: &Connections) -> bool {
+    connections.context.port().is_none() && tool_name::is_pooled(connections.context.name())
 }
 
 /// Waits for the peer's own attempt, which may still be in transit, and returns whether it succeeded.
@@ -180,7 +190,7 @@ async fn attempt_at(
     }
     set_step(Step::Handshake);
     // If the peer's own attempt has succeeded by now, keep that connection.
-    let is_stale = || connections.table.get(peer.as_atom()).is_none();
+    let is_stale = || !is_tool(connections) && connections.table.get(peer.as_atom()).is_none();
     let refuses = |creation| !intent.accepts_restarted(creation) && connections.table.has_restarted(peer, creation);
     let handshake = run_handshake(stream, connections.local(), peer, connections.cookies.get(peer), is_stale, refuses);
     let completed = with_permit(&mut permit, EXPECTED_HANDSHAKE_TIME, handshake).await;
@@ -189,6 +199,8 @@ async fn attempt_at(
             let replace = *connections.context.name() > peer.name;
             NewConnection { peer, stream, last: Vec::new(), replace, guest: None }.start(connections)
         }
+        // The peer's connection with this name belongs to another tool.
+        None if is_tool(connections) => Err(Cause::NameClash),
         None => Ok(()),
     }
 }
@@ -227,7 +239,7 @@ struct CompletedHandshake {
     peer: Peer,
 }
 
-/// Runs the outgoing handshake. Returns `None` if there is already a working connection to the peer.
+/// Runs the outgoing handshake. Returns `None` if the peer keeps the connection that it already has with our name.
 ///
 /// If `refuses` rejects the peer's creation, we do not reply to its challenge, so the peer never considers us
 /// connected.

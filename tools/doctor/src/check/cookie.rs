@@ -26,7 +26,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
     }
 }
 
-async fn diagnose_rejection(context: &Context<'_>, used: &CookieSource, message: &str) -> Finding {
+async fn diagnose_rejection(context: &mut Context<'_>, used: &CookieSource, message: &str) -> Finding {
     let finding = |id: &str, message: String| Finding::new(id, message).evidence("used", used.describe());
     if let Some(trimmed) = used.cookie.trimmed()
         && accepts(context, trimmed).await
@@ -42,7 +42,8 @@ async fn diagnose_rejection(context: &Context<'_>, used: &CookieSource, message:
             .fix("on the node, use String.trim(File.read!(path)), or let Erlang read ~/.erlang.cookie")
             .fix("write the file without a newline: printf '%s' COOKIE > FILE");
     }
-    for other in &context.options.cookies.ignored {
+    let options = context.options;
+    for other in &options.cookies.ignored {
         if other.cookie != used.cookie && accepts(context, other.cookie.clone()).await {
             return finding(
                 "BL501",
@@ -58,10 +59,9 @@ async fn diagnose_rejection(context: &Context<'_>, used: &CookieSource, message:
 }
 
 /// Returns whether the node accepts `cookie`.
-async fn accepts(context: &Context<'_>, cookie: Cookie) -> bool {
-    let Some(probe) = probe(context) else { return false };
-    match probe.connect(cookie).await {
-        Ok(challenge) => challenge.authenticate().await.is_ok(),
-        Err(_) => false,
+async fn accepts(context: &mut Context<'_>, cookie: Cookie) -> bool {
+    match probe(context, cookie).await {
+        Some(Ok(challenge)) => challenge.authenticate().await.is_ok(),
+        _ => false,
     }
 }

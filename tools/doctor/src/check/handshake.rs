@@ -1,25 +1,24 @@
 //! Checks that the port belongs to an Erlang node with the expected name and the required flags.
 
-use beamline_node::probe::{Probe, ProbeError};
+use beamline_node::probe::{Challenge, Probe, ProbeError};
 use beamline_node::{Cause, Cookie, Side};
 
 use super::{Context, Outcome, tls};
-use crate::Finding;
+use crate::{Finding, connect};
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
     if let Some(error) = &context.options.tls_error {
         return tls::finding("BL110", error).into();
     }
-    let Some(probe) = probe(context) else { return Finding::new("BL401", "no address to connect to").into() };
     // A node sends its name before it checks the cookie, so an empty cookie is enough for this check.
     let cookie = context.options.cookies.used.as_ref().map_or_else(|| Cookie::from(""), |used| used.cookie.clone());
-    match probe.connect(cookie).await {
+    let Some(result) = probe(context, cookie).await else {
+        return Finding::new("BL401", "no address to connect to").into();
+    };
+    match result {
         Ok(challenge) => {
-            let suffix = challenge
-                .assigned_name()
-                .map_or_else(String::new, |name| format!(" and assigned the guest name {name}"));
             context.supports_calls = challenge.supports_calls();
-            let mut outcome = Outcome::default().fact(format!("{} replied{suffix}", context.target));
+            let mut outcome = Outcome::default().fact(format!("{} replied", context.target));
             tls::report_expiry(&mut outcome, "BL517", "the node's certificate", challenge.certificate_expiry());
             context.challenge = Some(challenge);
             outcome
@@ -28,14 +27,14 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
     }
 }
 
-pub(super) fn probe<'v>(context: &Context<'v>) -> Option<Probe<'v>> {
+/// Runs a handshake up to the node's challenge. Returns `None` if no address accepts connections.
+pub(super) async fn probe(context: &mut Context<'_>, cookie: Cookie) -> Option<Result<Challenge, ProbeError>> {
     let options = context.options;
-    let address = context.address?;
-    Some(
-        Probe::new(context.target, address, options.step_timeout())
-            .local_name(options.own.as_ref())
-            .tls(options.tls.as_ref()),
-    )
+    let probe = Probe::new(context.target, context.address?, options.step_timeout()).tls(options.tls.as_ref());
+    Some(match &options.own {
+        Some(own) => probe.local_name(Some(own)).connect(cookie).await,
+        None => connect::probe(probe, context.target, &mut context.name, cookie).await,
+    })
 }
 
 /// Converts a failed handshake into a finding.
@@ -72,7 +71,6 @@ pub(super) fn explain(context: &Context<'_>, error: &ProbeError) -> Finding {
         Cause::Tls(failure) => tls::finding(cause.code(), &failure.to_string()).evidence("address", location),
         Cause::NameClash => name_clash(context),
         Cause::NameRejected { .. } => finding.fix("choose another name for --name or --sname"),
-        Cause::NoNameGiven => finding.fix(format!("beamline doctor {target} --name doctor@{}", target.host())),
         Cause::TimedOut { .. } => finding
             .evidence("address", location)
             .fix("check that the node is not hung or paused")

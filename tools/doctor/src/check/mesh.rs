@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use beamline_node::{CallError, Epmd, ErrorChain, Limits, Node, NodeName, StartError};
+use beamline_node::{CallError, ErrorChain, Node, NodeName, StartError};
 use beamline_term::{Atom, Term, atom};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -29,7 +29,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
         return Outcome::default()
             .fact("not checked: like C and Java nodes, this node does not support function calls");
     }
-    let guest = match start_guest(context).await {
+    let guest = match context.connect().await {
         Ok(Some(guest)) => guest,
         Ok(None) => return Outcome::empty(),
         Err(StartError::Guest(error)) => {
@@ -39,7 +39,6 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
         }
         Err(error) => return Finding::new("BL602", ErrorChain(&error).to_string()).into(),
     };
-    context.guest = Some(guest.clone());
     let step_timeout = context.options.step_timeout();
     if !context.target.is_long()
         && let Ok(true) = guest.call(context.target, ("net_kernel", "longnames"), ()).timeout(step_timeout).await
@@ -85,22 +84,6 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
         }
         return outcome;
     }
-}
-
-/// Connects to the target as a guest. Returns `None` if no cookie has been accepted.
-async fn start_guest(context: &Context<'_>) -> Result<Option<Node>, StartError> {
-    let Some(cookie) = context.cookie.clone() else { return Ok(None) };
-    let mut limits = Limits::default();
-    limits.setup_time = context.options.step_timeout();
-    let mut builder =
-        Node::guest(context.target).cookie(cookie).epmd(Epmd::on_port(context.options.epmd_port)).limits(limits);
-    if let Some(port) = context.options.peer_port {
-        builder = builder.peer_port(port);
-    }
-    if let Some(tls) = &context.options.tls {
-        builder = builder.tls(tls.clone());
-    }
-    builder.start().await.map(Some)
 }
 
 /// Queries the target, then each of its peers. Also returns the peers that did not reply, with the reason.

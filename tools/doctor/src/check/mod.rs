@@ -15,11 +15,12 @@ mod tls;
 use std::net::{IpAddr, SocketAddr};
 
 use beamline_node::probe::Challenge;
-use beamline_node::{Cookie, Node, NodeName};
+use beamline_node::tool_name::ToolName;
+use beamline_node::{Cookie, Node, NodeName, StartError};
 use beamline_term::escape_controls;
 use tokio::time::Instant;
 
-use crate::{Finding, Options, Severity};
+use crate::{Finding, Options, Severity, connect};
 
 /// One of the doctor's checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -159,6 +160,8 @@ pub(crate) struct Context<'a> {
     pub(crate) supports_calls: bool,
     /// The cookie that the node accepted.
     pub(crate) cookie: Option<Cookie>,
+    /// The name of the guest, and of the probes unless the user chose one.
+    pub(crate) name: ToolName,
     pub(crate) guest: Option<Node>,
     /// The number of nodes that the target is connected to.
     pub(crate) peer_count: usize,
@@ -177,10 +180,21 @@ impl<'a> Context<'a> {
             challenge: None,
             supports_calls: false,
             cookie: None,
+            name: ToolName::reserve(connect::TOOL),
             guest: None,
             peer_count: 0,
             started: Instant::now(),
         }
+    }
+
+    /// Returns the guest that calls the target, and starts it on first use. Returns `None` if no cookie was accepted.
+    pub(crate) async fn connect(&mut self) -> Result<Option<Node>, StartError> {
+        if self.guest.is_none()
+            && let Some(cookie) = self.cookie.clone()
+        {
+            self.guest = Some(connect::guest(self.options, self.target, &mut self.name, cookie).await?);
+        }
+        Ok(self.guest.clone())
     }
 }
 

@@ -49,8 +49,9 @@ pub(super) const CODES: &[Code] = &[
         "BL506",
         Handshake,
         "the node does not support dynamic names",
-        "The node did not assign a name to the guest, and a second connection with a random name failed.",
-        "Pass `--name` or `--sname`.",
+        "The node did not assign a name to the guest, and a second connection with a random name failed. This code \
+         only appears in programs that call `Node::guest`.",
+        "Set a name with `NodeBuilder::guest_name`.",
     ),
     error(
         "BL507",

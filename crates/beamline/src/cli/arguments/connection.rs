@@ -24,7 +24,7 @@ pub(crate) struct ConnectArguments {
 /// The flags that name the node of a short-lived command.
 #[derive(Debug, Args)]
 pub(crate) struct NameArguments {
-    /// Connect as a hidden node with this name [default: a name that the target assigns, or a random one]
+    /// Connect as a hidden node with this name [default: a free name that starts with rem-]
     #[arg(long, value_name = "NAME@HOST")]
     pub(crate) name: Option<String>,
     /// Like --name, but with a short host name. The host defaults to this machine

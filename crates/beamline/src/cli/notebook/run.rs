@@ -3,7 +3,8 @@
 use std::pin::pin;
 
 use beamline::flags::{FlagError, NodeFlags};
-use beamline::node::{Epmd, Listen, Node, NodeBuilder};
+use beamline::node::tool_name::ToolName;
+use beamline::node::{Epmd, Limits, Listen, Node, NodeBuilder};
 use beamline::proto::NodeName;
 use beamline::term::escape_controls;
 use beamline_web::headless::{Report, Run, RunError};
@@ -14,9 +15,8 @@ use crate::cli::arguments::{NotebookFormat, NotebookRunArguments, NotebookRuntim
 use crate::cli::client::random_cookie;
 use crate::cli::exit::{Exit, fail};
 use crate::cli::output::{print, print_encoded_json};
-use crate::cli::start::{guest_builder, interrupted, start};
+use crate::cli::start::{interrupted, start, start_guest};
 use crate::cli::targets::full_name;
-use crate::cli::tool_name;
 
 /// Runs the notebook. Progress goes to stderr, and the final report goes to stdout in the requested format.
 pub(crate) async fn run(arguments: NotebookRunArguments) -> Exit {
@@ -69,13 +69,15 @@ async fn connect(arguments: &NotebookRunArguments) -> Result<(Node, Option<NodeN
         eprintln!("{error}");
         Exit::Usage
     })?;
-    Ok((start(guest_builder(&flags, &target)).await?, Some(target)))
+    Ok((start_guest(&flags, &target, "notebook", Limits::default()).await?, Some(target)))
 }
 
 /// Configures a node that can connect to other nodes but does not accept connections.
 fn private_builder(mut flags: NodeFlags) -> Result<NodeBuilder, FlagError> {
     if flags.name.is_none() && flags.sname.is_none() {
-        flags.name = Some(tool_name::reserve("notebook", true));
+        let name = ToolName::reserve("notebook");
+        flags.name = Some(name.node_name(true).to_string());
+        name.keep();
     }
     // Without the user's cookie, the node cannot connect anywhere, so a random one will do.
     flags.cookie = Some(flags.find_cookie().unwrap_or_else(|_| random_cookie()));

@@ -67,7 +67,7 @@ pub(super) struct RuntimeProcess {
 impl Standalone {
     /// Configures a runtime whose working directory is `folder`.
     pub(super) fn new(folder: &Path) -> Standalone {
-        let name = format!("{NAME}-{:08x}@127.0.0.1", rand::random::<u32>());
+        let name = format!("rem-{NAME}-{:08x}@127.0.0.1", rand::random::<u32>());
         Standalone { name: name.parse().expect("hex digits are valid in a node name"), folder: folder.to_owned() }
     }
 
@@ -84,7 +84,7 @@ impl Standalone {
         let port = port.map_err(|_| StandaloneError::TimedOut)??;
         let mut limits = Limits::default();
         limits.max_message = MAX_MESSAGE_BYTES;
-        let client = Node::builder("notebook@127.0.0.1").cookie(cookie.as_str()).limits(limits);
+        let client = Node::builder("rem-notebook@127.0.0.1").cookie(cookie.as_str()).limits(limits);
         let client = client.listen(Listen::Off).epmd(Epmd::None).peer_port(port).start().await;
         Ok(RuntimeProcess { client: client.map_err(|error| StandaloneError::Client(error.into()))?, _child: child })
     }
