@@ -47,6 +47,7 @@ mod rejected_names;
 mod remote_logs;
 mod resolvers;
 mod restarts;
+mod rings;
 mod rolling_restart;
 mod rpc;
 mod rust_peers;

@@ -89,7 +89,7 @@ impl Code {
     /// Renders all codes as Markdown, as they appear in `docs/doctor.md`.
     pub fn markdown() -> String {
         let mut text = String::new();
-        for check in Check::ALL {
+        for check in Check::all() {
             // Writing into a String does not fail.
             let _ = writeln!(text, "### {}\n", check.name());
             for Code { id, weight, title, meaning, cure, .. } in Code::all().filter(|code| code.rung == check) {

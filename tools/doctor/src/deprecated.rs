@@ -33,6 +33,20 @@ pub async fn node_of_this_host(name: &str, epmd_port: u16, peer_port: Option<u16
 }
 
 impl Check {
+    /// The checks that test a connection, in the order they run. This array cannot grow, so it lacks [`Check::Impact`].
+    #[deprecated(since = "0.2.0", note = "use `all`")]
+    pub const ALL: [Check; 9] = [
+        Check::Config,
+        Check::Name,
+        Check::Dns,
+        Check::Epmd,
+        Check::Tcp,
+        Check::Handshake,
+        Check::Cookie,
+        Check::Mesh,
+        Check::Strategy,
+    ];
+
     /// A deprecated name for [`Self::prerequisite`].
     #[deprecated(since = "0.2.0", note = "use `prerequisite`")]
     pub const fn before(self) -> Option<Check> {

@@ -31,7 +31,7 @@ impl Doctor {
             selection.includes(Check::Strategy).then(|| check::strategy::GossipListener::start(&self.options));
         let mut states: HashMap<Check, State> = HashMap::new();
         let mut results = Vec::new();
-        for check in Check::ALL.into_iter().filter(|check| selection.must_run(*check)) {
+        for check in Check::all().filter(|check| selection.must_run(*check)) {
             let started = Instant::now();
             let failed = check.prerequisite().and_then(|prerequisite| match states.get(&prerequisite) {
                 Some(State::Failed | State::Unfinished) => Some(prerequisite),
@@ -86,5 +86,6 @@ async fn run_check(
         Check::Cookie => check::cookie::run(context).await,
         Check::Mesh => check::mesh::run(context).await,
         Check::Strategy => check::strategy::run(context, listener).await,
+        Check::Impact => check::impact::run(context).await,
     }
 }

@@ -76,6 +76,9 @@ pub struct Options {
     pub topologies: Topologies,
     /// Nodes that must all be connected to each other. Empty by default.
     pub together: Vec<NodeName>,
+    /// The names of the Rust nodes that will join, for [`Check::Impact`](crate::Check::Impact). The doctor does not
+    /// connect with them. If the list is empty, which is the default, it tests an example name.
+    pub rust_nodes: Vec<NodeName>,
     /// The error from loading the topology file, if loading failed.
     pub wrong_topologies: Option<String>,
     /// The total time limit for each node. A single step may take a quarter of it. Defaults to 20 seconds.
@@ -99,6 +102,7 @@ impl Options {
             peer_port: None,
             topologies: Topologies::new(),
             together: Vec::new(),
+            rust_nodes: Vec::new(),
             wrong_topologies: None,
             timeout: Duration::from_secs(20),
             selection: Selection::default(),

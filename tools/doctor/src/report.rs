@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     fn examination(states: &[(State, &[&str])]) -> Examination {
-        let rungs = Check::ALL.into_iter().zip(states).map(|(rung, (state, codes))| CheckResult {
+        let rungs = Check::all().zip(states).map(|(rung, (state, codes))| CheckResult {
             rung,
             state: *state,
             findings: codes.iter().map(|id| Finding::new(id, "x")).collect(),

@@ -18,15 +18,19 @@ enum Filter {
 
 /// The error returned for a filter that is neither a check name nor a code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown check {text:?}; use one of {}, or a code from `--list`", Check::ALL.map(Check::name).join(", "))]
+#[error("unknown check {text:?}; use one of {}, or a code from `--list`", check_names())]
 pub struct UnknownCheck {
     /// The invalid filter.
     pub text: String,
 }
 
+fn check_names() -> String {
+    Check::all().map(Check::name).collect::<Vec<_>>().join(", ")
+}
+
 fn parse_filter(text: &str) -> Result<Filter, UnknownCheck> {
     let text = text.trim();
-    if let Some(check) = Check::ALL.into_iter().find(|check| check.name().eq_ignore_ascii_case(text)) {
+    if let Some(check) = Check::all().find(|check| check.name().eq_ignore_ascii_case(text)) {
         return Ok(Filter::Check(check));
     }
     let prefix = text.to_ascii_uppercase().trim_end_matches("XX").to_owned();
@@ -67,7 +71,7 @@ impl Selection {
 
     /// Returns whether the check is selected or a selected check depends on it.
     pub(crate) fn must_run(&self, check: Check) -> bool {
-        Check::ALL.into_iter().any(|other| self.includes(other) && (other == check || other.needs(check)))
+        Check::all().any(|other| self.includes(other) && (other == check || other.needs(check)))
     }
 }
 
@@ -78,7 +82,7 @@ mod tests {
     #[test]
     fn selects_by_check_name_and_code_prefix() {
         let all = Selection::default();
-        assert!(Check::ALL.into_iter().all(|check| all.includes(check) && all.must_run(check)));
+        assert!(Check::all().all(|check| all.includes(check) && all.must_run(check)));
         let dns = Selection::new(&["dns"], &[]).unwrap();
         assert!(
             dns.includes(Check::Dns)

@@ -112,6 +112,7 @@ fn options(arguments: &DoctorArguments, epmd_port: u16) -> Result<Options, Strin
     let mut options = connection_options(&arguments.cookie, &arguments.ports);
     options.own = local_name(arguments)?;
     options.uses_long_names = arguments.name.is_some();
+    options.rust_nodes = arguments.rust_node.clone();
     options.timeout = arguments.timeout;
     options.selection = Selection::new(&arguments.only, &arguments.skip).map_err(|error| error.to_string())?;
     let read = match &arguments.topologies.config {

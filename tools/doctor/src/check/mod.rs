@@ -6,6 +6,7 @@ pub(crate) mod dns;
 pub(crate) mod epmd;
 mod epmd_port;
 pub(crate) mod handshake;
+pub(crate) mod impact;
 pub(crate) mod mesh;
 pub(crate) mod name;
 pub(crate) mod strategy;
@@ -44,21 +45,27 @@ pub enum Check {
     Mesh,
     /// Discovery finds the node.
     Strategy,
+    /// A Rust node would get no work from the node's hash rings, and would not count against a quorum.
+    Impact,
 }
 
 impl Check {
-    /// All checks, in the order they run.
-    pub const ALL: [Check; 9] = [
-        Check::Config,
-        Check::Name,
-        Check::Dns,
-        Check::Epmd,
-        Check::Tcp,
-        Check::Handshake,
-        Check::Cookie,
-        Check::Mesh,
-        Check::Strategy,
-    ];
+    /// Returns all checks, in the order they run.
+    pub fn all() -> impl Iterator<Item = Check> {
+        [
+            Check::Config,
+            Check::Name,
+            Check::Dns,
+            Check::Epmd,
+            Check::Tcp,
+            Check::Handshake,
+            Check::Cookie,
+            Check::Mesh,
+            Check::Strategy,
+            Check::Impact,
+        ]
+        .into_iter()
+    }
 
     /// Returns the name used in reports and in `--only` and `--skip`.
     pub const fn name(self) -> &'static str {
@@ -72,6 +79,7 @@ impl Check {
             Check::Cookie => "cookie",
             Check::Mesh => "mesh",
             Check::Strategy => "strategy",
+            Check::Impact => "impact",
         }
     }
 
@@ -85,14 +93,14 @@ impl Check {
             Check::Tcp => Some(Check::Epmd),
             Check::Handshake => Some(Check::Tcp),
             Check::Cookie => Some(Check::Handshake),
-            Check::Mesh => Some(Check::Cookie),
+            Check::Mesh | Check::Impact => Some(Check::Cookie),
         }
     }
 
     /// Returns whether this check depends on `other`, directly or indirectly, or uses its results.
     pub fn needs(self, other: Check) -> bool {
         if self == Check::Strategy {
-            return other != Check::Strategy;
+            return !matches!(other, Check::Strategy | Check::Impact);
         }
         let mut prerequisite = self.prerequisite();
         while let Some(check) = prerequisite {
@@ -211,9 +219,9 @@ mod tests {
     fn checks_depend_only_on_earlier_checks() {
         assert!(Check::Mesh.needs(Check::Name) && Check::Cookie.needs(Check::Handshake));
         assert!(!Check::Name.needs(Check::Config) && !Check::Dns.needs(Check::Tcp));
-        for (index, check) in Check::ALL.into_iter().enumerate() {
+        for (index, check) in Check::all().enumerate() {
             let prerequisite =
-                check.prerequisite().map(|prerequisite| Check::ALL.iter().position(|other| *other == prerequisite));
+                check.prerequisite().map(|prerequisite| Check::all().position(|other| other == prerequisite));
             assert!(prerequisite.is_none_or(|prerequisite| prerequisite < Some(index)), "{check:?}");
         }
     }

@@ -1,7 +1,7 @@
 //! Codes for the handshake (5xx) and the cluster (6xx).
 
 use super::{Code, error, warning};
-use crate::Check::{Cookie, Handshake, Mesh, Strategy};
+use crate::Check::{Cookie, Handshake, Impact, Mesh, Strategy};
 
 pub(super) const CODES: &[Code] = &[
     error(
@@ -246,5 +246,30 @@ pub(super) const CODES: &[Code] = &[
          different gossip secret or a rejected cookie, the report shows it and the finding is an error.",
         "Fix the reason in the report. If no reason is shown, check that other nodes are running with the same \
          strategy and settings.",
+    ),
+    warning(
+        "BL631",
+        Impact,
+        "a hash ring would give keys to a Rust node",
+        "libring with `monitor_nodes: true` and Cachex's ring router with `monitor: true` add nodes as they \
+         connect, even hidden ones. A Rust node lacks the application's code, so requests for its keys fail. The \
+         doctor cannot see the application's own use of `Node.list()`.",
+        "Set the option in the report on every Elixir node, and deploy it before the Rust node joins.",
+    ),
+    warning(
+        "BL632",
+        Impact,
+        "Horde would count a Rust node against its quorum",
+        "With `members: :auto`, every visible node is a member. A Rust node never reports itself as alive, so Horde \
+         can lose its quorum and stop its processes.",
+        "Start the Rust node with `--visibility rust-only`, or list the members explicitly.",
+    ),
+    warning(
+        "BL633",
+        Impact,
+        "the impact of a Rust node is unknown",
+        "The doctor could not read the options of a ring or a Horde supervisor. It does not wait for a busy \
+         supervisor or copy a large one.",
+        "Run the doctor again if the node was busy. Otherwise, check the options in the application's code.",
     ),
 ];

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use super::counts;
+use crate::check::impact::BLIND_SPOT;
 use crate::{CheckResult, Examination, Finding, Severity, State, Summary};
 
 /// The display options for the text report.
@@ -90,6 +91,10 @@ fn write_examination(out: &mut String, examination: &Examination, style: TextSty
         }
     }
     flush_passed(out, &mut passed, style);
+    // Verbose mode has already shown this with the other details.
+    if !style.verbose && examination.rungs.iter().flat_map(|result| &result.facts).any(|fact| fact == BLIND_SPOT) {
+        let _ = writeln!(out, "  note: {BLIND_SPOT}");
+    }
     let skipped = |check_result: &CheckResult| match check_result.state {
         State::Skipped(root) => Some((root, check_result.rung.name())),
         _ => None,

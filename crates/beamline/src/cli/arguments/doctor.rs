@@ -3,18 +3,20 @@
 use std::time::Duration;
 
 use beamline::flags::TopologyFlags;
+use beamline::node::NodeName;
 use clap::Args;
 
 use super::{CookieArguments, PortArguments, parse_duration};
 
 const DOCTOR_HELP: &str = "\
-Checks, in order: config, name, dns, epmd, tcp, handshake, cookie, mesh, strategy.
+Checks, in order: config, name, dns, epmd, tcp, handshake, cookie, mesh, strategy, impact.
 When a check fails, the checks that depend on it are skipped.
 
 Examples:
   beamline doctor                      Check every node on this machine
   beamline doctor app@db1 app@db2      Check two nodes and their connection
   beamline doctor app@db1 --wait 60s   Retry until the node passes
+  beamline doctor --only impact        Check whether a Rust node would harm the cluster
   beamline doctor --explain BL501      Explain a diagnostic code
 
 Exit codes:
@@ -39,6 +41,9 @@ pub(crate) struct DoctorArguments {
     /// Like --name, but with a short host name. The host defaults to this machine
     #[arg(long, value_name = "NAME", conflicts_with = "name")]
     pub(crate) sname: Option<String>,
+    /// Check whether a hash ring would give keys to a Rust node with this name. Can be repeated
+    #[arg(long, value_name = "NAME@HOST")]
+    pub(crate) rust_node: Vec<NodeName>,
     #[command(flatten)]
     pub(crate) ports: PortArguments,
     #[command(flatten)]
