@@ -11,6 +11,7 @@ use crate::environment::{EnvironmentError, process_variable, read_visibility};
 use crate::error::CallError;
 use crate::node::Node;
 use crate::service::mesh;
+use crate::tool_name;
 use crate::visibility::Visibility;
 
 /// Completes once a rust-only node has reached a cluster of visible nodes, and has tried to connect to all its members
@@ -34,8 +35,7 @@ pub struct HiddenMembers {
 impl HiddenMembers {
     /// Returns the members among `hidden`, which are the hidden peers of `via`. A peer that does not reply is left out.
     pub async fn select(&mut self, node: &Node, via: &NodeName, hidden: &[NodeName]) -> Vec<NodeName> {
-        // Tools are never members.
-        let hidden: BTreeSet<&NodeName> = hidden.iter().filter(|peer| !peer.as_str().starts_with("rem-")).collect();
+        let hidden: BTreeSet<&NodeName> = hidden.iter().filter(|peer| !tool_name::is_pooled(peer)).collect();
         self.is_member.retain(|peer, _| hidden.contains(peer));
         let unknown: Vec<NodeName> =
             hidden.into_iter().filter(|peer| !self.is_member.contains_key(*peer)).cloned().collect();

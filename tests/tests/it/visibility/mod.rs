@@ -1,5 +1,7 @@
 //! Rust-only and hidden nodes in a cluster of BEAM nodes.
 
+mod application;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use beamline::node::{Epmd as EpmdConfig, NodeBuilder, NodeSet, SupervisorHandle, Visibility};
@@ -119,7 +121,7 @@ fn rust_only_nodes_find_everyone_and_stay_out_of_node_list(otp: Otp) {
     c.eval(&format!("true = Node.connect({})", b.atom()));
     wait_for_peers(&second, NodeSet::Hidden, &[a.name(), b.name(), c.name()]);
     c.eval_until("length(Node.list())", "2");
-    for beam in [a, b, c] {
+    for beam in [&a, &b, &c] {
         assert_eq!(beam.log(), "");
     }
 }

@@ -75,7 +75,7 @@ enum Missing {
         failures: u32,
         until: Instant,
     },
-    /// A hidden node that is not rust-only, such as a tool.
+    /// A hidden node that is not rust-only, such as a remote shell.
     Unrelated,
 }
 
@@ -151,7 +151,7 @@ impl Mesh {
             Err(error) => {
                 let delay = INTERVAL.saturating_mul(2_u32.saturating_pow(failures)).min(MAX_RETRY_DELAY);
                 let failures = failures.saturating_add(1);
-                // A hidden peer that does not reply is usually a suspended tool.
+                // A hidden peer that does not reply is usually a suspended shell.
                 if failures == WARN_AT_FAILURE && matches!(error, CallError::Connect(_)) {
                     warn!(%node, "a node of the cluster is unreachable: {}", ErrorChain(&error));
                 } else {

@@ -16,6 +16,7 @@ use tokio::task::JoinSet;
 
 use crate::call::{Call, Calls};
 use crate::error::CallError;
+use crate::tool_name;
 use crate::visibility::Visibility;
 
 /// How long a peer gets to reply.
@@ -101,7 +102,9 @@ async fn ask(calls: Arc<Calls>, from: NodeName, known: Option<Member>) -> Option
         None => call(&calls, &from, "function_exported", &(atom("erpc"), atom("call"), 5)).await?,
     };
     let visible = peers(&calls, &from, "visible").await?;
-    let hidden = if can_relay { peers(&calls, &from, "hidden").await? } else { Vec::new() };
+    let mut hidden = if can_relay { peers(&calls, &from, "hidden").await? } else { Vec::new() };
+    // A tool may be gone before it is asked, and the member would then try to dial it.
+    hidden.retain(|peer| !tool_name::is_pooled(peer));
     Some(Report { from, can_relay, visible, hidden })
 }
 
