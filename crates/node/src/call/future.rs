@@ -107,6 +107,26 @@ impl<T> Call<T> {
         self.group_leader(leader)
     }
 
+    /// Kills the remote process that runs the function if the call times out or is dropped.
+    ///
+    /// By default, a remote function keeps running after its caller has given up, like with `:erpc.call`. Use this for
+    /// work that is safe to interrupt and useless without its caller, such as an expensive query.
+    ///
+    /// The remote process is linked to this node, so it also exits when the connection closes, unless it traps exits.
+    /// The call costs a local process and is slower than a normal one. This has no effect on a call to a server, or on
+    /// a local function, which always stops with its caller.
+    ///
+    /// ```no_run
+    /// # use beamline::node::{CallError, Node, NodeName};
+    /// # async fn example(node: Node, peer: NodeName) -> Result<(), CallError> {
+    /// let total: u64 = node.call(&peer, ("Elixir.Reports", "total"), ()).kill_on_drop().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn kill_on_drop(self) -> Call<T> {
+        self.with(|request| request.options().kills_on_drop = true)
+    }
+
     /// Sends the current span's trace context with the call, so that the callee continues the trace.
     ///
     /// Every Rust node accepts such a call. An Elixir node needs the `Beamline.Trace` module from `docs/tracing.md`.

@@ -5,6 +5,7 @@
 mod arguments;
 mod deadline;
 mod future;
+mod linked;
 mod refuse;
 mod request;
 mod running;

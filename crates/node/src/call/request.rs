@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::Calls;
 use super::arguments::arity;
 use super::deadline::{CallDeadline, sweep_deadline};
+use super::linked::LinkedCall;
 use super::server::{self, LocalServerCall, ServerCall};
 use super::spawn_on::require_spawn_support;
 use crate::connection::{Closed, Connection, EnqueueError, yield_for};
@@ -67,6 +68,8 @@ pub(super) struct CallOptions {
     pub(super) leader: Option<Pid>,
     /// The trace context to send with the request.
     pub(super) trace: Option<Carrier>,
+    /// Whether a remote function stops when the caller stops waiting for it.
+    pub(super) kills_on_drop: bool,
 }
 
 /// The node that a call goes to. Holding the connection is as cheap as holding the name, and saves a lookup.
@@ -282,6 +285,10 @@ impl Request {
                 deadline.mark_sent();
                 self.call_local_function(function, body).await
             }
+            CallTarget::Function(function) if self.options.as_ref().is_some_and(|options| options.kills_on_drop) => {
+                // Boxing keeps the futures of all other calls small.
+                Box::pin(self.call_linked_function(function, body, deadline)).await
+            }
             CallTarget::Function(function) => self.call_remote_function(function, body, deadline).await,
             CallTarget::Server(server) if self.peer.name() == self.calls.context.name() => {
                 self.call_local_server(server, &body, deadline).await
@@ -337,6 +344,24 @@ impl Request {
         deadline.hand_over();
         let outcome = (&mut pending).await;
         into_result(outcome, calls, self.peer.name(), pending.number(), self.timeout)
+    }
+
+    async fn call_linked_function(
+        &self,
+        function: &FunctionName,
+        arguments: Bytes,
+        deadline: &CallDeadline,
+    ) -> Result<Bytes, CallError> {
+        yield_for(arguments.len()).await;
+        self.connection().await?;
+        let calls = &self.calls;
+        let (_, number) = calls.context.ids().reference();
+        let call = calls.encoder.call(calls.context.ids().words(number));
+        let mut payload = Vec::with_capacity(arguments.len() + ERPC_OVERHEAD);
+        call.write(&mut payload, &function.module, &function.function, &arguments);
+        let leader = self.leader().unwrap_or(calls.processes.caller());
+        let outcome = LinkedCall::new(calls, leader).run(self.peer.name(), payload.into(), deadline).await?;
+        into_result(outcome, calls, self.peer.name(), number, self.timeout)
     }
 
     /// Returns the connection, once the caller's earlier signals to the peer have been queued.

@@ -101,9 +101,20 @@ impl SpawnOn {
         arguments: &impl Serialize,
         mode: StartMode,
     ) -> SpawnOn {
+        SpawnOn::encoded(calls, parent, peer, function, argument_list(arguments).map(Bytes::from), mode)
+    }
+
+    /// Like [`SpawnOn::new`], for an argument list that is already encoded.
+    pub(super) fn encoded(
+        calls: &Arc<Calls>,
+        parent: Arc<ProcessState>,
+        peer: &NodeName,
+        function: FunctionName,
+        arguments: Result<Bytes, beamline_term::serde::Error>,
+        mode: StartMode,
+    ) -> SpawnOn {
         let timeout = calls.context.limits().call_timeout;
-        let (calls, peer, arguments) = (Arc::clone(calls), peer.clone(), argument_list(arguments).map(Bytes::from));
-        SpawnOn { calls, parent, peer, function, arguments, mode, timeout }
+        SpawnOn { calls: Arc::clone(calls), parent, peer: peer.clone(), function, arguments, mode, timeout }
     }
 
     /// Sets how long to wait for the reply, including the time to connect. Defaults to 5 s.
@@ -114,7 +125,7 @@ impl SpawnOn {
         self
     }
 
-    async fn run(self, deadline: &CallDeadline) -> Result<Spawned, CallError> {
+    pub(super) async fn run(self, deadline: &CallDeadline) -> Result<Spawned, CallError> {
         let arguments = self.arguments.map_err(CallError::Arguments)?;
         if self.peer == *self.calls.context.name() {
             let started = serve::local(&self.calls, &self.parent, self.function, arguments, self.mode);
