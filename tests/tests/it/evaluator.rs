@@ -1,6 +1,7 @@
 //! Tests the evaluator behind shells and notebooks on BEAM nodes: inherited contexts, concurrent lanes, interrupted
 //! evaluations and lost nodes.
 
+mod cleanup;
 mod listeners;
 mod local_notebooks;
 
@@ -240,7 +241,7 @@ fn reads_input_on_elixir_node(otp: Otp) {
 }
 
 /// Starts a node without Elixir, and returns its name.
-fn start_erlang(otp: Otp, epmd: &whole_clusters::Epmd) -> (String, Program) {
+pub(crate) fn start_erlang(otp: Otp, epmd: &whole_clusters::Epmd) -> (String, Program) {
     let name = unique("erlang");
     let mut erl = otp.command("erl");
     erl.args(["-name", &name, "-setcookie", "c", "-noinput", "-start_epmd", "false"]);

@@ -33,7 +33,7 @@ impl Kind {
             Err(error) => return Err(error),
         }
         let version: Result<String, CallError> =
-            node.call(peer, ("Elixir.System", "version"), ()).timeout(timeout).await;
+            node.call(peer, ("Elixir.System", "version"), ()).timeout(timeout).kill_on_drop().await;
         match version {
             Ok(version) => Ok(Kind::Elixir(release(&version))),
             Err(CallError::Raised { .. }) => Ok(Kind::Erlang),

@@ -1,8 +1,13 @@
 # Code.eval_string/2 runs this on the target node with `code`, `shown` and `width` bound. No module is loaded.
 
-# The link stops the evaluation if the caller's node disconnects.
-caller = Process.group_leader()
-Process.link(caller)
+# Kills the evaluation if the caller gives up or disconnects. A link would not stop code that traps exits.
+evaluator = self()
+
+spawn(fn ->
+  Process.monitor(Process.group_leader())
+  Process.monitor(evaluator)
+  receive do: ({:DOWN, _, _, _, _} -> Process.exit(evaluator, :kill))
+end)
 
 read =
   try do
@@ -42,5 +47,4 @@ result =
       wrong
   end
 
-Process.unlink(caller)
 result

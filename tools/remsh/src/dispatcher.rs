@@ -12,7 +12,6 @@ use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Term, atom};
 use tokio::sync::oneshot;
 
-use crate::group_leader_call::call_with_group_leader;
 use crate::mailbox::Mailbox;
 use crate::wrappers::{ErlangEquivalent, erlang_equivalent};
 
@@ -81,7 +80,8 @@ impl Dispatcher {
         &self.scope
     }
 
-    /// Calls a function on `node`, or on the target if `node` is `None`.
+    /// Calls a function on `node`, or on the target if `node` is `None`. The function is killed if the call times out
+    /// or is dropped.
     pub(crate) async fn call_on(
         &self,
         node: Option<&NodeName>,
@@ -90,10 +90,8 @@ impl Dispatcher {
         timeout: Option<Duration>,
     ) -> Result<Term, CallError> {
         let node = node.unwrap_or(self.target());
-        if let (Some(leader), None, true) = (&self.leader, timeout, node != self.node.name()) {
-            return call_with_group_leader(&self.node, node, leader, (module, function), arguments).await;
-        }
-        let mut call = self.node.call(node, (module, function), arguments).timeout(timeout.unwrap_or(CALL_TIMEOUT));
+        let timeout = timeout.unwrap_or(CALL_TIMEOUT);
+        let mut call = self.node.call(node, (module, function), arguments).timeout(timeout).kill_on_drop();
         if let Some(leader) = &self.leader {
             call = call.group_leader(leader);
         }

@@ -17,7 +17,7 @@ pub(super) async fn status(node: &Node, peer: &NodeName, timeout: Duration) -> R
     let mut lines = Vec::new();
     for supervisor in supervisors(node, peer, timeout).await? {
         let children: Vec<(Term, Term, Term, Vec<Term>)> =
-            node.call(peer, ("supervisor", "which_children"), (supervisor,)).timeout(timeout).await?;
+            node.call(peer, ("supervisor", "which_children"), (supervisor,)).timeout(timeout).kill_on_drop().await?;
         for (id, child, _, modules) in children.iter().rev() {
             let name = id.as_atom().map_or_else(|| id.to_string(), Atom::to_string);
             let strategy = modules.first().map(Term::to_string).unwrap_or_default();
@@ -50,7 +50,8 @@ async fn supervisors(node: &Node, peer: &NodeName, timeout: Duration) -> Result<
     let processes: Vec<Term> = node.call(peer, ("erlang", "processes"), ()).timeout(timeout).await?;
     let wanted = Term::from((atom("supervisor"), atom(SUPERVISOR), 1));
     for batch in processes.chunks(BATCH_SIZE) {
-        let calls: Vec<Term> = node.call(peer, ("lists", "map"), (&initial_call, batch)).timeout(timeout).await?;
+        let calls: Vec<Term> =
+            node.call(peer, ("lists", "map"), (&initial_call, batch)).timeout(timeout).kill_on_drop().await?;
         found.extend(batch.iter().zip(calls).filter(|(_, call)| *call == wanted).map(|(pid, _)| pid.clone()));
     }
     Ok(found)

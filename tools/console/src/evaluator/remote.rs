@@ -43,7 +43,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Short, because the user is waiting at the keyboard.
+/// Short, because the user is waiting at the keyboard. `scripts/completion.exs` has the same limit.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The elements of a message to the session, without the leading owner pid.

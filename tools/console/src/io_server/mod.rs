@@ -228,7 +228,7 @@ impl Printer {
             Characters::Computed { module, function, arguments } => {
                 // The formatting function runs on the client's node.
                 let Ok(node) = NodeName::from_atom(from.node()) else { return error_reply("put_chars") };
-                self.node.call(&node, (module, function), arguments).await.ok()
+                self.node.call(&node, (module, function), arguments).kill_on_drop().await.ok()
             }
         };
         let Some(text) = characters.and_then(|characters| text(&characters, is_latin1)) else {

@@ -37,7 +37,7 @@ impl Reader {
                     let line = line.map_or(Term::atom("eof"), |line| Term::charlist(&line));
                     let list: Vec<Term> = [continuation, line].into_iter().chain(arguments.iter().cloned()).collect();
                     // The parsing function runs on the client's node.
-                    let reply = self.node.call(&node, (module.clone(), function.clone()), list).await;
+                    let reply = self.node.call(&node, (module.clone(), function.clone()), list).kill_on_drop().await;
                     let reply: Term = reply.unwrap_or_else(|_| error_reply("get_until"));
                     match reply.as_tuple() {
                         Some([done, result, rest]) if done.is_atom("done") => {

@@ -124,7 +124,7 @@ async fn query_peers(
         Err(error) => error,
     };
     let arguments = (member.to_atom(), atom("erlang"), atom("nodes"), Term::nil());
-    match guest.call(target, ("erpc", "call"), arguments).timeout(step_timeout / 2).await {
+    match guest.call(target, ("erpc", "call"), arguments).timeout(step_timeout / 2).kill_on_drop().await {
         Ok(reply) => Ok(names(reply)),
         Err(_) => Err(match direct_error {
             CallError::Connect(error) => format!("{} ({})", error.cause(), error.cause().code()),

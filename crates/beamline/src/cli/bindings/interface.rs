@@ -33,7 +33,7 @@ impl Reader<'_> {
 
     pub(super) async fn beam_module(&self, module: &Atom) -> Result<Interface, BindingsError> {
         let call = self.node.call(self.peer, (module.clone(), atom("module_info")), (atom("exports"),));
-        let mut exports: Vec<(Atom, u8)> = match call.timeout(self.timeout).await {
+        let mut exports: Vec<(Atom, u8)> = match call.timeout(self.timeout).kill_on_drop().await {
             Err(CallError::Raised { .. }) => return Err(self.not_found(module)),
             exports => exports?,
         };
@@ -71,7 +71,7 @@ impl Reader<'_> {
     }
 
     async fn docs(&self, module: &Atom) -> Result<Option<Docs>, CallError> {
-        match self.node.call(self.peer, ("code", "get_doc"), (module,)).timeout(self.timeout).await {
+        match self.node.call(self.peer, ("code", "get_doc"), (module,)).timeout(self.timeout).kill_on_drop().await {
             // Some OTP releases raise when they look for the documentation of a module that has none.
             Err(CallError::Raised { .. }) => Ok(None),
             reply => Ok(Docs::parse(&reply?)),
@@ -79,11 +79,16 @@ impl Reader<'_> {
     }
 
     async fn declarations(&self, module: &Atom) -> Result<Declarations, BindingsError> {
-        let file: Term =
-            self.node.call(self.peer, ("code", "get_object_code"), (module,)).timeout(self.timeout).await?;
+        let file: Term = self
+            .node
+            .call(self.peer, ("code", "get_object_code"), (module,))
+            .timeout(self.timeout)
+            .kill_on_drop()
+            .await?;
         let Some([_, code, _]) = file.as_tuple() else { return Err(BindingsError::NoFile(module.clone())) };
         let chunks = self.node.call(self.peer, ("beam_lib", "chunks"), (code, vec![atom("debug_info")]));
-        Declarations::parse(&chunks.timeout(self.timeout).await?).ok_or_else(|| BindingsError::Stripped(module.clone()))
+        Declarations::parse(&chunks.timeout(self.timeout).kill_on_drop().await?)
+            .ok_or_else(|| BindingsError::Stripped(module.clone()))
     }
 
     fn not_found(&self, module: &Atom) -> BindingsError {

@@ -60,7 +60,15 @@ Evaluate = fun(Expression, {value, _, Bindings}) ->
     end
 end,
 
+%% Kills the cell when the tool disconnects. The link to the tool would not stop code that traps exits.
+Watch = fun(Cell) ->
+    monitor(process, group_leader()),
+    monitor(process, Cell),
+    receive {'DOWN', _, _, _, _} -> exit(Cell, kill) end
+end,
+
 fun(Code, _File, FirstLine, Variables) ->
+    spawn(erlang, apply, [Watch, [self()]]),
     try
         Expressions =
             case erl_scan:string(Code, FirstLine) of

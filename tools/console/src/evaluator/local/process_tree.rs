@@ -158,7 +158,7 @@ async fn call(
     function: (&'static str, &'static str),
     arguments: &[&Term],
 ) -> Result<Term, CallError> {
-    node.call(peer, function, arguments).timeout(TIMEOUT).await
+    node.call(peer, function, arguments).timeout(TIMEOUT).kill_on_drop().await
 }
 
 /// Formats a term for a quoted Mermaid label.

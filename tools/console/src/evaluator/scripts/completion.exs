@@ -23,18 +23,34 @@ serve_completion = fn serve_completion, {binding, %{env: env}} = state ->
   serve_completion.(serve_completion, state)
 end
 
-fn id, line, {binding, _} = state ->
-  spawn(fn ->
-    Process.put(:evaluator, spawn_link(fn -> serve_completion.(serve_completion, state) end))
+# The owner waits this long for the reply.
+timeout_ms = 2000
 
-    expanded =
-      try do
-        IEx.Autocomplete.expand(line, self())
-      catch
-        _, _ -> {:variables, variable_names.(binding)}
-      end
+kill_if_late = fn completer ->
+  Process.monitor(completer)
 
-    send(owner, {:expanded, id, expanded})
-    exit(:shutdown)
-  end)
+  receive do
+    {:DOWN, _, _, _, _} -> :ok
+  after
+    timeout_ms -> Process.exit(completer, :kill)
+  end
+end
+
+complete = fn id, line, {binding, _} = state ->
+  Process.put(:evaluator, spawn_link(fn -> serve_completion.(serve_completion, state) end))
+
+  expanded =
+    try do
+      IEx.Autocomplete.expand(line, self())
+    catch
+      _, _ -> {:variables, variable_names.(binding)}
+    end
+
+  send(owner, {:expanded, id, expanded})
+  exit(:shutdown)
+end
+
+fn id, line, state ->
+  completer = spawn(fn -> complete.(id, line, state) end)
+  spawn(fn -> kill_if_late.(completer) end)
 end

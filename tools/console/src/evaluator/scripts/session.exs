@@ -7,6 +7,9 @@ forget = if notebook, do: notebook.forget, else: fn _contexts -> :ok end
 Application.ensure_all_started(:iex)
 Process.flag(:trap_exit, true)
 
+# A normal exit of the owner was ignored until now. Linking again reports it.
+Process.link(owner)
+
 prelude = if Code.ensure_loaded?(IEx.Helpers), do: quote(do: import(IEx.Helpers))
 {_, _, env} = Code.eval_quoted_with_env(prelude, [], Code.env_for_eval(file: "iex"))
 

@@ -80,6 +80,7 @@ async fn has_package(evaluator: &Evaluator, name: &Atom) -> Option<bool> {
         return Some(false);
     }
     let file = Term::charlist(&format!("{}.app", name.as_str()));
-    let path: Term = evaluator.node().call(evaluator.target(), ("code", "where_is_file"), (file,)).await.ok()?;
+    let path: Term =
+        evaluator.node().call(evaluator.target(), ("code", "where_is_file"), (file,)).kill_on_drop().await.ok()?;
     Some(path.as_list().is_some())
 }
