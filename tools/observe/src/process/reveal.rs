@@ -12,6 +12,7 @@ use beamline_term::{Inspect, Pid, Term, atom};
 use super::SensitiveData;
 use crate::client::NodeClient;
 use crate::error::QueryError;
+use crate::script::Script;
 use crate::terms::{local, truncate};
 use crate::unit;
 
@@ -64,18 +65,13 @@ pub async fn reveal(client: &NodeClient<'_>, pid: &Pid, what: SensitiveData) -> 
 
 async fn evaluate(client: &NodeClient<'_>, pid: &Pid, what: SensitiveData, max_heap: u64) -> Result<Term, QueryError> {
     let client = client.clone().with_timeout(TIMEOUT);
-    let value = |reply: Term| second(&reply).cloned().ok_or_else(|| client.unexpected_reply("erl_eval:exprs"));
-    let tokens = value(client.call("erl_scan", "string", (Term::charlist(include_str!("reveal.erl")),)).await?)?;
-    let forms = value(client.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
-    // The bindings are an `orddict`, so they must be sorted.
-    let bindings = [
+    let bindings = vec![
         ("MaxHeapBytes", Term::from(max_heap)),
         ("Pid", pid.clone().into()),
         ("Shown", MAX_MESSAGES.into()),
         ("What", Term::atom(what.name())),
     ];
-    let bindings = Term::list(bindings.map(|(name, value)| Term::tuple([Term::atom(name), value])));
-    value(client.call("erl_eval", "exprs", (forms, bindings)).await?)
+    Script::parse(&client, include_str!("reveal.erl")).await?.evaluate(&client, bindings).await
 }
 
 fn second(tuple: &Term) -> Option<&Term> {

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use beamline_node::{CallError, Message, Node, NodeName, Process};
+use beamline_node::{CallError, Message, NodeName, Process};
 use beamline_term::codec::Decoder;
-use beamline_term::{DecodeError, Reference, Term};
-use tokio::sync::oneshot;
-use tokio::time::timeout;
+use beamline_term::{DecodeError, Term};
 
 use super::super::client::NodeClient;
 use super::super::error::QueryError;
+use super::super::receiver;
 use super::top::Collector;
 
 const QUERY: &str = "observer_backend:procs_info";
@@ -22,35 +21,22 @@ const MAILBOX_LIMIT: usize = 256 << 20;
 
 /// Feeds every process of the node into `top`.
 pub(super) async fn collect<C: Collector>(client: &NodeClient<'_>, top: C) -> Result<C, QueryError> {
-    let (node, peer): (&Node, NodeName) = (client.node(), client.peer().clone());
-    let (sender, receiver) = oneshot::channel();
-    let target = peer.clone();
-    // The receiving process is killed on timeout.
-    let pid = node.spawn(move |me| async move {
-        let _ = sender.send(receive(me, target, top).await);
-    });
-    match timeout(TIMEOUT, receiver).await {
-        Ok(Ok(result)) => result,
-        Ok(Err(_)) => Err(QueryError::Lost { node: peer, question: QUERY.to_owned() }),
-        Err(_) => {
-            node.send_exit(&pid, beamline_term::atom("kill"));
-            Err(QueryError::Late { node: peer, question: QUERY.to_owned(), after: TIMEOUT })
-        }
-    }
+    let peer = client.peer().clone();
+    receiver::run(client, QUERY, TIMEOUT, move |me| receive(me, peer, top)).await
 }
 
 async fn receive<C: Collector>(mut me: Process, peer: NodeName, mut top: C) -> Result<C, QueryError> {
     me.set_mailbox_limit(MAILBOX_LIMIT);
     let arguments = (me.pid().clone(),);
-    let started = me.spawn_monitor_on(&peer, ("observer_backend", "procs_info"), arguments).await;
+    let started = me.spawn_link_on(&peer, ("observer_backend", "procs_info"), arguments).await;
     let started = started.map_err(|error| match error {
         CallError::Refused { reason, .. } if reason == "undef" => missing(&peer),
         error => QueryError::of(&peer, QUERY, error),
     })?;
     let unexpected_reply = |_: DecodeError| QueryError::Strange { node: peer.clone(), question: QUERY.to_owned() };
     while let Some(message) = me.receive().await {
-        if let Some(reason) = exit_reason(&message, started.monitor.as_ref()) {
-            return match reason {
+        if let Some(exit) = message.as_exit().filter(|exit| exit.from == started.pid) {
+            return match exit.reason {
                 reason if reason.is_atom("normal") => Ok(top),
                 reason if is_undef(&reason) => Err(missing(&peer)),
                 reason if reason.is_atom("noconnection") => {
@@ -69,11 +55,6 @@ async fn receive<C: Collector>(mut me: Process, peer: NodeName, mut top: C) -> R
 
 fn missing(peer: &NodeName) -> QueryError {
     QueryError::Missing { node: peer.clone(), question: QUERY.to_owned() }
-}
-
-fn exit_reason(message: &Message, monitor: Option<&Reference>) -> Option<Term> {
-    let down = message.as_down()?;
-    (Some(&down.reference) == monitor).then_some(down.reason)
 }
 
 fn is_undef(reason: &Term) -> bool {
