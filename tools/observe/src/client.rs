@@ -1,4 +1,5 @@
-//! Remote calls with a timeout. Only exported functions are called; no code is loaded into the node.
+//! Remote calls that stop on the node when they time out or are dropped. Only exported functions are called; no code is
+//! loaded into the node.
 
 use std::time::Duration;
 
@@ -17,17 +18,24 @@ pub struct NodeClient<'a> {
     node: &'a Node,
     peer: &'a NodeName,
     timeout: Duration,
+    kills_on_drop: bool,
 }
 
 impl<'a> NodeClient<'a> {
     /// Creates a client that calls `peer` through `node`. Each call times out after [`DEFAULT_TIMEOUT`].
     pub fn new(node: &'a Node, peer: &'a NodeName) -> NodeClient<'a> {
-        NodeClient { node, peer, timeout: DEFAULT_TIMEOUT }
+        NodeClient { node, peer, timeout: DEFAULT_TIMEOUT, kills_on_drop: true }
     }
 
     /// Sets the timeout of each call. The default is [`DEFAULT_TIMEOUT`].
     pub fn with_timeout(self, timeout: Duration) -> NodeClient<'a> {
         NodeClient { timeout, ..self }
+    }
+
+    /// Makes plain calls, for functions that return at once. A call that can be stopped needs a local process, which
+    /// would distort the process count of a node that embeds the dashboard.
+    pub(crate) fn for_counters(self) -> NodeClient<'a> {
+        NodeClient { kills_on_drop: false, ..self }
     }
 
     /// Returns the name of the node being queried.
@@ -41,6 +49,8 @@ impl<'a> NodeClient<'a> {
     }
 
     /// Calls a function on the peer and returns its result.
+    ///
+    /// The function is killed if the call times out, the future is dropped or the connection closes.
     pub async fn call(
         &self,
         module: &'static str,
@@ -48,12 +58,23 @@ impl<'a> NodeClient<'a> {
         arguments: impl Serialize,
     ) -> Result<Term, QueryError> {
         let call = self.node.call::<Term>(self.peer, (module, function), arguments).timeout(self.timeout);
+        let call = if self.kills_on_drop { call.kill_on_drop() } else { call };
         call.await.map_err(|error| QueryError::of(self.peer, &format!("{module}:{function}"), error))
     }
 
     /// Calls `erlang:system_info(Item)`.
     pub async fn system_info(&self, item: &'static str) -> Result<Term, QueryError> {
         self.call("erlang", "system_info", (Atom::from_static(item),)).await
+    }
+
+    /// Fails if `system_info(item)` exceeds `limit`. Use it before a query that returns all `what` in one reply.
+    pub(crate) async fn check_count(&self, item: &'static str, what: &str, limit: u64) -> Result<(), QueryError> {
+        match optional(self.system_info(item).await)?.and_then(|count| count.as_u64()) {
+            Some(count) if count > limit => Err(QueryError::Absent {
+                what: format!("cannot list the {what} of {}: it has {count}, and the limit is {limit}", self.peer),
+            }),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the error for a reply to `question` that has an unexpected shape.

@@ -8,6 +8,13 @@ use super::error::QueryError;
 use super::selection::{Selection, Selector};
 use super::terms::{Props, address, text};
 
+/// The node builds about 3 KB and sends about 1 KB per network port, so a longer list would approach the limit of
+/// 64 MiB for a reply.
+const MAX_PORTS: u64 = 50_000;
+
+/// The node reads every option of every socket, which takes about 0.5 ms and 15 KB each. More sockets are only counted.
+const MAX_SOCKETS: usize = 5000;
+
 /// A port: a driver, a file, an external program, or an `inet` TCP or UDP socket.
 #[derive(Debug, Clone, Serialize)]
 pub struct Port {
@@ -58,28 +65,39 @@ pub struct Ports {
     /// The selected ports. On a Rust node, these are its connections.
     pub ports: Selection<Port>,
     /// The sockets that received the most data, regardless of the port filter. Empty if the node does not report them.
+    /// Above 5000 sockets, only the total is set.
     pub sockets: Selection<Socket>,
 }
 
 /// Returns the selected ports of a node, and its sockets sorted by bytes received.
+///
+/// Fails with [`QueryError::Absent`] if the node has more than 50 000 ports.
 pub async fn ports<F, O>(client: &NodeClient<'_>, selector: Selector<F, O>) -> Result<Ports, QueryError>
 where
     F: Fn(&Port) -> bool,
     O: Fn(&mut Vec<Port>),
 {
-    let (ports, sockets) = tokio::join!(
-        client.call("observer_backend", "get_port_list", ()),
-        client.call("observer_backend", "get_socket_list", ()),
-    );
+    client.check_count("port_count", "ports", MAX_PORTS).await?;
+    let (ports, sockets) =
+        tokio::join!(client.call("observer_backend", "get_port_list", ()), sockets(client, selector.most));
     let ports = ports?;
     let ports = ports.as_list().ok_or_else(|| client.unexpected_reply("observer_backend:get_port_list"))?;
     let ports = ports.iter().filter_map(|it| Some(Port::of(&Props::parse(&it)?)));
-    let sockets = optional(sockets)?;
-    let sockets = sockets.as_ref().and_then(Term::as_list).into_iter().flat_map(|list| list.iter());
+    Ok(Ports { ports: selector.select(ports, |_| {}), sockets: sockets? })
+}
+
+async fn sockets(client: &NodeClient<'_>, most: usize) -> Result<Selection<Socket>, QueryError> {
+    let count = optional(client.call("socket", "number_of", ()).await)?;
+    if let Some(total) = count.and_then(|count| usize::try_from(count.as_u64()?).ok())
+        && total > MAX_SOCKETS
+    {
+        return Ok(Selection { rows: Vec::new(), total, matched: total });
+    }
+    let reply = optional(client.call("observer_backend", "get_socket_list", ()).await)?;
+    let sockets = reply.as_ref().and_then(Term::as_list).into_iter().flat_map(|list| list.iter());
     let sockets = sockets.filter_map(|it| Some(Socket::of(&Props::parse(&it)?)));
     let by_traffic = |rows: &mut Vec<Socket>| rows.sort_by_key(|socket| std::cmp::Reverse(socket.received));
-    let all = Selector { fits: |_: &Socket| true, order: by_traffic, most: selector.most };
-    Ok(Ports { ports: selector.select(ports, |_| {}), sockets: all.select(sockets, |_| {}) })
+    Ok(Selector { fits: |_: &Socket| true, order: by_traffic, most }.select(sockets, |_| {}))
 }
 
 impl Port {

@@ -15,7 +15,7 @@ use super::error::QueryError;
 pub(super) const MIN_TTL: Duration = Duration::from_millis(900);
 
 /// A slow result is cached for this multiple of its query time, so that queries use at most a fifth of the node's time.
-/// This does not apply to errors, which may be temporary.
+/// This does not apply to errors, which may be temporary, except to a timeout on a node that otherwise responds.
 const TTL_FACTOR: u32 = 5;
 
 /// How long a scan waits for earlier scans. On a hung node, each of them runs until it times out.
@@ -66,12 +66,13 @@ pub struct Cached<T> {
 
 impl QueryCache {
     /// Returns the cached result, or runs the query if the result has expired. The key must identify the query and all
-    /// its arguments.
+    /// its arguments. `is_responding` is called after a timeout, to distinguish a slow query from a hung node.
     pub(crate) async fn get<T: Send + Sync + 'static>(
         &self,
         policy: CachePolicy<'_>,
         key: String,
         fetch: impl Fetch<T>,
+        is_responding: impl Fn(&NodeName) -> bool,
     ) -> Result<Cached<T>, QueryError> {
         let slot = self.slot(key);
         let mut entry = slot.lock().await;
@@ -95,6 +96,7 @@ impl QueryCache {
             let value = fetch.ask().await.map(|value| Arc::new(value) as Arc<dyn Any + Send + Sync>);
             let took = start.elapsed();
             let ttl = match (&value, policy) {
+                (Err(QueryError::Late { node, .. }), _) if is_responding(node) => ttl(took),
                 (Err(_), _) => MIN_TTL,
                 (_, CachePolicy::For(ttl)) => ttl,
                 _ => ttl(took),
@@ -161,7 +163,7 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(10)).await;
             Ok(count.fetch_add(1, Ordering::Relaxed))
         };
-        *cache.get(CachePolicy::Usual, key.to_owned(), fetch).await.unwrap().value
+        *cache.get(CachePolicy::Usual, key.to_owned(), fetch, |_| true).await.unwrap().value
     }
 
     #[tokio::test(start_paused = true)]
@@ -183,14 +185,14 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(1)).await;
             Ok(Instant::now())
         };
-        let first = cache.get(CachePolicy::Usual, "x".to_owned(), slow).await.unwrap();
+        let first = cache.get(CachePolicy::Usual, "x".to_owned(), slow, |_| true).await.unwrap();
         tokio::time::advance(Duration::from_secs(4)).await;
-        let second = cache.get(CachePolicy::Usual, "x".to_owned(), slow).await.unwrap();
+        let second = cache.get(CachePolicy::Usual, "x".to_owned(), slow, |_| true).await.unwrap();
         assert_eq!((first.value, second.age), (second.value, Duration::from_secs(4)));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn caches_slow_errors_only_briefly() {
+    async fn caches_the_timeout_of_a_hung_node_only_briefly() {
         let cache = QueryCache::default();
         let node: NodeName = "a@b".parse().unwrap();
         let timed_out = QueryError::Late { node, question: "x".to_owned(), after: Duration::from_secs(10) };
@@ -198,9 +200,12 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(10)).await;
             Err::<(), _>(timed_out)
         };
-        cache.get(CachePolicy::Usual, "x".to_owned(), fails).await.unwrap_err();
+        cache.get(CachePolicy::Usual, "x".to_owned(), fails, |_| false).await.unwrap_err();
         tokio::time::advance(Duration::from_secs(1)).await;
-        cache.get(CachePolicy::Usual, "x".to_owned(), || async { Ok(()) }).await.expect("the query should run again");
+        cache
+            .get(CachePolicy::Usual, "x".to_owned(), || async { Ok(()) }, |_| true)
+            .await
+            .expect("the query should run again");
     }
 
     #[tokio::test(start_paused = true)]
@@ -211,7 +216,7 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(1)).await;
             Ok(())
         };
-        let scan = |node, key: &str| cache.get(CachePolicy::InTurn(node), key.to_owned(), slow);
+        let scan = |node, key: &str| cache.get(CachePolicy::InTurn(node), key.to_owned(), slow, |_| true);
         let start = Instant::now();
         let (first, second, third) = tokio::join!(scan(&one, "1"), scan(&one, "2"), scan(&other, "3"));
         assert_eq!(start.elapsed(), Duration::from_secs(2));

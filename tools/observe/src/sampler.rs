@@ -270,7 +270,12 @@ impl Sampler {
         fetch: impl Fetch<T>,
     ) -> Result<Cached<T>, QueryError> {
         self.start();
-        self.shared().cache.get(policy, key, fetch).await
+        self.shared().cache.get(policy, key, fetch, |node| self.is_responding(node)).await
+    }
+
+    /// Returns whether a node replied to its latest poll. If it did, a query that timed out was merely slow.
+    fn is_responding(&self, name: &NodeName) -> bool {
+        lock(&self.shared().state).member(name).is_some_and(|member| member.reach == Reachability::Up)
     }
 
     /// Returns the snapshots of recently inspected processes.

@@ -9,6 +9,9 @@ use super::process::describe::describe;
 use super::selection::{Selection, Selector};
 use super::terms::Props;
 
+/// The node sends about 250 bytes per table, so a longer list would approach the limit of 64 MiB for a reply.
+const MAX_TABLES: u64 = 200_000;
+
 /// An ETS table.
 #[derive(Debug, Clone, Serialize)]
 pub struct Table {
@@ -42,11 +45,14 @@ pub struct Tables {
 }
 
 /// Returns the selected ETS tables of a node. System and private tables are only included if `all` is true.
+///
+/// Fails with [`QueryError::Absent`] if the node has more than 200 000 tables.
 pub async fn tables<F, O>(client: &NodeClient<'_>, all: bool, selector: Selector<F, O>) -> Result<Tables, QueryError>
 where
     F: Fn(&Table) -> bool,
     O: Fn(&mut Vec<Table>),
 {
+    client.check_count("ets_count", "tables", MAX_TABLES).await?;
     let option = |name, is_hidden: bool| Term::tuple([atom(name).into(), is_hidden.into()]);
     let options = Term::list([option("sys_hidden", !all), option("unread_hidden", !all)]);
     let reply = client.call("observer_backend", "get_table_list", (atom("ets"), options)).await?;

@@ -82,7 +82,7 @@ async fn read(
         Some(fresh) => fresh,
         None => read().await?,
     };
-    let sample = sample(&client, identity.kind, utilisation, discovery).await;
+    let sample = sample(&client.clone().for_counters(), identity.kind, utilisation, discovery).await;
     if matches!(sample, Ok((_, Some(creation))) if creation != u64::from(identity.creation)) {
         // The node restarted so quickly that no query failed.
         (identity, at) = read().await?;

@@ -136,6 +136,9 @@ impl Page for Ports {
                     }
                 }
             }
+            @if view.sockets.is_empty() && view.sockets_total > 0 {
+                p.hint { "The node also has " (view.sockets_total) " sockets, which are too many to list." }
+            }
             @if !view.sockets.is_empty() {
                 h2 { "Sockets" }
                 div.scroll {
