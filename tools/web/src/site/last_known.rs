@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use beamline_observe::error::QueryError;
+use beamline_observe::state::Reachability;
 use beamline_observe::unit;
 use maud::{Markup, html};
 use tokio::time::Instant;
@@ -33,6 +34,10 @@ impl LastKnownPages {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn find(&self, key: &(&'static str, String)) -> Option<Arc<LoadedPage>> {
+        self.lock().iter().find(|page| page.key == *key).cloned()
+    }
+
     fn store(&self, page: LoadedPage) {
         let mut pages = self.lock();
         pages.retain(|other| other.key != page.key);
@@ -43,7 +48,7 @@ impl LastKnownPages {
     }
 }
 
-/// Loads a page and returns its title and body. If the page's node is down, it returns the last known content.
+/// Loads a page and returns its title and body. If its node is down or too slow, it returns the last known content.
 pub(super) async fn render<P: Page>(site: &Site, params: &P::Params) -> Result<(String, Markup), Problem> {
     // Only a node's tabs are kept. A process page can hold data that other visitors are not allowed to see.
     let is_tab = NODE_NAV_ITEMS.iter().any(|item| P::PATH.strip_prefix("/n/{node}") == Some(item.path));
@@ -61,6 +66,9 @@ pub(super) async fn render<P: Page>(site: &Site, params: &P::Params) -> Result<(
             }
             Ok(content)
         }
+        (Err(Problem::Query(error)), Some(node)) if is_slow(site, &error).await => {
+            Ok(too_slow(site, &(P::PATH, node), &error))
+        }
         (Err(Problem::Query(error)), Some(node)) if is_down(site, &node, &error) => {
             Ok(last(site, &(P::PATH, node), &error))
         }
@@ -68,14 +76,36 @@ pub(super) async fn render<P: Page>(site: &Site, params: &P::Params) -> Result<(
     }
 }
 
+/// Returns whether a query timed out although its node still replies to polls.
+async fn is_slow(site: &Site, error: &QueryError) -> bool {
+    let QueryError::Late { node, .. } = error else { return false };
+    site.sampler().member(node).await.is_ok_and(|member| member.reach == Reachability::Up)
+}
+
 fn is_down(site: &Site, node: &str, error: &QueryError) -> bool {
     matches!(error, QueryError::Unreachable { .. } | QueryError::Lost { .. } | QueryError::Late { .. })
         || node.parse().is_ok_and(|node| site.sampler().departed(&node).is_some())
 }
 
+fn too_slow(site: &Site, key: &(&'static str, String), error: &QueryError) -> (String, Markup) {
+    let title = format!("A query to {} took too long", key.1);
+    let page = site.last_known().find(key);
+    let body = html! {
+        section.problem role="status" {
+            p { strong { (title) "." } " The node is up. The query was cancelled, and runs again after a pause." }
+            p { (error) }
+            @if let Some(page) = &page {
+                p { "This is the last result, from " (unit::duration(page.at.elapsed())) " ago." }
+            }
+        }
+        @if let Some(page) = &page { ((page.render)(site).1) }
+    };
+    (title, body)
+}
+
 fn last(site: &Site, key: &(&'static str, String), error: &QueryError) -> (String, Markup) {
     let title = format!("{} is not responding", key.1);
-    let page = site.last_known().lock().iter().find(|page| page.key == *key).cloned();
+    let page = site.last_known().find(key);
     let body = html! {
         section.problem role="status" {
             @if let Some(page) = &page {
