@@ -2,6 +2,7 @@
 
 mod beam_to_beam;
 mod bindings;
+mod bounded_work;
 mod browser;
 mod browser_notebook;
 mod calls;
