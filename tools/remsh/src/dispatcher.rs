@@ -85,19 +85,23 @@ impl Dispatcher {
     pub(crate) async fn call_on(
         &self,
         node: Option<&NodeName>,
-        (module, function): (Atom, Atom),
+        function: (Atom, Atom),
         arguments: Vec<Term>,
         timeout: Option<Duration>,
     ) -> Result<Term, CallError> {
-        let node = node.unwrap_or(self.target());
-        let timeout = timeout.unwrap_or(CALL_TIMEOUT);
-        let mut call = self.node.call(node, (module, function), arguments).timeout(timeout).kill_on_drop();
+        let call = self.new_call(node.unwrap_or(self.target()), function, arguments);
+        call.timeout(timeout.unwrap_or(CALL_TIMEOUT)).kill_on_drop().await
+    }
+
+    /// Creates a call with the prompt's group leader and permissions.
+    fn new_call(&self, node: &NodeName, function: (Atom, Atom), arguments: Vec<Term>) -> beamline_node::Call<Term> {
+        let mut call = self.node.call(node, function, arguments);
         if let Some(leader) = &self.leader {
             call = call.group_leader(leader);
         }
         match &self.scope {
-            CallScope::Guest(guest) => call.on_behalf_of(guest).await,
-            CallScope::Own | CallScope::Other(_) => call.await,
+            CallScope::Guest(guest) => call.on_behalf_of(guest),
+            CallScope::Own | CallScope::Other(_) => call,
         }
     }
 
@@ -233,8 +237,12 @@ impl Dispatcher {
             );
             return Err(Exception::error("RuntimeError", message));
         }
-        let timeout = timeout.and_then(Term::as_u64).map(Duration::from_millis);
-        let result = self.call_on(Some(&node), (module.clone(), function.clone()), list.to_vec(), timeout).await;
+        let name = (module.clone(), function.clone());
+        let result = match timeout.and_then(Term::as_u64) {
+            // As in OTP, the user's own timeout does not stop the function.
+            Some(millis) => self.new_call(&node, name, list.to_vec()).timeout(Duration::from_millis(millis)).await,
+            None => self.call_on(Some(&node), name, list.to_vec(), None).await,
+        };
         match (result, call.module.as_ref().is_some_and(|module| module == "rpc")) {
             (Ok(value), _) => Ok(value),
             (Err(error), true) => Ok(badrpc(error)),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use beamline::console::{Context, EvalOptions, EvalRequest, Evaluator, GroupLeader, Lane, Language};
 use beamline::node::{Epmd, Node};
 use beamline::term::{Term, atom};
-use whole_clusters::{DEADLINE, Otp, for_each_otp, wait_until};
+use whole_clusters::{Beam, DEADLINE, Otp, Program, for_each_otp, unique, wait_until};
 
 use super::{Fixture, SlowDevice, block_on, start_erlang};
 
@@ -15,6 +15,7 @@ for_each_otp!(
     session_ends_if_dropped_while_it_starts,
     completion_ends_when_it_times_out,
     erlang_cell_that_traps_exits_ends_with_the_connection,
+    rpc_call_with_its_own_timeout_keeps_running,
 );
 
 fn session_ends_if_dropped_while_it_starts(otp: Otp) {
@@ -99,4 +100,17 @@ fn erlang_cell_that_traps_exits_ends_with_the_connection(otp: Otp) {
     until_running(true);
     runtime.block_on(node.stop());
     until_running(false);
+}
+
+fn rpc_call_with_its_own_timeout_keeps_running(otp: Otp) {
+    let epmd = whole_clusters::Epmd::erlang(otp);
+    let (erlang, _erl) = start_erlang(otp, &epmd);
+    let mut beam = Beam::start(otp, &unique("worker"), epmd.port(), "c");
+    beam.eval("defmodule Slow do def run do Process.register(self(), :slow); Process.sleep(:infinity) end end; :ok");
+    let expression = format!(":rpc.call({0}, :erlang, :node, []); :rpc.call({0}, Slow, :run, [], 500)", beam.atom());
+    let output =
+        Program::run("beamline", epmd.port(), &["rpc", &erlang, &expression, "--cookie", "c", "--timeout", "60s"]);
+    assert_eq!(String::from_utf8_lossy(&output.stdout).trim(), "{:badrpc, :timeout}");
+    beam.eval_until("Node.list(:hidden)", "[]");
+    beam.eval_until("is_pid(Process.whereis(:slow))", "true");
 }
