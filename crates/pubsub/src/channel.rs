@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use beamline_node::{CallError, Node};
 use beamline_proto::NodeName;
-use beamline_term::{Atom, Term, atom, term};
+use beamline_term::{Atom, Pid, Term, atom, term};
 
 /// The dispatcher that writes an event to the sockets. With any other, each channel calls its optional `handle_out/3`.
 pub(crate) const CHANNEL_DISPATCHER: Atom = atom("Elixir.Phoenix.Channel.Server");
@@ -17,6 +17,9 @@ const STRUCT: Atom = atom("Elixir.Phoenix.Socket.Broadcast");
 
 /// The longest topic or event name of a binary event, in bytes. The frame stores each length in one byte.
 const MAX_BINARY_NAME: usize = 255;
+
+/// The metadata of a channel's subscription: `{:fastlane, socket, serializer, intercepted_events}`.
+type Fastlane = (Atom, Term, Atom, Vec<Term>);
 
 /// Builds the struct of an event.
 pub(crate) fn event(topic: &str, event: &str, payload: Term) -> Term {
@@ -98,7 +101,7 @@ fn check_json(term: &Term, name: &str) -> Result<(), String> {
 pub(crate) async fn is_rejected_by(node: &Node, peer: &NodeName, pubsub: &Atom, topic: &str, event: &Term) -> bool {
     let pattern = term!({:fastlane, :"_", :"_", :"_"});
     let lookup = node.call(peer, ("Elixir.Registry", "match"), (pubsub, topic, pattern));
-    let channels: Vec<(Term, (Atom, Term, Atom, Vec<Term>))> = lookup.await.unwrap_or_default();
+    let channels: Vec<(Pid, Fastlane)> = lookup.await.unwrap_or_default();
     let mut serializers = BTreeSet::new();
     for (_channel, (_tag, _socket, serializer, intercepted)) in channels {
         // A channel that intercepts the event receives the struct itself.

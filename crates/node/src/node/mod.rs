@@ -82,6 +82,9 @@ impl Node {
     /// random one; see [`NodeBuilder::guest_name`]. It is hidden, does not listen, needs no local epmd, and can also
     /// connect to other nodes. When the connection to its host closes, it loses its name and [stops](Node::stopped).
     ///
+    /// libring and Cachex rings that monitor nodes give keys to a guest. To stay out of them, set a
+    /// [`guest_name`](NodeBuilder::guest_name) that starts with `rem-`.
+    ///
     /// ```no_run
     /// # use beamline::node::Node;
     /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {

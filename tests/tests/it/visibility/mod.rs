@@ -236,7 +236,7 @@ fn hidden_node_finds_a_scope_that_starts_late_or_restarts(otp: Otp) {
         for node in &nodes {
             let peer = beam.name().parse().expect("a name");
             let lookup = node.call::<Pid>(&peer, ("erlang", "whereis"), (atom("worker"),));
-            let worker = machine.runtime.block_on(async { lookup.await }).expect("a pid");
+            let worker = machine.runtime.block_on(lookup).expect("a pid");
             wait_until("the Rust node sees the worker", DEADLINE, || {
                 let members = node.pg("late").expect("a running scope").members(&"workers".into());
                 if members.iter().any(|pid| *pid == worker) { Ok(()) } else { Err(format!("{members:?}")) }
