@@ -68,7 +68,7 @@ pub(crate) fn present(term: &Term) -> Option<&Term> {
 }
 
 /// Formats a term for display: text without quotes, atoms without a colon, pids in local form, and everything else like
-/// Elixir's `inspect`.
+/// Elixir's `inspect`. The text ends at the first struct.
 pub(crate) fn text(term: &Term) -> String {
     let full = match term {
         Term::Atom(atom) => return module(atom),
@@ -79,7 +79,21 @@ pub(crate) fn text(term: &Term) -> String {
             _ => Inspect::new(term).limit(16).printable_limit(MAX_TEXT_CHARS).to_string(),
         },
     };
-    truncate(full, MAX_TEXT_CHARS)
+    truncate(cut_at_struct(full), MAX_TEXT_CHARS)
+}
+
+/// Ends the text before the fields of its first struct, because only the node knows which of them `inspect` hides. The
+/// text can be in Erlang syntax, because `observer_backend` formats process labels on the node.
+fn cut_at_struct(text: String) -> String {
+    let has_raw_struct = text.contains("__struct__");
+    for (index, _) in text.match_indices('{') {
+        let name = text[..index].rsplit([' ', ',', '{', '[', '(', '|']).next().unwrap_or_default();
+        let is_map = name == "%" || name == "#";
+        if (is_map && has_raw_struct) || (!is_map && name.starts_with('%')) {
+            return format!("{}{{…", &text[..index]);
+        }
+    }
+    text
 }
 
 /// Returns whether a list of integers is likely to be a charlist.
@@ -167,6 +181,13 @@ mod tests {
         assert_eq!(text(&term!("a\n\u{1b}[31m")), r"a\n\e[31m");
         let long = text(&Term::binary("ä".repeat(5000).into_bytes()));
         assert_eq!(long.chars().count(), MAX_TEXT_CHARS + 1);
+    }
+
+    #[test]
+    fn hides_the_fields_of_structs() {
+        assert_eq!(text(&term!({:session, %Account{pin: 1234}})), "{:session, %Account{…");
+        assert_eq!(text(&term!("{session,#{pin => 1234,'__struct__' => 'Elixir.Account'}}")), "{session,#{…");
+        assert_eq!(text(&term!({:session, %{id: 1}})), "{:session, %{id: 1}}");
     }
 
     #[test]
