@@ -10,22 +10,38 @@ use crate::terms::{Props, function, present, text};
 /// The initial call of every OTP process. `proc_lib` also reports it for processes that it did not start.
 pub(super) const PROC_LIB_CALL: &str = "proc_lib:init_p/5";
 
+/// Before OTP 27, the initial call of a larger process is not translated.
+const MAX_TRANSLATED_BYTES: u64 = 32 << 20;
+
+/// Returns whether to ask `proc_lib` for the initial call of a process. On a node without labels, which came with
+/// OTP 27, that copies the whole process dictionary.
+pub(super) fn should_translate(info: &Props, has_labels: bool) -> bool {
+    has_labels || info.number("memory").is_some_and(|bytes| bytes <= MAX_TRANSLATED_BYTES)
+}
+
 /// Returns the registered name, label or initial call for each pid in local form.
 ///
 /// Descriptions are optional, so the result is empty if the node cannot provide them.
 pub(crate) async fn describe(client: &NodeClient<'_>, pids: Vec<String>) -> HashMap<String, String> {
     let texts: Vec<Term> = pids.iter().map(|pid| Term::charlist(pid)).collect();
     let parsed = map(client, "erlang", "list_to_pid", &texts).await;
-    let (infos, labels, calls) = tokio::join!(
-        process_info(client, &parsed, &["registered_name", "initial_call"]),
+    let (infos, labels) = tokio::join!(
+        process_info(client, &parsed, &["registered_name", "initial_call", "memory"]),
         map(client, "proc_lib", "get_label", &parsed),
-        map(client, "proc_lib", "translate_initial_call", &parsed),
     );
+    let mut unnamed = Vec::new();
+    for (pid, info) in parsed.iter().zip(&infos) {
+        if info.text("registered_name").is_none() && should_translate(info, !labels.is_empty()) {
+            unnamed.push(pid.clone());
+        }
+    }
+    let translated = map(client, "proc_lib", "translate_initial_call", &unnamed).await;
+    let calls: HashMap<Term, Term> = unnamed.into_iter().zip(translated).collect();
     let description = |index: usize| {
         let info = infos.get(index)?;
         info.text("registered_name")
             .or_else(|| labels.get(index).and_then(present).map(text))
-            .or_else(|| calls.get(index).and_then(function).filter(|call| call != PROC_LIB_CALL))
+            .or_else(|| calls.get(parsed.get(index)?).and_then(function).filter(|call| call != PROC_LIB_CALL))
             .or_else(|| info.get("initial_call").and_then(function))
     };
     pids.into_iter().enumerate().filter_map(|(index, pid)| Some((pid, description(index)?))).collect()

@@ -8,7 +8,7 @@ use super::super::client::{NodeClient, optional};
 use super::super::error::QueryError;
 use super::super::identity::Identity;
 use super::super::terms::{Props, function, local, present, text, truncate};
-use super::describe::{PROC_LIB_CALL, describe};
+use super::describe::{PROC_LIB_CALL, describe, should_translate};
 
 /// The maximum length of each list of links or monitors.
 const MAX_RELATED: usize = 200;
@@ -130,13 +130,14 @@ pub fn parse(text: &str, node: &NodeName, identity: &Identity) -> Result<Pid, Qu
 pub async fn detail(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Detail>, QueryError> {
     // The other queries wake the process, which would then report that it is running.
     let status = client.call("erlang", "process_info", (pid, Term::list([Term::atom("status")]))).await?;
-    let (info, label, initial) = tokio::join!(
-        info(client, pid),
-        client.call("proc_lib", "get_label", (pid,)),
-        client.call("proc_lib", "translate_initial_call", (pid,)),
-    );
+    let (info, label) = tokio::join!(info(client, pid), client.call("proc_lib", "get_label", (pid,)));
     let Some(props) = info? else { return Ok(None) };
-    let (label, initial) = (optional(label)?, optional(initial)?);
+    let label = optional(label)?;
+    let initial = if should_translate(&props, label.is_some()) {
+        optional(client.call("proc_lib", "translate_initial_call", (pid,)).await)?
+    } else {
+        None
+    };
     let node = client.peer();
     let mut more = 0;
     let mut related = |key: &str| {
