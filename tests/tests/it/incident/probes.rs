@@ -52,6 +52,71 @@ fn reveals_large_processes_in_bounded_memory(otp: Otp) {
     beam.eval("Agent.start(:erlang, :binary_to_list, [:binary.copy(\"abcdefgh\", 1_640_000)], name: :huge_state)");
     let (text, rise) = reveal(&site, &mut beam, "huge_state", "state");
     assert!(text.contains("MiB, which the node would have to copy") && rise < 20, "{rise} {text}");
+
+    beam.eval("Agent.start(:erlang, :put, [:key, :erlang.make_tuple(8_000_000, 7)], name: :huge_dictionary)");
+    let (_, rise) = reveal(&site, &mut beam, "huge_dictionary", "dictionary");
+    assert!(rise < 20, "{rise} MiB");
+}
+
+fn measures_shared_terms_before_copying(otp: Otp) {
+    let (site, mut beam, _epmd) = start(otp);
+    beam.eval("rows = fn -> List.duplicate(Map.new(1..1000, &{&1, Enum.to_list(1..8)}), 500) end");
+    beam.eval("Agent.start(rows, name: :rows)");
+    beam.eval("Agent.start(fn -> Process.put(:rows, rows.()) end, name: :cache)");
+    beam.eval(
+        "defmodule Handler do def init(make), do: {:ok, make.()} end; \
+         :gen_event.start({:local, :events}); :gen_event.add_handler(:events, Handler, rows)",
+    );
+    let expect_refusal = |beam: &mut Beam, name: &str, what: &str| {
+        let (text, rise) = reveal(&site, beam, name, what);
+        assert!(text.contains("a copy would take about"), "{name}: {text}");
+        // OTP 25 makes one copy of the dictionary to find the initial call.
+        assert!(rise < 40 || (name == "cache" && otp == Otp::Host), "{name}: {rise} MiB");
+    };
+    for (name, what) in [("rows", "state"), ("cache", "state"), ("cache", "dictionary"), ("events", "state")] {
+        expect_refusal(&mut beam, name, what);
+    }
+    assert_eq!(beam.eval("Agent.get(:rows, &length/1)"), "500");
+
+    // Measuring this state exactly would take hours.
+    beam.eval("Agent.start(fn -> %{id: 1, tree: Enum.reduce(1..40, [], fn _, t -> {t, [t]} end)} end, name: :tree)");
+    expect_refusal(&mut beam, "tree", "state");
+}
+
+fn reveals_only_what_inspect_shows(otp: Otp) {
+    let (site, mut beam, _epmd) = start(otp);
+    beam.eval(&format!("Code.eval_string({:?}); :ok", include_str!("../logs_and_traces/secrets.exs")));
+    beam.eval("Agent.start(fn -> Process.put(:key, Secrets.all()); Secrets.all() end, name: :keeper)");
+    beam.eval("Process.register(spawn(Process, :sleep, [:infinity]), :inbox); send(:inbox, Secrets.all())");
+    for (name, what) in [("keeper", "state"), ("keeper", "dictionary"), ("inbox", "messages")] {
+        let (text, _) = reveal(&site, &mut beam, name, what);
+        assert!(!text.contains("opensesame"), "{text}");
+        for part in ["#Account<login: \"kim\", ...>", "#Token<hidden>", "#Broken<inspect failed>"] {
+            assert!(text.contains(part), "{text}");
+        }
+    }
+    if !matches!(otp, Otp::Host) {
+        beam.eval("Agent.start(fn -> :proc_lib.set_label({:session, %Account{}}) end)");
+        let listing = site.json(&format!("/n/{}/processes?q=session", beam.name())).1;
+        assert_eq!(array(&listing["rows"]).len(), 1, "{listing}");
+        assert!(!listing.to_string().contains("opensesame"), "{listing}");
+    }
+}
+
+#[test]
+fn long_reveal_reads_one_process_at_a_time_and_gives_up() {
+    Otp::Host.run("incident::probes::long_reveal_reads_one_process_at_a_time_and_gives_up", |otp| {
+        let (site, mut beam, _epmd) = start(otp);
+        beam.eval(&format!("Code.eval_string({:?}); :ok", include_str!("../logs_and_traces/secrets.exs")));
+        beam.eval("Agent.start(fn -> %Stuck{} end, name: :stuck); Agent.start(fn -> :plain end, name: :plain)");
+        assert!(reveal(&site, &mut beam, "stuck", "state").0.contains("the node gave up"));
+        beam.eval_until("Process.whereis(:beamline_reveal)", "nil");
+
+        beam.eval("Process.register(self(), :beamline_reveal)");
+        assert!(reveal(&site, &mut beam, "plain", "state").0.contains("the node gave up"));
+        beam.eval("Process.unregister(:beamline_reveal)");
+        assert!(reveal(&site, &mut beam, "plain", "state").0.contains(":plain"));
+    });
 }
 
 fn hides_probes_and_describes_unnamed_processes(otp: Otp) {
@@ -75,4 +140,7 @@ fn hides_probes_and_describes_unnamed_processes(otp: Otp) {
     assert!(array(&listing["rows"]).is_empty(), "{listing}");
 }
 
-for_each_otp!(; long: reveals_large_processes_in_bounded_memory, hides_probes_and_describes_unnamed_processes);
+for_each_otp!(
+    measures_shared_terms_before_copying, reveals_only_what_inspect_shows;
+    long: reveals_large_processes_in_bounded_memory, hides_probes_and_describes_unnamed_processes
+);

@@ -1,9 +1,6 @@
 %% Returns a truncated view of a process's state, dictionary or messages. `reveal.rs` evaluates this with erl_eval and
-%% binds Pid, What, MaxHeapBytes and Shown. The outer fun keeps all other variables out of the reply.
-(fun() ->
-    MaxWords = MaxHeapBytes div erlang:system_info(wordsize),
-    process_flag(max_heap_size, #{size => MaxWords, kill => true, error_logger => false}),
-
+%% binds Pid, What, MaxBytes and Shown. The arguments are from inspect.erl and measure.erl.
+fun(Inspect, Measure) ->
     %% Keeps about Budget subterms, 100 elements of each collection and 1024 bytes of each binary.
     Truncate = fun(Term, Budget) ->
         put(budget, Budget),
@@ -59,17 +56,49 @@
         end
     end,
 
-    case What of
-        state ->
+    View = fun(Term, Budget, Width) ->
+        case erlang:module_loaded(elixir) of
+            true ->
+                Options = [{limit, 100}, {printable_limit, 1024}, {pretty, true}, {width, Width}],
+                {text, string:slice(Inspect(Term, Budget, Options), 0, 100000)};
+            false ->
+                {term, Truncate(Term, Budget)}
+        end
+    end,
+
+    %% The probe is a system message, which other processes may not expect. It also needs some room on the heap.
+    CanMeasure = fun() ->
+        [{_, Function}, {_, Words}, {_, #{size := MaxWords}}] =
+            process_info(Pid, [current_function, total_heap_size, max_heap_size]),
+        IsIdleServer =
+            case Function of
+                {gen_server, loop, _} -> true;
+                {gen_statem, loop_receive, _} -> true;
+                {gen_event, fetch_msg, _} -> true;
+                _ -> false
+            end,
+        (What =:= state orelse IsIdleServer) andalso (MaxWords =:= 0 orelse MaxWords > 8 * Words + 200000)
+    end,
+
+    Copy = fun
+        (state) ->
             try sys:get_status(Pid, 1000) of
-                Status -> {ok, Truncate(Status, 2000)}
+                Status -> {value, View(Status, 2000, 98)}
             catch
                 exit:_ -> no_reply
             end;
-        dictionary ->
-            {ok, Truncate(element(2, process_info(Pid, dictionary)), 2000)};
-        messages ->
+        (dictionary) ->
+            {value, View(element(2, process_info(Pid, dictionary)), 2000, 98)};
+        (messages) ->
             {Total, Sampled} = Sample(element(2, process_info(Pid, messages))),
-            {Total, [Shape(M, 1) || M <- Sampled], [Truncate(M, 100) || M <- lists:sublist(Sampled, Shown)]}
+            First = [View(Message, 100, infinity) || Message <- lists:sublist(Sampled, Shown)],
+            {queue, Total, [Shape(Message, 1) || Message <- Sampled], First}
+    end,
+
+    %% Messages lost their sharing when they were sent, so the size of the process is the best measure for them.
+    case What =/= messages andalso CanMeasure() andalso Measure(Pid, What) of
+        no_reply -> no_reply;
+        Bytes when is_integer(Bytes), Bytes > MaxBytes -> {too_large, Bytes};
+        _ -> Copy(What)
     end
-end)().
+end
