@@ -14,6 +14,7 @@ mod kind;
 mod observer;
 mod oneshot;
 mod printable;
+mod redact;
 mod shell;
 
 pub use deprecated::*;

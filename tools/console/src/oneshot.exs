@@ -1,4 +1,5 @@
-# Code.eval_string/2 runs this on the target node with `code`, `shown` and `width` bound. No module is loaded.
+# Code.eval_string/2 runs this on the target node with `code`, `shown`, `structs` and `width` bound.
+# No module is loaded.
 
 # Kills the evaluation if the caller gives up or disconnects. A link would not stop code that traps exits.
 evaluator = self()
@@ -19,7 +20,7 @@ read =
 evaluate = fn quoted ->
   try do
     {value, _} = Code.eval_quoted(quoted, [], file: "rpc")
-    {:value, if(shown, do: inspect(value, pretty: true, width: width), else: value)}
+    {:value, if(shown, do: inspect(value, pretty: true, structs: structs, width: width), else: value)}
   catch
     kind, reason ->
       internal = [:elixir, :elixir_eval, :erl_eval, :elixir_compiler, Code]

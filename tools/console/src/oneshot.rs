@@ -16,9 +16,10 @@ use crate::io_server::Device;
 use crate::json::json;
 use crate::kind::Kind;
 use crate::printable::{printable, printable_error};
+use crate::redact::redact;
 
 /// Effectively unlimited. The caller decides when to cancel.
-const EVAL_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const EVAL_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The output format of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -26,9 +27,10 @@ pub enum Format {
     /// Elixir syntax, like `inspect`.
     #[default]
     Elixir,
-    /// Erlang syntax, like `~p`.
+    /// Erlang syntax, like `~p`. This shows the raw term, including fields that `inspect` hides.
     Erlang,
-    /// JSON. Values without a JSON equivalent become strings in Elixir syntax.
+    /// JSON. Values without a JSON equivalent become strings in Elixir syntax. Fields that an Elixir node's
+    /// `inspect` hides are omitted, unless you call [`Oneshot::raw`].
     Json,
 }
 
@@ -79,13 +81,20 @@ pub struct Oneshot {
     text: String,
     format: Format,
     width: Option<usize>,
+    is_raw: bool,
     device: Arc<dyn Device>,
 }
 
 impl Oneshot {
     /// Creates an expression. By default, its value is formatted as Elixir in 80 columns and its output goes to stdout.
     pub fn new(text: &str) -> Oneshot {
-        Oneshot { text: text.to_owned(), format: Format::default(), width: Some(80), device: Arc::new(Stdout) }
+        Oneshot {
+            text: text.to_owned(),
+            format: Format::default(),
+            width: Some(80),
+            is_raw: false,
+            device: Arc::new(Stdout),
+        }
     }
 
     /// Sets the output format of the value.
@@ -97,6 +106,12 @@ impl Oneshot {
     /// Formats the value on a single line, regardless of its length.
     pub fn one_line(mut self) -> Oneshot {
         self.width = None;
+        self
+    }
+
+    /// Shows all fields of every struct, including those that its `Inspect` implementation hides.
+    pub fn raw(mut self) -> Oneshot {
+        self.is_raw = true;
         self
     }
 
@@ -150,8 +165,12 @@ impl Oneshot {
         let leader = GroupLeader::new(node, Arc::clone(&self.device));
         let shown = self.format == Format::Elixir;
         let width = self.width.map_or_else(|| Term::atom("infinity"), |width| (width as u64).into());
-        let binding =
-            [(atom("code"), self.text.as_str().into()), (atom("shown"), shown.into()), (atom("width"), width)];
+        let binding = [
+            (atom("code"), self.text.as_str().into()),
+            (atom("shown"), shown.into()),
+            (atom("structs"), (!self.is_raw).into()),
+            (atom("width"), width),
+        ];
         let arguments = vec![Term::from(include_str!("oneshot.exs")), Term::list(binding.map(Term::from))];
         let call = node.call(peer, ("Elixir.Code", "eval_string"), arguments).group_leader(leader.pid());
         let reply: Term = call.timeout(EVAL_TIMEOUT).await?;
@@ -162,6 +181,9 @@ impl Oneshot {
         let text = |message: &Term| message.as_str().unwrap_or_default().to_owned();
         match result {
             [tag, value] if tag.is_atom("value") && shown => Ok(text(value)),
+            [tag, value] if tag.is_atom("value") && self.format == Format::Json && !self.is_raw => {
+                Ok(json(&redact(node, peer, leader.pid(), value).await?))
+            }
             [tag, value] if tag.is_atom("value") => Ok(self.format_value(value)),
             [tag, message] if tag.is_atom("wrong") => Err(OneshotError::Wrong(text(message))),
             [_, message] => Err(OneshotError::Failed(text(message))),
@@ -171,8 +193,8 @@ impl Oneshot {
 
     fn format_value(&self, value: &Term) -> String {
         match (self.format, self.width) {
-            (Format::Elixir, Some(width)) => Inspect::new(value).width(width).to_string(),
-            (Format::Elixir, None) => Inspect::new(value).to_string(),
+            (Format::Elixir, Some(width)) => Inspect::new(value).structs(!self.is_raw).width(width).to_string(),
+            (Format::Elixir, None) => Inspect::new(value).structs(!self.is_raw).to_string(),
             (Format::Erlang, _) => Erlang::new(value).to_string(),
             (Format::Json, _) => json(value),
         }

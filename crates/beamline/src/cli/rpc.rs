@@ -43,6 +43,7 @@ pub(crate) async fn rpc(rpc: RpcArguments) -> Exit {
         ValueFormat::Erlang => Format::Erlang,
         ValueFormat::Json => Format::Json,
     });
+    let oneshot = if rpc.raw { oneshot.raw() } else { oneshot };
     let Some(target) = rpc.node.node() else { return run_on_selected(&rpc, oneshot.one_line()).await };
     let oneshot = oneshot.prints_to(Arc::new(Stdout));
     let mut exit = Exit::Ok;

@@ -220,6 +220,9 @@ pub(crate) struct RpcArguments {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", value_enum, default_value_t)]
     pub(crate) output: ValueFormat,
+    /// Also show the fields that a struct's Inspect implementation hides, as `-o erlang` always does
+    #[arg(long)]
+    pub(crate) raw: bool,
     /// For several nodes, get the list of cluster members from this node
     #[arg(long, value_name = "NODE", env = "BEAMLINE_NODE")]
     pub(crate) via: Option<String>,
