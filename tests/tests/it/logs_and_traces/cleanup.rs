@@ -42,7 +42,7 @@ fn mixed_cluster_is_clean_after_kill(otp: Otp) {
     let tracer = if otp == Otp::Host { ":traced, :patterns" } else { ":sessions" };
     assert_eq!(
         shop.beam.eval("Leftovers.on(erlang)"),
-        format!("[:names, :handlers, :processes, {tracer}, :control_word]")
+        format!("[:names, :handlers, :tables, :processes, {tracer}, :control_word]")
     );
     assert_eq!(shop.beam.eval("{relays.(), :erpc.call(erlang, :erlang, :loaded, []) -- modules}"), "{1, []}");
     drop((logs, trace));

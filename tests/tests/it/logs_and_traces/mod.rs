@@ -1,8 +1,10 @@
 //! Tests `beamline logs` and `beamline trace` against Elixir, Erlang and Rust nodes.
 
 mod cleanup;
+mod copies;
 mod logs;
 mod long_cost;
+mod redaction;
 mod rust_layer;
 mod trace;
 

@@ -6,7 +6,11 @@ defmodule Shop do
 
   defp price("gold", _), do: raise("sold out")
   defp price("slow", count), do: Process.sleep(count)
+  defp price("wait", _), do: receive(do: (:go -> :ok))
   defp price(_, count), do: count * 3
+
+  # Takes under 300 KB on a heap, and 80 MB as a copy.
+  def rows, do: List.duplicate(Map.new(1..1000, &{&1, Enum.to_list(1..8)}), 500)
 
   def factorial(0), do: 1
   def factorial(n), do: n * factorial(n - 1)
@@ -43,6 +47,7 @@ defmodule Leftovers do
     found = [
       names: Enum.filter(call.(:erlang, :registered, []), ours?),
       handlers: Enum.filter(call.(:logger, :get_handler_ids, []), ours?),
+      tables: Enum.filter(call.(:ets, :all, []), &ours?.(call.(:ets, :info, [&1, :name]))),
       processes:
         Enum.filter(
           pids,

@@ -8,7 +8,7 @@ for_each_otp!(; long: shows_calls_and_stops_at_the_limit);
 
 fn shows_calls_and_stops_at_the_limit(otp: Otp) {
     let mut shop = Shop::start(otp);
-    let tool = shop.trace("Shop.price/2", "--max 2");
+    let tool = shop.trace("Shop.price/2", "--max 2 --burst");
     run(&shop.epmd, "trace Shop.order", 1, "another `beamline trace`");
     shop.beam.eval(r#"try do Shop.order("gold", 1) rescue _ -> :ok end; Shop.order("slow", 100)"#);
     tool.expect(r#"Shop.price("gold", 1) from Shop.order/2"#);
@@ -29,7 +29,7 @@ mod long_limits {
 
     fn pairs_calls_with_results(otp: Otp) {
         let mut shop = Shop::start(otp);
-        let tool = shop.trace("Shop.factorial", "--max 3 --json");
+        let tool = shop.trace("Shop.factorial", "--max 3 --json --burst");
         shop.beam.eval("Shop.factorial(5)");
         tool.expect(": 3 calls");
         let events = tool.json();
@@ -61,7 +61,7 @@ mod long_limits {
         tool.expect("1 call (");
 
         shop.beam.eval("{:ok, large} = Agent.start(:lists, :seq, [1, 5_000_000])");
-        let tool = shop.trace("Shop.price", "");
+        let tool = shop.trace("Shop.price", "--burst");
         shop.beam.eval("for _ <- 1..20, do: Agent.get(large, Shop, :order, [1])");
         tool.expect("too large to copy");
         tool.expect(": 20 calls");

@@ -2,6 +2,9 @@
 %%
 %% The job's `Prepare` changes nothing on the node, and returns three funs. `Install` and `Uninstall` run in this
 %% process, the relay. `Work` runs in a worker. The two monitor each other, so either cleans up if the other is killed.
+%%
+%% In erl_eval, a nested fun captures every variable that its scope has used so far. The copy of a fun can therefore
+%% double with each fun defined before it. Keep long series of funs in a script that the final process calls.
 fun(Owner, Lease, {Names, Prepare}) ->
     %% The inherited group leader would forward log events to the tool.
     group_leader(whereis(init), self()),

@@ -25,10 +25,11 @@ const LEASE: Duration = Duration::from_secs(30);
 /// The work that an agent does on each node. Its serialized form is the argument of the script.
 pub(super) trait Job: Serialize + Clone + Send + Sync + 'static {
     type Event: DeserializeOwned + Clone + Send;
-    /// The Erlang source for BEAM nodes.
-    const SCRIPT: &str;
     /// The function that starts the agent on Rust nodes.
     const RUST_AGENT: Option<(&str, &str)>;
+
+    /// Returns the Erlang expression for BEAM nodes. The variable `Job` holds the serialized job.
+    fn script(&self) -> String;
 }
 
 #[derive(Deserialize)]
@@ -141,7 +142,7 @@ impl<J: Job> AgentClient<J> {
 
     async fn start(&self, me: &Process, peer: &NodeName) -> Result<Pid, CallError> {
         let AgentClient { node, job, timeout, .. } = self;
-        let source = format!("({})(Tool, {}, ({})(Job)).", include_str!("agent.erl"), LEASE.as_millis(), J::SCRIPT);
+        let source = format!("({})(Tool, {}, {}).", include_str!("agent.erl"), LEASE.as_millis(), job.script());
         let scanned = node.call(peer, ("erl_scan", "string"), (Term::charlist(&source),)).timeout(*timeout).await;
         let (_, tokens, _): (Atom, Term, Term) = match (scanned, J::RUST_AGENT) {
             (Err(CallError::Raised { reason, .. }), Some(function)) if reason.is_atom("undef") => {

@@ -2,27 +2,29 @@
 %%
 %% It adds a handler whose filter does all the work and then stops the event, so the handler needs no module. Unlike a
 %% primary filter, it runs after the filters with which the application drops, redacts or translates events.
-fun({Threshold, Rate}) ->
+%%
+%% The logger copies the filter into each process that logs, so the large `Funs` for log_format.erl stay in a table.
+fun({Threshold, Rate}, Raw, Funs) ->
     Levels = [debug, info, notice, warning, error, critical, alert, emergency],
     Slots = lists:seq(1, length(Levels)),
-    Format = #{template => [msg], single_line => false, depth => 100, chars_limit => 8192, max_size => 8192},
 
     %% Runs in the process that logs. Formatting there means that a large term is never copied.
     Filter = fun
         (#{meta := #{pid := Pid}}, _) when node(Pid) =/= node() ->
             stop;
-        (#{level := Level, meta := Meta} = Event, {Relay, Worker, Counts, SlotOf}) ->
+        (#{level := Level, meta := Meta} = Event, {Relay, Worker, Counts, SlotOf, Table}) ->
             Count = atomics:add_get(Counts, map_get(Level, SlotOf), 1),
             Count =:= Rate + 100 andalso (Worker ! {flood, map_get(Level, SlotOf)}),
             Count =< Rate andalso
                 begin
                     Time = logger:timestamp(),
-                    Text =
-                        try <<_/binary>> = unicode:characters_to_binary(logger_formatter:format(Event, Format))
-                        catch _:_ -> <<"(cannot format this event)">>
-                        end,
                     Source = case Meta of #{pid := Pid} when is_pid(Pid) -> Pid; _ -> self() end,
-                    Relay ! {event, {log, Time, Level, pid_to_list(Source), Text}}
+                    {_, Words} = process_info(self(), total_heap_size),
+                    %% The table is gone if the relay has just exited.
+                    Text = try (ets:lookup_element(Table, format, 2))(Event, Raw, Table) catch _:_ -> hidden end,
+                    Text =:= hidden orelse (Relay ! {event, {log, Time, Level, pid_to_list(Source), Text}}),
+                    %% A small process that now goes idle would otherwise keep the heap that formatting needed.
+                    Words < 20000 andalso garbage_collect()
                 end,
             stop
     end,
@@ -36,7 +38,9 @@ fun({Threshold, Rate}) ->
         Install = fun() ->
             %% A handler remains if both processes of an earlier run were killed at once.
             logger:remove_handler(Name),
-            Filters = [{Name, {Filter, {Relay, Worker, Counts, maps:from_list(lists:zip(Levels, Slots))}}}],
+            Table = ets:new(beamline_logs, [{read_concurrency, true}]),
+            ets:insert(Table, Funs),
+            Filters = [{Name, {Filter, {Relay, Worker, Counts, maps:from_list(lists:zip(Levels, Slots)), Table}}}],
             %% The module must export log/2, but is never called.
             ok = logger:add_handler(Name, logger, #{level => Threshold, filter_default => stop, filters => Filters}),
             erlang:send_after(1000, Worker, tick),

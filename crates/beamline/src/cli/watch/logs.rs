@@ -19,6 +19,7 @@ use super::timeline::EventTime;
 
 const HELP: &str = "\
 Nodes keep no history, so only new events are shown. Times are in UTC.
+What the node's own log hides or redacts stays hidden, unless you pass --raw.
 
 Cost: each node runs one more log handler and up to two processes. It removes
 them when this command ends, is killed or loses its connection. The node's log
@@ -53,6 +54,9 @@ pub(crate) struct LogsArguments {
     /// Maximum events per second for each node and level, counted before --grep
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = value_parser!(u16).range(1..=2000))]
     rate: u16,
+    /// Show Erlang terms, and bypass the filters and formatters of the node's handlers. This can show secrets
+    #[arg(long)]
+    raw: bool,
     /// Print one JSON object per event
     #[arg(long)]
     json: bool,
@@ -80,14 +84,24 @@ impl Level {
     }
 }
 
-/// The lowest level and the rate.
+/// The lowest level, the rate and `--raw`. Rust nodes expect exactly the first two.
 #[derive(Clone, Serialize)]
-struct LogJob(Level, u16);
+struct LogJob(Level, u16, #[serde(skip)] bool);
 
 impl Job for LogJob {
     type Event = LogEvent;
-    const SCRIPT: &str = include_str!("logs.erl");
     const RUST_AGENT: Option<(&str, &str)> = Some(("beamline_logs", "follow"));
+
+    fn script(&self) -> String {
+        let LogJob(_, _, raw) = self;
+        format!(
+            "({})(Job, {raw}, [{{format, {}}}, {{elixir, {{{}, {}}}}}])",
+            include_str!("logs.erl"),
+            include_str!("log_format.erl"),
+            include_str!("log_elixir.erl"),
+            include_str!("inspect.erl")
+        )
+    }
 }
 
 #[derive(Clone, Deserialize)]
@@ -100,12 +114,12 @@ enum LogEvent {
 }
 
 pub(super) async fn run(arguments: LogsArguments) -> Result<Exit, Exit> {
-    let LogsArguments { follow, duration, level, grep, rate, json, nodes } = arguments;
+    let LogsArguments { follow, duration, level, grep, rate, raw, json, nodes } = arguments;
     let selection = Selection::connect(nodes, "logs").await?;
     let until = if follow { "until Ctrl-C".to_owned() } else { format!("for {duration:?} (use -f to keep following)") };
     eprintln!("Showing new events {until}. Cost per node: one log handler, up to {rate} events/s per level.");
     let view = LogView { level, grep, json, name_width: selection.name_width() };
-    let job = LogJob(level.unwrap_or(Level::Debug), rate);
+    let job = LogJob(level.unwrap_or(Level::Debug), rate, raw);
     Ok(session::run(selection, job, view, (!follow).then_some(duration)).await)
 }
 

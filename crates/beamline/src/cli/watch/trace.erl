@@ -1,8 +1,15 @@
-%% The job of `beamline trace`; see agent.erl. The worker is the tracer.
+%% The job of `beamline trace`; see agent.erl. The worker is the tracer, and runs `Trace` from tracer.erl.
 %%
 %% A tracer that only counts messages reacts too late to a hot function. Here the match specification takes one credit
-%% per call from the node's trace control word, and the VM sends nothing while that is zero.
-fun(#{module := M, function := F, arity := Arity, max := Max, rate := Rate, millis := Millis, values := Values}) ->
+%% per call from the node's trace control word, and the VM sends nothing while there is none. The word holds the number
+%% of credits plus one. Zero means that a call has found no credit.
+%%
+%% The VM copies arguments and results before anything can measure them, and a copy loses the sharing of subterms. By
+%% default there is therefore only one credit, which the tracer returns once it has dropped the call's copies.
+fun(Options, Trace, Inspect) ->
+    #{module := M, function := F, arity := Arity, max := Max, rate := Rate, millis := Millis} = Options,
+    #{values := Values, burst := Burst} = Options,
+    OneAtATime = Values andalso not Burst,
     Pattern = {M, F, if Arity =:= nil -> '_'; true -> Arity end},
     MaxBytes = 64 * 1024 * 1024,
     Query = fun(Ask, Items, Key) -> lists:zipwith(Ask, Items, lists:duplicate(length(Items), Key)) end,
@@ -16,28 +23,19 @@ fun(#{module := M, function := F, arity := Arity, max := Max, rate := Rate, mill
         maps:from_list(lists:takewhile(fun({_, Size}) -> Size > Limit end, lists:reverse(Sorted)))
     end,
     MatchSpec = fun(Large) ->
-        HasCredit = {'>', {get_tcw}, 0},
-        Actions = [{set_tcw, {'-', {get_tcw}, 1}}, {message, {caller}}],
-        [{'_', [HasCredit, {is_map_key, {self}, {const, Large}}], Actions},
-         {'_', [HasCredit], Actions ++ [{exception_trace} || Values]}]
+        MayHaveCredit = {'>', {get_tcw}, 0},
+        %% `set_tcw` returns the old value atomically, so two schedulers cannot both take a single credit. If the word
+        %% has just reached zero, the result is an atom, which the comparison rejects.
+        TakeCredit = {'<', {'-', 1, {set_tcw, {'-', {get_tcw}, 1}}}, 0},
+        Body = fun(Actions) ->
+            [{'orelse', list_to_tuple(['andalso', TakeCredit, {message, {caller}} | Actions]), {message, false}}]
+        end,
+        [{'_', [MayHaveCredit, {is_map_key, {self}, {const, Large}}], Body([])},
+         {'_', [MayHaveCredit], Body([{exception_trace} || Values])}]
     end,
     Flags = [call, monotonic_timestamp | [arity || not Values]],
-    SetCredit = fun(Calls) -> erlang:system_flag(trace_control_word, min(Calls, Rate)) end,
-
-    IsElixir = lists:prefix("Elixir.", atom_to_list(M)) andalso erlang:module_loaded(elixir),
-    Show = fun(Term) ->
-        Text =
-            try
-                true = IsElixir,
-                %% Before Elixir 1.19, the limit applies to each nested collection separately.
-                Limit = case erts_debug:flat_size(Term) > 5000 of true -> 8; false -> 50 end,
-                'Elixir.Kernel':inspect(Term, [{limit, Limit}, {printable_limit, 500}, {width, infinity}])
-            catch
-                _:_ -> unicode:characters_to_binary(io_lib:format("~0tP", [Term, 50], [{chars_limit, 1000}]))
-            end,
-        case string:slice(Text, 0, 1000) of Text -> Text; Start -> <<Start/binary, "...">> end
-    end,
-    WallTime = fun(Time) -> (Time + erlang:time_offset(nanosecond)) div 1000 end,
+    %% Returns whether a call has found no credit since the last time.
+    SetCredit = fun(Calls) -> erlang:system_flag(trace_control_word, min(Calls, Rate) + 1) =:= 0 end,
 
     %% Each backend returns funs that set a process's flags, set the pattern, and release the backend.
     Session = fun(Tracer) ->
@@ -81,62 +79,16 @@ fun(#{module := M, function := F, arity := Arity, max := Max, rate := Rate, mill
             SetFlags(Relay, false, [all]),
             SetFlags(Tracer, false, [all]),
             SetPattern(Spec),
-            SetCredit(Max),
+            SetCredit(if OneAtATime -> 1; true -> Max end),
             erlang:send_after(Millis, Tracer, stop),
             erlang:send_after(1000, Tracer, refill),
             %% The tracer could be stuck in an Inspect implementation.
             erlang:send_after(Millis + 2000, Relay, stop)
         end,
 
-        %% `Left` counts the calls still to show. `Open` lists the calls that have not returned, newest first.
-        Handle = fun
-            ({trace_ts, _, call, {Module, Function, _}, _, _}, _, _) when {Module, Function} =/= {M, F} ->
-                exit(other_patterns);
-            %% Two schedulers can take the same credit.
-            ({trace_ts, Pid, call, _, _, _}, 0, Open) ->
-                {0, [{Pid, surplus} || lists:keymember(Pid, 1, Open)] ++ Open};
-            ({trace_ts, Pid, call, {_, _, Arguments}, Caller, Time}, Left, Open) ->
-                Left =:= 1 andalso SetPattern(false),
-                Copied = is_list(Arguments),
-                Values andalso not Copied andalso (Relay ! {event, large_process}),
-                Shown = if Copied -> lists:map(Show, Arguments); true -> lists:duplicate(Arguments, <<"_">>) end,
-                Relay ! {event, {call, WallTime(Time), pid_to_list(Pid), Shown, Caller}},
-                {Left - 1, [{Pid, Time} || Copied] ++ Open};
-            ({trace_ts, Pid, Tag, {_, _, A}, Result, Time}, Left, Open) ->
-                case lists:keyfind(Pid, 1, Open) of
-                    {_, Began} when is_integer(Began) ->
-                        {Kind, Value} = if Tag =:= return_from -> {return, Result}; true -> Result end,
-                        Relay ! {event, {result, WallTime(Time), pid_to_list(Pid), A, Kind, Show(Value), Time - Began}};
-                    _ ->
-                        ok
-                end,
-                {Left, lists:keydelete(Pid, 1, Open)};
-            ({trace_ts, _, call, _, _}, _, _) ->
-                exit(other_patterns);
-            (refill, Left, Open) ->
-                SetCredit(Left) =:= 0 andalso Left > 0 andalso (Relay ! {event, throttled}),
-                erlang:send_after(1000, self(), refill),
-                {Left, Open};
-            (_, Left, Open) ->
-                {Left, Open}
-        end,
-        Trace = fun
-            Loop({0, []}) ->
-                complete;
-            Loop({Left, Open}) ->
-                receive
-                    stop ->
-                        stopped;
-                    {'DOWN', _, _, Relay, _} ->
-                        orphaned;
-                    Message ->
-                        case process_info(self(), memory) of
-                            {memory, Bytes} when Bytes > MaxBytes -> SetCredit(0), {too_large, Bytes};
-                            _ -> Loop(Handle(Message, Left, Open))
-                        end
-                end
-        end,
-        {Install, fun() -> Trace({Max, []}) end, fun() -> Release(), SetCredit(0) end}
+        Settings = Options#{one_at_a_time => OneAtATime, max_bytes => MaxBytes},
+        Uninstall = fun() -> Release(), erlang:system_flag(trace_control_word, 0) end,
+        {Install, fun() -> Trace(Settings, Relay, SetPattern, SetCredit, Inspect) end, Uninstall}
     end,
     {[beamline_trace], Prepare}
 end

@@ -22,8 +22,9 @@ use super::timeline::EventTime;
 const HELP: &str = "\
 Cost: each node runs two processes, and scans and flags its other processes once.
 It copies the arguments and the result of each call that is shown, unless the
-caller was very large at the start. The node enforces the limits itself, and
-cleans up even if this command is killed.
+caller was very large at the start. A copy can be far larger than the original,
+so the node traces one call at a time unless you pass --burst or --no-values.
+The node enforces the limits itself, and cleans up even if this command is killed.
 
 Examples:
   beamline trace Shop.Cart.add/2 shop1            Show the next 20 calls
@@ -52,6 +53,12 @@ pub(crate) struct TraceArguments {
     /// Show only the callers, without arguments, results or durations
     #[arg(long)]
     no_values: bool,
+    /// Also show calls that overlap or closely follow each other. The node can then hold many copies at once
+    #[arg(long)]
+    burst: bool,
+    /// Show Erlang terms instead of using the node's inspect. This can show secrets
+    #[arg(long)]
+    raw: bool,
     /// Print one JSON object per call and per result
     #[arg(long)]
     json: bool,
@@ -73,12 +80,17 @@ struct TraceJob {
     rate: u16,
     millis: u128,
     values: bool,
+    burst: bool,
+    raw: bool,
 }
 
 impl Job for TraceJob {
     type Event = TraceEvent;
-    const SCRIPT: &str = include_str!("trace.erl");
     const RUST_AGENT: Option<(&str, &str)> = None;
+
+    fn script(&self) -> String {
+        format!("({})(Job, {}, {})", include_str!("trace.erl"), include_str!("tracer.erl"), include_str!("inspect.erl"))
+    }
 }
 
 #[derive(Clone, Deserialize)]
@@ -89,6 +101,8 @@ enum TraceEvent {
     /// Time, pid, arity, `return` or the exception's class, value, and duration in nanoseconds.
     Result(EventTime, String, u8, String, String, u64),
     Throttled,
+    /// A call ran untraced, because another one was being traced.
+    Overlapped,
     LargeProcess,
 }
 
@@ -108,16 +122,30 @@ enum TraceOutcome {
     OtherPatterns,
     ControlWord,
     TooLarge(u64),
+    /// The tracer exceeded its heap limit, or somebody killed the agent.
+    Killed,
 }
 
 pub(super) async fn run(arguments: TraceArguments) -> Result<Exit, Exit> {
-    let TraceArguments { function, max, duration, rate, no_values, json, nodes } = arguments;
+    let TraceArguments { function, max, duration, rate, no_values, burst, raw, json, nodes } = arguments;
     let selection = Selection::connect(nodes, "trace").await?;
+    let pace = if burst || no_values { "" } else { ", one at a time" };
     eprintln!(
-        "Tracing {function} for {duration:?}. Cost per node: one tracer, which copies up to {max} calls ({rate}/s)."
+        "Tracing {function} for {duration:?}. Cost per node: one tracer, which copies up to {max} calls \
+         ({rate}/s{pace})."
     );
     let Function { module, name, arity } = function.clone();
-    let job = TraceJob { module, function: name, arity, max, rate, millis: duration.as_millis(), values: !no_values };
+    let job = TraceJob {
+        module,
+        function: name,
+        arity,
+        max,
+        rate,
+        millis: duration.as_millis(),
+        values: !no_values,
+        burst,
+        raw,
+    };
     let name_width = selection.name_width();
     let view = TraceView { function, json, name_width, calls: BTreeMap::new(), notes: BTreeSet::new() };
     Ok(session::run(selection, job, view, Some(duration + GRACE_PERIOD)).await)
@@ -172,6 +200,12 @@ impl View for TraceView {
                 self.note_once(format!("{peer}: reached --rate, so some calls may not be shown"));
                 return None;
             }
+            TraceEvent::Overlapped => {
+                self.note_once(format!(
+                    "{peer}: skipped calls while another was being traced; if the values are small, use --burst"
+                ));
+                return None;
+            }
             TraceEvent::LargeProcess => {
                 self.note_once(format!("{peer}: a caller is too large to copy its values; --rate 1 allows 64 MiB"));
                 return None;
@@ -218,6 +252,9 @@ impl View for TraceView {
                 "its arguments and results took {} MiB, and the limit is 64; use --no-values",
                 bytes >> 20
             )),
+            TraceOutcome::Killed => {
+                failed("the agent exited with :killed, probably because a value was too large; use --no-values")
+            }
         }
     }
 }

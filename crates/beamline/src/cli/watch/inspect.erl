@@ -1,0 +1,1 @@
+../../../../../tools/observe/src/process/inspect.erl
