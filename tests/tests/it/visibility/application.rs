@@ -60,11 +60,12 @@ fn assert_broadcasts_flow(machine: &Machine, shops: &mut [Beam; 2], services: &[
             let members = scope.members(&atom("Elixir.Shop.PubSub.Adapter").into());
             if members.remote().len() == 3 { Ok(()) } else { Err(format!("{members:?}")) }
         });
-        let mut subscription = pubsub.subscribe("from elixir");
+        // Each node has its own topic, because a broadcast for the other one may still be on its way.
+        let mut subscription = pubsub.subscribe(node.name().as_str());
         machine.runtime.block_on(pubsub.broadcast("from rust", &node.name().as_str())).expect("a broadcast");
         for shop in shops.iter_mut() {
             assert_eq!(shop.eval("receive do message -> message end"), format!("{:?}", node.name().as_str()));
-            shop.eval(r#":ok = Phoenix.PubSub.broadcast(Shop.PubSub, "from elixir", node())"#);
+            shop.eval(&format!(":ok = Phoenix.PubSub.broadcast(Shop.PubSub, {:?}, node())", node.name().as_str()));
             let next = machine.runtime.block_on(async { timeout(DEADLINE, subscription.next()).await });
             let sender: Atom = next.expect("a broadcast").expect("a running node").decode().expect("an atom");
             assert_eq!(sender.as_str(), shop.name());
