@@ -5,7 +5,7 @@ use std::time::Duration;
 use beamline::flags::{CookieError, FlagError, NodeFlags, short_host};
 use beamline::node::environment::long_host;
 use beamline::node::tool_name::ToolName;
-use beamline::node::{CallError, Cause, Cookie, Epmd, Limits, Listen, Node, NodeBuilder};
+use beamline::node::{CallError, Cause, Cookie, Epmd, Limits, Listen, Node, NodeBuilder, Visibility};
 use beamline::proto::NodeName;
 use clap::Args;
 
@@ -107,7 +107,8 @@ fn client_builder(flags: &NodeFlags, is_visible: bool) -> Result<NodeBuilder, Fl
     limits.max_message = MAX_MESSAGE_SIZE;
     let builder = flags.builder()?.limits(limits);
     if is_visible {
-        return Ok(builder);
+        // The flag overrides the visibility in the environment, which may be a service's.
+        return Ok(builder.visibility(Visibility::Visible));
     }
     // A node that does not listen has no need to start or register with epmd.
     Ok(builder.listen(Listen::Off).epmd(Epmd::on_port(flags.epmd_port())))

@@ -183,6 +183,13 @@ fn flag_and_variable_choose_the_visibility(otp: Otp) {
         let state = "{:erpc.call(app, :erlang, :system_info, [:beamline_visibility]), app in Node.list()}";
         assert_eq!(beam.eval(state), expected, "{flags:?} {variable}");
     }
+
+    let name = unique("tool");
+    let arguments =
+        ["dashboard", beam.name(), "--name", &name, "--cookie", "secret", "--visible", "--listen", "127.0.0.1:0"];
+    let _tool = Program::start("beamline", machine.epmd.port(), &arguments, &[("BEAMLINE_VISIBILITY", "rust-only")]);
+    beam.eval_until(&format!("tool = :{name:?}; tool in Node.list(:connected)"), "true");
+    assert_eq!(beam.eval("tool in Node.list()"), "true");
 }
 
 fn tools_find_rust_only_nodes(otp: Otp) {
