@@ -29,7 +29,7 @@ const RETENTION: Duration = Duration::from_secs(3600);
 /// Every node receives every notification, so it is enough to ask the oldest few.
 const MAX_WITNESSES: usize = 3;
 
-/// The first word in the default node names of Beamline's commands, release scripts and remote shells.
+/// The first word in the default node names of release scripts, remote shells and older versions of Beamline's commands.
 const TOOLS: &[&str] = &[
     "beamline",
     "dashboard",
@@ -44,7 +44,6 @@ const TOOLS: &[&str] = &[
     "trace",
     "maint",
     "rabbitmqcli",
-    "rem",
     "remsh",
     "rpc",
 ];
@@ -107,10 +106,10 @@ fn is_tool(node: &NodeName) -> bool {
         // An application can be called `dashboard-api`, but a tool's name continues with a number.
         suffix.and_then(|rest| rest.split('-').next()).is_some_and(|id| id.bytes().all(|byte| byte.is_ascii_hexdigit()))
     };
-    // OTP names a guest, such as `erl -remsh` or `beamline rpc`, with a random 64-bit number in base 36.
+    // OTP names a guest, such as `erl -remsh`, with a random 64-bit number in base 36.
     let is_guest =
         node.alive().len() >= 10 && node.alive().bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'Z'));
-    is_guest || node.as_str() == "nonode@nohost" || TOOLS.iter().any(has_prefix)
+    is_guest || node.alive().starts_with("rem-") || node.as_str() == "nonode@nohost" || TOOLS.iter().any(has_prefix)
 }
 
 async fn read(client: NodeClient<'_>) -> Result<Traces, QueryError> {
@@ -136,4 +135,22 @@ fn parse_table(table: &Term) -> Option<(Vec<NodeName>, Vec<Term>)> {
         Some((NodeName::from_atom(lost.as_atom()?).ok()?, timer.clone()))
     };
     table.as_list()?.iter().map(|it| row(&it)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use beamline_node::tool_name::ToolName;
+
+    use super::*;
+
+    #[test]
+    fn recognises_tools_by_their_names() {
+        assert!(is_tool(&ToolName::reserve("top").node_name(true)));
+        for name in ["rem-1f3a-shop@h", "observer-1-5f3a9c20@h"] {
+            assert!(is_tool(&name.parse().unwrap()), "{name}");
+        }
+        for name in ["dashboard-api@h", "reminders@h"] {
+            assert!(!is_tool(&name.parse().unwrap()), "{name}");
+        }
+    }
 }
