@@ -35,10 +35,11 @@ impl Node {
     ///
     /// Call this when the program is asked to terminate. Draining has four steps:
     ///
-    /// 1. Discovery stops dialing and sending heartbeats. The node releases its `global` names, which NodeRegistry
-    ///    uses, and its processes leave their `pg` groups. While its peers learn of this, it keeps accepting calls for
-    ///    500 ms, or a quarter of `limit` if that is shorter. A [singleton](crate::ChildSpec::singleton) keeps its
-    ///    name until step 3.
+    /// 1. Discovery stops dialing and sending heartbeats. The node releases its NodeRegistry entries and the `global`
+    ///    names of plain processes, and its processes leave their `pg` groups. While its peers learn of this, it keeps
+    ///    accepting calls for 500 ms, or a quarter of `limit` if that is shorter. A server, a supervisor or a
+    ///    [singleton](crate::ChildSpec::singleton) keeps its global name until it has stopped in step 3, so its
+    ///    successor cannot start before `terminate` has saved its state.
     /// 2. The node refuses new calls. They have not run, so they can safely be retried on another node. Elixir gets the
     ///    error `{:erpc, :draining}` from `:erpc.call`, `{:badrpc, {:EXIT, :draining}}` from `:rpc.call`, and an exit
     ///    with `:noproc` from `GenServer.call`. Rust gets an error for which
@@ -129,6 +130,7 @@ async fn release_names(node: &Node) {
             .filter(|(_, pid)| pid.node() == node.name().as_atom())
             // A singleton keeps its name until it has stopped, or it would run on two nodes.
             .filter(|(_, pid)| !global.is_elected(pid))
+            .filter(|(name, pid)| is_registry_entry(name) || !is_server(node, pid))
             .map(|(name, _)| name)
             .collect();
         if names.is_empty() || node.context().is_stopping() {
@@ -139,6 +141,16 @@ async fn release_names(node: &Node) {
             global.unregister(name).await;
         }
     }
+}
+
+/// Returns whether a name is a key of NodeRegistry, which only directs calls to this node.
+fn is_registry_entry(name: &Term) -> bool {
+    matches!(name.as_tuple(), Some([tag, _]) if tag.is_atom("node_registry"))
+}
+
+/// Returns whether the drain shuts this process down. Its exit releases its names, after `terminate` has finished.
+fn is_server(node: &Node, pid: &Pid) -> bool {
+    node.processes().get(pid).is_some_and(|process| process.entry_point.is_server())
 }
 
 /// Waits until no call is running and no process has a message to handle.

@@ -1,6 +1,9 @@
 //! Tests for draining, which stops a node without losing calls.
 
+use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
 use beamline_node::{
@@ -9,7 +12,8 @@ use beamline_node::{
 };
 use beamline_term::{Term, atom};
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::timeout;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 use crate::common::{DEADLINE, own_epmd, until};
 
@@ -237,5 +241,108 @@ async fn servers_handle_their_messages_and_terminate() {
     permits.add_permits(4);
     assert_eq!(accepted.await.unwrap().unwrap(), 6);
     assert_eq!(timeout(DEADLINE, rx.recv()).await.unwrap(), Some((16, Term::atom("shutdown"))));
+    assert!(timeout(DEADLINE, drained).await.unwrap().unwrap());
+}
+
+/// A counter that loads its value on the first call, and saves it when it terminates.
+struct Account {
+    balance: Option<i64>,
+    database: Arc<AtomicI64>,
+}
+
+impl GenServer for Account {
+    type Call = i64;
+    type Reply = i64;
+    type Cast = ();
+    type Info = Term;
+
+    async fn call(&mut self, amount: i64, _: Caller<i64>, _: &mut Process) -> Answer<i64> {
+        let balance = self.balance.get_or_insert_with(|| self.database.load(Ordering::SeqCst));
+        *balance += amount;
+        (*balance).into()
+    }
+
+    async fn terminate(&mut self, _: &Term, _: &mut Process) {
+        // Saving takes time, during which no successor may load.
+        sleep(Duration::from_millis(20)).await;
+        if let Some(balance) = self.balance {
+            self.database.store(balance, Ordering::SeqCst);
+        }
+    }
+}
+
+/// Deposits until the node stops, and starts the account's server here whenever its name is free.
+async fn deposit_forever(node: Node, name: Term, database: Arc<AtomicI64>, acknowledged: Arc<AtomicI64>) {
+    let mut draining = pin!(node.draining());
+    while timeout(Duration::from_millis(1), &mut draining).await.is_err() {
+        let Some(owner) = node.global().whereis(&name) else {
+            let account = Account { balance: None, database: Arc::clone(&database) };
+            let server: Server<Account> = node.start_server(account).await.unwrap();
+            if node.global().register(name.clone(), server.pid().unwrap()).await.is_err() {
+                server.stop("normal").await;
+            }
+            continue;
+        };
+        if node.call_server::<i64>(&owner, 1).timeout(LIMIT).await.is_ok() {
+            acknowledged.fetch_add(1, Ordering::SeqCst);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rolling_restart_loses_no_acknowledged_write_to_a_globally_named_server() {
+    let epmd = own_epmd();
+    let _daemon = builder("daemon", &epmd).hidden(true).start().await.unwrap();
+    let accounts: [(Arc<AtomicI64>, Arc<AtomicI64>); 3] = Default::default();
+    let mut running = VecDeque::<(Node, JoinSet<()>)>::new();
+    for number in 0..6 {
+        let node = builder(&format!("n{number}"), &epmd).start().await.unwrap();
+        for (peer, _) in &running {
+            node.connect(peer.name()).await.unwrap();
+        }
+        node.global().sync().await;
+        let mut clients = JoinSet::new();
+        for (index, (database, acknowledged)) in accounts.iter().enumerate() {
+            let name = Term::from((atom("account"), index as i64));
+            clients.spawn(deposit_forever(node.clone(), name, Arc::clone(database), Arc::clone(acknowledged)));
+        }
+        running.push_back((node, clients));
+        for (_, acknowledged) in &accounts {
+            let before = acknowledged.load(Ordering::SeqCst);
+            until("the account takes deposits", || acknowledged.load(Ordering::SeqCst) > before + 10).await;
+        }
+        if running.len() == 3 {
+            let (oldest, clients) = running.pop_front().unwrap();
+            assert!(oldest.drain(LIMIT).await);
+            clients.join_all().await;
+            until("its peers have noticed", || running.iter().all(|(node, _)| node.list().len() == 1)).await;
+        }
+    }
+    for (node, clients) in running {
+        assert!(node.drain(LIMIT).await);
+        clients.join_all().await;
+    }
+    for (database, acknowledged) in accounts {
+        assert_eq!(database.load(Ordering::SeqCst), acknowledged.load(Ordering::SeqCst));
+    }
+}
+
+#[tokio::test]
+async fn server_keeps_its_name_but_not_its_registry_entry_while_calls_finish() {
+    let mut pair = Pair::start().await;
+    let entry = Term::from((atom("node_registry"), "shop"));
+    for name in [entry.clone(), "account".into()] {
+        let account = Account { balance: None, database: Arc::default() };
+        let server: Server<Account> = pair.node.start_server(account).await.unwrap();
+        pair.node.global().register(name, server.pid().unwrap()).await.unwrap();
+    }
+    until("the caller knows both names", || pair.caller.global().names().len() == 2).await;
+    let held = pair.call(1).await;
+    let drained = pair.drain(LIMIT);
+    until("the entry is gone", || pair.caller.global().whereis(&entry).is_none()).await;
+    pair.refusal().await;
+    assert!(pair.caller.global().whereis(&"account".into()).is_some());
+    pair.permits.add_permits(1);
+    held.await.unwrap().unwrap();
     assert!(timeout(DEADLINE, drained).await.unwrap().unwrap());
 }
