@@ -1,15 +1,18 @@
 //! A private PostgreSQL server.
 
 use std::fs;
+use std::net::TcpStream;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{HOST, Program, free_port, skip, unique};
+use crate::{DEADLINE, HOST, Program, free_port, skip, unique, wait_until};
 
 /// The user that runs the server if the tests run as root, which PostgreSQL refuses.
 const NOBODY: u32 = 65534;
+
+const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
 
 /// A server on loopback, with a certificate for `localhost`. TCP clients need a password. It is removed when dropped.
 pub struct Postgres {
@@ -74,6 +77,28 @@ impl Postgres {
         let mut arguments = vec!["-X", "-v", "ON_ERROR_STOP=1", "-h", &folder, "-p", &port, "-U", "admin", "postgres"];
         arguments.extend(statements.iter().flat_map(|statement| ["-c", statement]));
         self.run("psql", &arguments);
+    }
+
+    /// Starts PgBouncer in this `pool_mode` for one account, and returns it with its port. Records a skip and returns
+    /// `None` if it is not installed.
+    pub fn start_pooler(&self, test: &str, mode: &str, user: &str, password: &str) -> Option<(Program, u16)> {
+        if !Path::new(PGBOUNCER).is_file() {
+            skip(test, "pgbouncer");
+            return None;
+        }
+        let port = free_port();
+        let settings = format!(
+            "[databases]\n* = host={HOST} port={}\n[pgbouncer]\nlisten_addr = {HOST}\nlisten_port = {port}\n\
+             unix_socket_dir =\nauth_type = plain\nauth_file = accounts\npool_mode = {mode}\n",
+            self.port
+        );
+        let file = format!("{mode}.ini");
+        fs::write(self.folder.join(&file), settings).expect("the file should be written");
+        fs::write(self.folder.join("accounts"), format!("{user:?} {password:?}\n"))
+            .expect("the file should be written");
+        let pooler = Program::spawn(self.command(PGBOUNCER, &[&file]));
+        wait_until("PgBouncer listens", DEADLINE, || TcpStream::connect((HOST, port)).map(drop));
+        Some((pooler, port))
     }
 
     /// Returns the TCP port.

@@ -30,12 +30,13 @@ const PACKAGES: [(&str, &str); 13] = [
 ];
 
 /// Each required library: its name in the skip log, its Debian package, and a path that the package installs.
-const LIBRARIES: [(&str, &str, &str); 4] = [
+const LIBRARIES: [(&str, &str, &str); 5] = [
     ("libei", "erlang-dev", "/usr/lib/libei.a"),
     ("jinterface", "erlang-jinterface", "/usr/share/java/OtpErlang.jar"),
     ("mnesia", "erlang-mnesia", "/usr/share/doc/erlang-mnesia"),
     // Debian keeps the server's programs out of the PATH.
     ("postgres", "postgresql", "/usr/share/doc/postgresql"),
+    ("pgbouncer", "pgbouncer", "/usr/sbin/pgbouncer"),
 ];
 
 /// Each Debian release and the name that tests use for its Erlang version.

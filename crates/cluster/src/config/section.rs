@@ -265,7 +265,10 @@ impl<'s> Section<'s> {
         // The common prefix would make any two of libcluster's modules look alike.
         let short = |name: &str| name.trim_start_matches("Cluster.Strategy.").to_owned();
         let is_similar = |other: &&str| closest_match(&short(name), [&*short(other)].into_iter()).is_some();
-        let text = match closest_match(name, all).filter(is_similar) {
+        // Some packages do not put their module under libcluster's prefix.
+        let same_word =
+            BUILT_IN.iter().map(|built_in| built_in.short).find(|word| short(name).eq_ignore_ascii_case(word));
+        let text = match same_word.or_else(|| closest_match(name, all).filter(is_similar)) {
             Some(suggestion) => format!("unknown strategy {name:?}; did you mean {suggestion:?}?"),
             None => {
                 let all: Vec<_> = BuiltIn::available().collect();

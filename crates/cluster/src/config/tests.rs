@@ -241,6 +241,12 @@ fn unknown_strategy_error_lists_available_strategies() {
 }
 
 #[test]
+fn guessed_module_name_suggests_the_short_name() {
+    let found = problems("[topologies.a]\nstrategy = \"Cluster.Strategy.Postgres\"");
+    assert_eq!(found, ["b.toml:2:12: unknown strategy \"Cluster.Strategy.Postgres\"; did you mean \"postgres\"?"]);
+}
+
+#[test]
 fn secret_under_the_wrong_key_is_not_shown() {
     let text = "[topologies.a]\nstrategy = \"gossip\"\nconfig.port = \"hunter2\"\nconfig.multicast_if = \"hunter2\"";
     assert!(problems(text).iter().all(|problem| !problem.contains("hunter2")), "{:?}", problems(text));

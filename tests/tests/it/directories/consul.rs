@@ -5,22 +5,38 @@ use serde_json::{Value, json};
 use super::Setup;
 use super::mock::{MockServer, Request, Response, State};
 
-/// Responds for two datacenters. The agent's is `eu`, and `us` has the member 13.
+/// Responds for two datacenters, in the shapes of Consul 1.7. The agent's is `eu`, and `us` has the member 13. The members
+/// that are stopping have a check in the state `warning`.
 fn api(request: &Request, state: &State) -> Response {
     let (path, query) = request.line.split_once('?').unwrap_or((&request.line, ""));
-    let members = if query.contains("dc=us") { &[13] } else { &state.members[..] };
-    // Member 11 is registered without an address.
-    let address = |number: &u8| if *number == 11 { String::new() } else { format!("127.0.0.{number}") };
-    let list =
-        |entry: fn(String) -> Value| Response::new(200, members.iter().map(address).map(entry).collect::<Value>());
+    let mut members = if query.contains("dc=us") { vec![13] } else { state.members.clone() };
+    if query.contains("passing=true") {
+        members.retain(|number| !state.stopping.contains(number));
+    }
+    let list = |status: u16, entry: fn(String, Value) -> Value| {
+        let entries = members.iter().map(|number| {
+            // Member 11 is registered without an address.
+            let address = if *number == 11 { String::new() } else { format!("127.0.0.{number}") };
+            let check = if state.stopping.contains(number) { "warning" } else { "passing" };
+            entry(address, json!([{"Status": "passing"}, {"Status": check}]))
+        });
+        Response::new(status, entries.collect::<Value>())
+    };
     match (path.trim_start_matches("GET /v1/"), request.header("x-consul-token")) {
         (_, "") => Response::new(200, "[]"),
         (_, token) if token != "hush" => Response::new(403, "ACL not found"),
         ("catalog/datacenters", _) => Response::new(200, json!(["eu", "us"])),
-        ("health/service/shop", _) if query.contains("passing=true") => {
-            list(|address| json!({"Node": {"Address": "127.0.0.11"}, "Service": {"Address": address}, "Checks": []}))
+        ("health/service/shop", _) => list(
+            200,
+            |address, checks| json!({"Node": {"Node": "web1.lan", "Address": "127.0.0.11"}, "Service": {"Address": address}, "Checks": checks}),
+        ),
+        ("catalog/service/shop", _) => {
+            list(200, |address, _| json!({"Node": "web1.lan", "Address": "127.0.0.11", "ServiceAddress": address}))
         }
-        ("catalog/service/shop", _) => list(|address| json!({"Address": "127.0.0.11", "ServiceAddress": address})),
+        ("agent/health/service/name/shop", _) => {
+            let status = if state.stopping.is_empty() { 200 } else { 429 };
+            list(status, |address, checks| json!({"Service": {"Address": address}, "Checks": checks}))
+        }
         ("agent/service/shop", _) => Response::new(200, json!({"ID": "shop", "Address": "127.0.0.14"})),
         _ => Response::new(200, "[]"),
     }
@@ -59,6 +75,61 @@ fn combines_datacenters_and_endpoints() {
         let variables = [("CONSUL_HTTP_TOKEN_FILE", token_file.path().to_str().unwrap())];
         setup(&server, config, &variables).assert_doctor(&[expected]);
     }
+}
+
+#[test]
+fn unhealthy_instance_is_not_dialed_but_keeps_its_connection() {
+    let server = MockServer::start(api);
+    server.state().stopping = vec![12];
+    let setup = setup(&server, "access_token = 'hush'", &[]);
+    let _nodes = [11, 12, 10].map(|number| setup.node(number));
+    setup.wait_for_peers(&[11]);
+    server.state().stopping = vec![];
+    setup.wait_for_peers(&[11, 12]);
+    server.state().stopping = vec![11, 12];
+    server.wait_for_requests(15);
+    setup.wait_for_peers(&[11, 12]);
+    server.state().members = vec![12];
+    setup.wait_for_peers(&[12]);
+}
+
+#[test]
+fn names_nodes_like_libcluster_consul_1_3() {
+    let server = MockServer::start(api);
+    server.state().members = vec![11, 12, 15];
+    server.state().stopping = vec![15];
+    let variables = [("CONSUL_HTTP_ADDR", server.url.as_str()), ("CONSUL_HTTP_TOKEN", "hush")];
+    for (config, expected) in [
+        ("service.name = 'shop'\n'async_initial_connection?' = true", &["found 2 nodes"][..]),
+        ("service.name = 'shop'\npassing = false", &["found 3 nodes"]),
+        ("service.name = 'shop'\nexpected = 'host'", &["shop@web1.lan", "shop@127.0.0.12"]),
+        ("service.name = 'shop'\nlist_using = 'catalog'", &["found 1 node"]),
+        ("service.name = 'shop'\nlist_using = 'catalog'\nexpected = 'host'", &["shop@web1.lan"]),
+        ("service.name = 'shop'\nlist_using = 'agent'", &["shop@127.0.0.12"]),
+        ("service.id = 'shop'", &["shop@127.0.0.14"]),
+        ("service.id = 'shop'\nlist_using = 'health'", &["only the agent can look up a service by its ID"]),
+        ("service.name = 'shop'\nservice_name = 'shop'", &["set only one of"]),
+    ] {
+        Setup::new("consul", config, &variables).assert_doctor(expected);
+    }
+}
+
+#[test]
+fn sends_the_filter_the_namespace_and_the_token_from_the_file() {
+    let server = MockServer::start(api);
+    let token_file = tempfile::NamedTempFile::new().unwrap();
+    for (in_file, in_variable) in [("hush\n", "stale"), ("\n", "hush")] {
+        std::fs::write(&token_file, in_file).unwrap();
+        let variables = [
+            ("CONSUL_HTTP_TOKEN_FILE", token_file.path().to_str().unwrap()),
+            ("CONSUL_HTTP_TOKEN", in_variable),
+            ("CONSUL_NAMESPACE", "team a"),
+        ];
+        setup(&server, "", &variables).assert_doctor(&["found 2 nodes"]);
+        assert!(server.state().requests.last().unwrap().line.contains("ns=team%20a"));
+    }
+    setup(&server, "access_token = 'hush'\nfilter = '\"a&b\" in Service.Tags'", &[]).assert_doctor(&["found 2 nodes"]);
+    assert!(server.state().requests.last().unwrap().line.contains("filter=%22a%26b%22%20in%20Service.Tags"));
 }
 
 #[test]

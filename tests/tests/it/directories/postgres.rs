@@ -84,10 +84,62 @@ fn doctor_explains_accounts_certificates_and_silence() {
         ("ssl = true".to_owned(), ["BL623", "UnknownIssuer"]),
         (trusted.clone(), ["BL623", "not valid for name"]),
         (format!("{trusted}\nssl.server_name_indication = 'localhost'"), silent),
+        (format!("{trusted}\nssl.server_name_indication = 'disable'"), silent),
+        ("ssl.server_name_indication = 'disable'".to_owned(), ["BL623", "UnknownIssuer"]),
+        ("pool_size = 10\ntimeout = 15000".to_owned(), silent),
         ("ssl = true\nssl_opts.verify = 'verify_none'".to_owned(), silent),
         (format!("socket = '{folder}/.s.PGSQL.{port}'\nchannel_name = \"it's \\\"{}\"", "long".repeat(20)), silent),
     ] {
         let variables = [("PGHOST", HOST), ("PGPORT", &port), ("PGUSER", "shop"), ("PGPASSWORD", "hush @")];
         Setup::new("postgres", &format!("heartbeat_interval = 1\n{config}"), &variables).assert_doctor(&expected);
+    }
+}
+
+#[test]
+fn reads_urls_like_ecto_and_libpq() {
+    let Some(server) = start("directories::postgres::reads_urls_like_ecto_and_libpq") else { return };
+    let folder = server.folder().display();
+    let port = server.port();
+    let rules = "local all all trust\nhostssl shop all all scram-sha-256\nhostnossl postgres all all scram-sha-256\n";
+    server.stop();
+    std::fs::write(server.folder().join("data/pg_hba.conf"), rules).expect("the file should be written");
+    server.resume();
+    let account = format!("ecto://shop:hush%20@@{HOST}:{port}");
+    let authority = format!("sslrootcert={folder}/certs/ca.crt");
+    let connects = "no node sent a heartbeat";
+    // The database `shop` requires TLS, and `postgres` refuses it.
+    for (url, expected) in [
+        (format!("{account}/postgres"), connects),
+        (format!("{account}/shop"), "no pg_hba.conf entry"),
+        (format!("{account}/shop?sslmode=prefer"), connects),
+        (format!("{account}/postgres?sslmode=prefer"), connects),
+        (format!("{account}/shop?sslmode=allow"), connects),
+        (format!("{account}/shop?sslmode=verify-ca&{authority}"), connects),
+        (format!("{account}/shop?sslmode=verify-ca"), "UnknownIssuer"),
+        (format!("{account}/shop?sslmode=verify-full&{authority}"), "not valid for name"),
+        (format!("postgres://shop@localhost:1/shop?host={folder}&port={port}"), connects),
+        (format!("ecto://shop@localhost/shop?socket={folder}/.s.PGSQL.{port}"), connects),
+        (format!("ecto://shop:a@hush/b@{HOST}:{port}/shop"), "percent-encode"),
+        (format!("ecto://shop:a@hush?b@{HOST}:{port}/shop"), "percent-encode"),
+    ] {
+        Setup::new("postgres", "heartbeat_interval = 1", &[("DATABASE_URL", &url)]).assert_doctor(&[expected]);
+    }
+}
+
+#[test]
+fn reports_a_pooler_in_transaction_mode() {
+    let test = "directories::postgres::reports_a_pooler_in_transaction_mode";
+    let Some(server) = start(test) else { return };
+    let complaint = "heartbeat did not come back";
+    let success = "Connected to Postgres";
+    for (mode, expected, unexpected) in [("session", success, complaint), ("transaction", complaint, success)] {
+        let Some((_pooler, port)) = server.start_pooler(test, mode, "shop", "hush @") else { return };
+        let url = format!("postgres://shop:hush%20%40@{HOST}:{port}/shop");
+        let node = Setup::new("postgres", "", &[("DATABASE_URL", &url)]).node(10);
+        wait_until("the node reports its connection", DEADLINE, || match node.log() {
+            log if log.contains(expected) || log.contains(unexpected) => Ok(()),
+            log => Err(log),
+        });
+        assert!(!node.log().contains(unexpected), "{mode}: {}", node.log());
     }
 }

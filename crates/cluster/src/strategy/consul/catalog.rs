@@ -4,9 +4,12 @@ use beamline_proto::NodeName;
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 
-use super::{Consul, Endpoint, NameTemplate};
+use super::{
+    Consul, Endpoint, NameTemplate, ServiceKey,
+    entry::{CatalogEntry, HealthEntry, Instance, Located},
+};
 use crate::{
     reports::Answer,
     strategy::service::{
@@ -30,13 +33,14 @@ pub(super) struct Catalog {
 
 impl Catalog {
     pub(super) fn new(config: &Consul, own: &NodeName) -> Result<Self, ServiceError> {
-        let tls = config.ssl_opts.clone().unwrap_or_else(|| SslOptions {
+        let mut tls = config.ssl_opts.clone().unwrap_or_else(|| SslOptions {
             cacertfile: variable("CONSUL_CACERT").map(Into::into),
             certfile: variable("CONSUL_CLIENT_CERT").map(Into::into),
             keyfile: variable("CONSUL_CLIENT_KEY").map(Into::into),
             server_name_indication: variable("CONSUL_TLS_SERVER_NAME"),
-            verify_none: false,
+            ..SslOptions::default()
         });
+        tls.verify_none |= config.disable_verify_ssl;
         Ok(Self {
             base_url: base_url(config)?,
             template: NameTemplate::new(config, own.alive())?,
@@ -45,26 +49,49 @@ impl Catalog {
         })
     }
 
-    /// Returns the addresses that one endpoint lists in `dc`. An empty `dc` means the agent's datacenter.
-    async fn addresses(&self, endpoint: Endpoint, dc: &str) -> Result<Vec<String>, ServiceError> {
-        let [name, dc] = [self.config.service_name.as_str(), dc].map(|text| utf8_percent_encode(text, RESERVED));
-        // As in Consul's DNS, a service without an address has the address of its node.
-        let or_node = |service: String, node: String| if service.is_empty() { node } else { service };
-        Ok(match endpoint {
-            Endpoint::Health => {
-                let path = format!("health/service/{name}?dc={dc}&passing={}", self.config.passing);
-                let entries: Vec<HealthEntry> = self.get_list(&path).await?;
-                entries.into_iter().map(|entry| or_node(entry.service.address, entry.node.address)).collect()
-            }
+    /// Returns the instances that one endpoint lists in `dc`. An empty `dc` means the agent's datacenter.
+    async fn instances(&self, endpoint: Endpoint, dc: &str) -> Result<Vec<Instance>, ServiceError> {
+        let name = utf8_percent_encode(&self.config.service_name, RESERVED);
+        let query = self.query(dc);
+        let by_name = self.config.key == ServiceKey::Name;
+        let entries: Vec<HealthEntry> = match endpoint {
+            Endpoint::Health => self.get_list(&format!("health/service/{name}?{query}")).await?,
             Endpoint::Catalog => {
-                let entries: Vec<CatalogEntry> = self.get_list(&format!("catalog/service/{name}?dc={dc}")).await?;
-                entries.into_iter().map(|entry| or_node(entry.service_address, entry.address)).collect()
+                let entries: Vec<CatalogEntry> = self.get_list(&format!("catalog/service/{name}?{query}")).await?;
+                let without_checks = |entry: CatalogEntry| HealthEntry {
+                    node: Located { node: entry.node, address: entry.address },
+                    service: Located {
+                        address: if by_name { String::new() } else { entry.service_address },
+                        ..Located::default()
+                    },
+                    checks: None,
+                };
+                entries.into_iter().map(without_checks).collect()
             }
-            Endpoint::Agent => match self.get(&format!("agent/service/{name}")).await? {
-                response if response.status() == StatusCode::NOT_FOUND => Vec::new(),
-                response => vec![self.parse::<Located>(&response)?.address],
-            },
-        })
+            Endpoint::Agent => {
+                let path = if by_name { "agent/health/service/name" } else { "agent/service" };
+                match self.get(&format!("{path}/{name}?{}", self.query(""))).await? {
+                    response if response.status() == StatusCode::NOT_FOUND => Vec::new(),
+                    response if by_name => self.parse(&response)?,
+                    response => vec![HealthEntry { service: self.parse(&response)?, ..HealthEntry::default() }],
+                }
+            }
+        };
+        Ok(entries.into_iter().map(|entry| entry.into_instance(self.config.expected)).collect())
+    }
+
+    fn query(&self, dc: &str) -> String {
+        let parameters = [
+            ("dc", Some(dc.to_owned()).filter(|dc| !dc.is_empty())),
+            ("filter", self.config.filter.clone()),
+            ("ns", variable("CONSUL_NAMESPACE")),
+            ("partition", variable("CONSUL_PARTITION")),
+        ];
+        let mut pairs = Vec::new();
+        for (name, value) in parameters {
+            pairs.extend(value.map(|value| format!("{name}={}", utf8_percent_encode(&value, RESERVED))));
+        }
+        pairs.join("&")
     }
 
     async fn get_list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ServiceError> {
@@ -84,6 +111,11 @@ impl Catalog {
                 request = request.header("x-consul-token", token);
             }
             let error = match self.http.send(request.body(Bytes::new()).map_err(|_| invalid_url())?).await {
+                // The agent's health API sends its list with 429 or 503 if a check is not passing.
+                Ok(mut response) if path.starts_with("agent/health/") && is_health_report(&response) => {
+                    *response.status_mut() = StatusCode::OK;
+                    return Ok(response);
+                }
                 Ok(response) => match status_error(SERVICE, &response, &String::from_utf8_lossy(response.body())) {
                     ServiceError::Query { .. } => return Ok(response),
                     error => error,
@@ -106,17 +138,24 @@ impl Catalog {
         }
     }
 
-    /// Returns the ACL token. A token file is read each time, because tokens are rotated.
+    /// Returns the ACL token. As in Consul's own tools, a file that is not empty overrides `CONSUL_HTTP_TOKEN`. It is read
+    /// each time, because tokens are rotated.
     async fn token(&self) -> Result<Option<HeaderValue>, ServiceError> {
-        let configured = self.config.access_token.as_ref().map(|token| token.expose().to_owned());
-        let token = match (configured.or_else(|| variable("CONSUL_HTTP_TOKEN")), variable("CONSUL_HTTP_TOKEN_FILE")) {
-            (Some(token), _) => token,
-            (None, Some(path)) => (tokio::fs::read_to_string(&path).await)
-                .map_err(|error| invalid_token(&format!("cannot read the token file {path:?}: {error}")))?,
-            (None, None) => return Ok(None),
+        let clean = |text: &str| text.trim_start_matches('\u{feff}').trim().to_owned();
+        let token = match (&self.config.access_token, variable("CONSUL_HTTP_TOKEN_FILE")) {
+            (Some(token), _) => Some(clean(token.expose())),
+            (None, Some(path)) => {
+                let text = (tokio::fs::read_to_string(&path).await)
+                    .map_err(|error| invalid_token(&format!("cannot read the token file {path:?}: {error}")))?;
+                Some(clean(&text)).filter(|token| !token.is_empty())
+            }
+            (None, None) => None,
         };
-        let mut header = HeaderValue::from_str(token.trim_start_matches('\u{feff}').trim())
-            .map_err(|_| invalid_token("the token contains control characters"))?;
+        let Some(token) = token.or_else(|| variable("CONSUL_HTTP_TOKEN").as_deref().map(clean)) else {
+            return Ok(None);
+        };
+        let mut header =
+            HeaderValue::from_str(&token).map_err(|_| invalid_token("the token contains control characters"))?;
         header.set_sensitive(true);
         Ok(Some(header))
     }
@@ -140,16 +179,21 @@ impl Directory for Catalog {
         let mut answer = Answer::default();
         for dc in &datacenters {
             for endpoint in &self.config.list_using {
-                let addresses = self.addresses(*endpoint, dc).await?;
-                answer.nodes.extend(addresses.iter().filter_map(|address| self.template.name(address, dc)));
+                for Instance { host, is_passing } in self.instances(*endpoint, dc).await? {
+                    // A failing check often means that a database is down, and the node itself is still needed.
+                    let nodes =
+                        if is_passing || !self.config.passing { &mut answer.nodes } else { &mut answer.draining };
+                    nodes.extend(self.template.name(&host, dc));
+                }
             }
         }
+        answer.draining.retain(|node| !answer.nodes.contains(node));
         if !answer.is_empty() {
             return Ok(answer);
         }
         // Older versions never reveal that they have hidden entries, and newer ones not to anonymous clients.
         let reason = format!(
-            "the service {:?} has no healthy instance with an address; if Consul uses ACLs, set a token that has {}",
+            "the service {:?} has no instance with an address; if Consul uses ACLs, set a token that has {}",
             self.config.service_name,
             self.permissions()
         );
@@ -172,31 +216,15 @@ fn base_url(config: &Consul) -> Result<String, ServiceError> {
     }
 }
 
+fn is_health_report(response: &Response<Bytes>) -> bool {
+    matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
+        && response.body().trim_ascii_start().starts_with(b"[")
+}
+
 fn invalid_url() -> ServiceError {
     ServiceError::Setting { key: "base_url", reason: "it must be an http or https URL without a query".to_owned() }
 }
 
 fn invalid_token(reason: &str) -> ServiceError {
     ServiceError::Credentials { service: SERVICE, reason: reason.to_owned() }
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct HealthEntry {
-    node: Located,
-    service: Located,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct CatalogEntry {
-    address: String,
-    service_address: String,
-}
-
-/// A node or a service.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Located {
-    address: String,
 }

@@ -6,23 +6,35 @@
 //! ```toml
 //! [topologies.shop]
 //! strategy = "consul"             # or "Cluster.Strategy.Consul"
-//! config.service_name = "shop"
+//! config.service.name = "shop"
 //! config.node_basename = "shop"
 //! ```
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `service_name` | none, required | the service's name; for the `agent` endpoint, its ID |
+//! | `service.name` or `service.id` | none, required | the service; only the `agent` endpoint takes an ID |
+//! | `service_name` | | the key of older `libcluster_consul` versions: the name, or for the `agent` endpoint the ID |
+//! | `filter` | none | a Consul filter expression, such as `'"canary" in Service.Tags'` |
+//! | `expected` | `"ip"` | `"host"` uses the name of the Consul node wherever its address would be used |
 //! | `base_url` | `CONSUL_HTTP_ADDR`, else `"http://localhost:8500"` | the agent's address |
-//! | `access_token` | `CONSUL_HTTP_TOKEN`, else the file `CONSUL_HTTP_TOKEN_FILE` | the ACL token |
-//! | `list_using` | `"health"` | one or more of `"health"`, `"catalog"` and `"agent"`, or their Elixir modules |
-//! | `passing` | `true` | whether `health` lists only instances whose checks pass; `libcluster_consul` defaults to `false` |
+//! | `access_token` | the file `CONSUL_HTTP_TOKEN_FILE`, else `CONSUL_HTTP_TOKEN` | the ACL token |
+//! | `list_using` | `"health"`, or `"agent"` for an ID | one or more of `"health"`, `"catalog"` and `"agent"`, or their Elixir modules |
+//! | `passing` | `true` | whether to dial only instances whose checks pass; `libcluster_consul` defaults to `false` |
 //! | `dc` or `datacenters` | the agent's | a datacenter, a list of them, or `"all"`; this replaces `Multisite` |
 //! | `node_basename` | this node's | the part of the node names before the `@` |
 //! | `node_name_template` | `"<%= node_basename %>@<%= ip %>"` | the node names; it can also use `<%= dc %>`, but no other EEx |
 //! | `polling_interval` | 5000 | ms between an answer and the next query |
 //! | `ssl_opts` | `CONSUL_CACERT`, `CONSUL_CLIENT_CERT`, `CONSUL_CLIENT_KEY` | see [`SslOptions`] |
+//! | `disable_verify_ssl?` | `false` | whether to accept any certificate |
+//! | `async_initial_connection?` | | accepted but ignored; see [`Cluster::joined`](crate::Cluster::joined) |
 //! | `deadline` | 10000 | timeout in ms for one request |
+//!
+//! An instance with a check in the state `warning` or `critical` is not dialed, but keeps its connection until it is
+//! deregistered. The `catalog` endpoint and a lookup by ID report no checks. `CONSUL_NAMESPACE` and `CONSUL_PARTITION`
+//! select where to look.
+//!
+//! `health` uses the service's address, or its node's if it has none. So does `catalog` with `service_name`. With
+//! `service.name`, `catalog` always uses the node's address, like `libcluster_consul` 1.3.
 //!
 //! If one datacenter fails, the whole query fails and the last list stays in effect. See [`service`](super::service)
 //! for retries and limits.
@@ -30,6 +42,7 @@
 //! In Rust: `Consul::new("shop")`.
 
 mod catalog;
+mod entry;
 mod template;
 
 use std::{sync::Arc, time::Duration};
@@ -58,7 +71,7 @@ pub struct Consul {
     pub access_token: Option<SecretText>,
     /// The APIs to query. Their results are combined.
     pub list_using: Vec<Endpoint>,
-    /// Whether [`Endpoint::Health`] lists only instances whose checks pass.
+    /// Whether to dial only instances whose checks pass.
     pub passing: bool,
     /// The datacenters to query. An empty list means the agent's, and the name `all` means every datacenter.
     pub datacenters: Vec<String>,
@@ -72,17 +85,38 @@ pub struct Consul {
     pub ssl_opts: Option<SslOptions>,
     /// The time limit for one request.
     pub deadline: Duration,
+    /// A Consul filter expression that selects instances.
+    pub filter: Option<String>,
+    key: ServiceKey,
+    expected: Expected,
+    disable_verify_ssl: bool,
+}
+
+/// The key that named the service. `libcluster_consul` changed its queries when it replaced `service_name`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ServiceKey {
+    ServiceName,
+    Name,
+    Id,
+}
+
+/// The part of a Consul node that becomes the host in a node name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Expected {
+    Ip,
+    Host,
 }
 
 /// A Consul API that lists a service's instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Endpoint {
-    /// `/v1/health/service/NAME`, which can leave out failing instances.
+    /// `/v1/health/service/NAME`, which includes the state of their checks.
     Health,
     /// `/v1/catalog/service/NAME`, which lists all instances.
     Catalog,
-    /// `/v1/agent/service/ID`, which returns one instance that is registered with the agent.
+    /// `/v1/agent/service/ID`, which returns one instance that is registered with the agent. With the key
+    /// `service.name`, it lists all of the agent's instances.
     Agent,
 }
 
@@ -112,19 +146,26 @@ impl Consul {
             polling_interval: DEFAULT_INTERVAL,
             ssl_opts: None,
             deadline: DEFAULT_DEADLINE,
+            filter: None,
+            key: ServiceKey::ServiceName,
+            expected: Expected::Ip,
+            disable_verify_ssl: false,
         }
     }
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
         let default = Self::new("");
-        let service_name = section.required_string("service_name", "the name of a Consul service");
+        let service = read_service(section);
+        let is_id = matches!(service, Some((ServiceKey::Id, _)));
+        let default_endpoints = if is_id { vec![Endpoint::Agent] } else { default.list_using };
+        section.ignore("async_initial_connection?");
         let endpoints = "one or more of \"health\", \"catalog\" and \"agent\"";
         let [dc, datacenters] = ["dc", "datacenters"]
             .map(|key| section.list(key, "a datacenter, a list of them, or \"all\"", |name| Some(name.to_owned())));
         let config = Self {
             base_url: section.string("base_url"),
             access_token: section.secret("access_token").map(SecretText::from),
-            list_using: section.list("list_using", endpoints, Endpoint::named).unwrap_or(default.list_using),
+            list_using: section.list("list_using", endpoints, Endpoint::named).unwrap_or(default_endpoints),
             passing: section.boolean("passing").unwrap_or(default.passing),
             datacenters: datacenters.or(dc).unwrap_or_default(),
             node_basename: section.string("node_basename"),
@@ -132,10 +173,37 @@ impl Consul {
             polling_interval: section.milliseconds("polling_interval").unwrap_or(DEFAULT_INTERVAL),
             ssl_opts: SslOptions::read(section, "ssl_opts"),
             deadline: section.deadline().unwrap_or(DEFAULT_DEADLINE),
-            service_name: service_name?,
+            filter: section.string("filter"),
+            expected: section
+                .choice("expected", &[("ip", Expected::Ip), ("host", Expected::Host)])
+                .unwrap_or(default.expected),
+            disable_verify_ssl: section.boolean("disable_verify_ssl?").unwrap_or(default.disable_verify_ssl),
+            key: service.as_ref()?.0,
+            service_name: service?.1,
         };
+        if is_id && config.list_using.iter().any(|endpoint| *endpoint != Endpoint::Agent) {
+            section.invalid("list_using", "only the agent can look up a service by its ID; use `service.name`");
+            return None;
+        }
         section.check(NameTemplate::new(&config, "app"))?;
         Some(Arc::new(config))
+    }
+}
+
+fn read_service(section: &mut Section<'_>) -> Option<(ServiceKey, String)> {
+    let Some(mut table) = section.section("service") else {
+        let name = section.required_string("service_name", "the name of a Consul service")?;
+        return Some((ServiceKey::ServiceName, name));
+    };
+    let keys = (table.string("name"), table.string("id"), section.string("service_name"));
+    table.finish();
+    match keys {
+        (Some(name), None, None) => Some((ServiceKey::Name, name)),
+        (None, Some(id), None) => Some((ServiceKey::Id, id)),
+        _ => {
+            section.invalid("service", "set only one of `service.name`, `service.id` and `service_name`");
+            None
+        }
     }
 }
 

@@ -26,18 +26,22 @@
 //! | `ssl` | `false`, unless the URL or `PGSSLMODE` requires TLS | `true`, or a table of [`SslOptions`] |
 //! | `ssl_opts` | | the [`SslOptions`] for `ssl = true` |
 //! | `parameters` | | a table of session settings, such as `application_name` |
-//! | `socket_options` | | accepted for compatibility but ignored, because IPv6 needs no option |
+//! | `socket_options`, `pool_size`, `timeout`, `queue_target`, `queue_interval` | | Ecto's keys, which are accepted but ignored |
 //! | `channel_name` | the cookie, with `_` for every character except letters and digits | the channel |
 //! | `heartbeat_interval` | 5000 | ms between announcements |
 //! | `deadline` | 10000 | timeout in ms for connecting and for each statement |
 //!
 //! Unlike Postgrex, `ssl = true` and `sslmode=require` verify the server's certificate. Name its CA in `cacertfile`, or
-//! set `verify = "verify_none"`.
+//! set `verify = "verify_none"`. With a CA file, `sslmode=verify-ca` accepts a certificate for any host. `prefer` tries
+//! TLS and then plain text, and `allow` does the reverse; neither checks the certificate. The URL's `host`, `port`,
+//! `socket` and `socket_dir` parameters override its host and port.
 //!
 //! The default channel reveals the cookie to anyone who can read the server's log or `pg_stat_activity`. Set
 //! `channel_name` on all nodes to avoid that.
 //!
 //! The strategy holds one connection, and reconnects within 8 s of the server's return. It never disconnects a node.
+//! After connecting, it sends one heartbeat through a second connection, and reports an error unless that comes back
+//! within 3 s.
 //!
 //! In Rust: `Postgres::default()`.
 
@@ -47,7 +51,7 @@ mod session;
 use std::{collections::BTreeSet, convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
 use beamline_proto::{Cookie, NodeName};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
 use tracing::info;
 
 use super::{
@@ -64,6 +68,10 @@ use server::Server;
 use session::Session;
 
 const SERVICE: &str = "PostgreSQL";
+/// The keys of an Ecto repository's configuration that do not apply to a single listening connection.
+const IGNORED_KEYS: [&str; 5] = ["socket_options", "pool_size", "timeout", "queue_target", "queue_interval"];
+/// How long the first heartbeat can take to be sent, and then to come back.
+const ECHO_TIMEOUT: Duration = Duration::from_secs(3);
 /// How much longer than the heartbeat interval a probe listens.
 const PROBE_MARGIN: Duration = Duration::from_secs(1);
 
@@ -123,7 +131,9 @@ impl Default for Postgres {
 impl Postgres {
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
         let default = Self::default();
-        section.ignore("socket_options");
+        for key in IGNORED_KEYS {
+            section.ignore(key);
+        }
         let mut config = Self {
             url: section.string("url").map(SecretText::from),
             hostname: section.string("hostname"),
@@ -148,9 +158,8 @@ impl Postgres {
                 table.keys().into_iter().filter_map(|key| table.string(&key).map(|value| (key, value))).collect();
         }
         if let Some(socket) = section.string("socket") {
-            let split = socket.rsplit_once("/.s.PGSQL.").and_then(|(folder, port)| Some((folder, port.parse().ok()?)));
-            let Some((folder, port)) = split else {
-                section.invalid("socket", "`socket` must be a path that ends in /.s.PGSQL.PORT");
+            let Some((folder, port)) = server::split_socket(&socket) else {
+                section.invalid("socket", server::SOCKET_FORM);
                 return None;
             };
             (config.socket_dir, config.port) = (Some(folder.into()), Some(port));
@@ -216,6 +225,7 @@ impl Listener {
     /// Connects, and runs until the connection fails. Each heartbeat also shows that the server is still there.
     async fn exchange_heartbeats(&self, reports: &Reports) -> Result<Infallible, ServiceError> {
         let mut session = Session::listen(&self.server, &self.channel).await?;
+        self.check_delivery(&mut session, reports).await?;
         info!("[libcluster:{}] Connected to Postgres database", reports.topology());
         reports.recovered().await;
         let mut heartbeats = interval(self.heartbeat_interval);
@@ -229,6 +239,26 @@ impl Listener {
                 },
             }
         }
+    }
+
+    /// Checks that notifications reach an idle session, which they do not behind a pooler in transaction mode.
+    ///
+    /// The heartbeat uses a second connection, because such a pooler often returns a session's own notification.
+    async fn check_delivery(&self, session: &mut Session<'_>, reports: &Reports) -> Result<(), ServiceError> {
+        let announce =
+            async { Session::connect(&self.server, &self.channel).await?.announce(reports.own_name()).await };
+        // The server may have no connection to spare, which says nothing about delivery.
+        let Ok(Ok(())) = timeout(ECHO_TIMEOUT, announce).await else { return Ok(()) };
+        let deadline = Instant::now() + ECHO_TIMEOUT;
+        while let Ok(node) = timeout_at(deadline, session.next()).await {
+            match node? {
+                node if node == *reports.own_name() => return Ok(()),
+                node => reports.announce(node),
+            }
+        }
+        let reason = "this node's heartbeat did not come back, as happens behind a pooler in transaction mode; connect \
+                      to the server directly, or use session mode";
+        Err(ServiceError::Query { service: SERVICE, reason: reason.to_owned() })
     }
 
     /// Listens for one heartbeat interval, or until the target announces itself. Sends nothing.

@@ -12,10 +12,15 @@ use crate::strategy::service::{ServiceError, SslOptions};
 
 const DEFAULT_PORT: u16 = 5432;
 
+pub(super) const SOCKET_FORM: &str = "`socket` must be a path that ends in /.s.PGSQL.PORT";
+const UNKNOWN_MODE: &str = "the URL or PGSSLMODE has an unknown TLS mode";
+
 /// Everything that is needed to open a connection. This does not implement `Debug`, because it holds a password.
 pub(super) struct Server {
     pub(super) config: Config,
     pub(super) tls: SslOptions,
+    /// The mode to try if the server rejects the one in `config`.
+    pub(super) second_mode: Option<SslMode>,
     /// The host and port, for error messages.
     pub(super) address: String,
     pub(super) deadline: Duration,
@@ -39,9 +44,17 @@ impl Server {
             #[cfg(unix)]
             Host::Unix(folder) => folder.display().to_string(),
         });
-        let host = named_host.or(query.get("socket_dir").cloned()).or(url_host.filter(|host| !host.is_empty()));
-        let host = host.or_else(|| fallback("host", "PGHOST")).unwrap_or_else(|| "localhost".to_owned());
-        let port = match (keys.port.or(url.get_ports().first().copied()), fallback("port", "PGPORT")) {
+        let socket = match query.get("socket").filter(|_| named_host.is_none()) {
+            Some(path) => Some(split_socket(path).ok_or_else(|| invalid("url", SOCKET_FORM))?),
+            None => None,
+        };
+        // As in libpq, the query overrides the rest of the URL.
+        let query_host = query.get("socket_dir").or(query.get("host")).filter(|host| !host.is_empty()).cloned();
+        let host = named_host.or(socket.map(|(folder, _)| folder.to_owned())).or(query_host);
+        let host = host.or(url_host.filter(|host| !host.is_empty())).or_else(|| variable("PGHOST"));
+        let host = host.unwrap_or_else(|| "localhost".to_owned());
+        let url_port = url.get_ports().first().copied().filter(|_| !query.contains_key("port"));
+        let port = match (keys.port.or(socket.map(|(_, port)| port)).or(url_port), fallback("port", "PGPORT")) {
             (Some(port), _) => port,
             (None, Some(port)) => port.trim().parse().map_err(|_| invalid("port", "its default is not a number"))?,
             (None, None) => DEFAULT_PORT,
@@ -62,32 +75,74 @@ impl Server {
         }
         set_parameters(&mut config, query.get("options"), &keys.parameters);
 
-        let url_requires_tls = match (query.get("ssl").map(String::as_str), fallback("sslmode", "PGSSLMODE").as_deref())
-        {
-            (Some("true"), _) | (None, Some("require" | "verify-ca" | "verify-full")) => true,
-            (Some("false"), _) | (None, None | Some("disable" | "allow" | "prefer")) => false,
-            _ => return Err(invalid("ssl", "the URL or PGSSLMODE has an unknown TLS mode")),
+        let url_mode = match query.get("ssl").map(String::as_str) {
+            Some("true") => Some("require".to_owned()),
+            Some("false") => None,
+            Some(_) => return Err(invalid("ssl", UNKNOWN_MODE)),
+            None => fallback("sslmode", "PGSSLMODE"),
         };
-        config.ssl_mode(if keys.ssl.unwrap_or(url_requires_tls) { SslMode::Require } else { SslMode::Disable });
+        let url_modes = match url_mode.as_deref() {
+            Some("require" | "verify-ca" | "verify-full") => (SslMode::Require, None),
+            Some("prefer") => (SslMode::Prefer, Some(SslMode::Disable)),
+            Some("allow") => (SslMode::Disable, Some(SslMode::Prefer)),
+            Some("disable") | None => (SslMode::Disable, None),
+            Some(_) => return Err(invalid("ssl", UNKNOWN_MODE)),
+        };
+        let (mode, second_mode) = match keys.ssl {
+            Some(true) => (SslMode::Require, None),
+            Some(false) => (SslMode::Disable, None),
+            None => url_modes,
+        };
+        config.ssl_mode(mode);
         let mut tls = keys.ssl_opts.clone();
         let authority = fallback("sslrootcert", "PGSSLROOTCERT").filter(|path| path != "system");
         tls.cacertfile = tls.cacertfile.or(authority.map(Into::into));
         tls.certfile = tls.certfile.or(fallback("sslcert", "PGSSLCERT").map(Into::into));
         tls.keyfile = tls.keyfile.or(fallback("sslkey", "PGSSLKEY").map(Into::into));
+        // A mode that also accepts plain text gains nothing from rejecting a certificate.
+        tls.verify_none |= second_mode.is_some();
+        // Anyone can get a certificate from the system's CAs, so the name is still checked without a CA file.
+        tls.skips_name_check =
+            keys.ssl.is_none() && url_mode.as_deref() == Some("verify-ca") && tls.cacertfile.is_some();
 
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        Ok(Self { config, tls, address, deadline: keys.deadline })
+        Ok(Self { config, tls, second_mode, address, deadline: keys.deadline })
     }
 }
 
 /// Splits a URL into its main part and its query. `tokio-postgres` would reject Ecto's parameters, such as `pool_size`.
 fn parse_url(url: &str) -> Result<(Config, HashMap<String, String>), ServiceError> {
+    let malformed = || invalid("url", "it or DATABASE_URL is not postgres://USER:PASSWORD@HOST/DATABASE");
     let (url, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));
+    let (_scheme, rest) = url.split_once("://").ok_or_else(malformed)?;
+    let (account, location) = split_account(rest);
+    let query: HashMap<String, String> = form_urlencoded::parse(query.as_bytes()).into_owned().collect();
+    // The real host comes later, so the one that we found is part of the password and must not be logged.
+    let has_host_in_path = location.split_once('@').is_some_and(|(_, after)| after.contains('/'));
+    if has_host_in_path || query.keys().any(|key| key.contains('@')) {
+        return Err(invalid(
+            "url",
+            "its host is ambiguous; percent-encode @, / and ? in the password as %40, %2F and %3F",
+        ));
+    }
+    let account = account.map(|account| format!("{}@", account.replace('@', "%40"))).unwrap_or_default();
     // The parser's errors can quote the password.
-    let config = url.split_once("://").and_then(|(_, rest)| format!("postgres://{rest}").parse().ok());
-    let config =
-        config.ok_or_else(|| invalid("url", "it or DATABASE_URL is not postgres://USER:PASSWORD@HOST/DATABASE"))?;
-    Ok((config, form_urlencoded::parse(query.as_bytes()).into_owned().collect()))
+    let config = format!("postgres://{account}{location}").parse().map_err(|_| malformed())?;
+    Ok((config, query))
+}
+
+/// Splits `USER:PASSWORD@HOST/DATABASE` at the `@` before the host. As in Ecto, the password can contain others.
+fn split_account(text: &str) -> (Option<&str>, &str) {
+    let Some(first) = text.find('@') else { return (None, text) };
+    let host_end = text[first..].find('/').map_or(text.len(), |offset| first + offset);
+    let last = text[..host_end].rfind('@').unwrap_or(first);
+    (Some(&text[..last]), &text[last + 1..])
+}
+
+/// Splits the path of a server's Unix socket into its folder and its port.
+pub(super) fn split_socket(path: &str) -> Option<(&str, u16)> {
+    let (folder, port) = path.rsplit_once("/.s.PGSQL.")?;
+    Some((folder, port.parse().ok()?))
 }
 
 /// Applies the URL's `options` and the `parameters` table. Poolers accept `application_name`, but often no others.

@@ -5,7 +5,9 @@ use std::future::poll_fn;
 use beamline_proto::NodeName;
 use postgres_protocol::escape::{escape_identifier, escape_literal};
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
-use tokio_postgres::{AsyncMessage, Client, Error, Socket, config::SslMode, error::SqlState, tls::MakeTlsConnect};
+use tokio_postgres::{
+    AsyncMessage, Client, Connection, Error, Socket, config::SslMode, error::SqlState, tls::MakeTlsConnect,
+};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{SERVICE, Server};
@@ -30,7 +32,14 @@ pub(super) struct Session<'a> {
 impl<'a> Session<'a> {
     /// Connects and starts to listen.
     pub(super) async fn listen(server: &'a Server, channel: &SecretText) -> Result<Self, ServiceError> {
-        let (client, mut connection) = with_deadline(server, server.config.connect(Tls::load(server).await?)).await?;
+        let session = Self::connect(server, channel).await?;
+        session.execute(&format!("LISTEN {}", session.channel)).await?;
+        Ok(session)
+    }
+
+    /// Connects without listening.
+    pub(super) async fn connect(server: &'a Server, channel: &SecretText) -> Result<Self, ServiceError> {
+        let (client, mut connection) = open(server).await?;
         let (sender, announcements) = mpsc::channel(BACKLOG);
         let mut reader = JoinSet::new();
         reader.spawn(async move {
@@ -49,9 +58,7 @@ impl<'a> Session<'a> {
             }
         });
         let channel = escape_identifier(channel.expose());
-        let session = Self { server, channel, client, announcements, _reader: reader };
-        session.execute(&format!("LISTEN {}", session.channel)).await?;
-        Ok(session)
+        Ok(Self { server, channel, client, announcements, _reader: reader })
     }
 
     pub(super) async fn announce(&self, node: &NodeName) -> Result<(), ServiceError> {
@@ -70,6 +77,28 @@ impl<'a> Session<'a> {
         // The client's other methods log the statement.
         with_deadline(self.server, self.client.execute_typed(statement, &[])).await.map(drop)
     }
+}
+
+type Opened = (Client, Connection<Socket, <Tls as MakeTlsConnect<Socket>>::Stream>);
+
+/// Opens a connection. If the server has a second TLS mode, that is tried when the first is refused.
+async fn open(server: &Server) -> Result<Opened, ServiceError> {
+    let open_in = async |mode| {
+        let mut config = server.config.clone();
+        config.ssl_mode(mode);
+        with_deadline(server, config.connect(Tls::load(server, mode).await?)).await
+    };
+    match (open_in(server.config.get_ssl_mode()).await, server.second_mode) {
+        (Err(first), Some(mode)) if !matches!(first, ServiceError::TimedOut { .. }) => {
+            // A server that only accepts the first mode has nothing to say about the real problem in the second.
+            open_in(mode).await.map_err(|second| if is_wrong_mode(&second) { first } else { second })
+        }
+        (result, _) => result,
+    }
+}
+
+fn is_wrong_mode(error: &ServiceError) -> bool {
+    matches!(error, ServiceError::Credentials { reason, .. } if reason.contains("pg_hba.conf"))
 }
 
 async fn with_deadline<T>(server: &Server, step: impl Future<Output = Result<T, Error>>) -> Result<T, ServiceError> {
@@ -122,13 +151,13 @@ struct Tls {
 }
 
 impl Tls {
-    async fn load(server: &Server) -> Result<Self, ServiceError> {
-        let config = match server.config.get_ssl_mode() {
+    async fn load(server: &Server, mode: SslMode) -> Result<Self, ServiceError> {
+        let config = match mode {
             // The connector is required but not used, so its files need not exist.
             SslMode::Disable => SslOptions { verify_none: true, ..SslOptions::default() }.load().await?,
             _ => server.tls.load().await?,
         };
-        Ok(Self { connector: MakeRustlsConnect::new(config), server_name: server.tls.server_name_indication.clone() })
+        Ok(Self { connector: MakeRustlsConnect::new(config), server_name: server.tls.server_name().map(str::to_owned) })
     }
 }
 

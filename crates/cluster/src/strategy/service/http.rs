@@ -78,10 +78,10 @@ impl HttpClient {
         tcp.enforce_http(false);
         tcp.set_connect_timeout(Some(self.deadline / 3));
         let mut builder = HttpsConnectorBuilder::new().with_tls_config(self.tls.load().await?).https_or_http();
-        if let Some(name) = &self.tls.server_name_indication {
+        if let Some(name) = self.tls.server_name() {
             let invalid = |_| ServiceError::Setting { key: "ssl_opts", reason: format!("{name:?} is not a host name") };
             builder = builder
-                .with_server_name_resolver(FixedServerNameResolver::new(name.clone().try_into().map_err(invalid)?));
+                .with_server_name_resolver(FixedServerNameResolver::new(name.to_owned().try_into().map_err(invalid)?));
         }
         Ok(Client::builder(TokioExecutor::new()).build(builder.enable_http1().wrap_connector(tcp)))
     }

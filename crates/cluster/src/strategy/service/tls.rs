@@ -7,10 +7,15 @@ use std::{
 };
 
 use rustls::{
-    ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
-    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    ClientConfig, ConfigBuilder, DigitallySignedStruct, RootCertStore, SignatureScheme,
+    client::{
+        WantsClientCert,
+        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+        verify_server_cert_signed_by_trust_anchor,
+    },
     crypto::{self, WebPkiSupportedAlgorithms, ring},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    server::ParsedCertificate,
 };
 
 use super::ServiceError;
@@ -27,12 +32,18 @@ pub struct SslOptions {
     pub certfile: Option<PathBuf>,
     /// The PEM file with the client's unencrypted key. `None` looks in `certfile`.
     pub keyfile: Option<PathBuf>,
-    /// The name that the server's certificate must have. `None` uses the host.
+    /// The name that the server's certificate must have. `None` uses the host. As in Erlang, `"disable"` sends no name
+    /// and accepts a certificate for any name.
     pub server_name_indication: Option<String>,
     /// Whether to accept any certificate (`verify = "verify_none"`). This lets anyone on the network path pose as the
     /// server.
     pub verify_none: bool,
+    /// Whether to accept a certificate for any name, while still sending the name.
+    pub(crate) skips_name_check: bool,
 }
+
+/// The value of `server_name_indication` that turns it off.
+const DISABLE: &str = "disable";
 
 impl SslOptions {
     /// Reads the table `key`, if it exists.
@@ -44,7 +55,13 @@ impl SslOptions {
         let server_name_indication = section.string("server_name_indication");
         let verify_none = section.choice("verify", &[("verify_peer", false), ("verify_none", true)]);
         section.finish();
-        Some(Self { cacertfile, certfile, keyfile, server_name_indication, verify_none: verify_none == Some(true) })
+        let verify_none = verify_none == Some(true);
+        Some(Self { cacertfile, certfile, keyfile, server_name_indication, verify_none, skips_name_check: false })
+    }
+
+    /// Returns the name to expect instead of the host's.
+    pub(crate) fn server_name(&self) -> Option<&str> {
+        self.server_name_indication.as_deref().filter(|name| *name != DISABLE)
     }
 
     /// Reads the files and builds the client's configuration.
@@ -58,16 +75,33 @@ impl SslOptions {
         let algorithms = provider.signature_verification_algorithms;
         let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let builder = builder.map_err(invalid)?;
-        let builder = if self.verify_none {
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate(algorithms)))
-        } else {
-            let mut roots = RootCertStore::empty();
-            roots.add_parsable_certificates(match &self.cacertfile {
-                Some(path) => certificates(path)?,
-                None => rustls_native_certs::load_native_certs().certs,
-            });
-            builder.with_root_certificates(roots)
+        let sends_name = self.server_name_indication.as_deref() != Some(DISABLE);
+        let builder = match self.roots()? {
+            Some(roots) if sends_name && !self.skips_name_check => builder.with_root_certificates(roots),
+            roots => builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyName { roots, algorithms })),
         };
+        let mut config = self.with_client_certificate(builder)?;
+        config.enable_sni = sends_name;
+        Ok(config)
+    }
+
+    /// Returns the trusted CAs, or `None` if any certificate is accepted.
+    fn roots(&self) -> Result<Option<RootCertStore>, ServiceError> {
+        if self.verify_none {
+            return Ok(None);
+        }
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(match &self.cacertfile {
+            Some(path) => certificates(path)?,
+            None => rustls_native_certs::load_native_certs().certs,
+        });
+        Ok(Some(roots))
+    }
+
+    fn with_client_certificate(
+        &self,
+        builder: ConfigBuilder<ClientConfig, WantsClientCert>,
+    ) -> Result<ClientConfig, ServiceError> {
         let Some(certfile) = &self.certfile else { return Ok(builder.with_no_client_auth()) };
         let keyfile = self.keyfile.as_ref().unwrap_or(certfile);
         // The parser's errors can quote the key.
@@ -94,19 +128,27 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, ServiceErro
     }
 }
 
-/// A verifier that accepts any certificate whose key the server holds.
+/// A verifier that accepts a certificate for any name, if the server holds its key.
 #[derive(Debug)]
-struct AnyCertificate(WebPkiSupportedAlgorithms);
+struct AnyName {
+    /// The CAs that the certificate must chain to. `None` accepts any issuer.
+    roots: Option<RootCertStore>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
 
-impl ServerCertVerifier for AnyCertificate {
+impl ServerCertVerifier for AnyName {
     fn verify_server_cert(
         &self,
-        _certificate: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         _name: &ServerName<'_>,
         _ocsp: &[u8],
-        _now: UnixTime,
+        now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        if let Some(roots) = &self.roots {
+            let certificate = ParsedCertificate::try_from(certificate)?;
+            verify_server_cert_signed_by_trust_anchor(&certificate, roots, intermediates, now, self.algorithms.all)?;
+        }
         Ok(ServerCertVerified::assertion())
     }
 
@@ -116,7 +158,7 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.0)
+        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -125,10 +167,10 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.0)
+        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_schemes()
+        self.algorithms.supported_schemes()
     }
 }
