@@ -20,7 +20,7 @@
 //! | `region`, `endpoint_url`, `deadline` | | see [`aws`](super::aws) |
 //!
 //! If no service has that exact name, it is a regular expression, as in `libcluster_ecs`. It then selects every service
-//! whose ARN it matches, which also needs `ecs:ListServices`.
+//! whose name it matches, which also needs `ecs:ListServices`. A pattern with `/` or `arn:` is matched against the ARN.
 //!
 //! The node of a task that is stopping is neither dialed nor disconnected, so it can finish its work.
 //!
@@ -181,7 +181,9 @@ impl Tasks {
             }
         }
         let mut services = self.list_arns("ListServices", json!({})).await?;
-        services.retain(|arn| pattern.is_match(arn));
+        // An ARN also contains the region, the account and the cluster's name.
+        let is_about_arn = name.contains('/') || name.contains("arn:");
+        services.retain(|arn| pattern.is_match(if is_about_arn { arn } else { arn.rsplit('/').next().unwrap_or(arn) }));
         let mut tasks = Vec::new();
         for service in &services {
             tasks.extend(self.list_tasks(service).await?);

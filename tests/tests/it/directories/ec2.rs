@@ -118,6 +118,28 @@ fn uses_the_instances_region_tag_and_role_and_replaces_expired_credentials() {
 }
 
 #[test]
+fn failed_credential_source_does_not_fall_through_to_the_instances_role() {
+    let metadata = MockServer::start(instance_metadata);
+    let server = MockServer::start(describe_instances);
+    let broken = MockServer::start(|_, _| Response::new(404, ""));
+    let profiles = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&profiles, "[default]\ncredential_process = /bin/false\n").unwrap();
+    let profiles = profiles.path().to_str().unwrap();
+    let role = ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/shop");
+    for (source, expected) in [
+        (&[role, ("AWS_WEB_IDENTITY_TOKEN_FILE", "/nonexistent")][..], "the web identity"),
+        (&[("AWS_CONFIG_FILE", profiles)], "the profile's credential_process"),
+        (&[("AWS_CONTAINER_CREDENTIALS_FULL_URI", &broken.url)], "the container's role"),
+        (&[("AWS_ACCESS_KEY_ID", "KEY")], "AWS_SECRET_ACCESS_KEY"),
+        (&[("AWS_PROFILE", "missing")], "missing"),
+    ] {
+        let variables = [source, &[KEYS[2], ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata.url)]].concat();
+        setup(&server, "ec2_tagvalue = 'a & b'", &variables).assert_doctor(&["BL622", expected]);
+    }
+    assert!(metadata.state().requests.is_empty());
+}
+
+#[test]
 fn keeps_the_node_of_an_instance_that_is_shutting_down() {
     let server = MockServer::start(describe_instances);
     let setup = setup(&server, "ec2_tagvalue = 'a & b'", &KEYS);

@@ -81,10 +81,11 @@ fn follows_pages_and_keeps_nodes_through_errors() {
 fn matches_services_by_pattern_and_describes_many_tasks() {
     let server = MockServer::start(api);
     server.state().members = (11..161).collect();
-    for pattern in ["shop", "stack-sh.p-[0-9]"] {
+    for pattern in ["shop", "stack-sh.p-[0-9]", "^stack-", "service/main/stack"] {
         setup(&server, "main", pattern).assert_doctor(&["found 150 nodes"]);
     }
     setup(&server, "main", "nothing").assert_doctor(&["BL624", "no task of nothing is running in the cluster main"]);
+    setup(&server, "main", "mai").assert_doctor(&["BL624", "no task of mai is running"]);
     setup(&server, "wrong", "shop").assert_doctor(&["BL623", "ClusterNotFoundException"]);
 }
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Request, Uri, header::CONTENT_TYPE};
-use reqsign_aws_v4::{Credential, DefaultCredentialProvider, IMDSv2RegionProvider, RequestSigner, SharedConfig};
-use reqsign_core::{Context, ProvideCredential, SignRequest, SigningCredential, hash::hex_sha256};
+use reqsign_aws_v4::{Credential, IMDSv2RegionProvider, RequestSigner, SharedConfig};
+use reqsign_core::{Context, SignRequest, SigningCredential, hash::hex_sha256};
 use tokio::time::timeout;
 
-use super::{AwsOptions, context, failure};
+use super::{AwsOptions, context, credentials::CredentialSources, failure};
 use crate::strategy::service::{
     ServiceError, SslOptions,
     http::{Attempts, HttpClient},
@@ -16,8 +16,16 @@ use crate::strategy::service::{
 };
 
 const MAX_PAGES: usize = 1000;
-const NO_CREDENTIALS: &str =
-    "found no credentials in the environment, in ~/.aws, or for the container or instance; attach an IAM role";
+
+/// The domains of the regions that are not under `amazonaws.com`, by the start of their names.
+const DOMAINS: [(&str, &str); 6] = [
+    ("cn-", "amazonaws.com.cn"),
+    ("eusc-", "amazonaws.eu"),
+    ("us-iso-", "c2s.ic.gov"),
+    ("us-isob-", "sc2s.sgov.gov"),
+    ("us-isof-", "csp.hci.ic.gov"),
+    ("eu-isoe-", "cloud.adc-e.uk"),
+];
 
 /// The parts of the protocol that differ between AWS services.
 pub(crate) struct Api {
@@ -38,7 +46,7 @@ pub(crate) struct AwsClient {
     options: AwsOptions,
     http: Arc<HttpClient>,
     context: Context,
-    provider: DefaultCredentialProvider,
+    sources: CredentialSources,
     credential: Option<Credential>,
     /// The code of the latest error response.
     last_code: Option<String>,
@@ -48,8 +56,8 @@ impl AwsClient {
     pub(crate) fn new(api: &'static Api, options: AwsOptions) -> Self {
         let tls = SslOptions { cacertfile: variable("AWS_CA_BUNDLE").map(Into::into), ..SslOptions::default() };
         let http = Arc::new(HttpClient::new(api.service, tls, options.deadline));
-        let (context, provider) = (context::new(http.clone()), DefaultCredentialProvider::new());
-        Self { api, options, http, context, provider, credential: None, last_code: None }
+        let context = context::new(http.clone());
+        Self { api, options, http, context, sources: CredentialSources::new(), credential: None, last_code: None }
     }
 
     /// Calls `action`, with retries, and returns the body of the response.
@@ -130,11 +138,10 @@ impl AwsClient {
     }
 
     fn endpoint(&self, region: &str) -> Result<Uri, ServiceError> {
-        let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
         let url = (self.options.endpoint_url.clone())
             .or_else(|| variable(&format!("AWS_ENDPOINT_URL_{}", self.api.service)))
             .or_else(|| variable("AWS_ENDPOINT_URL"))
-            .unwrap_or_else(|| format!("https://{}.{region}.{domain}/", self.api.id));
+            .unwrap_or_else(|| default_endpoint(self.api.id, region));
         url.parse().ok().filter(|uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https"))).ok_or_else(|| {
             ServiceError::Setting { key: "endpoint_url", reason: "it is not an http or https URL".into() }
         })
@@ -144,10 +151,9 @@ impl AwsClient {
         if let Some(credential) = self.credential.clone().filter(Credential::is_valid) {
             return Ok(credential);
         }
-        let problem = match timeout(self.options.deadline, self.provider.provide_credential(&self.context)).await {
-            Ok(Ok(Some(credential))) => return Ok(self.credential.insert(credential).clone()),
-            Ok(Ok(None)) => NO_CREDENTIALS.to_owned(),
-            Ok(Err(error)) => format!("cannot load the profile's credentials: {error}"),
+        let problem = match timeout(self.options.deadline, self.sources.load(&self.context)).await {
+            Ok(Ok(credential)) => return Ok(self.credential.insert(credential).clone()),
+            Ok(Err(problem)) => problem,
             Err(_) => "loading the credentials timed out".to_owned(),
         };
         // The old credentials may still work.
@@ -179,6 +185,12 @@ impl AwsClient {
     }
 }
 
+fn default_endpoint(service: &str, region: &str) -> String {
+    let special = DOMAINS.iter().find(|(start, _)| region.starts_with(start));
+    let domain = special.map_or("amazonaws.com", |(_, domain)| domain);
+    format!("https://{service}.{region}.{domain}/")
+}
+
 /// The position in a paged listing. A page can be empty and still have a successor.
 #[derive(Default)]
 pub(crate) struct Pages {
@@ -197,5 +209,27 @@ impl Pages {
             return Err(ServiceError::Query { service: api.service, reason });
         }
         Ok(self.token.is_some())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The domains are those of botocore 1.45.8.
+    #[test]
+    fn uses_the_domain_of_the_regions_partition() {
+        for (region, expected) in [
+            ("eu-west-1", "https://ec2.eu-west-1.amazonaws.com/"),
+            ("us-gov-west-1", "https://ec2.us-gov-west-1.amazonaws.com/"),
+            ("cn-north-1", "https://ec2.cn-north-1.amazonaws.com.cn/"),
+            ("eusc-de-east-1", "https://ec2.eusc-de-east-1.amazonaws.eu/"),
+            ("us-iso-east-1", "https://ec2.us-iso-east-1.c2s.ic.gov/"),
+            ("us-isob-east-1", "https://ec2.us-isob-east-1.sc2s.sgov.gov/"),
+            ("us-isof-south-1", "https://ec2.us-isof-south-1.csp.hci.ic.gov/"),
+            ("eu-isoe-west-1", "https://ec2.eu-isoe-west-1.cloud.adc-e.uk/"),
+        ] {
+            assert_eq!(default_endpoint("ec2", region), expected);
+        }
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! Credentials come from the same places as in the AWS SDKs: `AWS_ACCESS_KEY_ID` and its companions, the profile in
 //! `~/.aws` (keys, a role, SSO or a credential process), a web identity token, the container's role, or the instance's
-//! role. They are loaded again two minutes before they expire, and whenever AWS rejects them.
+//! role. They are loaded again two minutes before they expire, and whenever AWS rejects them. If a source is configured
+//! but fails, that is an error, and no later source is tried.
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
@@ -14,6 +15,7 @@
 
 mod client;
 mod context;
+mod credentials;
 mod failure;
 
 use std::time::Duration;
