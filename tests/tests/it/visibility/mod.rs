@@ -15,7 +15,8 @@ for_each_otp!(
     long: visible_rust_node_stays_with_the_beam_nodes,
     other_hidden_nodes_are_left_alone,
     flag_and_variable_choose_the_visibility,
-    tools_find_rust_only_nodes
+    tools_find_rust_only_nodes,
+    doctor_counts_the_beam_peers_of_a_rust_only_node
 );
 
 /// The runtime and the epmd of one test.
@@ -223,6 +224,22 @@ fn tools_find_rust_only_nodes(otp: Otp) {
         for line in table.lines().filter(|line| line.contains('@')) {
             assert_eq!(line.ends_with("hidden"), line.contains(rust[1]) || line.contains(rust[2]), "{table}");
         }
+    }
+}
+
+fn doctor_counts_the_beam_peers_of_a_rust_only_node(otp: Otp) {
+    let machine = Machine::new();
+    let mut beam = machine.beam(otp, "beam");
+    let name = unique("app");
+    let arguments = ["node", "--name", &name, "--cookie", "secret", "--visibility", "rust-only"];
+    let _node = Program::start("beamline", machine.epmd.port(), &arguments, &[("LIBCLUSTER_STRATEGY", "local_epmd")]);
+    beam.eval_until(&format!(":{name:?} in Node.list(:hidden)"), "true");
+    for target in [&name, beam.name()] {
+        let arguments = ["doctor", target, "--verbose", "--cookie", "secret", "--timeout", "60s"];
+        let output = Program::run("beamline", machine.epmd.port(), &arguments);
+        let report = String::from_utf8_lossy(&output.stdout);
+        assert!(report.contains("connected peers: 1, all hidden"), "{report}");
+        assert!(!report.contains("BL629"), "{report}");
     }
 }
 

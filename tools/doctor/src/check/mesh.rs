@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use beamline_node::internal::HiddenMembers;
 use beamline_node::{CallError, ErrorChain, Node, NodeName, StartError};
 use beamline_term::{Atom, Term, atom};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Context, Outcome, name};
 use crate::Finding;
@@ -56,7 +57,6 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
                 return Finding::new("BL602", message).fix("check that the node allows calls to erlang:nodes/0").into();
             }
         };
-        context.peer_count = peer_lists.get(context.target).map_or(0, BTreeSet::len);
         let (disconnected_pairs, missing) =
             (disconnected_pairs(&peer_lists), missing(&guest, context, &peer_lists, step_timeout).await);
         if !(disconnected_pairs.is_empty() && missing.is_empty()) && rounds < 3 && started.elapsed() < step_timeout {
@@ -65,8 +65,14 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
         }
         let mut outcome = Outcome::default();
         let queried = peer_lists.len();
+        let visible = peer_lists.get(context.target).map_or(0, BTreeSet::len);
+        context.peer_count = match visible {
+            0 => timeout(step_timeout / 2, count_hidden_members(&guest, context.target)).await.unwrap_or(0),
+            _ => visible,
+        };
         outcome.facts.push(match context.peer_count {
             0 => "not connected to any other node".to_owned(),
+            hidden if visible == 0 => format!("connected peers: {hidden}, all hidden"),
             others => format!("connected peers: {others}, nodes queried: {queried} of {}", others + 1),
         });
         outcome.facts.extend(unreachable.iter().map(|(member, reason)| format!("cannot query {member}: {reason}")));
@@ -131,6 +137,13 @@ async fn query_peers(
             other => ErrorChain(&other).to_string(),
         }),
     }
+}
+
+/// Counts the members that `nodes()` omits because the target or the member is rust-only.
+async fn count_hidden_members(guest: &Node, target: &NodeName) -> usize {
+    let reply = guest.call(target, ("erlang", "nodes"), (atom("hidden"),)).await;
+    let hidden = Vec::from_iter(reply.map(names).unwrap_or_default());
+    HiddenMembers::default().select(guest, target, &hidden).await.len()
 }
 
 fn names(reply: Vec<Atom>) -> BTreeSet<NodeName> {
