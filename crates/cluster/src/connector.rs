@@ -117,6 +117,12 @@ pub trait Connector: Clone + Send + Sync + 'static {
     /// Records the address where a node was found, so that it can be tried before resolving the node's host name.
     fn add_address_hint(&self, _node: &NodeName, _address: IpAddr) {}
 
+    /// Returns the connected nodes and their addresses. `dns_cluster` uses them to recognise nodes that are named by
+    /// host, because dialing a connected node under another name closes its connection.
+    fn peer_addresses(&self) -> Vec<(NodeName, IpAddr)> {
+        Vec::new()
+    }
+
     /// Waits, for a limited time, until other nodes can reach this node by name. No dial starts before this completes.
     fn wait_until_resolvable(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
@@ -222,6 +228,10 @@ impl Connector for Node {
 
     fn add_address_hint(&self, node: &NodeName, address: IpAddr) {
         self.add_address_hint(node, address);
+    }
+
+    fn peer_addresses(&self) -> Vec<(NodeName, IpAddr)> {
+        beamline_node::internal::peer_addresses(self)
     }
 
     async fn wait_until_resolvable(&self) {

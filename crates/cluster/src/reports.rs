@@ -29,6 +29,8 @@ pub(crate) struct Answer {
     /// Whether another answer is certain to follow. If so, a missing node only counts as removed when that answer omits
     /// it too.
     pub(crate) is_polled: bool,
+    /// Whether each node's host is only the address where it was found, so that the node may have another name.
+    pub(crate) names_are_guessed: bool,
     /// The addresses where nodes were found, including nodes that are not members.
     pub(crate) addresses: BTreeMap<NodeName, IpAddr>,
 }

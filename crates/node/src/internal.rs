@@ -1,6 +1,7 @@
 //! Items for Beamline's other crates. They are not part of the API, and can change in any release.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use beamline_proto::NodeName;
@@ -23,6 +24,15 @@ pub fn joined_as_rust_only(node: &Node) -> impl Future<Output = ()> + Send + use
             std::future::pending().await
         }
     }
+}
+
+/// Returns each connected peer with the address that its connection comes from or goes to.
+pub fn peer_addresses(node: &Node) -> Vec<(NodeName, IpAddr)> {
+    let mut peers = Vec::new();
+    for connection in node.connections().all() {
+        peers.push((connection.peer.name.clone(), connection.addresses.remote.ip().to_canonical()));
+    }
+    peers
 }
 
 /// Finds the members of a cluster among one node's hidden peers: the rust-only peers of a visible node, or the visible

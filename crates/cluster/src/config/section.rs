@@ -162,6 +162,27 @@ impl<'s> Section<'s> {
         self.required(key, expected, |value| string_list(value, read).filter(|list| !list.is_empty()))
     }
 
+    /// Reads a required, non-empty [`list`](Self::list) in which an item can also be a pair of strings, like an Elixir
+    /// tuple. `read` gets the first string of a pair, if the item is one, and the last string.
+    pub(crate) fn required_list_with_pairs<T>(
+        &mut self,
+        key: &str,
+        expected: &str,
+        read: impl Fn(Option<&str>, &str) -> Option<T>,
+    ) -> Option<Vec<T>> {
+        let item = |value: &DeValue<'_>| match value {
+            DeValue::Array(pair) => {
+                let [first, last] = &pair[..] else { return None };
+                read(Some(first.get_ref().as_str()?), last.get_ref().as_str()?)
+            }
+            other => read(None, other.as_str()?),
+        };
+        self.required(key, expected, |value| match value {
+            DeValue::Array(list) if !list.is_empty() => list.iter().map(|entry| item(entry.get_ref())).collect(),
+            other => Some(vec![item(other)?]),
+        })
+    }
+
     /// Reads one of `words` and returns the value paired with it.
     pub(crate) fn choice<T: Copy>(&mut self, key: &str, words: &[(&str, T)]) -> Option<T> {
         let all: Vec<_> = words.iter().map(|(word, _)| format!("\"{word}\"")).collect();

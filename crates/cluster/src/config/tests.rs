@@ -94,9 +94,14 @@ fn reads_dns_cluster_keys() {
     let expected = [
         "b.toml:4:24: `node_basename` cannot be set together with `node_prefix`",
         "b.toml:5:25: `resource_types` must be a list of \"a\", \"aaaa\" and \"srv\", not a string",
-        "b.toml:6:16: `query` must be a name such as \"my-app.internal\", or a list of names, not a list",
+        "b.toml:6:16: `query` must be a name such as \"my-app.internal\", or a list of names and [basename, name] pairs, not a \
+         list",
     ];
     assert_eq!(problems(invalid), expected);
+    for query in ["[['a@', 'a.internal']]", "[['a']]", "[['a', 'b', 'c']]", "[['a', ' ']]", "[['a', 1]]"] {
+        let text = format!("[topologies.a]\nstrategy = 'dns_cluster'\nconfig.query = {query}");
+        assert!(problems(&text)[0].contains("`query` must be"), "{query}");
+    }
 }
 
 #[test]

@@ -28,8 +28,9 @@
 //!   this node.
 //!
 //! This module owns the tasks, the clock and the logging. The rules are in `planner` and `peer`, the order of dials is
-//! in `dial_queue`, and the rate limits are in `backoff`.
+//! in `dial_queue`, and the rate limits are in `backoff`. `actual_names` corrects names that a strategy has guessed.
 
+mod actual_names;
 mod backoff;
 mod deprecated;
 mod dial_queue;
@@ -60,6 +61,7 @@ pub use self::backoff::{
 pub use self::deprecated::*;
 pub use self::planner::{MAX_DIALS, MAX_UNVERIFIED_PEERS, RECONNECT_WINDOW};
 
+use self::actual_names::ActualNames;
 use self::planner::{Action, DialFailure, FailureClass, FailureKind, Incarnation, Planner, Pruning};
 use crate::{
     Connector, Topology,
@@ -120,6 +122,7 @@ pub(crate) struct Reconciler<C: Connector> {
     name: Arc<str>,
     dials: JoinSet<DialOutcome<C::Error>>,
     dial_targets: HashMap<Id, NodeName>,
+    actual_names: ActualNames,
     disconnects: JoinSet<DisconnectOutcome<C::Error>>,
     metrics: TopologyMetrics,
     publisher: Publisher,
@@ -141,6 +144,7 @@ impl<C: Connector> Reconciler<C> {
             name,
             dials: JoinSet::new(),
             dial_targets: HashMap::new(),
+            actual_names: ActualNames::default(),
             disconnects: JoinSet::new(),
             publisher,
         }
@@ -224,7 +228,10 @@ impl<C: Connector> Reconciler<C> {
 
     fn on_report(&mut self, report: Report) -> bool {
         match report {
-            Report::Answer(answer) => {
+            Report::Answer(mut answer) => {
+                if answer.names_are_guessed {
+                    self.actual_names.apply(&mut answer, &self.connector.peer_addresses());
+                }
                 let now = self.shared.now();
                 answer.addresses.iter().for_each(|(node, address)| self.connector.add_address_hint(node, *address));
                 let (discovered, skipped) = {
@@ -360,6 +367,10 @@ impl<C: Connector> Reconciler<C> {
         let result = match dial {
             Some((_, Ok(()))) => Ok(()),
             Some((_, Err(error))) => {
+                if let Some((actual, address)) = self.actual_names.learn(&node, &error) {
+                    self.follow(&node, actual, address);
+                    return true;
+                }
                 let registered = C::registered_names(&error);
                 self.shared.lock().planner.on_registered(self.shared.now(), &node, registered.unwrap_or_default());
                 let kind = match C::new_creation(&error) {
@@ -369,6 +380,9 @@ impl<C: Connector> Reconciler<C> {
                     None if C::is_foreign(&error) => FailureKind::Foreign,
                     None => FailureKind::Unreachable,
                 };
+                if matches!(kind, FailureKind::Unreachable | FailureKind::Unregistered) {
+                    self.actual_names.forget(&node);
+                }
                 Err(DialFailure { reason: ErrorChain(&error).to_string().into(), code: C::code(&error), kind })
             }
             // Treat a panic as a failure, or the peer would stay in the dialing state forever.
@@ -413,6 +427,16 @@ impl<C: Connector> Reconciler<C> {
             }
         }
         true
+    }
+
+    /// Replaces a guessed name with the name of the node that answered at its address.
+    fn follow(&self, guess: &NodeName, actual: NodeName, address: IpAddr) {
+        debug!("[libcluster:{}] the node at {guess:?} is named {actual:?}", self.name);
+        self.connector.add_address_hint(&actual, address);
+        let is_new = self.shared.lock().planner.rename(self.shared.now(), guess, &actual);
+        if is_new {
+            self.publish(|topology| ClusterEvent::Discovered { topology, node: actual });
+        }
     }
 
     fn on_disconnect_result(&mut self, node: NodeName, result: Result<bool, C::Error>) -> bool {

@@ -487,6 +487,18 @@ impl Planner {
         })
     }
 
+    /// Tracks a listed node under its actual name instead of the name that was dialed. Returns whether that name is new.
+    pub(crate) fn rename(&mut self, now: Duration, dialed: &NodeName, actual: &NodeName) -> bool {
+        self.active_dials = self.active_dials.saturating_sub(1);
+        self.next_poll = Some(Duration::ZERO);
+        self.peers.remove(dialed);
+        let is_new = self.is_peer(actual) && !self.peers.contains_key(actual);
+        if is_new {
+            self.peers.insert(actual.clone(), Peer { discovery_reported: true, ..Peer::new(Membership::Listed, now) });
+        }
+        is_new
+    }
+
     /// Stops tracking a node without disconnecting it.
     pub(crate) fn forget(&mut self, name: &NodeName) {
         self.peers.remove(name);

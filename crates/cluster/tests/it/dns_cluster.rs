@@ -6,15 +6,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use beamline_cluster::{Cluster, DnsCluster, Topologies, Topology, strategy::dns_cluster::NodeSelection};
+use beamline_cluster::{Cluster, DnsCluster, PeerState, Topologies, Topology, strategy::dns_cluster::NodeSelection};
+use beamline_node::Node;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
-    time::sleep,
+    time::{sleep, timeout},
 };
 
 use crate::{
     name_server::{A, AAAA, NXDOMAIN, NameServer, REFUSED, Reply, SRV},
+    nodes::{epmd, node},
     strategies::FakeNode,
 };
 
@@ -176,4 +178,73 @@ async fn basename_needs_no_epmd() {
     let cluster = start(&FakeNode::new("a@127.0.13.2"), config).await;
     // Addresses use Erlang's formatting.
     wait_for_nodes(&cluster, &["shop@127.0.13.1", "shop@::10.0.0.1", "shop@fdaa:0:1::2"]).await;
+}
+
+#[tokio::test]
+async fn pair_joins_one_name_at_the_addresses_of_its_query() {
+    let epmds = MockEpmds::start(&["127.0.14.1", "127.0.14.2"]).await;
+    epmds.set(0, Some(&["shop-01"]));
+    epmds.set(1, Some(&["billing", "other"]));
+    let server = NameServer::start(|question| match &*question.name {
+        "shop.internal." => Reply::addresses(&["127.0.14.1"]),
+        _ => Reply::addresses(&["127.0.14.2"]),
+    });
+    let server = server.await;
+    for (query, expected) in [
+        (r#"["shop.internal", ["billing", "b.internal"]]"#, &["billing@127.0.14.2", "shop-01@127.0.14.1"][..]),
+        (r#"[["no_epmd", "b.internal"]]"#, &["no_epmd@127.0.14.2"]),
+    ] {
+        let text = format!(
+            "[topologies.dns]\nstrategy = 'dns_cluster'\n\
+             config = {{ query = {query}, log = 'info', epmd_port = {}, nameserver = '{}' }}",
+            epmds.port,
+            NameServer::options(&[&server]).nameservers[0],
+        );
+        let topologies = Topologies::from_toml(&text, "b.toml").unwrap();
+        let cluster = Cluster::builder(&FakeNode::new("a@127.0.14.3"), topologies).start().await.unwrap();
+        wait_for_nodes(&cluster, expected).await;
+    }
+}
+
+/// Starts discovery of the nodes at 127.0.0.1, and waits until `peer` is the topology's only peer and is connected.
+async fn discover_only(node: &Node, epmd_port: u16, server: &NameServer, peer: &Node) -> Cluster {
+    let topology = Topology::new("dns", config("app.internal", server, epmd_port));
+    let cluster = Cluster::builder(node, Topologies::new()).topology(topology).start().await.unwrap();
+    let begin = Instant::now();
+    loop {
+        let peers = cluster.status().topologies.swap_remove(0).peers;
+        if let [only] = &peers[..]
+            && only.node == *peer.name()
+            && only.state == PeerState::Connected
+        {
+            return cluster;
+        }
+        assert!(begin.elapsed() < DEADLINE, "{peers:?}");
+        sleep(Duration::from_millis(5)).await;
+    }
+}
+
+#[tokio::test]
+async fn follows_a_node_that_is_named_by_host() {
+    let epmd = epmd().await;
+    let server = NameServer::start(|_| Reply::addresses(&["127.0.0.1"])).await;
+    let shop = node("shop@shop.invalid", &epmd).await;
+    let prices = node("prices@127.0.0.1", &epmd).await;
+    let _cluster = discover_only(&prices, epmd.port(), &server, &shop).await;
+    assert_eq!(shop.list(), [prices.name().clone()]);
+}
+
+#[tokio::test]
+async fn keeps_the_connection_of_a_node_that_is_named_by_host() {
+    let epmd = epmd().await;
+    let server = NameServer::start(|_| Reply::addresses(&["127.0.0.1"])).await;
+    let shop = node("shop@shop.invalid", &epmd).await;
+    let prices = node("prices@127.0.0.1", &epmd).await;
+    shop.ping(prices.name()).await.unwrap();
+    let mut events = shop.events();
+    let (_cluster, event) = tokio::join!(
+        discover_only(&prices, epmd.port(), &server, &shop),
+        timeout(Duration::from_millis(500), events.next())
+    );
+    assert!(event.is_err(), "{event:?}");
 }

@@ -13,14 +13,14 @@ use beamline_node::{
 use beamline_term::Term;
 use tokio::time::{Instant, sleep};
 
-async fn epmd() -> Server {
+pub(crate) async fn epmd() -> Server {
     let mut options = ServerOptions::default();
     options.port = 0;
     options.addresses = Some(vec![]);
     Server::bind(options).await.unwrap()
 }
 
-async fn node(name: &str, epmd: &Server) -> Node {
+pub(crate) async fn node(name: &str, epmd: &Server) -> Node {
     let epmd = Epmd::External(Client::local(epmd.port()).address());
     Node::builder(name).cookie("c").epmd(epmd).start().await.unwrap()
 }

@@ -18,7 +18,7 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `query` | none, required | the name to query, or a list of names; the variable may have several, separated by commas |
+//! | `query` | none, required | the name to query, or a list of names and `[basename, name]` pairs; the variable may have several names, separated by commas |
 //! | `interval` | 5000 | ms from the start of one poll to the start of the next |
 //! | `resource_types` | `["a", "aaaa", "srv"]` | the record types to query; SRV targets are resolved |
 //! | `node_prefix` | none | join only nodes whose name starts with this |
@@ -28,9 +28,15 @@
 //! | `epmd_timeout` | 2000 | timeout in ms for each epmd query |
 //! | `nameserver`, `search`, `ndots`, `deadline` | | see [`dns`] |
 //!
-//! `query`, `interval` and `resource_types` are the Elixir package's options. Its `connect_timeout` is accepted but
-//! ignored. The three `node_` keys apply to the part of a name before the `@`, and you can only set one of them. To
-//! match several base names, use several topologies.
+//! `query`, `interval` and `resource_types` are the Elixir package's options. Its `connect_timeout` and `log` are
+//! accepted but ignored: connections are always logged at the `info` level. The three `node_` keys apply to the part of
+//! a name before the `@`, and you can only set one of them.
+//!
+//! A pair is the package's `{basename, query}`. With `query = ["shop.internal", ["billing", "billing.internal"]]`, only
+//! `billing` is joined at the addresses of the second name, regardless of the `node_` keys.
+//!
+//! A node can also be named by host, such as `shop@shop-0.internal`. The strategy learns that name from the first
+//! handshake at the node's address, or from an existing connection with that address.
 //!
 //! Nodes that are missing from an answer stay connected unless the topology sets `prune = true`. If an epmd does not
 //! respond, its last reply is used. The strategy queries up to 128 epmds at once and resolves up to 1024 SRV targets.
@@ -44,6 +50,7 @@ mod query;
 mod selection;
 
 use std::{
+    collections::BTreeSet,
     net::{IpAddr, SocketAddr},
     sync::Arc,
     time::Duration,
@@ -61,7 +68,11 @@ use super::{
     dns::{self, LookupError},
     last_answers::LastAnswers,
 };
-use crate::{Reports, config::Section, reports::clamp_interval};
+use crate::{
+    Reports,
+    config::Section,
+    reports::{Answer, clamp_interval},
+};
 
 const EPMD_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -86,6 +97,8 @@ pub struct DnsCluster {
     pub epmd_timeout: Duration,
     /// The DNS resolver settings.
     pub options: DnsOptions,
+    /// Further names to query, each after the base name of the one node to join at its addresses.
+    pairs: Vec<(String, String)>,
 }
 
 /// A DNS record type.
@@ -114,6 +127,7 @@ impl DnsCluster {
             epmd_port: None,
             epmd_timeout: EPMD_TIMEOUT,
             options,
+            pairs: Vec::new(),
         }
     }
 
@@ -126,9 +140,13 @@ impl DnsCluster {
     }
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
-        let query = |name: &str| Some(name.trim()).filter(|name| !name.is_empty()).map(str::to_owned);
-        let queries = section.required_list("query", "a name such as \"my-app.internal\", or a list of names", query);
-        let mut config = Self::new("");
+        let expected = "a name such as \"my-app.internal\", or a list of names and [basename, name] pairs";
+        let entries = section.required_list_with_pairs("query", expected, |base, name| {
+            let is_valid =
+                !name.trim().is_empty() && base.is_none_or(|base| dns::check_basename("query", base).is_ok());
+            is_valid.then(|| (base.map(str::to_owned), name.trim().to_owned()))
+        });
+        let mut config = Self { queries: Vec::new(), ..Self::new("") };
         config.interval = section.milliseconds("interval").unwrap_or(config.interval);
         let expected = "a list of \"a\", \"aaaa\" and \"srv\"";
         if let Some(types) = section.list("resource_types", expected, ResourceType::named) {
@@ -139,9 +157,16 @@ impl DnsCluster {
         config.epmd_timeout = section.milliseconds("epmd_timeout").unwrap_or(config.epmd_timeout);
         // Accepted but ignored: the connect timeout is configured on the node.
         section.milliseconds("connect_timeout");
+        section.ignore("log");
         dns::read_servers(section, &mut config.options);
         dns::read_search(section, &mut config.options);
-        Some(Arc::new(Self { queries: queries?, ..config }))
+        for (base, name) in entries? {
+            match base {
+                Some(base) => config.pairs.push((base, name)),
+                None => config.queries.push(name),
+            }
+        }
+        Some(Arc::new(config))
     }
 }
 
@@ -172,7 +197,10 @@ impl Strategy for DnsCluster {
             loop {
                 ticks.tick().await;
                 match poller.poll().await {
-                    Ok(nodes) => reports.answer_polled(nodes).await,
+                    Ok(nodes) => {
+                        let answer = Answer { nodes, is_polled: true, names_are_guessed: true, ..Answer::default() };
+                        reports.answer_with(answer).await;
+                    }
                     Err(error) => reports.failed_with(&error).await,
                 }
             }
@@ -205,11 +233,18 @@ impl Poller {
     }
 
     /// Returns the nodes that belong to the cluster.
-    async fn poll(&mut self) -> Result<Vec<NodeName>, LookupError> {
-        let addresses = self.queries.poll().await?;
-        if let NodeSelection::Basename(base) = &self.config.nodes {
-            let nodes = addresses.into_iter().filter_map(|address| dns::name(base, &dns::erlang_address(address)));
-            return Ok(nodes.collect());
+    async fn poll(&mut self) -> Result<BTreeSet<NodeName>, LookupError> {
+        let default_base = match &self.config.nodes {
+            NodeSelection::Basename(base) => Some(base),
+            _ => None,
+        };
+        let mut nodes = BTreeSet::new();
+        let mut addresses = BTreeSet::new();
+        for (base, address) in self.queries.poll().await? {
+            match base.as_ref().or(default_base) {
+                Some(base) => nodes.extend(dns::name(base, &dns::erlang_address(address))),
+                None => drop(addresses.insert(address)),
+            }
         }
         let (port, time_limit, selection) = (self.epmd_port, self.config.epmd_timeout, self.config.nodes.clone());
         let query = |address: IpAddr| {
@@ -221,11 +256,11 @@ impl Poller {
             }
         };
         let any_replied = self.nodes.refresh(&addresses, time_limit, query).await;
-        let nodes: Vec<_> = self.nodes.iter().flat_map(|(_, nodes)| nodes).cloned().collect();
-        if !any_replied {
+        if !any_replied && nodes.is_empty() {
             let hosts = addresses.into_iter().map(dns::erlang_address).collect();
             return Err(LookupError::NoEpmd { hosts, port });
         }
+        nodes.extend(self.nodes.iter().flat_map(|(_, nodes)| nodes).cloned());
         Ok(nodes)
     }
 }

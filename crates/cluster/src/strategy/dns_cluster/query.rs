@@ -34,6 +34,8 @@ pub(super) struct Queries {
 #[derive(Debug)]
 struct Query {
     name: String,
+    /// The base name that the configuration pairs with this query.
+    base: Option<String>,
     /// The A and AAAA lookup, if enabled.
     addresses: Option<AddressLookup>,
     /// The SRV lookup, if enabled.
@@ -57,12 +59,15 @@ struct ServiceLookup {
 
 impl Queries {
     pub(super) fn new(config: &DnsCluster, topology: &str) -> Self {
-        let queries = config.queries.iter().map(|name| Query::new(name, config)).collect();
+        let plain = config.queries.iter().map(|name| Query::new(name, None, config));
+        let paired = config.pairs.iter().map(|(base, name)| Query::new(name, Some(base.clone()), config));
+        let queries = plain.chain(paired).collect();
         Self { topology: topology.to_owned(), queries }
     }
 
-    /// Returns the addresses from all queries. A failed query keeps its previous addresses. Fails if all queries fail.
-    pub(super) async fn poll(&mut self) -> Result<BTreeSet<IpAddr>, LookupError> {
+    /// Returns the addresses from all queries, each with its query's base name. A failed query keeps its previous
+    /// addresses. Fails if all queries fail.
+    pub(super) async fn poll(&mut self) -> Result<BTreeSet<(Option<String>, IpAddr)>, LookupError> {
         let mut polls = JoinSet::new();
         for mut query in mem::take(&mut self.queries) {
             polls.spawn(async move {
@@ -101,7 +106,7 @@ impl Queries {
 }
 
 impl Query {
-    fn new(name: &str, config: &DnsCluster) -> Self {
+    fn new(name: &str, base: Option<String>, config: &DnsCluster) -> Self {
         let wants = |record| config.resource_types.contains(&record);
         let family = match (wants(ResourceType::A), wants(ResourceType::Aaaa)) {
             (true, false) => Some(Family::V4),
@@ -118,6 +123,7 @@ impl Query {
         };
         Self {
             name: name.to_owned(),
+            base,
             addresses: wants_addresses.then(|| AddressLookup::new(client, name, family)),
             services: wants(ResourceType::Srv).then_some(services),
             host_addresses: Vec::new(),
@@ -126,8 +132,8 @@ impl Query {
         }
     }
 
-    fn addresses(&self) -> impl Iterator<Item = IpAddr> {
-        self.host_addresses.iter().chain(&self.service_addresses).copied()
+    fn addresses(&self) -> impl Iterator<Item = (Option<String>, IpAddr)> {
+        self.host_addresses.iter().chain(&self.service_addresses).map(|address| (self.base.clone(), *address))
     }
 
     /// Refreshes the addresses. If no record type yields a result, this fails and keeps all previous addresses. If the

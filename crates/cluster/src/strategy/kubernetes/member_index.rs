@@ -111,7 +111,7 @@ impl MemberIndex {
         let located = self.objects.values().flatten().filter(|member| member.state != PodState::Terminating);
         let addresses =
             located.filter_map(|member| Some((names::name(&self.config, member)?, member.address))).collect();
-        self.last = Answer { nodes, draining, is_polled: false, addresses };
+        self.last = Answer { nodes, draining, addresses, ..Answer::default() };
         Ok(self.last.clone())
     }
 }
