@@ -1,14 +1,42 @@
-//! Tests that access rules apply to the functions that a peer chooses to resolve `global` name conflicts.
+//! Tests the functions that resolve `global` name conflicts when a BEAM node chooses or runs them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use beamline::node::{Access, Epmd as EpmdConfig, Resolve};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
-use whole_clusters::{Beam, Epmd, Otp, for_each_otp, unique};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until};
 
-for_each_otp!(; long: private_function_resolves_conflicts_only_if_the_program_chose_it);
+for_each_otp!(
+    beam_node_applies_keep_oldest;
+    long: private_function_resolves_conflicts_only_if_the_program_chose_it
+);
+
+fn beam_node_applies_keep_oldest(otp: Otp) {
+    let runtime = Runtime::new().expect("a runtime");
+    let epmd = Epmd::beamline();
+    // The BEAM node's name sorts first, so it decides. OTP's own rule would keep the process on `m`.
+    let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "secret");
+    let [(old, old_pid), (new, new_pid)] = ["z", "m"].map(|name| {
+        let builder = Node::builder(unique(name)).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+        let node = runtime.block_on(builder.start()).expect("the node should start");
+        let pid = node.spawn(|_| std::future::pending());
+        runtime.block_on(node.global().register_with(atom("job"), &pid, &Resolve::KeepOldest)).expect("a free name");
+        std::thread::sleep(Duration::from_millis(200));
+        (node, pid)
+    });
+    for node in [&new, &old] {
+        let atom = format!(":{:?}", node.name().as_str());
+        beam.eval(&format!("true = Node.connect({atom})"));
+        beam.eval_until(&format!("(pid = :global.whereis_name(:job)) != :undefined and node(pid) == {atom}"), "true");
+    }
+    wait_until("the newer holder is killed", DEADLINE, || {
+        if new.is_alive(&new_pid) { Err(String::new()) } else { Ok(()) }
+    });
+    assert!(old.is_alive(&old_pid));
+}
 
 fn private_function_resolves_conflicts_only_if_the_program_chose_it(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());

@@ -3,9 +3,10 @@
 use std::pin::pin;
 use std::sync::Weak;
 
-use beamline_proto::global::{Method, resolve};
+use beamline_proto::global::{Method, describe_conflict, resolve};
 use beamline_term::codec::Decoder;
-use beamline_term::{Atom, Term};
+use beamline_term::{Atom, Term, escape_controls};
+use tracing::warn;
 
 use super::{badarg, upgrade, with_weak};
 use crate::function_name::FunctionName;
@@ -44,6 +45,7 @@ async fn resolve_it(registry: Weak<NameRegistry>, origin: Origin, arguments: Vec
     if holder.as_ref() != Some(first) && holder.as_ref() != Some(second) {
         return Err(badarg());
     }
+    warn!("{}", escape_controls(&describe_conflict(method, name, first, second)));
     let method = Method::from_term(method);
     if let Method::Custom(Term::Export(fun)) = &method {
         let function = FunctionName { module: fun.module.clone(), function: fun.function.clone() };

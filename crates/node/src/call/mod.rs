@@ -27,7 +27,7 @@ use self::spawn_on::PendingSpawns;
 pub use self::spawn_on::SpawnOn;
 use crate::connection::{Connection, Connections};
 use crate::context::NodeContext;
-use crate::functions::FunctionTable;
+use crate::functions::{FunctionTable, Module};
 use crate::process::Processes;
 
 /// The exported functions of a node, and the calls that it makes and serves.
@@ -59,6 +59,14 @@ impl Calls {
 
     pub(crate) fn context(&self) -> &Arc<NodeContext> {
         &self.context
+    }
+
+    pub(crate) fn export(&self, module: Module) {
+        self.functions().add(module);
+        // A concurrent stop may have cleared the table already.
+        if self.context().is_stopping() {
+            self.functions().clear();
+        }
     }
 
     pub(crate) fn connections(&self) -> &Arc<Connections> {

@@ -23,11 +23,7 @@ impl Node {
     /// The module's other functions keep their access rules. To restrict a function, export it again. A function that
     /// needs the node should capture a [weak](Node::weak) handle.
     pub fn export(&self, module: Module) {
-        self.calls().functions().add(module);
-        // A concurrent stop may have cleared the table already.
-        if self.context().is_stopping() {
-            self.calls().functions().clear();
-        }
+        self.calls().export(module);
     }
 
     /// Calls a function on a node, like `:erpc.call`. Pass the arguments as a tuple or a sequence, or `()` for none.

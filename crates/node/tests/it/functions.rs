@@ -24,7 +24,7 @@ fn shop() -> Module {
 }
 
 /// Captures this thread's log until the returned function, which reads it, is dropped.
-fn capture_log() -> impl Fn() -> String {
+pub(crate) fn capture_log() -> impl Fn() -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
     let guard = tracing_subscriber::fmt().with_ansi(false).with_writer(file.reopen().unwrap()).finish().set_default();
     move || {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::common::{own_epmd, until};
+use crate::functions::capture_log;
 use beamline_node::{
     Access, CallError, Epmd, GlobalSendError, Listen, LockError, Module, Node, RegisterError, Resolve,
 };
@@ -141,6 +142,59 @@ async fn custom_function_resolves_a_conflict() {
     };
     let (owners, pids, _nodes) = conflict(Resolve::Function(("Elixir.Names", "greater").into()), greater).await;
     assert_eq!(owners, [Some(pids[1].clone()), Some(pids[1].clone())]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keep_oldest_keeps_the_earlier_registration_on_either_node() {
+    let epmd = own_epmd();
+    let nodes = [start("a", &epmd).await, start("b", &epmd).await];
+    let mut holders = Vec::new();
+    for (name, node) in [("x", 0), ("y", 1), ("x", 1), ("y", 0)] {
+        let pid = idle(&nodes[node]);
+        nodes[node].global().register_with(name, &pid, &Resolve::KeepOldest).await.unwrap();
+        holders.push(pid);
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    nodes[0].connect(nodes[1].name()).await.unwrap();
+    until("the newer holders are killed", || !nodes[1].is_alive(&holders[2]) && !nodes[0].is_alive(&holders[3])).await;
+    for (name, oldest) in ["x", "y"].into_iter().zip(holders) {
+        let is_kept = |node: &Node| node.global().whereis(&name.into()).as_ref() == Some(&oldest);
+        until("the older holder has the name", || nodes.iter().all(is_kept)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn closure_resolves_a_conflict_and_the_loser_is_killed() {
+    let epmd = own_epmd();
+    let nodes = [start("a", &epmd).await, start("b", &epmd).await];
+    let pids = [idle(&nodes[0]), idle(&nodes[1])];
+    for (node, pid) in nodes.iter().zip(&pids) {
+        let resolve = node.global().resolver("prefer_b", async |name, first, second| {
+            assert_eq!(name, "it".into());
+            if first.node() > second.node() { first } else { second }
+        });
+        node.global().register_with("it", pid, &resolve).await.unwrap();
+    }
+    nodes[0].connect(nodes[1].name()).await.unwrap();
+    until("the loser is killed", || !nodes[0].is_alive(&pids[0])).await;
+    let is_kept = |node: &Node| node.global().whereis(&"it".into()).as_ref() == Some(&pids[1]);
+    until("the winner has the name", || nodes.iter().all(is_kept)).await;
+    let arguments = ("it", &pids[0], &pids[1]);
+    let direct = nodes[0].call::<Pid>(nodes[1].name(), ("Elixir.Beamline.Resolver", "prefer_b"), arguments).await;
+    assert!(direct.is_err(), "a peer must not call the closure outside a conflict");
+}
+
+#[tokio::test]
+async fn both_nodes_log_a_conflict() {
+    let log = capture_log();
+    let (_, pids, _nodes) = conflict(Resolve::RandomExit, |_| {}).await;
+    let log = log();
+    let lines: Vec<_> = log.lines().filter(|line| line.contains("name conflict")).collect();
+    assert_eq!(lines.len(), 2, "{log}");
+    for line in lines {
+        assert!(line.contains("WARN") && line.contains("\"it\"") && line.contains("random_exit_name"), "{line}");
+        assert!(pids.iter().all(|pid| line.contains(&format!("{pid} on {}", pid.node().as_str()))), "{line}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -57,7 +57,7 @@ use std::time::Duration;
 use beamline_term::{Atom, Pid, Term, atom};
 
 pub use effect::{CallFailure, CallId, Completion, Effect, LockId, Method, RequestId};
-pub use resolve::{Resolution, resolve};
+pub use resolve::{Resolution, describe_conflict, resolve};
 
 use crate::NodeName;
 use call::Calls;

@@ -54,6 +54,13 @@ pub fn resolve(method: &Method, name: &Term, first: &Pid, second: &Pid) -> Optio
     })
 }
 
+/// Describes a conflict for the log. This is only public for `beamline-node`.
+#[doc(hidden)]
+pub fn describe_conflict(method: &Term, name: &Term, first: &Pid, second: &Pid) -> String {
+    let holder = |pid: &Pid| format!("{pid} on {}", pid.node().as_str());
+    format!("global: name conflict: {name} is held by {} and {}; {method} decides", holder(first), holder(second))
+}
+
 /// The state of comparing a peer's names with ours.
 #[derive(Debug)]
 pub(super) struct Resolver {
@@ -134,8 +141,14 @@ impl Global {
                 resolver.local_ops.push(Op::Insert(theirs));
                 continue;
             };
-            // The peer resolves the conflict if its node name sorts first.
-            if ours.pid != theirs.pid && self.config.node < *peer {
+            if ours.pid == theirs.pid {
+                continue;
+            }
+            // The node whose name sorts first resolves the conflict, with the method in its own table.
+            let is_deciding = self.config.node < *peer;
+            let method = if is_deciding { &ours.method } else { &theirs.method };
+            self.effects.push_back(Effect::Warn(describe_conflict(method, &theirs.name, &ours.pid, &theirs.pid)));
+            if is_deciding {
                 let ours = Entry { name: theirs.name.clone(), pid: ours.pid.clone(), method: ours.method.clone() };
                 self.run_method(&mut resolver, theirs, ours);
             }

@@ -6,20 +6,17 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_proto::NodeName;
-use beamline_term::{Pid, Term, atom, escape_controls};
-use tokio::time::{Instant, sleep, timeout};
+use beamline_term::{Pid, Term, escape_controls};
+use tokio::time::{Instant, sleep};
 use tracing::info;
 
+use super::rules::remote_age;
 use super::{Global, NameRegistry, RegisterError, Resolve};
-use crate::call::Call;
 use crate::functions::{Access, Module, Raise};
 
 const MODULE: &str = "Elixir.Beamline.Singleton";
 /// The pause after a failed registration.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
-/// How long the other holder's node gets to report its age. `global` is locked during that time.
-const AGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A guard that records a process as the holder of a singleton's name.
 pub(crate) struct Tenure {
@@ -93,7 +90,7 @@ impl Global {
 
 /// Stops the newer holder and returns the older one. A holder whose node does not reply counts as newer.
 async fn resolve(registry: &NameRegistry, name: &Term, theirs: Pid, ours: Pid) -> Pid {
-    let their_age = timeout(AGE_TIMEOUT, remote_age(registry, &theirs)).await.ok().flatten();
+    let their_age = remote_age(registry, &theirs, (MODULE, "age"), (&theirs,)).await;
     let (winner, loser) = if their_age > local_age(registry, &ours) { (theirs, ours) } else { (ours, theirs) };
     // Highlander stops its child in response to this reason. Any other process might trap and ignore it.
     let is_highlander = matches!(name.as_tuple(), Some([module, _]) if module.is_atom("Elixir.Highlander"));
@@ -106,14 +103,4 @@ async fn resolve(registry: &NameRegistry, name: &Term, theirs: Pid, ours: Pid) -
 /// Returns the milliseconds for which a local process has held its name.
 fn local_age(registry: &NameRegistry, pid: &Pid) -> Option<u64> {
     registry.elected.pin().get(pid).and_then(|since| since.elapsed().as_millis().try_into().ok())
-}
-
-/// Like [`local_age`], for a remote process. An Elixir process does not record this, so its node's uptime is used.
-async fn remote_age(registry: &NameRegistry, pid: &Pid) -> Option<u64> {
-    let (calls, node) = (registry.calls(), NodeName::from_atom(pid.node()).ok()?);
-    if let Ok(age) = Call::function(calls, &node, (MODULE, "age").into(), &(pid,)).await {
-        return age;
-    }
-    let uptime = Call::<(u64, u64)>::function(calls, &node, ("erlang", "statistics").into(), &(atom("wall_clock"),));
-    uptime.await.ok().map(|(total, _)| total)
 }

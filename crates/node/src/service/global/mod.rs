@@ -8,6 +8,7 @@ mod election;
 mod lock;
 mod peer_calls;
 mod registry;
+mod rules;
 mod server;
 #[cfg(test)]
 mod tests;
@@ -68,6 +69,9 @@ pub enum RegisterError {
 }
 
 /// The strategy for resolving a conflict, when two partitions merge and both have registered the same name.
+///
+/// Register a name with the same strategy on every node, because either holder's strategy can decide. To decide with a
+/// closure, use [`Global::resolver`]. Every conflict is logged as a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum Resolve {
@@ -81,18 +85,31 @@ pub enum Resolve {
     /// A function exported by the process's node decides. It receives the name and both pids, and returns the winning
     /// pid or `none`. The loser keeps running unless the function terminates it.
     Function(FunctionName),
+    /// The process that has held the name for longer wins, and the other is killed. Use it for a local process.
+    ///
+    /// Nodes compare durations, so their clocks need not agree. If the other node does not use this strategy, its uptime
+    /// counts as its holder's age. If it does not reply within 2 seconds, its holder loses.
+    KeepOldest,
 }
 
 impl Resolve {
-    fn method(&self) -> Method {
+    /// Returns the exported function that decides, unless this is one of OTP's methods.
+    fn function(&self) -> Option<FunctionName> {
         match self {
-            Resolve::RandomExit => Method::RandomExit,
+            Resolve::RandomExit | Resolve::RandomNotify | Resolve::NotifyAll => None,
+            Resolve::Function(function) => Some(function.clone()),
+            Resolve::KeepOldest => Some(rules::KEEP_OLDEST.into()),
+        }
+    }
+
+    fn method(&self) -> Method {
+        if let Some(FunctionName { module, function }) = self.function() {
+            return Method::Custom(ExportFun { module, function, arity: 3 }.into());
+        }
+        match self {
             Resolve::RandomNotify => Method::RandomNotify,
             Resolve::NotifyAll => Method::NotifyAll,
-            Resolve::Function(FunctionName { module, function }) => {
-                let fun = ExportFun { module: module.clone(), function: function.clone(), arity: 3 };
-                Method::Custom(fun.into())
-            }
+            _ => Method::RandomExit,
         }
     }
 }

@@ -9,7 +9,7 @@ use beamline_term::{Pid, Term};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::Resolve;
+use super::{Resolve, rules};
 use crate::call::Calls;
 use crate::connection::Connections;
 use crate::context::NodeContext;
@@ -59,7 +59,7 @@ pub(crate) enum Request {
 pub(crate) struct NameRegistry {
     calls: Arc<Calls>,
     inputs: mpsc::UnboundedSender<Input>,
-    pub(super) names: papaya::HashMap<Term, Pid>,
+    pub(super) names: papaya::HashMap<Term, Holder>,
     pub(super) changed: watch::Sender<()>,
     /// The name server process, once it has started.
     pub(super) server: OnceLock<Arc<ProcessState>>,
@@ -67,6 +67,12 @@ pub(crate) struct NameRegistry {
     resolvers: papaya::HashSet<FunctionName>,
     /// The local processes that hold the name of a singleton, and since when.
     pub(super) elected: papaya::HashMap<Pid, Instant>,
+}
+
+/// The process that has a name, and the time when this node learned of that.
+pub(super) struct Holder {
+    pub(super) pid: Pid,
+    pub(super) since: Instant,
 }
 
 struct CallWaker {
@@ -114,11 +120,11 @@ impl NameRegistry {
     }
 
     pub(crate) fn names(&self) -> Vec<(Term, Pid)> {
-        self.names.pin().iter().map(|(name, pid)| (name.clone(), pid.clone())).collect()
+        self.names.pin().iter().map(|(name, holder)| (name.clone(), holder.pid.clone())).collect()
     }
 
     pub(crate) fn whereis(&self, name: &Term) -> Option<Pid> {
-        self.names.pin().get(name).cloned()
+        self.names.pin().get(name).map(|holder| holder.pid.clone())
     }
 
     /// Returns whether this program has chosen the function to resolve conflicts.
@@ -127,9 +133,12 @@ impl NameRegistry {
     }
 
     /// Records a resolver that this program has chosen, and returns it as a method.
-    pub(super) fn add_resolver(&self, resolve: &Resolve) -> Method {
-        if let Resolve::Function(function) = resolve {
-            self.resolvers.pin().insert(function.clone());
+    pub(super) fn add_resolver(self: &Arc<Self>, resolve: &Resolve) -> Method {
+        if *resolve == Resolve::KeepOldest {
+            rules::export_keep_oldest(self);
+        }
+        if let Some(function) = resolve.function() {
+            self.resolvers.pin().insert(function);
         }
         resolve.method()
     }

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use super::super::restart::{StopNode, stop_node_on_exit};
 use super::peer_calls::{PeerCalls, failure};
-use super::registry::{Input, Inputs, Request};
+use super::registry::{Holder, Input, Inputs, Request};
 use super::{NameRegistry, audit};
 use crate::actor::Process;
 use crate::call::{Call, Calls};
@@ -247,7 +247,8 @@ impl NameServer {
                     is_changed = true;
                     let names = self.registry.names.pin();
                     match pid {
-                        Some(pid) => drop(names.insert(name, pid)),
+                        Some(pid) if names.get(&name).is_some_and(|holder| holder.pid == pid) => {}
+                        Some(pid) => drop(names.insert(name, Holder { pid, since: Instant::now() })),
                         None => drop(names.remove(&name)),
                     }
                 }
