@@ -25,12 +25,11 @@ impl ActualNames {
         }
         let mut known = mem::take(&mut self.0);
         for guess in mem::take(&mut answer.nodes) {
-            let peer = address_in(&guess).and_then(|address| by_address.get(&(guess.alive(), address)));
+            let address = address_in(&guess);
+            let peer = address.and_then(|address| by_address.get(&(guess.alive(), address)));
             let actual = peer.map(|peer| (*peer).clone()).or_else(|| known.remove(&guess).flatten());
             let actual = actual.filter(|actual| *actual != guess);
-            if let (Some(actual), Some(address)) = (&actual, address_in(&guess)) {
-                answer.addresses.insert(actual.clone(), address);
-            }
+            answer.addresses.extend(actual.clone().zip(address));
             answer.nodes.insert(actual.as_ref().unwrap_or(&guess).clone());
             self.0.insert(guess, actual);
         }

@@ -10,9 +10,9 @@ use beamline_term::{Pid, Term, escape_controls};
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use super::rules::remote_age;
+use super::rules::{remote_age, upgrade};
 use super::{Global, NameRegistry, RegisterError, Resolve};
-use crate::functions::{Access, Module, Raise};
+use crate::functions::{Access, Module};
 
 const MODULE: &str = "Elixir.Beamline.Singleton";
 /// The pause after a failed registration.
@@ -42,11 +42,10 @@ impl Global {
     pub(crate) fn election_modules(&self) -> [Module; 2] {
         // The node owns its functions, so strong references would form a cycle.
         let weak = Arc::downgrade(&self.registry);
-        let upgrade = move || weak.upgrade().ok_or_else(|| Raise::exit("shutdown"));
-        let registry = upgrade.clone();
-        let age = move |pid: Pid| ready(registry().map(|registry| local_age(&registry, &pid)));
+        let age = move |pid: Pid| ready(upgrade(&weak).map(|registry| local_age(&registry, &pid)));
+        let weak = Arc::downgrade(&self.registry);
         let resolver = move |name: Term, theirs: Pid, ours: Pid| {
-            let registry = upgrade();
+            let registry = upgrade(&weak);
             async move { Ok(resolve(&*registry?, &name, theirs, ours).await) }
         };
         [

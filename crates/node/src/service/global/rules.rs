@@ -121,6 +121,6 @@ fn kill_other(registry: &NameRegistry, winner: &Pid, [first, second]: [Pid; 2]) 
     }
 }
 
-fn upgrade(registry: &Weak<NameRegistry>) -> Result<Arc<NameRegistry>, Raise> {
+pub(super) fn upgrade(registry: &Weak<NameRegistry>) -> Result<Arc<NameRegistry>, Raise> {
     registry.upgrade().ok_or_else(|| Raise::exit("shutdown"))
 }
