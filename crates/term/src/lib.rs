@@ -124,6 +124,8 @@ mod free;
 mod identifier;
 mod inline;
 pub mod inspect;
+#[doc(hidden)]
+pub mod internal;
 mod list;
 mod macros;
 mod map;

@@ -38,6 +38,8 @@ pub struct Decoder<'a> {
     pub(crate) tail_check: TailCheck,
     /// Whether serde expects an atom here. Only then do atoms such as `nil` and `true` deserialize as strings.
     pub(crate) expects_atom: bool,
+    /// Whether serde is reading a field that is declared as a charlist.
+    pub(crate) expects_charlist: bool,
 }
 
 /// The strategy that `deserialize_any` uses to detect improper lists.
@@ -82,6 +84,7 @@ impl<'a> Decoder<'a> {
             shared: None,
             tail_check: TailCheck::ShortLists,
             expects_atom: false,
+            expects_charlist: false,
         }
     }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::de::{self, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 
 use super::passthrough::is_native_format;
+use super::result::FAILURE_TAGS;
 use crate::codec::Decoder;
 use crate::{Atom, Term};
 
@@ -53,6 +54,12 @@ impl<'de> Visitor<'de> for AnyVisitor {
     }
 
     fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Term, E> {
+        if let Some(tag) = FAILURE_TAGS.iter().find(|tag| tag.as_bytes() == bytes)
+            && is_native_format::<E>()
+        {
+            // This is the key of a buffered failure's tag. No real key is a tuple, because buffering makes it a list.
+            return Ok(Term::tuple([Term::atom(tag)]));
+        }
         // These bytes are an encoded term. Binary formats store terms this way, as do we when serde has no matching
         // type.
         let bytes = Bytes::copy_from_slice(bytes);
@@ -94,6 +101,13 @@ impl<'de> Visitor<'de> for AnyVisitor {
         let mut all = Vec::new();
         while let Some(pair) = pairs.next_entry::<Term, Term>()? {
             all.push(pair);
+        }
+        if let [(Term::Tuple(key), _)] = &all[..]
+            && let [tag] = &key[..]
+            && FAILURE_TAGS.iter().any(|name| tag.is_atom(name))
+            && is_native_format::<A::Error>()
+        {
+            return Ok(tag.clone());
         }
         Ok(Term::map(all))
     }

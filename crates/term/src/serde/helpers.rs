@@ -124,6 +124,6 @@ helper! {
     charlist: CHARLIST,
     /// Serializes a string as a charlist.
     |value: T| value,
-    /// Deserializes a string from a charlist.
-    |deserializer| T::deserialize(deserializer)
+    /// Deserializes a string from a charlist, even one with control characters.
+    |deserializer| deserializer.deserialize_newtype_struct(marker::CHARLIST, NewtypeVisitor(PhantomData))
 }

@@ -28,8 +28,9 @@
 //! | `char` | integer (`?a`) | a binary of one character |
 //! | `f32`, `f64` (infinity and NaN are errors) | float | integer |
 //! | `bool` | `true`, `false` | |
-//! | `String`, `&str` | binary | atom, charlist (not into `&str`); `nil`, `undefined`, `true` and `false` only as map keys |
-//! | `Option` | `nil` for `None`, otherwise the inner value | `undefined` |
+//! | `String`, `&str` | binary | atom, printable charlist (not into `&str`); `nil`, `undefined`, `true` and `false` only as map keys |
+//! | `Option` | `nil` for `None`, `:ok` for `Some(())`, otherwise the inner value | `undefined` |
+//! | `Some(None)`, and `Some` of anything else that is written as `nil` or `undefined` | that atom, which is **read back as `None`**; use an enum instead | |
 //! | `()`, unit structs | `nil` | `undefined`, `:ok`, `[]`, `{}` |
 //! | `Vec<T>` and other sequences, including `Vec<u8>` | list | tuple |
 //! | tuples, arrays, tuple structs | tuple | list of the same length |
@@ -60,6 +61,28 @@
 //! | [`bigint`](mod@bigint) | [`BigInt`](crate::BigInt) | integer |
 //!
 //! [`Options::undefined`] writes every `None` as `undefined`.
+//!
+//! # Failures
+//!
+//! A tuple that starts with `:error`, `:badrpc` or `:EXIT` is never read as ordinary data. It only fits a type that keeps
+//! its tag: a `Result`, an enum with that variant, a [`Term`], or a tuple or struct that starts with an
+//! [`Atom`](crate::Atom), a `Term` or an enum. For any other type, the error shows the tuple.
+//!
+//! ```
+//! # use beamline::term::serde::from_term;
+//! use beamline::term::{Atom, term};
+//!
+//! let error = from_term::<Vec<String>>(&term!({:error, :timeout})).unwrap_err();
+//! assert_eq!(error.to_string(), "expected a sequence, found the tuple {:error, :timeout} at byte 1");
+//! assert!(from_term::<Result<Vec<String>, Atom>>(&term!({:error, :timeout}))?.is_err());
+//! # Ok::<(), beamline::term::serde::Error>(())
+//! ```
+//!
+//! - The same applies to `{:ok, value}` for sequences and structs.
+//! - A call whose whole reply is `:error` does not fit a `String`.
+//! - In a list whose first or second pair has another atom as its key, `error` is an ordinary key.
+//! - A list of numbers that are all printable characters, such as `[104, 105]`, is the same term as a charlist, so it
+//!   fits a `String`. The [`charlist`](mod@charlist) helper also accepts control characters.
 //!
 //! # Enums
 //!
@@ -217,6 +240,8 @@
 //! - Tuples in a `Term` become lists. All other terms are preserved, and fields with a Rust tuple type still work.
 //! - serde cannot read a variant with values (`{:circle, 2.5}`), a `Result`, an `i128`, or a `char` from an integer.
 //!   Use the helpers and `Term`, or use `$rest` instead of `flatten`.
+//! - A [failure](#failures) is only recognised if it is the whole input, and it then also fits a `Vec<Atom>` or
+//!   `Vec<Term>`.
 //! - `keyword` and `proplist` only read lists of pairs, and the module of a type named `%MyApp.User` is not checked.
 //! - The tag is written as a binary, except with `#[serde(tag = "__struct__")]`. An atom is also accepted.
 //! - A struct with a `flatten` field is serialized as a map: its keys are binaries, and it has no `__struct__` even if
@@ -263,7 +288,7 @@ mod error;
 mod helpers;
 mod marker;
 mod module;
-mod passthrough;
+pub(crate) mod passthrough;
 mod readable;
 mod result;
 mod ser;
@@ -277,6 +302,7 @@ use ::bytes::Bytes;
 use serde::de::{Deserialize, DeserializeOwned};
 use serde::ser::Serialize;
 
+use self::de::Place;
 use crate::Term;
 use crate::codec::{Decoder, Rope, TailCheck, tag};
 
@@ -378,8 +404,20 @@ pub fn from_bytes<'de, T: Deserialize<'de>>(bytes: &'de Bytes) -> Result<T, Erro
 /// # Errors
 /// Fails in the same cases as [`from_bytes`], except that trailing bytes are allowed.
 pub fn read<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, Error> {
+    read_at(decoder, Place::Outermost)
+}
+
+/// Works like [`read`], for the reply to a call. A bare `:error` is then a failure, and not the string `"error"`.
+pub(crate) fn read_reply<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, Error> {
+    read_at(decoder, Place::Reply)
+}
+
+#[inline]
+fn read_at<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>, place: Place) -> Result<T, Error> {
     let start = decoder.position();
-    T::deserialize(de::Deserializer::new(decoder)).or_else(|error| retry_with_full_scan(decoder, start, error))
+    T::deserialize(de::Deserializer::at(decoder, place))
+        .or_else(|error| retry_with_full_scan(decoder, start, place, error))
+        .map_err(|error| de::explain(decoder, start, error).at_offset(start))
 }
 
 /// Retries with a full scan if the first attempt mistook an improper list for a proper one.
@@ -387,14 +425,15 @@ pub fn read<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, E
 fn retry_with_full_scan<'de, T: Deserialize<'de>>(
     decoder: &mut Decoder<'de>,
     start: usize,
+    place: Place,
     error: Error,
 ) -> Result<T, Error> {
     if decoder.tail_check != TailCheck::Missed {
-        return Err(error.at_offset(start));
+        return Err(error);
     }
     decoder.tail_check = TailCheck::AllLists;
     decoder.seek(start);
-    T::deserialize(de::Deserializer::new(decoder)).map_err(|error| error.at_offset(start))
+    T::deserialize(de::Deserializer::at(decoder, place))
 }
 
 /// Converts a [`Term`] to a value.

@@ -38,7 +38,7 @@ thread_local! {
 }
 
 /// Returns `true` if `E` is our error type, which means that the format is the external term format.
-pub(super) fn is_native_format<E>() -> bool {
+pub fn is_native_format<E>() -> bool {
     std::any::type_name::<E>() == std::any::type_name::<Error>()
 }
 
@@ -405,6 +405,12 @@ impl<'de> Visitor<'de> for AtomVisitor {
 
     fn visit_none<E: de::Error>(self) -> Result<Atom, E> {
         Ok(Atom::from_static("undefined"))
+    }
+
+    /// Accepts the tag of a failure that serde has buffered.
+    fn visit_map<A: de::MapAccess<'de>>(self, variant: A) -> Result<Atom, A::Error> {
+        let term = AnyVisitor.visit_map(variant)?;
+        term.as_atom().cloned().ok_or_else(|| de::Error::invalid_type(Unexpected::Map, &self))
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Atom, D::Error> {

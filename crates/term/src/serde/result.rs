@@ -1,6 +1,9 @@
 //! Maps `Result` to `{:ok, value}` and `{:error, reason}`. In serde, `Result` can only be recognised by its name and
 //! its variant names.
 
+/// The atoms that mark a tuple as a failure.
+pub(super) const FAILURE_TAGS: [&str; 3] = ["error", "badrpc", "EXIT"];
+
 /// Returns the atom for a variant: `ok` or `error` for an enum named `Result`, otherwise the variant's name.
 #[inline]
 pub(super) fn atom(name: &str, variant: &'static str) -> &'static str {

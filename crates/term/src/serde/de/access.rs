@@ -6,10 +6,10 @@ use std::borrow::Cow;
 
 use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 
-use super::Deserializer;
 use super::mismatch::type_mismatch;
 use super::rest::RestDeserializer;
 use super::text::{atom_text, is_text, with_atoms};
+use super::{Deserializer, Place};
 use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, ErrorKind, Segment};
 use crate::serde::marker::REST;
@@ -41,16 +41,26 @@ pub(super) fn check_exhausted(remaining: usize) -> Result<(), Error> {
     }
 }
 
+/// The kind of term whose elements are visited.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Elements {
+    List,
+    KeywordList,
+    Tuple,
+    /// A tuple whose first element must stay an atom.
+    TaggedTuple,
+}
+
 /// Visits the elements of a list or tuple whose header has been read.
 pub(super) fn visit_sequence<'de, V: Visitor<'de>>(
     decoder: &mut Decoder<'de>,
     count: usize,
-    is_list: bool,
+    kind: Elements,
     visitor: V,
 ) -> Result<V::Value, Error> {
     nested(decoder, |decoder| {
         let outer = decoder.pending_elements();
-        let mut elements = ElementAccess { decoder, count, remaining: count, outer, is_list };
+        let mut elements = ElementAccess { decoder, count, remaining: count, outer, kind };
         let value = visitor.visit_seq(&mut elements)?;
         check_exhausted(elements.remaining)?;
         Ok(value)
@@ -63,7 +73,7 @@ struct ElementAccess<'d, 'de> {
     remaining: usize,
     /// The number of elements that the enclosing containers still expect.
     outer: usize,
-    is_list: bool,
+    kind: Elements,
 }
 
 impl<'de> de::SeqAccess<'de> for ElementAccess<'_, 'de> {
@@ -78,11 +88,19 @@ impl<'de> de::SeqAccess<'de> for ElementAccess<'_, 'de> {
         charge::<T::Value>(self.decoder)?;
         self.decoder.set_pending_elements(self.outer, self.remaining);
         let start = self.decoder.position();
-        match seed.deserialize(Deserializer::new(self.decoder)) {
+        let index = self.count - self.remaining - 1;
+        let place = match self.kind {
+            Elements::KeywordList => Place::KeywordPair,
+            Elements::TaggedTuple if index == 0 => Place::Tag,
+            _ => Place::Inner,
+        };
+        match seed.deserialize(Deserializer::at(self.decoder, place)) {
             Ok(value) => Ok(Some(value)),
             Err(error) => {
-                let index = self.count - self.remaining - 1;
-                let segment = if self.is_list { Segment::Index(index) } else { Segment::Element(index) };
+                let segment = match self.kind {
+                    Elements::List | Elements::KeywordList => Segment::Index(index),
+                    Elements::Tuple | Elements::TaggedTuple => Segment::Element(index),
+                };
                 Err(error.at_offset(start).with_segment(segment))
             }
         }

@@ -2,10 +2,11 @@
 
 use serde::de::{self, Visitor};
 
-use super::access::{EntryAccess, FieldAccess, visit_sequence};
+use super::access::{Elements, EntryAccess, FieldAccess, visit_sequence};
+use super::failure::{self, Tag};
 use super::keyword::KeywordDeserializer;
 use super::mismatch::{Expecting, type_mismatch};
-use super::{Deserializer, byte_list};
+use super::{Deserializer, Place, byte_list};
 use crate::codec::{Decoder, TailCheck, tag};
 use crate::serde::error::Error;
 use crate::serde::module::StructModule;
@@ -17,7 +18,9 @@ impl<'de> Deserializer<'_, 'de> {
             tag::STRING => byte_list::visit(self.decoder, visitor),
             tag::NIL | tag::LIST => {
                 let count = self.decoder.list_header()?;
-                let value = visit_sequence(self.decoder, count, true, visitor)?;
+                let is_keyword_list = count > 0 && failure::starts_keyword_list(self.decoder, count);
+                let kind = if is_keyword_list { Elements::KeywordList } else { Elements::List };
+                let value = visit_sequence(self.decoder, count, kind, visitor)?;
                 if count > 0 {
                     end_of_list(self.decoder)?;
                 }
@@ -25,9 +28,18 @@ impl<'de> Deserializer<'_, 'de> {
             }
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => {
                 let arity = self.decoder.tuple_header()?;
-                visit_sequence(self.decoder, arity, false, visitor)
+                visit_sequence(self.decoder, arity, Elements::Tuple, visitor)
             }
             _ => Err(self.type_mismatch(Expecting(&visitor))),
+        }
+    }
+
+    /// Visits a list or tuple as a Rust tuple.
+    #[inline]
+    pub(super) fn tuple<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match failure::peek_tag(self.decoder) {
+            Some(Tag::Failure) if self.place != Place::KeywordPair => self.tagged_tuple(visitor),
+            _ => self.sequence(visitor),
         }
     }
 
@@ -51,7 +63,11 @@ impl<'de> Deserializer<'_, 'de> {
                 FieldAccess::visit(self.decoder, count, StructModule::from_type_name(name), fields, visitor)
             }
             tag::LIST | tag::NIL => KeywordDeserializer::new(self.decoder, false).fields(fields, visitor),
-            tag::SMALL_TUPLE | tag::LARGE_TUPLE => self.sequence(visitor),
+            tag::SMALL_TUPLE | tag::LARGE_TUPLE => match failure::peek_tag(self.decoder) {
+                Some(Tag::Other) | None => self.sequence(visitor),
+                Some(_) if StructModule::from_type_name(name).is_none() => self.tagged_tuple(visitor),
+                Some(_) => Err(self.type_mismatch(Expecting(&visitor))),
+            },
             _ => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }

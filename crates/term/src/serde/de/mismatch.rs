@@ -25,7 +25,7 @@ pub(super) fn type_mismatch(decoder: &Decoder<'_>, expected: impl std::fmt::Disp
 }
 
 /// Describes the next term for an error message.
-fn found(ahead: &mut Decoder<'_>) -> String {
+pub(super) fn found(ahead: &mut Decoder<'_>) -> String {
     let offset = ahead.position();
     let is_short = ahead.skip().is_ok_and(|bytes| bytes.len() <= MAX_DESCRIBED_BYTES);
     if is_short && let Ok(term) = ahead.fork_at(offset).term() {

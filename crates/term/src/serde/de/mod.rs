@@ -3,6 +3,7 @@
 mod access;
 mod byte_list;
 mod container;
+mod failure;
 mod integer;
 mod keyword;
 mod mismatch;
@@ -19,24 +20,47 @@ use super::{marker, passthrough};
 use crate::Term;
 use crate::codec::{Decoder, tag};
 
+pub(super) use failure::explain;
+
 use access::FieldAccess;
 use container::{UnitVisitor, is_improper};
+use failure::Tag;
 use integer::small_integer;
 use keyword::KeywordDeserializer;
 use mismatch::{Expecting, type_mismatch};
 use opaque::opaque;
-use text::{atom_text, consume_atom_if, is_nil, is_text, with_atoms};
+use text::{atom_text, consume_atom_if, is_nil, is_text, with_atoms, with_charlists};
 use variant::{StructVariant, Variant};
 
 /// A deserializer for the next term in a decoder.
 pub(super) struct Deserializer<'d, 'de> {
     decoder: &'d mut Decoder<'de>,
+    place: Place,
+}
+
+/// The position of a term, where that changes which conversions apply.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Place {
+    /// The whole input.
+    Outermost,
+    /// The whole reply to a call.
+    Reply,
+    Inner,
+    /// An element of a keyword list.
+    KeywordPair,
+    /// The atom that marks a tuple as a result.
+    Tag,
 }
 
 impl<'d, 'de> Deserializer<'d, 'de> {
     #[inline]
     pub(super) fn new(decoder: &'d mut Decoder<'de>) -> Deserializer<'d, 'de> {
-        Deserializer { decoder }
+        Deserializer::at(decoder, Place::Inner)
+    }
+
+    #[inline]
+    pub(super) fn at(decoder: &'d mut Decoder<'de>, place: Place) -> Deserializer<'d, 'de> {
+        Deserializer { decoder, place }
     }
 
     /// Handles the non-recursive marker newtypes. A separate function keeps its locals out of recursive stack frames.
@@ -54,6 +78,7 @@ impl<'d, 'de> Deserializer<'d, 'de> {
                 passthrough::read(Term::Binary(self.decoder.binary()?), visitor)
             }
             marker::BYTES => de::Deserializer::deserialize_bytes(self, visitor),
+            marker::CHARLIST => with_charlists(self, |inner| visitor.visit_newtype_struct(inner)),
             marker::ANY_ATOM => with_atoms(self.decoder, |inner| visitor.visit_newtype_struct(inner)),
             _ => visitor.visit_newtype_struct(self),
         }
@@ -93,6 +118,9 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                     "false" => visitor.visit_bool(false),
                     "nil" => visitor.visit_unit(),
                     "undefined" => visitor.visit_none(),
+                    text if self.place == Place::Tag && failure::is_buffer::<V::Value>() => {
+                        failure::visit_buffered_tag(text, visitor)
+                    }
                     text => visitor.visit_str(text),
                 }
             }
@@ -105,6 +133,11 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             }
             tag::MAP => self.map(visitor),
             tag::LIST if is_improper(self.decoder)? => opaque(self.decoder, visitor),
+            tag::SMALL_TUPLE | tag::LARGE_TUPLE
+                if matches!(self.place, Place::Outermost | Place::Reply) && failure::is_buffer::<V::Value>() =>
+            {
+                self.tuple(visitor)
+            }
             tag::SMALL_TUPLE | tag::LARGE_TUPLE | tag::STRING | tag::NIL | tag::LIST => self.sequence(visitor),
             tag::SMALL_BIG | tag::LARGE_BIG => {
                 let start = self.decoder.position();
@@ -265,11 +298,14 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        self.sequence(visitor)
+        match failure::peek_tag(self.decoder) {
+            Some(Tag::Ok | Tag::Failure) => Err(self.type_mismatch(Expecting(&visitor))),
+            _ => self.sequence(visitor),
+        }
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.sequence(visitor)
+        self.tuple(visitor)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -278,7 +314,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         _: usize,
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.sequence(visitor)
+        self.tuple(visitor)
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -304,12 +340,8 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         match self.decoder.peek_tag()? {
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => {
                 let start = self.decoder.position();
-                let remaining = match self.decoder.tuple_header()?.checked_sub(1) {
-                    Some(remaining) if is_text(self.decoder.peek_tag()?) => remaining,
-                    _ => return Err(type_mismatch(&self.decoder.fork_at(start), "an atom or a tagged tuple")),
-                };
-                let variant_name = variant::read_name(self.decoder, name, variants)?;
-                access::nested(self.decoder, |decoder| visitor.visit_enum(Variant { decoder, variant_name, remaining }))
+                variant::visit_tuple(self.decoder, name, variants, visitor)
+                    .map_err(|error| variant::show_failure(&mut self.decoder.fork_at(start), name, variants, error))
             }
             tag::MAP => {
                 let variant = variant::find_struct_variant(self.decoder, variants)?;

@@ -26,7 +26,7 @@ impl<'de> Deserializer<'_, 'de> {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
                 let start = self.decoder.position();
                 match atom_text(self.decoder)? {
-                    text if is_nil_or_boolean(&text) && !self.decoder.expects_atom => {
+                    text if (is_nil_or_boolean(&text) || self.is_failure_atom(&text)) && !self.decoder.expects_atom => {
                         Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor)))
                     }
                     // Never visit an atom as borrowed, so that it can be distinguished from a binary after buffering.
@@ -34,10 +34,15 @@ impl<'de> Deserializer<'_, 'de> {
                     Cow::Owned(text) => visitor.visit_string(text),
                 }
             }
-            tag::STRING | tag::LIST | tag::NIL => match charlist(self.decoder)? {
-                Some(text) => visitor.visit_string(text),
-                None => Err(self.type_mismatch(Expecting(&visitor))),
-            },
+            tag::STRING | tag::LIST | tag::NIL => {
+                let start = self.decoder.position();
+                match charlist(self.decoder)? {
+                    Some(text) if self.decoder.expects_charlist || text.chars().all(is_printable) => {
+                        visitor.visit_string(text)
+                    }
+                    _ => Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor))),
+                }
+            }
             _ => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }
@@ -96,6 +101,19 @@ fn charlist(decoder: &mut Decoder<'_>) -> Result<Option<String>, DecodeError> {
         decoder.u8()?;
     }
     Ok(Some(text))
+}
+
+/// Returns whether Erlang counts a character as printable. A list with any other is more likely a list of numbers.
+fn is_printable(character: char) -> bool {
+    !character.is_control() || matches!(character, '\u{8}'..='\r' | '\u{1b}')
+}
+
+/// Calls `read` where a charlist is expected. There, a charlist can contain any character.
+pub(super) fn with_charlists<'de, T>(input: Deserializer<'_, 'de>, read: impl FnOnce(Deserializer<'_, 'de>) -> T) -> T {
+    let outer = std::mem::replace(&mut input.decoder.expects_charlist, true);
+    let value = read(Deserializer::at(input.decoder, input.place));
+    input.decoder.expects_charlist = outer;
+    value
 }
 
 /// Returns `true` for atoms that represent a value instead of a name. A missing string must not become `"nil"`.

@@ -6,10 +6,11 @@ use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
 use super::Deserializer;
-use super::access::{charge, check_exhausted, nested, read_text, visit_sequence};
+use super::access::{Elements, charge, check_exhausted, nested, read_text, visit_sequence};
 use super::container::UnitVisitor;
+use super::failure::{self, Tag};
 use super::mismatch::type_mismatch;
-use super::text::atom_text;
+use super::text::{atom_text, is_text};
 use crate::Term;
 use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, Segment};
@@ -40,6 +41,45 @@ pub(super) fn read_name<'de>(
         return Err(type_mismatch(&decoder.fork_at(start), ":ok or :error"));
     }
     Ok(VariantName { text, result })
+}
+
+/// Visits a tagged tuple as an enum.
+#[inline]
+pub(super) fn visit_tuple<'de, V: Visitor<'de>>(
+    decoder: &mut Decoder<'de>,
+    name: &'static str,
+    variants: &'static [&'static str],
+    visitor: V,
+) -> Result<V::Value, Error> {
+    let start = decoder.position();
+    let remaining = match decoder.tuple_header()?.checked_sub(1) {
+        Some(remaining) if is_text(decoder.peek_tag()?) => remaining,
+        _ => return Err(type_mismatch(&decoder.fork_at(start), "an atom or a tagged tuple")),
+    };
+    let variant_name = read_name(decoder, name, variants)?;
+    nested(decoder, |decoder| visitor.visit_enum(Variant { decoder, variant_name, remaining }))
+}
+
+/// Replaces the error if `input` is a failure that the enum has no variant for. serde would only show its tag.
+#[cold]
+pub(super) fn show_failure(
+    input: &mut Decoder<'_>,
+    name: &'static str,
+    variants: &'static [&'static str],
+    error: Error,
+) -> Error {
+    if failure::peek_tag(input) != Some(Tag::Failure) {
+        return error;
+    }
+    let mut ahead = input.fork_at(input.position());
+    let Ok(text) = ahead.tuple_header().and_then(|_| atom_text(&mut ahead)) else { return error };
+    if variants.contains(&&*text) || result::variant(name, variants, &text).is_some() {
+        error
+    } else if result::is_std_result(name, variants) {
+        type_mismatch(input, ":ok or :error")
+    } else {
+        type_mismatch(input, format_args!("a variant of {name}"))
+    }
 }
 
 fn variant_for_module(module: &str, variants: &'static [&'static str]) -> Option<&'static str> {
@@ -125,7 +165,7 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.read(|decoder, remaining| visit_sequence(decoder, remaining, false, visitor))
+        self.read(|decoder, remaining| visit_sequence(decoder, remaining, Elements::Tuple, visitor))
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
@@ -179,7 +219,7 @@ impl<'de> de::Deserializer<'de> for ResultValues<'_, 'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visit_sequence(self.decoder, self.remaining, false, visitor)
+        visit_sequence(self.decoder, self.remaining, Elements::Tuple, visitor)
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {

@@ -23,6 +23,8 @@ use map::MapSerializer;
 pub(super) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
     style: Style,
+    /// Whether the value is directly inside `Some`. There, `()` is written as `:ok`, because `nil` would be read back as `None`.
+    is_in_some: bool,
 }
 
 /// The settings for values that have more than one representation.
@@ -55,7 +57,7 @@ impl Style {
 
 impl<'a> Serializer<'a> {
     pub(super) fn new(out: &'a mut Vec<u8>, style: Style) -> Serializer<'a> {
-        Serializer { out, style }
+        Serializer { out, style, is_in_some: false }
     }
 
     fn charlist(self, text: &str) -> Result<(), Error> {
@@ -205,11 +207,11 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
-        value.serialize(self)
+        value.serialize(Serializer { is_in_some: true, ..self })
     }
 
     fn serialize_unit(self) -> Result<(), Error> {
-        encode::atom_str(self.out, "nil");
+        encode::atom_str(self.out, if self.is_in_some { "ok" } else { "nil" });
         Ok(())
     }
 
@@ -234,7 +236,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
         }
         match name {
             marker::TERM => passthrough::write(self.out, |out| {
-                value.serialize(Serializer { out, style: self.style.with_strings(StringStyle::Raw) })
+                value.serialize(Serializer::new(out, self.style.with_strings(StringStyle::Raw)))
             }),
             marker::ATOM => value.serialize(Serializer { style: self.style.with_strings(StringStyle::Atom), ..self }),
             marker::CHARLIST => {
@@ -253,7 +255,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
         variant: &'static str,
         value: &T,
     ) -> Result<(), Error> {
-        let Serializer { out, style } = self;
+        let Serializer { out, style, .. } = self;
         let rust_name = variant;
         let variant = result::atom(name, rust_name);
         let written = if StructModule::from_variant_name(variant).is_some() {

@@ -134,6 +134,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         let finding = match name {
             marker::TERM | marker::ATOM => Finding::Leaf(Shape::from_type_name::<V::Value>()),
             marker::KEYWORD | marker::PROPLIST => Finding::Leaf(Shape::List(Shape::Any.into())),
+            marker::CHARLIST => return visitor.visit_newtype_struct(self),
             _ if name.starts_with(marker::PREFIX) => Finding::Leaf(Shape::Any),
             _ => Finding::Newtype,
         };

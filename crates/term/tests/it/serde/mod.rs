@@ -34,6 +34,7 @@ mod common {
 mod buffered;
 mod elixir;
 mod errors;
+mod failures;
 mod hostile;
 mod interop;
 mod model;

@@ -1,0 +1,15 @@
+//! Items for Beamline's other crates. They are not part of the API, and can change in any release.
+
+use ::serde::Deserialize;
+
+use crate::codec::Decoder;
+use crate::serde::Error;
+pub use crate::serde::passthrough::is_native_format;
+
+/// Deserializes the reply to a call.
+///
+/// # Errors
+/// Fails like [`read`](crate::serde::read), and if a bare `:error` would become a string.
+pub fn read_reply<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, Error> {
+    crate::serde::read_reply(decoder)
+}
