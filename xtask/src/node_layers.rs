@@ -4,9 +4,9 @@
 
 /// The modules from the lowest up. Each may use those before it.
 const LAYERS: [&[&str]; 6] = [
-    &["error_chain", "reason", "destination", "function_name", "request", "erpc", "ids", "trace"],
+    &["error_chain", "reason", "destination", "function_name", "request", "rejection", "erpc", "ids", "trace"],
     &["auto_connect", "visibility", "stopped", "events"],
-    &["resolver", "dns", "host_resolver", "transport", "epmd", "environment", "tool_name"],
+    &["resolver", "dns", "host_resolver", "transport", "epmd", "erlang_text", "environment", "tool_name"],
     &["cause", "tls", "error", "config", "metrics", "context"],
     &["connection", "probe", "process", "functions", "call", "actor"],
     &["typed", "service", "builtin", "node", "supervisor", "internal"],

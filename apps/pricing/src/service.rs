@@ -6,7 +6,7 @@ use std::time::Instant;
 use beamline::node::Down;
 use beamline::prelude::*;
 use beamline::term::Reference;
-use beamline::typed::{FunctionRequest, Protocol, Reply, Request};
+use beamline::typed::{FunctionRequest, Handler, Protocol, Reply, Request, dispatch};
 use serde::{Deserialize, Serialize};
 
 #[derive(Request)]
@@ -68,18 +68,38 @@ impl GenServer for Baskets {
     type Info = Down;
 
     async fn call(&mut self, request: Basket, caller: Caller<Reply>, me: &mut Process) -> Answer<Reply> {
-        match request {
-            Basket::Count(count) => count.reply(Ok(self.0.len())),
-            Basket::Add(add) => add.reply(price(&add.0).and_then(|price| {
-                let (_, total) = self.0.entry(caller.pid().clone()).or_insert_with(|| (me.monitor(caller.pid()), 0));
-                *total = total.checked_add(price).ok_or(atom("too_many"))?;
-                Ok(*total)
-            })),
-        }
+        dispatch(self, request, caller, me).await
     }
 
     async fn info(&mut self, down: Down, _: &mut Process) -> Next {
         self.0.retain(|_, (monitor, _)| *monitor != down.reference);
         Next::Wait
+    }
+}
+
+impl Handler<Add> for Baskets {
+    async fn handle(
+        &mut self,
+        add: Add,
+        caller: Caller<Result<u64, Atom>>,
+        me: &mut Process,
+    ) -> Answer<Result<u64, Atom>> {
+        let total = price(&add.0).and_then(|price| {
+            let (_, total) = self.0.entry(caller.pid().clone()).or_insert_with(|| (me.monitor(caller.pid()), 0));
+            *total = total.checked_add(price).ok_or(atom("too_many"))?;
+            Ok(*total)
+        });
+        total.into()
+    }
+}
+
+impl Handler<Count> for Baskets {
+    async fn handle(
+        &mut self,
+        _: Count,
+        _: Caller<Result<usize, Atom>>,
+        _: &mut Process,
+    ) -> Answer<Result<usize, Atom>> {
+        Ok(self.0.len()).into()
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! ```
 //! use beamline::prelude::*;
-//! use beamline::typed::{Protocol, Reply, Request};
+//! use beamline::typed::{Handler, Protocol, Reply, Request, dispatch};
 //!
 //! #[derive(Request)]
 //! #[request(reply = bool)]
@@ -29,11 +29,20 @@
 //!     type Cast = ();
 //!     type Info = ();
 //!
-//!     async fn call(&mut self, request: Stock, _: Caller<Reply>, _: &mut Process) -> Answer<Reply> {
-//!         match request {
-//!             Stock::Has(has) => has.reply(self.0.contains(&has.0)),
-//!             Stock::Count(count) => count.reply(self.0.len()),
-//!         }
+//!     async fn call(&mut self, request: Stock, caller: Caller<Reply>, me: &mut Process) -> Answer<Reply> {
+//!         dispatch(self, request, caller, me).await
+//!     }
+//! }
+//!
+//! impl Handler<Has> for Shelf {
+//!     async fn handle(&mut self, Has(fruit): Has, _: Caller<bool>, _: &mut Process) -> Answer<bool> {
+//!         self.0.contains(&fruit).into()
+//!     }
+//! }
+//!
+//! impl Handler<Count> for Shelf {
+//!     async fn handle(&mut self, _: Count, _: Caller<usize>, _: &mut Process) -> Answer<usize> {
+//!         self.0.len().into()
 //!     }
 //! }
 //!
@@ -49,4 +58,4 @@
 //! ```
 
 pub use beamline_derive::{Protocol, Request};
-pub use beamline_node::typed::{Accepts, Client, FunctionRequest, Reply, Request};
+pub use beamline_node::typed::{Accepts, Client, FunctionRequest, Handler, Reply, Request, dispatch};

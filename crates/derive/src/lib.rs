@@ -25,6 +25,9 @@ use syn::{DeriveInput, Error, Result};
 ///
 /// A struct that is sent as a map accepts `#[serde(..)]` attributes. For example, `#[serde(rename = "%Shop.Order")]`
 /// makes the map an Elixir struct.
+///
+/// In JSON and other human-readable formats, a request has no tag: it looks like any struct with serde's own derives.
+/// The tagged form, `{"take": {..}}`, is also accepted. A protocol keeps the tag, and so do binary formats.
 #[proc_macro_derive(Request, attributes(request, serde))]
 pub fn derive_request(input: TokenStream) -> TokenStream {
     derive(input, request::expand)

@@ -19,16 +19,32 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
 
             fn request<'de, __D: __serde::Deserializer<'de>>(tag: &str, input: __D) -> __Result<Self, __D::Error> {
                 #(if tag == <#requests as __support::Tagged>::TAG {
-                    return __serde::Deserialize::deserialize(input).map(Self::#variants);
+                    return __support::Tagged::deserialize_tagged(input).map(Self::#variants);
                 })*
                 __Result::Err(__serde::de::Error::unknown_variant(tag, Self::TAGS))
+            }
+        }
+
+        impl<__Server> __support::Dispatch<__Server> for #name
+        where
+            #(__Server: __support::Serves<#requests>,)*
+        {
+            fn dispatch<'a>(
+                self,
+                server: &'a mut __Server,
+                caller: ::beamline::node::Caller<::beamline::typed::Reply>,
+                me: &'a mut ::beamline::node::Process,
+            ) -> __support::PendingAnswer<'a> {
+                match self {
+                    #(Self::#variants(request) => __support::Serves::serve(server, request, caller, me),)*
+                }
             }
         }
 
         impl __serde::Serialize for #name {
             fn serialize<__S: __serde::Serializer>(&self, output: __S) -> __Result<__S::Ok, __S::Error> {
                 match *self {
-                    #(Self::#variants(ref request) => __serde::Serialize::serialize(request, output),)*
+                    #(Self::#variants(ref request) => __support::Tagged::serialize_tagged(request, output),)*
                 }
             }
         }

@@ -69,19 +69,8 @@ impl Values {
     }
 
     /// Puts all fields in one map.
-    fn map(input: &DeriveInput, fields: &Fields) -> Values {
-        let (request, remote) = (&input.ident, input.ident.to_string());
-        let attributes = input.attrs.iter().filter(is_serde);
-        let fields = fields.iter().map(|field| {
-            let (attributes, name, ty) = (field.attrs.iter().filter(is_serde), &field.ident, &field.ty);
-            quote!(#(#attributes)* #name: #ty)
-        });
+    fn map(request: &Ident) -> Values {
         let helpers = quote! {
-            #[derive(__serde::Serialize, __serde::Deserialize)]
-            #[serde(crate = "__serde", remote = #remote)]
-            #(#attributes)*
-            struct __Fields { #(#fields),* }
-
             #[derive(__serde::Serialize)]
             #[serde(crate = "__serde", transparent)]
             struct __Borrowed<'a>(#[serde(with = "__Fields")] &'a #request);
@@ -100,6 +89,29 @@ impl Values {
     }
 }
 
+/// Declares `__Fields`, a copy of the struct that gives it the form that serde's own macros would.
+fn plain_form(input: &DeriveInput, fields: &Fields) -> TokenStream {
+    let remote = input.ident.to_string();
+    let attributes = input.attrs.iter().filter(is_serde);
+    let copies = fields.iter().map(|field| {
+        let attributes = field.attrs.iter().filter(is_serde);
+        let name = field.ident.iter();
+        let ty = &field.ty;
+        quote!(#(#attributes)* #(#name:)* #ty)
+    });
+    let body = match fields {
+        Fields::Named(_) => quote!({ #(#copies),* }),
+        Fields::Unnamed(_) => quote!((#(#copies),*);),
+        Fields::Unit => quote!(;),
+    };
+    quote! {
+        #[derive(__serde::Serialize, __serde::Deserialize)]
+        #[serde(crate = "__serde", remote = #remote)]
+        #(#attributes)*
+        struct __Fields #body
+    }
+}
+
 fn is_serde(attribute: &&Attribute) -> bool {
     attribute.path().is_ident("serde")
 }
@@ -111,27 +123,26 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
     };
     let Options { reply, name, module, is_positional } = Options::parse(input)?;
     let values = match &data.fields {
-        Fields::Named(_) if !is_positional => Values::map(input, &data.fields),
+        Fields::Named(_) if !is_positional => Values::map(ident),
         fields => Values::positional(input, fields)?,
     };
-    let (helpers, serde) = (&values.helpers, serde_impls(ident, &name, &values));
+    let plain = plain_form(input, &data.fields);
+    let helpers = &values.helpers;
+    let serde = serde_impls(ident, &name, &values);
     let function = module.map(|module| function_impl(ident, &module, &name, &values));
     Ok(quote! {
         impl ::beamline::typed::Request for #ident {
             type Reply = #reply;
         }
 
-        impl __support::Tagged for #ident {
-            const TAG: &'static str = #name;
-        }
-
+        #plain
         #helpers
         #serde
         #function
     })
 }
 
-/// Encodes the request like the only variant of an enum.
+/// Encodes the request like the only variant of an enum, or like a plain struct in formats such as JSON.
 fn serde_impls(ident: &Ident, name: &str, values: &Values) -> TokenStream {
     let Values { borrowed, types, variables, request, .. } = values;
     let parameters: Vec<_> = (0..types.len()).map(|index| format_ident!("T{index}")).collect();
@@ -144,16 +155,36 @@ fn serde_impls(ident: &Ident, name: &str, values: &Values) -> TokenStream {
             #declared
         }
 
+        impl __support::Tagged for #ident {
+            const TAG: &'static str = #name;
+
+            fn serialize_tagged<__S: __serde::Serializer>(&self, output: __S) -> __Result<__S::Ok, __S::Error> {
+                __serde::Serialize::serialize(&__Tagged::#sent, output)
+            }
+
+            fn deserialize_tagged<'de, __D: __serde::Deserializer<'de>>(input: __D) -> __Result<Self, __D::Error> {
+                let __Tagged::#received: __Tagged<#(#types),*> = __serde::Deserialize::deserialize(input)?;
+                __Result::Ok(#request)
+            }
+
+            fn serialize_plain<__S: __serde::Serializer>(&self, output: __S) -> __Result<__S::Ok, __S::Error> {
+                __Fields::serialize(self, output)
+            }
+
+            fn deserialize_plain<'de, __D: __serde::Deserializer<'de>>(input: __D) -> __Result<Self, __D::Error> {
+                __Fields::deserialize(input)
+            }
+        }
+
         impl __serde::Serialize for #ident {
             fn serialize<__S: __serde::Serializer>(&self, output: __S) -> __Result<__S::Ok, __S::Error> {
-                __serde::Serialize::serialize(&__Tagged::#sent, output)
+                __support::serialize_request(self, output)
             }
         }
 
         impl<'de> __serde::Deserialize<'de> for #ident {
             fn deserialize<__D: __serde::Deserializer<'de>>(input: __D) -> __Result<Self, __D::Error> {
-                let __Tagged::#received: __Tagged<#(#types),*> = __serde::Deserialize::deserialize(input)?;
-                __Result::Ok(#request)
+                __support::deserialize_request(input)
             }
         }
     }

@@ -10,6 +10,7 @@ use beamline_term::{Atom, Term, escape_controls};
 use crate::cause::{ConnectError, Step};
 use crate::epmd::EpmdError;
 use crate::error_chain::ErrorChain;
+use crate::function_name::FunctionName;
 use crate::tls::TlsError;
 
 /// The error returned when a node cannot start. Nothing is left running.
@@ -82,8 +83,9 @@ pub enum CallError {
         /// The step that was in progress.
         step: Step,
     },
-    /// The function raised an error.
-    #[error("{} on {node} raised {reason}{}", function(node), explain_raise(node, stack).unwrap_or_default())]
+    /// The function raised an error. If it does not exist or cannot decode its arguments,
+    /// [`is_not_understood`](CallError::is_not_understood) is true.
+    #[error("{} on {node} raised {reason}{}", function(node), explain_raise(node, reason, stack))]
     Raised {
         /// The node.
         node: NodeName,
@@ -118,6 +120,15 @@ pub enum CallError {
         /// requests, like C and Java nodes.
         reason: Atom,
     },
+    /// A Rust server cannot decode the request, for example because it is older than the caller.
+    #[error("the request to {} was not understood, so it did not run: {}", target(node), escape_controls(reason))]
+    #[non_exhaustive]
+    NotUnderstood {
+        /// The node.
+        node: NodeName,
+        /// The server's explanation.
+        reason: String,
+    },
     /// The reply cannot be decoded into the expected type.
     #[error("cannot decode the reply from {}", target(node))]
     Answer {
@@ -143,8 +154,23 @@ fn function(node: &NodeName) -> &str {
     node.callee().unwrap_or("the function")
 }
 
+fn explain_raise(node: &NodeName, reason: &Term, stack: &Term) -> String {
+    let verdict = if was_rejected(node, reason, stack) { " (not understood, did not run)" } else { "" };
+    format!("{}{verdict}", cause(node, stack).unwrap_or_default())
+}
+
+/// Returns whether the called function itself is undefined, or could not decode its arguments.
+///
+/// A `function_clause` from a BEAM node does not count, because it can come from a recursive call.
+fn was_rejected(node: &NodeName, reason: &Term, stack: &Term) -> bool {
+    let is_rejection = reason.is_atom("undef") || (reason.is_atom("function_clause") && cause(node, stack).is_some());
+    let Some(frames) = stack.as_list().filter(|frames| is_rejection && frames.len() == 1) else { return false };
+    let failed = frames.iter().next().and_then(|frame| FunctionName::of_frame(&frame));
+    failed.is_some_and(|(name, arity)| node.callee() == Some(&name.with_arity(arity)))
+}
+
 /// Returns the explanation that a Rust node adds to the top stack frame: `[error_info: %{cause: text}]`.
-fn explain_raise(node: &NodeName, stack: &Term) -> Option<String> {
+fn cause(node: &NodeName, stack: &Term) -> Option<String> {
     let frame = stack.as_list()?.iter().next()?;
     frame.as_tuple()?.get(3)?.as_list()?.iter().find_map(|entry| match entry.as_tuple()? {
         [key, info] if key.is_atom("error_info") => {
@@ -172,25 +198,36 @@ impl CallError {
             | CallError::Thrown { node, .. }
             | CallError::Exited { node, .. }
             | CallError::Refused { node, .. }
+            | CallError::NotUnderstood { node, .. }
             | CallError::Answer { node, .. } => *node = node.with_callee(callee),
             CallError::Connect(_) | CallError::Arguments(_) => {}
         }
         self
     }
 
+    /// Returns whether the call did not run because the function does not exist, or because a Rust function or server
+    /// cannot decode the request. During an upgrade, a newer node may understand it.
+    pub fn is_not_understood(&self) -> bool {
+        match self {
+            CallError::NotUnderstood { .. } => true,
+            CallError::Raised { node, reason, stack } => was_rejected(node, reason, stack),
+            _ => false,
+        }
+    }
+
     /// Returns whether the call definitely did not run, so that it can be retried on the same node or another one. A
     /// [draining](crate::Node::drain) node refuses calls with such an error.
     ///
+    /// Limit the retries, because the cause can be permanent, such as a wrong cookie or a call that is
+    /// [not understood](CallError::is_not_understood).
+    ///
     /// ```
     /// # use beamline::node::{CallError, Node, NodeName};
-    /// # async fn example(node: Node, peers: Vec<NodeName>) -> Result<i64, CallError> {
-    /// let mut peers = peers.iter().cycle();
-    /// loop {
-    ///     let peer = peers.next().expect("at least one node");
-    ///     match node.call(peer, ("Elixir.Prices", "net"), (119, 19)).await {
-    ///         Err(error) if error.is_safe_to_retry() => tokio::time::sleep(std::time::Duration::from_millis(10)).await,
-    ///         result => return result,
-    ///     }
+    /// # async fn example(node: Node, first: NodeName, second: NodeName) -> Result<i64, CallError> {
+    /// let net = |peer| node.call(peer, ("Elixir.Prices", "net"), (119, 19));
+    /// match net(&first).await {
+    ///     Err(error) if error.is_safe_to_retry() => net(&second).await,
+    ///     result => result,
     /// }
     /// # }
     /// ```
@@ -198,7 +235,7 @@ impl CallError {
         match self {
             CallError::Connect(_) | CallError::NotSent { .. } | CallError::Refused { .. } => true,
             CallError::Exited { reason, .. } => reason.is_atom("noproc"),
-            _ => false,
+            _ => self.is_not_understood(),
         }
     }
 }

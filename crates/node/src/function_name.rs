@@ -1,6 +1,6 @@
 //! The name of a function on any node.
 
-use beamline_term::Atom;
+use beamline_term::{Atom, Term};
 
 /// The module and function name of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -12,6 +12,16 @@ pub struct FunctionName {
 }
 
 impl FunctionName {
+    /// Returns the function and the arity in a stack frame, which holds either the arity or the arguments.
+    pub(crate) fn of_frame(frame: &Term) -> Option<(FunctionName, usize)> {
+        let [Term::Atom(module), Term::Atom(function), arguments, _] = frame.as_tuple()? else { return None };
+        let arity = match arguments {
+            Term::Integer(arity) => usize::try_from(*arity).ok()?,
+            arguments => arguments.as_list()?.len(),
+        };
+        Some((FunctionName { module: module.clone(), function: function.clone() }, arity))
+    }
+
     /// Formats the name like Elixir: `Pricing.quote/1` or `:lists.sum/1`.
     pub(crate) fn with_arity(&self, arity: usize) -> String {
         format!("{:?}.{}/{arity}", self.module, self.function)

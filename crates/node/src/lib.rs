@@ -48,6 +48,7 @@ mod node;
 pub mod probe;
 mod process;
 mod reason;
+mod rejection;
 mod request;
 mod resolver;
 mod service;

@@ -1,7 +1,7 @@
 //! Typed calls that do not match their definitions.
 
 use beamline::prelude::*;
-use beamline::typed::{Protocol, Request};
+use beamline::typed::{Handler, Protocol, Reply, Request, dispatch};
 
 #[derive(Request)]
 #[request(reply = u64)]
@@ -43,6 +43,18 @@ fn not_a_function(node: Node, peer: NodeName) {
 
 async fn wrong_reply(node: Node) -> Result<String, CallError> {
     node.client::<Stock>("stock").call(Count).await
+}
+
+struct Shelf;
+
+impl Handler<Count> for Shelf {
+    async fn handle(&mut self, _: Count, _: Caller<u64>, _: &mut Process) -> Answer<u64> {
+        Has("pear".into()).reply(true)
+    }
+}
+
+async fn missing_handler(request: Stock, caller: Caller<Reply>, me: &mut Process) {
+    let _ = dispatch(&mut Shelf, request, caller, me);
 }
 
 fn main() {}

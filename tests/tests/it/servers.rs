@@ -66,6 +66,37 @@ fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, NodeName) {
     (runtime, epmd, node, beam, peer)
 }
 
+fn unencodable_reply_exits_the_elixir_caller_and_leaves_no_monitor(otp: Otp) {
+    struct Root;
+
+    impl GenServer for Root {
+        type Call = f64;
+        type Reply = f64;
+        type Cast = ();
+        type Info = ();
+
+        async fn call(&mut self, number: f64, _: Caller<f64>, _: &mut Process) -> Answer<f64> {
+            number.sqrt().into()
+        }
+    }
+
+    let (runtime, _epmd, node, mut beam, _peer) = start(otp);
+    runtime.block_on(node.start_server(Root).name("root").into_future()).expect("should start");
+    let exit = beam.eval("try do GenServer.call({:root, rust}, -1) catch :exit, {reason, _} -> reason end");
+    assert!(exit.starts_with(r#"{:badarg, "cannot serialize NaN"#), "{exit}");
+    assert_eq!(beam.eval("GenServer.call({:root, rust}, 4)"), "2.0");
+    assert_eq!(beam.eval("Process.info(self(), [:monitors, :messages])"), "[monitors: [], messages: []]");
+}
+
+fn undefined_beam_function_is_not_understood(otp: Otp) {
+    let (runtime, _epmd, node, _beam, peer) = start(otp);
+    let fail =
+        |function, arguments| runtime.block_on(node.call::<Term>(&peer, function, arguments)).expect_err("fails");
+    assert!(fail(("lists", "nothing"), term!([1])).is_not_understood());
+    assert!(!fail(("erlang", "apply"), term!([:lists, :nothing, []])).is_not_understood(), "`apply` did run");
+    assert!(!fail(("lists", "last"), term!([[]])).is_not_understood());
+}
+
 fn elixir_calls_a_rust_server(otp: Otp) {
     let (runtime, _epmd, node, mut beam, _peer) = start(otp);
     let stack =
@@ -173,4 +204,10 @@ fn elixir_manages_a_rust_supervisor(otp: Otp) {
     assert!(supervisor.is_alive());
 }
 
-for_each_otp!(elixir_calls_a_rust_server, rust_calls_elixir_servers, elixir_manages_a_rust_supervisor);
+for_each_otp!(
+    unencodable_reply_exits_the_elixir_caller_and_leaves_no_monitor,
+    undefined_beam_function_is_not_understood,
+    elixir_calls_a_rust_server,
+    rust_calls_elixir_servers,
+    elixir_manages_a_rust_supervisor
+);

@@ -34,12 +34,12 @@ async fn bad_calls_and_missing_discovery_are_explained() -> beamline::Result<()>
     let cause = r#"argument 1 .qty: expected u64, found the binary "two""#;
     assert_eq!(
         message(call("quote", term!(%{sku: "a", qty: "two"})).await),
-        format!("Pricing.quote/1 on {peer} raised :function_clause: {cause}")
+        format!("Pricing.quote/1 on {peer} raised :function_clause: {cause} (not understood, did not run)")
     );
     wait_for_log(&cluster, "p1", cause).await?;
     assert_eq!(
         message(call("qoute", term!(1)).await),
-        format!("Pricing.qoute/1 on {peer} raised :undef: did you mean Pricing.quote/1?")
+        format!("Pricing.qoute/1 on {peer} raised :undef: did you mean Pricing.quote/1? (not understood, did not run)")
     );
     assert_eq!(
         message(call("forecast", term!(7)).timeout(Duration::from_millis(5)).await),

@@ -1,5 +1,6 @@
 //! Sending the request of a call and decoding its reply.
 
+use std::any::TypeId;
 use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
@@ -10,8 +11,9 @@ use ::serde::de::DeserializeOwned;
 use beamline_proto::NodeName;
 use beamline_proto::control::{Caller, MonitorChange, Signal, Target};
 use beamline_term::codec::Decoder;
-use beamline_term::serde::{self, Error};
-use beamline_term::{Atom, Pid};
+use beamline_term::internal::read_reply;
+use beamline_term::serde::Error;
+use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -29,6 +31,7 @@ use crate::function_name::FunctionName;
 use crate::functions::{CallerInfo, Kind};
 use crate::metrics::ElapsedSince;
 use crate::process::{Outcome, PendingCall, PendingCalls, catch_panic_as_term};
+use crate::rejection;
 use crate::trace::Carrier;
 
 /// A request that has not been sent yet.
@@ -54,6 +57,22 @@ impl CallTarget {
             CallTarget::Server(Target::Name(name)) => format!("server {name:?}"),
             CallTarget::Server(Target::Pid(pid)) => format!("server {pid:?}"),
         }
+    }
+
+    /// Decodes a reply, which `decoder` reads. A caller that asks for a `Term` gets even a rejection as it was sent.
+    fn read<T: DeserializeOwned + 'static>(
+        &self,
+        reply: &[u8],
+        mut decoder: Decoder<'_>,
+        node: &NodeName,
+    ) -> Result<T, CallError> {
+        if matches!(self, CallTarget::Server(_))
+            && TypeId::of::<T>() != TypeId::of::<Term>()
+            && let Some(reason) = rejection::parse(reply)
+        {
+            return Err(CallError::NotUnderstood { node: node.clone(), reason });
+        }
+        read_reply(&mut decoder).map_err(|source| CallError::Answer { node: node.clone(), source })
     }
 }
 
@@ -132,17 +151,17 @@ impl SentCall {
         std::pin::Pin::new(&mut self.pending).poll(context)
     }
 
-    pub(super) fn finish<T: DeserializeOwned>(&mut self, outcome: Outcome) -> Result<T, CallError> {
+    pub(super) fn finish<T: DeserializeOwned + 'static>(&mut self, outcome: Outcome) -> Result<T, CallError> {
         self.is_monitoring &= !outcome.ends_monitor();
         self.decode(outcome).map_err(|error| error.with_callee(self.target.describe(self.arity)))
     }
 
-    fn decode<T: DeserializeOwned>(&self, outcome: Outcome) -> Result<T, CallError> {
+    fn decode<T: DeserializeOwned + 'static>(&self, outcome: Outcome) -> Result<T, CallError> {
         let (calls, peer) = (&*self.pending.owner().0, self.peer.name());
         let reply = match outcome {
             Outcome::Returned(value) => {
                 calls.context.metrics().made.record(true, ElapsedSince(self.started));
-                return read(Decoder::from_slice(value.as_bytes()), peer);
+                return self.target.read(value.as_bytes(), Decoder::from_slice(value.as_bytes()), peer);
             }
             outcome if matches!(self.target, CallTarget::Server(_)) => {
                 server::into_reply(outcome, peer.clone(), self.timeout)
@@ -150,12 +169,9 @@ impl SentCall {
             outcome => into_result(outcome, calls, peer, self.pending.number(), self.timeout),
         };
         calls.context.metrics().made.record(reply.is_ok(), ElapsedSince(self.started));
-        read(Decoder::new(&reply?), peer)
+        let reply = reply?;
+        self.target.read(&reply, Decoder::new(&reply), peer)
     }
-}
-
-fn read<T: DeserializeOwned>(mut reply: Decoder<'_>, node: &NodeName) -> Result<T, CallError> {
-    serde::read(&mut reply).map_err(|source| CallError::Answer { node: node.clone(), source })
 }
 
 /// Extracts the encoded return value, or the error, from the outcome of a function call.
@@ -258,7 +274,7 @@ impl Request {
     }
 
     /// Runs the whole call on the slow path.
-    pub(super) async fn run<T: DeserializeOwned>(mut self) -> Result<T, CallError> {
+    pub(super) async fn run<T: DeserializeOwned + 'static>(mut self) -> Result<T, CallError> {
         let body = std::mem::replace(&mut self.body, Ok(Vec::new())).map_err(CallError::Arguments)?;
         let (deadline, arity) = (CallDeadline::new(self.timeout), arity(&body));
         let reply = {
@@ -269,7 +285,7 @@ impl Request {
                 .unwrap_or_else(|| Err(deadline.timeout_error(&self.calls.connections, self.peer.name())))
         };
         self.calls.context.metrics().made.record(reply.is_ok(), deadline.since());
-        let value = reply.and_then(|reply| read(Decoder::new(&reply), self.peer.name()));
+        let value = reply.and_then(|reply| self.target.read(&reply, Decoder::new(&reply), self.peer.name()));
         value.map_err(|error| error.with_callee(self.target.describe(arity)))
     }
 

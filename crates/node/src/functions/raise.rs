@@ -132,6 +132,14 @@ impl Raise {
         match (&self.stack, self.reason.is_atom("function_clause")) {
             (Stack::Unknown, true) => Raise { stack: Stack::Arguments(name(), arguments), ..self },
             (Stack::Unknown, false) => Raise { stack: Stack::Arity(name(), arity), ..self },
+            // With only the frame of its namesake on another node, this function would seem not to have run.
+            (Stack::Forwarded(stack), _) => match sole_frame(stack) {
+                Some(frame) if FunctionName::of_frame(&frame) == Some((name(), arity)) => {
+                    let own = (Term::atom(module), Term::atom(function), arity as i64, Term::nil()).into();
+                    Raise { stack: Stack::Forwarded(Term::list([frame, own])), ..self }
+                }
+                _ => self,
+            },
             _ => self,
         }
     }
@@ -184,6 +192,11 @@ impl Raise {
         };
         (Term::atom("badrpc"), (Term::atom("EXIT"), reason)).into()
     }
+}
+
+fn sole_frame(stack: &Term) -> Option<Term> {
+    let frames = stack.as_list().filter(|frames| frames.len() == 1)?;
+    frames.iter().next().map(|frame| frame.into_owned())
 }
 
 impl From<CallError> for Raise {

@@ -268,6 +268,25 @@ impl Processes {
         }
     }
 
+    /// Fails one call to a running server, by firing the monitor that its caller has set for that call. Returns `false`
+    /// if the tag names no such monitor.
+    pub(crate) fn fail_call(
+        self: &Arc<Self>,
+        server: &Arc<ProcessState>,
+        from: &Pid,
+        tag: &Term,
+        reason: &Bytes,
+    ) -> bool {
+        let Some(reference) = super::send::alias(tag).or(tag.as_reference()) else { return false };
+        let Some(watcher) = server.with(|state| state.links.take_watcher(reference, from)).flatten() else {
+            return false;
+        };
+        let mut deferred = DeferredExits::new();
+        self.notify_monitor(server, &mut deferred, reference.clone(), watcher, reason);
+        self.send_deferred_exits(server, deferred, reason);
+        true
+    }
+
     fn notify_monitor(
         &self,
         process: &ProcessState,

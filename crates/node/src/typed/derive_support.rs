@@ -3,17 +3,48 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use beamline_term::internal::is_native_format;
 pub use serde;
+use serde::Serializer;
 use serde::de::value::{EnumAccessDeserializer, StrDeserializer};
 use serde::de::{DeserializeSeed, Deserializer, EnumAccess, VariantAccess, Visitor};
+
+pub use super::handler::{Dispatch, PendingAnswer, Serves};
 
 /// A request that starts with an atom.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be part of a protocol",
     note = "each variant must hold a derived request: `#[derive(Request)] #[request(reply = u64)] struct Count;`"
 )]
-pub trait Tagged {
+pub trait Tagged: Sized {
     const TAG: &'static str;
+
+    fn serialize_tagged<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error>;
+
+    fn deserialize_tagged<'de, D: Deserializer<'de>>(input: D) -> Result<Self, D::Error>;
+
+    /// Serializes the request like serde's own macro would.
+    fn serialize_plain<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error>;
+
+    fn deserialize_plain<'de, D: Deserializer<'de>>(input: D) -> Result<Self, D::Error>;
+}
+
+/// Serializes a request, without its tag in a format such as JSON. Other binary formats keep the tag, because data that
+/// was stored with it could not be told apart.
+pub fn serialize_request<R: Tagged, S: Serializer>(request: &R, output: S) -> Result<S::Ok, S::Error> {
+    if output.is_human_readable() && !is_native_format::<S::Error>() {
+        request.serialize_plain(output)
+    } else {
+        request.serialize_tagged(output)
+    }
+}
+
+pub fn deserialize_request<'de, R: Tagged, D: Deserializer<'de>>(input: D) -> Result<R, D::Error> {
+    if input.is_human_readable() && !is_native_format::<D::Error>() {
+        super::readable::deserialize(input)
+    } else {
+        R::deserialize_tagged(input)
+    }
 }
 
 /// An enum of requests.

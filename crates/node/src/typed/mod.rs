@@ -3,6 +3,8 @@
 mod client;
 #[doc(hidden)]
 pub mod derive_support;
+mod handler;
+mod readable;
 
 use std::future::Future;
 
@@ -14,6 +16,7 @@ use crate::actor::gen_server::Answer;
 use crate::functions::{Module, Raise};
 
 pub use client::Client;
+pub use handler::{Handler, dispatch};
 
 /// A request with a known reply type.
 ///
@@ -28,6 +31,8 @@ pub trait Request: Serialize {
     type Reply;
 
     /// Replies to this request from a server whose reply type is [`Reply`].
+    ///
+    /// The compiler cannot check that this is the request that the server is handling. With a [`Handler`], it can.
     fn reply(&self, value: Self::Reply) -> Answer<Reply>
     where
         Self::Reply: Serialize,
@@ -68,7 +73,7 @@ pub trait Accepts<R> {}
 
 impl<R: Request> Accepts<R> for R {}
 
-/// The reply type of a server whose requests have different reply types. Create one with [`Request::reply`].
+/// The reply type of a server whose requests have different reply types. [`dispatch`] returns it.
 #[derive(Debug)]
 pub struct Reply(Result<Term, Error>);
 

@@ -25,6 +25,7 @@ mod pg;
 mod processes;
 mod races;
 mod registration;
+mod rejections;
 mod replies;
 mod services;
 mod singleton;

@@ -58,6 +58,54 @@ fn requests_are_atoms_and_tagged_tuples() {
     assert_encoding(put, &term!({:put, %{__struct__: :"Elixir.Shop.Item", id: :a}}).to_string());
 }
 
+#[track_caller]
+fn assert_json<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T, plain: &str, tagged: &str) {
+    assert_eq!(serde_json::to_string(&value).unwrap(), plain);
+    assert_eq!(serde_json::from_str::<T>(plain).unwrap(), value);
+    assert_eq!(serde_json::from_str::<T>(tagged).unwrap(), value);
+}
+
+#[test]
+fn json_has_no_tag_and_the_tagged_form_is_still_read() {
+    #[derive(Request, Debug, PartialEq)]
+    #[request(reply = ())]
+    struct Swap(u8, u8);
+
+    /// A field has the name of the tag.
+    #[derive(Request, Debug, PartialEq)]
+    #[request(reply = ())]
+    struct Search {
+        search: Option<String>,
+    }
+
+    assert_json(CountAll, "null", r#""count_all""#);
+    assert_json(Count(vec![1]), "[1]", r#"{"count":[1]}"#);
+    assert_json(Swap(1, 2), "[1,2]", r#"{"swap":[1,2]}"#);
+    assert_json(Take { stock: 3, qty: 2 }, r#"{"stock":3,"qty":2}"#, r#"{"take!":[3,2]}"#);
+    assert_json(Put { sku: "a".into() }, r#"{"id":"a"}"#, r#"{"put":{"id":"a"}}"#);
+    assert_json(Search { search: Some("tea".into()) }, r#"{"search":"tea"}"#, r#"{"search":{"search":"tea"}}"#);
+    assert_eq!(serde_json::from_str::<Search>("{}").unwrap(), Search { search: None });
+    // Only the tag shows which request of a protocol this is.
+    assert_json(Stock::Put(Put { sku: "a".into() }), r#"{"put":{"id":"a"}}"#, r#"{"put":{"id":"a"}}"#);
+    assert_json(Stock::CountAll(CountAll), r#""count_all""#, r#""count_all""#);
+}
+
+#[test]
+fn invalid_json_names_the_problem_in_either_form() {
+    #[derive(Request, Debug, PartialEq)]
+    #[request(reply = ())]
+    struct Filter {
+        limit: Option<u8>,
+    }
+
+    for text in [r#"{"limit":"ten"}"#, r#"{"filter":{"limit":"ten"}}"#] {
+        let error = serde_json::from_str::<Filter>(text).unwrap_err().to_string();
+        assert!(error.contains("expected u8"), "{error}");
+    }
+    let error = serde_json::from_str::<Take>(r#"{"stock":1}"#).unwrap_err().to_string();
+    assert!(error.contains("missing field `qty`"), "{error}");
+}
+
 #[test]
 fn unknown_request_lists_the_known_ones() {
     let error = from_term::<Stock>(&term!({:steal, 1})).unwrap_err().to_string();

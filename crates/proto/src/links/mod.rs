@@ -219,6 +219,13 @@ impl<L: Clone + PartialEq> LinkTable<L> {
         known && self.watchers.remove(reference).is_some()
     }
 
+    /// Removes a monitor that `watcher` holds on this process, so that it can be fired while the process lives on.
+    #[doc(hidden)]
+    pub fn take_watcher(&mut self, reference: &Reference, watcher: &Pid) -> Option<Watcher<L>> {
+        self.watchers.get(reference).filter(|found| found.pid == *watcher)?;
+        self.watchers.remove(reference)
+    }
+
     /// Removes all links and monitors on a connection that has closed.
     pub fn lost(&mut self, line: &L) -> BrokenLinks<L> {
         self.lines.retain(|other| other != line);

@@ -3,9 +3,10 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use beamline_term::{Pid, Term};
+use beamline_term::{Pid, Term, atom};
 use serde::Serialize;
 
+use crate::error_chain::ErrorChain;
 use crate::process::{ProcessState, Processes};
 
 /// A handle for replying to a call. You can store it or move it to another task, and reply once.
@@ -32,12 +33,27 @@ impl<R> Caller<R> {
         Caller::new(&self.processes, &self.server, self.from.clone(), self.tag.clone())
     }
 
+    /// Changes the type of the reply.
+    pub(crate) fn cast<T>(self) -> Caller<T> {
+        Caller { processes: self.processes, server: self.server, from: self.from, tag: self.tag, reply: PhantomData }
+    }
+
     pub(super) fn reply_term(self, reply: &Term) {
         self.reply_encoded(&crate::process::encoded(reply));
     }
 
     pub(super) fn reply_encoded(self, reply: &[u8]) {
         self.processes.reply(&self.server, &self.from, &self.tag, reply);
+    }
+
+    /// Fails the call because its reply cannot be encoded. The caller sees an exit, which it cannot take for a reply.
+    pub(super) fn fail(self, error: &beamline_term::serde::Error) {
+        let message = ErrorChain(error).to_string();
+        tracing::error!(pid = ?self.server.pid, "a call failed because its reply cannot be encoded: {message}");
+        let reason = Term::from((atom("badarg"), message));
+        if !self.processes.fail_call(&self.server, &self.from, &self.tag, &crate::process::encoded(&reason)) {
+            self.reply_term(&(atom("EXIT"), reason).into());
+        }
     }
 
     /// Returns the caller's pid.
@@ -56,11 +72,18 @@ impl<R: Serialize> Caller<R> {
     /// handles no further calls until it has been sent.
     ///
     /// # Errors
-    /// Fails if the reply cannot be encoded as a term. Nothing is sent in that case.
+    /// Fails if the reply cannot be encoded as a term. The call then fails, and the server keeps running.
     pub fn reply(self, reply: &R) -> Result<(), beamline_term::serde::Error> {
-        let reply = encode(reply)?;
-        self.reply_encoded(&reply);
-        Ok(())
+        match encode(reply) {
+            Ok(reply) => {
+                self.reply_encoded(&reply);
+                Ok(())
+            }
+            Err(error) => {
+                self.fail(&error);
+                Err(error)
+            }
+        }
     }
 }
 

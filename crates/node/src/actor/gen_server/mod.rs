@@ -104,8 +104,12 @@ pub(crate) use system::SystemState;
 /// [traps exits](Process::trap_exit), add a variant for [`Exit`](crate::Exit).
 ///
 /// A peer cannot crash a server by sending an invalid message, whereas an OTP server would exit with `function_clause`.
-/// A call that cannot be decoded as [`Call`](GenServer::Call) gets the reply `{:error, {:badarg, message}}`. Other
+/// A call that cannot be decoded as [`Call`](GenServer::Call) gets the reply `{:error, {:badarg, message}}`. A Rust
+/// caller gets that as [`CallError::NotUnderstood`](crate::CallError::NotUnderstood), unless it asks for a `Term`. Other
 /// invalid messages are logged and dropped.
+///
+/// If a reply cannot be encoded, for example `f64::NAN`, that call exits with `{:badarg, message}`. The server keeps
+/// running.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a server",
     note = "a server needs `Call`, `Reply`, `Cast`, `Info` and `call`: `impl GenServer for Counter {{ .. }}`"
@@ -218,6 +222,10 @@ impl<R> Answer<R> {
     /// Defers the reply. Send it later with [`Caller::reply`].
     pub fn later() -> Answer<R> {
         Answer { reply: None, next: Next::Wait }
+    }
+
+    pub(crate) fn map<T>(self, convert: impl FnOnce(R) -> T) -> Answer<T> {
+        Answer { reply: self.reply.map(convert), next: self.next }
     }
 
     /// Sets the next action. A server that stops sends the reply after [`terminate`](GenServer::terminate) has

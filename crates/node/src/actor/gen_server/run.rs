@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use beamline_term::codec::Decoder;
-use beamline_term::{Pid, Term, atom, escape_controls};
+use beamline_term::{Pid, Term, escape_controls};
 use tokio::time::timeout;
 use tracing::{Instrument, Span, error, warn};
 
@@ -16,6 +16,7 @@ use crate::actor::Process;
 use crate::error_chain::ErrorChain;
 use crate::process::{Message, catch_panic, encoded, reason_term};
 use crate::reason::Reason;
+use crate::rejection;
 use crate::request::Request;
 use crate::trace::Carrier;
 
@@ -111,8 +112,7 @@ async fn handle_message<S: GenServer>(
                     return Some(call(state, me, caller, request).instrument(span).await);
                 }
                 Err(error) => {
-                    let reason = (atom("badarg"), ErrorChain(&error).to_string());
-                    caller.reply_term(&(atom("error"), Term::from(reason)).into());
+                    caller.reply_term(&rejection::reply(&error));
                     return None;
                 }
             }
@@ -139,8 +139,10 @@ async fn call<S: GenServer>(state: &mut S, me: &mut Process, caller: Caller<S::R
             caller.reply_encoded(&reply);
             next.into()
         }
-        // The caller gets the error as the exit reason.
-        Err(error) => Next::Stop(("badarg", ErrorChain(&error).to_string()).into()).into(),
+        Err(error) => {
+            caller.fail(&error);
+            next.into()
+        }
     }
 }
 
