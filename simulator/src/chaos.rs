@@ -14,7 +14,7 @@ use crate::network::Host;
 use crate::trace::now;
 use crate::workload::{self, Phase};
 use crate::world::World;
-use crate::{Violation, check, random_millis};
+use crate::{Violation, broken_link, check, random_millis};
 
 const TICK_TIME: Duration = Duration::from_secs(4);
 
@@ -71,6 +71,10 @@ pub fn run(population: Population, duration: Duration, heap: fn() -> usize) -> R
         world.run_until(Duration::from_secs(1), |world| check::names(world).and(check::groups(world)))?;
         check::locks(&mut world)?;
         check::broadcasts(&mut world)?;
+        if otp == 0 && !population.mixed && visible >= 3 && rand::random() {
+            broken_link::run(&mut world, TICK_TIME)?;
+            heal(&mut world)?;
+        }
         world.ledger.forget_exited();
         if heap() > heap_limit {
             return Err(format!("the idle nodes use {} bytes, and the limit is {heap_limit}", heap()));

@@ -14,6 +14,7 @@
 //! `rand::random`, `HashMap` and `tokio::select!` are deterministic.
 
 mod app;
+mod broken_link;
 pub mod chaos;
 mod check;
 mod fault;

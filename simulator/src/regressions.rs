@@ -6,12 +6,11 @@ use beamline_node::{Limits, Visibility};
 use beamline_term::{Term, atom, term};
 use tokio::sync::oneshot;
 
-use crate::Violation;
 use crate::app::GlobalMode::{Beamline, Otp};
 use crate::app::{AppConfig, Discovery, GlobalMode};
-use crate::check;
 use crate::network::{Conditions, Host};
 use crate::world::World;
+use crate::{Violation, broken_link, check};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -170,5 +169,65 @@ fn rust_only_node_finds_a_new_member_after_the_polled_one_hangs() -> Result<(), 
         world.run_for(8 * SECOND)?;
         assert!(world.apps()?[3].node.is_connected(&Host(2).node_name()));
     }
+    Ok(())
+}
+
+fn cluster_with_tick(modes: &[GlobalMode], tick_time: Duration) -> Result<World, Violation> {
+    let config = |&global| AppConfig { tick_time, ..config(global, Visibility::Visible, modes.len()) };
+    start(modes.iter().map(config).collect())
+}
+
+#[test]
+fn cluster_settles_while_one_link_drops_packets() -> Result<(), Violation> {
+    for (nodes, one, other) in [(3, 0, 1), (3, 0, 2), (3, 1, 2), (5, 1, 3)] {
+        for tick_time in [4 * SECOND, 60 * SECOND] {
+            let mut world = cluster_with_tick(&vec![Beamline; nodes], tick_time)?;
+            broken_link::begin(&mut world, Host(one), Host(other));
+            world.run_for(2 * tick_time)?;
+            broken_link::check_settled(&mut world, 120 * SECOND)?;
+            broken_link::repair(&mut world)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Result<(), Violation> {
+    for modes in [[Beamline, Otp, Otp], [Otp, Otp, Beamline], [Beamline, Otp, Beamline]] {
+        let mut world = cluster(&modes)?;
+        broken_link::begin(&mut world, Host(0), Host(2));
+        world.run_for(120 * SECOND)?;
+        broken_link::check_settled(&mut world, 120 * SECOND)?;
+        broken_link::repair(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn cluster_settles_again_when_a_node_restarts_behind_the_broken_link() -> Result<(), Violation> {
+    for restarted in [Host(0), Host(1), Host(2)] {
+        let mut world = cluster_with_tick(&[Beamline; 3], 30 * SECOND)?;
+        broken_link::begin(&mut world, Host(0), Host(2));
+        world.run_for(60 * SECOND)?;
+        world.set_running(restarted, false);
+        world.set_running(restarted, true);
+        world.run_for(60 * SECOND)?;
+        broken_link::check_settled(&mut world, 120 * SECOND)?;
+        broken_link::repair(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn node_that_stepped_aside_returns_when_the_other_end_crashes() -> Result<(), Violation> {
+    let mut world = cluster_with_tick(&[Beamline; 3], 4 * SECOND)?;
+    broken_link::begin(&mut world, Host(0), Host(2));
+    world.run_for(20 * SECOND)?;
+    let (member, outsider) =
+        if broken_link::views(&world)?[0].is_empty() { (Host(2), Host(0)) } else { (Host(0), Host(2)) };
+    assert_eq!(broken_link::views(&world)?[1], [member.node_name()]);
+    world.set_running(member, false);
+    world.run_for(10 * SECOND)?;
+    assert_eq!(world.app(Host(1)).map(|app| app.node.list()), Some(vec![outsider.node_name()]));
     Ok(())
 }

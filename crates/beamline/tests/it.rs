@@ -1,9 +1,13 @@
 //! Tests `beamline::testing` with in-process nodes, including its error messages.
 #![cfg(all(feature = "testing", unix))]
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use beamline::node::NodeBuilder;
 use beamline::prelude::*;
 use beamline::testing::{Error, LocalCluster, Program};
+use tokio::sync::Notify;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -148,4 +152,66 @@ async fn early_exit_reports_status_and_output() {
     let Error::Ended { node, status, output } = &error else { panic!("{error}") };
     assert_eq!((node.as_str(), status.code()), ("p1@127.0.0.1", Some(3)));
     assert_eq!(output, "no p1@127.0.0.1 for number 1, nor a cookie\n");
+}
+
+#[tokio::test]
+async fn drain_finishes_running_calls_and_runs_terminate() -> Result<(), Error> {
+    struct Worker(Arc<Notify>, Arc<AtomicBool>);
+
+    impl GenServer for Worker {
+        type Call = ();
+        type Reply = u8;
+        type Cast = ();
+        type Info = ();
+
+        async fn call(&mut self, (): (), _: Caller<u8>, _: &mut Process) -> Answer<u8> {
+            self.0.notify_one();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            7.into()
+        }
+
+        async fn terminate(&mut self, _: &Term, _: &mut Process) {
+            self.1.store(true, Ordering::Relaxed);
+        }
+    }
+
+    let cluster = LocalCluster::start("app_a", 1).await?;
+    let started = Arc::new(Notify::new());
+    let has_terminated = Arc::new(AtomicBool::new(false));
+    let worker = Worker(Arc::clone(&started), Arc::clone(&has_terminated));
+    let server = cluster.node(0)?.start_server(worker).await.expect("the server starts");
+    let call = tokio::spawn(cluster.client().call_server::<u8>(server.pid().expect("a pid"), ()));
+    started.notified().await;
+    cluster.drain(0).await?;
+    assert_eq!(call.await.expect("no panic")?, 7);
+    assert!(has_terminated.load(Ordering::Relaxed));
+    cluster.start_again(0).await
+}
+
+#[tokio::test]
+async fn silent_partition_of_one_link_leaves_one_node_out_until_it_heals() -> Result<(), Error> {
+    let start = |builder: NodeBuilder| builder.net_ticktime(Duration::from_secs(2)).start();
+    let cluster = LocalCluster::builder().nodes("app_a", 3, start).start().await?;
+    cluster.wait_until_connected(DEADLINE).await?;
+    let nodes = [cluster.node(0)?, cluster.node(1)?, cluster.node(2)?];
+    // The nodes must have exchanged their names, or `global` would not report the loss.
+    for node in &nodes {
+        node.global().sync().await;
+    }
+    cluster.partition_silently([0], [2])?;
+    let ping = nodes[0].call::<bool>(nodes[2].name(), ("erlang", "is_alive"), ()).timeout(Duration::from_millis(200));
+    assert!(matches!(ping.await, Err(CallError::Timeout { .. })), "no connection closes");
+
+    let is_out = async |node: &Node| {
+        let refusal = node.connect(nodes[1].name()).await.err();
+        refusal.is_some_and(|error| error.cause().code() == "BL606")
+    };
+    let one_is_out = async || {
+        let middle = nodes[1].list();
+        let outsider = if middle == [nodes[0].name().clone()] { &nodes[2] } else { &nodes[0] };
+        if middle.len() == 1 && is_out(outsider).await { Ok(()) } else { Err(format!("{middle:?}")) }
+    };
+    cluster.wait_for("one end stays out", DEADLINE, one_is_out).await?;
+    cluster.heal_all();
+    cluster.wait_until_connected(DEADLINE).await
 }

@@ -114,6 +114,7 @@ impl Limits {
 }
 
 /// The configuration of a running node.
+#[derive(Clone)]
 pub(crate) struct Settings {
     pub(crate) visibility: Visibility,
     pub(crate) epmd: Epmd,

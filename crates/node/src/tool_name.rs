@@ -59,8 +59,7 @@ impl ToolName {
     /// # Panics
     /// Panics if the tool's word is not valid in a node name.
     pub fn node_name(&self, is_long: bool) -> NodeName {
-        let host = if is_long { "127.0.0.1" } else { "localhost" };
-        format!("{}@{host}", self.alive()).parse().expect("the tool's word is valid in a node name")
+        with_constant_host(&self.alive(), is_long)
     }
 
     /// Keeps the name reserved until this process exits.
@@ -80,6 +79,16 @@ impl ToolName {
         self.number = rand::random_range(0..POOL_SIZE);
         self.locks.push(None);
     }
+}
+
+/// Returns any name from a tool's pool without reserving it, for a caller that can try another one later.
+pub(crate) fn random(tool: &'static str, is_long: bool) -> NodeName {
+    with_constant_host(&format!("{PREFIX}{tool}-{}", rand::random_range(0..POOL_SIZE)), is_long)
+}
+
+fn with_constant_host(alive: &str, is_long: bool) -> NodeName {
+    let host = if is_long { "127.0.0.1" } else { "localhost" };
+    format!("{alive}@{host}").parse().expect("the tool's word is valid in a node name")
 }
 
 /// Returns whether `name` comes from a pool, so that a tool on another machine can have it too.

@@ -15,7 +15,7 @@ use super::builder::Builder;
 use super::error::Error;
 use super::lifecycle::FLUSH_TIMEOUT;
 use super::member::{Member, Runtime};
-use super::network::{CLIENT, Network};
+use super::network::{CLIENT, Mode, Network};
 use super::program::Program;
 use super::selector::NodeSelector;
 
@@ -157,8 +157,8 @@ impl LocalCluster {
     /// Partitions two groups of nodes. Connections between the groups close, and new ones fail until the partition is
     /// [healed](Self::heal). Nodes within a group can still reach each other.
     ///
-    /// Both sides notice immediately. To simulate a silent failure that is only detected after `net_ticktime`,
-    /// [pause](Self::pause) a node instead.
+    /// Both sides notice immediately. Most real network faults are silent: see
+    /// [`partition_silently`](Self::partition_silently).
     ///
     /// # Errors
     /// Fails if a node is not in the cluster.
@@ -167,7 +167,22 @@ impl LocalCluster {
         one: impl IntoIterator<Item = A>,
         other: impl IntoIterator<Item = B>,
     ) -> Result<(), Error> {
-        self.cut(one, other, true)
+        self.set_mode(one, other, Mode::Cut)
+    }
+
+    /// Partitions two groups of nodes like a network that drops their packets. No connection closes, so the nodes only
+    /// notice after their `net_ticktime`, and new connection attempts time out.
+    ///
+    /// If the partition is [healed](Self::heal) before that, the delayed data arrives, as TCP would retransmit it.
+    ///
+    /// # Errors
+    /// Fails if a node is not in the cluster.
+    pub fn partition_silently<A: Into<NodeSelector>, B: Into<NodeSelector>>(
+        &self,
+        one: impl IntoIterator<Item = A>,
+        other: impl IntoIterator<Item = B>,
+    ) -> Result<(), Error> {
+        self.set_mode(one, other, Mode::Held)
     }
 
     /// Removes the partition between two groups of nodes. Discovery reconnects them after its usual retry delay.
@@ -179,7 +194,7 @@ impl LocalCluster {
         one: impl IntoIterator<Item = A>,
         other: impl IntoIterator<Item = B>,
     ) -> Result<(), Error> {
-        self.cut(one, other, false)
+        self.set_mode(one, other, Mode::Open)
     }
 
     /// Removes all partitions.
@@ -187,16 +202,16 @@ impl LocalCluster {
         self.network.heal();
     }
 
-    fn cut<A: Into<NodeSelector>, B: Into<NodeSelector>>(
+    fn set_mode<A: Into<NodeSelector>, B: Into<NodeSelector>>(
         &self,
         one: impl IntoIterator<Item = A>,
         other: impl IntoIterator<Item = B>,
-        cut: bool,
+        mode: Mode,
     ) -> Result<(), Error> {
         let one = one.into_iter().map(|selector| self.member(selector)).collect::<Result<Vec<_>, _>>()?;
         let other = other.into_iter().map(|selector| self.member(selector)).collect::<Result<Vec<_>, _>>()?;
         let pairs = one.iter().flat_map(|a| other.iter().map(move |b| (a.endpoint, b.endpoint)));
-        pairs.filter(|(a, b)| a != b).for_each(|(a, b)| self.network.cut(a, b, cut));
+        pairs.filter(|(a, b)| a != b).for_each(|(a, b)| self.network.set_mode(a, b, mode));
         Ok(())
     }
 

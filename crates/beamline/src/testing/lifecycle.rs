@@ -26,6 +26,13 @@ pub(super) const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for each call that checks whether a node has started.
 const READY_CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The way in which an in-process node is shut down.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shutdown {
+    Drain,
+    Immediate,
+}
+
 impl LocalCluster {
     pub(super) async fn start_all(&self) -> Result<(), Error> {
         for member in &self.members {
@@ -52,15 +59,31 @@ impl LocalCluster {
         self.wait_until_ready(member).await
     }
 
-    /// Stops a node gracefully, resuming it if it is paused.
+    /// Shuts a node down as a deployment would, resuming it if it is paused.
     ///
-    /// A program receives SIGTERM and must exit successfully. An in-process node is stopped with [`Node::stop`].
+    /// A program receives SIGTERM and must exit successfully. An in-process node is [drained](Node::drain): its running
+    /// calls finish, and its servers run `terminate`.
+    ///
+    /// # Errors
+    /// Fails if the node is not running, if a program exits with an error, or if the node has not finished within the
+    /// [timeout](super::Builder::timeout).
+    pub async fn drain(&self, selector: impl Into<NodeSelector>) -> Result<(), Error> {
+        self.shut_down(self.member(selector)?, Shutdown::Drain).await
+    }
+
+    /// Stops a node, resuming it if it is paused.
+    ///
+    /// A program receives SIGTERM, as with [`drain`](Self::drain). An in-process node is stopped at once with
+    /// [`Node::stop`]: its running calls fail, and its servers do not run `terminate`.
     ///
     /// # Errors
     /// Fails if the node is not running, or if the program exits with an error or does not exit within the
     /// [timeout](super::Builder::timeout).
     pub async fn stop(&self, selector: impl Into<NodeSelector>) -> Result<(), Error> {
-        let member = self.member(selector)?;
+        self.shut_down(self.member(selector)?, Shutdown::Immediate).await
+    }
+
+    async fn shut_down(&self, member: &Member, shutdown: Shutdown) -> Result<(), Error> {
         let instance = self.take(member)?;
         self.network.hold(member.endpoint, false);
         let stopped = match instance.runtime {
@@ -81,8 +104,14 @@ impl LocalCluster {
             }
             Runtime::Node(started, cluster) => {
                 drop(cluster);
+                let is_complete = shutdown == Shutdown::Immediate || started.node.drain(self.timeout).await;
                 stop_node(started).await;
-                Ok(())
+                if is_complete {
+                    Ok(())
+                } else {
+                    let what = format!("{} has drained", member.name);
+                    Err(Error::Deadline { what, after: self.timeout, last: "some work had not finished".to_owned() })
+                }
             }
         };
         self.wait_until_unregistered(member).await;

@@ -46,10 +46,12 @@
 //!
 //! | operation | child process | in-process node |
 //! | --- | --- | --- |
-//! | [`stop`](LocalCluster::stop) | SIGTERM, must exit successfully | [`Node::stop`](crate::node::Node::stop) |
+//! | [`drain`](LocalCluster::drain) | SIGTERM, must exit successfully | [`Node::drain`](crate::node::Node::drain) |
+//! | [`stop`](LocalCluster::stop) | the same | [`Node::stop`](crate::node::Node::stop), which loses running calls |
 //! | [`kill`](LocalCluster::kill) | SIGKILL | its connections are cut, then it is dropped |
 //! | [`pause`](LocalCluster::pause), [`resume`](LocalCluster::resume) | SIGSTOP, SIGCONT | its traffic is held |
 //! | [`partition`](LocalCluster::partition), [`heal`](LocalCluster::heal) | the relays are closed | the same |
+//! | [`partition_silently`](LocalCluster::partition_silently) | the relays pass nothing, and stay open | the same |
 //! | [`start_again`](LocalCluster::start_again) | the program is run again | the closure is called again |
 //!
 //! Partitions work for both kinds because each node has a private epmd, which directs connections through a relay for

@@ -22,13 +22,14 @@ const OUTPUT_LIMIT: usize = 256 << 10;
 const MAX_LINE_LENGTH: u64 = 64 << 10;
 
 /// Variables that would leak the developer's settings into a test program.
-const NOT_INHERITED: [&str; 18] = [
+const NOT_INHERITED: [&str; 22] = [
     "BEAMLINE_CONFIG",
     "BEAMLINE_COOKIE",
     "BEAMLINE_NODE",
     "DNS_CLUSTER_QUERY",
     "ELIXIR_ERL_OPTIONS",
     "ERL_AFLAGS",
+    "ERL_DIST_PORT",
     "ERL_EPMD_ADDRESS",
     "ERL_EPMD_PORT",
     "ERL_FLAGS",
@@ -40,6 +41,9 @@ const NOT_INHERITED: [&str; 18] = [
     "RELEASE_DISTRIBUTION",
     "RELEASE_NAME",
     "RELEASE_NODE",
+    "RELEASE_SYS_CONFIG",
+    "RELEASE_VM_ARGS",
+    "RELX_COOKIE",
     "START_SERVER",
 ];
 

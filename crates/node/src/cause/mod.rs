@@ -132,6 +132,12 @@ pub enum Cause {
         /// The peer's new creation.
         creation: Creation,
     },
+    /// This node stays out of the peer's cluster, because it cannot reach another member of it.
+    #[non_exhaustive]
+    Quarantined {
+        /// The member that this node cannot reach.
+        unreachable: NodeName,
+    },
     /// The connection broke during the handshake.
     Broken(Arc<io::Error>),
     /// This node stopped during the attempt.
@@ -164,7 +170,7 @@ impl Cause {
     /// | `BL401` | [`PortRefused`](Cause::PortRefused) | `BL601` | [`NotConnected`](Cause::NotConnected) |
     /// | `BL402` | [`Step::Connecting`] timed out | `BL604` | [`Barred`](Cause::Barred) |
     /// | `BL605` | [`Restarted`](Cause::Restarted) | `BL205` | [`NameRejected`](Cause::NameRejected) |
-    /// | `BL508` to `BL516` | [`Tls`](Cause::Tls) | | |
+    /// | `BL508` to `BL516` | [`Tls`](Cause::Tls) | `BL606` | [`Quarantined`](Cause::Quarantined) |
     pub fn code(&self) -> &'static str {
         let is_unroutable =
             |error: &io::Error| matches!(error.kind(), ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable);
@@ -197,6 +203,7 @@ impl Cause {
             Cause::NotConnected => "BL601",
             Cause::Barred => "BL604",
             Cause::Restarted { .. } => "BL605",
+            Cause::Quarantined { .. } => "BL606",
         }
     }
 
@@ -282,7 +289,8 @@ impl fmt::Display for Cause {
                 write!(f, "the peer is too old: it lacks the distribution flags {missing}")
             }
             Cause::Flags { missing, .. } if missing.is_empty() => f.write_str(
-                "the peer rejected this node: it requires other distribution flags, or only allows certain nodes",
+                "the peer rejected this node: it requires other distribution flags, only allows certain nodes, or stays \
+                 out of the cluster because of a broken link",
             ),
             Cause::Flags { missing, .. } => {
                 write!(f, "the peer requires distribution flags that this node lacks: {missing}")
@@ -307,6 +315,11 @@ impl fmt::Display for Cause {
             Cause::Restarted { .. } => f.write_str(
                 "the node has restarted and its application may still be starting; wait until it connects, announces \
                  itself, or has been listed by discovery for long enough",
+            ),
+            Cause::Quarantined { unreachable } => write!(
+                f,
+                "this node stays out of the cluster while it cannot reach the member {unreachable}; repair the network \
+                 between the two, or stop one of them"
             ),
             Cause::Broken(error) => write!(f, "the connection broke during the handshake: {}", ErrorChain(&**error)),
             Cause::Tls(failure) => f.write_str(&escape_controls(&failure.to_string())),

@@ -73,6 +73,12 @@ async fn accept(connections: &Arc<Connections>, incoming: Incoming) -> Result<()
         };
         match acceptor.packet(&packet) {
             Ok(Progress::Hello(hello)) => {
+                if let Hello::Named(name) = &hello
+                    && let Err(cause) = connections.quarantine().admit(name).await
+                {
+                    stream.write(&acceptor.answer(&Status::NotAllowed, &connections.cookies.get(name))).await?;
+                    return Err(cause);
+                }
                 let status;
                 (status, client) = handle_hello(connections, hello)?;
                 let cookie = connections.cookies.get(client.name().unwrap_or(connections.context.name()));

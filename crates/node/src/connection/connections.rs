@@ -12,6 +12,7 @@ use tracing::{info, warn};
 
 use super::guests::GuestNames;
 use super::hints::AddressHints;
+use super::quarantine::Quarantine;
 use super::table::ConnectionTable;
 use super::tick_time::TickState;
 use super::{ConnectIntent, Connection, ConnectionHandler, Cookies, dial, own_name};
@@ -47,6 +48,7 @@ pub(crate) struct Connections {
     pub(super) guests: GuestNames,
     pub(super) directory: Directory,
     pub(super) hints: AddressHints,
+    quarantine: Quarantine,
     /// Set once the node's host name resolves to this machine, or the wait for that has timed out.
     own_name: OnceCell<()>,
     events: broadcast::Sender<NodeEvent>,
@@ -67,6 +69,7 @@ impl Connections {
             guests: GuestNames::default(),
             directory: Directory::over(&settings.transport),
             hints: AddressHints::default(),
+            quarantine: Quarantine::default(),
             own_name: OnceCell::new(),
             events: broadcast::Sender::new(1024),
             context,
@@ -79,6 +82,15 @@ impl Connections {
 
     pub(crate) fn hints(&self) -> &AddressHints {
         &self.hints
+    }
+
+    pub(crate) fn quarantine(&self) -> &Quarantine {
+        &self.quarantine
+    }
+
+    /// Returns the cookie for a peer.
+    pub(crate) fn cookie_for(&self, peer: &NodeName) -> Cookie {
+        self.cookies.get(peer)
     }
 
     #[cfg(test)]
@@ -223,6 +235,7 @@ impl Connections {
         let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
         info!(%node, hidden, "node up");
         self.context.metrics().connections.increment(1.0);
+        self.quarantine.end_for(&node);
         handler.node_up(connection);
         let _ = self.events.send(NodeEvent::Up { node, hidden });
     }

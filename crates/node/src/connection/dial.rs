@@ -59,6 +59,7 @@ async fn join_attempt(connections: &Arc<Connections>, peer: &NodeName, intent: C
     if peer == connections.context.name() {
         return Err(Cause::Itself);
     }
+    connections.quarantine().admit(peer).await?;
     if let Ok(true) = timeout(INCOMING_TIMEOUT, connections.table.wait_for_incoming(peer)).await {
         return Ok(());
     }

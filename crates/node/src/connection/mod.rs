@@ -19,6 +19,7 @@ mod incarnations;
 mod own_name;
 #[cfg(test)]
 mod protocol_tests;
+mod quarantine;
 mod queue;
 mod reader;
 mod route;
@@ -53,6 +54,7 @@ pub use self::connections::NodeSet;
 pub(crate) use self::cookies::Cookies;
 pub(crate) use self::dependents::Dependents;
 pub(crate) use self::handler::{ConnectionHandler, FRAMES_PER_YIELD, FrameCounts, ReadState};
+pub(crate) use self::quarantine::Exclusion;
 pub(crate) use self::send::{EnqueueError, OwnedWaitingReply, SignalBatch, payload, yield_for};
 pub(crate) use self::table::ConnectIntent;
 pub use self::tick_time::{TickTime, TickTimeChange};

@@ -9,13 +9,13 @@ use std::time::Duration;
 use beamline_proto::{Cookie, Creation, NodeName};
 use tracing::{Instrument, field, info_span, warn};
 
-use super::Node;
 use super::running::RunningNode;
+use super::{Node, rejoin};
 use crate::auto_connect::AutoConnect;
 use crate::builtin;
 use crate::cause::{Cause, ConnectError};
 use crate::config::{Limits, MAX_DURATION, Settings, TICK_INTENSITY, TICK_TIME};
-use crate::connection::{Cookies, accept, dial};
+use crate::connection::{Connections, Cookies, accept, dial};
 use crate::context::{NodeContext, NodeIdentity};
 use crate::environment::ErlFlags;
 use crate::epmd::{self, Epmd, Registrant};
@@ -24,6 +24,7 @@ use crate::functions::Module;
 use crate::host_resolver::HostResolver;
 use crate::resolver::{Family, Resolver};
 use crate::tls::{Tls, TlsError};
+use crate::tool_name;
 use crate::transport::{Listener, Tcp, Transport};
 use crate::visibility::Visibility;
 
@@ -102,6 +103,14 @@ impl NodeBuilder {
             observer: false,
             flags: ErlFlags::default(),
         }
+    }
+
+    /// Starts a guest of `host` that connects like the node with these connections.
+    pub(super) async fn start_witness(connections: &Connections, host: &NodeName) -> Result<Node, StartError> {
+        let mut builder = NodeBuilder::new(Identity::GuestOf(host.clone()));
+        builder.settings = connections.context().settings().clone();
+        builder.guest_name = Some(tool_name::random("witness", host.is_long()));
+        builder.start_as_guest(host.clone(), Cookies::new(connections.cookie_for(host), HashMap::new())).await
     }
 
     /// Sets the secret that all nodes in the cluster share. Required.
@@ -352,6 +361,7 @@ impl NodeBuilder {
         let node = self.run(NodeIdentity { name, creation, host: None, port }, cookies, registration);
         if let Some(listener) = listener {
             node.context().spawn_awaited(accept::listen(Arc::clone(node.connections()), listener));
+            node.context().spawn(rejoin::run(Arc::clone(node.connections()), Arc::clone(node.services().global())));
         }
         Ok(node)
     }

@@ -7,6 +7,7 @@ mod dispatch;
 mod drain;
 mod inbound;
 mod processes;
+mod rejoin;
 mod renewal;
 mod running;
 

@@ -337,6 +337,13 @@ impl Global {
             other: other.clone(),
         };
         self.multicast(&lost, other);
+        self.last_loss = Some((lost.node, lost.other));
+    }
+
+    /// Returns the latest new report of a lost connection, as the reporting node and the node that it lost.
+    #[doc(hidden)]
+    pub fn take_loss_report(&mut self) -> Option<(NodeName, NodeName)> {
+        self.last_loss.take()
     }
 
     /// Returns a number that changes when this node restarts: the creation, with part of the seed in the upper bits. It
@@ -373,6 +380,7 @@ impl Global {
             // Forwarding could loop forever. The reporting node has already notified every member that it knows.
             ReportStatus::Untracked => {}
         }
+        self.last_loss = Some((lost.node.clone(), lost.other.clone()));
         // If we are the lost node, the others disconnect from us, so we only need to leave the reporting node.
         let leaving = if lost.other == self.config.node { lost.node } else { lost.other };
         if !self.is_potentially_known(&leaving) {

@@ -127,6 +127,8 @@ pub struct Global {
     cancelled: BTreeMap<NodeName, Option<Duration>>,
     mismatches: BTreeMap<NodeName, Mismatch>,
     lost: LossHistory,
+    /// The latest report of a lost connection, until the driver takes it.
+    last_loss: Option<(NodeName, NodeName)>,
     /// The nodes whose loss we have passed on to every current member.
     reported: BTreeSet<NodeName>,
     syncs: Vec<PendingSync>,
@@ -178,6 +180,7 @@ impl Global {
             cancelled: BTreeMap::new(),
             mismatches: BTreeMap::new(),
             lost: LossHistory::default(),
+            last_loss: None,
             reported: BTreeSet::new(),
             syncs: Vec::new(),
             names: Names::default(),

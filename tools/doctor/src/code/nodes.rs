@@ -177,6 +177,14 @@ pub(super) const CODES: &[Code] = &[
          listed it for the topology's `restart_delay`.",
     ),
     error(
+        "BL606",
+        Mesh,
+        "the node stays out of the cluster because of a broken link",
+        "The node cannot reach one member that the other members can reach. It refuses connections with the cluster, \
+         which would otherwise split again and again. This code only appears in logs and in `beamline cluster status`.",
+        "Repair the network between the two nodes, or stop one of them. The node then rejoins by itself.",
+    ),
+    error(
         "BL621",
         Strategy,
         "the gossip secrets do not match",

@@ -7,7 +7,7 @@
 mod epmd;
 mod link;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,7 +25,7 @@ pub(super) const CLIENT: Endpoint = 0;
 
 /// The state of the link between two endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mode {
+pub(super) enum Mode {
     Open,
     /// Connections stay open, but no data passes.
     Held,
@@ -47,8 +47,8 @@ struct State {
     endpoints: Vec<EndpointState>,
     /// The relays, keyed by connecting and accepting endpoint.
     links: HashMap<(Endpoint, Endpoint), Link>,
-    /// The partitioned pairs, with the lower index first.
-    cuts: HashSet<(Endpoint, Endpoint)>,
+    /// The modes that partitions have set for pairs, with the lower index first.
+    partitions: HashMap<(Endpoint, Endpoint), Mode>,
     registrations: u64,
 }
 
@@ -114,22 +114,17 @@ impl Network {
         self.shared.state().port_of(endpoint).is_some()
     }
 
-    /// Cuts or heals a pair.
-    pub(super) fn cut(&self, one: Endpoint, other: Endpoint, cut: bool) {
+    /// Partitions or heals a pair.
+    pub(super) fn set_mode(&self, one: Endpoint, other: Endpoint, mode: Mode) {
         let mut state = self.shared.state();
-        let pair = (one.min(other), one.max(other));
-        if cut {
-            state.cuts.insert(pair);
-        } else {
-            state.cuts.remove(&pair);
-        }
+        state.partitions.insert((one.min(other), one.max(other)), mode);
         state.update_links();
     }
 
     /// Heals all pairs.
     pub(super) fn heal(&self) {
         let mut state = self.shared.state();
-        state.cuts.clear();
+        state.partitions.clear();
         state.update_links();
     }
 
@@ -159,12 +154,13 @@ impl State {
         let any = |predicate: fn(&EndpointState) -> bool| {
             [from, to].iter().any(|endpoint| predicate(&self.endpoints[*endpoint]))
         };
-        if self.cuts.contains(&(from.min(to), from.max(to))) || any(|endpoint| endpoint.isolated) {
+        let partition = self.partitions.get(&(from.min(to), from.max(to))).copied().unwrap_or(Mode::Open);
+        if partition == Mode::Cut || any(|endpoint| endpoint.isolated) {
             Mode::Cut
         } else if any(|endpoint| endpoint.held) {
             Mode::Held
         } else {
-            Mode::Open
+            partition
         }
     }
 

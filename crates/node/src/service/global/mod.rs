@@ -4,6 +4,7 @@
 //! carries out its effects. Lookups read a lock-free table that the process maintains.
 
 mod audit;
+mod broken_links;
 mod election;
 mod lock;
 mod peer_calls;

@@ -1,6 +1,6 @@
 //! The `global_name_server` process. It feeds events to the protocol's state machine and carries out the effects.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,13 +14,14 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
 use super::super::restart::{StopNode, stop_node_on_exit};
+use super::broken_links::{BrokenLinks, Evidence};
 use super::peer_calls::{PeerCalls, failure};
 use super::registry::{Holder, Input, Inputs, Request};
 use super::{NameRegistry, audit};
 use crate::actor::Process;
 use crate::call::{Call, Calls};
 use crate::cause::{Cause, ConnectError};
-use crate::connection::{ConnectIntent, Connections, SignalBatch};
+use crate::connection::{ConnectIntent, Connections, NodeSet, SignalBatch};
 use crate::events::DownReason;
 use crate::function_name::FunctionName;
 use crate::process::{Mark, Message, encoded};
@@ -34,6 +35,9 @@ pub(crate) const STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
 /// How long discovery gets to find a restarted member at its new address. Gossip repeats within 5 s.
 const NEW_ADDRESS_TIMEOUT: Duration = Duration::from_secs(6);
 
+/// Evidence of a broken link is kept for two tick times and this long, which covers the time until the peer has rejoined.
+const EVIDENCE_MARGIN: Duration = Duration::from_secs(30);
+
 /// Connects to a node that another member is connected to.
 ///
 /// DNS may still have a restarted pod's old address. If the attempt fails and discovery reports addresses, this retries
@@ -45,8 +49,10 @@ async fn connect_member(
 ) -> Result<(), ConnectError> {
     let address = connections.hints().get(peer);
     let dialed = connections.connect(peer, intent).await;
-    let is_final =
-        matches!(dialed.as_ref().map_err(ConnectError::cause), Ok(()) | Err(Cause::Restarted { .. } | Cause::Stopped));
+    let is_final = matches!(
+        dialed.as_ref().map_err(ConnectError::cause),
+        Ok(()) | Err(Cause::Restarted { .. } | Cause::Quarantined { .. } | Cause::Stopped)
+    );
     if is_final || !connections.hints().may_have(peer) {
         return dialed;
     }
@@ -95,6 +101,7 @@ struct NameServer {
     requests: HashMap<RequestId, oneshot::Sender<Completion>>,
     next_request: u64,
     cluster_changed: watch::Sender<()>,
+    broken_links: BrokenLinks,
 }
 
 impl NameServer {
@@ -120,6 +127,7 @@ impl NameServer {
             requests: HashMap::new(),
             next_request: 0,
             cluster_changed: watch::Sender::new(()),
+            broken_links: BrokenLinks::new(registry.context().name().clone()),
         }
     }
 
@@ -151,6 +159,7 @@ impl NameServer {
             Input::NodeUp(node, mark) => {
                 self.cluster_changed.send_replace(());
                 self.messages_before(mark);
+                self.broken_links.connected(&node);
                 self.core.node_up(&node, self.started.elapsed());
             }
             Input::NodeDown(node, on_purpose, mark) => {
@@ -164,7 +173,14 @@ impl NameServer {
                 self.core.exclude(&node, self.started.elapsed());
             }
             Input::MonitorFailed(pid) => self.core.process_down(&pid, now),
-            Input::ConnectFailed(node, reason) => self.core.connect_failed_because(&node, &reason, now),
+            Input::ConnectFailed(node, reason) => {
+                // If this node leaves, the others must stay connected to the unreachable one.
+                if self.registry.connections().quarantine().excludes(&node) || self.weigh(&node, Evidence::DialFailed) {
+                    self.core.connected_hidden(&node, now);
+                } else {
+                    self.core.connect_failed_because(&node, &reason, now);
+                }
+            }
             Input::ConnectedHidden(node) => self.core.connected_hidden(&node, now),
             Input::Disconnect(node) => self.core.disconnect_gracefully(&node, now),
             Input::CallReady(id) => {
@@ -183,6 +199,44 @@ impl NameServer {
                 self.request(id, request, now);
             }
         }
+    }
+
+    /// Passes the latest report of a lost connection on to the record of broken links.
+    fn record_loss(&mut self) {
+        let Some((reporter, lost)) = self.core.take_loss_report() else { return };
+        let own = self.registry.context().name();
+        if reporter == *own {
+            self.weigh(&lost, Evidence::Lost);
+        } else if lost == *own {
+            self.weigh(&reporter, Evidence::PeerReport);
+        } else {
+            self.broken_links.record_other_link([reporter, lost], Instant::now());
+        }
+    }
+
+    /// Records a sign that the link to `peer` is broken. If this node must leave, starts a quarantine and returns `true`.
+    fn weigh(&mut self, peer: &NodeName, evidence: Evidence) -> bool {
+        let connections = self.registry.connections();
+        let settings = self.registry.context().settings();
+        if !settings.prevent_overlapping_partitions {
+            return false;
+        }
+        let now = Instant::now();
+        self.broken_links.expire(settings.net_ticktime.saturating_mul(2).saturating_add(EVIDENCE_MARGIN), now);
+        let was_connected =
+            connections.get(peer.as_atom()).is_some() || connections.lost_within(peer, STALE_REPORT_WINDOW);
+        let must_leave = self.broken_links.record(peer, evidence, was_connected, now);
+        let members: BTreeSet<NodeName> =
+            connections.nodes(NodeSet::Visible).into_iter().filter(|member| member != peer).collect();
+        if !must_leave || members.is_empty() || !connections.quarantine().start(peer.clone(), members.clone()) {
+            return false;
+        }
+        for member in &members {
+            self.core.disconnect_gracefully(member, self.started.elapsed());
+        }
+        // The peer has given up this connection, but on a broken link we would only notice after the tick time.
+        connections.disconnect(peer, &DownReason::Disconnect);
+        true
     }
 
     /// Handles the messages that arrived before a connection event.
@@ -237,6 +291,7 @@ impl NameServer {
     }
 
     fn apply_effects(&mut self) {
+        self.record_loss();
         let (mut is_changed, mut batches) = (false, Vec::new());
         while let Some(effect) = self.core.next_effect() {
             if let Some(pid) = caller_of(&effect) {
