@@ -2,16 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use beamline_proto::NodeName;
 use beamline_term::{Atom, atom};
 use tokio::task::JoinSet;
 
-use crate::environment::{EnvironmentError, process_variable, read_visibility};
+use crate::environment::{EnvironmentError, cookie, process_variable, read_visibility};
 use crate::error::CallError;
 use crate::node::Node;
 use crate::service::mesh;
+use crate::tls::Tls;
 use crate::tool_name;
 use crate::visibility::Visibility;
 
@@ -84,4 +87,14 @@ pub fn parse_visibility(name: &str) -> Option<Visibility> {
 /// Reads `BEAMLINE_VISIBILITY`.
 pub fn visibility_from_env() -> Result<Option<Visibility>, EnvironmentError> {
     read_visibility(process_variable)
+}
+
+/// Returns when the root CA of a node's certificate expires.
+pub fn ca_expiry(tls: &Tls) -> Option<SystemTime> {
+    tls.ca_expiry()
+}
+
+/// Returns the warning about a cookie file that the user names, if all users have access to it.
+pub fn cookie_file_warning(path: &Path) -> Option<String> {
+    cookie::check_named_file(path).err().map(|error| error.to_string())
 }

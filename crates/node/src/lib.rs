@@ -33,6 +33,7 @@ mod destination;
 pub mod dns;
 pub mod environment;
 pub mod epmd;
+mod erlang_text;
 mod erpc;
 mod error;
 mod error_chain;

@@ -176,7 +176,12 @@ fn reports_missing_or_world_readable_cookie() {
     let file = folder.file("cookie", COOKIE);
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).expect("the mode should be set");
     let report = Report::run(doctor(epmd.port(), &[&name, "--cookie-file", &file, "-o", "json"]));
-    assert_finds(&report, "BL104", "chmod 400");
+    assert_eq!(report.codes(), ["BL104"], "{}", report.printed);
+    assert_eq!(report.exit, 0, "a release's own cookie file has this mode");
+    assert!(report.printed.contains("chmod 400"), "{}", report.printed);
+    let ping = Program::run("beamline", epmd.port(), &["ping", &name, "--cookie-file", &file]);
+    assert!(ping.status.success(), "{ping:?}");
+    assert!(String::from_utf8_lossy(&ping.stderr).contains("chmod 400"), "{ping:?}");
 }
 
 #[test]

@@ -46,7 +46,8 @@ pub struct Cookies {
     pub used: Option<CookieSource>,
     /// Whether the user chose that cookie explicitly. If so, the others only matter when the node rejects it.
     pub chosen: bool,
-    /// The reason why the preferred cookie source could not be used.
+    /// The reason why the preferred cookie source could not be used. If there is a cookie to use, this is a warning
+    /// about its file.
     pub refused: Option<String>,
     /// The cookies from sources with lower precedence.
     pub ignored: Vec<CookieSource>,

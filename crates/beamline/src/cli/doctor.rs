@@ -171,6 +171,7 @@ fn cookies(arguments: &CookieArguments) -> Cookies {
         Some((place, Ok(cookie))) => {
             let source = CookieSource::new(place, cookie);
             cookies.used = Some(if given.is_some() { source.in_the_open() } else { source });
+            cookies.refused = file.and_then(beamline::node::internal::cookie_file_warning);
         }
         Some((_, Err(error))) => cookies.refused = Some(ErrorChain(&error).to_string()),
         None => {}

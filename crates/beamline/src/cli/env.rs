@@ -56,9 +56,13 @@ fn settings(
     };
     let ports = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
         (Some(false), ..) => ("none".to_owned(), flag_source("-dist_listen")),
-        (_, Some(port), ..) => (port.to_string(), flag_source("-erl_epmd_port")),
-        (_, _, Some(min), max) => {
-            (format!("{min} to {}", max.unwrap_or(min)), flag_source("-kernel inet_dist_listen_min"))
+        (_, Some(port), ..) => {
+            (port.to_string(), flag_source("-erl_epmd_port").or(flag_source("-kernel erl_epmd_node_listen_port")))
+        }
+        (_, _, Some(min @ 1..), max) => {
+            let source =
+                flag_source("-kernel inet_dist_listen_min").or(flag_source("-kernel inet_dist_listen_options"));
+            (format!("{min} to {}", max.unwrap_or(min)), source)
         }
         _ => ("any".to_owned(), None),
     };
@@ -88,7 +92,9 @@ fn settings(
             flags
                 .listen_address
                 .map_or("all, or loopback for a node on loopback".to_owned(), |address| address.to_string()),
-            flag_source("-kernel inet_dist_use_interface"),
+            flags.listen_address.and(
+                flag_source("-kernel inet_dist_use_interface").or(flag_source("-kernel inet_dist_listen_options")),
+            ),
         ),
         ("address family", family.to_owned(), flag_source("-proto_dist")),
         ("epmd port", epmd_port.unwrap_or(DEFAULT_PORT.to_string()), variable_source("ERL_EPMD_PORT")),
@@ -97,7 +103,11 @@ fn settings(
         ("tick time", format!("{tick_time} s"), flag_source("-kernel net_ticktime")),
         ("hidden", yes_no(visibility == Visibility::Hidden), visibility_source.clone()),
         ("visibility", visibility.to_string(), visibility_source),
-        ("connect to all nodes", yes_no(flags.connect_all != Some(false)), flag_source("-connect_all")),
+        (
+            "connect to all nodes",
+            yes_no(flags.connect_all != Some(false)),
+            flag_source("-kernel connect_all").or(flag_source("-connect_all")),
+        ),
     ];
     // These settings are rare, so they are only listed when set.
     let mut add_if_set =
@@ -109,7 +119,7 @@ fn settings(
     );
     add_if_set(
         "connect timeout",
-        flags.net_setuptime.map(|time| format!("{} s", time.as_secs())),
+        flags.net_setuptime.map(|time| format!("{} s", time.as_secs_f64())),
         "-kernel net_setuptime",
     );
     add_if_set("TLS", flags.tls.then(|| yes_no(true)), "-proto_dist");

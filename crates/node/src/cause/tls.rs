@@ -24,6 +24,8 @@ pub enum TlsFailure {
     NoCertificate(Side),
     /// `BL515`: a certificate was rejected for another reason, which this holds.
     BadCertificate(Side, String),
+    /// `BL515`: the peer's certificate or its CA uses an algorithm that Beamline lacks, which this names.
+    UnsupportedAlgorithm(String),
     /// `BL516`: the peer frames its handshake as on plain TCP.
     ShortLengths,
     /// `BL516`: any other failure. Holds a description.
@@ -40,7 +42,7 @@ impl TlsFailure {
             TlsFailure::Expired(_) => "BL512",
             TlsFailure::WrongHost(_) => "BL513",
             TlsFailure::NoCertificate(_) => "BL514",
-            TlsFailure::BadCertificate(..) => "BL515",
+            TlsFailure::BadCertificate(..) | TlsFailure::UnsupportedAlgorithm(_) => "BL515",
             TlsFailure::ShortLengths | TlsFailure::Other(_) => "BL516",
         }
     }
@@ -78,13 +80,19 @@ impl fmt::Display for TlsFailure {
                 "{}: {reason}; it must come from the CA, name the node's host, and allow serverAuth and clientAuth",
                 rejected(side)
             ),
+            TlsFailure::UnsupportedAlgorithm(name) => write!(
+                f,
+                "{}: it or its CA uses {name}, which Beamline does not support; use RSA, P-256, P-384 or Ed25519 keys, and \
+                 sign with SHA-256 or SHA-384",
+                rejected(&Side::Ours)
+            ),
             TlsFailure::ShortLengths => f.write_str(
                 "the peer sent a plain handshake inside TLS; start it with -proto_dist inet_tls instead of using a tunnel",
             ),
             TlsFailure::Other(reason) => write!(
                 f,
-                "the TLS handshake failed: {reason}; check that the peer has a certificate and allows an ECDHE cipher \
-                 with AES-GCM or ChaCha20"
+                "the TLS handshake failed: {reason}; check that the peer has a certificate whose key is RSA, P-256, \
+                 P-384 or Ed25519 (not P-521), and allows an ECDHE cipher with AES-GCM or ChaCha20"
             ),
         }
     }

@@ -2,12 +2,13 @@
 //!
 //! `erl` puts `ERL_AFLAGS` before its command line, and `ERL_FLAGS` and `ERL_ZFLAGS` after it. In a release, the
 //! command line is `ELIXIR_ERL_OPTIONS`, then `-setcookie $RELEASE_COOKIE`, then `-sname $RELEASE_NODE` or
-//! `-name $RELEASE_NODE`. In OTP 25 to 29, the effect of repeating a flag depends on the flag: see [`Repeated`].
+//! `-name $RELEASE_NODE`, then `-config $RELEASE_SYS_CONFIG` and `-args_file $RELEASE_VM_ARGS`. In OTP 25 to 29, the effect of repeating a flag depends on the flag: see [`Repeated`].
 
 use std::path::Path;
 
-use super::EnvironmentError;
 use super::erl_flags::{ErlFlagError, Escapes, words};
+use super::{EnvironmentError, sys_config};
+use crate::erlang_text;
 
 /// The maximum nesting depth of `-args_file`.
 const MAX_FILE_DEPTH: usize = 8;
@@ -94,9 +95,61 @@ pub(super) fn read(variable: impl Fn(&str) -> Option<String>) -> Result<Vec<Flag
     if let (Some(kind), Some((source, node))) = (kind, node) {
         flags.push(Flag::new(source, kind, &[node]));
     }
+    if let Some(path) = set("RELEASE_SYS_CONFIG") {
+        flags.push(Flag::new("RELEASE_SYS_CONFIG", "-config", &[path]));
+    }
+    if let Some(path) = set("RELEASE_VM_ARGS") {
+        read_file("RELEASE_VM_ARGS", &[path], &mut flags, 0)?;
+    }
     erl("ERL_FLAGS", &mut flags)?;
     erl("ERL_ZFLAGS", &mut flags)?;
+    let mut flags = expand_config_files(flags)?;
+    add_relx_defaults(&mut flags, set);
     Ok(flags)
+}
+
+/// Replaces each `-config` with the `kernel` parameters in its files. They go first, so that any `-kernel` overrides them.
+fn expand_config_files(flags: Vec<Flag>) -> Result<Vec<Flag>, EnvironmentError> {
+    let mut from_files = Vec::new();
+    let mut others = Vec::new();
+    for flag in flags {
+        match flag.name.as_str() {
+            "-config" => {
+                for name in &flag.values {
+                    for parameter in sys_config::read(&flag.source, name)? {
+                        let name = format!("-kernel {}", parameter.name);
+                        from_files.push(Flag::new(&parameter.file, &name, &[parameter.value]));
+                    }
+                }
+            }
+            "-configfd" => {
+                let reason = "only erl can read it; use -config with a file".to_owned();
+                return Err(EnvironmentError::ConfigFile { source_name: flag.source, path: flag.name.into(), reason });
+            }
+            _ => others.push(flag),
+        }
+    }
+    from_files.append(&mut others);
+    Ok(from_files)
+}
+
+/// Adds the flags that the start script of a relx release derives from its variables, unless they are already set.
+fn add_relx_defaults(flags: &mut Vec<Flag>, set: impl Fn(&str) -> Option<String>) {
+    let has = |flags: &[Flag], name: &str| flags.iter().any(|flag| flag.name == name && flag.values.len() == 1);
+    if let Some(cookie) = set("RELX_COOKIE")
+        && !has(flags, "-setcookie")
+    {
+        flags.push(Flag::new("RELX_COOKIE", "-setcookie", &[cookie]));
+    }
+    if let Some(port) = set("ERL_DIST_PORT")
+        && !has(flags, "-erl_epmd_port")
+        && !has(flags, "-kernel erl_epmd_node_listen_port")
+    {
+        flags.push(Flag::new("ERL_DIST_PORT", "-erl_epmd_port", &[port]));
+        if !has(flags, "-start_epmd") {
+            flags.push(Flag::new("ERL_DIST_PORT", "-start_epmd", &["false".to_owned()]));
+        }
+    }
 }
 
 fn flag_error(source: &str, error: ErlFlagError) -> EnvironmentError {
@@ -144,7 +197,7 @@ fn read_file(source: &str, values: &[String], flags: &mut Vec<Flag>, depth: usiz
     if depth >= MAX_FILE_DEPTH {
         return Err(unreadable(std::io::Error::other("files are nested too deeply")));
     }
-    let text = std::fs::read_to_string(Path::new(path)).map_err(unreadable)?;
+    let text = erlang_text::read_file(Path::new(path)).map_err(unreadable)?;
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
     let text = lines.collect::<Vec<_>>().join("\n");
     let words = words(&text, Escapes::NextCharacter).map_err(|error| flag_error(path, error))?;

@@ -1,5 +1,5 @@
 //! Finds the cookie. The sources are, in order: `--cookie`, `--cookie-file`, `BEAMLINE_COOKIE`, `RELEASE_COOKIE` or
-//! `-setcookie` in `ERL_FLAGS` and related variables, `~/.erlang.cookie`, and Erlang's file under `XDG_CONFIG_HOME`.
+//! `-setcookie` in `ERL_FLAGS` and related variables, `RELX_COOKIE`, `~/.erlang.cookie`, and Erlang's file under `XDG_CONFIG_HOME`.
 //!
 //! Like in Erlang, `RELEASE_COOKIE` and `-setcookie` are all ignored if they set the cookie more than once.
 //!
@@ -54,7 +54,7 @@ pub fn find(
         return Ok(Cookie::from(cookie));
     }
     if let Some(file) = file {
-        return read(file, OTHERS);
+        return read_named(file);
     }
     let set = |name: &str| variable(name).filter(|value| !value.is_empty());
     if let Some(cookie) = set("BEAMLINE_COOKIE") {
@@ -65,7 +65,7 @@ pub fn find(
     }
     let paths = default_paths(set);
     match paths.iter().find(|path| path.exists()) {
-        Some(path) => read(path, GROUP_AND_OTHERS),
+        Some(path) => read_default(path),
         None => Err(CookieError::Nowhere(paths[0].clone())),
     }
 }
@@ -83,13 +83,13 @@ pub fn find_all(
         found.push(("--cookie".to_owned(), Ok(Cookie::from(cookie))));
     }
     if let Some(file) = file {
-        found.push((file.display().to_string(), read(file, OTHERS)));
+        found.push((file.display().to_string(), read_named(file)));
     }
     let variables = [set("BEAMLINE_COOKIE").map(|cookie| ("BEAMLINE_COOKIE".to_owned(), Cookie::from(cookie)))];
     let variables = variables.into_iter().chain([command_line_cookie(&variable)]).flatten();
     found.extend(variables.map(|(name, cookie)| (format!("the variable {name}"), Ok(cookie))));
     for path in default_paths(set).into_iter().filter(|path| path.exists()) {
-        found.push((path.display().to_string(), read(&path, GROUP_AND_OTHERS)));
+        found.push((path.display().to_string(), read_default(&path)));
     }
     found
 }
@@ -125,17 +125,37 @@ fn default_paths(set: impl Fn(&str) -> Option<String>) -> [PathBuf; 2] {
 /// The permission bits that Erlang forbids on its default cookie files.
 const GROUP_AND_OTHERS: u32 = 0o077;
 
-/// The permission bits that are forbidden on an explicit cookie file. Group access is allowed, because Kubernetes
+/// The permission bits that cause a warning on a file that the user names. Group access is normal, because Kubernetes
 /// Secret files belong to root and a non-root program reads them through its group.
 const OTHERS: u32 = 0o007;
 
-fn read(path: &Path, forbidden: u32) -> Result<Cookie, CookieError> {
+fn read_default(path: &Path) -> Result<Cookie, CookieError> {
+    if !path.is_dir() {
+        check_mode(path, GROUP_AND_OTHERS)?;
+    }
+    read(path)
+}
+
+/// Reads a file that the user names. Open permissions are no error, because a release's `releases/COOKIE` has mode 644.
+fn read_named(path: &Path) -> Result<Cookie, CookieError> {
+    let cookie = read(path)?;
+    if let Err(error) = check_named_file(path) {
+        warn!("{error}");
+    }
+    Ok(cookie)
+}
+
+/// Fails if all users have access to a cookie file that the user names.
+pub(crate) fn check_named_file(path: &Path) -> Result<(), CookieError> {
+    check_mode(path, OTHERS)
+}
+
+fn read(path: &Path) -> Result<Cookie, CookieError> {
     let unreadable = |error| CookieError::Unreadable { path: path.to_owned(), error };
     if path.is_dir() {
         let advice = "it is a directory; name the file that holds the cookie";
         return Err(unreadable(std::io::Error::new(std::io::ErrorKind::IsADirectory, advice)));
     }
-    check_mode(path, forbidden)?;
     let bytes = std::fs::read(path).map_err(unreadable)?;
     // Erlang uses the printable prefix, and only allows spaces and line breaks after it.
     let length = bytes.iter().take_while(|byte| (b' '..=b'~').contains(*byte)).count();
@@ -180,25 +200,31 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         for (text, length) in [("SECRET", 6), ("SECRET\n", 6), ("SECRET\r\n", 6), (" SECRET \n\n", 8)] {
             let path = file(folder.path(), text, 0o400);
-            assert_eq!(read(&path, GROUP_AND_OTHERS).unwrap().len(), length, "{text:?}");
+            assert_eq!(read_default(&path).unwrap().len(), length, "{text:?}");
             std::fs::remove_file(path).unwrap();
         }
         let path = file(folder.path(), "two\nlines", 0o600);
-        assert!(matches!(read(&path, GROUP_AND_OTHERS), Err(CookieError::Characters(_))));
+        assert!(matches!(read_default(&path), Err(CookieError::Characters(_))));
         let path = file(folder.path(), "\n", 0o600);
-        assert!(matches!(read(&path, GROUP_AND_OTHERS), Err(CookieError::Empty(_))));
+        assert!(matches!(read_default(&path), Err(CookieError::Empty(_))));
     }
 
     #[test]
-    fn rejects_world_readable_file_without_leaking_cookie() {
+    fn open_permissions_are_an_error_by_default_and_a_warning_for_a_named_file() {
         let folder = tempfile::tempdir().unwrap();
-        let path = file(folder.path(), "SECRET", 0o644);
-        for forbidden in [GROUP_AND_OTHERS, OTHERS] {
-            let error = read(&path, forbidden).unwrap_err().to_string();
+        for (mode, warns) in [(0o644, true), (0o440, false)] {
+            let path = file(folder.path(), "SECRET", mode);
+            let error = read_default(&path).unwrap_err().to_string();
             assert!(error.contains("chmod 400") && !error.contains("SECRET"), "{error}");
+
+            let log = tempfile::NamedTempFile::new().unwrap();
+            let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish();
+            let cookie = tracing::subscriber::with_default(subscriber, || find(None, Some(&path), |_| None));
+            assert_eq!(cookie.unwrap(), "SECRET".into());
+            let log = std::fs::read_to_string(&log).unwrap();
+            assert_eq!(log.contains("chmod 400"), warns, "{log}");
+            assert!(!log.contains("SECRET"));
         }
-        let mounted = file(folder.path(), "SECRET", 0o440);
-        assert!(read(&mounted, GROUP_AND_OTHERS).is_err() && read(&mounted, OTHERS).is_ok());
     }
 
     #[test]

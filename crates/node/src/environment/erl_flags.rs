@@ -4,13 +4,16 @@
 //! all other flags, so that a setting is never silently ignored. Flags from environment variables are filtered by
 //! [`command_line`](super::command_line) first.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
 use beamline_proto::{Cookie, NameError, NodeName};
 
+use super::kernel_values::{
+    Interface, boolean, intensity, interface, invalid_value, listen_options, port, setup_time, tick_time,
+};
 use crate::auto_connect::AutoConnect;
 use crate::resolver::Family;
 use crate::visibility::Visibility;
@@ -22,7 +25,8 @@ pub struct ErlFlags {
     /// `-dist_listen BOOL`. With `false`, the node only makes outgoing connections, is hidden, and does not register
     /// with epmd.
     pub dist_listen: Option<bool>,
-    /// `-erl_epmd_port PORT`: skip epmd lookups, because all nodes listen on this port.
+    /// `-erl_epmd_port PORT` or `-kernel erl_epmd_node_listen_port PORT`: skip epmd lookups, because all nodes listen on
+    /// this port. 0 has no effect.
     pub erl_epmd_port: Option<u16>,
     /// `-start_epmd BOOL`: whether to start epmd if it is not running.
     pub start_epmd: Option<bool>,
@@ -40,24 +44,27 @@ pub struct ErlFlags {
     pub tls: bool,
     /// `-ssl_dist_optfile FILE`.
     pub ssl_dist_optfile: Option<PathBuf>,
-    /// `-connect_all BOOL`.
+    /// `-kernel connect_all BOOL`, or else `-connect_all BOOL`.
     pub connect_all: Option<bool>,
     /// `-kernel inet_dist_listen_min PORT`.
     pub listen_min: Option<u16>,
     /// `-kernel inet_dist_listen_max PORT`.
     pub listen_max: Option<u16>,
-    /// `-kernel inet_dist_use_interface ADDRESS`, an Erlang tuple such as `{127,0,0,1}`.
+    /// `-kernel inet_dist_use_interface ADDRESS`, an Erlang tuple such as `{127,0,0,1}`, or else the `ip` in
+    /// `-kernel inet_dist_listen_options LIST`.
     pub listen_address: Option<IpAddr>,
     /// `-kernel net_ticktime SECONDS`.
     pub net_ticktime: Option<Duration>,
     /// `-kernel net_tickintensity NUMBER`, 4 to 1000.
     pub net_tickintensity: Option<u32>,
-    /// `-kernel net_setuptime SECONDS`, 1 to 120.
+    /// `-kernel net_setuptime SECONDS`, which can be a fraction. As in OTP, more than 120 counts as 120.
     pub net_setuptime: Option<Duration>,
     /// `-kernel dist_auto_connect never` or `once`.
     pub auto_connect: Option<AutoConnect>,
     /// `-kernel prevent_overlapping_partitions BOOL`.
     pub prevent_overlapping_partitions: Option<bool>,
+    /// The interface that was parsed, until [`finish`](ErlFlags::finish) has turned it into `listen_address`.
+    interface: Option<Interface>,
 }
 
 /// The error returned when `erl` flags cannot be parsed.
@@ -104,7 +111,9 @@ pub enum ErlFlagError {
 }
 
 const ACCEPTED: &str = "-dist_listen, -erl_epmd_port, -start_epmd, -hidden, -setcookie, -connect_all, -proto_dist, \
-                        -ssl_dist_optfile, -kernel with inet_dist_listen_min, inet_dist_listen_max, inet_dist_use_interface, net_ticktime, net_tickintensity, net_setuptime, \
+                        -ssl_dist_optfile, -kernel with inet_dist_listen_min, inet_dist_listen_max, inet_dist_use_interface, \
+                        inet_dist_listen_options, erl_epmd_node_listen_port, connect_all, net_ticktime, \
+                        net_tickintensity, net_setuptime, \
                         dist_auto_connect, prevent_overlapping_partitions";
 
 impl FromStr for ErlFlags {
@@ -124,7 +133,7 @@ impl FromStr for ErlFlags {
             flags.set(flag, values)?;
             rest = next;
         }
-        flags.check_range()?;
+        flags.finish()?;
         Ok(flags)
     }
 }
@@ -165,10 +174,18 @@ impl ErlFlags {
             prevent_overlapping_partitions: self
                 .prevent_overlapping_partitions
                 .or(other.prevent_overlapping_partitions),
+            interface: None,
         }
     }
 
-    pub(super) fn check_range(&self) -> Result<(), ErlFlagError> {
+    /// Applies the rules that involve several flags, once all have been set.
+    pub(super) fn finish(&mut self) -> Result<(), ErlFlagError> {
+        let family = self.family.unwrap_or_default();
+        self.listen_address = self.interface.take().map(|interface| match interface {
+            Interface::Any => family.unspecified(),
+            Interface::Loopback => family.loopback(),
+            Interface::Address(address) => address,
+        });
         match (self.listen_min, self.listen_max) {
             (Some(min), Some(max)) if min > max => Err(ErlFlagError::Range { min, max }),
             _ => Ok(()),
@@ -190,9 +207,9 @@ impl ErlFlags {
         let (value, rest) = values.split_first().ok_or_else(|| ErlFlagError::Missing(flag.to_owned()))?;
         match flag {
             "-dist_listen" => self.dist_listen = Some(boolean(flag, value)?),
-            "-erl_epmd_port" => self.erl_epmd_port = Some(port(flag, value)?),
+            "-erl_epmd_port" => self.set_peer_port(flag, value)?,
             "-start_epmd" => self.start_epmd = Some(boolean(flag, value)?),
-            "-connect_all" => self.connect_all = Some(boolean(flag, value)?),
+            "-connect_all" => self.connect_all = self.connect_all.or(Some(boolean(flag, value)?)),
             "-proto_dist" => {
                 self.family = Some(family(flag, value)?);
                 self.tls |= value.ends_with("_tls");
@@ -201,6 +218,18 @@ impl ErlFlags {
             _ => return self.set_cookie(value, rest),
         }
         reject_extra(rest)
+    }
+
+    fn set_peer_port(&mut self, flag: &str, value: &str) -> Result<(), ErlFlagError> {
+        self.erl_epmd_port = Some(port(flag, value)?).filter(|port| *port != 0);
+        Ok(())
+    }
+
+    fn set_listen_options(&mut self, flag: &str, value: &str) -> Result<(), ErlFlagError> {
+        let options = listen_options(flag, value)?;
+        self.interface = self.interface.or(options.interface);
+        self.listen_min = self.listen_min.or(options.port);
+        Ok(())
     }
 
     /// Handles `-setcookie`. Errors never include its values, because one of them is a cookie.
@@ -230,10 +259,13 @@ impl ErlFlags {
             match name {
                 "inet_dist_listen_min" => self.listen_min = Some(port(&flag, value()?)?),
                 "inet_dist_listen_max" => self.listen_max = Some(port(&flag, value()?)?),
-                "inet_dist_use_interface" => self.listen_address = Some(address(&flag, value()?)?),
-                "net_ticktime" => self.net_ticktime = Some(seconds(&flag, value()?, u32::MAX)?),
+                "inet_dist_use_interface" => self.interface = Some(interface(&flag, value()?)?),
+                "inet_dist_listen_options" => self.set_listen_options(&flag, value()?)?,
+                "erl_epmd_node_listen_port" => self.set_peer_port(&flag, value()?)?,
+                "connect_all" => self.connect_all = Some(boolean(&flag, value()?)?),
+                "net_ticktime" => self.net_ticktime = Some(tick_time(&flag, value()?)?),
                 "net_tickintensity" => self.net_tickintensity = Some(intensity(&flag, value()?)?),
-                "net_setuptime" => self.net_setuptime = Some(seconds(&flag, value()?, 120)?),
+                "net_setuptime" => self.net_setuptime = Some(setup_time(&flag, value()?)?),
                 "dist_auto_connect" => self.auto_connect = Some(auto_connect(&flag, value()?)?),
                 "prevent_overlapping_partitions" => {
                     self.prevent_overlapping_partitions = Some(boolean(&flag, value()?)?);
@@ -250,48 +282,6 @@ fn reject_extra(values: &[String]) -> Result<(), ErlFlagError> {
         None => Ok(()),
         Some(value) => Err(ErlFlagError::Stray { value: value.clone() }),
     }
-}
-
-fn invalid_value(flag: &str, wanted: &'static str, value: &str) -> ErlFlagError {
-    ErlFlagError::Value { flag: flag.to_owned(), wanted, value: value.to_owned() }
-}
-
-fn boolean(flag: &str, value: &str) -> Result<bool, ErlFlagError> {
-    value.parse().map_err(|_| invalid_value(flag, "true or false", value))
-}
-
-fn port(flag: &str, value: &str) -> Result<u16, ErlFlagError> {
-    value.parse().ok().filter(|port| *port > 0).ok_or_else(|| invalid_value(flag, "a port from 1 to 65535", value))
-}
-
-/// Parses an Erlang address tuple: `{10,0,0,1}`, or eight numbers for IPv6, which can be hexadecimal (`16#fdaa`).
-fn address(flag: &str, value: &str) -> Result<IpAddr, ErlFlagError> {
-    let number = |text: &str| match text.trim().strip_prefix("16#") {
-        Some(digits) => u16::from_str_radix(digits, 16).ok(),
-        None => text.trim().parse().ok(),
-    };
-    let tuple = value.trim().strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
-    let numbers: Option<Vec<u16>> = tuple.and_then(|tuple| tuple.split(',').map(number).collect());
-    let numbers = numbers.unwrap_or_default();
-    let v4 = || numbers.iter().map(|number| u8::try_from(*number).ok()).collect::<Option<Vec<u8>>>();
-    if let Ok(groups) = <[u16; 8]>::try_from(numbers.as_slice()) {
-        return Ok(Ipv6Addr::from(groups).into());
-    }
-    let bytes = v4().and_then(|bytes| <[u8; 4]>::try_from(bytes).ok());
-    bytes
-        .map(|bytes| Ipv4Addr::from(bytes).into())
-        .ok_or_else(|| invalid_value(flag, "an address such as {127,0,0,1}", value))
-}
-
-fn seconds(flag: &str, value: &str, max: u32) -> Result<Duration, ErlFlagError> {
-    let seconds = value.parse::<u32>().ok().filter(|seconds| (1..=max).contains(seconds));
-    let wanted = if max == 120 { "a number of seconds from 1 to 120" } else { "a number of seconds above 0" };
-    Ok(Duration::from_secs(seconds.ok_or_else(|| invalid_value(flag, wanted, value))?.into()))
-}
-
-fn intensity(flag: &str, value: &str) -> Result<u32, ErlFlagError> {
-    let ticks = value.parse().ok().filter(|ticks| (4..=1000).contains(ticks));
-    ticks.ok_or_else(|| invalid_value(flag, "a number from 4 to 1000", value))
 }
 
 fn family(flag: &str, value: &str) -> Result<Family, ErlFlagError> {
@@ -348,6 +338,8 @@ pub(super) fn words(text: &str, escapes: Escapes) -> Result<Vec<String>, ErlFlag
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::*;
 
     fn read(text: &str) -> Result<ErlFlags, ErlFlagError> {
@@ -392,6 +384,7 @@ mod tests {
                 net_setuptime: Some(Duration::from_secs(3)),
                 auto_connect: Some(AutoConnect::Never),
                 prevent_overlapping_partitions: Some(false),
+                interface: None,
             }
         );
         assert_eq!(read("-kernel dist_auto_connect once").unwrap().auto_connect, Some(AutoConnect::Once));
@@ -404,7 +397,7 @@ mod tests {
             ("-proto_dist quic", "-proto_dist"),
             ("-proto_dist", "-proto_dist needs a value"),
             ("-kernel net_tickintensity 3", "4 to 1000"),
-            ("-kernel net_setuptime 121", "1 to 120"),
+            ("-kernel net_setuptime 0", "above 0"),
             ("-kernel dist_auto_connect true", "never or once"),
             ("-setcookie b c", "NODE@HOST COOKIE"),
             ("-setcookie b@h c d", "3 words"),

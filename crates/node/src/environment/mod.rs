@@ -9,14 +9,19 @@
 //! | `RELEASE_DISTRIBUTION` | `sname` (default) for a short host name, `name` for a full one, `none` for no name |
 //! | `RELEASE_COOKIE` | the cookie |
 //! | `BEAMLINE_VISIBILITY` | `visible` (default), `rust-only` or `hidden`; see [`Visibility`]. It overrides `-hidden`. |
-//! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name` and `-sname` |
+//! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name`, `-sname`, `-args_file` and `-config` |
+//! | `RELEASE_VM_ARGS`, `RELEASE_SYS_CONFIG` | a file with more flags, and a file with `kernel` parameters |
+//! | `ERL_DIST_PORT`, `RELX_COOKIE` | relx's port for all nodes and its cookie, unless a flag sets them |
 //!
-//! Other flags are ignored. The exception is a TLS flag that cannot take effect, which causes an error.
+//! A setting that limits who can connect or asks for encryption is applied, or causes an error. So does a file that cannot
+//! be read, because it might have such a setting. Other flags are ignored.
 
 mod command_line;
 pub mod cookie;
 mod erl_flags;
 mod host_name;
+mod kernel_values;
+mod sys_config;
 #[cfg(feature = "clap")]
 mod value_parser;
 
@@ -110,6 +115,17 @@ pub enum EnvironmentError {
         /// The OS error.
         error: io::Error,
     },
+    /// A file that was passed to `-config` cannot be read or parsed.
+    #[error("{source_name}: cannot read {}: {reason}", .path.display())]
+    #[non_exhaustive]
+    ConfigFile {
+        /// The variable or file that refers to it.
+        source_name: String,
+        /// The file.
+        path: PathBuf,
+        /// A description of the problem.
+        reason: String,
+    },
     /// An invalid `RELEASE_DISTRIBUTION`.
     #[error("RELEASE_DISTRIBUTION must be name, sname or none, not {value:?}")]
     Distribution {
@@ -199,7 +215,7 @@ impl Environment {
         }
         let repeated = repeated.into_iter().map(|flag| ignored(flag, true));
         environment.ignored.extend(repeated);
-        if let Err(error) = environment.flags.check_range() {
+        if let Err(error) = environment.flags.finish() {
             let source_name = environment.source("-kernel inet_dist_listen_min").unwrap_or_default().to_owned();
             return Err(EnvironmentError::Flag { source_name, error });
         }

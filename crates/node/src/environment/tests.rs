@@ -99,6 +99,117 @@ fn tls_flags_need_the_feature() {
     }
 }
 
+fn flags_of(text: &str) -> ErlFlags {
+    read(&[("ERL_FLAGS", text)]).unwrap().flags().clone()
+}
+
+fn write(folder: &tempfile::TempDir, name: &str, text: &str) -> String {
+    let path = folder.path().join(name);
+    std::fs::write(&path, text).unwrap();
+    path.display().to_string()
+}
+
+#[test]
+fn listen_options_are_applied_or_stop_the_start() {
+    let loopback = Some(Ipv4Addr::LOCALHOST.into());
+    for flags in [
+        "-kernel inet_dist_listen_options [{ip,{127,0,0,1}}]",
+        "-kernel inet_dist_listen_options '[{nodelay, true}, {ifaddr, loopback}]'",
+        "-kernel inet_dist_use_interface loopback",
+        "-kernel inet_dist_use_interface {127,0,0,1} inet_dist_listen_options [{ip,{10,0,0,1}}]",
+        "-kernel inet_dist_listen_options [{ip,{10,0,0,1}}] inet_dist_use_interface {127,0,0,1}",
+    ] {
+        assert_eq!(flags_of(flags).listen_address, loopback, "{flags}");
+        assert_eq!(flags.parse::<ErlFlags>().unwrap().listen_address, loopback, "{flags}");
+    }
+    assert_eq!(flags_of("-kernel inet_dist_listen_options [{port,9400}]").listen_min, Some(9400));
+    for option in ["{bind_to_device,<<eth0>>}", "{netns,a}", "{ipv6_v6only,true}", "{fd,3}", "{ip,nowhere}", "{ip"] {
+        let flags = format!("-kernel inet_dist_listen_options [{option}]");
+        let error = read(&[("ERL_FLAGS", &flags)]).unwrap_err().to_string();
+        assert!(error.starts_with("ERL_FLAGS: -kernel inet_dist_listen_options"), "{error}");
+    }
+}
+
+#[test]
+fn accepts_the_kernel_values_that_otp_accepts() {
+    assert_eq!(flags_of("-kernel erl_epmd_node_listen_port 9000").erl_epmd_port, Some(9000));
+    assert_eq!(flags_of("-kernel connect_all false -connect_all true").connect_all, Some(false));
+    assert_eq!(flags_of("-kernel net_setuptime 0.5").net_setuptime, Some(Duration::from_millis(500)));
+    assert_eq!(flags_of("-kernel net_setuptime 500").net_setuptime, Some(Duration::from_secs(120)));
+    assert_eq!(flags_of("-kernel inet_dist_listen_min 0 inet_dist_listen_max 0").listen_min, Some(0));
+    assert_eq!(flags_of("-erl_epmd_port 0").erl_epmd_port, None);
+}
+
+#[test]
+fn reads_kernel_parameters_from_config_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let included = write(&folder, "ports.config", "[{kernel, [{inet_dist_listen_min, 9201}, {net_ticktime, 9}]}].");
+    let text = r#"%% coding: utf-8
+        [{shop, [{'Elixir.Repo', [{password, <<"hush\n\"]"/utf8>>}, {ratio, -1.5e3}, {separator, $,}, {quote, $"}]},
+                 {key, <<1, 2>>}, {limits, #{a => [1 | 2]}}, {hook, fun shop:f/1}]},
+         "INCLUDED",
+         {kernel, [{logger_level, info}, {inet_dist_use_interface, {127, 0, 0, 16#1}}, % loopback
+                   {net_ticktime, 15}, {net_setuptime, 0.5}]}]."#;
+    let main =
+        write(&folder, "sys.config", &format!("\u{feff}{}", text.replace("INCLUDED", &included)).replace('\n', "\r\n"));
+    let base = main.trim_end_matches(".config");
+    for variables in [("ERL_FLAGS", &*format!("-config {base}")), ("RELEASE_SYS_CONFIG", base)] {
+        let environment = read(&[variables, ("ERL_AFLAGS", "-kernel net_ticktime 20")]).unwrap();
+        let flags = environment.flags();
+        assert_eq!(flags.listen_address, Some(Ipv4Addr::LOCALHOST.into()));
+        assert_eq!(flags.listen_min, Some(9201));
+        assert_eq!(flags.net_setuptime, Some(Duration::from_millis(500)));
+        assert_eq!(flags.net_ticktime, Some(Duration::from_secs(20)), "the command line overrides the files");
+        assert_eq!(environment.source("-kernel inet_dist_use_interface"), Some(&*main));
+        assert!(!format!("{environment:?}").contains("hush"));
+    }
+    assert_eq!(flags_of(&format!("-config {main} {included}")).net_ticktime, Some(Duration::from_secs(9)));
+}
+
+#[test]
+fn config_that_cannot_be_read_stops_the_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let damaged = write(&folder, "damaged.config", "[{shop, [{password, \"hush\"}]},\n {kernel, [}].");
+    let endless = write(&folder, "endless.config", &format!("[{:?}].", folder.path().join("endless")));
+    let computed = write(&folder, "computed.config", "[{kernel, [{inet_dist_use_interface, ${ADDRESS}}]}].");
+    for (flags, expected) in [
+        (format!("-config {damaged}"), "line 2"),
+        (format!("-config {endless}"), "nested too deeply"),
+        (format!("-config {computed}"), "computed.config"),
+        ("-config /nonexistent/sys".to_owned(), "/nonexistent/sys.config"),
+        ("-configfd 3".to_owned(), "-configfd"),
+    ] {
+        let error = read(&[("ERL_FLAGS", &flags)]).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+        assert!(!error.contains("hush"), "{error}");
+    }
+}
+
+#[test]
+fn reads_the_vm_args_of_a_release() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = write(&folder, "vm.args", "\u{feff}-proto_dist inet_tls # it's required\r\n-ssl_dist_optfile /f\r\n");
+    match read(&[("RELEASE_VM_ARGS", &path)]) {
+        Ok(environment) => assert_eq!(environment.source("-proto_dist"), Some(&*path)),
+        Err(error) => assert!(cfg!(not(feature = "tls")) && matches!(error, EnvironmentError::Encryption { .. })),
+    }
+    let error = read(&[("RELEASE_VM_ARGS", "/nonexistent")]).unwrap_err().to_string();
+    assert!(error.starts_with("RELEASE_VM_ARGS: cannot read"), "{error}");
+}
+
+#[test]
+fn reads_the_variables_of_relx() {
+    let variables = [("ERL_DIST_PORT", "9100"), ("RELX_COOKIE", "relx")];
+    let environment = read(&variables).unwrap();
+    assert_eq!(environment.flags().erl_epmd_port, Some(9100));
+    assert_eq!(environment.flags().start_epmd, Some(false));
+    assert_eq!(cookie::find(None, None, |name| variable(&variables, name)).unwrap(), "relx".into());
+
+    let flags = "-erl_epmd_port 9200 -start_epmd true -setcookie flag";
+    let explicit = read(&[variables[0], variables[1], ("ERL_FLAGS", flags)]).unwrap();
+    assert_eq!(explicit.flags(), &flags_of(flags));
+}
+
 #[test]
 fn ignores_emulator_flags_and_hides_their_values() {
     let flags = "+S 4:4 +sbwt none -mode embedded -noshell -myapp password hush -kernel logger_level debug";

@@ -94,8 +94,8 @@ impl Default for Epmd {
 }
 
 impl Epmd {
-    /// Returns [`Epmd::Auto`], configured from `ERL_EPMD_PORT` and `ERL_EPMD_ADDRESS` like in Erlang. Invalid values
-    /// are ignored.
+    /// Returns [`Epmd::Auto`], configured from `ERL_EPMD_PORT` and `ERL_EPMD_ADDRESS` like in Erlang. An invalid port
+    /// is ignored, and invalid addresses leave only loopback.
     pub fn from_env() -> Self {
         let port = std::env::var("ERL_EPMD_PORT").ok();
         Self::Auto(Auto {
@@ -131,9 +131,15 @@ impl Epmd {
     }
 }
 
-/// Returns the addresses in `ERL_EPMD_ADDRESS`.
+/// Returns the addresses in `ERL_EPMD_ADDRESS`. An invalid list leaves only loopback, because it was meant to limit access.
 fn addresses_from_env() -> Option<Vec<IpAddr>> {
-    std::env::var("ERL_EPMD_ADDRESS").ok().filter(|list| !list.is_empty()).and_then(|list| parse_addresses(&list).ok())
+    let list = std::env::var("ERL_EPMD_ADDRESS").ok().filter(|list| !list.is_empty())?;
+    Some(parse_addresses(&list).unwrap_or_else(|_| {
+        tracing::warn!(
+            "ERL_EPMD_ADDRESS is not a list of IP addresses, so an epmd that this node starts is only on loopback"
+        );
+        vec![Ipv4Addr::LOCALHOST.into()]
+    }))
 }
 
 /// Parses a comma-separated list of addresses, the format of `-address` and `ERL_EPMD_ADDRESS`.

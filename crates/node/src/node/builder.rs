@@ -319,6 +319,7 @@ impl NodeBuilder {
             Identity::GuestOf(host) => host.clone(),
         };
         if self.settings.tls.is_none() {
+            self.flags.dist_listen = Some(self.listen != Listen::Off && matches!(self.identity, Identity::Named(_)));
             self.settings.tls = Tls::from_flags(&self.flags)?;
         }
         let family = self.family.unwrap_or_else(|| Family::of(host.host()));
@@ -339,6 +340,9 @@ impl NodeBuilder {
         }
         if self.listen != Listen::Off && self.settings.tls.as_ref().is_some_and(|tls| !tls.can_accept()) {
             return Err(TlsError::NoServerCertificate.into());
+        }
+        if let Some(tls) = &self.settings.tls {
+            tls.warn_of_expiry();
         }
         let listener = bind(&self.settings, self.listen, self.listen_address, name.host()).await?;
         if listener.is_none() {

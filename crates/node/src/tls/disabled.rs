@@ -1,7 +1,7 @@
 //! The endpoint of a build without the feature `tls`. It cannot be created, so other modules need no conditions.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use beamline_proto::NodeName;
@@ -16,11 +16,15 @@ impl Endpoint {
         Err(TlsError::Disabled)
     }
 
-    pub(super) fn from_option_file(_: &Path) -> Result<Endpoint, TlsError> {
+    pub(super) fn from_option_file(_: &Path, _: bool) -> Result<Endpoint, TlsError> {
         Err(TlsError::Disabled)
     }
 
-    pub(super) fn expiry(&self) -> Option<SystemTime> {
+    pub(super) fn expiry(&self) -> Option<(SystemTime, PathBuf)> {
+        match *self {}
+    }
+
+    pub(super) fn ca_expiry(&self) -> Option<(SystemTime, PathBuf)> {
         match *self {}
     }
 

@@ -19,6 +19,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use beamline_proto::NodeName;
 use metrics::Gauge;
+use tokio::time::Instant;
+use tracing::warn;
 
 use self::endpoint::Endpoint;
 pub use self::error::TlsError;
@@ -28,6 +30,11 @@ use crate::transport::{Channel, Transport};
 
 /// How often a node checks its files while it opens no connections.
 const WATCH_INTERVAL: Duration = Duration::from_secs(10);
+
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
+/// How long before a certificate expires the daily warnings start.
+const EXPIRY_NOTICE: Duration = DAY.saturating_mul(14);
 
 /// A node's certificates and TLS settings. Clones share them.
 ///
@@ -71,10 +78,11 @@ impl Tls {
     /// # Errors
     /// Fails like [`Tls::from_pem_files`], and if the file has an option that cannot be honoured.
     pub fn from_option_file(path: impl AsRef<Path>) -> Result<Tls, TlsError> {
-        Endpoint::from_option_file(path.as_ref()).map(Tls::new)
+        Endpoint::from_option_file(path.as_ref(), true).map(Tls::new)
     }
 
-    /// Applies `-proto_dist inet_tls` and `-ssl_dist_optfile`. Returns `None` if neither is set.
+    /// Applies `-proto_dist inet_tls` and `-ssl_dist_optfile`. Returns `None` if neither is set. With
+    /// `-dist_listen false`, the server options are skipped.
     ///
     /// # Errors
     /// Fails like [`Tls::from_option_file`], and if only one of the flags is set.
@@ -82,7 +90,9 @@ impl Tls {
         match (flags.tls, &flags.ssl_dist_optfile) {
             (false, None) => Ok(None),
             _ if cfg!(not(feature = "tls")) => Err(TlsError::Disabled),
-            (true, Some(path)) => Tls::from_option_file(path).map(Some),
+            (true, Some(path)) => {
+                Endpoint::from_option_file(path, flags.dist_listen != Some(false)).map(Tls::new).map(Some)
+            }
             _ => Err(TlsError::IncompleteFlags),
         }
     }
@@ -100,7 +110,28 @@ impl Tls {
 
     /// Returns the earliest expiry time in this node's certificate chains, or `None` if it has no certificate.
     pub fn expiry(&self) -> Option<SystemTime> {
-        self.endpoint.expiry()
+        self.endpoint.expiry().map(|(time, _)| time)
+    }
+
+    /// Returns when the root CA of this node's certificate expires.
+    pub(crate) fn ca_expiry(&self) -> Option<SystemTime> {
+        self.endpoint.ca_expiry().map(|(time, _)| time)
+    }
+
+    /// Logs a warning for the certificate and for its CA, if they have expired or will soon.
+    pub(crate) fn warn_of_expiry(&self) {
+        for (kind, expiry) in [("certificate", self.endpoint.expiry()), ("CA", self.endpoint.ca_expiry())] {
+            let Some((time, path)) = expiry else { continue };
+            let state = match time.duration_since(SystemTime::now()) {
+                Err(_) => "has expired".to_owned(),
+                Ok(left) if left <= DAY => "expires within a day".to_owned(),
+                Ok(left) if left <= EXPIRY_NOTICE => {
+                    format!("expires in {} days", left.as_secs().div_ceil(DAY.as_secs()))
+                }
+                Ok(_) => continue,
+            };
+            warn!("the TLS {kind} in {} {state}; new connections fail without a valid one", path.display());
+        }
     }
 
     pub(crate) fn can_accept(&self) -> bool {
@@ -125,7 +156,12 @@ impl Tls {
 
     /// Keeps the expiry metric current, and reports unusable files before a connection needs them.
     pub(crate) async fn watch(self, expiry: Gauge) {
+        let mut warned = Instant::now();
         loop {
+            if warned.elapsed() >= DAY {
+                warned = Instant::now();
+                self.warn_of_expiry();
+            }
             if let Some(time) = self.expiry() {
                 expiry.set(time.duration_since(UNIX_EPOCH).unwrap_or_default());
             }

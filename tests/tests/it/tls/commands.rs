@@ -53,7 +53,7 @@ fn reports_unusable_files() {
         (issue().edit("tls.key", |key| key.replace("PRIVATE", "ENCRYPTED PRIVATE")), "the key is encrypted"),
         (issue().edit("ca.crt", |_| String::new()), "ca.crt: it has no certificate"),
         (issue().edit("ssl_dist.conf", |text| text.replace("tls.crt", "gone")), "cannot read"),
-        (issue().option("{verify_fun, {fun m:f/3, []}}"), "ssl_dist.conf:6: verify_fun is not supported"),
+        (issue().option("{verify_fun, {fun m:f/3, []}}"), ": verify_fun is not supported"),
     ] {
         let flags = ["app@127.0.0.1", "--cookie", COOKIE, "--erl", &files.flags()];
         for (command, exit) in [(&["node", "--name"][..], 78), (&["ping"], 78), (&["doctor", "-o", "short"], 1)] {

@@ -14,13 +14,17 @@ use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of, wait_for_log};
 /// Half of the setup time, which leaves room for a busy machine.
 const LIMIT: Duration = Duration::from_millis(3500);
 
-fn root_ca(fixture: &Fixture) -> Issuer<'static, KeyPair> {
+pub(super) fn root_ca(fixture: &Fixture) -> Issuer<'static, KeyPair> {
     let read = |file| fs::read_to_string(fixture.ca.path().join(file)).expect("a file");
     Issuer::from_ca_cert_pem(&read("ca.crt"), KeyPair::from_pem(&read("ca.key")).expect("a key")).expect("a CA")
 }
 
 /// Replaces the certificate with a modified one. Without an issuer, it is self-signed.
-fn reissue(files: Credentials, issuer: Option<&Issuer<KeyPair>>, change: fn(&mut CertificateParams)) -> Credentials {
+pub(super) fn reissue(
+    files: Credentials,
+    issuer: Option<&Issuer<KeyPair>>,
+    change: fn(&mut CertificateParams),
+) -> Credentials {
     let (key, mut parameters) =
         (KeyPair::generate().expect("a key"), CertificateParams::new([HOST.to_owned()]).expect("a host"));
     parameters.subject_alt_names.push(SanType::DnsName(HOST.try_into().expect("a host")));
@@ -65,7 +69,7 @@ fn faulty(fixture: &Fixture, otp: Otp, fault: Fault) -> Credentials {
 
 /// Checks what a node and the doctor report when they dial `peer` with `flags`.
 #[track_caller]
-fn assert_dial_fails(fixture: &Fixture, flags: &str, peer: &str, code: &str) {
+pub(super) fn assert_dial_fails(fixture: &Fixture, flags: &str, peer: &str, code: &str) {
     let flags = format!("-setcookie {COOKIE} {flags}");
     let guest = Node::guest(&peer.parse().expect("a name")).epmd(beamline::node::Epmd::on_port(fixture.epmd.port()));
     let started = Instant::now();

@@ -3,6 +3,7 @@
 mod cluster;
 mod commands;
 mod failures;
+mod options;
 mod record_limits;
 
 use std::fs;

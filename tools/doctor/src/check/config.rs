@@ -10,7 +10,8 @@ pub(crate) fn run(context: &Context<'_>) -> Outcome {
     let mut outcome = Outcome::default();
     let cookies = &context.options.cookies;
     match (&cookies.used, &cookies.refused) {
-        (Some(used), _) => {
+        (Some(used), warning) => {
+            outcome.findings.extend(warning.as_ref().map(|warning| Finding::new("BL104", warning).warning()));
             outcome.facts.push(format!("cookie from {}", used.describe()));
             if used.in_the_open {
                 let message = "the cookie is on the command line, where other users on this machine can see it";
@@ -49,6 +50,8 @@ pub(crate) fn run(context: &Context<'_>) -> Outcome {
         "the local certificate",
         context.options.tls.as_ref().and_then(Tls::expiry),
     );
+    let ca_expiry = context.options.tls.as_ref().and_then(beamline_node::internal::ca_expiry);
+    tls::report_expiry(&mut outcome, "BL111", "the CA", ca_expiry);
     let topologies = &context.options.topologies;
     let config_error = topologies
         .error()

@@ -81,7 +81,7 @@ pub(super) const CODES: &[Code] = &[
         "BL111",
         Config,
         "the local certificate needs renewal",
-        "The certificate has expired, or expires within 14 days. Open connections outlive it, but new ones fail.",
+        "The certificate or its CA has expired, or expires within 14 days. Open connections outlive it, but new ones fail.",
         "Replace the certificate and key files. Nodes read them again without a restart.",
     ),
     error(

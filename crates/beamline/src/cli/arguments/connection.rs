@@ -68,9 +68,11 @@ impl PortArguments {
         self.peer_port.or_else(|| self.erl_flags().ok()?.erl_epmd_port)
     }
 
-    /// Loads the TLS settings, if the flags request TLS.
+    /// Loads the TLS settings, if the flags request TLS. They are only used for dialing.
     pub(crate) fn tls(&self) -> beamline::Result<Option<Tls>> {
-        Ok(Tls::from_flags(&self.erl_flags()?)?)
+        let mut flags = self.erl_flags()?;
+        flags.dist_listen = Some(false);
+        Ok(Tls::from_flags(&flags)?)
     }
 }
 

@@ -3,8 +3,6 @@
 //! Changes are detected by content. Timestamps and inodes would miss `cp -p` or Kubernetes' swap of a symlink.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,10 +11,10 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::parse_x509_certificate;
 
+use super::failure::plain_words;
 use super::options::Options;
+use crate::erlang_text;
 use crate::tls::TlsError;
-
-const MAX_FILE_SIZE: u64 = 4 << 20;
 
 /// The contents of all PEM files that the options name. It does not implement `Debug`, because it holds keys.
 #[derive(PartialEq, Eq)]
@@ -26,10 +24,14 @@ impl Files {
     pub(super) fn read(options: &Options) -> Result<Files, TlsError> {
         let mut files = BTreeMap::new();
         for role in [&options.server, &options.client] {
-            for path in [&role.certificate, &role.key, &role.ca].into_iter().flatten() {
+            let identities = role.identities().into_iter().flat_map(|(certificate, key)| [certificate, key]);
+            for path in identities.chain(role.ca.as_deref()) {
                 if !files.contains_key(path) {
                     // PEM that was pasted from YAML is often indented.
-                    files.insert(path.clone(), read_text(path)?.lines().flat_map(|line| [line.trim(), "\n"]).collect());
+                    files.insert(
+                        path.to_owned(),
+                        read_text(path)?.lines().flat_map(|line| [line.trim(), "\n"]).collect(),
+                    );
                 }
             }
         }
@@ -40,7 +42,7 @@ impl Files {
         self.0.get(path).map_or("", String::as_str)
     }
 
-    fn certificates(&self, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    pub(super) fn certificates(&self, path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         match CertificateDer::pem_slice_iter(self.text(path).as_bytes()).collect::<Result<Vec<_>, _>>() {
             Ok(found) if found.is_empty() => Err(invalid(path, "it has no certificate in PEM format")),
             Ok(found) if found.iter().all(|der| parse_x509_certificate(der).is_ok()) => Ok(found),
@@ -71,7 +73,10 @@ impl Files {
     pub(super) fn roots(&self, path: &Path) -> Result<RootCertStore, TlsError> {
         let mut roots = RootCertStore::empty();
         for certificate in self.certificates(path)? {
-            roots.add(certificate).map_err(|error| invalid(path, error))?;
+            roots.add(certificate).map_err(|error| match error {
+                rustls::Error::InvalidCertificate(error) => invalid(path, plain_words(&error)),
+                other => invalid(path, plain_words(&other)),
+            })?;
         }
         Ok(roots)
     }
@@ -84,6 +89,17 @@ fn is_intermediate_of(issuer: &[u8], subject: &[u8]) -> bool {
     issuer.subject() == subject.issuer() && issuer.subject() != issuer.issuer() && issuer.validity().is_valid()
 }
 
+/// Returns when the root of `chain` expires. Without a chain, returns when the last of all roots does. A file can have an
+/// old and a renewed copy of a root, or many unrelated ones.
+pub(super) fn root_expiry(roots: &[CertificateDer<'_>], chain: Option<&[CertificateDer<'_>]>) -> Option<SystemTime> {
+    let last = chain.and_then(|chain| parse_x509_certificate(chain.last()?).ok());
+    let is_relevant = |root: &&CertificateDer<'_>| match (&last, parse_x509_certificate(root)) {
+        (Some((_, last)), Ok((_, root))) => root.subject() == last.issuer(),
+        _ => true,
+    };
+    roots.iter().filter(is_relevant).filter_map(|root| expiry(std::slice::from_ref(root))).max()
+}
+
 /// Returns the earliest expiry time in a chain.
 pub(super) fn expiry(chain: &[CertificateDer<'_>]) -> Option<SystemTime> {
     let parsed = chain.iter().filter_map(|der| parse_x509_certificate(der).ok());
@@ -91,21 +107,8 @@ pub(super) fn expiry(chain: &[CertificateDer<'_>]) -> Option<SystemTime> {
     UNIX_EPOCH.checked_add(Duration::from_secs(seconds.try_into().unwrap_or(0)))
 }
 
-/// Reads a file in UTF-8 or Latin-1. Removes byte order marks, and converts line endings to `\n`.
 pub(super) fn read_text(path: &Path) -> Result<String, TlsError> {
-    let failed = |source| TlsError::Read { path: path.to_owned(), source };
-    let mut bytes = Vec::new();
-    let size =
-        File::open(path).and_then(|file| file.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)).map_err(failed)?;
-    if size as u64 > MAX_FILE_SIZE {
-        return Err(failed(io::ErrorKind::FileTooLarge.into()));
-    }
-    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
-        return Err(failed(io::Error::other("the file is in UTF-16; save it as UTF-8")));
-    }
-    let text =
-        String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
-    Ok(text.replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n"))
+    erlang_text::read_file(path).map_err(|source| TlsError::Read { path: path.to_owned(), source })
 }
 
 pub(super) fn invalid(path: &Path, reason: impl ToString) -> TlsError {

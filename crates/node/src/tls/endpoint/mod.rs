@@ -1,5 +1,6 @@
 //! The rustls configuration that is in use, and its replacement when the files change.
 
+mod algorithms;
 mod config;
 mod failure;
 mod files;
@@ -7,11 +8,10 @@ mod handshake;
 mod options;
 mod records;
 mod stream;
-mod syntax;
 mod verifier;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -52,8 +52,8 @@ impl Endpoint {
         Endpoint::new(Options::mutual(certificate, key, ca))
     }
 
-    pub(super) fn from_option_file(path: &Path) -> Result<Endpoint, TlsError> {
-        let options = Options::parse(&files::read_text(path)?);
+    pub(super) fn from_option_file(path: &Path, listens: bool) -> Result<Endpoint, TlsError> {
+        let options = Options::parse(&files::read_text(path)?, listens);
         Endpoint::new(options.map_err(|error| TlsError::OptionFile {
             path: path.to_owned(),
             line: error.line,
@@ -75,8 +75,12 @@ impl Endpoint {
         Arc::clone(&lock(&self.configs))
     }
 
-    pub(super) fn expiry(&self) -> Option<SystemTime> {
-        self.configs().expiry.as_ref().map(|(time, _)| *time)
+    pub(super) fn expiry(&self) -> Option<(SystemTime, PathBuf)> {
+        self.configs().expiry.clone()
+    }
+
+    pub(super) fn ca_expiry(&self) -> Option<(SystemTime, PathBuf)> {
+        self.configs().ca_expiry.clone()
     }
 
     pub(super) fn can_accept(&self) -> bool {

@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 
+use super::algorithms::Algorithms;
 use super::records::RENEGOTIATE_AT;
-use super::syntax::{self, Expression, LineError, Value};
+use crate::erlang_text::{self, Expression, LineError, Value};
 
-/// Options that only tune OTP's implementation.
-const IGNORED: [&str; 14] = [
-    "ciphers",
+/// Options that only tune OTP's implementation, and `password`, which an unencrypted key does not need.
+const IGNORED: [&str; 13] = [
     "client_renegotiation",
-    "depth",
     "dhfile",
     "hibernate_after",
     "honor_cipher_order",
@@ -21,6 +20,7 @@ const IGNORED: [&str; 14] = [
     "ktls",
     "log_alert",
     "log_level",
+    "password",
     "reuse_sessions",
     "secure_renegotiate",
     "session_tickets",
@@ -40,8 +40,10 @@ pub(super) struct Options {
 /// The options for either accepting or dialing.
 #[derive(Clone)]
 pub(super) struct Role {
-    pub(super) certificate: Option<PathBuf>,
-    pub(super) key: Option<PathBuf>,
+    certificate: Option<PathBuf>,
+    key: Option<PathBuf>,
+    /// The certificate and key files in `certs_keys`, which replaces the two above.
+    certs_keys: Vec<(PathBuf, PathBuf)>,
     pub(super) ca: Option<PathBuf>,
     /// If set, `ca` is set too.
     verifies: bool,
@@ -50,6 +52,9 @@ pub(super) struct Role {
     pub(super) versions: Vec<&'static SupportedProtocolVersion>,
     pub(super) host_check: HostCheck,
     pub(super) renegotiate_at: u64,
+    pub(super) algorithms: Algorithms,
+    /// The most intermediate CAs that a peer can present.
+    pub(super) depth: Option<usize>,
 }
 
 /// The name that a dialed node's certificate must have.
@@ -67,11 +72,13 @@ impl Options {
         Options { server: role.clone(), client: role }
     }
 
-    pub(super) fn parse(text: &str) -> Result<Options, LineError> {
-        let file = syntax::parse(text)?;
+    /// Parses an option file. For a node that does not listen, the server options are skipped.
+    pub(super) fn parse(text: &str, listens: bool) -> Result<Options, LineError> {
+        let file = erlang_text::parse(text)?;
         let mut options = Options { server: Role::new(false), client: Role::new(true) };
         for_each_pair(&file, |name, section| {
             let role = match name {
+                "server" if !listens => return Ok(()),
                 "server" => &mut options.server,
                 "client" => &mut options.client,
                 _ => return Err(section.error(format!("expected server or client, not {name}"))),
@@ -83,6 +90,12 @@ impl Options {
             })?;
             if demands_certificate && !role.verifies {
                 return Err(section.error("fail_if_no_peer_cert has no effect without {verify, verify_peer}"));
+            }
+            if !role.algorithms.suites.iter().any(|suite| role.versions.contains(&suite.version())) {
+                let advice = "add an ECDHE or TLS 1.3 cipher with AES-GCM or ChaCha20";
+                return Err(
+                    section.error(format!("ciphers has none that Beamline supports for these versions; {advice}"))
+                );
             }
             role.check_ca(name, section)
         })?;
@@ -97,7 +110,10 @@ fn for_each_pair(
     mut apply: impl FnMut(&str, &Expression) -> Result<(), LineError>,
 ) -> Result<(), LineError> {
     let mut seen = Vec::new();
-    for item in list.list().ok_or_else(|| list.error("expected a literal list of options"))? {
+    let (Value::List(items) | Value::Map(items)) = &list.value else {
+        return Err(list.error("expected a literal list of options"));
+    };
+    for item in items {
         let (name, value) = item.pair().ok_or_else(|| item.error("expected {Name, Value}"))?;
         if seen.contains(&name) {
             return Err(item.error(format!("{name} appears twice; remove one")));
@@ -113,13 +129,38 @@ impl Role {
         Role {
             certificate: None,
             key: None,
+            certs_keys: Vec::new(),
             ca: None,
             verifies,
             requires_certificate: true,
             versions: vec![&TLS13, &TLS12],
             host_check: HostCheck::NodeHost,
             renegotiate_at: RENEGOTIATE_AT,
+            algorithms: Algorithms::all(),
+            depth: None,
         }
+    }
+
+    /// Returns the certificate file and the key file of each identity, in order of preference.
+    pub(super) fn identities(&self) -> Vec<(&Path, &Path)> {
+        match &self.certificate {
+            Some(certificate) if self.certs_keys.is_empty() => {
+                vec![(certificate, self.key.as_ref().unwrap_or(certificate))]
+            }
+            _ => self.certs_keys.iter().map(|(certificate, key)| (&**certificate, &**key)).collect(),
+        }
+    }
+
+    /// Adds one map of `certs_keys`.
+    fn add_identity(&mut self, entry: &Expression) -> Result<(), LineError> {
+        let mut files = Role::new(false);
+        for_each_pair(entry, |name, value| match name {
+            "certfile" | "keyfile" | "password" => files.set(name, value),
+            _ => Err(value.error(format!("{name} is not supported in certs_keys; use certfile and keyfile"))),
+        })?;
+        let certificate = files.certificate.ok_or_else(|| entry.error("an entry of certs_keys has no certfile"))?;
+        self.certs_keys.push((certificate.clone(), files.key.unwrap_or(certificate)));
+        Ok(())
     }
 
     /// Returns the CA file that peers are checked against, or `None` with `verify_none`.
@@ -168,7 +209,27 @@ impl Role {
                 _ => Err(takes(&format!("only [{{match_fun, {WILDCARD_MATCH}}}]"))),
             })?,
             "crl_check" if value.word() == Some("false") => {}
-            "password" => return Err(value.error("password is not supported; decrypt the key with `openssl pkey`")),
+            "certs_keys" => {
+                for entry in value.list().ok_or_else(|| takes("a list of maps"))? {
+                    self.add_identity(entry)?;
+                }
+            }
+            "eccs" | "supported_groups" => {
+                let limited = self.algorithms.limit_curves(value).filter(|()| !self.algorithms.curves.is_empty());
+                limited.ok_or_else(|| takes("a list with x25519, secp256r1 or secp384r1"))?;
+            }
+            "ciphers" => {
+                if self.algorithms.limit_suites(value).is_none() {
+                    tracing::warn!(
+                        "line {} of the TLS options: ciphers is an expression, which Beamline does not evaluate, so it \
+                         allows every ECDHE and TLS 1.3 cipher with AES-GCM or ChaCha20; list the ciphers as strings",
+                        value.line
+                    );
+                }
+            }
+            "depth" => {
+                self.depth = Some(value.word().and_then(|word| word.parse().ok()).ok_or_else(|| takes("a number"))?)
+            }
             _ if IGNORED.contains(&name) => {}
             _ => return Err(value.error(format!("{name} is not supported; give this node a file without it"))),
         }
@@ -199,7 +260,7 @@ mod tests {
             [{server, [{certfile, "/a%" "/b\\c"}, {ciphers, ssl:cipher_suites(all, 'tlsv1.2')}]}, % why
              {client, [{cacertfile, <<"ca">>}, {versions, ['tlsv1.2', tlsv1]},
                 {customize_hostname_check, [{match_fun, public_key:pkix_verify_hostname_match_fun( https )}]}]}]."#;
-        let Options { server, client } = Options::parse(text).unwrap();
+        let Options { server, client } = Options::parse(text, true).unwrap();
         assert_eq!(server.certificate, Some(r"/a%/b\c".into()));
         assert_eq!((server.trusted_ca(), client.trusted_ca()), (None, Some(Path::new("ca"))));
         assert_eq!(client.versions, [&TLS12]);
@@ -210,7 +271,10 @@ mod tests {
         for (option, expected) in [
             ("{verify_fun, {fun m:f/3, []}}", "verify_fun is not supported"),
             ("{crl_check, true}", "crl_check is not supported"),
-            (r#"{password, "hush"}"#, "password is not supported"),
+            (r#"{certs_keys, [#{key => {'RSAPrivateKey', <<"hush">>}}]}"#, "key is not supported in certs_keys"),
+            ("{certs_keys, [#{}]}", "has no certfile"),
+            ("{eccs, [secp521r1]}", "eccs takes a list with"),
+            (r#"{ciphers, ["AES256-SHA"]}"#, "ciphers has none"),
             (r#"{certfile, os:getenv("X") ++ "/a"}"#, "certfile takes a string"),
             ("{versions, [tlsv1]}", "versions takes"),
             ("{verify, verify_peer}", "server options have no cacertfile"),
@@ -220,15 +284,30 @@ mod tests {
             ("{depth, 1},", "syntax error"),
             (&"[".repeat(100_000), "nested too deeply"),
         ] {
-            let LineError { line, reason } = Options::parse(&format!("[\n{{server, [{option}]}}].")).err().unwrap();
+            let LineError { line, reason } =
+                Options::parse(&format!("[\n{{server, [{option}]}}]."), true).err().unwrap();
             assert!(line == 2 && reason.contains(expected) && !reason.contains("hush"), "{line}: {reason}");
+        }
+    }
+
+    #[test]
+    fn reads_every_spelling_of_a_cipher() {
+        for cipher in [
+            r#""ECDHE-RSA-AES256-GCM-SHA384""#,
+            r#""TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384""#,
+            "{ecdhe_rsa, aes_256_gcm, aead, sha384}",
+            "#{key_exchange => ecdhe_rsa, cipher => aes_256_gcm, mac => aead, prf => sha384}",
+        ] {
+            let text = format!(r#"[{{client, [{{verify, verify_none}}, {{ciphers, ["AES256-SHA", {cipher}]}}]}}]."#);
+            let suites = Options::parse(&text, true).unwrap().client.algorithms.suites;
+            assert_eq!(suites, [rustls::crypto::ring::cipher_suite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384], "{cipher}");
         }
     }
 
     proptest::proptest! {
         #[test]
-        fn rejects_junk_without_panicking(text in r#"\[[\[\]{}(),.%"'\\<>aé1 \n]{0,40}"#) {
-            let error = Options::parse(&text).err().unwrap();
+        fn rejects_junk_without_panicking(text in r#"\[[\[\]{}(),.%"'\\<>#=$aé1 \n]{0,40}"#) {
+            let error = Options::parse(&text, true).err().unwrap();
             assert!(error.line <= text.split('\n').count());
         }
     }

@@ -46,7 +46,7 @@ impl TlsStream {
             session: Arc::clone(&session),
             input: Ciphertext { socket: read, buffer: vec![0; MIN_READ], unread: 0..0 },
             records: RecordCounter::unlimited(&renewal),
-            has_certificate: role.certificate.is_some(),
+            has_certificate: !role.identities().is_empty(),
             error: None,
         };
         let writer = TlsWriter { session, socket: write, records: RecordCounter::unlimited(&renewal) };

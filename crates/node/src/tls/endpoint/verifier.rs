@@ -1,19 +1,57 @@
-//! Checks a dialed node's certificate with rustls's own functions. OTP's options can turn off the CA and host checks,
-//! but the handshake's signature is always verified.
+//! Checks a peer's certificate with rustls's own functions. OTP's options can turn off the CA and host checks, but the
+//! handshake's signature is always verified.
+
+use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::crypto::{
+    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
+};
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore, SignatureScheme,
+};
+use x509_parser::parse_x509_certificate;
 
+/// OTP's `depth` option.
+#[derive(Debug)]
+pub(super) struct DepthLimit {
+    pub(super) max: usize,
+    /// The certificates in the CA file. They do not count, because BEAM nodes also send the root.
+    pub(super) trusted: Vec<CertificateDer<'static>>,
+}
+
+/// The error for a chain that exceeds a [`DepthLimit`].
+#[derive(Debug, thiserror::Error)]
+#[error("it has more intermediate CAs than the option depth allows")]
+pub(super) struct TooDeep;
+
+impl DepthLimit {
+    fn check(&self, intermediates: &[CertificateDer<'_>]) -> Result<(), Error> {
+        if intermediates.iter().filter(|sent| !self.trusted.contains(sent)).count() > self.max {
+            return Err(CertificateError::Other(OtherError(Arc::new(TooDeep))).into());
+        }
+        Ok(())
+    }
+}
+
+/// The verifier for a dialed node.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     /// `None` with `verify_none`.
     pub(super) roots: Option<RootCertStore>,
+    pub(super) depth: Option<DepthLimit>,
     pub(super) checks_host: bool,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// Returns a certificate's public key. Unlike rustls's parser, this accepts X.509 version 1.
+fn public_key<'a>(certificate: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
+    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    Ok(parsed.tbs_certificate.subject_pki.raw.into())
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -28,6 +66,9 @@ impl ServerCertVerifier for ServerVerifier {
         if let Some(roots) = &self.roots {
             let leaf = ParsedCertificate::try_from(leaf)?;
             verify_server_cert_signed_by_trust_anchor(&leaf, roots, intermediates, now, self.algorithms.all)?;
+            if let Some(depth) = &self.depth {
+                depth.check(intermediates)?;
+            }
             if self.checks_host {
                 verify_server_name(&leaf, host)?;
             }
@@ -41,7 +82,19 @@ impl ServerCertVerifier for ServerVerifier {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, leaf, signature, &self.algorithms)
+        if self.roots.is_some() {
+            return verify_tls12_signature(message, leaf, signature, &self.algorithms);
+        }
+        // rustls has no function for a bare key in TLS 1.2, where a scheme does not fix the curve.
+        let key = public_key(leaf)?;
+        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+        let offered = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signature.scheme);
+        for algorithm in offered.flat_map(|(_, algorithms)| *algorithms) {
+            if key.verify_signature(*algorithm, message, signature.signature()).is_ok() {
+                return Ok(HandshakeSignatureValid::assertion());
+            }
+        }
+        Err(CertificateError::BadSignature.into())
     }
 
     fn verify_tls13_signature(
@@ -50,10 +103,65 @@ impl ServerCertVerifier for ServerVerifier {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, leaf, signature, &self.algorithms)
+        if self.roots.is_some() {
+            return verify_tls13_signature(message, leaf, signature, &self.algorithms);
+        }
+        verify_tls13_signature_with_raw_key(message, &public_key(leaf)?, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
+    }
+}
+
+/// The verifier for a node that dials us.
+#[derive(Debug)]
+pub(super) struct ClientVerifier {
+    pub(super) chain: Arc<dyn ClientCertVerifier>,
+    pub(super) depth: Option<DepthLimit>,
+}
+
+impl ClientCertVerifier for ClientVerifier {
+    fn verify_client_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let verified = self.chain.verify_client_cert(leaf, intermediates, now)?;
+        if let Some(depth) = &self.depth {
+            depth.check(intermediates)?;
+        }
+        Ok(verified)
+    }
+
+    fn client_auth_mandatory(&self) -> bool {
+        self.chain.client_auth_mandatory()
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.chain.root_hint_subjects()
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chain.verify_tls12_signature(message, leaf, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chain.verify_tls13_signature(message, leaf, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chain.supported_verify_schemes()
     }
 }

@@ -1,0 +1,28 @@
+//! Reads the files and flag values that Erlang nodes are configured with. It never evaluates anything.
+
+mod syntax;
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+#[cfg(feature = "tls")]
+pub(crate) use self::syntax::parse;
+pub(crate) use self::syntax::{Expression, LineError, Value, parse_leniently};
+
+const MAX_FILE_SIZE: u64 = 4 << 20;
+
+/// Reads a file of up to 4 MiB in UTF-8 or Latin-1. Removes byte order marks, and converts line endings to `\n`.
+pub(crate) fn read_file(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let size = File::open(path)?.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
+    if size as u64 > MAX_FILE_SIZE {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
+        return Err(io::Error::other("the file is in UTF-16; save it as UTF-8"));
+    }
+    let text =
+        String::from_utf8(bytes).unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect());
+    Ok(text.replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n"))
+}
