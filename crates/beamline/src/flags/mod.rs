@@ -45,7 +45,7 @@ pub struct NodeFlags {
     pub sname: Option<String>,
     /// Cluster cookie. Other users can see it in the process list, so prefer --cookie-file
     pub cookie: Option<Cookie>,
-    /// Read the cookie from this file, which must not be world-readable [default: ~/.erlang.cookie]
+    /// Read the cookie from this file [default: ~/.erlang.cookie]
     pub cookie_file: Option<PathBuf>,
     /// Run as a hidden node, which does not appear in Node.list()
     pub hidden: bool,

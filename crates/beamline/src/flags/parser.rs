@@ -29,7 +29,7 @@ struct Arguments {
     /// Cluster cookie. Other users can see it in the process list, so prefer --cookie-file
     #[arg(long, value_name = "COOKIE", value_parser = read_cookie)]
     cookie: Option<Cookie>,
-    /// Read the cookie from this file, which must not be world-readable [default: ~/.erlang.cookie]
+    /// Read the cookie from this file [default: ~/.erlang.cookie]
     #[arg(long, value_name = "FILE", conflicts_with = "cookie")]
     cookie_file: Option<PathBuf>,
     /// Run as a hidden node, which does not appear in Node.list()

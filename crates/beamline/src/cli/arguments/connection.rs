@@ -38,7 +38,7 @@ pub(crate) struct CookieArguments {
     /// Cluster cookie. Other users can see it in the process list, so prefer --cookie-file
     #[arg(long, value_name = "COOKIE")]
     pub(crate) cookie: Option<String>,
-    /// Read the cookie from this file, which must not be world-readable [default: ~/.erlang.cookie]
+    /// Read the cookie from this file [default: ~/.erlang.cookie]
     #[arg(long, value_name = "FILE", conflicts_with = "cookie")]
     pub(crate) cookie_file: Option<PathBuf>,
 }

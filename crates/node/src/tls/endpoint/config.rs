@@ -59,7 +59,7 @@ impl Configs {
     }
 }
 
-/// Loads the first identity that Beamline can use. If there is none, fails with the error of the first.
+/// Loads the first identity that Beamline can use. If all are unusable, returns the first error.
 fn first_usable_identity(role: &Role, files: &Files) -> Result<Option<Identity>, TlsError> {
     let mut first_error = None;
     for (certificate, key) in role.identities() {
