@@ -99,12 +99,14 @@ pub use beamline_console as console;
 pub use beamline_doctor as doctor;
 #[cfg(any(feature = "remsh", feature = "shell"))]
 pub use beamline_elixir as elixir;
+#[cfg(feature = "flags")]
+pub use beamline_flags as flags;
 #[cfg(feature = "web")]
 pub use beamline_livemd as livemd;
 #[cfg(feature = "logs")]
 pub use beamline_logs as logs;
 pub use beamline_node as node;
-#[cfg(feature = "web")]
+#[cfg(feature = "dashboard")]
 pub use beamline_observe as observe;
 #[cfg(all(feature = "port", unix))]
 pub use beamline_port as port;
@@ -114,12 +116,10 @@ pub use beamline_registry as registry;
 #[cfg(feature = "remsh")]
 pub use beamline_remsh as remsh;
 pub use beamline_term as term;
-#[cfg(feature = "web")]
+#[cfg(feature = "dashboard")]
 pub use beamline_web as web;
 pub use bytes;
 
-#[cfg(feature = "flags")]
-pub mod flags;
 #[cfg(all(feature = "testing", unix))]
 pub mod testing;
 pub mod typed;

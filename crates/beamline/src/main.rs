@@ -1,7 +1,5 @@
 //! The `beamline` program.
 
-mod cli;
-
 fn main() -> std::process::ExitCode {
-    cli::main()
+    beamline_cli::main()
 }

@@ -1,10 +1,12 @@
-//! Describes a module's functions, and writes the Elixir module that calls them.
+//! Describes a module's functions, and writes the Elixir or Rust code that calls them.
 //!
 //! `beamline bindings` and `beamline::port` share this crate. It is not part of Beamline's public API.
 
 pub mod docs;
 pub mod elixir;
-pub mod names;
+mod names;
+pub mod rust;
+mod rust_types;
 
 use beamline_term::Atom;
 use beamline_term::serde::shape::Shape;

@@ -3,16 +3,16 @@
 use std::collections::HashSet;
 
 /// The identifiers that are taken in one scope.
-pub struct Namespace(HashSet<String>);
+pub(crate) struct Namespace(HashSet<String>);
 
 impl Namespace {
     /// Creates a scope in which the space-separated `words` are taken.
-    pub fn reserving(words: &str) -> Namespace {
+    pub(crate) fn reserving(words: &str) -> Namespace {
         Namespace(words.split_whitespace().map(str::to_owned).collect())
     }
 
     /// Takes `name`. If it is already taken, this appends a number.
-    pub fn claim(&mut self, name: &str) -> String {
+    pub(crate) fn claim(&mut self, name: &str) -> String {
         let (mut candidate, mut number) = (name.to_owned(), 1);
         while !self.0.insert(candidate.clone()) {
             number += 1;
@@ -23,7 +23,7 @@ impl Namespace {
 }
 
 /// Converts the last segment of a dotted name: `Shop.LineItem` becomes `line_item`.
-pub fn snake_case(name: &str) -> String {
+pub(crate) fn snake_case(name: &str) -> String {
     let (mut spaced, mut follows_lowercase) = (String::new(), false);
     for character in name.rsplit('.').next().unwrap_or_default().chars() {
         if follows_lowercase && character.is_ascii_uppercase() {
@@ -37,7 +37,7 @@ pub fn snake_case(name: &str) -> String {
 }
 
 /// Like [`snake_case`], but `line_item` becomes `LineItem`.
-pub fn camel_case(name: &str) -> String {
+pub(crate) fn camel_case(name: &str) -> String {
     let capitalise = |(first, rest): (&str, &str)| first.to_uppercase() + rest;
     snake_case(name).split('_').filter_map(|word| word.split_at_checked(1)).map(capitalise).collect()
 }
@@ -52,6 +52,6 @@ pub(crate) fn is_word(text: &str) -> bool {
 }
 
 /// Returns whether a character can end a line or change the direction of text, which would disguise code.
-pub fn is_invisible(character: char) -> bool {
+pub(crate) fn is_invisible(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

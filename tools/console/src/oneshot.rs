@@ -171,7 +171,7 @@ impl Oneshot {
             (atom("structs"), (!self.is_raw).into()),
             (atom("width"), width),
         ];
-        let arguments = vec![Term::from(include_str!("oneshot.exs")), Term::list(binding.map(Term::from))];
+        let arguments = vec![Term::from(beamline_scripts::elixir::ONESHOT), Term::list(binding.map(Term::from))];
         let call = node.call(peer, ("Elixir.Code", "eval_string"), arguments).group_leader(leader.pid());
         let reply: Term = call.timeout(EVAL_TIMEOUT).await?;
         let result = match reply.as_tuple() {

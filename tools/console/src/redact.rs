@@ -66,7 +66,7 @@ async fn ask<T>(node: &Node, peer: &NodeName, leader: &Pid, question: Question<'
 where
     T: DeserializeOwned + Send + 'static,
 {
-    let arguments = (include_str!("redact.exs"), vec![(atom("question"), question)]);
+    let arguments = (beamline_scripts::elixir::REDACT, vec![(atom("question"), question)]);
     let call = node.call(peer, ("Elixir.Code", "eval_string"), arguments).group_leader(leader);
     let (answer, _): (T, IgnoredAny) = call.timeout(EVAL_TIMEOUT).await?;
     Ok(answer)

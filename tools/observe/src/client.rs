@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 use beamline_node::{Node, NodeName};
+use beamline_scripts::erlang::Source;
+use beamline_scripts::{Evaluated, Script};
 use beamline_term::{Atom, Term};
 use serde::Serialize;
 
@@ -60,6 +62,18 @@ impl<'a> NodeClient<'a> {
         let call = self.node.call::<Term>(self.peer, (module, function), arguments).timeout(self.timeout);
         let call = if self.kills_on_drop { call.kill_on_drop() } else { call };
         call.await.map_err(|error| QueryError::of(self.peer, &format!("{module}:{function}"), error))
+    }
+
+    /// Parses a script on the peer. Fails with [`QueryError::Missing`] on a Rust node.
+    pub(crate) async fn parse(&self, source: &Source) -> Result<Script, QueryError> {
+        let parsed = Script::parse(self.node, self.peer, source, self.timeout).await;
+        parsed.map_err(|error| QueryError::of(self.peer, "erl_scan:string", error))
+    }
+
+    /// Returns the value of a script. Its process is killed if the call times out or is dropped.
+    pub(crate) async fn evaluate(&self, script: &Script, variables: Vec<(&'static str, Term)>) -> Result<Term, QueryError> {
+        let reply = script.evaluate(self.node, variables).timeout(self.timeout).kill_on_drop().await;
+        reply.map(Evaluated::value).map_err(|error| QueryError::of(self.peer, "erl_eval:expr", error))
     }
 
     /// Calls `erlang:system_info(Item)`.

@@ -39,7 +39,6 @@ pub mod query_cache;
 mod receiver;
 pub mod recording;
 mod sampler;
-mod script;
 pub mod selection;
 pub mod snapshot;
 pub mod state;

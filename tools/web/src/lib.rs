@@ -3,6 +3,8 @@
 //! Pages are plain HTML and work without JavaScript. Open pages are updated with server-sent events. Nodes are queried
 //! with ordinary remote calls, and no code is loaded into them.
 //!
+//! Notebooks need the `beamline` crate's feature `web`. The feature `dashboard` leaves them out.
+//!
 //! Serve the site on a dedicated port:
 //!
 //! ```no_run
@@ -30,14 +32,16 @@
 mod dashboard;
 mod deprecated;
 mod metrics;
+#[cfg(feature = "notebook")]
 mod notebook;
 mod site;
 mod web;
 
+#[cfg(feature = "notebook")]
 pub use beamline_livemd as livemd;
 pub use metrics::{MetricsRecorder, RecorderError};
-pub use notebook::UnsavedNotebook;
-pub use notebook::run::headless;
+#[cfg(feature = "notebook")]
+pub use notebook::{UnsavedNotebook, headless};
 pub use site::access::{Password, SecretError, Token};
 pub use web::{HostError, ServeError, Web};
 

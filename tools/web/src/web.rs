@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
+#[cfg(feature = "notebook")]
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use tokio::net::TcpListener;
 
 use crate::dashboard;
 use crate::metrics;
+#[cfg(feature = "notebook")]
 use crate::notebook::{self, Library, Runtime, UnsavedNotebook};
 use crate::site::access::{Access, AllowedHosts, Credentials, Password, SessionTimeouts, Token};
 use crate::site::{MetricsRenderer, Permissions, Site, SiteConfig, build_router, server};
@@ -52,8 +54,10 @@ pub struct Web {
     doctor: Option<Options>,
     sampler: Option<Sampler>,
     recording: Option<Arc<Recording>>,
+#[cfg(feature = "notebook")]
     notebooks: Option<Library>,
     start: String,
+#[cfg(feature = "notebook")]
     runtime: Option<Runtime>,
 }
 
@@ -72,6 +76,7 @@ pub enum ServeError {
     #[error("cannot get the listener's address")]
     Listener(#[from] io::Error),
     /// The site has stopped, but these notebooks could not be saved.
+#[cfg(feature = "notebook")]
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Unsaved(Vec<UnsavedNotebook>),
 }
@@ -103,8 +108,10 @@ impl Web {
             doctor: None,
             sampler: None,
             recording: None,
+#[cfg(feature = "notebook")]
             notebooks: None,
             start: "/".to_owned(),
+#[cfg(feature = "notebook")]
             runtime: None,
         }
     }
@@ -157,6 +164,7 @@ impl Web {
     ///
     /// # Errors
     /// Fails if the folder cannot be read.
+#[cfg(feature = "notebook")]
     pub fn notebooks(mut self, folder: &Path, path: &str) -> io::Result<Self> {
         self.notebooks = Some(Library::new(folder)?);
         self.start = notebook::url_path(path);
@@ -165,6 +173,7 @@ impl Web {
     }
 
     /// Attaches notebooks to `node` when they are opened. This does not run any cells.
+#[cfg(feature = "notebook")]
     pub fn runtime(mut self, node: NodeName) -> Self {
         self.runtime = Some(Runtime::Attached(node));
         self
@@ -173,6 +182,7 @@ impl Web {
     /// Starts a separate Elixir process for each notebook that is opened, in which `Mix.install` installs packages.
     ///
     /// `elixir` must be on the `PATH`. Anyone who signs in can then **run code on this machine**.
+#[cfg(feature = "notebook")]
     pub fn standalone_runtime(mut self) -> Self {
         self.runtime = Some(Runtime::Standalone);
         self
@@ -291,7 +301,7 @@ impl Web {
         self.build().0
     }
 
-    fn build(self) -> (Router, Option<Library>) {
+    fn build(self) -> (Router, Site) {
         let credentials = Credentials::new(&self.view_token, &self.token, self.password.as_ref(), self.permissions);
         for token in &self.single_use_tokens {
             credentials.add_single_use(token);
@@ -305,11 +315,15 @@ impl Web {
         }
         let Self { node, base, targets, doctor, permissions, metrics, recording, .. } = self;
         let sampler = self.sampler.unwrap_or_else(|| Sampler::new(&node, targets, doctor));
+#[cfg(feature = "notebook")]
         let notebooks = self.notebooks.map(|notebooks| notebooks.attached_to(self.runtime));
-        let site = Site::new(SiteConfig { node, base, sampler, recording, permissions, access, metrics, notebooks });
+        let site = Site::new(SiteConfig { node, base, sampler, recording, permissions, access, metrics,
+#[cfg(feature = "notebook")]
+notebooks });
         let pages = metrics::routes(dashboard::routes(&site, Router::new()));
+#[cfg(feature = "notebook")]
         let pages = notebook::routes(&site, pages);
-        (build_router(&site, pages), site.notebooks().cloned())
+        (build_router(&site, pages), site)
     }
 
     /// Serves the site until its node stops.
@@ -341,12 +355,10 @@ impl Web {
         };
         // Links include the base path, so the routes must be served under it.
         let base = self.base.clone();
-        let (router, notebooks) = self.build();
+        let (router, site) = self.build();
         let router = if base.is_empty() { router } else { Router::new().nest(&base, router) };
         server::serve(listener, router, shutdown).await;
-        let Some(notebooks) = notebooks else { return Ok(()) };
-        let unsaved = notebooks.save_all().await;
-        if unsaved.is_empty() { Ok(()) } else { Err(ServeError::Unsaved(unsaved)) }
+        save_notebooks(site).await
     }
 
     fn check_listen(&self, address: SocketAddr) -> Result<(), ServeError> {
@@ -356,6 +368,18 @@ impl Web {
         }
         Err(ServeError::Exposed(address))
     }
+}
+
+#[cfg(feature = "notebook")]
+async fn save_notebooks(site: Site) -> Result<(), ServeError> {
+    let Some(notebooks) = site.notebooks() else { return Ok(()) };
+    let unsaved = notebooks.save_all().await;
+    if unsaved.is_empty() { Ok(()) } else { Err(ServeError::Unsaved(unsaved)) }
+}
+
+#[cfg(not(feature = "notebook"))]
+async fn save_notebooks(_site: Site) -> Result<(), ServeError> {
+    Ok(())
 }
 
 /// Appends the token to a URL's query string.

@@ -1,15 +1,15 @@
 //! Evaluates Erlang on an Erlang node, with one call per cell. The bindings are stored locally, together with the
 //! Elixir ones.
 //!
-//! The node's `erl_eval` interprets the scripts in `erlang/`, so only the user's own modules are ever loaded. Each
-//! script evaluates to `fun(Code, File, FirstLine, Variables)`, which returns `{ok, Value, NewVariables}` or
-//! `{error, Line | none, Message}`.
+//! The node interprets our scripts, so only the user's own modules are ever loaded.
 
 use std::collections::BTreeSet;
 
 use beamline_node::{CallError, ErrorChain};
 use beamline_proto::NodeName;
 use beamline_remsh::{Prompt, call_with_group_leader};
+use beamline_scripts::Script;
+use beamline_scripts::erlang::{self, Source};
 use beamline_term::print::Erlang;
 use beamline_term::{Atom, Pid, Term};
 use tokio::sync::OnceCell;
@@ -17,6 +17,7 @@ use tokio::sync::OnceCell;
 use super::local::LocalEvaluator;
 use super::{EvalRequest, Evaluated, GroupLeader, Table};
 use crate::io_server::text as characters;
+use crate::oneshot::EVAL_TIMEOUT;
 
 /// An error message, with the line that it refers to.
 type Failed = (String, Option<usize>);
@@ -62,11 +63,11 @@ struct ErlangEvaluator<'a> {
 impl ErlangEvaluator<'_> {
     async fn run(mut self, request: &EvalRequest<'_>, scripts: &ErlangScripts) -> Result<Term, Failed> {
         let (script, source, variables) = if defines_module(request.code) {
-            (&scripts.module, include_str!("erlang/module.erl"), Term::nil())
+            (&scripts.module, erlang::module(), Term::nil())
         } else {
-            (&scripts.expressions, include_str!("erlang/expressions.erl"), self.variables_in(request.code))
+            (&scripts.expressions, erlang::expressions(), self.variables_in(request.code))
         };
-        let script = script.get_or_try_init(|| self.interpret(source)).await?.clone();
+        let script = script.get_or_try_init(|| self.interpret(&source)).await?.clone();
         let (code, file) = (Term::charlist(request.code), Term::charlist(request.file));
         let arguments = Term::list([code, file, (request.line as u64).into(), variables]);
         let reply = self.call("erlang", "apply", vec![script, arguments]).await?;
@@ -81,28 +82,15 @@ impl ErlangEvaluator<'_> {
 
     async fn call(&self, module: &'static str, function: &'static str, list: Vec<Term>) -> Result<Term, Failed> {
         let (node, target) = (self.prompt.dispatcher().node(), self.prompt.target());
-        call_with_group_leader(node, target, self.leader, (module, function), list).await.map_err(|error| match error {
-            CallError::Exited { reason, .. } => (format!("** exception exit: {}", Erlang::new(&reason)), None),
-            other => (format!("** the call failed: {}", ErrorChain(&other)), None),
-        })
+        call_with_group_leader(node, target, self.leader, (module, function), list).await.map_err(call_failed)
     }
 
-    /// Evaluates a script on the node. Each stage passes its result to the next one.
-    async fn interpret(&self, source: &str) -> Result<Term, Failed> {
-        let stages = [
-            ("erl_scan", "string", None),
-            ("erl_parse", "parse_exprs", None),
-            ("erl_eval", "exprs", Some(Term::nil())),
-        ];
-        let mut input = Term::charlist(source);
-        for (module, function, bindings) in stages {
-            let reply = self.call(module, function, std::iter::once(input).chain(bindings).collect()).await?;
-            input = match reply.as_tuple() {
-                Some([tag, result, ..]) if !tag.is_atom("error") => result.clone(),
-                _ => return Err(unexpected(&reply)),
-            };
-        }
-        Ok(input)
+    /// Returns the fun that a script evaluates to.
+    async fn interpret(&self, source: &Source) -> Result<Term, Failed> {
+        let node = self.prompt.dispatcher().node();
+        let script = Script::parse(node, self.prompt.target(), source, EVAL_TIMEOUT).await.map_err(call_failed)?;
+        let reply = script.evaluate(node, Vec::new()).timeout(EVAL_TIMEOUT).await.map_err(call_failed)?;
+        Ok(reply.value())
     }
 
     /// Returns the bound variables whose names occur in the code, as `[{Name, Value}]`.
@@ -125,6 +113,13 @@ impl ErlangEvaluator<'_> {
             }
         }
         Ok(())
+    }
+}
+
+fn call_failed(error: CallError) -> Failed {
+    match error {
+        CallError::Exited { reason, .. } => (format!("** exception exit: {}", Erlang::new(&reason)), None),
+        other => (format!("** the call failed: {}", ErrorChain(&other)), None),
     }
 }
 

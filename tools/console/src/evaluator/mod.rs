@@ -8,7 +8,6 @@
 mod erlang;
 mod local;
 mod remote;
-mod scripts;
 mod table;
 
 use std::sync::Arc;
@@ -117,7 +116,7 @@ pub struct EvalOptions {
     /// Whether `v()` returns earlier values. This keeps those values in memory.
     pub recalls: bool,
     /// The scripts that extend a session on an Elixir node. Programs without notebooks do not link them.
-    pub(crate) notebook_scripts: &'static [scripts::Script],
+    pub(crate) notebook_scripts: &'static [beamline_scripts::elixir::Part],
     /// Their counterpart for Rust and Erlang nodes.
     pub(crate) local_library: Option<local::LibraryLink>,
 }
@@ -126,7 +125,7 @@ impl EvalOptions {
     /// Returns the options for a notebook: calls to Kino and VegaLite go to [`Device::call`], and so do their values.
     pub fn notebook() -> EvalOptions {
         EvalOptions {
-            notebook_scripts: scripts::NOTEBOOK,
+            notebook_scripts: beamline_scripts::elixir::NOTEBOOK,
             local_library: Some(|library| library),
             ..EvalOptions::default()
         }

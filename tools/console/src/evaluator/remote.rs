@@ -1,4 +1,4 @@
-//! Evaluates code on an Elixir node. This is the client for `scripts/session.exs`, which runs on that node.
+//! Evaluates code on an Elixir node. This is the client for `session.exs`, which runs on that node.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,14 +9,23 @@ use beamline_elixir::complete::cursor;
 use beamline_node::{CallError, Node, Process};
 use beamline_proto::NodeName;
 use beamline_remsh::prepend_last_value;
-use beamline_term::{Pid, Term};
+use beamline_term::{Pid, Term, atom};
 use tokio::sync::{mpsc, oneshot};
 
-use super::scripts::session_arguments;
 use super::{Completion, Context, EvalOptions, EvalRequest, Evaluated, Lane, Language, Table};
 
 /// How long the node has to confirm an interruption.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Returns the arguments for `Code.eval_string/2` that run a session for `owner`.
+fn session_arguments(owner: &Pid, options: &EvalOptions) -> (&'static str, Term) {
+    let settings = Term::list([
+        Term::from((atom("owner"), owner.clone())),
+        Term::from((atom("colours"), options.colours)),
+        Term::from((atom("recalls"), options.recalls)),
+    ]);
+    beamline_scripts::elixir::session(options.notebook_scripts, settings)
+}
 
 /// A client for a remote session.
 pub(super) struct RemoteEvaluator {
@@ -43,7 +52,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Short, because the user is waiting at the keyboard. `scripts/completion.exs` has the same limit.
+/// Short, because the user is waiting at the keyboard. `completion.exs` has the same limit.
 const COMPLETION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The elements of a message to the session, without the leading owner pid.

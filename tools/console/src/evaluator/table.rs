@@ -20,7 +20,7 @@ const MAX_COLUMNS: usize = 50;
 const MAX_CELL_CHARS: usize = 200;
 
 impl Table {
-    /// Converts up to `max_rows` rows of a value. Keep this in sync with `scripts/format.exs`.
+    /// Converts up to `max_rows` rows of a value. Keep this in sync with `format.exs`.
     pub(super) fn of(value: &Term, max_rows: usize) -> Option<Table> {
         let list = value.as_list().filter(|list| max_rows > 0 && !list.is_empty())?;
         let first: Vec<Term> = list.iter().take(max_rows).map(Cow::into_owned).collect();
@@ -44,7 +44,7 @@ impl Table {
         Some(Table { columns: keys.into_iter().map(label).collect(), rows: texts, total: list.len() as u64 })
     }
 
-    /// Parses the `{Columns, Rows, Total}` that `scripts/format.exs` sends.
+    /// Parses the `{Columns, Rows, Total}` that `format.exs` sends.
     pub(super) fn from_reply(term: &Term) -> Option<Table> {
         let [columns, rows, total] = term.as_tuple()? else { return None };
         let texts = |list: &Term| -> Option<Vec<String>> {

@@ -5,6 +5,7 @@
 
 use std::collections::HashSet;
 
+use beamline_scripts::{Script, erlang};
 use beamline_term::{Atom, Pid, Term};
 
 use super::builder::TreeBuilder;
@@ -12,7 +13,6 @@ use super::{Branch, MAX_TREE_SIZE};
 use crate::client::NodeClient;
 use crate::error::QueryError;
 use crate::process::describe::process_info;
-use crate::script::Script;
 use crate::terms::{MAX_TEXT_CHARS, Props, local, truncate};
 
 /// The number of links that one walk checks. It exceeds the size of a tree, because not every link leads to a child.
@@ -29,7 +29,7 @@ const BASIC_ITEMS: &[&str] = &["registered_name", "group_leader"];
 
 /// Returns the tree, or `None` if the application has no processes. Fails with [`QueryError::Missing`] on a Rust node.
 pub(super) async fn tree(client: &NodeClient<'_>, application: &Atom) -> Result<Option<Branch>, QueryError> {
-    let read_links = Script::parse(client, include_str!("links.erl")).await?;
+    let read_links = client.parse(&erlang::links()).await?;
     let Term::Pid(master) = client.call("application_controller", "get_master", (application,)).await? else {
         return Ok(None);
     };
@@ -92,7 +92,7 @@ impl Walk<'_> {
             ("Max", MAX_TREE_SIZE.into()),
             ("Budget", self.budget.into()),
         ];
-        let reply = self.read_links.evaluate(self.client, bindings).await?;
+        let reply = self.client.evaluate(&self.read_links, bindings).await?;
         let unexpected_reply = || self.client.unexpected_reply("erlang:process_info");
         let replies =
             reply.as_tuple().and_then(<[Term]>::first).and_then(Term::as_list).ok_or_else(unexpected_reply)?;

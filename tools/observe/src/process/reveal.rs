@@ -16,7 +16,6 @@ use serde::Deserialize;
 use super::SensitiveData;
 use crate::client::NodeClient;
 use crate::error::QueryError;
-use crate::script::Script;
 use crate::terms::{local, truncate};
 use crate::unit;
 
@@ -104,13 +103,6 @@ pub async fn reveal(client: &NodeClient<'_>, pid: &Pid, what: SensitiveData) -> 
 
 async fn evaluate(client: &NodeClient<'_>, pid: &Pid, what: SensitiveData, limit: u64) -> Result<Term, QueryError> {
     let client = client.clone().with_timeout(CALL_TIMEOUT);
-    let source = format!(
-        "({})(fun() -> ({})({}, {}) end).",
-        include_str!("reader.erl"),
-        include_str!("reveal.erl"),
-        include_str!("inspect.erl"),
-        include_str!("measure.erl")
-    );
     let bindings = vec![
         ("MaxBytes", Term::from(limit)),
         ("MaxHeapBytes", (limit * HEAP_FACTOR).into()),
@@ -119,7 +111,8 @@ async fn evaluate(client: &NodeClient<'_>, pid: &Pid, what: SensitiveData, limit
         ("Shown", MAX_MESSAGES.into()),
         ("What", Term::atom(what.name())),
     ];
-    Script::parse(&client, &source).await?.evaluate(&client, bindings).await
+    let script = client.parse(&beamline_scripts::erlang::reveal()).await?;
+    client.evaluate(&script, bindings).await
 }
 
 fn second(tuple: &Term) -> Option<&Term> {

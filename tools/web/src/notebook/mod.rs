@@ -1,8 +1,9 @@
 //! Notebooks: Livebook files whose cells run on any node in the cluster.
 
+mod audit;
+pub mod headless;
 mod page;
 mod render;
-pub(crate) mod run;
 mod session;
 
 use axum::Router;

@@ -30,13 +30,19 @@ pub(crate) static LIVE_SCRIPT: Asset = Asset { name: "live.js", text: include_st
 pub(crate) static ICON: Asset = Asset { name: "icon.svg", text: include_str!("../../assets/icon.svg") };
 
 /// The stylesheet for notebooks.
+#[cfg(feature = "notebook")]
 pub(crate) static NOTEBOOK_STYLE: Asset =
     Asset { name: "notebook.css", text: include_str!("../../assets/notebook.css") };
 /// The script for notebook editing and shortcuts.
+#[cfg(feature = "notebook")]
 pub(crate) static NOTEBOOK_SCRIPT: Asset =
     Asset { name: "notebook.js", text: include_str!("../../assets/notebook.js") };
 
-static ALL: [&Asset; 5] = [&STYLE, &LIVE_SCRIPT, &ICON, &NOTEBOOK_STYLE, &NOTEBOOK_SCRIPT];
+static ALL: &[&Asset] = &[&STYLE, &LIVE_SCRIPT, &ICON,
+#[cfg(feature = "notebook")]
+&NOTEBOOK_STYLE,
+#[cfg(feature = "notebook")]
+&NOTEBOOK_SCRIPT];
 
 static DIGESTS: LazyLock<Vec<String>> =
     LazyLock::new(|| ALL.iter().map(|asset| HEXLOWER.encode(&Sha256::digest(asset.text)[..8])).collect());

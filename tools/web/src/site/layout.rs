@@ -95,7 +95,7 @@ fn header(site: &Site, content: Option<&PageContent<'_>>) -> Markup {
                 @for item in items {
                     a href={ (site.path(item.path)) (refresh_query) } aria-current=[(path == item.path).then_some("page")] { (item.label) }
                 }
-                @if site.notebooks().is_some() {
+                @if site.has_notebooks() {
                     a href=(site.path("/notebooks")) aria-current=[path.starts_with("/notebook").then_some("page")] { "Notebooks" }
                 }
             }

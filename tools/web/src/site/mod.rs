@@ -20,7 +20,9 @@ mod url;
 mod visitor;
 
 pub(crate) use action::{Action, ActionResponse, BODY_LIMIT, action};
-pub(crate) use assets::{Asset, NOTEBOOK_SCRIPT, NOTEBOOK_STYLE};
+pub(crate) use assets::Asset;
+#[cfg(feature = "notebook")]
+pub(crate) use assets::{NOTEBOOK_SCRIPT, NOTEBOOK_STYLE};
 pub(crate) use layout::NavItem;
 pub(crate) use page::{NoParams, Page, Versioned, route};
 pub(crate) use permissions::{Act, Eval, Permission, Permissions, Permit, Reveal};

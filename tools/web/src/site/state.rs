@@ -10,6 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::access::Access;
 use super::last_known::LastKnownPages;
 use super::{Permission, Permissions, Permit, Visitor};
+#[cfg(feature = "notebook")]
 use crate::notebook::Library;
 use beamline_observe::Sampler;
 
@@ -36,6 +37,7 @@ pub(crate) struct SiteConfig {
     pub(crate) access: Access,
     pub(crate) metrics: Option<MetricsRenderer>,
     /// The notebook folder, if notebooks are enabled.
+#[cfg(feature = "notebook")]
     pub(crate) notebooks: Option<Library>,
 }
 
@@ -52,12 +54,13 @@ struct SiteState {
     access: Access,
     live_pages: Arc<Semaphore>,
     metrics: Option<MetricsRenderer>,
+#[cfg(feature = "notebook")]
     notebooks: Option<Library>,
 }
 
 impl Site {
     pub(crate) fn new(config: SiteConfig) -> Self {
-        let SiteConfig { node, base, sampler, recording, permissions, access, metrics, notebooks } = config;
+        let SiteConfig { node, base, sampler, recording, permissions, access, metrics, .. } = config;
         let last_known = LastKnownPages::default();
         let live_pages = Arc::new(Semaphore::new(MAX_LIVE_PAGES));
         Self {
@@ -71,15 +74,25 @@ impl Site {
                 access,
                 live_pages,
                 metrics,
-                notebooks,
+#[cfg(feature = "notebook")]
+                notebooks: config.notebooks,
             }),
             visitor: Arc::new(Visitor::anonymous()),
         }
     }
 
     /// Returns the notebook folder, if notebooks are enabled.
+#[cfg(feature = "notebook")]
     pub(crate) fn notebooks(&self) -> Option<&Library> {
         self.inner.notebooks.as_ref()
+    }
+
+    /// Returns whether the site serves notebooks.
+    pub(super) fn has_notebooks(&self) -> bool {
+        cfg_select! {
+            feature = "notebook" => self.inner.notebooks.is_some(),
+            _ => false,
+        }
     }
 
     pub(super) fn with_visitor(&self, visitor: Option<Arc<Visitor>>) -> Self {

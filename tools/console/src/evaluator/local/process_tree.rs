@@ -1,5 +1,5 @@
 //! Draws the supervision trees of Rust and Erlang nodes for `Kino.Process`, as Mermaid flowcharts.
-//! `scripts/kino_tree.exs` draws the same pictures on Elixir nodes.
+//! `kino_tree.exs` draws the same pictures on Elixir nodes.
 //!
 //! Only a supervisor is ever asked for its children, because any other process could crash on the request.
 

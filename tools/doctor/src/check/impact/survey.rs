@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use beamline_node::{CallError, Node, NodeName};
-use beamline_term::{Atom, Term, atom};
+use beamline_scripts::{Script, erlang};
+use beamline_term::Atom;
 use serde::Deserialize;
 
 /// The parts of a node that react to a new node.
@@ -84,19 +85,13 @@ pub(super) enum Reply {
 
 /// Tests `names` against the rings of `peer`. The script stops after half of `timeout`, or when `guest` disconnects.
 pub(super) async fn run(guest: &Node, peer: &NodeName, names: &[&str], timeout: Duration) -> Result<Reply, CallError> {
-    let source = format!("({})(Tool, Names, {}).", include_str!("survey.erl"), (timeout / 2).as_millis());
-    let scanned = guest.call(peer, ("erl_scan", "string"), (Term::charlist(&source),)).timeout(timeout / 4).await;
-    let (_, tokens, _): (Atom, Term, Term) = match scanned {
+    let script = match Script::parse(guest, peer, &erlang::survey(timeout / 2), timeout / 4).await {
         Err(CallError::Raised { reason, .. }) if reason.is_atom("undef") => return Ok(Reply::NotBeam),
-        scanned => scanned?,
+        parsed => parsed?,
     };
-    let (_, [form]): (Atom, [Term; 1]) =
-        guest.call(peer, ("erl_parse", "parse_exprs"), (tokens,)).timeout(timeout / 4).await?;
     // Names are sent as strings, so that they cost the node no atoms.
     let names = beamline_term::serde::to_term(&names).map_err(CallError::Arguments)?;
-    let bindings = vec![(atom("Names"), names), (atom("Tool"), guest.name().to_atom().into())];
-    // Unlike `expr/2`, `expr/3` does not spend the node's time on linting.
-    let call = guest.call(peer, ("erl_eval", "expr"), (form, bindings, atom("none")));
-    let (_, survey, _): (Atom, Option<Survey>, Term) = call.timeout(timeout).await?;
+    let variables = vec![("Names", names), ("Tool", guest.name().to_atom().into())];
+    let survey: Option<Survey> = script.evaluate(guest, variables).timeout(timeout).await?.value();
     Ok(survey.map_or(Reply::Stopped, Reply::Done))
 }

@@ -32,7 +32,8 @@ async fn site() -> Site {
         permissions,
         access,
         metrics: None,
-        notebooks: None,
+        #[cfg(feature = "notebook")]
+notebooks: None,
     })
 }
 

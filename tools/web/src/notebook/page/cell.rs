@@ -1,5 +1,6 @@
 //! Renders a cell and its editor.
 
+use beamline_notebook_engine::{Outcome};
 use beamline_livemd::{Cell, Kind, Language};
 use maud::{Markup, html};
 
@@ -9,7 +10,6 @@ use super::source_edit::source_hash;
 use super::{NotebookParams, notebook_url};
 use crate::notebook::render::code::{duration, highlighted, language_name, status_labels};
 use crate::notebook::render::markdown;
-use crate::notebook::run::Outcome;
 use crate::site::Site;
 
 /// The context shared by the functions that render a notebook page.

@@ -1,11 +1,11 @@
 //! Code completion in cells.
 
+use beamline_notebook_engine::{cell_id};
 use beamline_livemd::Id;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::NotebookParams;
-use crate::notebook::run::cell_id;
 use crate::site::{Action, ActionResponse, Eval, Permit, Problem, Site};
 
 const MAX_COMPLETIONS: usize = 100;

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::future::Future;
 
+use beamline_notebook_engine::{CellId, CellState, CellStatus, Update, cell_id};
 use beamline_livemd::{Id, Section};
 use maud::{Markup, html};
 use serde::ser::SerializeStruct;
@@ -11,7 +12,6 @@ use serde_json::json;
 
 use super::cell::{self, RenderContext};
 use super::{NotebookParams, sidebar};
-use crate::notebook::run::{CellId, CellState, CellStatus, Update, cell_id};
 use crate::notebook::session::Snapshot;
 use crate::site::{Asset, Eval, Page, Problem, Refresh, Site};
 

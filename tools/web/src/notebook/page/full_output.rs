@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use beamline_notebook_engine::{Outcome, Output, Table, cell_id};
 use axum::extract::{Path, Query};
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
@@ -15,7 +16,6 @@ use super::{NotebookParams, notebook_url};
 use crate::notebook::render::table::TableView;
 use crate::notebook::render::widget::{self, Medium, WidgetRenderer};
 use crate::notebook::render::{ansi, code};
-use crate::notebook::run::{Outcome, Output, Table, cell_id};
 use crate::site::{Asset, Page, Problem, Site};
 
 /// The route of [`image`].

@@ -1,5 +1,6 @@
 //! Renders a cell's output: printed text, widgets, the result as text or a table, errors and input prompts.
 
+use beamline_notebook_engine::{CellState, InputRequest, Outcome, Output, Table};
 use beamline_livemd::Id;
 use maud::{Markup, html};
 
@@ -9,7 +10,6 @@ use crate::notebook::render::excerpt::{head, tail};
 use crate::notebook::render::table::TableView;
 use crate::notebook::render::widget::{Medium, WidgetRenderer};
 use crate::notebook::render::{FormTarget, ansi, code};
-use crate::notebook::run::{CellState, InputRequest, Outcome, Output, Table};
 use crate::site::plural;
 
 /// Renders a cell's output and pending input prompts.

@@ -1,5 +1,6 @@
 //! Running cells, cancelling them and sending them input.
 
+use beamline_notebook_engine::{RunScope, cell_id, section_id};
 use beamline_livemd::Id;
 use beamline_proto::NodeName;
 use serde::Deserialize;
@@ -7,7 +8,7 @@ use serde_json::json;
 
 use super::NotebookParams;
 use super::source_edit::SourceEdit;
-use crate::notebook::run::{RunScope, cell_id, section_id};
+use crate::notebook::audit::audit;
 use crate::site::{Action, ActionResponse, Eval, Permit, Problem, Site};
 
 /// The action that runs or cancels cells, or replies to an input prompt.
@@ -81,7 +82,7 @@ impl Action for Run {
             other => return Err(Problem::bad_request(format!("unknown cell command {other:?}"))),
         };
         if let Some(scope) = scope
-            && !engine.run(scope, &permit)
+            && !engine.run(scope, &audit(permit.clone()))
         {
             return Err(Problem::Conflict {
                 message: "Cannot run cells: the notebook is not attached to a node.".to_owned(),

@@ -1,10 +1,10 @@
 //! Renders the notebook's sidebar, banners and shortcut dialog.
 
+use beamline_notebook_engine::{RuntimeState};
 use maud::{Markup, html};
 
 use super::cell::RenderContext;
 use super::notebook_url;
-use crate::notebook::run::RuntimeState;
 use crate::site::plural;
 
 /// Renders the sidebar.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use beamline_notebook_engine::{CellStatus, Failure, Outcome};
 use beamline_elixir::{Highlight, highlight};
 use beamline_livemd::Language;
 use maud::{Markup, html};
 
 use super::ansi;
 use super::table::TableView;
-use crate::notebook::run::{CellStatus, Failure, Outcome};
 use crate::site::plural;
 
 /// Renders a cell's result in full.

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::time::SystemTime;
 
+use beamline_notebook_engine::{CellState, CellStatus, Outcome, Output, cell_id};
 use beamline_livemd::{Cell, Id, Notebook};
 use jiff::Timestamp;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::widget::{Medium, WidgetRenderer};
 use super::{code, markdown};
-use crate::notebook::run::{CellState, CellStatus, Outcome, Output, cell_id};
 
 const STYLES: [&str; 3] = [
     include_str!("../../../assets/site.css"),

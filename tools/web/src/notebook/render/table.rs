@@ -1,10 +1,10 @@
 //! Renders the tables of results, `Kino.DataTable` and chart data.
 
+use beamline_notebook_engine::{Table};
 use maud::{Markup, html};
 
 use super::excerpt::inline_rows;
 use super::fingerprint;
-use crate::notebook::run::Table;
 use crate::site::plural;
 
 /// The contents of any kind of table.

@@ -1,10 +1,10 @@
 //! Tests for rendering widgets.
 
+use beamline_notebook_engine::{OutputPart};
 use beamline_kino::{Input, InputKind, Table, Tree, Widget, WidgetId};
 use serde_json::json;
 
 use super::widget::{Medium, WidgetRenderer};
-use crate::notebook::run::OutputPart;
 
 const EDITOR: Medium<'_> = Medium::Editor { output_url: "/output?cell=1", image_url: "/image?cell=1" };
 

@@ -2,6 +2,7 @@
 //!
 //! A widget's *position* is its index at each level of nesting, as in `0-2`. Links use it to name a widget.
 
+use beamline_notebook_engine::{Output, OutputPart};
 use beamline_kino::{Image, Tree, Widget};
 use beamline_livemd::Id;
 use maud::{Markup, html};
@@ -10,7 +11,6 @@ use super::control::{Controls, FormTarget};
 use super::picture::Picture;
 use super::table::TableView;
 use super::{ansi, excerpt, fingerprint, markdown};
-use crate::notebook::run::{Output, OutputPart};
 
 /// The editor omits a cell's remaining widgets after this much HTML, because it is resent on every change.
 const EDITOR_BYTES: usize = 512 << 10;

@@ -190,7 +190,8 @@ impl TestSite {
             permissions: config.permissions,
             access,
             metrics: None,
-            notebooks: None,
+            #[cfg(feature = "notebook")]
+notebooks: None,
         });
         let pages = route::<Item>(Router::new());
         let pages = action::<Guarded<Act>>(&site, pages);

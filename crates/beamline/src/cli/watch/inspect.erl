@@ -1,1 +1,0 @@
-../../../../../tools/observe/src/process/inspect.erl

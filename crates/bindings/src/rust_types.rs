@@ -1,0 +1,211 @@
+//! Chooses the Rust type for a shape, and defines the structs and enums that it needs.
+
+use std::collections::{BTreeSet, HashMap};
+
+use beamline_term::Atom;
+use beamline_term::serde::shape::{Field, Shape};
+
+use crate::names::{Namespace, camel_case, snake_case};
+
+const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final \
+    fn for gen if impl in let loop macro match mod move mut override priv pub ref return self static struct super trait \
+    true try type typeof unsafe unsized use virtual where while yield";
+/// The type names that generated code relies on.
+const RESERVED_TYPES: &str = "Atom BTreeMap Binary Call Client Deserialize Node NodeName Option Pid Reference Result Self \
+    Serialize String Term Vec";
+/// The longest tuple for which the standard library implements `Debug` and `PartialEq`.
+pub(crate) const MAX_TUPLE: usize = 12;
+
+/// Returns the identifier for a function, parameter or field.
+pub(crate) fn identifier(name: &str) -> String {
+    let name = snake_case(name);
+    if KEYWORDS.split(' ').any(|keyword| keyword == name) { name + "_" } else { name }
+}
+
+pub(crate) fn tuple(elements: &[String]) -> String {
+    format!("({}{})", elements.join(", "), if elements.len() == 1 { "," } else { "" })
+}
+
+/// The types of one generated file.
+pub(crate) struct Types {
+    names: Namespace,
+    /// The name of each definition, by its preferred name and its code.
+    defined: HashMap<String, String>,
+    pub(crate) definitions: String,
+}
+
+impl Types {
+    pub(crate) fn new() -> Types {
+        Types { names: Namespace::reserving(RESERVED_TYPES), defined: HashMap::new(), definitions: String::new() }
+    }
+
+    /// Returns the type for a shape. An anonymous struct or enum is named after `place`.
+    pub(crate) fn of(&mut self, shape: &Shape, place: &str) -> String {
+        match shape {
+            Shape::Named(name, shape) => self.of(shape, name),
+            Shape::Boolean => "bool".into(),
+            Shape::Literal(name) if *name == "true" || *name == "false" => "bool".into(),
+            Shape::Integer => "i64".into(),
+            Shape::Unsigned => "u64".into(),
+            Shape::Float => "f64".into(),
+            Shape::Text => "String".into(),
+            Shape::Binary => "Binary".into(),
+            Shape::Atom | Shape::Literal(_) => "Atom".into(),
+            Shape::Pid => "Pid".into(),
+            Shape::Reference => "Reference".into(),
+            Shape::List(element) => format!("Vec<{}>", self.of(element, place)),
+            Shape::Tuple(elements) if (1..=MAX_TUPLE).contains(&elements.len()) => tuple(&self.all(elements, place)),
+            Shape::Map(key, value) => {
+                let is_ordered = matches!(key.unnamed(), Shape::Text | Shape::Atom | Shape::Integer | Shape::Unsigned);
+                if is_ordered {
+                    format!("BTreeMap<{}, {}>", self.of(key, place), self.of(value, place))
+                } else {
+                    "Term".into()
+                }
+            }
+            Shape::Struct(module, fields) => self.structure(module.as_ref(), fields, place),
+            Shape::Union(members) => self.union(members, place),
+            _ => "Term".into(),
+        }
+    }
+
+    fn all(&mut self, shapes: &[Shape], place: &str) -> Vec<String> {
+        shapes.iter().map(|shape| self.of(shape, place)).collect()
+    }
+
+    fn structure(&mut self, module: Option<&Atom>, fields: &[Field], place: &str) -> String {
+        let alias = module.and_then(|module| module.as_str().strip_prefix("Elixir."));
+        if let Some(name @ ("Date" | "Time" | "DateTime" | "NaiveDateTime" | "Range")) = alias {
+            return format!("beamline::term::elixir::{name}");
+        }
+        if fields.is_empty() || fields.iter().any(|field| is_serde_marker(&field.name)) {
+            return "Term".into();
+        }
+        let (mut names, mut body) = (Namespace::reserving(""), String::new());
+        for Field { name: key, shape, is_required } in fields {
+            let (name, mut value) = (names.claim(&identifier(key.as_str())), self.of(shape, key.as_str()));
+            if name != key.as_str() {
+                body += &format!("    {}", rename(key.as_str()));
+            }
+            if !is_required {
+                body += "    #[serde(default, skip_serializing_if = \"Option::is_none\")]\n";
+                if !value.starts_with("Option<") {
+                    value = format!("Option<{value}>");
+                }
+            }
+            body += &format!("    pub {name}: {value},\n");
+        }
+        let attribute = module.map(|module| match alias {
+            Some(alias) => rename(&format!("%{alias}")),
+            None => rename(&format!("%:{}", module.as_str())),
+        });
+        self.define(&(attribute.unwrap_or_default() + "pub struct"), alias.unwrap_or(place), &body)
+    }
+
+    fn union(&mut self, written: &[Shape], place: &str) -> String {
+        let mut members = Vec::new();
+        flatten(written, &mut members);
+        let all = |test: fn(&Shape) -> bool| members.iter().all(|member| test(member.unnamed()));
+        let any = |shape: Shape| members.iter().any(|member| *member.unnamed() == shape);
+        match members.as_slice() {
+            _ if members.is_empty() || any(Shape::Any) => "Term".into(),
+            [only] => self.of(only, place),
+            _ if all(|shape| *shape == Shape::Boolean || is(shape, "true") || is(shape, "false")) => "bool".into(),
+            _ if all(|shape| matches!(shape, Shape::Integer | Shape::Unsigned)) => "i64".into(),
+            _ if any(Shape::Atom) && all(|shape| matches!(shape, Shape::Atom | Shape::Literal(_))) => "Atom".into(),
+            // `Option` would read `undefined` as `None` too.
+            _ if members.iter().any(|shape| is(shape, "nil"))
+                && !members.iter().any(|shape| is(shape, "undefined")) =>
+            {
+                members.retain(|shape| !is(shape, "nil"));
+                let inner = self.union(&members, place);
+                if inner == "Term" { inner } else { format!("Option<{inner}>") }
+            }
+            _ => match members.iter().map(list_element).collect::<Option<Vec<_>>>() {
+                Some(elements) => format!("Vec<{}>", self.union(&elements, place)),
+                None => variants(&members).map_or("Term".into(), |variants| self.enumeration(&variants, place)),
+            },
+        }
+    }
+
+    fn enumeration(&mut self, variants: &[(&str, Vec<Shape>)], place: &str) -> String {
+        if let [("error", error), ("ok", ok)] = variants
+            && ok.len().max(error.len()) <= 1
+        {
+            let mut side = |values: &[Shape], place: &str| self.all(values, place).pop().unwrap_or("()".into());
+            return format!("Result<{}, {}>", side(ok, place), side(error, &format!("{place}_error")));
+        }
+        let (mut names, mut body) = (Namespace::reserving("Self"), String::new());
+        for (tag, values) in variants {
+            let values =
+                if values.is_empty() { String::new() } else { format!("({})", self.all(values, tag).join(", ")) };
+            body += &format!("    {}    {}{values},\n", rename(tag), names.claim(&camel_case(tag)));
+        }
+        self.define("pub enum", place, &body)
+    }
+
+    fn define(&mut self, head: &str, name: &str, body: &str) -> String {
+        let name = camel_case(name);
+        let name = self.defined.entry(format!("{head} {name} {body}")).or_insert_with(|| {
+            let name = self.names.claim(&name);
+            self.definitions += "\n#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]\n";
+            self.definitions += &format!("{head} {name} {{\n{body}}}\n");
+            name
+        });
+        name.clone()
+    }
+}
+
+fn rename(name: &str) -> String {
+    format!("#[serde(rename = {name:?})]\n")
+}
+
+/// Returns whether the codec gives a field or variant of this name a special meaning.
+fn is_serde_marker(name: &Atom) -> bool {
+    name.as_str().starts_with(['%', '$']) || *name == "__struct__"
+}
+
+fn is(shape: &Shape, atom: &str) -> bool {
+    matches!(shape.unnamed(), Shape::Literal(name) if *name == atom)
+}
+
+fn list_element(shape: &Shape) -> Option<Shape> {
+    if let Shape::List(element) = shape.unnamed() { Some(Shape::clone(element)) } else { None }
+}
+
+/// Collects the distinct members of nested unions.
+fn flatten(shapes: &[Shape], members: &mut Vec<Shape>) {
+    for shape in shapes {
+        match shape.unnamed() {
+            Shape::Union(nested) => flatten(nested, members),
+            unnamed if members.iter().any(|member| member.unnamed() == unnamed) => {}
+            _ => members.push(shape.clone()),
+        }
+    }
+}
+
+/// Groups atoms and tagged tuples by tag. Returns `None` for other members, or if a tag is used with two sizes.
+fn variants(members: &[Shape]) -> Option<Vec<(&str, Vec<Shape>)>> {
+    let tagged: Vec<(&str, &[Shape])> = members.iter().map(split_tag).collect::<Option<_>>()?;
+    let variant = |tag| {
+        let uses: Vec<&[Shape]> = tagged.iter().filter(|(other, _)| *other == tag).map(|(_, values)| *values).collect();
+        let column = |index: usize| match uses.as_slice() {
+            [only] => only[index].clone(),
+            _ => Shape::Union(uses.iter().map(|values| values[index].clone()).collect()),
+        };
+        let size = uses.first()?.len();
+        uses.iter().all(|values| values.len() == size).then(|| (tag, (0..size).map(column).collect()))
+    };
+    tagged.iter().map(|(tag, _)| *tag).collect::<BTreeSet<_>>().into_iter().map(variant).collect()
+}
+
+fn split_tag(shape: &Shape) -> Option<(&str, &[Shape])> {
+    let (tag, values) = match shape.unnamed() {
+        Shape::Tuple(elements) if elements.len() > 1 => elements.split_first()?,
+        other => (other, &[][..]),
+    };
+    match tag {
+        Shape::Literal(tag) if !is_serde_marker(tag) => Some((tag.as_str(), values)),
+        _ => None,
+    }
+}

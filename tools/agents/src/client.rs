@@ -1,0 +1,156 @@
+//! Starts an agent on a node and receives its events. The crate's documentation describes the protocol.
+
+use std::time::Duration;
+
+use beamline_node::{CallError, Node, NodeName, Process};
+use beamline_scripts::Script;
+use beamline_scripts::erlang::Source;
+use beamline_term::{Pid, Term, atom};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep};
+
+const LEASE: Duration = Duration::from_secs(30);
+
+/// The work that an agent does on each node. Its serialized form is the argument of the script.
+pub trait Job: Serialize + Clone + Send + Sync + 'static {
+    /// An event that the agent reports.
+    type Event: DeserializeOwned + Clone + Send;
+    /// The function that starts the agent on Rust nodes.
+    const RUST_AGENT: Option<(&str, &str)>;
+
+    /// Returns the script for BEAM nodes. The variable `Job` holds the serialized job.
+    fn script(&self, lease: Duration) -> Source;
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Reply<E> {
+    Events(Vec<E>),
+    Done(Term, Vec<E>),
+}
+
+/// The progress of one agent. `Ended` is always the last update.
+pub enum Update<E> {
+    /// The agent has started its job.
+    Ready,
+    /// A batch of events, which can be empty.
+    Events(Vec<E>),
+    /// The agent's outcome, which is `undef` if the node cannot run the job.
+    Ended(Result<Term, AgentError>),
+}
+
+/// The reason why a job failed on one node.
+#[derive(Debug)]
+pub enum AgentError {
+    /// The agent could not be started, or did not reply.
+    Call(CallError),
+    /// The connection was lost while the agent ran.
+    Disconnected,
+}
+
+impl From<CallError> for AgentError {
+    fn from(error: CallError) -> AgentError {
+        AgentError::Call(error)
+    }
+}
+
+/// The tool's side of the protocol.
+#[derive(Clone)]
+pub struct AgentClient<J: Job> {
+    /// The tool's node.
+    pub node: Node,
+    /// The job for every agent.
+    pub job: J,
+    /// The time limit for each step of starting and stopping.
+    pub timeout: Duration,
+    /// How long an agent runs once it is ready.
+    pub duration: Duration,
+    /// Becomes `true` to stop all agents.
+    pub stop: watch::Receiver<bool>,
+    /// Receives the progress of all agents.
+    pub updates: mpsc::Sender<(NodeName, Update<J::Event>)>,
+}
+
+impl<J: Job> AgentClient<J> {
+    /// Runs the job on `peer` in the background.
+    pub fn attach(&self, peer: NodeName) {
+        let client = self.clone();
+        let (sender, outcome) = tokio::sync::oneshot::channel();
+        let (updates, target) = (self.updates.clone(), peer.clone());
+        self.node.spawn(|me| async move { drop(sender.send(client.run(me, &target).await)) });
+        // A peer can kill the process, so a plain task reports the end.
+        tokio::spawn(async move {
+            let outcome = outcome.await.unwrap_or_else(|_| Ok(Term::atom("killed")));
+            let _ = updates.send((peer, Update::Ended(outcome))).await;
+        });
+    }
+
+    async fn run(&self, mut me: Process, peer: &NodeName) -> Result<Term, AgentError> {
+        let agent = match self.start(&me, peer).await {
+            Ok(agent) => agent,
+            Err(CallError::Raised { reason, .. }) => return Ok(reason),
+            Err(CallError::Refused { reason, .. }) if reason == "notsup" => return Ok(reason.into()),
+            Err(error) => return Err(error.into()),
+        };
+        me.monitor(&agent);
+        let mut stop = self.stop.clone();
+        let (mut ready_at, mut is_stopping) = (None::<Instant>, false);
+        loop {
+            let limit = if is_stopping { self.timeout } else { LEASE };
+            let time_left = ready_at.map_or(Duration::MAX, |at| self.duration.saturating_sub(at.elapsed()));
+            if !is_stopping && (time_left.is_zero() || *stop.borrow()) {
+                is_stopping = true;
+                // The monitor reports a lost connection.
+                let _ = me.send(&agent, &atom("stop")).await;
+                continue;
+            }
+            let message = tokio::select! {
+                message = me.receive_within(limit) => message,
+                () = sleep(time_left), if !is_stopping => continue,
+                Ok(()) = stop.changed() => continue,
+            };
+            let message = message.ok_or_else(|| CallError::Timeout { node: peer.clone(), after: limit })?;
+            match message.as_down() {
+                Some(down) if down.reason.is_atom("noconnection") => {
+                    return Err(AgentError::Disconnected);
+                }
+                Some(down) => return Ok(down.reason),
+                None => {}
+            }
+            match message.decode().map_err(|source| CallError::Answer { node: peer.clone(), source })? {
+                Reply::Events(_) if ready_at.is_none() => {
+                    ready_at = Some(Instant::now());
+                    self.report(peer, Update::Ready).await;
+                }
+                Reply::Events(events) => self.report(peer, Update::Events(events)).await,
+                Reply::Done(outcome, events) => {
+                    self.report(peer, Update::Events(events)).await;
+                    return Ok(outcome);
+                }
+            }
+            if !is_stopping {
+                let _ = me.send(&agent, &atom("next")).await;
+            }
+        }
+    }
+
+    async fn report(&self, peer: &NodeName, update: Update<J::Event>) {
+        // The receiver only closes when the command exits.
+        let _ = self.updates.send((peer.clone(), update)).await;
+    }
+
+    async fn start(&self, me: &Process, peer: &NodeName) -> Result<Pid, CallError> {
+        let AgentClient { node, job, timeout, .. } = self;
+        let script = match (Script::parse(node, peer, &job.script(LEASE), *timeout).await, J::RUST_AGENT) {
+            (Err(CallError::Raised { reason, .. }), Some(function)) if reason.is_atom("undef") => {
+                return node.call(peer, function, (me.pid(), job)).timeout(*timeout).await;
+            }
+            (parsed, _) => parsed?,
+        };
+        let job = beamline_term::serde::to_term(job).map_err(CallError::Arguments)?;
+        let variables = vec![("Job", job), ("Tool", me.pid().clone().into())];
+        Ok(script.spawn(node, variables).timeout(*timeout).await?.pid)
+    }
+}

@@ -1,0 +1,20 @@
+//! The agents that `beamline logs` and `beamline trace` run on each node. They must leave nothing behind. This crate is
+//! not part of Beamline's public API.
+//!
+//! On a BEAM node, the node's `erl_eval` interprets `agent.erl` and a job's script, so no module is loaded and no
+//! compiler is needed. On a Rust node, the agent is `beamline::logs`. Both follow this protocol:
+//!
+//! - The agent sends `{events, []}` when it is ready, and answers each `next` with `{events, List}` within a second.
+//!   It sends no other batch, so a stalled tool cannot fill the node's buffers.
+//! - After `stop`, or when its job ends, it cleans up and sends `{done, Outcome, List}`.
+//! - It also cleans up if its owner exits, disconnects, or sends no `next` during the lease.
+
+mod client;
+mod function;
+pub mod logs;
+mod timeline;
+pub mod trace;
+
+pub use client::{AgentClient, AgentError, Job, Update};
+pub use function::Function;
+pub use timeline::{EventTime, Timeline};

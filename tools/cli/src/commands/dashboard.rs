@@ -1,0 +1,99 @@
+//! `beamline dashboard`: serves the web dashboard, using a hidden node to observe the cluster.
+
+use std::path::PathBuf;
+
+use beamline_observe::Sampler;
+use beamline_observe::recording::Recording;
+use beamline_web::{MetricsRecorder, Web};
+use clap::Args;
+
+use crate::client::{ClientArguments, start_client};
+use crate::doctor_options::connection_options;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::recording::RecordOptions;
+use crate::site::{SiteArguments, SiteServer};
+use crate::targets::resolve_targets;
+
+const DASHBOARD_HELP: &str = "\
+The dashboard prints a sign-in link that contains an access token. To use a
+password instead, set BEAMLINE_PASSWORD or BEAMLINE_PASSWORD_FILE.
+
+Cost: about ten small calls per node and second, plus the queries of the open
+pages. The Top page and --record scan every process on every node. Scans take at
+most a fifth of the time, and no code is loaded into the nodes.
+
+Examples:
+  beamline dashboard app_a@127.0.0.1 --open       Monitor app_a's cluster
+  beamline dashboard                              Start from all local nodes
+  beamline dashboard app_a --listen 127.0.0.1:0   Listen on any free port
+  beamline dashboard --replay flight              Open a recording
+
+Exit codes:
+  2   Invalid arguments
+  69  Node unreachable
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error, such as a port that is in use";
+
+/// The arguments of `beamline dashboard`.
+#[derive(Debug, Args)]
+#[command(after_help = DASHBOARD_HELP)]
+pub(super) struct DashboardArguments {
+    /// Nodes whose cluster to monitor, as NAME@HOST or just NAME for a local node [default: all nodes registered with
+    /// the local epmd]
+    #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
+    nodes: Vec<String>,
+    #[command(flatten)]
+    client: ClientArguments,
+    #[command(flatten)]
+    site: SiteArguments,
+    /// Also show process messages, dictionaries and state, which may contain secrets
+    #[arg(long)]
+    reveal: bool,
+    /// Allow signed-in users to kill processes
+    #[arg(long, conflicts_with = "readonly")]
+    allow_destructive: bool,
+    /// Also record the cluster to this directory, like `beamline record`
+    #[arg(long, value_name = "DIR")]
+    record: Option<PathBuf>,
+    #[command(flatten)]
+    record_options: RecordOptions,
+    /// Show the recording in this directory, without connecting to any node
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["record", "reveal", "allow_destructive", "visible"])]
+    replay: Option<PathBuf>,
+}
+
+/// Serves the dashboard until Ctrl-C.
+pub(super) async fn run(arguments: DashboardArguments) -> Result<Exit, CliError> {
+    let server = SiteServer::new(&arguments.site).await?;
+    if let Some(directory) = &arguments.replay {
+        let recording = Recording::open(directory).map_err(CliError::config)?;
+        let node = start_client(arguments.client, &[], "dashboard").await?;
+        return server.serve(Web::new(&node).replay(recording), "dashboard").await;
+    }
+    let recorder = arguments.record.map(|directory| arguments.record_options.open(&directory)).transpose()?;
+    let targets = resolve_targets(&arguments.nodes, &arguments.client.ports, "dashboard")
+        .await?;
+    // Install this first, because the node registers its metrics when it starts.
+    let metrics = MetricsRecorder::install().map_err(CliError::config)?;
+    let doctor = connection_options(&arguments.client.cookie, &arguments.client.ports);
+    let node = start_client(arguments.client, &targets, "dashboard").await?;
+    let sampler = Sampler::new(&node, targets, Some(doctor));
+    let mut web = Web::new(&node).sampler(sampler.clone()).metrics(move || metrics.render());
+    if arguments.reveal {
+        web = web.reveal();
+    }
+    if arguments.allow_destructive {
+        web = web.allow_destructive();
+    }
+    let served = match recorder {
+        Some(recorder) => tokio::select! {
+            served = server.serve(web, "dashboard") => served,
+            () = arguments.record_options.record(recorder, &sampler) => Ok(Exit::Failure),
+        },
+        None => server.serve(web, "dashboard").await,
+    };
+    node.stop().await;
+    served
+}

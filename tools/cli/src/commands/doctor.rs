@@ -1,0 +1,235 @@
+//! `beamline doctor`: builds the doctor's options from flags, files and the environment, and prints its report.
+
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+use beamline_cluster::Topologies;
+use beamline_flags::{TopologyFlags, short_host};
+use beamline_node::epmd::DEFAULT_PORT;
+use beamline_node::{ErrorChain, NodeName};
+use beamline_doctor::render::{self, TextStyle};
+use beamline_doctor::{Code, Examination, Options, Selection, Summary};
+use clap::Args;
+
+use crate::connection::{CookieArguments, PortArguments, parse_duration};
+use crate::doctor_options::connection_options;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::output::{allows_colour, print, write};
+use crate::targets::{TargetError, resolve_targets, with_host};
+
+/// The delay between attempts with `--wait`.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+const DOCTOR_HELP: &str = "\
+Checks, in order: config, name, dns, epmd, tcp, handshake, cookie, mesh, strategy, impact.
+When a check fails, the checks that depend on it are skipped.
+
+Examples:
+  beamline doctor                      Check every node on this machine
+  beamline doctor app@db1 app@db2      Check two nodes and their connection
+  beamline doctor app@db1 --wait 60s   Retry until the node passes
+  beamline doctor --only impact        Check whether a Rust node would harm the cluster
+  beamline doctor --explain BL501      Explain a diagnostic code
+
+Exit codes:
+  0  No errors (there may be warnings)
+  1  Errors found
+  2  Invalid arguments
+  3  The checks could not finish";
+
+/// The arguments of `beamline doctor`.
+#[derive(Debug, Args)]
+#[command(after_help = DOCTOR_HELP)]
+pub(super) struct DoctorArguments {
+    /// Nodes to check, as NAME@HOST or just NAME for a local node. If you list several, they must be connected to each
+    /// other [default: all nodes registered with the local epmd]
+    #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
+    nodes: Vec<String>,
+    #[command(flatten)]
+    cookie: CookieArguments,
+    /// Connect as a hidden node with this name, to test whether the name is accepted
+    #[arg(long, value_name = "NAME@HOST")]
+    name: Option<String>,
+    /// Like --name, but with a short host name. The host defaults to this machine
+    #[arg(long, value_name = "NAME", conflicts_with = "name")]
+    sname: Option<String>,
+    /// Check whether a hash ring would give keys to a Rust node with this name. Can be repeated
+    #[arg(long, value_name = "NAME@HOST")]
+    rust_node: Vec<NodeName>,
+    #[command(flatten)]
+    ports: PortArguments,
+    #[command(flatten)]
+    topologies: TopologyFlags,
+    /// Time limit for each node. A single step may take a quarter of it
+    #[arg(long, value_name = "TIME", default_value = "20s", value_parser = parse_duration)]
+    timeout: Duration,
+    /// Retry for up to this long, until there are no errors
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    wait: Option<Duration>,
+    /// Output format
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "text")]
+    output: ReportFormat,
+    /// Also show details of checks that passed
+    #[arg(short, long)]
+    verbose: bool,
+    /// Report only these checks. Takes a comma-separated list of names (dns), codes (BL501) or code prefixes (BL5)
+    #[arg(long, value_name = "CHECK", value_delimiter = ',')]
+    only: Vec<String>,
+    /// Skip these checks. Takes the same values as --only
+    #[arg(long, value_name = "CHECK", value_delimiter = ',')]
+    skip: Vec<String>,
+    /// Use ASCII instead of Unicode symbols
+    #[arg(long)]
+    ascii: bool,
+    /// Explain a diagnostic code, such as BL501, and exit
+    #[arg(long, value_name = "CODE", conflicts_with = "list")]
+    explain: Option<String>,
+    /// List all diagnostic codes and exit
+    #[arg(long)]
+    list: bool,
+}
+
+/// The output format of `doctor`. It does not affect the exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum ReportFormat {
+    /// Human-readable report
+    Text,
+    /// One line per finding
+    Short,
+    /// One JSON document
+    Json,
+}
+
+/// Runs the checks and prints the report.
+pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
+    if let Some(id) = &arguments.explain {
+        return explain(id);
+    }
+    if arguments.list {
+        for code in Code::all() {
+            print(&format!("{}  {:<9}  {:<7}  {}", code.id, code.rung.name(), code.weight.name(), code.title));
+        }
+        return Ok(Exit::Ok);
+    }
+    let epmd_port = arguments.ports.epmd_port.unwrap_or(DEFAULT_PORT);
+    let options = options(&arguments, epmd_port).map_err(CliError::usage)?;
+    let examinations = examine_with_retries(options, &arguments).await.map_err(|error| {
+        let exit = if matches!(error, TargetError::Name(_)) { Exit::Usage } else { Exit::Unfinished };
+        CliError::caused_by(exit, &error)
+    })?;
+    let report = match arguments.output {
+        ReportFormat::Text => render::text(&examinations, text_style(&arguments)),
+        ReportFormat::Short => render::short(&examinations),
+        ReportFormat::Json => render::json(&examinations),
+    };
+    write(&report);
+    match Summary::of(&examinations).exit_code() {
+        0 => Ok(Exit::Ok),
+        1 => Ok(Exit::Failure),
+        _ => Ok(Exit::Unfinished),
+    }
+}
+
+/// Runs the checks once or, with `--wait`, until they pass or the time runs out.
+async fn examine_with_retries(
+    mut options: Options,
+    arguments: &DoctorArguments,
+) -> Result<Vec<Examination>, TargetError> {
+    let (started, wait) = (Instant::now(), arguments.wait.unwrap_or_default());
+    let show_progress = std::io::stderr().is_terminal();
+    let mut attempt = 1;
+    loop {
+        let found = examine(&mut options, &arguments.nodes, &arguments.ports).await;
+        let status = match &found {
+            Ok(examinations) => match Summary::of(examinations) {
+                summary if summary.exit_code() == 0 => None,
+                _ => Some("some checks have not passed yet".to_owned()),
+            },
+            Err(TargetError::Name(_)) => None,
+            Err(_) => Some("no local nodes found yet".to_owned()),
+        };
+        let remaining = wait.saturating_sub(started.elapsed());
+        let Some(status) = status.filter(|_| !remaining.is_zero()) else {
+            if show_progress && attempt > 1 {
+                // Clear the progress line.
+                eprint!("\r\x1b[K");
+            }
+            return found;
+        };
+        if show_progress {
+            let spinner = ['|', '/', '-', '\\'][attempt % 4];
+            eprint!("\r\x1b[K{spinner} {status}; retrying for another {} s", remaining.as_secs());
+        }
+        tokio::time::sleep(RETRY_INTERVAL.min(remaining)).await;
+        attempt += 1;
+    }
+}
+
+/// Checks the named nodes, or all local nodes. The list is resolved on every attempt, because it can change.
+async fn examine(
+    options: &mut Options,
+    names: &[String],
+    ports: &PortArguments,
+) -> Result<Vec<Examination>, TargetError> {
+    let nodes = resolve_targets(names, ports, "doctor").await?;
+    // Local nodes may belong to different clusters.
+    options.together = if names.iter().all(String::is_empty) { Vec::new() } else { nodes.clone() };
+    let doctor = beamline_doctor::Doctor::new(options.clone());
+    let mut examinations = Vec::new();
+    for node in &nodes {
+        examinations.push(doctor.examine(node).await);
+    }
+    Ok(examinations)
+}
+
+fn options(arguments: &DoctorArguments, epmd_port: u16) -> Result<Options, String> {
+    let mut options = connection_options(&arguments.cookie, &arguments.ports);
+    options.own = local_name(arguments)?;
+    options.uses_long_names = arguments.name.is_some();
+    options.rust_nodes = arguments.rust_node.clone();
+    options.timeout = arguments.timeout;
+    options.selection = Selection::new(&arguments.only, &arguments.skip).map_err(|error| error.to_string())?;
+    let read = match &arguments.topologies.config {
+        Some(file) => Topologies::from_file(file),
+        None => Ok(Topologies::from_env()),
+    };
+    match read {
+        Ok(topologies) => options.topologies = topologies.with_epmd_port(epmd_port),
+        Err(error) => options.wrong_topologies = Some(ErrorChain(&error).to_string()),
+    }
+    Ok(options)
+}
+
+/// Returns the node name from `--name` or `--sname`.
+fn local_name(arguments: &DoctorArguments) -> Result<Option<NodeName>, String> {
+    match (&arguments.name, &arguments.sname) {
+        (Some(name), _) if !name.contains('@') => Err(format!("--name {name} has no host; use {name}@HOST")),
+        (Some(name), _) => with_host(name, "").map(Some),
+        (None, Some(name)) => {
+            let name = with_host(name, &short_host())?;
+            if name.is_long() {
+                Err(format!("invalid --sname {name}: a short host name cannot contain dots; use --name"))
+            } else {
+                Ok(Some(name))
+            }
+        }
+        (None, None) => Ok(None),
+    }
+}
+
+/// Chooses colours and symbols from the flags and the terminal's capabilities.
+fn text_style(arguments: &DoctorArguments) -> TextStyle {
+    let set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let dumb = std::env::var("TERM").is_ok_and(|term| term == "dumb");
+    let color = set("CLICOLOR_FORCE") || (std::io::stdout().is_terminal() && allows_colour());
+    TextStyle::PLAIN.color(color).ascii(arguments.ascii || dumb).verbose(arguments.verbose)
+}
+
+fn explain(id: &str) -> Result<Exit, CliError> {
+    let Some(code) = Code::get(id) else {
+        return Err(CliError::usage(format!("unknown code {id:?}; run `beamline doctor --list` to see all codes")));
+    };
+    print(code.explain().trim_end());
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,246 @@
+//! The command line of the `beamline` program, with one module per command. A command never imports another one.
+
+mod bindings;
+mod certs;
+mod cluster;
+#[cfg(feature = "full")]
+mod completions;
+#[cfg(feature = "full")]
+mod dashboard;
+mod doctor;
+mod env;
+mod epmd;
+mod k8s;
+#[cfg(feature = "full")]
+mod logs;
+#[cfg(feature = "full")]
+mod man;
+mod node;
+mod nodes;
+#[cfg(feature = "full")]
+mod notebook;
+#[cfg(feature = "full")]
+mod observer;
+mod ping;
+#[cfg(feature = "full")]
+mod record;
+mod rpc;
+mod shell;
+#[cfg(feature = "full")]
+mod top;
+#[cfg(feature = "full")]
+mod trace;
+
+use clap::{Parser, Subcommand};
+
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::guest::TargetArguments;
+
+const MAIN_HELP: &str = "\
+Examples:
+  beamline rpc app_b@127.0.0.1 'AppB.hello()'   Evaluate an expression
+  beamline rpc @all 'Node.self()' --via app_a   Evaluate it on every node
+  beamline shell --remsh app_b@127.0.0.1        Open a remote shell
+  beamline nodes app_a                          List the peers of a local node
+  beamline observer app_a                       Monitor from the terminal
+  beamline dashboard app_a --open               Monitor from a browser
+  beamline notebook ops.livemd --node app_a     Open a notebook on app_a
+  beamline node --name me@127.0.0.1             Run a node until Ctrl-C
+  beamline doctor app_b@127.0.0.1               Diagnose connection problems
+  beamline env                                  Show environment settings
+
+Exit codes:
+  0   Success
+  1   The expression failed
+  2   Invalid arguments
+  69  Node unreachable
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error";
+
+/// Inspect, debug and join clusters of Rust, Elixir and Erlang nodes
+#[derive(Debug, Parser)]
+#[command(name = "beamline", version, after_help = MAIN_HELP, arg_required_else_help = true)]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+#[expect(private_interfaces, reason = "only this module reads a command's arguments")]
+pub(crate) enum Command {
+/// Evaluate an Elixir expression on a node and print the result
+Rpc(rpc::RpcArguments),
+/// Open an interactive shell on a remote node or a new local node
+#[command(visible_alias = "remsh")]
+Shell(Box<shell::ShellArguments>),
+/// List the nodes that a node is connected to
+Nodes(TargetArguments),
+/// Check whether a node is reachable (prints pong or pang)
+Ping(TargetArguments),
+/// Write typed Rust or Elixir calls for a module on a node
+Bindings(bindings::BindingsArguments),
+/// Inspect peer discovery on a node
+#[command(subcommand)]
+Cluster(cluster::ClusterCommand),
+/// Diagnose why a node is unreachable or does not join its cluster
+Doctor(Box<doctor::DoctorArguments>),
+/// Monitor a cluster in the terminal
+#[cfg(feature = "full")]
+Observer(Box<observer::ObserverArguments>),
+/// Show the cluster's top processes by growth, memory, queue or work
+#[cfg(feature = "full")]
+Top(Box<top::TopArguments>),
+/// Record the cluster's top processes, metrics and events for replay
+#[cfg(feature = "full")]
+Record(Box<record::RecordArguments>),
+/// Show the live logs of a node or a whole cluster
+#[cfg(feature = "full")]
+Logs(Box<logs::LogsArguments>),
+/// Show the calls of a function, with arguments, caller, result and duration
+#[cfg(feature = "full")]
+Trace(Box<trace::TraceArguments>),
+/// Monitor a cluster in the browser
+#[cfg(feature = "full")]
+Dashboard(Box<dashboard::DashboardArguments>),
+/// Edit and run Livebook notebooks
+#[cfg(feature = "full")]
+Notebook(Box<notebook::NotebookArguments>),
+/// Check Kubernetes manifests for clustering mistakes
+#[command(subcommand, name = "k8s")]
+K8s(k8s::K8sCommand),
+/// Create certificates for TLS between nodes
+#[command(subcommand)]
+Certs(certs::CertsCommand),
+/// Run a standalone node until you press Ctrl-C
+Node(node::NodeArguments),
+/// Show the settings that a node reads from the environment
+Env(env::EnvArguments),
+    /// Run or query the Erlang port mapper (takes the same options as epmd)
+    #[command(disable_help_flag = true)]
+    Epmd {
+        /// See `beamline epmd -help`
+        #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
+        arguments: Vec<String>,
+    },
+/// Print a completion script for a shell
+#[cfg(feature = "full")]
+Completions(completions::CompletionsArguments),
+/// Write beamline.1 and a man page for each command
+#[cfg(feature = "full")]
+Man(man::ManArguments),
+}
+
+impl Command {
+    pub(crate) async fn run(self) -> Result<Exit, CliError> {
+        match self {
+Command::Rpc(arguments) => rpc::run(arguments).await,
+Command::Shell(arguments) => shell::run(*arguments).await,
+Command::Nodes(arguments) => nodes::run(&arguments).await,
+Command::Ping(arguments) => ping::run(&arguments).await,
+Command::Bindings(arguments) => bindings::run(&arguments).await,
+Command::Cluster(arguments) => cluster::run(&arguments).await,
+Command::Doctor(arguments) => doctor::run(*arguments).await,
+#[cfg(feature = "full")]
+Command::Observer(arguments) => observer::run(*arguments).await,
+#[cfg(feature = "full")]
+Command::Top(arguments) => top::run(*arguments).await,
+#[cfg(feature = "full")]
+Command::Record(arguments) => record::run(*arguments).await,
+#[cfg(feature = "full")]
+Command::Logs(arguments) => logs::run(*arguments).await,
+#[cfg(feature = "full")]
+Command::Trace(arguments) => trace::run(*arguments).await,
+#[cfg(feature = "full")]
+Command::Dashboard(arguments) => dashboard::run(*arguments).await,
+#[cfg(feature = "full")]
+Command::Notebook(arguments) => notebook::run(*arguments).await,
+Command::K8s(arguments) => k8s::run(&arguments),
+Command::Certs(arguments) => certs::run(&arguments),
+Command::Node(arguments) => node::run(arguments).await,
+Command::Env(arguments) => env::run(&arguments),
+Command::Epmd { arguments } => epmd::run(&arguments).await,
+#[cfg(feature = "full")]
+Command::Completions(arguments) => Ok(completions::run(&arguments, definition())),
+#[cfg(feature = "full")]
+Command::Man(arguments) => man::run(&arguments, definition()),
+        }
+    }
+
+    /// Returns the log filter that applies without `RUST_LOG`.
+    pub(crate) fn default_log_filter(&self) -> &'static str {
+        match self {
+            // The report already includes every error.
+            Command::Doctor(_) => "off",
+            #[cfg(feature = "full")]
+            Command::Dashboard(_) | Command::Notebook(_) => "warn,beamline::audit=info",
+            _ if self.fills_screen() => "off",
+            _ => "warn",
+        }
+    }
+
+    /// Returns whether the command may take over the terminal.
+    pub(crate) fn fills_screen(&self) -> bool {
+        match self {
+            #[cfg(feature = "full")]
+            Command::Observer(_) | Command::Top(_) | Command::Record(_) => true,
+            _ => false,
+        }
+    }
+}
+
+/// Returns the definition of the whole command line.
+#[cfg(feature = "full")]
+fn definition() -> clap::Command {
+    // `epmd` parses its own options, so clap does not know them.
+    <Arguments as clap::CommandFactory>::command().mut_subcommand("epmd", |command| command.after_help(epmd::USAGE))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory, Parser as _};
+
+    use super::*;
+
+    #[test]
+    fn clap_definition_is_valid() {
+        Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn help_shows_summary_commands_and_examples() {
+        let help = Arguments::command().render_help().to_string();
+        let first: Vec<&str> = help.lines().take(3).collect();
+        assert_eq!(first[0], "Inspect, debug and join clusters of Rust, Elixir and Erlang nodes");
+        assert_eq!(first[2], "Usage: beamline <COMMAND>");
+        let commands: Vec<&str> = help
+            .lines()
+            .skip_while(|line| *line != "Commands:")
+            .skip(1)
+            .take_while(|line| !line.is_empty())
+            .filter(|line| !line.starts_with("   "))
+            .filter_map(|line| line.split_whitespace().next())
+            .collect();
+        let expected = if cfg!(feature = "full") {
+            "rpc shell nodes ping bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
+             node env epmd completions man help"
+        } else {
+            "rpc shell nodes ping bindings cluster doctor k8s certs node env epmd help"
+        };
+        assert_eq!(commands.join(" "), expected);
+        assert!(help.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{help}");
+    }
+
+    #[test]
+    fn parses_command_lines() {
+        let read = |line: &str| Arguments::try_parse_from(line.split_whitespace());
+        let Command::Epmd { arguments } = read("beamline epmd -port 1 -names").unwrap().command else {
+            panic!("expected the epmd command");
+        };
+        assert_eq!(arguments, ["-port", "1", "-names"]);
+        assert!(read("beamline rpc @elxir 1").is_err() && read("beamline rpc @app= 1").is_err());
+        assert!(read("beamline node").is_err());
+        assert!(read("beamline ping b --timeout soon").is_err());
+    }
+}

@@ -1,0 +1,77 @@
+//! `beamline observer`: runs the terminal observer, using a hidden node to observe the cluster.
+
+use beamline_console::{Observer, View, ViewFormat};
+use clap::builder::PossibleValuesParser;
+use clap::{Args, ValueEnum};
+
+use crate::display::{DisplayArguments, show};
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::monitor::ClusterArguments;
+
+const OBSERVER_HELP: &str = "\
+The observer opens on the first node. Press ? to see the key bindings.
+
+Cost: about ten small calls per node and second, plus the queries of the current
+view. The top and checks views scan every process on every node. Scans take at
+most a fifth of the time, and no code is loaded into the nodes.
+
+Examples:
+  beamline observer app_a@127.0.0.1               Monitor app_a's cluster
+  beamline observer                               Start from all local nodes
+  beamline observer app_a --once processes        Print the process list
+  beamline observer app_a --once checks -o json   Print health checks as JSON
+
+Exit codes:
+  2   Invalid arguments
+  69  Node unreachable
+  75  Timed out
+  77  Cookie rejected
+  78  Local configuration error, such as no terminal";
+
+/// The arguments of `beamline observer`.
+#[derive(Debug, Args)]
+#[command(after_help = OBSERVER_HELP)]
+pub(super) struct ObserverArguments {
+    #[command(flatten)]
+    cluster: ClusterArguments,
+    /// View to show first
+    #[arg(long, value_name = "VIEW", default_value = View::default().name(), value_parser = view_parser())]
+    view: String,
+    /// Print this view once and exit
+    #[arg(long, value_name = "VIEW", conflicts_with = "view", value_parser = view_parser())]
+    once: Option<String>,
+    /// Output format for --once
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "table", requires = "once")]
+    output: OutputFormat,
+    #[command(flatten)]
+    display: DisplayArguments,
+}
+
+/// The output format of `--once`. It does not affect the exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum OutputFormat {
+    /// Human-readable table
+    Table,
+    /// One JSON document
+    Json,
+}
+
+fn view_parser() -> PossibleValuesParser {
+    PossibleValuesParser::new(View::ALL.map(View::name).into_iter().chain(["top"]))
+}
+
+/// Runs the observer until the user quits.
+pub(super) async fn run(arguments: ObserverArguments) -> Result<Exit, CliError> {
+    let (node, targets) = arguments.cluster.connect("observer").await?;
+    let name = arguments.once.as_ref().unwrap_or(&arguments.view);
+    let observer = match View::ALL.into_iter().find(|view| view.name() == name) {
+        Some(view) => Observer::new(&node, targets).view(view),
+        None => Observer::new(&node, targets).top("growth", usize::MAX),
+    };
+    let format = arguments.once.map(|_| match arguments.output {
+        OutputFormat::Table => ViewFormat::Table,
+        OutputFormat::Json => ViewFormat::Json,
+    });
+    show(node, observer, &arguments.display, format).await
+}

@@ -1,0 +1,89 @@
+//! `beamline shell`: an interactive shell with the same flags as `iex`. Without `--remsh`, it runs on a new local node.
+
+use beamline_flags::NodeFlags;
+use beamline_node::{Cookie, Limits};
+use beamline_registry::NodeRegistry;
+use beamline_console::{Shell, ShellError};
+use clap::Args;
+
+use crate::connection::{CookieArguments, PortArguments};
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::start::start_guest;
+use crate::targets::full_name;
+
+const SHELL_HELP: &str = "\
+Examples:
+  beamline shell --remsh app@db1       Open a shell on a running node
+  beamline shell --name me@127.0.0.1   Start a new node with a shell";
+
+/// The arguments of `beamline shell`, which match the flags of `iex`.
+#[derive(Debug, Args)]
+#[command(after_help = SHELL_HELP)]
+pub(super) struct ShellArguments {
+    /// Open the shell on this node, given as NAME@HOST or just NAME for a local node
+    #[arg(long, value_name = "NODE")]
+    remsh: Option<String>,
+    /// Name of the shell's node, with a full host name or IP address [default with --remsh: assigned by the remote
+    /// node]
+    #[arg(long, value_name = "NAME@HOST")]
+    name: Option<String>,
+    /// Like --name, but with a short host name. The host defaults to this machine
+    #[arg(long, value_name = "NAME", conflicts_with = "name")]
+    sname: Option<String>,
+    #[command(flatten)]
+    cookie: CookieArguments,
+    /// Run as a hidden node, which does not appear in Node.list(). Implied by --remsh
+    #[arg(long)]
+    hidden: bool,
+    #[command(flatten)]
+    ports: PortArguments,
+    /// Do not save the command history
+    #[arg(long)]
+    no_history: bool,
+}
+
+/// Runs the shell until Ctrl-D.
+pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
+    let target = match &arguments.remsh {
+        Some(name) => Some(full_name(name, &arguments.ports).await.map_err(CliError::usage)?),
+        None => None,
+    };
+    let flags = NodeFlags {
+        name: arguments.name,
+        sname: arguments.sname,
+        cookie: arguments.cookie.cookie.map(|cookie| Cookie::from(cookie.as_str())),
+        cookie_file: arguments.cookie.cookie_file,
+        hidden: arguments.hidden || target.is_some(),
+        erl: arguments.ports.erl,
+        epmd_port: arguments.ports.epmd_port,
+        peer_port: arguments.ports.peer_port,
+    };
+    let is_nameless = flags.name.is_none() && flags.sname.is_none();
+    if target.is_none() && is_nameless {
+        return Err(CliError::usage(
+            "no node given; pass --remsh NODE to connect to a node, or --name NAME@HOST to start one",
+        ));
+    }
+    let node = match &target {
+        // A guest does not listen or register with epmd.
+        Some(target) if is_nameless => start_guest(&flags, target, "shell", Limits::default()).await?,
+        _ => flags.builder()?.start().await?,
+    };
+    NodeRegistry::new(&node).export();
+    let mut shell = Shell::new();
+    if let Some(target) = target {
+        shell = shell.at(target);
+    }
+    if arguments.no_history {
+        shell = shell.history(None);
+    }
+    let result = shell.run(&node).await;
+    node.stop().await;
+    match result {
+        Ok(()) => Ok(Exit::Ok),
+        Err(ShellError::Call(error)) => Err(error.into()),
+        Err(error @ ShellError::Lost(_)) => Err(CliError::caused_by(Exit::Unreachable, &error)),
+        Err(error) => Err(CliError::config(error)),
+    }
+}

@@ -1,0 +1,52 @@
+//! `beamline top`: opens the observer on the top processes of the whole cluster, or prints them once.
+
+use std::io::{IsTerminal, stdin, stdout};
+
+use beamline_console::{Observer, ViewFormat};
+use clap::Args;
+
+use crate::display::{DisplayArguments, show};
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::monitor::ClusterArguments;
+
+const TOP_HELP: &str = "\
+Press Enter for a process's details, t for its stack, and ? for all keys.
+
+Cost: each refresh reads the counters of every process on every node. Scans take
+at most a fifth of the time, and no code is loaded into the nodes.
+
+Examples:
+  beamline top app_a@127.0.0.1        Find the processes that are growing
+  beamline top app_a --sort queue     Find the longest message queues
+  beamline top app_a --json -n 5      Print the top five as JSON";
+
+/// The arguments of `beamline top`.
+#[derive(Debug, Args)]
+#[command(after_help = TOP_HELP)]
+pub(super) struct TopArguments {
+    #[command(flatten)]
+    cluster: ClusterArguments,
+    /// Column to sort by
+    #[arg(long, value_name = "COLUMN", default_value = "growth", value_parser = ["growth", "memory", "queue", "reductions"])]
+    sort: String,
+    /// Measure for about 5 seconds, print a table and exit. This is the default without a terminal
+    #[arg(long)]
+    once: bool,
+    /// Like --once, but print JSON
+    #[arg(long)]
+    json: bool,
+    /// Number of rows to print, up to 50
+    #[arg(short = 'n', long, value_name = "ROWS", default_value_t = 20, value_parser = clap::value_parser!(u8).range(1..=50))]
+    limit: u8,
+    #[command(flatten)]
+    display: DisplayArguments,
+}
+
+pub(super) async fn run(arguments: TopArguments) -> Result<Exit, CliError> {
+    let (node, targets) = arguments.cluster.connect("top").await?;
+    let observer = Observer::new(&node, targets).top(&arguments.sort, arguments.limit.into());
+    let is_once = arguments.once || arguments.json || !stdin().is_terminal() || !stdout().is_terminal();
+    let format = if arguments.json { ViewFormat::Json } else { ViewFormat::Table };
+    show(node, observer, &arguments.display, is_once.then_some(format)).await
+}

@@ -1,0 +1,105 @@
+//! The flags that commands share for connecting to a node.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use beamline_flags::{ErlFlags, NodeFlags};
+use beamline_node::{Cookie, Environment, EnvironmentError, Tls};
+use clap::Args;
+
+use crate::error::CliError;
+
+/// The arguments that control the connection to the target node.
+#[derive(Debug, Args)]
+pub(crate) struct ConnectArguments {
+    #[command(flatten)]
+    pub(crate) name: NameArguments,
+    #[command(flatten)]
+    pub(crate) cookie: CookieArguments,
+    #[command(flatten)]
+    pub(crate) ports: PortArguments,
+    /// Total time limit for connecting and getting the reply, such as 500ms, 5s or 1m
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
+    pub(crate) timeout: Duration,
+}
+
+/// The flags that name the node of a short-lived command.
+#[derive(Debug, Args)]
+pub(crate) struct NameArguments {
+    /// Connect as a hidden node with this name [default: a free name that starts with rem-]
+    #[arg(long, value_name = "NAME@HOST")]
+    pub(crate) name: Option<String>,
+    /// Like --name, but with a short host name. The host defaults to this machine
+    #[arg(long, value_name = "NAME", conflicts_with = "name")]
+    pub(crate) sname: Option<String>,
+}
+
+/// The cookie flags. The fallbacks are BEAMLINE_COOKIE, RELEASE_COOKIE and ~/.erlang.cookie, in that order.
+#[derive(Debug, Args)]
+pub(crate) struct CookieArguments {
+    /// Cluster cookie. Other users can see it in the process list, so prefer --cookie-file
+    #[arg(long, value_name = "COOKIE")]
+    pub(crate) cookie: Option<String>,
+    /// Read the cookie from this file [default: ~/.erlang.cookie]
+    #[arg(long, value_name = "FILE", conflicts_with = "cookie")]
+    pub(crate) cookie_file: Option<PathBuf>,
+}
+
+/// The flags that control how a node's port is found and connected to.
+#[derive(Debug, Args)]
+pub(crate) struct PortArguments {
+    /// Port that epmd listens on [default: 4369]
+    #[arg(long, value_name = "PORT", env = "ERL_EPMD_PORT")]
+    pub(crate) epmd_port: Option<u16>,
+    /// Skip epmd and connect to nodes on this port
+    #[arg(long, value_name = "PORT")]
+    pub(crate) peer_port: Option<u16>,
+    /// Flags in erl syntax, such as '-proto_dist inet_tls -ssl_dist_optfile FILE'. ERL_AFLAGS is read too
+    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
+    pub(crate) erl: Option<ErlFlags>,
+}
+
+impl PortArguments {
+    /// Merges `--erl` with the environment's flags.
+    fn erl_flags(&self) -> Result<ErlFlags, EnvironmentError> {
+        Ok(self.erl.clone().unwrap_or_default().or(Environment::read()?.flags().clone()))
+    }
+
+    /// Returns the port from `--peer-port` or `-erl_epmd_port`.
+    pub(crate) fn fixed_port(&self) -> Option<u16> {
+        self.peer_port.or_else(|| self.erl_flags().ok()?.erl_epmd_port)
+    }
+
+    /// Loads the TLS settings, if the flags request TLS. They are only used for dialing.
+    pub(crate) fn tls(&self) -> Result<Option<Tls>, CliError> {
+        let mut flags = self.erl_flags().map_err(CliError::config)?;
+        flags.dist_listen = Some(false);
+        Tls::from_flags(&flags).map_err(CliError::config)
+    }
+}
+
+/// Parses a duration such as `500ms`, `5s` or `1m`. A number without a unit is in seconds.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
+    let number: u64 = digits.parse().map_err(|_| "expected a duration such as 500ms, 5s or 1m".to_owned())?;
+    match &text[digits.len()..] {
+        "ms" => Ok(Duration::from_millis(number)),
+        "" | "s" => Ok(Duration::from_secs(number)),
+        "m" => Ok(Duration::from_secs(number.saturating_mul(60))),
+        unit => Err(format!("unknown unit {unit:?}; use ms, s or m")),
+    }
+}
+
+/// Returns the flags for a command's hidden, unnamed client node.
+pub(crate) fn tool_flags(name: &NameArguments, cookie: &CookieArguments, ports: &PortArguments) -> NodeFlags {
+    NodeFlags {
+        name: name.name.clone(),
+        sname: name.sname.clone(),
+        cookie: cookie.cookie.as_deref().map(Cookie::from),
+        cookie_file: cookie.cookie_file.clone(),
+        hidden: true,
+        erl: ports.erl.clone(),
+        epmd_port: ports.epmd_port,
+        peer_port: ports.peer_port,
+    }
+}

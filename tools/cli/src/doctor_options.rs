@@ -1,0 +1,46 @@
+//! Turns the connection flags into the doctor's options, for `doctor` and the dashboard.
+
+use beamline_doctor::{CookieSource, Cookies, Options};
+use beamline_flags::cookie;
+use beamline_node::ErrorChain;
+use beamline_node::epmd::DEFAULT_PORT;
+
+use crate::connection::{CookieArguments, PortArguments};
+
+/// Returns the options that determine how the doctor connects.
+pub(crate) fn connection_options(cookie: &CookieArguments, ports: &PortArguments) -> Options {
+    let mut options = Options::new(cookies(cookie));
+    if cookie.cookie.is_none()
+        && let Some(given) = ports.erl.as_ref().and_then(|flags| flags.cookie.clone())
+    {
+        options.cookies.used = Some(CookieSource::new("-setcookie in --erl", given).in_the_open());
+        options.cookies.chosen = true;
+    }
+    options.epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
+    options.peer_port = ports.fixed_port();
+    match ports.tls() {
+        Ok(tls) => options.tls = tls,
+        Err(error) => options.tls_error = Some(error.to_string()),
+    }
+    options
+}
+
+/// Collects the cookies on this machine, in order of precedence.
+fn cookies(arguments: &CookieArguments) -> Cookies {
+    let (given, file) = (arguments.cookie.as_deref(), arguments.cookie_file.as_deref());
+    let mut found = cookie::find_all(given, file, |name| std::env::var(name).ok()).into_iter();
+    let mut cookies = Cookies::default();
+    cookies.chosen = given.is_some() || file.is_some();
+    match found.next() {
+        Some((place, Ok(cookie))) => {
+            let source = CookieSource::new(place, cookie);
+            cookies.used = Some(if given.is_some() { source.in_the_open() } else { source });
+            cookies.refused = file.and_then(beamline_node::internal::cookie_file_warning);
+        }
+        Some((_, Err(error))) => cookies.refused = Some(ErrorChain(&error).to_string()),
+        None => {}
+    }
+    let others = found.filter_map(|(place, cookie)| Some(CookieSource::new(place, cookie.ok()?)));
+    cookies.ignored = others.collect();
+    cookies
+}

@@ -1,0 +1,111 @@
+//! The error that ends a command, and the message and exit code for each kind of failure.
+
+use std::error::Error;
+use std::fmt;
+
+use beamline_flags::FlagError;
+use beamline_node::{CallError, Cause, ErrorChain, StartError};
+use beamline_term::escape_controls;
+
+use crate::exit::Exit;
+
+/// A message for the user, and the program's exit code.
+#[derive(Debug)]
+pub(crate) struct CliError {
+    exit: Exit,
+    message: String,
+}
+
+impl CliError {
+    pub(crate) fn new(exit: Exit, message: impl Into<String>) -> CliError {
+        CliError { exit, message: message.into() }
+    }
+
+    /// Describes an error together with its causes.
+    pub(crate) fn caused_by(exit: Exit, error: &dyn Error) -> CliError {
+        CliError::new(exit, ErrorChain(error).to_string())
+    }
+
+    /// Reports invalid arguments.
+    pub(crate) fn usage(message: impl Into<String>) -> CliError {
+        CliError::new(Exit::Usage, message)
+    }
+
+    /// Reports a local configuration that is missing or invalid.
+    pub(crate) fn config(error: impl Error) -> CliError {
+        CliError::caused_by(Exit::Config, &error)
+    }
+
+    pub(crate) fn exit(&self) -> Exit {
+        self.exit
+    }
+}
+
+impl fmt::Display for CliError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl From<CallError> for CliError {
+    fn from(error: CallError) -> CliError {
+        CliError::new(call_exit_code(&error), format_call_error(&error))
+    }
+}
+
+impl From<FlagError> for CliError {
+    fn from(error: FlagError) -> CliError {
+        CliError::config(error)
+    }
+}
+
+impl From<StartError> for CliError {
+    fn from(error: StartError) -> CliError {
+        match error {
+            StartError::Guest(error) => CallError::Connect(error).into(),
+            error => CliError::config(error),
+        }
+    }
+}
+
+/// Formats a failed call on one line. Exceptions are formatted as Elixir prints them.
+pub(crate) fn format_call_error(error: &CallError) -> String {
+    escape_controls(&describe(error)).into_owned()
+}
+
+fn describe(error: &CallError) -> String {
+    let reason = match error {
+        CallError::Raised { reason, .. } => reason,
+        CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
+            return format!("{}; run: beamline doctor {node}", ErrorChain(error));
+        }
+        CallError::Refused { node, reason } if *reason == "notsup" => {
+            return format!("{node} does not support function calls (notsup); it may be a C or Java node");
+        }
+        _ => return ErrorChain(error).to_string(),
+    };
+    let exception = reason.as_map().and_then(|map| {
+        let message = map.get_atom("message")?.as_str()?;
+        Some((map.struct_name()?.as_str(), message))
+    });
+    match exception {
+        Some((name, message)) => format!("** ({}) {message}", name.strip_prefix("Elixir.").unwrap_or(name)),
+        None if reason.is_atom("undef") => {
+            "** (UndefinedFunctionError) the node does not export a function with that name and arity".to_owned()
+        }
+        None => format!("** (error) {reason}"),
+    }
+}
+
+pub(crate) fn call_exit_code(error: &CallError) -> Exit {
+    match error {
+        CallError::Connect(error) => match error.cause() {
+            Cause::Cookie { .. } => Exit::Cookie,
+            Cause::TimedOut { .. } => Exit::Timeout,
+            _ => Exit::Unreachable,
+        },
+        CallError::NodeDown { .. } => Exit::Unreachable,
+        CallError::Timeout { .. } | CallError::NotSent { .. } => Exit::Timeout,
+        _ => Exit::Failure,
+    }
+}

@@ -1,0 +1,46 @@
+//! Connects to one node as a guest, and disconnects after the reply.
+
+use beamline_flags::short_host;
+use beamline_node::{Limits, Node, NodeName};
+use clap::Args;
+use tokio::time::{Instant, timeout_at};
+
+use crate::connection::{ConnectArguments, tool_flags};
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::start::start_guest;
+use crate::targets::{full_name, with_host};
+
+/// The arguments of commands that query a single node.
+#[derive(Debug, Args)]
+pub(crate) struct TargetArguments {
+    /// Target node, as NAME@HOST or just NAME for a local node
+    #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
+    pub(crate) node: String,
+    #[command(flatten)]
+    pub(crate) connection: ConnectArguments,
+}
+
+/// Connects to `target` as a guest and runs `request`, all within `--timeout`.
+pub(crate) async fn with_guest<F>(target: &str, connection: &ConnectArguments, request: F) -> Result<Exit, CliError>
+where
+    F: AsyncFnOnce(&Node, &NodeName) -> Result<Exit, CliError>,
+{
+    let deadline = Instant::now() + connection.timeout;
+    // If resolving uses up the time, the timeout message still needs a node name.
+    let found = timeout_at(deadline, full_name(target, &connection.ports)).await;
+    let peer = found.unwrap_or_else(|_| with_host(target, &short_host())).map_err(CliError::usage)?;
+    let mut limits = Limits::default();
+    // Let a slow connection step time out before the overall deadline, so that the error can name the step.
+    limits.setup_time = limits.setup_time.min(connection.timeout * 4 / 5);
+    let flags = tool_flags(&connection.name, &connection.cookie, &connection.ports);
+    let timed_out = |_| {
+        let after = connection.timeout;
+        let advice = format!("increase --timeout, or run: beamline doctor {peer}");
+        CliError::new(Exit::Timeout, format!("no reply from {peer} within {after:?}; {advice}"))
+    };
+    let node = timeout_at(deadline, start_guest(&flags, &peer, "rpc", limits)).await.map_err(timed_out)??;
+    let result = timeout_at(deadline, request(&node, &peer)).await;
+    node.stop().await;
+    result.map_err(timed_out)?
+}

@@ -1,0 +1,63 @@
+//! The `beamline` program. Results go to stdout and diagnostics go to stderr.
+//!
+//! `commands` has one module per command. All other modules are shared, and never import a command. A command returns
+//! its error, and [`main`] prints it. This crate is not part of Beamline's public API.
+
+#[cfg(feature = "full")]
+mod client;
+mod commands;
+mod connection;
+#[cfg(feature = "full")]
+mod display;
+mod doctor_options;
+mod error;
+mod exit;
+mod guest;
+#[cfg(feature = "full")]
+mod monitor;
+mod new_file;
+mod output;
+#[cfg(feature = "full")]
+mod recording;
+#[cfg(feature = "full")]
+mod selection;
+mod selector;
+#[cfg(feature = "full")]
+mod session;
+#[cfg(feature = "full")]
+mod site;
+mod start;
+mod targets;
+
+use std::io::IsTerminal;
+use std::process::ExitCode;
+
+use clap::Parser;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::prelude::*;
+
+use commands::{Arguments, Command};
+
+/// Parses the command line and runs the command.
+#[tokio::main]
+pub async fn main() -> ExitCode {
+    let Arguments { command } = Arguments::parse();
+    start_logging(&command);
+    match command.run().await {
+        Ok(exit) => exit.into(),
+        Err(error) => {
+            eprintln!("{error}");
+            error.exit().into()
+        }
+    }
+}
+
+fn start_logging(command: &Command) {
+    let is_terminal = std::io::stderr().is_terminal();
+    // Log lines would corrupt a full screen, so there `RUST_LOG` only applies when stderr is redirected.
+    let chosen = if is_terminal && command.fills_screen() { None } else { EnvFilter::try_from_env("RUST_LOG").ok() };
+    let filter = chosen.unwrap_or_else(|| EnvFilter::new(command.default_log_filter()));
+    let ansi = is_terminal && output::allows_colour();
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(ansi).with_writer(std::io::stderr);
+    log.finish().with(beamline_logs::layer()).init();
+}

@@ -1,0 +1,27 @@
+//! The arguments of the commands that monitor a whole cluster.
+
+use beamline_node::{Node, NodeName};
+use clap::Args;
+
+use crate::client::{ClientArguments, start_client};
+use crate::error::CliError;
+use crate::targets::resolve_targets;
+
+/// The cluster to monitor, and how to connect to it.
+#[derive(Debug, Args)]
+pub(crate) struct ClusterArguments {
+    /// Nodes whose cluster to monitor, as NAME@HOST or just NAME for a local node [default: all nodes registered with
+    /// the local epmd]
+    #[arg(value_name = "NODE", env = "BEAMLINE_NODE")]
+    nodes: Vec<String>,
+    #[command(flatten)]
+    client: ClientArguments,
+}
+
+impl ClusterArguments {
+    /// Returns the connected client node and the targets.
+    pub(crate) async fn connect(self, command: &'static str) -> Result<(Node, Vec<NodeName>), CliError> {
+        let targets = resolve_targets(&self.nodes, &self.client.ports, command).await?;
+        Ok((start_client(self.client, &targets, command).await?, targets))
+    }
+}

@@ -1,0 +1,68 @@
+//! Writes command results to stdout.
+
+use std::io::Write;
+
+use beamline_term::escape_controls;
+use serde::Serialize;
+
+/// Writes a line to stdout.
+pub(crate) fn print(line: &str) {
+    write(&format!("{line}\n"));
+}
+
+/// Writes a value to stdout as one line of JSON.
+pub(crate) fn print_json(value: &impl Serialize) {
+    print(&json_line(value));
+}
+
+/// Encodes a value as one line of JSON.
+pub(crate) fn json_line(value: &impl Serialize) -> String {
+    escape_json(&serde_json::to_string(value).expect("output types serialise to JSON"))
+}
+
+/// Writes a JSON document to stdout.
+pub(crate) fn print_encoded_json(json: &str) {
+    print(&escape_json(json));
+}
+
+/// Escapes the control characters that JSON itself allows in strings.
+fn escape_json(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for character in json.chars() {
+        if character > '~' && escape_controls(character.encode_utf8(&mut [0; 4])).starts_with('\\') {
+            escaped.push_str(&format!("\\u{:04x}", u32::from(character)));
+        } else {
+            escaped.push(character);
+        }
+    }
+    escaped
+}
+
+/// Writes to stdout. A closed pipe (`| head`) is ignored. Any other error exits with status 1, so that truncated output
+/// is not mistaken for success.
+pub(crate) fn write(text: &str) {
+    write_unless_closed(std::io::stdout().lock(), text);
+}
+
+/// Writes output that may never end. Unlike [`write()`], exits with status 0 once the pipe is closed.
+pub(crate) fn stream(out: impl Write, text: &str) {
+    if !write_unless_closed(out, text) {
+        std::process::exit(0);
+    }
+}
+
+fn write_unless_closed(mut out: impl Write, text: &str) -> bool {
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
+            eprintln!("cannot write to stdout: {error}");
+            std::process::exit(1);
+        }
+        result => result.is_ok(),
+    }
+}
+
+/// Returns `false` if `NO_COLOR` or `TERM=dumb` turns colours off.
+pub(crate) fn allows_colour() -> bool {
+    let variable = |name| std::env::var_os(name).unwrap_or_default();
+    variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
+}

@@ -1,0 +1,90 @@
+//! Selects the nodes to watch, and selects them again as the cluster changes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use beamline_node::{CallError, Node, NodeName, NodeSet};
+use tokio::sync::mpsc;
+
+use crate::client::{ClientArguments, start_client};
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::selector::Selector;
+use crate::targets::resolve_targets;
+
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct SelectionArguments {
+    /// A node, or a group of nodes: @all, @elixir, @rust or @app=NAME
+    #[arg(value_name = "NODE", default_value = "@all")]
+    selector: Selector,
+    /// For a group, get the cluster's members from this node [default: the nodes on this machine]
+    #[arg(long, value_name = "NODE", env = "BEAMLINE_NODE")]
+    via: Option<String>,
+    #[command(flatten)]
+    client: ClientArguments,
+}
+
+/// The tool's node and the nodes that it watches.
+#[derive(Clone)]
+pub(crate) struct Selection {
+    pub(crate) node: Node,
+    pub(crate) peers: BTreeSet<NodeName>,
+    pub(crate) timeout: Duration,
+    selector: Selector,
+    seeds: Vec<NodeName>,
+}
+
+impl Selection {
+    /// Connects and selects at least one node.
+    pub(crate) async fn connect(arguments: SelectionArguments, command: &'static str) -> Result<Selection, CliError> {
+        let SelectionArguments { selector, via, client } = arguments;
+        let named = selector.node().map(str::to_owned).or(via);
+        let seeds = resolve_targets(named.as_slice(), &client.ports, command).await?;
+        let timeout = client.timeout;
+        let node = start_client(client, &seeds, command).await?;
+        let mut selection = Selection { node, peers: BTreeSet::new(), timeout, selector, seeds };
+        selection.peers = selection.select().await?;
+        if selection.peers.is_empty() {
+            return Err(CliError::new(Exit::Failure, "no node of the cluster is in that group; try @all"));
+        }
+        Ok(selection)
+    }
+
+    /// Returns the length of the longest node name.
+    pub(crate) fn name_width(&self) -> usize {
+        self.peers.iter().map(|peer| peer.as_str().len()).max().unwrap_or_default()
+    }
+
+    /// Sends the selected nodes periodically, until the receiver closes.
+    pub(crate) async fn refresh(self, selected: mpsc::Sender<BTreeSet<NodeName>>) {
+        while !selected.is_closed() {
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+            if let Ok(peers) = self.select().await {
+                let _ = selected.send(peers).await;
+            }
+        }
+    }
+
+    async fn select(&self) -> Result<BTreeSet<NodeName>, CallError> {
+        if self.selector.node().is_some() {
+            return Ok(self.seeds.iter().cloned().collect());
+        }
+        // Any member can list the cluster, so the command outlives the node that it started from.
+        let fallback = self.node.nodes(NodeSet::Connected).into_iter().find(|peer| !self.seeds.contains(peer));
+        let (mut peers, mut failure) = (BTreeSet::new(), None);
+        for via in self.seeds.iter().chain(&fallback) {
+            if !peers.contains(via) {
+                match self.selector.select(&self.node, via, self.timeout).await {
+                    Ok(selected) => peers.extend(selected),
+                    Err(error) => failure = Some(error),
+                }
+            }
+        }
+        match failure {
+            Some(error) if peers.is_empty() => Err(error),
+            _ => Ok(peers),
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! Checks node names against the pods' DNS names and against the names that the strategy generates.
+
+use super::NodeCheck;
+use crate::container::NameSource;
+use crate::discovery::Topology;
+use crate::finding::{Code, Finding};
+use crate::resource::Workload;
+use crate::variables::{POD_IP, POD_NAME, manifest_syntax, split_name};
+use crate::yaml::Location;
+
+/// A host of the form POD.SERVICE.NAMESPACE.svc.DOMAIN. A pod's DNS search path can supply the last parts.
+struct ServiceHost<'n> {
+    pod: &'n str,
+    service: &'n str,
+    namespace: Option<&'n str>,
+    domain: Option<&'n str>,
+}
+
+impl<'n> ServiceHost<'n> {
+    fn parse(host: &'n str) -> Option<Self> {
+        // The placeholders themselves contain a dot.
+        let (pod, rest) = match host.strip_prefix(POD_NAME) {
+            Some(rest) => (POD_NAME, rest.strip_prefix('.')?),
+            None => host.split_once('.').filter(|_| host != POD_IP)?,
+        };
+        let mut parts = rest.splitn(4, '.');
+        let (service, namespace) = (parts.next()?, parts.next());
+        matches!(parts.next(), None | Some("svc")).then(|| Self { pod, service, namespace, domain: parts.next() })
+    }
+}
+
+impl NodeCheck<'_> {
+    /// Checks that the host in the node name resolves to the pod.
+    pub(super) fn name(&mut self) {
+        self.name_variables();
+        let (workload, host) = (self.workload, self.node.host());
+        if host.is_some_and(|host| host == POD_IP || host.contains(".pod.")) {
+            return;
+        }
+        // A release without discovery may run on its own.
+        let is_clustered = self.topology.is_some() || host.is_some_and(|host| host.contains(POD_NAME));
+        self.with_certainty(host.is_some() && is_clustered, |check| {
+            if let Some(service) = &workload.subdomain {
+                check.own_service(&service.value, &workload.namespace, &service.location);
+            }
+            if let Some(host) = host {
+                check.pod_host(host);
+            }
+        });
+    }
+
+    /// Reports a variable in the host that is not expanded.
+    fn name_variables(&mut self) {
+        let node = self.node;
+        let Some(name) = &node.name else { return };
+        let Some((_, reference)) = name.value.split_once('@').and_then(|(_, host)| host.split_once('$')) else {
+            return;
+        };
+        let (variable, _) = split_name(reference.trim_start_matches(['(', '{']));
+        let is_set = node.variables.get(variable).is_some();
+        let is_from_manifest = matches!(node.name_source, NameSource::Variable(_)) && reference.starts_with('(');
+        if is_set && is_from_manifest {
+            let text = format!("Kubernetes does not expand $({variable}) here, because the variable is defined later");
+            self.report(Code::Host, &name.location, text, format!("set the name in env, after {variable}"));
+        } else if !is_set && !node.variables.is_incomplete && variable.starts_with(char::is_uppercase) {
+            let text = format!("the node name uses {variable}, which {} does not set", self.workload.name);
+            let finding =
+                Finding::new(Code::Host, &name.location, text, format!("add {variable} to the container's env"));
+            // A script also sees the variables that the image sets.
+            self.findings.push(finding.warning_if(!is_from_manifest));
+        }
+    }
+
+    fn pod_host(&mut self, host: &str) {
+        let (Workload { kind, name, namespace, .. }, node) = (self.workload, self.node);
+        let (location, shown) = (node.name_location(), manifest_syntax(host));
+        let Some(service) = self.workload.subdomain.as_ref().map(|service| &service.value) else {
+            let text = format!("the pods of {kind} {name} have no DNS names, so other nodes cannot resolve {shown:?}");
+            let fix = format!("{}, or a StatefulSet with a headless service", node.rename(node.base(), POD_IP));
+            return self.report(Code::Host, location, text, fix);
+        };
+        let fix = node.rename(node.base(), &self.dns_name("cluster.local"));
+        let text = match ServiceHost::parse(host) {
+            None => format!("{shown:?} is not the DNS name of a pod of {name}"),
+            Some(parts) if parts.pod != POD_NAME && !self.workload.has_one_pod => {
+                format!("all pods of {name} get the same host, {shown:?}")
+            }
+            Some(parts) if parts.service != service => {
+                format!("the node name uses service {}, but {name} has serviceName {service}", parts.service)
+            }
+            Some(ServiceHost { namespace: Some(other), .. }) if other != namespace => {
+                let text = format!("the node name uses namespace {other}, but {name} is in {namespace}");
+                return self.findings.push(Finding::namespace([other, namespace], location, text, fix));
+            }
+            Some(_) => return,
+        };
+        self.report(Code::Host, location, text, fix);
+    }
+
+    fn dns_name(&self, domain: &str) -> String {
+        let service = self.workload.subdomain.as_ref().map_or("SERVICE", |service| &service.value);
+        format!("{POD_NAME}.{service}.{}.svc.{domain}", self.workload.namespace)
+    }
+
+    /// Checks that the strategy generates the node's actual name. `mode` is libcluster's name for the host format.
+    pub(super) fn generated_name(&mut self, topology: &Topology, mode: Option<&str>) {
+        let (name, node) = (&self.workload.name, self.node);
+        if let Some((actual, expected)) = node.base().zip(topology.base()).filter(|(one, other)| one != other) {
+            let text = format!("the nodes of {name} are named {actual}@.., but the strategy connects to {expected}@..");
+            let host = node.host().filter(|host| !host.contains(".pod.")).unwrap_or("HOST");
+            self.report(Code::BaseName, node.name_location(), text, node.rename(Some(expected), host));
+        }
+        if let Some(setting) = node.variables.get("RELEASE_DISTRIBUTION").filter(|setting| setting.value == "sname") {
+            let text = format!("the strategy connects to long node names, but {name} uses short names");
+            self.report(Code::Mode, &setting.location, text, "RELEASE_DISTRIBUTION=name");
+        }
+        let Some(host) = node.host() else { return };
+        let (format, fix) = match mode {
+            Some("ip") if host != POD_IP => ("IP addresses", node.rename(node.base(), POD_IP)),
+            Some("hostname") if ServiceHost::parse(host).is_none_or(|host| host.domain.is_none()) => {
+                ("host names", node.rename(node.base(), &self.dns_name("cluster.local")))
+            }
+            Some("dns") if !host.contains(".pod.") => {
+                ("10-0-0-1.NAMESPACE.pod.cluster.local", "set the strategy's mode to ip".to_owned())
+            }
+            _ => return,
+        };
+        let actual = format!("{}@{}", node.base().unwrap_or(".."), manifest_syntax(host));
+        let text = format!("the strategy builds node names from {format}, but the nodes of {name} are named {actual}");
+        self.report(Code::Mode, node.name_location(), text, fix);
+    }
+
+    /// Checks that the pods get their DNS names from the service that the strategy puts in node names.
+    pub(super) fn subdomain(&mut self, service: &str, location: &Location) {
+        let workload = self.workload;
+        self.own_service(service, &workload.namespace, location);
+        if let Some(actual) = workload.subdomain.as_ref().filter(|actual| actual.value != service) {
+            let text =
+                format!("{} has serviceName {}, but the strategy uses service {service}", workload.name, actual.value);
+            self.report(Code::Host, &actual.location, text, format!("serviceName: {service}"));
+        }
+    }
+
+    /// Checks that the node name ends in the strategy's cluster domain.
+    pub(super) fn domain(&mut self, cluster_name: &str) {
+        let (node, expected) = (self.node, format!("{cluster_name}.local"));
+        if let Some(actual) = node.host().and_then(|host| ServiceHost::parse(host)?.domain)
+            && actual != expected
+        {
+            let text = format!("the node name uses domain {actual}, but the strategy uses {expected}");
+            let fix =
+                format!("{}, or set kubernetes_cluster_name", node.rename(node.base(), &self.dns_name(&expected)));
+            self.report(Code::Host, node.name_location(), text, fix);
+        }
+    }
+}

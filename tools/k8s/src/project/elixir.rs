@@ -1,0 +1,104 @@
+//! Extracts libcluster topologies and the release name from the syntax trees of Elixir files.
+
+use beamline_elixir::{Callee, Expr, Kind, Part, parse};
+
+use crate::discovery::{Strategy, Topology};
+use crate::source::Source;
+use crate::variables::UNKNOWN;
+
+/// Returns the topologies that are written as `[strategy: .., config: [..]]` and use Kubernetes resources.
+pub(super) fn topologies(source: &Source) -> Result<Vec<Topology>, String> {
+    let code =
+        parse(&source.text).map_err(|error| format!("{}: invalid Elixir", source.location(error.span().start)))?;
+    let topologies = descendants(&code).filter_map(|list| {
+        let module = keyword(list, "strategy")?;
+        let Kind::Alias(name) = &module.kind else {
+            return None;
+        };
+        let strategy = Strategy::named(name).filter(|strategy| strategy.uses_resources())?;
+        let options = keywords(keyword(list, "config")?)?
+            .map(|(key, value)| (key.to_owned(), source.location(value.span.start).with(template(value))));
+        Some(Topology { location: source.location(module.span.start), strategy, options: options.collect() })
+    });
+    Ok(topologies.collect())
+}
+
+/// Returns the name of the release that a `mix.exs` builds, if there is only one.
+pub(super) fn release_name(source: &Source) -> Option<String> {
+    let code = parse(&source.text).ok()?;
+    let find = |key| descendants(&code).find_map(|list| keyword(list, key));
+    let Some(releases) = find("releases") else {
+        return find("app").map(template);
+    };
+    let mut releases = keywords(releases)?;
+    let (name, _) = releases.next()?;
+    releases.next().is_none().then(|| name.to_owned())
+}
+
+/// Returns the expressions that can contain a keyword list, in source order.
+fn descendants(root: &Expr) -> impl Iterator<Item = &Expr> {
+    let mut stack = vec![root];
+    std::iter::from_fn(move || {
+        let expression = stack.pop()?;
+        match &expression.kind {
+            Kind::List(items) | Kind::Tuple(items) | Kind::Block(items) | Kind::Call(_, items) => {
+                stack.extend(items.iter().rev());
+            }
+            Kind::Clauses(clauses) => stack.extend(clauses.iter().rev().map(|clause| &clause.body)),
+            Kind::Binary(_, left, right) => stack.extend([&**right, left]),
+            Kind::Unary(_, operand) => stack.push(operand),
+            _ => {}
+        }
+        Some(expression)
+    })
+}
+
+fn keywords(list: &Expr) -> Option<impl Iterator<Item = (&str, &Expr)>> {
+    let Kind::List(items) = &list.kind else {
+        return None;
+    };
+    Some(items.iter().filter_map(|item| {
+        let Kind::Tuple(pair) = &item.kind else {
+            return None;
+        };
+        let [Expr { kind: Kind::Atom(key), .. }, value] = pair.as_slice() else {
+            return None;
+        };
+        Some((key.as_str(), value))
+    }))
+}
+
+fn keyword<'e>(list: &'e Expr, key: &str) -> Option<&'e Expr> {
+    keywords(list)?.find(|(name, _)| *name == key).map(|(_, value)| value)
+}
+
+/// Converts a value to text, with environment variables in shell syntax.
+fn template(value: &Expr) -> String {
+    let with_default = |name, default| format!("${{{}:-{}}}", template(name), template(default));
+    match (&value.kind, environment_arguments(value)) {
+        (_, [name]) => format!("${{{}}}", template(name)),
+        (_, [name, default]) => with_default(name, default),
+        (Kind::Atom(atom), _) if atom.as_str() != "nil" => atom.as_str().to_owned(),
+        (Kind::Text(parts), _) => parts
+            .iter()
+            .map(|part| match part {
+                Part::Text(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+                Part::Code(code) => template(code),
+            })
+            .collect(),
+        (Kind::Binary("||", left, default), _) => match environment_arguments(left) {
+            [name] => with_default(name, default),
+            _ => UNKNOWN.to_owned(),
+        },
+        _ => UNKNOWN.to_owned(),
+    }
+}
+
+/// Returns the arguments of a call to `System.get_env` or `System.fetch_env!`, or nothing for any other expression.
+fn environment_arguments(call: &Expr) -> &[Expr] {
+    let Kind::Call(Callee::Remote(module, function), arguments) = &call.kind else {
+        return &[];
+    };
+    let is_system = matches!(&module.kind, Kind::Alias(name) if name == "System");
+    if is_system && matches!(function.as_str(), "get_env" | "fetch_env!") { arguments } else { &[] }
+}

@@ -1,0 +1,64 @@
+//! Reads text files in the encodings that `kubectl` accepts, and lists folders.
+
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::{fs, io};
+
+use super::yaml::{Location, Yaml};
+
+/// The path that stands for standard input.
+pub(crate) const STDIN: &str = "-";
+
+/// The name and contents of a file.
+#[derive(Debug)]
+pub(crate) struct Source {
+    pub(crate) name: Rc<str>,
+    pub(crate) text: String,
+    first_line: usize,
+}
+
+impl Source {
+    pub(crate) fn read(path: &Path) -> Result<Self, String> {
+        let is_stdin = path == Path::new(STDIN);
+        let name = if is_stdin { "stdin".into() } else { path.to_string_lossy() };
+        let bytes = if is_stdin { io::read_to_string(io::stdin()).map(String::into_bytes) } else { fs::read(path) };
+        let bytes = bytes.map_err(|error| format!("cannot read {name}: {error}"))?;
+        let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+            String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
+        };
+        let text = match bytes.as_slice() {
+            [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+            [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+            [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
+        };
+        Ok(Self { name: name.into(), text, first_line: 1 })
+    }
+
+    /// Returns the file in a ConfigMap entry, which starts on the line after its key.
+    pub(crate) fn embedded(entry: &Yaml) -> Option<Self> {
+        let Location { file, line } = entry.location.clone();
+        Some(Self { name: file, text: entry.text()?.to_owned(), first_line: line + 1 })
+    }
+
+    /// Returns the line that contains a byte offset.
+    pub(crate) fn location(&self, offset: usize) -> Location {
+        let line = self.first_line + self.text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
+        Location { file: self.name.clone(), line }
+    }
+
+    pub(crate) fn lines(&self) -> impl Iterator<Item = (&str, Location)> {
+        self.text.lines().zip((self.first_line..).map(|line| Location { file: self.name.clone(), line }))
+    }
+}
+
+/// Returns the entries of a folder, in name order.
+pub(crate) fn list_folder(folder: &Path) -> Result<Vec<PathBuf>, String> {
+    let entries = fs::read_dir(folder).map_err(|error| format!("cannot read {}: {error}", folder.display()))?;
+    let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+    paths.sort();
+    Ok(paths)
+}
+
+pub(crate) fn has_extension(path: &Path, extensions: &[&str]) -> bool {
+    path.extension().is_some_and(|actual| extensions.iter().any(|extension| actual == *extension))
+}

@@ -1,0 +1,72 @@
+%% Runs a job on a BEAM node and relays its events to `Owner`; see tools/agents for the protocol.
+%%
+%% The job's `Prepare` changes nothing on the node, and returns three funs. `Install` and `Uninstall` run in this
+%% process, the relay. `Work` runs in a worker. The two monitor each other, so either cleans up if the other is killed.
+%%
+%% In erl_eval, a nested fun captures every variable that its scope has used so far. The copy of a fun can therefore
+%% double with each fun defined before it. Keep long series of funs in a script that the final process calls.
+fun(Owner, Lease, {Names, Prepare}) ->
+    %% The inherited group leader would forward log events to the tool.
+    group_leader(whereis(init), self()),
+    Relay = self(),
+    monitor(process, Owner),
+    Send = fun(Message) -> erlang:send(Owner, Message, [noconnect]) end,
+
+    %% The registered name is a lock that the VM releases.
+    Register = fun
+        Next([]) -> exit(busy);
+        Next([Name | Rest]) -> try register(Name, Relay), Name catch error:badarg -> Next(Rest) end
+    end,
+
+    Take = fun
+        More(Bytes) when Bytes =< 0 -> [];
+        More(Bytes) -> receive {event, Event} -> [Event | More(Bytes - erlang:external_size(Event))] after 0 -> [] end
+    end,
+
+    %% A batch is smaller than the distribution buffer, so a stalled tool cannot suspend the relay.
+    Serve = fun Loop(Requested) ->
+        receive
+            {event, Event} when Requested -> Send({events, [Event | Take(256 * 1024)]}), Loop(false);
+            next -> Loop(true);
+            stop -> stopped;
+            {'DOWN', _, _, Owner, _} -> expired;
+            {'DOWN', _, _, _, Reason} -> Reason
+        after if Requested -> 1000; true -> Lease end ->
+            if Requested -> Send({events, []}), Loop(false); true -> expired end
+        end
+    end,
+
+    Worker = spawn(fun() ->
+        monitor(process, Relay),
+        receive
+            {Run, CleanUp} ->
+                Reason = try Run() catch _:Why -> Why end,
+                is_process_alive(Relay) orelse CleanUp(),
+                exit(Reason);
+            {'DOWN', _, _, Relay, _} ->
+                ok
+        end
+    end),
+    monitor(process, Worker),
+
+    Outcome =
+        try
+            Lock = Register(Names),
+            {Install, Work, Uninstall} = Prepare(Lock, Relay, Worker),
+            Worker ! {Work, Uninstall},
+            try
+                Install(),
+                Send({events, []}),
+                Serve(false)
+            after
+                exit(Worker, kill),
+                %% This call waits until the worker has handled the signal.
+                is_process_alive(Worker),
+                Uninstall(),
+                unregister(Lock)
+            end
+        catch
+            _:Failure -> Failure
+        end,
+    Send({done, Outcome, if Outcome =:= expired -> []; true -> Take(16 * 1024 * 1024) end})
+end

@@ -1,0 +1,66 @@
+//! The Elixir scripts. `Code.eval_string/2` evaluates them, and they must never define a module.
+//!
+//! A session's script can use the ones listed before it; `load.exs` explains how.
+
+use beamline_term::{Term, atom};
+
+/// Evaluates the user's expression for `beamline rpc`.
+pub const ONESHOT: &str = include_str!("../elixir/oneshot.exs");
+
+/// Finds the fields that the `Inspect` implementations of structs hide.
+pub const REDACT: &str = include_str!("../elixir/redact.exs");
+
+/// One script of a session, and the variable under which later scripts see its value.
+#[derive(Clone, Copy)]
+pub struct Part {
+    name: &'static str,
+    source: &'static str,
+}
+
+impl std::fmt::Debug for Part {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str(self.name)
+    }
+}
+
+macro_rules! script {
+    ($name:literal) => {
+        Part { name: $name, source: include_str!(concat!("../elixir/", $name, ".exs")) }
+    };
+}
+
+const COMMON: &[Part] = &[script!("format"), script!("errors")];
+
+/// The parts that a notebook adds to a session: `Mix.install`, Kino and Erlang modules.
+pub const NOTEBOOK: &[Part] = &[
+    script!("mix_install"),
+    script!("bridge"),
+    script!("children"),
+    script!("kino_data"),
+    script!("kino_events"),
+    script!("kino_tree"),
+    script!("kino_trace"),
+    script!("names"),
+    script!("rewrite"),
+    script!("erlang_module"),
+    script!("hints"),
+    script!("notebook"),
+];
+
+/// The last script runs until the session ends.
+const SESSION: &[Part] = &[
+    script!("history"),
+    script!("elixir"),
+    script!("erlang"),
+    script!("lane"),
+    script!("completion"),
+    script!("session"),
+];
+
+/// Returns the arguments for `Code.eval_string/2` that run a session of the shell or a notebook.
+pub fn session(extra_parts: &[Part], settings: Term) -> (&'static str, Term) {
+    let parts = COMMON.iter().chain(extra_parts).chain(SESSION);
+    let scripts = Term::list(parts.map(|part| Term::from((atom(part.name), part.source))));
+    let binding = [(atom("scripts"), scripts), (atom("settings"), settings)];
+    (include_str!("../elixir/load.exs"), Term::list(binding.map(Term::from)))
+}

@@ -1,0 +1,69 @@
+//! The Erlang scripts. They can rely only on `kernel` and `stdlib`.
+//!
+//! Only numbers and booleans are ever formatted into a source. All other input is passed as variables.
+
+use std::time::Duration;
+
+/// A sequence of Erlang expressions, without the final full stop. Only this module can create one.
+#[derive(Debug, Clone)]
+pub struct Source(String);
+
+impl Source {
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+macro_rules! source {
+    ($name:literal) => {
+        include_str!(concat!("../erlang/", $name, ".erl"))
+    };
+}
+
+/// Formats values with the node's `inspect`, so that redacted fields stay hidden.
+const INSPECT: &str = source!("inspect");
+
+/// The agent of `beamline logs`, which adds a log handler. Variables: `Tool`, `Job`.
+pub fn logs(lease: Duration, is_raw: bool) -> Source {
+    let formats = format!("[{{format, {}}}, {{elixir, {{{}, {INSPECT}}}}}]", source!("log_format"), source!("log_elixir"));
+    agent(lease, &format!("({})(Job, {is_raw}, {formats})", source!("logs")))
+}
+
+/// The agent of `beamline trace`, which sets trace patterns and flags. Variables: `Tool`, `Job`.
+pub fn trace(lease: Duration) -> Source {
+    agent(lease, &format!("({})(Job, {}, {INSPECT})", source!("trace"), source!("tracer")))
+}
+
+/// Wraps a job in the loop that cleans up once the tool exits or has been silent for `lease`.
+fn agent(lease: Duration, job: &str) -> Source {
+    Source(format!("({})(Tool, {}, {job})", source!("agent"), lease.as_millis()))
+}
+
+/// Reads the start options of hash rings for the doctor, for at most `time_limit`. Variables: `Tool`, `Names`.
+pub fn survey(time_limit: Duration) -> Source {
+    Source(format!("({})(Tool, Names, {})", source!("survey"), time_limit.as_millis()))
+}
+
+/// Reads a limited number of links per process, for an application's process tree.
+pub fn links() -> Source {
+    Source(source!("links").to_owned())
+}
+
+/// Reads and truncates a process's state, messages or dictionary, for `--reveal`.
+pub fn reveal() -> Source {
+    let read = format!("({})({INSPECT}, {})", source!("reveal"), source!("measure"));
+    Source(format!("({})(fun() -> {read} end)", source!("reader")))
+}
+
+/// Evaluates the user's Erlang expressions in a notebook.
+///
+/// The script's value is `fun(Code, File, FirstLine, Variables)`, which returns `{ok, Value, NewVariables}` or
+/// `{error, Line | none, Message}`.
+pub fn expressions() -> Source {
+    Source(source!("expressions").to_owned())
+}
+
+/// Compiles and loads the user's Erlang module in a notebook. Its value is a fun like that of [`expressions`].
+pub fn module() -> Source {
+    Source(source!("module").to_owned())
+}
