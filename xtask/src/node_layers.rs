@@ -4,8 +4,19 @@
 
 /// The modules from the lowest up. Each may use those before it.
 const LAYERS: [&[&str]; 6] = [
-    &["error_chain", "reason", "destination", "function_name", "request", "rejection", "erpc", "ids", "trace"],
-    &["auto_connect", "visibility", "stopped", "events"],
+    &[
+        "error_chain",
+        "reason",
+        "global_name",
+        "destination",
+        "function_name",
+        "request",
+        "rejection",
+        "erpc",
+        "ids",
+        "trace",
+    ],
+    &["auto_connect", "visibility", "signal", "stopped", "events"],
     &["resolver", "dns", "host_resolver", "transport", "epmd", "erlang_text", "environment", "tool_name"],
     &["cause", "tls", "error", "config", "metrics", "context"],
     &["connection", "probe", "process", "functions", "call", "actor"],

@@ -51,8 +51,7 @@ async fn main() -> beamline::Result<()> {
     if shell {
         Shell::new().run(&node).await?;
     } else {
-        article::wait_for_shutdown(&node, &mut entry).await?;
-        article::drain(&node).await?;
+        article::run(&node, &mut entry).await?;
     }
     node.stop().await;
     Ok(())

@@ -2,19 +2,22 @@
 //!
 //! The clustering code stays in each application's `main.rs`, so that you can read it in one place.
 
+mod deprecated;
 mod page;
 
 use std::env;
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use beamline::node::Node;
+use beamline::node::{Node, StopReason};
 use beamline::registry::Entry;
 use rand::Rng;
-use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::prelude::*;
 
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use deprecated::{drain, told_to_stop, wait_for_shutdown};
 pub use page::Page;
 
 /// The `--help` section that lists the applications' environment variables.
@@ -67,35 +70,24 @@ fn invalid(problem: String) -> std::io::Error {
     std::io::Error::new(std::io::ErrorKind::InvalidInput, problem)
 }
 
-/// Waits for Ctrl-C or SIGTERM.
+/// Runs until Ctrl-C or SIGTERM, then finishes running calls and stops the node.
 ///
 /// Fails if the node stops by itself or loses its registered name to another node. The application then exits, like the
 /// Elixir original, and relies on its supervisor to restart it.
-pub async fn wait_for_shutdown(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let name = entry.name().clone();
-    let message = tokio::select! {
-        biased;
-        interrupted = tokio::signal::ctrl_c() => return interrupted,
-        _ = terminate.recv() => return Ok(()),
-        reason = node.stopped() => format!("the node has stopped: {reason}"),
-        () = entry.lost() => format!("lost the name {name} to another node; set POSTFIX to a unique value"),
+pub async fn run(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
+    let mut is_name_lost = false;
+    let name_lost = async {
+        entry.lost().await;
+        is_name_lost = true;
     };
-    Err(std::io::Error::other(message))
-}
-
-/// Finishes running calls and stops the node. A second Ctrl-C or SIGTERM stops it at once.
-pub async fn drain(node: &Node) -> std::io::Result<()> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        _ = node.drain(DRAIN_TIME) => Ok(()),
-        interrupted = tokio::signal::ctrl_c() => interrupted,
-        _ = terminate.recv() => Ok(()),
+    node.drain_on_signal_or(DRAIN_TIME, name_lost).await;
+    match node.stopped().await {
+        StopReason::Asked if is_name_lost => Err(lost_name(entry)),
+        StopReason::Asked => Ok(()),
+        reason => Err(std::io::Error::other(format!("the node has stopped: {reason}"))),
     }
 }
 
-/// The old name of [`wait_for_shutdown`].
-#[deprecated(since = "0.2.0", note = "use `wait_for_shutdown`")]
-pub async fn told_to_stop(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
-    wait_for_shutdown(node, entry).await
+fn lost_name(entry: &Entry) -> std::io::Error {
+    std::io::Error::other(format!("lost the name {} to another node; set POSTFIX to a unique value", entry.name()))
 }

@@ -3,11 +3,11 @@
 mod service;
 
 use beamline::flags::{NodeFlags, TopologyFlags};
+use beamline::names::GlobalName;
 use beamline::node::{ErrorChain, Events};
 use beamline::prelude::*;
 use beamline::typed::Request;
 use clap::Parser;
-use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::prelude::*;
 
 /// Prices for the cluster
@@ -25,7 +25,6 @@ struct Arguments {
 #[tokio::main]
 async fn main() -> beamline::Result<()> {
     tracing_subscriber::fmt().finish().with(beamline::logs::layer()).init();
-    let mut terminated = signal(SignalKind::terminate())?;
     let Arguments { node: flags, topologies, stock } = Arguments::parse();
     let node = flags.builder()?.module(service::module()).start().await?;
     node.export(beamline::logs::module(&node));
@@ -36,14 +35,14 @@ async fn main() -> beamline::Result<()> {
     let nightly = ChildSpec::process("nightly", async |mut me| while me.receive().await.is_some() {});
     let servers = Supervisor::new(Strategy::OneForOne)
         .child(ChildSpec::named_server("Elixir.Pricing.Baskets", service::Baskets::default))
-        .child(nightly.singleton(&node, "pricing_nightly", cluster.joined(Duration::from_secs(5))))
+        .child(nightly.singleton(&node, GlobalName::string("pricing_nightly"), cluster.joined(Duration::from_secs(5))))
         .start(&node)
         .await?;
-    tokio::select! {
-        _ = terminated.recv() => {}
-        reason = servers.stopped() => tracing::error!("the supervisor exited: {reason}"),
-    }
-    node.drain(Duration::from_secs(5)).await;
+    let gave_up = async {
+        let reason = servers.stopped().await;
+        tracing::error!("the supervisor exited: {reason}");
+    };
+    node.drain_on_signal_or(Duration::from_secs(5), gave_up).await;
     Ok(())
 }
 

@@ -4,6 +4,8 @@ use beamline_proto::NodeName;
 use beamline_proto::control::Target;
 use beamline_term::{Atom, Pid, Reference};
 
+use crate::global_name::GlobalName;
+
 /// The recipient of a message or signal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -16,14 +18,17 @@ pub enum Destination {
     Remote(Atom, NodeName),
     /// A process alias.
     Alias(Reference),
+    /// A cluster-wide name. It is looked up for each message or call, and treated like a process that has exited if it
+    /// is not registered.
+    Global(GlobalName),
 }
 
 impl Destination {
-    /// Returns the recipient's node, or `None` for a local name.
+    /// Returns the recipient's node, or `None` for a local or global name.
     pub(crate) fn node(&self) -> Option<&Atom> {
         match self {
             Destination::Pid(pid) => Some(pid.node()),
-            Destination::Name(_) => None,
+            Destination::Name(_) | Destination::Global(_) => None,
             Destination::Remote(_, node) => Some(node.as_atom()),
             Destination::Alias(alias) => Some(alias.node()),
         }
@@ -78,5 +83,17 @@ impl From<(&'static str, &NodeName)> for Destination {
 impl From<(Atom, &NodeName)> for Destination {
     fn from((name, node): (Atom, &NodeName)) -> Destination {
         Destination::Remote(name, node.clone())
+    }
+}
+
+impl From<GlobalName> for Destination {
+    fn from(name: GlobalName) -> Destination {
+        Destination::Global(name)
+    }
+}
+
+impl From<&GlobalName> for Destination {
+    fn from(name: &GlobalName) -> Destination {
+        Destination::Global(name.clone())
     }
 }

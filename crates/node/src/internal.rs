@@ -14,6 +14,7 @@ use crate::environment::{EnvironmentError, cookie, process_variable, read_visibi
 use crate::error::CallError;
 use crate::node::Node;
 use crate::service::mesh;
+pub use crate::signal::shutdown_signal;
 use crate::tls::Tls;
 use crate::tool_name;
 use crate::visibility::Visibility;

@@ -40,6 +40,7 @@ mod error_chain;
 mod events;
 mod function_name;
 mod functions;
+mod global_name;
 mod host_resolver;
 mod ids;
 #[doc(hidden)]
@@ -53,6 +54,7 @@ mod rejection;
 mod request;
 mod resolver;
 mod service;
+mod signal;
 mod stopped;
 mod supervisor;
 pub mod tls;
@@ -84,6 +86,7 @@ pub use function_name::FunctionName;
 #[doc(hidden)]
 pub use functions::dispatcher;
 pub use functions::{Access, BlockingFunction, Function, Kind, Module, Origin, Raise};
+pub use global_name::GlobalName;
 pub use host_resolver::HostResolver;
 pub use node::{Listen, Node, NodeBuilder};
 pub use process::{AliasKind, Down, Exit, LocalRegisterError, Mark, Message, MonitorOptions, ProcessInfo};

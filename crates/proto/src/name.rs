@@ -5,7 +5,7 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
-use beamline_term::{Atom, Term};
+use beamline_term::{Atom, Pid, Term};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -59,6 +59,14 @@ pub enum NameError {
 }
 
 impl NodeName {
+    /// Returns the node that a process runs on.
+    ///
+    /// # Errors
+    /// Fails if the pid's node is not a valid node name, which only happens for a forged pid.
+    pub fn from_pid(pid: &Pid) -> Result<NodeName, NameError> {
+        NodeName::from_atom(pid.node())
+    }
+
     /// Converts an atom to a node name.
     ///
     /// # Errors

@@ -60,12 +60,12 @@ pub(crate) async fn show(
 
 fn query_failed(error: QueryError) -> CliError {
     let exit = match error {
-                QueryError::Unreachable { code: "BL501", .. } => Exit::Cookie,
-                QueryError::Unreachable { code: "BL203" | "BL305" | "BL402" | "BL507", .. } => Exit::Timeout,
-                QueryError::Unreachable { .. } | QueryError::Lost { .. } => Exit::Unreachable,
-                QueryError::Late { .. } => Exit::Timeout,
-                _ => Exit::Failure,
-            };
+        QueryError::Unreachable { code: "BL501", .. } => Exit::Cookie,
+        QueryError::Unreachable { code: "BL203" | "BL305" | "BL402" | "BL507", .. } => Exit::Timeout,
+        QueryError::Unreachable { .. } | QueryError::Lost { .. } => Exit::Unreachable,
+        QueryError::Late { .. } => Exit::Timeout,
+        _ => Exit::Failure,
+    };
     match error.advice() {
         Some(advice) => CliError::new(exit, format!("{}\nrun: {advice}", ErrorChain(&error))),
         None => CliError::caused_by(exit, &error),

@@ -3,10 +3,10 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use beamline_console::Kind;
 use beamline_node::internal::HiddenMembers;
 use beamline_node::{CallError, Node, NodeName};
 use beamline_term::{Atom, Term, atom};
-use beamline_console::Kind;
 
 /// A command's `NODE` argument.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -71,7 +71,11 @@ impl<'a> NodeClient<'a> {
     }
 
     /// Returns the value of a script. Its process is killed if the call times out or is dropped.
-    pub(crate) async fn evaluate(&self, script: &Script, variables: Vec<(&'static str, Term)>) -> Result<Term, QueryError> {
+    pub(crate) async fn evaluate(
+        &self,
+        script: &Script,
+        variables: Vec<(&'static str, Term)>,
+    ) -> Result<Term, QueryError> {
         let reply = script.evaluate(self.node, variables).timeout(self.timeout).kill_on_drop().await;
         reply.map(Evaluated::value).map_err(|error| QueryError::of(self.peer, "erl_eval:expr", error))
     }

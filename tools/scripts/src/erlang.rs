@@ -25,7 +25,8 @@ const INSPECT: &str = source!("inspect");
 
 /// The agent of `beamline logs`, which adds a log handler. Variables: `Tool`, `Job`.
 pub fn logs(lease: Duration, is_raw: bool) -> Source {
-    let formats = format!("[{{format, {}}}, {{elixir, {{{}, {INSPECT}}}}}]", source!("log_format"), source!("log_elixir"));
+    let formats =
+        format!("[{{format, {}}}, {{elixir, {{{}, {INSPECT}}}}}]", source!("log_format"), source!("log_elixir"));
     agent(lease, &format!("({})(Job, {is_raw}, {formats})", source!("logs")))
 }
 

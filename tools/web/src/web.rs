@@ -54,10 +54,10 @@ pub struct Web {
     doctor: Option<Options>,
     sampler: Option<Sampler>,
     recording: Option<Arc<Recording>>,
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     notebooks: Option<Library>,
     start: String,
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     runtime: Option<Runtime>,
 }
 
@@ -76,7 +76,7 @@ pub enum ServeError {
     #[error("cannot get the listener's address")]
     Listener(#[from] io::Error),
     /// The site has stopped, but these notebooks could not be saved.
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Unsaved(Vec<UnsavedNotebook>),
 }
@@ -108,10 +108,10 @@ impl Web {
             doctor: None,
             sampler: None,
             recording: None,
-#[cfg(feature = "notebook")]
+            #[cfg(feature = "notebook")]
             notebooks: None,
             start: "/".to_owned(),
-#[cfg(feature = "notebook")]
+            #[cfg(feature = "notebook")]
             runtime: None,
         }
     }
@@ -164,7 +164,7 @@ impl Web {
     ///
     /// # Errors
     /// Fails if the folder cannot be read.
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     pub fn notebooks(mut self, folder: &Path, path: &str) -> io::Result<Self> {
         self.notebooks = Some(Library::new(folder)?);
         self.start = notebook::url_path(path);
@@ -173,7 +173,7 @@ impl Web {
     }
 
     /// Attaches notebooks to `node` when they are opened. This does not run any cells.
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     pub fn runtime(mut self, node: NodeName) -> Self {
         self.runtime = Some(Runtime::Attached(node));
         self
@@ -182,7 +182,7 @@ impl Web {
     /// Starts a separate Elixir process for each notebook that is opened, in which `Mix.install` installs packages.
     ///
     /// `elixir` must be on the `PATH`. Anyone who signs in can then **run code on this machine**.
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     pub fn standalone_runtime(mut self) -> Self {
         self.runtime = Some(Runtime::Standalone);
         self
@@ -315,13 +315,21 @@ impl Web {
         }
         let Self { node, base, targets, doctor, permissions, metrics, recording, .. } = self;
         let sampler = self.sampler.unwrap_or_else(|| Sampler::new(&node, targets, doctor));
-#[cfg(feature = "notebook")]
+        #[cfg(feature = "notebook")]
         let notebooks = self.notebooks.map(|notebooks| notebooks.attached_to(self.runtime));
-        let site = Site::new(SiteConfig { node, base, sampler, recording, permissions, access, metrics,
-#[cfg(feature = "notebook")]
-notebooks });
+        let site = Site::new(SiteConfig {
+            node,
+            base,
+            sampler,
+            recording,
+            permissions,
+            access,
+            metrics,
+            #[cfg(feature = "notebook")]
+            notebooks,
+        });
         let pages = metrics::routes(dashboard::routes(&site, Router::new()));
-#[cfg(feature = "notebook")]
+        #[cfg(feature = "notebook")]
         let pages = notebook::routes(&site, pages);
         (build_router(&site, pages), site)
     }

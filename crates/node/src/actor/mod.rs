@@ -6,6 +6,7 @@ pub(crate) mod gen_server;
 mod io;
 mod spawn;
 mod timer;
+pub(crate) mod typed_request;
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -20,6 +21,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::task::coop::{consume_budget, unconstrained};
 
+use self::typed_request::FunctionRequest;
 use crate::call::{Call, Calls};
 use crate::connection::{self, Connections};
 use crate::context::NodeContext;
@@ -247,6 +249,11 @@ impl Process {
         arguments: impl Serialize,
     ) -> Call<T> {
         Call::function(&self.calls, peer, function.into(), &arguments).sent_from(self.pid().clone())
+    }
+
+    /// Calls the function that a typed request names, like [`Node::request`](crate::Node::request).
+    pub fn request<R: FunctionRequest<Reply: DeserializeOwned>>(&self, peer: &NodeName, request: R) -> Call<R::Reply> {
+        Call::function(&self.calls, peer, R::FUNCTION.into(), &request.arguments()).sent_from(self.pid().clone())
     }
 
     /// Calls a local or remote `GenServer`, like [`Node::call_server`](crate::Node::call_server). The reply bypasses

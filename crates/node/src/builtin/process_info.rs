@@ -142,5 +142,6 @@ fn monitor_target(target: &Destination) -> Term {
         Destination::Name(name) => name.clone().into(),
         Destination::Remote(name, node) => (name.clone(), node.to_atom()).into(),
         Destination::Alias(alias) => alias.clone().into(),
+        Destination::Global(name) => name.into(),
     }
 }

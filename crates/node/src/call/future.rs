@@ -10,7 +10,7 @@ use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_proto::NodeName;
 use beamline_proto::control::Target;
-use beamline_term::{Atom, Pid, serde};
+use beamline_term::{Atom, Pid, Term, serde};
 
 use super::Calls;
 use super::arguments::argument_list;
@@ -57,7 +57,7 @@ impl<T> Call<T> {
     /// Creates a call to a local or remote server.
     pub(crate) fn to(calls: &Arc<Calls>, server: Destination, request: &impl Serialize) -> Call<T> {
         let local = || calls.context.name().clone();
-        match server {
+        match calls.processes().resolve(server) {
             Destination::Pid(pid) => {
                 // A pid with an invalid node name cannot exist. Calling it locally produces the right error.
                 let peer = NodeName::from_atom(pid.node()).unwrap_or_else(|_| local());
@@ -66,6 +66,11 @@ impl<T> Call<T> {
             Destination::Name(name) => Call::server(calls, &local(), Target::Name(name), request),
             Destination::Remote(name, peer) => Call::server(calls, &peer, Target::Name(name), request),
             Destination::Alias(_) => Call::server(calls, &local(), Target::Name(Atom::from_static("")), request),
+            Destination::Global(name) => {
+                let node = local().with_callee(format!("server {{:global, {}}}", name.as_term()));
+                let error = CallError::Exited { node, reason: Term::atom("noproc") };
+                Call(State::Running(Box::pin(async move { Err(error) })))
+            }
         }
     }
 

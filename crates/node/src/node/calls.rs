@@ -75,7 +75,7 @@ impl Node {
     }
 
     /// Calls a local or remote `GenServer`, like `GenServer.call(server, request)`. The server is a pid, a local name,
-    /// or a name with its node.
+    /// a name with its node, or a [`GlobalName`](crate::GlobalName).
     ///
     /// ```no_run
     /// # use beamline::node::{CallError, Node, NodeName};

@@ -1,6 +1,7 @@
 //! Shutting a node down without losing calls: see [`Node::drain`].
 
 use std::collections::HashSet;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tracing::{info, warn};
 use super::Node;
 use crate::actor::gen_server::wait_for_exit;
 use crate::process::{EntryPoint, ProcessState};
+use crate::signal::shutdown_signal;
 use crate::stopped::StopReason;
 
 /// How long a draining node keeps accepting calls while its peers learn that it has released its names. Capped at a
@@ -33,7 +35,7 @@ impl Drop for StopOnDrop<'_> {
 impl Node {
     /// Shuts the node down without losing calls, taking at most `limit`. Returns whether all work finished in time.
     ///
-    /// Call this when the program is asked to terminate. Draining has four steps:
+    /// Most programs call [`drain_on_signal`](Node::drain_on_signal) instead. Draining has four steps:
     ///
     /// 1. Discovery stops dialing and sending heartbeats. The node releases its NodeRegistry entries and the `global`
     ///    names of plain processes, and its processes leave their `pg` groups. While its peers learn of this, it keeps
@@ -57,12 +59,10 @@ impl Node {
     ///
     /// ```no_run
     /// # use std::time::Duration;
-    /// # async fn example(node: beamline::node::Node) -> std::io::Result<()> {
-    /// tokio::signal::ctrl_c().await?;
+    /// # async fn example(node: beamline::node::Node) {
     /// if !node.drain(Duration::from_secs(5)).await {
     ///     eprintln!("some calls did not finish");
     /// }
-    /// # Ok(())
     /// # }
     /// ```
     pub async fn drain(&self, limit: Duration) -> bool {
@@ -90,6 +90,59 @@ impl Node {
         };
         context.wait_until_released().await;
         finished
+    }
+
+    /// Waits for SIGTERM or Ctrl-C, then [drains](Node::drain) the node for at most `limit`. Returns whether all work
+    /// finished in time.
+    ///
+    /// End your `main` with this. Docker, Kubernetes and systemd stop a program with SIGTERM, so keep `limit` below the
+    /// time that they wait before they kill it. A second signal stops the node at once.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn example(node: beamline::Node) {
+    /// node.drain_on_signal(Duration::from_secs(5)).await;
+    /// # }
+    /// ```
+    ///
+    /// If the node stops for another reason, this returns `false`, and [`stopped`](Node::stopped) has the reason. The
+    /// signal handlers stay installed until the program exits, so the signals no longer end it by themselves.
+    pub async fn drain_on_signal(&self, limit: Duration) -> bool {
+        self.drain_on_signal_or(limit, pending::<()>()).await
+    }
+
+    /// Like [`drain_on_signal`](Node::drain_on_signal), but also starts to drain when `event` completes.
+    ///
+    /// Use this instead of a `select!`, which would drop a running drain when its other branch completes.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn example(node: beamline::Node, supervisor: beamline::supervisors::SupervisorHandle) {
+    /// node.drain_on_signal_or(Duration::from_secs(5), supervisor.stopped()).await;
+    /// # }
+    /// ```
+    pub async fn drain_on_signal_or(&self, limit: Duration, event: impl Future) -> bool {
+        tokio::select! {
+            biased;
+            () = shutdown_signal() => {}
+            // A second drain would stop the node at once, so let the first one finish.
+            () = self.draining() => {}
+            _ = event => {}
+        }
+        let is_elsewhere = self.is_draining();
+        let finished = tokio::select! {
+            biased;
+            () = shutdown_signal() => false,
+            finished = self.drain(limit), if !is_elsewhere => finished,
+            _ = self.stopped(), if is_elsewhere => false,
+        };
+        self.clone().stop().await;
+        finished
+    }
+
+    /// Returns whether the node has started to [drain](Node::drain) or has stopped.
+    pub fn is_draining(&self) -> bool {
+        self.context().is_draining() || self.context().is_stopping()
     }
 
     /// Waits until the node starts to [drain](Node::drain) or stops. Use it to make a health check report that the

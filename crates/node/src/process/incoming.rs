@@ -103,6 +103,7 @@ impl Processes {
         let process = match to {
             Destination::Pid(pid) => self.get(pid),
             Destination::Name(name) | Destination::Remote(name, _) => self.table.named(name),
+            Destination::Global(_) => None,
             Destination::Alias(alias) => match self.by_alias(alias) {
                 Some(process) if process.with(|state| state.is_alias(alias)) == Some(true) => Some(process),
                 _ => None,

@@ -11,11 +11,13 @@
 //! | [`outgoing`], [`remote`], [`pending`] | outgoing signals, sending them to peers, and holding them until that is possible |
 //! | [`incoming`], [`linked`] | signals from peers, and the processes to notify when a connection closes |
 //! | [`send`] | sending messages and replies |
+//! | [`global_names`] | the cluster-wide names, for lookups |
 //! | [`pending_calls`] | the calls that wait for a reply, which bypasses the mailbox |
 //!
 //! The rules for links, monitors and aliases are in `beamline_proto::links`.
 
 mod entry_point;
+mod global_names;
 mod incoming;
 mod lifecycle;
 mod linked;
@@ -34,12 +36,13 @@ mod table;
 use std::sync::Arc;
 
 use beamline_proto::links::Alias;
-use beamline_term::{Atom, Pid, Reference};
+use beamline_term::{Atom, Pid, Reference, Term};
 
 use crate::connection::Connections;
 use crate::context::NodeContext;
 
 pub(crate) use entry_point::{EntryPoint, Mfa};
+pub(crate) use global_names::Holder;
 pub(crate) use lifecycle::StartMode;
 pub(crate) use linked::ConnectionRef;
 pub use mailbox::Mark;
@@ -62,6 +65,7 @@ pub(crate) struct Processes {
     context: Arc<NodeContext>,
     connections: Arc<Connections>,
     table: ProcessTable,
+    global_names: papaya::HashMap<Term, Holder>,
     pending_calls: Arc<PendingCalls>,
     caller_process: Arc<ProcessState>,
 }
@@ -81,6 +85,7 @@ impl Processes {
             context,
             connections,
             table: ProcessTable::default(),
+            global_names: papaya::HashMap::new(),
             pending_calls: Arc::default(),
             caller_process,
         }

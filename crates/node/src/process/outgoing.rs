@@ -78,12 +78,13 @@ impl Processes {
             self.make_alias(sender, reference.clone(), number, alias);
         }
         let local_node = self.context.name().to_atom();
-        let (target, node) = match target {
+        let (target, node) = match self.resolve(target) {
             Destination::Pid(pid) => (Target::Pid(pid.clone()), pid.node().clone()),
             Destination::Name(name) => (Target::Name(name), local_node),
             Destination::Remote(name, node) => (Target::Name(name), node.to_atom()),
-            // An alias cannot be monitored, so use a name that does not exist.
+            // An alias or an unregistered global name cannot be monitored, so use a name that does not exist.
             Destination::Alias(alias) => (Target::Name(Atom::from_static("")), alias.node().clone()),
+            Destination::Global(_) => (Target::Name(Atom::from_static("")), local_node),
         };
         if !self.context.is_local(&node) {
             self.send_signal(
@@ -265,6 +266,7 @@ impl Processes {
             Destination::Pid(pid) => self.get(pid),
             Destination::Name(name) | Destination::Remote(name, _) => self.table.named(name),
             Destination::Alias(alias) => return self.deliver_to_alias(alias, payload),
+            Destination::Global(_) => None,
         };
         if let Some(process) = process {
             process.deliver(Message::new(payload));

@@ -16,7 +16,7 @@ use super::{ChildSpec, Shutdown, children};
 use crate::actor::{Process, spawn_process};
 use crate::node::Node;
 use crate::process::{EntryPoint, Exit, StartMode, encoded};
-use crate::service::global::Global;
+use crate::service::global::{Global, name_to_register};
 
 /// The time that the manager gets to stop, in addition to the child's own.
 const SHUTDOWN_MARGIN: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ impl ChildSpec {
     /// ```no_run
     /// # use beamline::prelude::*;
     /// # async fn example(node: Node, cluster: Cluster, poller: ChildSpec) -> beamline::Result<()> {
-    /// let poller = poller.singleton(&node, atom("poller"), cluster.joined(Duration::from_secs(5)));
+    /// let poller = poller.singleton(&node, beamline::names::GlobalName::atom("poller"), cluster.joined(Duration::from_secs(5)));
     /// Supervisor::new(Strategy::OneForOne).child(poller).start(&node).await?;
     /// # Ok(())
     /// # }
@@ -58,7 +58,7 @@ impl ChildSpec {
             Shutdown::Timeout(time) => Shutdown::Timeout(time.saturating_add(SHUTDOWN_MARGIN)),
             Shutdown::Infinity => Shutdown::Infinity,
         };
-        let singleton = Arc::new(Singleton { child: self, name: name.into(), global, has_joined });
+        let singleton = Arc::new(Singleton { child: self, name: name_to_register(name), global, has_joined });
         let manager = ChildSpec::new(id, move |parent| {
             let manage = |me| Arc::clone(&singleton).manage(me);
             let (pid, _) =

@@ -73,8 +73,7 @@ pub(super) async fn run(arguments: DashboardArguments) -> Result<Exit, CliError>
         return server.serve(Web::new(&node).replay(recording), "dashboard").await;
     }
     let recorder = arguments.record.map(|directory| arguments.record_options.open(&directory)).transpose()?;
-    let targets = resolve_targets(&arguments.nodes, &arguments.client.ports, "dashboard")
-        .await?;
+    let targets = resolve_targets(&arguments.nodes, &arguments.client.ports, "dashboard").await?;
     // Install this first, because the node registers its metrics when it starts.
     let metrics = MetricsRecorder::install().map_err(CliError::config)?;
     let doctor = connection_options(&arguments.client.cookie, &arguments.client.ports);

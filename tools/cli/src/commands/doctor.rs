@@ -4,11 +4,11 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use beamline_cluster::Topologies;
+use beamline_doctor::render::{self, TextStyle};
+use beamline_doctor::{Code, Examination, Options, Selection, Summary};
 use beamline_flags::{TopologyFlags, short_host};
 use beamline_node::epmd::DEFAULT_PORT;
 use beamline_node::{ErrorChain, NodeName};
-use beamline_doctor::render::{self, TextStyle};
-use beamline_doctor::{Code, Examination, Options, Selection, Summary};
 use clap::Args;
 
 use crate::connection::{CookieArguments, PortArguments, parse_duration};

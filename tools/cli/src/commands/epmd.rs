@@ -7,9 +7,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use beamline_node::internal::shutdown_signal;
 use beamline_node::ErrorChain;
 use beamline_node::epmd::{Client, DEFAULT_PORT, EpmdError, Name, Server, ServerOptions, parse_addresses};
+use beamline_node::internal::shutdown_signal;
 use beamline_term::escape_controls;
 
 use crate::error::CliError;
@@ -178,8 +178,9 @@ async fn stop(client: &Client, name: &str) -> Result<(), CliError> {
 
 /// Starts a detached copy of this program and waits until it replies.
 async fn daemon(client: &Client, arguments: &[String]) -> Result<(), CliError> {
-    let program = std::env::current_exe()
-        .map_err(|error| CliError::new(Exit::Config, format!("epmd: cannot locate the beamline executable: {error}")))?;
+    let program = std::env::current_exe().map_err(|error| {
+        CliError::new(Exit::Config, format!("epmd: cannot locate the beamline executable: {error}"))
+    })?;
     let mut command = Command::new(program);
     command.arg("epmd").args(arguments.iter().filter(|argument| *argument != "-daemon"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());

@@ -70,53 +70,53 @@ pub(crate) struct Arguments {
 #[derive(Debug, Subcommand)]
 #[expect(private_interfaces, reason = "only this module reads a command's arguments")]
 pub(crate) enum Command {
-/// Evaluate an Elixir expression on a node and print the result
-Rpc(rpc::RpcArguments),
-/// Open an interactive shell on a remote node or a new local node
-#[command(visible_alias = "remsh")]
-Shell(Box<shell::ShellArguments>),
-/// List the nodes that a node is connected to
-Nodes(TargetArguments),
-/// Check whether a node is reachable (prints pong or pang)
-Ping(TargetArguments),
-/// Write typed Rust or Elixir calls for a module on a node
-Bindings(bindings::BindingsArguments),
-/// Inspect peer discovery on a node
-#[command(subcommand)]
-Cluster(cluster::ClusterCommand),
-/// Diagnose why a node is unreachable or does not join its cluster
-Doctor(Box<doctor::DoctorArguments>),
-/// Monitor a cluster in the terminal
-#[cfg(feature = "full")]
-Observer(Box<observer::ObserverArguments>),
-/// Show the cluster's top processes by growth, memory, queue or work
-#[cfg(feature = "full")]
-Top(Box<top::TopArguments>),
-/// Record the cluster's top processes, metrics and events for replay
-#[cfg(feature = "full")]
-Record(Box<record::RecordArguments>),
-/// Show the live logs of a node or a whole cluster
-#[cfg(feature = "full")]
-Logs(Box<logs::LogsArguments>),
-/// Show the calls of a function, with arguments, caller, result and duration
-#[cfg(feature = "full")]
-Trace(Box<trace::TraceArguments>),
-/// Monitor a cluster in the browser
-#[cfg(feature = "full")]
-Dashboard(Box<dashboard::DashboardArguments>),
-/// Edit and run Livebook notebooks
-#[cfg(feature = "full")]
-Notebook(Box<notebook::NotebookArguments>),
-/// Check Kubernetes manifests for clustering mistakes
-#[command(subcommand, name = "k8s")]
-K8s(k8s::K8sCommand),
-/// Create certificates for TLS between nodes
-#[command(subcommand)]
-Certs(certs::CertsCommand),
-/// Run a standalone node until you press Ctrl-C
-Node(node::NodeArguments),
-/// Show the settings that a node reads from the environment
-Env(env::EnvArguments),
+    /// Evaluate an Elixir expression on a node and print the result
+    Rpc(rpc::RpcArguments),
+    /// Open an interactive shell on a remote node or a new local node
+    #[command(visible_alias = "remsh")]
+    Shell(Box<shell::ShellArguments>),
+    /// List the nodes that a node is connected to
+    Nodes(TargetArguments),
+    /// Check whether a node is reachable (prints pong or pang)
+    Ping(TargetArguments),
+    /// Write typed Rust or Elixir calls for a module on a node
+    Bindings(bindings::BindingsArguments),
+    /// Inspect peer discovery on a node
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Diagnose why a node is unreachable or does not join its cluster
+    Doctor(Box<doctor::DoctorArguments>),
+    /// Monitor a cluster in the terminal
+    #[cfg(feature = "full")]
+    Observer(Box<observer::ObserverArguments>),
+    /// Show the cluster's top processes by growth, memory, queue or work
+    #[cfg(feature = "full")]
+    Top(Box<top::TopArguments>),
+    /// Record the cluster's top processes, metrics and events for replay
+    #[cfg(feature = "full")]
+    Record(Box<record::RecordArguments>),
+    /// Show the live logs of a node or a whole cluster
+    #[cfg(feature = "full")]
+    Logs(Box<logs::LogsArguments>),
+    /// Show the calls of a function, with arguments, caller, result and duration
+    #[cfg(feature = "full")]
+    Trace(Box<trace::TraceArguments>),
+    /// Monitor a cluster in the browser
+    #[cfg(feature = "full")]
+    Dashboard(Box<dashboard::DashboardArguments>),
+    /// Edit and run Livebook notebooks
+    #[cfg(feature = "full")]
+    Notebook(Box<notebook::NotebookArguments>),
+    /// Check Kubernetes manifests for clustering mistakes
+    #[command(subcommand, name = "k8s")]
+    K8s(k8s::K8sCommand),
+    /// Create certificates for TLS between nodes
+    #[command(subcommand)]
+    Certs(certs::CertsCommand),
+    /// Run a standalone node until you press Ctrl-C
+    Node(node::NodeArguments),
+    /// Show the settings that a node reads from the environment
+    Env(env::EnvArguments),
     /// Run or query the Erlang port mapper (takes the same options as epmd)
     #[command(disable_help_flag = true)]
     Epmd {
@@ -124,47 +124,47 @@ Env(env::EnvArguments),
         #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
         arguments: Vec<String>,
     },
-/// Print a completion script for a shell
-#[cfg(feature = "full")]
-Completions(completions::CompletionsArguments),
-/// Write beamline.1 and a man page for each command
-#[cfg(feature = "full")]
-Man(man::ManArguments),
+    /// Print a completion script for a shell
+    #[cfg(feature = "full")]
+    Completions(completions::CompletionsArguments),
+    /// Write beamline.1 and a man page for each command
+    #[cfg(feature = "full")]
+    Man(man::ManArguments),
 }
 
 impl Command {
     pub(crate) async fn run(self) -> Result<Exit, CliError> {
         match self {
-Command::Rpc(arguments) => rpc::run(arguments).await,
-Command::Shell(arguments) => shell::run(*arguments).await,
-Command::Nodes(arguments) => nodes::run(&arguments).await,
-Command::Ping(arguments) => ping::run(&arguments).await,
-Command::Bindings(arguments) => bindings::run(&arguments).await,
-Command::Cluster(arguments) => cluster::run(&arguments).await,
-Command::Doctor(arguments) => doctor::run(*arguments).await,
-#[cfg(feature = "full")]
-Command::Observer(arguments) => observer::run(*arguments).await,
-#[cfg(feature = "full")]
-Command::Top(arguments) => top::run(*arguments).await,
-#[cfg(feature = "full")]
-Command::Record(arguments) => record::run(*arguments).await,
-#[cfg(feature = "full")]
-Command::Logs(arguments) => logs::run(*arguments).await,
-#[cfg(feature = "full")]
-Command::Trace(arguments) => trace::run(*arguments).await,
-#[cfg(feature = "full")]
-Command::Dashboard(arguments) => dashboard::run(*arguments).await,
-#[cfg(feature = "full")]
-Command::Notebook(arguments) => notebook::run(*arguments).await,
-Command::K8s(arguments) => k8s::run(&arguments),
-Command::Certs(arguments) => certs::run(&arguments),
-Command::Node(arguments) => node::run(arguments).await,
-Command::Env(arguments) => env::run(&arguments),
-Command::Epmd { arguments } => epmd::run(&arguments).await,
-#[cfg(feature = "full")]
-Command::Completions(arguments) => Ok(completions::run(&arguments, definition())),
-#[cfg(feature = "full")]
-Command::Man(arguments) => man::run(&arguments, definition()),
+            Command::Rpc(arguments) => rpc::run(arguments).await,
+            Command::Shell(arguments) => shell::run(*arguments).await,
+            Command::Nodes(arguments) => nodes::run(&arguments).await,
+            Command::Ping(arguments) => ping::run(&arguments).await,
+            Command::Bindings(arguments) => bindings::run(&arguments).await,
+            Command::Cluster(arguments) => cluster::run(&arguments).await,
+            Command::Doctor(arguments) => doctor::run(*arguments).await,
+            #[cfg(feature = "full")]
+            Command::Observer(arguments) => observer::run(*arguments).await,
+            #[cfg(feature = "full")]
+            Command::Top(arguments) => top::run(*arguments).await,
+            #[cfg(feature = "full")]
+            Command::Record(arguments) => record::run(*arguments).await,
+            #[cfg(feature = "full")]
+            Command::Logs(arguments) => logs::run(*arguments).await,
+            #[cfg(feature = "full")]
+            Command::Trace(arguments) => trace::run(*arguments).await,
+            #[cfg(feature = "full")]
+            Command::Dashboard(arguments) => dashboard::run(*arguments).await,
+            #[cfg(feature = "full")]
+            Command::Notebook(arguments) => notebook::run(*arguments).await,
+            Command::K8s(arguments) => k8s::run(&arguments),
+            Command::Certs(arguments) => certs::run(&arguments),
+            Command::Node(arguments) => node::run(arguments).await,
+            Command::Env(arguments) => env::run(&arguments),
+            Command::Epmd { arguments } => epmd::run(&arguments).await,
+            #[cfg(feature = "full")]
+            Command::Completions(arguments) => Ok(completions::run(&arguments, definition())),
+            #[cfg(feature = "full")]
+            Command::Man(arguments) => man::run(&arguments, definition()),
         }
     }
 

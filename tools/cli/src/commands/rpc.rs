@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use beamline_console::{Device, Format, Oneshot, OneshotError, printable};
 use beamline_node::{CallError, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::escape_controls;
-use beamline_console::{Device, Format, Oneshot, OneshotError, printable};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -100,7 +100,9 @@ pub(super) async fn run(rpc: RpcArguments) -> Result<Exit, CliError> {
 /// determines the exit code.
 async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, CliError> {
     let Some(via) = &rpc.via else {
-        return Err(CliError::usage("cannot list the cluster's members without a node to ask; pass --via NODE or set BEAMLINE_NODE"));
+        return Err(CliError::usage(
+            "cannot list the cluster's members without a node to ask; pass --via NODE or set BEAMLINE_NODE",
+        ));
     };
     let timeout = rpc.connection.timeout;
     // Stop just before the overall deadline, to leave time to print the replies that did arrive.
@@ -121,7 +123,8 @@ async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, C
             };
         }
         if results.is_empty() {
-            let message = format!("no node in the cluster of {peer} matches; to list the nodes, run: beamline nodes {peer}");
+            let message =
+                format!("no node in the cluster of {peer} matches; to list the nodes, run: beamline nodes {peer}");
             return Err(CliError::new(Exit::Failure, message));
         }
         let mut exit = Exit::Ok;

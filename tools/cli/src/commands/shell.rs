@@ -1,9 +1,9 @@
 //! `beamline shell`: an interactive shell with the same flags as `iex`. Without `--remsh`, it runs on a new local node.
 
+use beamline_console::{Shell, ShellError};
 use beamline_flags::NodeFlags;
 use beamline_node::{Cookie, Limits};
 use beamline_registry::NodeRegistry;
-use beamline_console::{Shell, ShellError};
 use clap::Args;
 
 use crate::connection::{CookieArguments, PortArguments};

@@ -38,11 +38,15 @@ pub(crate) static NOTEBOOK_STYLE: Asset =
 pub(crate) static NOTEBOOK_SCRIPT: Asset =
     Asset { name: "notebook.js", text: include_str!("../../assets/notebook.js") };
 
-static ALL: &[&Asset] = &[&STYLE, &LIVE_SCRIPT, &ICON,
-#[cfg(feature = "notebook")]
-&NOTEBOOK_STYLE,
-#[cfg(feature = "notebook")]
-&NOTEBOOK_SCRIPT];
+static ALL: &[&Asset] = &[
+    &STYLE,
+    &LIVE_SCRIPT,
+    &ICON,
+    #[cfg(feature = "notebook")]
+    &NOTEBOOK_STYLE,
+    #[cfg(feature = "notebook")]
+    &NOTEBOOK_SCRIPT,
+];
 
 static DIGESTS: LazyLock<Vec<String>> =
     LazyLock::new(|| ALL.iter().map(|asset| HEXLOWER.encode(&Sha256::digest(asset.text)[..8])).collect());

@@ -37,7 +37,7 @@ pub(crate) struct SiteConfig {
     pub(crate) access: Access,
     pub(crate) metrics: Option<MetricsRenderer>,
     /// The notebook folder, if notebooks are enabled.
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     pub(crate) notebooks: Option<Library>,
 }
 
@@ -54,7 +54,7 @@ struct SiteState {
     access: Access,
     live_pages: Arc<Semaphore>,
     metrics: Option<MetricsRenderer>,
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     notebooks: Option<Library>,
 }
 
@@ -74,7 +74,7 @@ impl Site {
                 access,
                 live_pages,
                 metrics,
-#[cfg(feature = "notebook")]
+                #[cfg(feature = "notebook")]
                 notebooks: config.notebooks,
             }),
             visitor: Arc::new(Visitor::anonymous()),
@@ -82,7 +82,7 @@ impl Site {
     }
 
     /// Returns the notebook folder, if notebooks are enabled.
-#[cfg(feature = "notebook")]
+    #[cfg(feature = "notebook")]
     pub(crate) fn notebooks(&self) -> Option<&Library> {
         self.inner.notebooks.as_ref()
     }

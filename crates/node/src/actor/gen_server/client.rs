@@ -51,6 +51,32 @@ impl<S> Server<S> {
         Server { calls: Arc::clone(calls), sender, to, server: PhantomData }
     }
 
+    /// Returns the server's pid, or `None` if this handle refers to it by name.
+    pub fn pid(&self) -> Option<&Pid> {
+        match &self.to {
+            Destination::Pid(pid) => Some(pid),
+            _ => None,
+        }
+    }
+
+    /// Stops the server with this reason and waits until it has exited. There is no timeout, so use
+    /// [`tokio::time::timeout`] if you need one.
+    ///
+    /// The result holds the exit reason: `noproc` if the server did not exist, or `noconnection` if its node is
+    /// unreachable, in which case it may still be running. Returns `None` if this node stops first.
+    ///
+    /// The reasons `"normal"` and `"shutdown"` are not treated as failures. A server stops itself by returning
+    /// [`Next::Stop`](crate::Next::Stop). If it calls this method on itself, it gets `calling_self`.
+    pub async fn stop(&self, reason: impl Into<Reason>) -> Option<Down> {
+        wait_for_exit(&self.calls, self.to.clone(), Some(reason.into())).await
+    }
+
+    /// Waits until the server has exited. The result is the same as for [`stop`](Server::stop): `noproc` if it had
+    /// already exited, or `noconnection` if its node is unreachable.
+    pub async fn stopped(&self) -> Option<Down> {
+        wait_for_exit(&self.calls, self.to.clone(), None).await
+    }
+
     pub(crate) fn call_untyped<T>(&self, request: &impl Serialize) -> Call<T> {
         let call = Call::to(&self.calls, self.to.clone(), request);
         // The default sender needs no allocation for options.
@@ -59,6 +85,10 @@ impl<S> Server<S> {
         } else {
             call.sent_from(self.sender.pid.clone())
         }
+    }
+
+    pub(crate) async fn cast_untyped(&self, request: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
+        self.calls.processes().send_from(&self.sender, self.to.clone(), cast_message(&request)?).await
     }
 
     pub(crate) fn with_sender(&self, sender: &Arc<ProcessState>) -> Server<S> {
@@ -90,14 +120,6 @@ impl<S: GenServer> Server<S> {
         self.called_by(me)
     }
 
-    /// Returns the server's pid, or `None` if this handle refers to it by name.
-    pub fn pid(&self) -> Option<&Pid> {
-        match &self.to {
-            Destination::Pid(pid) => Some(pid),
-            _ => None,
-        }
-    }
-
     /// Sends a request and waits for the reply, like `GenServer.call`. The [`timeout`](Call::timeout) defaults to
     /// [`Limits::call_timeout`](crate::Limits::call_timeout), which is 5 s.
     ///
@@ -121,25 +143,7 @@ impl<S: GenServer> Server<S> {
     where
         S::Cast: Serialize,
     {
-        self.calls.processes().send_from(&self.sender, self.to.clone(), cast_message(request)?).await
-    }
-
-    /// Stops the server with this reason and waits until it has exited. There is no timeout, so use
-    /// [`tokio::time::timeout`] if you need one.
-    ///
-    /// The result holds the exit reason: `noproc` if the server did not exist, or `noconnection` if its node is
-    /// unreachable, in which case it may still be running. Returns `None` if this node stops first.
-    ///
-    /// The reasons `"normal"` and `"shutdown"` are not treated as failures. A server stops itself by returning
-    /// [`Next::Stop`](crate::Next::Stop). If it calls this method on itself, it gets `calling_self`.
-    pub async fn stop(&self, reason: impl Into<Reason>) -> Option<Down> {
-        wait_for_exit(&self.calls, self.to.clone(), Some(reason.into())).await
-    }
-
-    /// Waits until the server has exited. The result is the same as for [`stop`](Server::stop): `noproc` if it had
-    /// already exited, or `noconnection` if its node is unreachable.
-    pub async fn stopped(&self) -> Option<Down> {
-        wait_for_exit(&self.calls, self.to.clone(), None).await
+        self.cast_untyped(request).await
     }
 
     /// The old name of [`stopped`](Server::stopped).
@@ -152,6 +156,7 @@ impl<S: GenServer> Server<S> {
 /// Waits until a process has exited. If `stop` is set, first sends a system message that asks it to stop with that
 /// reason.
 pub(crate) async fn wait_for_exit(calls: &Arc<Calls>, to: Destination, stop: Option<Reason>) -> Option<Down> {
+    let to = calls.processes().resolve(to);
     if let Some(pid) = calls.processes().calling_self(&to) {
         tracing::warn!(pid = ?pid, "a server cannot wait for its own exit");
         return Some(Down::new(calls.context().ids().reference().0, pid, atom("calling_self")));

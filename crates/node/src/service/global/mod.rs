@@ -14,9 +14,10 @@ mod server;
 #[cfg(test)]
 mod tests;
 
+use std::any::type_name;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::task::{Context, Poll};
 
 use ::serde::Serialize;
@@ -120,11 +121,17 @@ impl Resolve {
 /// A name can be any term, and its process can run on any node. Every node has a copy of the table, so lookups are
 /// local. A name is removed when its process exits or its node goes down.
 ///
+/// Write names as [`GlobalName`](crate::GlobalName)s. A `&str` becomes the string `"worker"`, which Elixir's
+/// `{:global, :worker}` does not find, so the first registration of one logs a warning.
+///
 /// ```no_run
 /// # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
+/// use beamline::names::GlobalName;
+///
+/// let name = GlobalName::atom("worker"); // {:global, :worker}
 /// let worker = node.spawn(|mut me| async move { while me.receive().await.is_some() {} });
-/// node.global().register("worker", &worker).await?;
-/// node.global().send("worker", &"a message").await?;
+/// node.global().register(&name, &worker).await?;
+/// node.send(&name, "a message").await?;
 /// # Ok(())
 /// # }
 /// ```
@@ -166,7 +173,7 @@ impl Global {
         pid: &Pid,
         resolve: &Resolve,
     ) -> Result<(), RegisterError> {
-        let name = name.into();
+        let name = name_to_register(name);
         if self.registry.context().is_draining() {
             return Err(RegisterError::Stopped { name });
         }
@@ -184,7 +191,7 @@ impl Global {
     /// # Errors
     /// Only fails with [`RegisterError::Busy`] or [`RegisterError::Stopped`].
     pub async fn re_register(&self, name: impl Into<Term>, pid: &Pid, resolve: &Resolve) -> Result<(), RegisterError> {
-        let name = name.into();
+        let name = name_to_register(name);
         if self.registry.context().is_draining() {
             return Err(RegisterError::Stopped { name });
         }
@@ -245,6 +252,21 @@ impl Global {
         self.registry.notify(Input::Request(request, sender));
         receiver.await.ok()
     }
+}
+
+/// Converts a name, and warns once if it was written as a `&str`. The same literal is an atom in `Process::register`.
+pub(crate) fn name_to_register<N: Into<Term>>(name: N) -> Term {
+    static WARNING: Once = Once::new();
+    let name = name.into();
+    if type_name::<N>() == type_name::<&str>() {
+        WARNING.call_once(|| {
+            tracing::warn!(
+                "the global name {name} is a string, so {{:global, atom}} in Elixir does not find it; write \
+                 GlobalName::atom or GlobalName::string to choose"
+            );
+        });
+    }
+    name
 }
 
 /// A stream that yields whenever the name table changes. Unread changes are merged into one item. It ends when the node

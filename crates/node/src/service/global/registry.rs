@@ -1,4 +1,4 @@
-//! The state that the name server shares with the rest of the node: its input channel and its name table.
+//! The state that the name server shares with the rest of the node, such as its input channel.
 
 use std::sync::{Arc, OnceLock};
 use std::task::{Wake, Waker};
@@ -59,7 +59,6 @@ pub(crate) enum Request {
 pub(crate) struct NameRegistry {
     calls: Arc<Calls>,
     inputs: mpsc::UnboundedSender<Input>,
-    pub(super) names: papaya::HashMap<Term, Holder>,
     pub(super) changed: watch::Sender<()>,
     /// The name server process, once it has started.
     pub(super) server: OnceLock<Arc<ProcessState>>,
@@ -67,12 +66,6 @@ pub(crate) struct NameRegistry {
     resolvers: papaya::HashSet<FunctionName>,
     /// The local processes that hold the name of a singleton, and since when.
     pub(super) elected: papaya::HashMap<Pid, Instant>,
-}
-
-/// The process that has a name, and the time when this node learned of that.
-pub(super) struct Holder {
-    pub(super) pid: Pid,
-    pub(super) since: Instant,
 }
 
 struct CallWaker {
@@ -93,7 +86,6 @@ impl NameRegistry {
             NameRegistry {
                 calls,
                 inputs,
-                names: papaya::HashMap::new(),
                 changed: watch::Sender::new(()),
                 server: OnceLock::new(),
                 resolvers: papaya::HashSet::new(),
@@ -120,11 +112,11 @@ impl NameRegistry {
     }
 
     pub(crate) fn names(&self) -> Vec<(Term, Pid)> {
-        self.names.pin().iter().map(|(name, holder)| (name.clone(), holder.pid.clone())).collect()
+        self.processes().global_names().pin().iter().map(|(name, holder)| (name.clone(), holder.pid.clone())).collect()
     }
 
     pub(crate) fn whereis(&self, name: &Term) -> Option<Pid> {
-        self.names.pin().get(name).map(|holder| holder.pid.clone())
+        self.processes().global_names().pin().get(name).map(|holder| holder.pid.clone())
     }
 
     /// Returns whether this program has chosen the function to resolve conflicts.

@@ -34,7 +34,7 @@ impl Global {
     /// let resolve = node.global().resolver("prefer_primary", async |_name, first, second| {
     ///     if first.node().as_str().starts_with("primary@") { first } else { second }
     /// });
-    /// node.global().register_with("worker", &worker, &resolve).await?;
+    /// node.global().register_with(beamline::names::GlobalName::atom("worker"), &worker, &resolve).await?;
     /// # Ok(())
     /// # }
     /// ```
@@ -87,7 +87,7 @@ async fn keep_oldest(registry: &NameRegistry, name: &Term, theirs: Pid, ours: Pi
 
 /// Returns the milliseconds for which a process has held a name in this node's table.
 fn local_age(registry: &NameRegistry, name: &Term, pid: &Pid) -> Option<u64> {
-    let since = registry.names.pin().get(name).filter(|holder| holder.pid == *pid)?.since;
+    let since = registry.processes().global_names().pin().get(name).filter(|holder| holder.pid == *pid)?.since;
     since.elapsed().as_millis().try_into().ok()
 }
 

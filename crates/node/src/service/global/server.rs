@@ -16,7 +16,7 @@ use tracing::warn;
 use super::super::restart::{StopNode, stop_node_on_exit};
 use super::broken_links::{BrokenLinks, Evidence};
 use super::peer_calls::{PeerCalls, failure};
-use super::registry::{Holder, Input, Inputs, Request};
+use super::registry::{Input, Inputs, Request};
 use super::{NameRegistry, audit};
 use crate::actor::Process;
 use crate::call::{Call, Calls};
@@ -24,7 +24,7 @@ use crate::cause::{Cause, ConnectError};
 use crate::connection::{ConnectIntent, Connections, NodeSet, SignalBatch};
 use crate::events::DownReason;
 use crate::function_name::FunctionName;
-use crate::process::{Mark, Message, encoded};
+use crate::process::{Holder, Mark, Message, encoded};
 use crate::visibility::Visibility;
 
 pub(super) const NAME: Atom = atom("global_name_server");
@@ -300,7 +300,7 @@ impl NameServer {
             match effect {
                 Effect::Name { name, pid } => {
                     is_changed = true;
-                    let names = self.registry.names.pin();
+                    let names = self.registry.processes().global_names().pin();
                     match pid {
                         Some(pid) if names.get(&name).is_some_and(|holder| holder.pid == pid) => {}
                         Some(pid) => drop(names.insert(name, Holder { pid, since: Instant::now() })),

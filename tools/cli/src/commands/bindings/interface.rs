@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use beamline_node::{CallError, Node, NodeName};
-use beamline_term::{Atom, Term, atom};
 use beamline_bindings::docs::Docs;
 use beamline_bindings::{Function, Interface};
 use beamline_console::Kind;
+use beamline_node::{CallError, Node, NodeName};
+use beamline_term::{Atom, Term, atom};
 
 use super::error::BindingsError;
 use super::specs::{Declarations, Resolver};

@@ -7,8 +7,8 @@ mod error;
 mod interface;
 mod specs;
 
-use beamline_term::{Atom, AtomError};
 use beamline_bindings::{Interface, elixir, rust};
+use beamline_term::{Atom, AtomError};
 use clap::{Args, ValueEnum};
 
 use self::error::BindingsError;
@@ -16,8 +16,8 @@ use self::interface::Reader;
 use crate::connection::ConnectArguments;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::write;
 use crate::guest::with_guest;
+use crate::output::write;
 
 const HELP: &str = "\
 Examples:

@@ -5,9 +5,9 @@ mod libcluster;
 use std::time::Duration;
 
 use beamline_cluster::MODULE;
+use beamline_console::Kind;
 use beamline_node::CallError;
 use beamline_term::{Atom, Term, escape_controls};
-use beamline_console::Kind;
 use clap::Subcommand;
 
 use crate::error::CliError;

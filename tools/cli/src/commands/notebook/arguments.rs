@@ -136,7 +136,9 @@ pub(super) fn attached_node(runtime: NotebookRuntime, node: Option<&str>) -> Res
     let is_from_environment = |node: &str| std::env::var("BEAMLINE_NODE").is_ok_and(|default| default == node);
     match (runtime, node.filter(|node| !node.is_empty())) {
         (NotebookRuntime::Attached, node) => Ok(node),
-        (NotebookRuntime::Standalone, Some(node)) if !is_from_environment(node) => Err(CliError::usage("cannot use --node with --runtime standalone, which starts its own node; remove one of them")),
+        (NotebookRuntime::Standalone, Some(node)) if !is_from_environment(node) => Err(CliError::usage(
+            "cannot use --node with --runtime standalone, which starts its own node; remove one of them",
+        )),
         (NotebookRuntime::Standalone, _) => Ok(None),
     }
 }

@@ -43,10 +43,7 @@ impl SharedState {
             state.output_bytes.saturating_sub(before.map_or(0, |output| output.printed.retained().len()));
         if let Some(audit) = audit {
             let code = HEXLOWER.encode(&Sha256::digest(job.cell.source.as_bytes()));
-            audit(
-                evaluator.target().as_str(),
-                &format!("sha256 {}", code.get(..12).unwrap_or_default()),
-            );
+            audit(evaluator.target().as_str(), &format!("sha256 {}", code.get(..12).unwrap_or_default()));
         }
         let (shared, evaluator, generation) = (Arc::clone(self), evaluator.clone(), state.generation);
         tokio::spawn(async move {

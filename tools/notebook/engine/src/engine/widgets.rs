@@ -72,12 +72,7 @@ impl Widgets {
 
 impl Engine {
     /// Applies a viewer's action to an input or a control. `origin` identifies the viewer to the notebook's code.
-    pub fn interact(
-        &self,
-        id: WidgetId,
-        interaction: Interaction,
-        origin: &str,
-    ) -> Result<(), InteractionError> {
+    pub fn interact(&self, id: WidgetId, interaction: Interaction, origin: &str) -> Result<(), InteractionError> {
         let mut state = self.shared.lock();
         if state.widgets.is_busy() {
             return Err(InteractionError::Busy);

@@ -33,7 +33,7 @@ async fn site() -> Site {
         access,
         metrics: None,
         #[cfg(feature = "notebook")]
-notebooks: None,
+        notebooks: None,
     })
 }
 

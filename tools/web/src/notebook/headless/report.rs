@@ -4,9 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use beamline_notebook_engine::{CellState, to_file_outputs, Language, Failure, Outcome, Output, OutputPart, PrintedText};
 use beamline_console::printable;
 use beamline_livemd::{Id, Notebook};
+use beamline_notebook_engine::{
+    CellState, Failure, Language, Outcome, Output, OutputPart, PrintedText, to_file_outputs,
+};
 use beamline_proto::NodeName;
 use beamline_term::escape_controls;
 use maud::{PreEscaped, html};

@@ -1,7 +1,7 @@
 //! Renders a cell and its editor.
 
-use beamline_notebook_engine::{Outcome};
 use beamline_livemd::{Cell, Kind, Language};
+use beamline_notebook_engine::Outcome;
 use maud::{Markup, html};
 
 use super::editor::View;

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::future::Future;
 
-use beamline_notebook_engine::{CellId, CellState, CellStatus, Update, cell_id};
 use beamline_livemd::{Id, Section};
+use beamline_notebook_engine::{CellId, CellState, CellStatus, Update, cell_id};
 use maud::{Markup, html};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use beamline_notebook_engine::{Outcome, Output, Table, cell_id};
 use axum::extract::{Path, Query};
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use beamline_kino::Widget;
 use beamline_livemd::Id;
+use beamline_notebook_engine::{Outcome, Output, Table, cell_id};
 use data_encoding::BASE64;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use beamline_notebook_engine::{CellStatus, Failure, Outcome};
 use beamline_elixir::{Highlight, highlight};
 use beamline_livemd::Language;
+use beamline_notebook_engine::{CellStatus, Failure, Outcome};
 use maud::{Markup, html};
 
 use super::ansi;

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::SystemTime;
 
-use beamline_notebook_engine::{CellState, CellStatus, Outcome, Output, cell_id};
 use beamline_livemd::{Cell, Id, Notebook};
+use beamline_notebook_engine::{CellState, CellStatus, Outcome, Output, cell_id};
 use jiff::Timestamp;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 

@@ -1,6 +1,6 @@
 //! Renders the tables of results, `Kino.DataTable` and chart data.
 
-use beamline_notebook_engine::{Table};
+use beamline_notebook_engine::Table;
 use maud::{Markup, html};
 
 use super::excerpt::inline_rows;

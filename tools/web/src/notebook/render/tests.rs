@@ -1,7 +1,7 @@
 //! Tests for rendering widgets.
 
-use beamline_notebook_engine::{OutputPart};
 use beamline_kino::{Input, InputKind, Table, Tree, Widget, WidgetId};
+use beamline_notebook_engine::OutputPart;
 use serde_json::json;
 
 use super::widget::{Medium, WidgetRenderer};

@@ -191,7 +191,7 @@ impl TestSite {
             access,
             metrics: None,
             #[cfg(feature = "notebook")]
-notebooks: None,
+            notebooks: None,
         });
         let pages = route::<Item>(Router::new());
         let pages = action::<Guarded<Act>>(&site, pages);

@@ -1,5 +1,4 @@
 //! Tests `beamline::testing` with in-process nodes, including its error messages.
-#![cfg(all(feature = "testing", unix))]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
