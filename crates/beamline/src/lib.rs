@@ -31,110 +31,138 @@
 //! }
 //! ```
 //!
-//! # Common tasks
+//! # Where to go next
 //!
-//! | to | use |
+//! | to | read |
 //! | --- | --- |
-//! | start a node | [`Node::builder`], or [`Node::from_env`] with an Elixir release's variables |
-//! | encrypt connections | [`Tls`](node::Tls) |
-//! | discover peers | [`Cluster`](cluster::Cluster) |
-//! | connect to a known node | [`Node::connect`] |
-//! | watch nodes connect and disconnect | [`Node::events`] |
-//! | export functions | [`Module`](node::Module) |
-//! | call a function on another node | [`Node::call`] |
-//! | call a `GenServer` | [`Node::call_server`], or a typed [`Server`](node::Server) |
-//! | check requests and replies at compile time | [`typed`] |
-//! | write a `GenServer` | [`GenServer`](node::GenServer), [`Node::start_server`] |
-//! | send, receive, link and monitor | [`Node::spawn`], [`Process`](node::Process) |
-//! | restart processes that crash | [`Supervisor`](node::Supervisor) |
-//! | run a process on one node of the cluster | [`ChildSpec::singleton`](node::ChildSpec::singleton) |
-//! | use cluster-wide names and locks | [`Node::global`] |
-//! | join a process group | [`Node::pg`] |
-//! | find the nodes that run a service | [`NodeRegistry`](registry::NodeRegistry) |
-//! | use Phoenix.PubSub topics | [`PubSub`](pubsub::PubSub) |
-//! | convert between Rust types and terms | [`term::serde`], [`term!`](term::term!) |
-//! | log an error with its causes | [`ErrorChain`](node::ErrorChain) |
-//! | shut down without losing calls | [`Node::drain`] |
+//! | start a node, or shut it down without losing calls | [`Node::builder`], [`Node::from_env`], [`Node::drain_on_signal`] |
+//! | find the other nodes | [`cluster`], or [`Node::connect`] for a known one |
+//! | call functions, and export your own | [`calls`] |
+//! | keep state behind a `GenServer`, or call one | [`servers`] |
+//! | have the compiler check requests and replies | [`typed`] |
+//! | send, receive, link and monitor | [`processes`] |
+//! | restart what crashes, or run it once per cluster | [`supervisors`] |
+//! | reach a process by name | [`names`] |
+//! | reach a set of processes | [`groups`], or [`pubsub`] for Phoenix topics |
+//! | convert between Rust types and Erlang terms | [`term::serde`] |
+//! | set limits, [encrypt connections](node::Tls) or [hide from a cluster](node::Visibility) | [`node`] |
 //!
-//! # Modules and features
+//! # Features
 //!
 //! No Cargo feature is enabled by default.
 //!
-//! | module | feature | contents |
-//! | --- | --- | --- |
-//! | [`prelude`] | | the types that most programs need |
-//! | [`node`] | | nodes, calls, processes, servers, supervisors, `global` and `pg` |
-//! | [`typed`] | | requests that carry their reply type |
-//! | [`cluster`] | | discovery, with libcluster's strategies |
-//! | [`registry`] | | service lookup by name, compatible with NodeRegistry |
-//! | [`pubsub`] | | topics, compatible with Phoenix.PubSub |
-//! | [`term`] | | Erlang terms and their encoding |
-//! | [`proto`] | | the wire protocol, without I/O |
-//! | `flags` | `flags` | `--name`, `--cookie` and other `iex` flags for your program |
-//! | `logs` | `logs` | the `tracing` layer that `beamline logs` reads |
-//! | `port` | `port` | a program that runs under an Elixir supervisor (Unix only) |
-//! | `testing` | `testing` | local clusters for your tests (Unix only) |
-//! | `console` | `shell` | an interactive prompt |
-//! | `remsh` | `remsh` | the server side of `iex --remsh` |
-//! | `elixir` | `shell` or `remsh` | the Elixir evaluator that both use |
-//! | `web` | `web` | the dashboard, notebooks and Prometheus metrics |
-//! | `doctor` | `doctor` or `web` | the checks of `beamline doctor` |
-//! | `observe`, `livemd` | `web` | cluster statistics and the Livebook file format |
-//!
-//! The feature `dns` adds DNS discovery and a host name resolver for static binaries. `kubernetes` adds discovery through
-//! the Kubernetes API. `cli` builds the `beamline` program, and `tool` builds a smaller version without the Kubernetes API,
-//! the observer and the web pages. `tls` adds [encrypted connections](node::Tls). `opentelemetry` continues traces
-//! across calls.
+//! | feature | adds |
+//! | --- | --- |
+//! | `dns` | DNS discovery, and a host name resolver for static binaries |
+//! | `kubernetes`, `consul`, `ec2`, `ecs`, `postgres` | discovery through that service |
+//! | `tls` | [encrypted connections](node::Tls) |
+//! | `opentelemetry` | traces that continue across calls |
+//! | `flags` | the module `flags`: `--name`, `--cookie` and other `iex` flags for your program |
+//! | `logs` | the module `logs`: the `tracing` layer that `beamline logs` reads |
+//! | `port` | the module `port`: a program that runs under an Elixir supervisor (Unix only) |
+//! | `testing` | the module `testing`: local clusters for your tests (Unix only) |
+//! | `shell`, `remsh` | the modules `console` and `remsh`: a prompt, and the server for `iex --remsh` |
+//! | `doctor` | the module `doctor`: the checks of `beamline doctor` |
+//! | `dashboard` | the module `web`: the dashboard and Prometheus metrics |
+//! | `web` | the same, with Livebook notebooks |
+//! | `cli` | the `beamline` program |
+//! | `tool` | a smaller program, without the observer, the web pages and discovery through a service |
+
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 use std::error::Error as StdError;
 use std::fmt;
 
-#[cfg(doc)]
-use beamline_node::Node;
-
-pub use beamline_cluster as cluster;
-#[cfg(feature = "shell")]
-pub use beamline_console as console;
-#[cfg(feature = "doctor")]
-pub use beamline_doctor as doctor;
-#[cfg(any(feature = "remsh", feature = "shell"))]
-pub use beamline_elixir as elixir;
-#[cfg(feature = "flags")]
-pub use beamline_flags as flags;
-#[cfg(feature = "web")]
-pub use beamline_livemd as livemd;
-#[cfg(feature = "logs")]
-pub use beamline_logs as logs;
-pub use beamline_node as node;
-#[cfg(feature = "dashboard")]
-pub use beamline_observe as observe;
-#[cfg(all(feature = "port", unix))]
-pub use beamline_port as port;
-pub use beamline_proto as proto;
-pub use beamline_pubsub as pubsub;
-pub use beamline_registry as registry;
-#[cfg(feature = "remsh")]
-pub use beamline_remsh as remsh;
-pub use beamline_term as term;
-#[cfg(feature = "dashboard")]
-pub use beamline_web as web;
+#[doc(inline)]
+pub use beamline_cluster::Cluster;
+#[doc(inline)]
+pub use beamline_node::{
+    CallError, ErrorChain, GenServer, Module, Node, NodeBuilder, NodeEvent, NodeName, Process, Supervisor,
+};
+#[doc(inline)]
+pub use beamline_term::{Atom, Pid, Term, atom};
 pub use bytes;
 
+#[doc(inline)]
+pub use beamline_cluster as cluster;
+/// **Feature `shell`:**
+#[cfg(feature = "shell")]
+#[doc(inline)]
+pub use beamline_console as console;
+/// **Feature `doctor`:**
+#[cfg(feature = "doctor")]
+#[doc(inline)]
+pub use beamline_doctor as doctor;
+/// **Feature `remsh` or `shell`:**
+#[cfg(any(feature = "remsh", feature = "shell"))]
+#[doc(inline)]
+pub use beamline_elixir as elixir;
+/// **Feature `flags`:**
+#[cfg(feature = "flags")]
+#[doc(inline)]
+pub use beamline_flags as flags;
+/// **Feature `web`:**
+#[cfg(feature = "web")]
+#[doc(inline)]
+pub use beamline_livemd as livemd;
+/// **Feature `logs`:**
+#[cfg(feature = "logs")]
+#[doc(inline)]
+pub use beamline_logs as logs;
+#[doc(inline)]
+pub use beamline_node as node;
+/// **Feature `dashboard`:**
+#[cfg(feature = "dashboard")]
+#[doc(inline)]
+pub use beamline_observe as observe;
+/// **Feature `port`:**
+#[cfg(all(feature = "port", unix))]
+#[doc(inline)]
+pub use beamline_port as port;
+#[doc(inline)]
+pub use beamline_proto as proto;
+#[doc(inline)]
+pub use beamline_pubsub as pubsub;
+#[doc(inline)]
+pub use beamline_registry as registry;
+/// **Feature `remsh`:**
+#[cfg(feature = "remsh")]
+#[doc(inline)]
+pub use beamline_remsh as remsh;
+#[doc(inline)]
+pub use beamline_term as term;
+/// **Feature `dashboard` or `web`:**
+#[cfg(feature = "dashboard")]
+#[doc(inline)]
+pub use beamline_web as web;
+
+pub mod calls;
+pub mod groups;
+pub mod names;
+pub mod processes;
+pub mod servers;
+pub mod supervisors;
 #[cfg(all(feature = "testing", unix))]
 pub mod testing;
 pub mod typed;
 
 /// The types that most programs need: `use beamline::prelude::*`.
 pub mod prelude {
+    #[doc(no_inline)]
     pub use std::time::Duration;
 
+    #[doc(no_inline)]
     pub use beamline_cluster::{Cluster, Topologies};
+    #[doc(no_inline)]
     pub use beamline_node::{
         Answer, CallError, Caller, ChildSpec, GenServer, Message, Module, Next, Node, NodeEvent, NodeSet, Process,
         Raise, Restart, Server, Strategy, Supervisor, Timer,
     };
+    #[doc(no_inline)]
     pub use beamline_proto::NodeName;
+    #[doc(no_inline)]
     pub use beamline_registry::NodeRegistry;
+    #[doc(no_inline)]
     pub use beamline_term::{Atom, Pid, Term, atom};
 }
 
@@ -161,7 +189,7 @@ impl From<Error> for Box<dyn StdError + Send + Sync> {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&node::ErrorChain(&*self.0), f)
+        fmt::Display::fmt(&ErrorChain(&*self.0), f)
     }
 }
 

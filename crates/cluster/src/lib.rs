@@ -24,6 +24,8 @@
 //!
 //! This crate contains no wire formats. Gossip datagrams and epmd messages are implemented in `beamline_proto`.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 pub mod config;
 pub mod connector;
 mod deprecated;

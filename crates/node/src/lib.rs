@@ -1,4 +1,4 @@
-//! A Rust node that joins an Erlang or Elixir cluster.
+//! A node and all its parts: settings, limits, TLS, epmd and transports.
 //!
 //! ```no_run
 //! use beamline::node::{Module, Node};
@@ -16,9 +16,9 @@
 //! # }
 //! ```
 //!
-//! When a peer calls a function, `connection::reader` reads the frames, `node::dispatch` routes each signal, and
-//! `call::serve` runs the `erpc` request against the exported [`Module`]s and queues the reply. This crate does not
-//! discover peers, serve HTTP or evaluate code.
+//! The `beamline` crate also groups the types for calls, processes, servers, supervisors, names and groups by topic.
+
+#![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod actor;
 mod auto_connect;

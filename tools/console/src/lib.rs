@@ -5,6 +5,8 @@
 //! For other nodes, `beamline-elixir` evaluates it locally, and each call to a function that is not built in becomes
 //! one call to the node.
 
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
 mod deprecated;
 mod evaluator;
 mod io_server;

@@ -1,4 +1,4 @@
-//! Local clusters for tests. You can call, stop, kill, pause and partition their nodes.
+//! **Feature `testing`:** Local clusters for tests. You can call, stop, kill, pause and partition their nodes.
 //!
 //! Enable the `testing` feature in your `dev-dependencies`. This module is only available on Unix.
 //!

@@ -4,18 +4,18 @@
 //! connects and disconnects, by these rules:
 //!
 //! - It dials every wanted node that is not connected. Dials run concurrently, one at a time per node, with a jittered
-//!   backoff from [`INITIAL_BACKOFF`] to [`MAX_BACKOFF`]. A lost connection is redialed even if the answer has not
+//!   backoff from 0.5 s to 8 s. A lost connection is redialed even if the answer has not
 //!   changed.
 //! - It dials likely nodes first: those that it has been connected to or that a host's epmd lists, then one node on each
 //!   new host, then the other new nodes, and last those that were absent. While first dials find nobody, the rate rises
-//!   to [`SWEEP_DIALS_PER_SECOND`]. Hosts that drop packets still take a timeout each, [`MAX_DIALS`] at a time.
+//!   to 2048 per second. Hosts that drop packets still take a timeout each, 64 at a time.
 //! - It disconnects a node only if a successful answer has dropped it, the topology's grace period has expired, and no
 //!   other topology wants the node or still has a grace period running for it. With a polling strategy, the next answer
 //!   must omit the node too. A failed query changes nothing. Nodes that were connected by other means are left alone.
-//! - A single datagram can forge an announcement, so the work that announcements cause is limited to [`MAX_DIALS`]
-//!   concurrent dials, a sustained rate of [`DIALS_PER_SECOND`], and [`MAX_UNVERIFIED_PEERS`] tracked names. Repeating
+//! - A single datagram can forge an announcement, so the work that announcements cause is limited to 64
+//!   concurrent dials, a sustained rate of 64 per second, and 1024 tracked names. Repeating
 //!   an announcement does not shorten the backoff. A node that has been connected stays wanted until
-//!   [`RECONNECT_WINDOW`] after it was last seen.
+//!   60 s after it was last seen.
 //! - It does not connect to a restarted node before that node's application is running. Otherwise `global` would
 //!   connect the whole cluster to it, and calls would fail with `undef`. The handshake reveals the restart, and the
 //!   dial stops there. The node is connected when it dials us, when it [announces](crate::Reports::announce) itself
@@ -55,10 +55,13 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
+#[doc(hidden)]
 pub use self::backoff::{
     BURST, COOKIE_MISMATCH_BACKOFF, DIALS_PER_SECOND, INITIAL_BACKOFF, MAX_BACKOFF, SWEEP_DIALS_PER_SECOND,
 };
+#[doc(hidden)]
 pub use self::deprecated::*;
+#[doc(hidden)]
 pub use self::planner::{MAX_DIALS, MAX_UNVERIFIED_PEERS, RECONNECT_WINDOW};
 
 use self::actual_names::ActualNames;

@@ -63,11 +63,7 @@ pub enum Strategy {
 ///
 /// ```no_run
 /// # async fn example(node: beamline::node::Node, supervisor: beamline::node::SupervisorHandle) {
-/// tokio::select! {
-///     reason = supervisor.stopped() => eprintln!("the supervisor exited: {reason}"),
-///     _ = tokio::signal::ctrl_c() => supervisor.stop().await,
-/// }
-/// node.stop().await;
+/// node.drain_on_signal_or(std::time::Duration::from_secs(5), supervisor.stopped()).await;
 /// # }
 /// ```
 ///

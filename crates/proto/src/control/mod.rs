@@ -18,13 +18,17 @@ use beamline_term::codec::Decoder;
 use beamline_term::{Atom, DecodeError, Pid, Reference, Term};
 use bytes::Bytes;
 
+#[doc(hidden)]
 pub use caller::{CallRequest, Caller};
 pub(crate) use decode::Head;
 pub use encode::PayloadPosition;
+#[doc(hidden)]
 pub use execute::Execute;
 pub(crate) use inbound::InboundParser;
+#[doc(hidden)]
 pub use inbound::{Inbound, LocalTarget};
 pub(crate) use reply::ReferencePrefix;
+#[doc(hidden)]
 pub use signal::{Down, Envelope, MonitorChange, Recipient, Signal, Spawn, Started};
 
 #[allow(deprecated, reason = "re-exports the old names")]

@@ -16,6 +16,7 @@ use super::{Name, NodeInfo, Request, RequestError, response};
 pub use NextAction as Then;
 
 /// The maximum number of unregistered names whose creations are remembered.
+#[doc(hidden)]
 pub const MAX_FORMER: usize = 1000;
 
 /// A connection ID, chosen by the caller and unique among open connections. DUMP shows it as `fd`.

@@ -18,8 +18,11 @@ use crate::flags::Flags;
 pub use fragment::{FRAGMENT_SIZE, Fragments, MAX_UNFRAGMENTED};
 pub use payload::Payload;
 pub use reader::Reader;
+#[doc(hidden)]
 pub use reply::{AliasMessage, Reply};
-pub use write::{write, write_head, write_reply};
+#[doc(hidden)]
+pub use write::write_reply;
+pub use write::{write, write_head};
 
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use crate::deprecated::{Answer, FRAGMENT, WHOLE, write_answer};

@@ -41,6 +41,7 @@ impl Default for Rope {
 impl Rope {
     /// The default minimum size of a shared binary, in bytes. Below this size, a copy is cheaper than an extra piece in
     /// a vectored write.
+    #[doc(hidden)]
     pub const DEFAULT_THRESHOLD: usize = 4 << 10;
 
     /// Creates an empty rope with the default threshold.
