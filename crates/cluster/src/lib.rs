@@ -26,6 +26,7 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod backoff;
 pub mod config;
 pub mod connector;
 mod deprecated;
@@ -34,10 +35,13 @@ mod events;
 mod join;
 pub mod metrics;
 mod module;
+mod notice;
 pub mod reconciler;
 mod reports;
 mod status;
 pub mod strategy;
+mod supervisor;
+mod toml_file;
 mod topology;
 
 use std::{
@@ -69,15 +73,14 @@ pub use strategy::Ecs;
 pub use strategy::Kubernetes;
 #[cfg(feature = "postgres")]
 pub use strategy::Postgres;
+pub use strategy::{DEFAULT_RESTART_DELAY, Epmd, ErlangHosts, Gossip, LocalEpmd, Running, StartFailure, Strategy};
 #[cfg(feature = "dns")]
 pub use strategy::{DnsCluster, DnsPoll, KubernetesDns, KubernetesDnsSrv};
-pub use strategy::{Epmd, ErlangHosts, Gossip, LocalEpmd, Running, StartFailure, Strategy};
-pub use topology::{DEFAULT_GRACE, DEFAULT_RESTART_DELAY, Topologies, Topology};
+pub use topology::{DEFAULT_GRACE, Topologies, Topology};
 
 use events::Publisher;
 use join::JoinProgress;
 use reconciler::{Reconciler, TopologyState};
-use strategy::supervisor;
 
 /// Runs the two tasks of a topology until the node leaves its cluster.
 async fn run_until(

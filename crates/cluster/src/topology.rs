@@ -2,18 +2,11 @@
 
 use std::{fmt, sync::Arc, time::Duration};
 
-use crate::{
-    config::{ConfigError, StrategyNotice},
-    strategy::Strategy,
-};
+use crate::{notice::StrategyNotice, strategy::Strategy, toml_file::ConfigError};
 
 /// The default time that a node stays connected after the strategy stops listing it. It equals two of libcluster's
 /// polling intervals.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(10);
-
-/// The default time that a restarted node must be listed before it is connected. By then most applications have
-/// started, and those that run discovery have already connected.
-pub const DEFAULT_RESTART_DELAY: Duration = Duration::from_secs(30);
 
 /// A named discovery strategy and its settings. The name appears in log lines.
 ///

@@ -9,6 +9,9 @@ use clap::Args;
 
 use crate::error::CliError;
 
+/// Longer durations are cut to this, because adding them to a clock could overflow.
+const MAX_DURATION: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
 /// The arguments that control the connection to the target node.
 #[derive(Debug, Args)]
 pub(crate) struct ConnectArguments {
@@ -78,15 +81,13 @@ impl PortArguments {
     }
 }
 
-/// Parses a duration such as `500ms`, `5s` or `1m`. A number without a unit is in seconds.
+/// Parses a duration such as `500ms`, `1.5s` or `1h 30m`. A number without a unit is in seconds.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|character: char| character.is_ascii_alphabetic());
-    let number: u64 = digits.parse().map_err(|_| "expected a duration such as 500ms, 5s or 1m".to_owned())?;
-    match &text[digits.len()..] {
-        "ms" => Ok(Duration::from_millis(number)),
-        "" | "s" => Ok(Duration::from_secs(number)),
-        "m" => Ok(Duration::from_secs(number.saturating_mul(60))),
-        unit => Err(format!("unknown unit {unit:?}; use ms, s or m")),
+    let has_unit = text.ends_with(char::is_alphabetic);
+    let parsed = humantime::parse_duration(&format!("{text}{}", if has_unit { "" } else { "s" }));
+    match parsed {
+        Ok(duration) => Ok(duration.min(MAX_DURATION)),
+        Err(_) => Err("expected a duration such as 500ms, 1.5s, 10m or 1h".to_owned()),
     }
 }
 
@@ -101,5 +102,23 @@ pub(crate) fn tool_flags(name: &NameArguments, cookie: &CookieArguments, ports: 
         erl: ports.erl.clone(),
         epmd_port: ports.epmd_port,
         peer_port: ports.peer_port,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_units_fractions_and_bare_seconds() {
+        let cases =
+            [("500ms", 500), ("5", 5000), ("0", 0), ("1.5s", 1500), ("0.25", 250), ("2m", 120_000), ("1h", 3_600_000)];
+        for (text, millis) in cases {
+            assert_eq!(parse_duration(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+        assert_eq!(parse_duration("18446744073709551615"), Ok(MAX_DURATION));
+        for text in ["", "s", "soon", "-1s", "5 parsecs"] {
+            assert!(parse_duration(text).is_err(), "{text}");
+        }
     }
 }

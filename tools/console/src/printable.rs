@@ -1,8 +1,7 @@
 //! Applies [`escape_controls`] to the output of evaluated code, which can have several lines and colours.
 
+use beamline_ansi::{Piece, pieces};
 use beamline_term::escape_controls;
-
-const SEQUENCE_START: &str = "\u{1b}[";
 
 /// Makes a node's output safe to print. Keeps line breaks and tabs, removes colours, and escapes other control
 /// characters.
@@ -13,20 +12,18 @@ pub fn printable(text: &str) -> String {
 /// Like [`printable`], but can keep the colours. They are then reset at the end of the text.
 pub(crate) fn with_colours(text: &str, keep: bool) -> String {
     let mut out = String::with_capacity(text.len());
-    let mut parts = text.split(SEQUENCE_START);
-    push_escaped(&mut out, parts.next().unwrap_or_default());
-    for part in parts {
-        let is_colour = |codes: &str| codes.bytes().all(|byte| byte.is_ascii_digit() || byte == b';');
-        match part.split_once('m').filter(|(codes, _)| is_colour(codes)) {
-            Some(_) if keep => {
-                out.push_str(SEQUENCE_START);
-                push_escaped(&mut out, part);
+    let mut has_colours = false;
+    for piece in pieces(text) {
+        match piece {
+            Piece::Style(sequence, _) if keep => {
+                out.push_str(sequence);
+                has_colours = true;
             }
-            Some((_, rest)) => push_escaped(&mut out, rest),
-            None => push_escaped(&mut out, &format!("{SEQUENCE_START}{part}")),
+            Piece::Style(..) => {}
+            Piece::Text(text) | Piece::Other(text) => push_escaped(&mut out, text),
         }
     }
-    if out.contains(SEQUENCE_START) {
+    if has_colours {
         out.insert_str(out.trim_end_matches(['\r', '\n']).len(), "\u{1b}[0m");
     }
     out

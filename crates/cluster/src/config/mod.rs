@@ -31,103 +31,18 @@
 //! 4. `DNS_CLUSTER_QUERY`: a Phoenix application's DNS query, which starts the [`dns_cluster`](crate::strategy)
 //!    strategy
 
-mod problem;
-mod section;
-
-use std::{ffi::OsString, fmt, path::Path, sync::Arc};
+use std::{ffi::OsString, path::Path, sync::Arc};
 
 use toml::de::{DeTable, DeValue};
 
-pub use problem::{ConfigError, Problem};
-pub(crate) use section::Section;
-
-use crate::{DEFAULT_GRACE, Gossip, LocalEpmd, Topologies, Topology, strategy::BuiltIn};
-use section::SourceFile;
-
-/// The environment variable that selects a strategy.
-pub const STRATEGY_VARIABLE: &str = "LIBCLUSTER_STRATEGY";
-
-/// The environment variable that holds the path of the configuration file.
-pub const CONFIG_VARIABLE: &str = "BEAMLINE_CONFIG";
-
-/// The environment variable that holds the DNS query a Phoenix application uses to find its cluster.
-pub const QUERY_VARIABLE: &str = "DNS_CLUSTER_QUERY";
-
-/// The configuration file that is read by default, if it exists.
-const DEFAULT_FILE: &str = "beamline.toml";
-
-/// A warning that discovery was requested, through the environment or a file, but no topology could be set up.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum StrategyNotice {
-    /// The strategy has required keys, which can only be set in a file.
-    NeedsKeys {
-        /// The requested strategy.
-        strategy: String,
-    },
-    /// The program was built without this strategy.
-    NeedsFeature {
-        /// The requested strategy.
-        strategy: String,
-        /// The cargo feature that enables it.
-        feature: &'static str,
-    },
-    /// No strategy has this name.
-    Unknown {
-        /// The requested strategy.
-        strategy: String,
-    },
-    /// [`QUERY_VARIABLE`] is set, but the program was built without the `dns_cluster` strategy.
-    QueryNeedsFeature {
-        /// The cargo feature that enables the strategy.
-        feature: &'static str,
-    },
-    /// The configuration file has no topologies.
-    NoTopologies {
-        /// The name of the file.
-        file: String,
-    },
-}
-
-impl fmt::Display for StrategyNotice {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let problem = match self {
-            Self::NeedsKeys { strategy } => {
-                format!("{strategy}: this strategy needs a configuration; add it to {DEFAULT_FILE}")
-            }
-            Self::NeedsFeature { strategy, feature } => format!("{strategy}: {}", needs_feature(feature)),
-            Self::Unknown { strategy } => format!("{strategy}: unknown strategy"),
-            Self::QueryNeedsFeature { feature } => {
-                return write!(f, "{QUERY_VARIABLE}: {} (running without discovery)", needs_feature(feature));
-            }
-            Self::NoTopologies { file } => {
-                return write!(
-                    f,
-                    "{file} has no topologies, so discovery is off; add a table such as [topologies.lan]"
-                );
-            }
-        };
-        write!(
-            f,
-            "{STRATEGY_VARIABLE}={problem} (running without discovery, valid values: {})",
-            PRESET_NAMES.join(", ")
-        )
-    }
-}
-
-/// The values of [`STRATEGY_VARIABLE`] that have a preset topology in this build.
-const PRESET_NAMES: &[&str] = &[
-    "gossip",
-    "local_epmd",
-    #[cfg(feature = "kubernetes")]
-    "kubernetes",
-    #[cfg(feature = "dns")]
-    "kubernetes.dns",
-    #[cfg(feature = "dns")]
-    "dns_cluster",
-    #[cfg(feature = "postgres")]
-    "postgres",
-];
+pub use crate::notice::{CONFIG_VARIABLE, QUERY_VARIABLE, STRATEGY_VARIABLE, StrategyNotice};
+pub use crate::toml_file::{ConfigError, Problem};
+use crate::{
+    DEFAULT_GRACE, Gossip, LocalEpmd, Topologies, Topology,
+    notice::{DEFAULT_FILE, needs_feature},
+    strategy::{BUILT_IN, BuiltIn},
+    toml_file::{Section, SourceFile, closest_match},
+};
 
 /// A function that looks up an environment variable. An empty variable counts as unset.
 type Variables<'v> = &'v dyn Fn(&str) -> Option<OsString>;
@@ -159,10 +74,6 @@ fn preset(short: &str, variables: Variables<'_>) -> Option<Topology> {
 fn dns_cluster(variables: Variables<'_>) -> Option<Topology> {
     let query = variables(QUERY_VARIABLE)?;
     Some(Topology::new("dns_cluster", crate::DnsCluster::from_variable(&query.to_string_lossy())?))
-}
-
-fn needs_feature(feature: &str) -> String {
-    format!("this strategy is not in this build; enable the cargo feature `{feature}`")
 }
 
 impl Topologies {
@@ -289,7 +200,7 @@ fn read_topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
     let built_in = strategy.and_then(|strategy| {
         let found = BuiltIn::named(&strategy);
         if found.is_none() {
-            section.unknown_strategy(&strategy);
+            report_unknown_strategy(section, &strategy);
         }
         found
     });
@@ -317,6 +228,24 @@ fn read_topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
         Some(prune) => topology.prune(prune),
         None => topology,
     })
+}
+
+/// Reports an unknown `strategy` value and suggests a similar name.
+fn report_unknown_strategy(section: &Section<'_>, name: &str) {
+    let all = BUILT_IN.iter().flat_map(|built_in| [built_in.short, built_in.module]);
+    // The common prefix would make any two of libcluster's modules look alike.
+    let short = |name: &str| name.trim_start_matches("Cluster.Strategy.").to_owned();
+    let is_similar = |other: &&str| closest_match(&short(name), [&*short(other)].into_iter()).is_some();
+    // Some packages do not put their module under libcluster's prefix.
+    let same_word = BUILT_IN.iter().map(|built_in| built_in.short).find(|word| short(name).eq_ignore_ascii_case(word));
+    let text = match same_word.or_else(|| closest_match(name, all).filter(is_similar)) {
+        Some(suggestion) => format!("unknown strategy {name:?}; did you mean {suggestion:?}?"),
+        None => {
+            let all: Vec<_> = BuiltIn::available().collect();
+            format!("unknown strategy {name:?}; use one of: {}", all.join(", "))
+        }
+    };
+    section.invalid("strategy", &text);
 }
 
 #[cfg(test)]

@@ -28,11 +28,11 @@
 //!   this node.
 //!
 //! This module owns the tasks, the clock and the logging. The rules are in `planner` and `peer`, the order of dials is
-//! in `dial_queue`, and the rate limits are in `backoff`. `actual_names` corrects names that a strategy has guessed.
+//! in `dial_queue`, and the rate limits are in `dial_limits`. `actual_names` corrects names that a strategy has guessed.
 
 mod actual_names;
-mod backoff;
 mod deprecated;
+mod dial_limits;
 mod dial_queue;
 mod peer;
 mod planner;
@@ -56,11 +56,11 @@ use tokio::{
 use tracing::{debug, info, warn};
 
 #[doc(hidden)]
-pub use self::backoff::{
+pub use self::deprecated::*;
+#[doc(hidden)]
+pub use self::dial_limits::{
     BURST, COOKIE_MISMATCH_BACKOFF, DIALS_PER_SECOND, INITIAL_BACKOFF, MAX_BACKOFF, SWEEP_DIALS_PER_SECOND,
 };
-#[doc(hidden)]
-pub use self::deprecated::*;
 #[doc(hidden)]
 pub use self::planner::{MAX_DIALS, MAX_UNVERIFIED_PEERS, RECONNECT_WINDOW};
 

@@ -12,11 +12,14 @@ use beamline_proto::{Creation, NodeName};
 use rand::{SeedableRng, rngs::StdRng};
 
 use super::{
-    backoff::{COOKIE_MISMATCH_BACKOFF, DialBudget, INITIAL_BACKOFF, MAX_BACKOFF, jittered, next_backoff},
+    dial_limits::{COOKIE_MISMATCH_BACKOFF, DIAL_BACKOFF, DialBudget, INITIAL_BACKOFF, MAX_BACKOFF},
     dial_queue::{DialQueue, Prospect},
     peer::{Membership, Peer, Restart},
 };
-use crate::reports::Answer;
+use crate::{
+    backoff::{Backoff, jittered},
+    reports::Answer,
+};
 
 /// The maximum number of concurrent dials per topology.
 pub const MAX_DIALS: usize = 64;
@@ -291,7 +294,7 @@ impl Planner {
                 peer.flap_backoff = if was_stable {
                     Duration::ZERO
                 } else {
-                    (peer.flap_backoff * 2).clamp(RECONNECT_DELAY / 4, MAX_BACKOFF)
+                    Backoff::new(RECONNECT_DELAY / 4, MAX_BACKOFF).after(peer.flap_backoff)
                 };
                 peer.backoff = Duration::ZERO;
                 peer.dial_at = now + jittered(&mut self.random, peer.flap_backoff.max(RECONNECT_DELAY));
@@ -430,7 +433,7 @@ impl Planner {
                 let has_stopped = !cookie_mismatch
                     && (peer.membership == Membership::Verified
                         || peer.lost_at.is_some_and(|lost| now < lost.saturating_add(RECONNECT_WINDOW)));
-                peer.backoff = if is_foreign { COOKIE_MISMATCH_BACKOFF } else { next_backoff(peer.backoff) };
+                peer.backoff = if is_foreign { COOKIE_MISMATCH_BACKOFF } else { DIAL_BACKOFF.after(peer.backoff) };
                 peer.dial_at = now + jittered(&mut self.random, peer.backoff);
                 if peer.membership == Membership::Announced {
                     peer.membership = Membership::Dormant;

@@ -44,7 +44,7 @@ use tokio::time::sleep_until;
 
 #[cfg(doc)]
 use super::{DnsCluster, DnsPoll, KubernetesDns, KubernetesDnsSrv};
-use crate::{Reports, config::Section, reports::clamp_interval};
+use crate::{Reports, reports::clamp_interval, toml_file::Section};
 
 /// The default polling interval.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);

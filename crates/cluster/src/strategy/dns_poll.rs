@@ -33,7 +33,7 @@ use beamline_node::{
 };
 
 use super::{Running, StartFailure, Strategy, dns};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 /// The `dns_poll` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]

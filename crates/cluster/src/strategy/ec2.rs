@@ -37,7 +37,7 @@ use super::{
         poll::{self, DEFAULT_INTERVAL, Directory, check_basename},
     },
 };
-use crate::{Reports, config::Section, reports::Answer};
+use crate::{Reports, reports::Answer, toml_file::Section};
 
 const API: Api =
     Api { service: "EC2", id: "ec2", content_type: "application/x-www-form-urlencoded", target: None, parse_error };
@@ -102,7 +102,7 @@ impl Ec2 {
             aws: AwsOptions::read(section),
             tagname: tagname?,
         };
-        section.check(check_basename("app_prefix", &config.app_prefix))?;
+        super::service::check(section, check_basename("app_prefix", &config.app_prefix))?;
         Some(Arc::new(config))
     }
 

@@ -45,7 +45,7 @@ use super::{
         poll::{self, DEFAULT_INTERVAL, Directory, check_basename},
     },
 };
-use crate::{Reports, config::Section, reports::Answer};
+use crate::{Reports, reports::Answer, toml_file::Section};
 
 const API: Api = Api {
     service: "ECS",
@@ -102,7 +102,7 @@ impl Ecs {
             cluster: cluster?,
             service_names: service_names?,
         };
-        section.check(config.patterns())?;
+        super::service::check(section, config.patterns())?;
         Some(Arc::new(config))
     }
 

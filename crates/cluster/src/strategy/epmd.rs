@@ -20,7 +20,7 @@ use std::{sync::Arc, time::Duration};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 /// The `epmd` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -35,7 +35,7 @@ use beamline_node::{ErrorChain, HostResolver, epmd::Client};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy, last_answers::LastAnswers};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 const FILE_NAME: &str = ".hosts.erlang";
 

@@ -55,7 +55,7 @@ use tokio::{
 use tracing::{debug, trace, warn};
 
 use super::{Running, StartFailure, Strategy};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000);
 

@@ -31,7 +31,7 @@ use std::{sync::Arc, time::Duration};
 use beamline_node::{Family, dns::DnsOptions};
 
 use super::{Running, StartFailure, Strategy, dns};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 /// The `kubernetes.dns` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -32,7 +32,7 @@ use std::{sync::Arc, time::Duration};
 use beamline_node::dns::DnsOptions;
 
 use super::{Running, StartFailure, Strategy, dns};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 /// The environment variable that overrides the cluster domain.
 pub const DOMAIN_VARIABLE: &str = "CLUSTER_DOMAIN";

@@ -31,7 +31,7 @@ use beamline_node::{ErrorChain, epmd::Client};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 /// The `local_epmd` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -67,7 +67,6 @@ pub mod local_epmd;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 pub mod service;
-pub(crate) mod supervisor;
 
 use std::{any::Any, error::Error, fmt, pin::Pin, sync::Arc, time::Duration};
 
@@ -94,7 +93,7 @@ pub use local_epmd::LocalEpmd;
 #[cfg(feature = "postgres")]
 pub use postgres::Postgres;
 
-use crate::{DEFAULT_RESTART_DELAY, Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 use service::{Probe, ProbeContext};
 
 /// The future that runs a strategy until the cluster is dropped. If it panics, the strategy is restarted after a delay.
@@ -148,6 +147,10 @@ pub trait Strategy: Any + fmt::Debug + Send + Sync {
         None
     }
 }
+
+/// The default time that a restarted node must be listed before it is connected. By then most applications have
+/// started, and those that run discovery have already connected.
+pub const DEFAULT_RESTART_DELAY: Duration = Duration::from_secs(30);
 
 /// The restart delay for strategies that only list ready nodes, or whose nodes may run without discovery.
 const SHORT_RESTART_DELAY: Duration = Duration::from_secs(10);

@@ -239,16 +239,9 @@ impl PartialEq for Cell {
 /// Removes terminal escape sequences, such as colours and cursor movement.
 fn strip_ansi(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    let mut chars = text.chars();
-    while let Some(char) = chars.next() {
-        if char != '\u{1b}' {
-            out.push(char);
-            continue;
-        }
-        match chars.next() {
-            Some('[') => drop(chars.find(|char| ('@'..='~').contains(char))),
-            Some(']') => drop(chars.find(|char| matches!(char, '\u{7}' | '\u{9c}'))),
-            _ => {}
+    for piece in beamline_ansi::pieces(text) {
+        if let beamline_ansi::Piece::Text(text) = piece {
+            out.push_str(text);
         }
     }
     out

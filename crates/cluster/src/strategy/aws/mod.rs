@@ -23,7 +23,7 @@ use std::time::Duration;
 pub(super) use client::{Api, AwsClient, Pages};
 
 use super::service::DEFAULT_DEADLINE;
-use crate::config::Section;
+use crate::toml_file::Section;
 
 /// The settings for reaching an AWS API. See the [module documentation](self) for their defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -54,7 +54,7 @@ use super::{
         poll::{self, DEFAULT_INTERVAL},
     },
 };
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 use catalog::Catalog;
 use template::NameTemplate;
 
@@ -185,7 +185,7 @@ impl Consul {
             section.invalid("list_using", "only the agent can look up a service by its ID; use `service.name`");
             return None;
         }
-        section.check(NameTemplate::new(&config, "app"))?;
+        super::service::check(section, NameTemplate::new(&config, "app"))?;
         Some(Arc::new(config))
     }
 }

@@ -70,8 +70,8 @@ use super::{
 };
 use crate::{
     Reports,
-    config::Section,
     reports::{Answer, clamp_interval},
+    toml_file::Section,
 };
 
 const EPMD_TIMEOUT: Duration = Duration::from_secs(2);

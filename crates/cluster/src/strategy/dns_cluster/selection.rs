@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use beamline_node::epmd::Listed;
 use beamline_proto::NodeName;
 
-use crate::{config::Section, strategy::dns};
+use crate::{strategy::dns, toml_file::Section};
 
 /// A filter on the part of a node's name before the `@`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -104,7 +104,7 @@ use beamline_proto::NodeName;
 pub use error::KubernetesError;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
-use crate::{Reports, config::Section};
+use crate::{Reports, toml_file::Section};
 
 /// The directory where Kubernetes mounts a pod's service account.
 pub const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::reports::clamp_interval;
+use crate::{backoff::Backoff, reports::clamp_interval};
 
 /// The number of lists before a refused watch is retried. It doubles with each refusal. It starts low because a server
 /// that has just started briefly refuses requests that it normally allows.
@@ -64,11 +64,21 @@ pub(super) struct WatchState {
     lists: u32,
     /// The number of consecutive overload errors.
     busy: u32,
+    /// The pause after the last of those responses.
+    busy_pause: Duration,
 }
 
 impl WatchState {
     pub(super) fn new(interval: Duration) -> Self {
-        Self { interval: clamp_interval(interval), version: None, failed_watches: 0, lists_left: 0, lists: 0, busy: 0 }
+        Self {
+            interval: clamp_interval(interval),
+            version: None,
+            failed_watches: 0,
+            lists_left: 0,
+            lists: 0,
+            busy: 0,
+            busy_pause: Duration::ZERO,
+        }
     }
 
     pub(super) fn step(&self) -> Step {
@@ -95,8 +105,10 @@ impl WatchState {
 
     /// Returns the backoff for an overloaded server, which doubles each time.
     fn busy_backoff(&mut self) -> Duration {
+        let previous = if self.busy == 0 { Duration::ZERO } else { self.busy_pause };
         self.busy += 1;
-        self.interval * (1 << (self.busy - 1).min(3))
+        self.busy_pause = Backoff::new(self.interval, self.interval * 8).after(previous);
+        self.busy_pause
     }
 
     /// Records a successful list and returns how long to wait.

@@ -60,9 +60,9 @@ use super::{
 };
 use crate::{
     Reports,
-    config::Section,
-    reconciler::{INITIAL_BACKOFF, MAX_BACKOFF},
+    backoff::{Backoff, jittered},
     reports::clamp_interval,
+    toml_file::Section,
 };
 use server::Server;
 use session::Session;
@@ -165,8 +165,8 @@ impl Postgres {
             (config.socket_dir, config.port) = (Some(folder.into()), Some(port));
         }
         // The environment is only read when the strategy starts.
-        section.check(Server::new(&config, &|_| None))?;
-        section.check(config.channel(Some(&"cookie".into())))?;
+        super::service::check(section, Server::new(&config, &|_| None))?;
+        super::service::check(section, config.channel(Some(&"cookie".into())))?;
         Some(Arc::new(config))
     }
 
@@ -210,15 +210,18 @@ struct Listener {
     heartbeat_interval: Duration,
 }
 
+const RECONNECT_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
+
 impl Listener {
     async fn run(self, reports: Reports) {
-        let mut backoff = INITIAL_BACKOFF;
+        let mut delay = Duration::ZERO;
         loop {
             let started_at = Instant::now();
             let Err(error) = self.exchange_heartbeats(&reports).await;
             reports.failed(error).await;
-            backoff = if started_at.elapsed() > MAX_BACKOFF { INITIAL_BACKOFF } else { (backoff * 2).min(MAX_BACKOFF) };
-            sleep(backoff.mul_f64(rand::random_range(0.5..=1.0))).await;
+            delay = RECONNECT_BACKOFF.after_running(delay, started_at.elapsed());
+            let pause = jittered(&mut rand::rng(), delay);
+            sleep(pause).await;
         }
     }
 

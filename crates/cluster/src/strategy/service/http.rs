@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
 use super::{ServiceError, SslOptions};
+use crate::backoff::{Backoff, jittered};
 use crate::strategy::describe::{display_address, root_cause};
 
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
@@ -112,23 +113,31 @@ pub(crate) fn parse_json<T: DeserializeOwned>(service: &'static str, body: &[u8]
         .map_err(|error| ServiceError::Query { service, reason: format!("unexpected response: {error}") })
 }
 
-/// The number of times that one request has failed.
+/// The failed attempts of one request.
 #[derive(Default)]
-pub(crate) struct Attempts(u32);
+pub(crate) struct Attempts {
+    failures: u32,
+    /// The last backoff, before jitter.
+    backoff: Duration,
+}
 
 impl Attempts {
     /// Waits before the next attempt, or returns `error` if there should be none.
     pub(crate) async fn back_off(&mut self, error: ServiceError) -> Result<(), ServiceError> {
-        let jittered = |first: Duration| (first * (1 << self.0)).mul_f64(rand::random_range(0.1..=1.0));
+        self.failures += 1;
         let delay = match &error {
-            _ if self.0 + 1 >= MAX_ATTEMPTS => None,
-            ServiceError::Throttled { retry_after: None, .. } => Some(jittered(THROTTLE_DELAY)),
+            _ if self.failures >= MAX_ATTEMPTS => None,
+            ServiceError::Throttled { retry_after: None, .. } => Some(self.next_delay(THROTTLE_DELAY)),
             ServiceError::Throttled { retry_after, .. } => retry_after.filter(|delay| *delay <= MAX_RETRY_AFTER),
-            ServiceError::Unavailable { .. } | ServiceError::Unreachable { .. } => Some(jittered(FAILURE_DELAY)),
+            ServiceError::Unavailable { .. } | ServiceError::Unreachable { .. } => Some(self.next_delay(FAILURE_DELAY)),
             _ => None,
         };
-        self.0 += 1;
         sleep(delay.ok_or(error)?).await;
         Ok(())
+    }
+
+    fn next_delay(&mut self, first: Duration) -> Duration {
+        self.backoff = Backoff::new(first, MAX_RETRY_AFTER).after(self.backoff);
+        jittered(&mut rand::rng(), self.backoff)
     }
 }

@@ -40,3 +40,13 @@ pub(super) const DEFAULT_DEADLINE: std::time::Duration = std::time::Duration::fr
 pub(super) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
+
+/// Reports the error of a check at the configuration key that it names.
+#[cfg(any(feature = "consul", feature = "ec2", feature = "ecs", feature = "postgres"))]
+pub(crate) fn check<T>(section: &crate::toml_file::Section<'_>, result: Result<T, ServiceError>) -> Option<T> {
+    if let Err(error) = &result {
+        let key = if let ServiceError::Setting { key, .. } = error { key } else { "" };
+        section.invalid(key, &error.to_string());
+    }
+    result.ok()
+}

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use super::{Probe, ServiceError};
 use crate::{
     Reports, Running,
+    backoff::Backoff,
     reports::{Answer, clamp_interval},
 };
 
@@ -48,7 +49,7 @@ pub(crate) fn run(mut directory: impl Directory, reports: Reports, interval: Dur
 fn next_delay(last: Duration, interval: Duration, error: Option<&ServiceError>) -> Duration {
     let Some(ServiceError::Throttled { retry_after, .. }) = error else { return interval };
     let requested = retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
-    (last * 2).min(MAX_THROTTLED_INTERVAL).max(requested).max(interval)
+    Backoff::new(interval, MAX_THROTTLED_INTERVAL).after(last).max(requested)
 }
 
 pub(crate) fn probe(directory: Result<impl Directory, ServiceError>) -> Probe {

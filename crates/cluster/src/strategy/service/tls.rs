@@ -48,7 +48,7 @@ const DISABLE: &str = "disable";
 impl SslOptions {
     /// Reads the table `key`, if it exists.
     #[cfg(any(feature = "consul", feature = "postgres"))]
-    pub(crate) fn read(parent: &mut crate::config::Section<'_>, key: &str) -> Option<Self> {
+    pub(crate) fn read(parent: &mut crate::toml_file::Section<'_>, key: &str) -> Option<Self> {
         let mut section = parent.section(key)?;
         let [cacertfile, certfile, keyfile] =
             ["cacertfile", "certfile", "keyfile"].map(|key| section.string(key).map(PathBuf::from));

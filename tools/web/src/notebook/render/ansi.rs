@@ -1,6 +1,7 @@
 //! Converts terminal output to HTML. Colours and text styles become CSS classes, and other escape sequences are
 //! dropped.
 
+use beamline_ansi::{Piece, pieces};
 use maud::{Markup, html};
 
 /// The text attributes set by escape sequences.
@@ -26,8 +27,8 @@ impl Style {
     }
 
     /// Applies the parameters of one SGR (`ESC [ .. m`) sequence.
-    fn apply(&mut self, numbers: &str) {
-        let mut numbers = numbers.split([';', ':']).map(|number| number.parse::<u16>().unwrap_or(0));
+    fn apply(&mut self, numbers: Vec<u16>) {
+        let mut numbers = numbers.into_iter();
         while let Some(number) = numbers.next() {
             let to_u8 = |number: u16| u8::try_from(number).ok();
             match number {
@@ -49,7 +50,8 @@ impl Style {
                     let colour = match numbers.next() {
                         Some(5) => numbers.next().and_then(nearest_basic_colour),
                         Some(2) => {
-                            numbers.by_ref().take(3).for_each(drop);
+                            // Skip red, green and blue.
+                            numbers.nth(2);
                             None
                         }
                         _ => None,
@@ -90,12 +92,13 @@ pub(crate) fn html(text: &str) -> Markup {
 fn parts(text: &str) -> Vec<(Style, String)> {
     let mut parts: Vec<(Style, String)> = Vec::new();
     let mut style = Style::default();
-    let mut rest = text;
-    while let Some(at) = rest.find(['\u{1b}', '\u{7}', '\u{8}']) {
-        push(&mut parts, style, &rest[..at]);
-        rest = consume_escape(&rest[at..], &mut style);
+    for piece in pieces(text) {
+        match piece {
+            Piece::Text(text) => push(&mut parts, style, &text.replace(['\u{7}', '\u{8}'], "")),
+            Piece::Style(_, numbers) => style.apply(numbers),
+            Piece::Other(_) => {}
+        }
     }
-    push(&mut parts, style, rest);
     parts
 }
 
@@ -105,25 +108,6 @@ fn push(parts: &mut Vec<(Style, String)>, style: Style, text: &str) {
         Some((last, before)) if *last == style => before.push_str(text),
         _ => parts.push((style, text.to_owned())),
     }
-}
-
-/// Consumes the escape sequence at the start of `text`, applies it to `style` and returns the rest.
-fn consume_escape<'a>(text: &'a str, style: &mut Style) -> &'a str {
-    let Some(inner) = text.strip_prefix('\u{1b}') else { return &text[1..] };
-    if let Some(inner) = inner.strip_prefix('[') {
-        let Some(end) = inner.find(|char| ('@'..='~').contains(&char)) else { return "" };
-        if inner[end..].starts_with('m') {
-            style.apply(&inner[..end]);
-        }
-        return &inner[end + 1..];
-    }
-    if let Some(inner) = inner.strip_prefix(']') {
-        let end = inner.find(['\u{7}', '\u{1b}']);
-        return end.map_or("", |end| inner[end..].trim_start_matches('\u{7}').trim_start_matches("\u{1b}\\"));
-    }
-    let mut chars = inner.chars();
-    chars.next();
-    chars.as_str()
 }
 
 #[cfg(test)]
@@ -145,7 +129,7 @@ mod tests {
     fn drops_other_escape_sequences() {
         assert_eq!(
             html("a\u{1b}[2Kb\u{1b}[10;5Hc\u{1b}]0;title\u{7}d\u{1b}]8;;x\u{1b}\\e\u{7}f\u{1b}(Bg").0,
-            "abcdefBg"
+            "abcdefg"
         );
         assert_eq!(html("a\u{1b}[31").0, "a");
         assert_eq!(html("a\u{1b}").0, "a");

@@ -6,25 +6,22 @@ use beamline_proto::NodeName;
 use toml::de::{DeTable, DeValue};
 
 use super::Problem;
-use crate::{
-    reports::clamp_interval,
-    strategy::{BUILT_IN, BuiltIn, service::ServiceError},
-};
+use crate::reports::clamp_interval;
 
 /// The text of a configuration file and the problems found in it so far.
-pub(super) struct SourceFile<'t> {
+pub(crate) struct SourceFile<'t> {
     text: &'t str,
     file: Arc<str>,
     problems: RefCell<Vec<Problem>>,
 }
 
 impl<'t> SourceFile<'t> {
-    pub(super) fn new(text: &'t str, file: &str) -> Self {
+    pub(crate) fn new(text: &'t str, file: &str) -> Self {
         Self { text, file: file.into(), problems: RefCell::default() }
     }
 
     /// Creates a problem located at byte offset `at`.
-    pub(super) fn problem(&self, at: usize, text: &str) -> Problem {
+    pub(crate) fn problem(&self, at: usize, text: &str) -> Problem {
         let before = self.text.get(..at).unwrap_or(self.text);
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         Problem {
@@ -35,7 +32,7 @@ impl<'t> SourceFile<'t> {
         }
     }
 
-    pub(super) fn into_problems(self) -> Vec<Problem> {
+    pub(crate) fn into_problems(self) -> Vec<Problem> {
         let mut problems = self.problems.into_inner();
         problems.sort_by_key(|problem| (problem.line, problem.column));
         problems
@@ -53,7 +50,7 @@ pub(crate) struct Section<'s> {
 
 #[allow(dead_code, reason = "most readers are only used by optional strategies")]
 impl<'s> Section<'s> {
-    pub(super) fn new(source: &'s SourceFile<'s>, table: &'s DeTable<'s>, at: usize) -> Self {
+    pub(crate) fn new(source: &'s SourceFile<'s>, table: &'s DeTable<'s>, at: usize) -> Self {
         Self { source, table: Some(table), at, known: Vec::new() }
     }
 
@@ -77,13 +74,13 @@ impl<'s> Section<'s> {
     }
 
     /// Reads a nested table, treating a missing one as empty.
-    pub(super) fn section_or_empty(&mut self, key: &str) -> Section<'s> {
+    pub(crate) fn section_or_empty(&mut self, key: &str) -> Section<'s> {
         let empty = Section { source: self.source, table: None, at: self.at, known: Vec::new() };
         self.section(key).unwrap_or(empty)
     }
 
     /// Reads an optional value. `expected` describes a valid value for the error message.
-    pub(super) fn optional<T>(
+    pub(crate) fn optional<T>(
         &mut self,
         key: &str,
         expected: &str,
@@ -99,7 +96,7 @@ impl<'s> Section<'s> {
     }
 
     /// Reads a required value.
-    pub(super) fn required<T>(
+    pub(crate) fn required<T>(
         &mut self,
         key: &str,
         expected: &str,
@@ -131,15 +128,6 @@ impl<'s> Section<'s> {
 
     pub(crate) fn is_table(&self, key: &str) -> bool {
         self.entry(key).is_some_and(|(_, value)| value.get_ref().is_table())
-    }
-
-    /// Reports the error of a check at the key that it names.
-    pub(crate) fn check<T>(&self, result: Result<T, ServiceError>) -> Option<T> {
-        let report = |error: &ServiceError| {
-            let key = if let ServiceError::Setting { key, .. } = error { key } else { "" };
-            self.invalid(key, &error.to_string());
-        };
-        result.inspect_err(report).ok()
     }
 
     /// Reads a required, non-empty string.
@@ -280,25 +268,6 @@ impl<'s> Section<'s> {
         self.report(at, text.to_owned());
     }
 
-    /// Reports an unknown `strategy` value and suggests a similar name.
-    pub(super) fn unknown_strategy(&self, name: &str) {
-        let all = BUILT_IN.iter().flat_map(|built_in| [built_in.short, built_in.module]);
-        // The common prefix would make any two of libcluster's modules look alike.
-        let short = |name: &str| name.trim_start_matches("Cluster.Strategy.").to_owned();
-        let is_similar = |other: &&str| closest_match(&short(name), [&*short(other)].into_iter()).is_some();
-        // Some packages do not put their module under libcluster's prefix.
-        let same_word =
-            BUILT_IN.iter().map(|built_in| built_in.short).find(|word| short(name).eq_ignore_ascii_case(word));
-        let text = match same_word.or_else(|| closest_match(name, all).filter(is_similar)) {
-            Some(suggestion) => format!("unknown strategy {name:?}; did you mean {suggestion:?}?"),
-            None => {
-                let all: Vec<_> = BuiltIn::available().collect();
-                format!("unknown strategy {name:?}; use one of: {}", all.join(", "))
-            }
-        };
-        self.invalid("strategy", &text);
-    }
-
     /// Reports every key that was never read.
     pub(crate) fn finish(self) {
         for (key, _) in self.table.into_iter().flatten() {
@@ -375,7 +344,7 @@ fn describe(value: &DeValue<'_>) -> String {
 }
 
 /// Returns the name most similar to `name`, if it is close enough to suggest a typo.
-fn closest_match<'n>(name: &str, names: impl Iterator<Item = &'n str>) -> Option<&'n str> {
+pub(crate) fn closest_match<'n>(name: &str, names: impl Iterator<Item = &'n str>) -> Option<&'n str> {
     let distance = |other: &str| strsim::damerau_levenshtein(&name.to_lowercase(), &other.to_lowercase());
     let (distance, suggestion) = names.map(|other| (distance(other), other)).min_by_key(|(distance, _)| *distance)?;
     (distance <= 1 + name.len().min(suggestion.len()) / 4).then_some(suggestion)

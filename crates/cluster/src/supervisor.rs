@@ -7,13 +7,9 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::{Running, StartFailure};
-use crate::{Reports, Topology};
+use crate::{Reports, Running, StartFailure, Topology, backoff::Backoff};
 
-/// The delay before the first restart. It doubles with each further restart.
-const INITIAL_BACKOFF: Duration = Duration::from_secs(1);
-/// The longest delay. A strategy that ran for longer than this resets the backoff.
-const MAX_BACKOFF: Duration = Duration::from_secs(60);
+const RESTART_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 type Attempt = Pin<Box<dyn Future<Output = Result<(), StartFailure>> + Send>>;
 
@@ -23,7 +19,7 @@ pub(crate) async fn run(topology: Topology, reports: Reports, running: Running) 
         running.await;
         Ok(())
     });
-    let mut backoff = INITIAL_BACKOFF;
+    let mut delay = Duration::ZERO;
     loop {
         let started_at = Instant::now();
         // A separate task contains the panic, and the `JoinSet` aborts that task if this one is cancelled.
@@ -36,11 +32,8 @@ pub(crate) async fn run(topology: Topology, reports: Reports, running: Running) 
             // The program is shutting down.
             _ => return,
         }
-        if started_at.elapsed() > MAX_BACKOFF {
-            backoff = INITIAL_BACKOFF;
-        }
-        sleep(backoff).await;
-        backoff = (backoff * 2).min(MAX_BACKOFF);
+        delay = RESTART_BACKOFF.after_running(delay, started_at.elapsed());
+        sleep(delay).await;
         let (topology, reports) = (topology.clone(), reports.clone());
         attempt = Box::pin(async move {
             topology.strategy().start(reports)?.await;

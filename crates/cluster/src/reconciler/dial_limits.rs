@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rand::{RngExt, rngs::StdRng};
+use crate::backoff::Backoff;
 
 /// The backoff after the first failed dial to a node. It doubles with each further failure.
 pub const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
@@ -18,14 +18,7 @@ pub const DIALS_PER_SECOND: u32 = 64;
 /// The rate for first dials to listed nodes, as long as they find nobody.
 pub const SWEEP_DIALS_PER_SECOND: u32 = 2048;
 
-pub(super) fn next_backoff(backoff: Duration) -> Duration {
-    (backoff * 2).clamp(INITIAL_BACKOFF, MAX_BACKOFF)
-}
-
-/// Returns 50% to 100% of `backoff`, so that nodes that lose a connection at the same moment do not redial together.
-pub(super) fn jittered(random: &mut StdRng, backoff: Duration) -> Duration {
-    backoff.mul_f64(random.random_range(0.5..=1.0))
-}
+pub(super) const DIAL_BACKOFF: Backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
 
 /// A token bucket that limits the dial rate. Times are measured from the start of the topology.
 #[derive(Debug)]
