@@ -4,7 +4,7 @@ defmodule Beamline.MixProject do
   def project do
     [
       app: :beamline,
-      version: "0.1.0",
+      version: "0.1.1",
       elixir: "~> 1.14",
       xref: xref(),
       description: "Runs a Rust program under an Elixir supervisor, and calls it like a module"

@@ -15,7 +15,7 @@ use crate::{
 
 impl Cluster {
     /// The old name of [`builder`](Cluster::builder).
-    #[deprecated(since = "0.2.0", note = "use `builder`")]
+    #[deprecated(since = "0.1.1", note = "use `builder`")]
     pub fn of<C: Connector>(node: &C, topologies: Topologies) -> ClusterBuilder<C> {
         Self::builder(node, topologies)
     }
@@ -23,7 +23,7 @@ impl Cluster {
 
 impl ClusterEvents {
     /// The old name of [`next`](ClusterEvents::next).
-    #[deprecated(since = "0.2.0", note = "use `next`")]
+    #[deprecated(since = "0.1.1", note = "use `next`")]
     pub async fn recv(&mut self) -> Option<ClusterEvent> {
         self.next().await
     }
@@ -31,7 +31,7 @@ impl ClusterEvents {
 
 impl Topologies {
     /// The old name of [`from_strategy`](Topologies::from_strategy).
-    #[deprecated(since = "0.2.0", note = "use `from_strategy`")]
+    #[deprecated(since = "0.1.1", note = "use `from_strategy`")]
     pub fn from_choice(strategy: &str, epmd_port: Option<u16>) -> Self {
         Self::from_strategy(strategy, epmd_port)
     }
@@ -39,13 +39,13 @@ impl Topologies {
 
 impl Reports {
     /// The old name of [`announce`](Reports::announce).
-    #[deprecated(since = "0.2.0", note = "use `announce`")]
+    #[deprecated(since = "0.1.1", note = "use `announce`")]
     pub fn sighting(&self, node: NodeName) {
         self.announce(node);
     }
 
     /// The old name of [`announce_at`](Reports::announce_at).
-    #[deprecated(since = "0.2.0", note = "use `announce_at`")]
+    #[deprecated(since = "0.1.1", note = "use `announce_at`")]
     pub fn sighting_at(&self, node: NodeName, address: IpAddr) {
         self.announce_at(node, address);
     }
@@ -53,7 +53,7 @@ impl Reports {
 
 impl Gossip {
     /// The old name of [`listen`](Gossip::listen).
-    #[deprecated(since = "0.2.0", note = "use `listen`")]
+    #[deprecated(since = "0.1.1", note = "use `listen`")]
     pub fn overhear(&self) -> Result<HeartbeatStream, GossipError> {
         self.listen()
     }
@@ -62,7 +62,7 @@ impl Gossip {
 #[cfg(feature = "kubernetes")]
 impl Kubernetes {
     /// The old name of [`list_nodes`](Kubernetes::list_nodes).
-    #[deprecated(since = "0.2.0", note = "use `list_nodes`")]
+    #[deprecated(since = "0.1.1", note = "use `list_nodes`")]
     pub async fn ask(&self, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
         self.list_nodes(own).await
     }

@@ -101,7 +101,7 @@ impl Events {
     }
 
     /// The old name of [`next`](Events::next).
-    #[deprecated(since = "0.2.0", note = "use `next`")]
+    #[deprecated(since = "0.1.1", note = "use `next`")]
     pub async fn recv(&mut self) -> Option<NodeEvent> {
         self.next().await
     }

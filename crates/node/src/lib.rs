@@ -104,5 +104,5 @@ pub use tls::Tls;
 pub use visibility::Visibility;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `LocalRegisterError`")]
+#[deprecated(since = "0.1.1", note = "use `LocalRegisterError`")]
 pub use process::LocalRegisterError as NameTaken;

@@ -1,6 +1,10 @@
-//! Checks that programs written against commit 12b1cd0 still run.
+//! Checks that programs written against the commits 12b1cd0 and 621c334 still run.
 
 use std::process::Command;
+use std::time::Duration;
+
+use beamline::term::{Term, term};
+use beamline::testing::LocalCluster;
 
 fn succeeds(program: &str) {
     let output = Command::new(program).output().expect("the program starts");
@@ -26,4 +30,27 @@ fn names_groups_topics_and_terms() {
 #[test]
 fn flags_tools_and_test_clusters() {
     succeeds(env!("CARGO_BIN_EXE_tools"));
+}
+
+#[test]
+fn moved_and_hidden_items() {
+    succeeds(env!("CARGO_BIN_EXE_paths_621c334"));
+}
+
+#[tokio::test]
+async fn example_service_of_621c334() -> beamline::Result<()> {
+    let deadline = Duration::from_secs(60);
+    let cluster = LocalCluster::programs(env!("CARGO_BIN_EXE_pricing_621c334"), 2).await?;
+    cluster.wait_until_connected(deadline).await?;
+    let quote: Term = cluster.call(0, ("Elixir.Pricing", "quote"), term!(%{sku: "a", qty: 2})).await?;
+    assert_eq!(quote, term!({:ok, %{total: 10}}));
+    cluster.stop(0).await?;
+    let nightly = async || {
+        let holder = cluster.call::<Term>(1, ("global", "whereis_name"), "pricing_nightly").await;
+        match holder {
+            Ok(Term::Pid(pid)) if pid.node() == cluster.names()[1].as_atom() => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    };
+    Ok(cluster.wait_for("the other node runs the singleton", deadline, nightly).await?)
 }

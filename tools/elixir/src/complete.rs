@@ -13,11 +13,11 @@ use crate::library;
 use crate::value::Value;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `CursorContext`")]
+#[deprecated(since = "0.1.1", note = "use `CursorContext`")]
 pub use CursorContext as Place;
 
 /// A deprecated alias of [`NodeSymbols`].
-#[deprecated(since = "0.2.0", note = "use `NodeSymbols`")]
+#[deprecated(since = "0.1.1", note = "use `NodeSymbols`")]
 pub type Known = NodeSymbols;
 
 /// The kind of word before the cursor.

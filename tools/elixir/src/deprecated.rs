@@ -5,12 +5,12 @@ use beamline_term::Term;
 use crate::{Evaluation, Session, SyntaxDiagnostic, Value};
 
 /// A deprecated alias of [`SyntaxDiagnostic`].
-#[deprecated(since = "0.2.0", note = "use `SyntaxDiagnostic`")]
+#[deprecated(since = "0.1.1", note = "use `SyntaxDiagnostic`")]
 pub type Explained = SyntaxDiagnostic;
 
 impl Evaluation<'_> {
     /// Calls [`Evaluation::source_offset`].
-    #[deprecated(since = "0.2.0", note = "use `source_offset`")]
+    #[deprecated(since = "0.1.1", note = "use `source_offset`")]
     pub fn place(&self) -> usize {
         self.source_offset()
     }
@@ -18,19 +18,19 @@ impl Evaluation<'_> {
 
 impl Session {
     /// Calls [`Session::register_helper`].
-    #[deprecated(since = "0.2.0", note = "use `register_helper`")]
+    #[deprecated(since = "0.1.1", note = "use `register_helper`")]
     pub fn offer(&mut self, name: &str, arity: usize) {
         self.register_helper(name, arity);
     }
 
     /// Calls [`Session::helpers`].
-    #[deprecated(since = "0.2.0", note = "use `helpers`")]
+    #[deprecated(since = "0.1.1", note = "use `helpers`")]
     pub fn offered(&self) -> impl Iterator<Item = (&str, usize)> {
         self.helpers()
     }
 
     /// Calls [`Session::mark_unsupported`].
-    #[deprecated(since = "0.2.0", note = "use `mark_unsupported`")]
+    #[deprecated(since = "0.1.1", note = "use `mark_unsupported`")]
     pub fn refuse(&mut self, name: &str, reason: &str) {
         self.mark_unsupported(name, reason);
     }
@@ -38,7 +38,7 @@ impl Session {
 
 impl Value {
     /// Calls [`Value::to_printable_term`].
-    #[deprecated(since = "0.2.0", note = "use `to_printable_term`")]
+    #[deprecated(since = "0.1.1", note = "use `to_printable_term`")]
     pub fn to_shown(&self) -> Term {
         self.to_printable_term()
     }

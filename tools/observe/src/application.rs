@@ -108,5 +108,5 @@ impl Branch {
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `MAX_TREE_SIZE`")]
+#[deprecated(since = "0.1.1", note = "use `MAX_TREE_SIZE`")]
 pub const MOST: usize = MAX_TREE_SIZE;

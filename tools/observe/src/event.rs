@@ -127,7 +127,7 @@ impl Events {
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `EventKind`")]
+#[deprecated(since = "0.1.1", note = "use `EventKind`")]
 pub use self::EventKind as What;
 
 #[cfg(test)]

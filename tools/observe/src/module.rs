@@ -63,5 +63,5 @@ impl Function {
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `MAX_ENTRIES`")]
+#[deprecated(since = "0.1.1", note = "use `MAX_ENTRIES`")]
 pub const MOST: usize = MAX_ENTRIES;

@@ -86,5 +86,5 @@ async fn owners(client: &NodeClient<'_>, names: &[Term]) -> Result<Vec<Term>, Qu
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `MAX_NAMES`")]
+#[deprecated(since = "0.1.1", note = "use `MAX_NAMES`")]
 pub const MOST: usize = MAX_NAMES;

@@ -422,11 +422,11 @@ fn log_topology_changes(node: &NodeName, before: &[Topology], now: &Sample, even
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `MAX_MEMBERS`")]
+#[deprecated(since = "0.1.1", note = "use `MAX_MEMBERS`")]
 pub const MEMBERS: usize = MAX_MEMBERS;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `Reachability`")]
+#[deprecated(since = "0.1.1", note = "use `Reachability`")]
 pub use self::Reachability as Reach;
 
 #[cfg(test)]

@@ -172,7 +172,7 @@ fn carriers_size(carriers: Option<&Term>) -> Option<(u64, u64)> {
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `ResourceUsage`")]
+#[deprecated(since = "0.1.1", note = "use `ResourceUsage`")]
 pub type Limited = ResourceUsage;
 
 #[cfg(test)]

@@ -9,19 +9,19 @@ use beamline_term::{Pid, Term};
 use crate::{CallScope, Dispatcher, InputStatus, Prompt};
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `CallScope`")]
+#[deprecated(since = "0.1.1", note = "use `CallScope`")]
 pub use crate::CallScope as Reach;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `InputStatus`")]
+#[deprecated(since = "0.1.1", note = "use `InputStatus`")]
 pub use crate::InputStatus as Entered;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `Dispatcher`")]
+#[deprecated(since = "0.1.1", note = "use `Dispatcher`")]
 pub type Calls = Dispatcher;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `call_with_group_leader`")]
+#[deprecated(since = "0.1.1", note = "use `call_with_group_leader`")]
 pub async fn led_call(
     node: &Node,
     peer: &NodeName,
@@ -33,26 +33,26 @@ pub async fn led_call(
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `prepend_last_value`")]
+#[deprecated(since = "0.1.1", note = "use `prepend_last_value`")]
 pub fn continued(text: &str) -> String {
     crate::prepend_last_value(text)
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `completion_names`")]
+#[deprecated(since = "0.1.1", note = "use `completion_names`")]
 pub async fn known(prompt: &Prompt, place: &Place) -> NodeSymbols {
     crate::completion_names(prompt, place).await
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `format_syntax_error`")]
+#[deprecated(since = "0.1.1", note = "use `format_syntax_error`")]
 pub fn syntax(error: &SyntaxError, text: &str) -> String {
     crate::format_syntax_error(error, text)
 }
 
 impl Dispatcher {
     #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `scope`")]
+    #[deprecated(since = "0.1.1", note = "use `scope`")]
     pub fn reach(&self) -> &CallScope {
         self.scope()
     }
@@ -60,25 +60,25 @@ impl Dispatcher {
 
 impl Prompt {
     #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `with_group_leader`")]
+    #[deprecated(since = "0.1.1", note = "use `with_group_leader`")]
     pub fn led_by(self, leader: Pid) -> Prompt {
         self.with_group_leader(leader)
     }
 
     #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `set_counter`")]
+    #[deprecated(since = "0.1.1", note = "use `set_counter`")]
     pub fn number(&mut self, counter: usize) {
         self.set_counter(counter);
     }
 
     #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `dispatcher`")]
+    #[deprecated(since = "0.1.1", note = "use `dispatcher`")]
     pub fn calls(&self) -> &Dispatcher {
         self.dispatcher()
     }
 
     #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use `input_status`")]
+    #[deprecated(since = "0.1.1", note = "use `input_status`")]
     pub fn entered(text: &str) -> InputStatus {
         Prompt::input_status(text)
     }

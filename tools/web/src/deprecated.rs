@@ -4,7 +4,7 @@ use crate::{MetricsRecorder, RecorderError, SecretError, Token, Web};
 
 #[doc(hidden)]
 impl MetricsRecorder {
-    #[deprecated(since = "0.2.0", note = "use `install`")]
+    #[deprecated(since = "0.1.1", note = "use `install`")]
     pub fn begin() -> Result<Self, RecorderError> {
         Self::install()
     }
@@ -12,7 +12,7 @@ impl MetricsRecorder {
 
 #[doc(hidden)]
 impl Token {
-    #[deprecated(since = "0.2.0", note = "use `parse`")]
+    #[deprecated(since = "0.1.1", note = "use `parse`")]
     pub fn kept(text: &str) -> Result<Self, SecretError> {
         Self::parse(text)
     }
@@ -20,12 +20,12 @@ impl Token {
 
 #[doc(hidden)]
 impl Web {
-    #[deprecated(since = "0.2.0", note = "use `sign_in_url`")]
+    #[deprecated(since = "0.1.1", note = "use `sign_in_url`")]
     pub fn entry(&self, origin: &str) -> String {
         self.sign_in_url(origin)
     }
 
-    #[deprecated(since = "0.2.0", note = "use `single_use_url`")]
+    #[deprecated(since = "0.1.1", note = "use `single_use_url`")]
     pub fn entry_once(&mut self, origin: &str) -> String {
         self.single_use_url(origin)
     }

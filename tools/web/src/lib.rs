@@ -48,9 +48,9 @@ pub use site::access::{Password, SecretError, Token};
 pub use web::{HostError, ServeError, Web};
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `RecorderError`")]
+#[deprecated(since = "0.1.1", note = "use `RecorderError`")]
 pub use RecorderError as RecordingError;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `MetricsRecorder`")]
+#[deprecated(since = "0.1.1", note = "use `MetricsRecorder`")]
 pub type Recording = MetricsRecorder;

@@ -124,7 +124,7 @@ pub struct BasenameError {
 }
 
 /// The old name of [`BasenameError`].
-#[deprecated(since = "0.2.0", note = "use `BasenameError`")]
+#[deprecated(since = "0.1.1", note = "use `BasenameError`")]
 pub type BaseError = BasenameError;
 
 pub(super) fn check_basename(key: &'static str, base: &str) -> Result<(), BasenameError> {

@@ -292,7 +292,7 @@ pub struct HeartbeatStream {
 }
 
 /// The old name of [`HeartbeatStream`].
-#[deprecated(since = "0.2.0", note = "use `HeartbeatStream`")]
+#[deprecated(since = "0.1.1", note = "use `HeartbeatStream`")]
 pub type Overhearing = HeartbeatStream;
 
 impl HeartbeatStream {

@@ -267,7 +267,7 @@ impl Process {
     }
 
     /// The old name of [`call_server`](Process::call_server).
-    #[deprecated(since = "0.2.0", note = "use `call_server`")]
+    #[deprecated(since = "0.1.1", note = "use `call_server`")]
     pub fn server_call<T: DeserializeOwned + Send + 'static>(
         &self,
         server: impl Into<Destination>,

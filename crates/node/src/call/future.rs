@@ -107,7 +107,7 @@ impl<T> Call<T> {
     }
 
     /// The old name of [`group_leader`](Call::group_leader).
-    #[deprecated(since = "0.2.0", note = "use `group_leader`")]
+    #[deprecated(since = "0.1.1", note = "use `group_leader`")]
     pub fn led_by(self, leader: &Pid) -> Call<T> {
         self.group_leader(leader)
     }

@@ -197,7 +197,7 @@ impl Dns {
     }
 
     /// The old name of [`MAX_TTL`](Self::MAX_TTL).
-    #[deprecated(since = "0.2.0", note = "use `MAX_TTL`")]
+    #[deprecated(since = "0.1.1", note = "use `MAX_TTL`")]
     pub const LONGEST: Duration = Self::MAX_TTL;
 }
 

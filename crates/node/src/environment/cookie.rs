@@ -95,7 +95,7 @@ pub fn find_all(
 }
 
 /// The old name of [`find_all`].
-#[deprecated(since = "0.2.0", note = "use `find_all`")]
+#[deprecated(since = "0.1.1", note = "use `find_all`")]
 pub fn survey(
     given: Option<&str>,
     file: Option<&Path>,

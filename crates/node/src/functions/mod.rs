@@ -303,7 +303,7 @@ impl Module {
     }
 
     /// The old name of [`function_with_origin`](Module::function_with_origin).
-    #[deprecated(since = "0.2.0", note = "use `function_with_origin`")]
+    #[deprecated(since = "0.1.1", note = "use `function_with_origin`")]
     pub fn function_from<F, Fut>(self, name: &'static str, arity: usize, function: F) -> Module
     where
         F: Fn(Origin, Vec<Term>) -> Fut + Send + Sync + 'static,

@@ -93,7 +93,7 @@ impl Node {
     }
 
     /// Calls a `GenServer` by its registered name.
-    #[deprecated(since = "0.2.0", note = "use `call_server((name, peer), request)`")]
+    #[deprecated(since = "0.1.1", note = "use `call_server((name, peer), request)`")]
     pub fn server_call<T: DeserializeOwned + Send + 'static>(
         &self,
         name: Atom,
@@ -104,7 +104,7 @@ impl Node {
     }
 
     /// Calls a `GenServer` by its pid.
-    #[deprecated(since = "0.2.0", note = "use `call_server`")]
+    #[deprecated(since = "0.1.1", note = "use `call_server`")]
     pub fn server_call_pid<T: DeserializeOwned + Send + 'static>(&self, pid: &Pid, request: impl Serialize) -> Call<T> {
         self.call_server(pid, request)
     }

@@ -83,7 +83,7 @@ impl Node {
     }
 
     /// The old name of [`disconnect_cleanly`](Node::disconnect_cleanly).
-    #[deprecated(since = "0.2.0", note = "use `disconnect_cleanly`")]
+    #[deprecated(since = "0.1.1", note = "use `disconnect_cleanly`")]
     pub async fn part(&self, peer: &NodeName) -> bool {
         self.disconnect_cleanly(peer).await
     }

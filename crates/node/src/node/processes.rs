@@ -65,7 +65,7 @@ impl Node {
     }
 
     /// The old name of [`send_exit`](Node::send_exit).
-    #[deprecated(since = "0.2.0", note = "use `send_exit`")]
+    #[deprecated(since = "0.1.1", note = "use `send_exit`")]
     pub fn exit(&self, pid: &Pid, reason: impl Into<Reason>) {
         self.send_exit(pid, reason);
     }

@@ -205,7 +205,7 @@ impl SupervisorHandle {
     }
 
     /// The old name of [`stopped`](SupervisorHandle::stopped).
-    #[deprecated(since = "0.2.0", note = "use `stopped`")]
+    #[deprecated(since = "0.1.1", note = "use `stopped`")]
     pub async fn ended(&self) -> Term {
         self.stopped().await
     }

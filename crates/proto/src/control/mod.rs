@@ -34,7 +34,7 @@ pub use signal::{Down, Envelope, MonitorChange, Recipient, Signal, Spawn, Starte
 #[allow(deprecated, reason = "re-exports the old names")]
 pub use crate::deprecated::Calling;
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `PayloadPosition`")]
+#[deprecated(since = "0.1.1", note = "use `PayloadPosition`")]
 pub use PayloadPosition as Place;
 
 /// A process, identified by pid or by registered name.

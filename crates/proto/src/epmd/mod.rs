@@ -20,7 +20,7 @@ pub use request::{NodeInfo, NodeType, Request, RequestError, RequestParser};
 pub use response::{Alive, Listed, ResponseError};
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `NextAction`")]
+#[deprecated(since = "0.1.1", note = "use `NextAction`")]
 pub use NextAction as Then;
 
 /// The port that epmd listens on unless `ERL_EPMD_PORT` is set.

@@ -11,7 +11,7 @@ pub use text::{TextStyle, evidence_heading, text};
 use crate::Summary;
 
 /// A deprecated name for [`TextStyle`].
-#[deprecated(since = "0.2.0", note = "use `TextStyle`")]
+#[deprecated(since = "0.1.1", note = "use `TextStyle`")]
 pub type Look = TextStyle;
 
 /// Formats the closing line, with the number of errors and warnings.

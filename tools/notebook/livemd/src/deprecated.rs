@@ -4,7 +4,7 @@ use crate::Notebook;
 
 impl Notebook {
     /// Deprecated name of [`Notebook::reuse_ids`].
-    #[deprecated(since = "0.2.0", note = "use `reuse_ids`")]
+    #[deprecated(since = "0.1.1", note = "use `reuse_ids`")]
     pub fn adopt(&mut self, old: &Notebook) {
         self.reuse_ids(old);
     }

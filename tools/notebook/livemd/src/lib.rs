@@ -44,5 +44,5 @@ pub use notebook::{Notebook, Section};
 pub use warning::{Warning, WarningKind};
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `WarningKind`")]
+#[deprecated(since = "0.1.1", note = "use `WarningKind`")]
 pub use WarningKind as Trouble;

@@ -150,13 +150,13 @@ pub(crate) async fn collect<C: Collector>(
 }
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `MAX_ROWS`")]
+#[deprecated(since = "0.1.1", note = "use `MAX_ROWS`")]
 pub const MOST: usize = MAX_ROWS;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `ReductionHistory`")]
+#[deprecated(since = "0.1.1", note = "use `ReductionHistory`")]
 pub type Work = ReductionHistory;
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `SensitiveData`")]
+#[deprecated(since = "0.1.1", note = "use `SensitiveData`")]
 pub use self::SensitiveData as Reveals;

@@ -115,7 +115,7 @@ impl<S: GenServer> Server<S> {
     }
 
     /// The old name of [`called_by`](Server::called_by).
-    #[deprecated(since = "0.2.0", note = "use `called_by`")]
+    #[deprecated(since = "0.1.1", note = "use `called_by`")]
     pub fn by(&self, me: &Process) -> Server<S> {
         self.called_by(me)
     }
@@ -147,7 +147,7 @@ impl<S: GenServer> Server<S> {
     }
 
     /// The old name of [`stopped`](Server::stopped).
-    #[deprecated(since = "0.2.0", note = "use `stopped`")]
+    #[deprecated(since = "0.1.1", note = "use `stopped`")]
     pub async fn ended(&self) -> Option<Down> {
         self.stopped().await
     }

@@ -26,7 +26,7 @@ pub use range::Range;
 pub use time::{Microsecond, Time};
 
 #[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use `InvalidValue`")]
+#[deprecated(since = "0.1.1", note = "use `InvalidValue`")]
 pub use InvalidValue as Invalid;
 
 use crate::Atom;
