@@ -65,15 +65,14 @@ impl Otp {
     }
 }
 
-/// Returns the `ERL_LIBS` folder with the compiled test assets. Records a skip if it lacks `library`.
+/// Returns the folder of compiled libraries that `BEAMLINE_ELIXIR_LIBS` names. Records a skip if it lacks `library`.
 pub fn elixir_libraries(test: &str, library: &str) -> Option<PathBuf> {
-    let folder =
-        std::env::var_os("BEAMLINE_ELIXIR_LIBS").map_or_else(|| "/var/cache/beamline/elixir".into(), PathBuf::from);
-    if !folder.join(library).join("ebin").is_dir() {
-        skip(test, &format!("{library} (test assets that are not in the repository)"));
-        return None;
+    let folder = std::env::var_os("BEAMLINE_ELIXIR_LIBS").map(PathBuf::from);
+    let folder = folder.filter(|folder| folder.join(library).join("ebin").is_dir());
+    if folder.is_none() {
+        skip(test, &format!("{library} (compiled, in the folder that BEAMLINE_ELIXIR_LIBS names)"));
     }
-    Some(folder)
+    folder
 }
 
 /// Records that a test could not run, on stderr and in the file named by `BEAMLINE_SKIP_LOG`. `cargo xtask test` builds

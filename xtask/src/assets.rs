@@ -3,7 +3,6 @@
 //! Each asset is a folder in `BEAMLINE_TEST_ASSETS`, which defaults to `../shared`:
 //!
 //! - `kube`: the Kubernetes API server binaries, with scripts to start and stop them.
-//! - `elixir`: the sources of Elixir libraries.
 //! - `kubernetes`: scripts that run a full Kubernetes cluster.
 
 use std::fs;
@@ -16,14 +15,8 @@ use crate::tools::CACHE;
 /// The variable that points tests to the unpacked API server.
 const KUBE_VARIABLE: &str = "BEAMLINE_KUBE";
 
-/// The variable that points tests to the Elixir libraries, for use in `ERL_LIBS`.
-const ELIXIR_VARIABLE: &str = "BEAMLINE_ELIXIR_LIBS";
-
 /// The variable that points tests to the scripts for a full Kubernetes cluster.
 const KUBERNETES_VARIABLE: &str = "BEAMLINE_KUBERNETES";
-
-/// The script that compiles the Elixir libraries into a folder.
-const BUILD_ELIXIR: &str = "build.sh";
 
 /// The other programs that the scripts need, and the Debian packages that provide them.
 pub(crate) const PACKAGES: [(&str, &str); 6] = [
@@ -47,13 +40,11 @@ pub(crate) fn packages() -> &'static [(&'static str, &'static str)] {
 /// Returns the environment variables that point tests to the available assets.
 pub(crate) fn variables() -> Vec<(&'static str, PathBuf)> {
     let kube = Some(cache_path("kube")).filter(|path| is_complete(path));
-    let elixir = Some(cache_path("elixir")).filter(|path| path.is_dir());
-    let paths =
-        [(KUBE_VARIABLE, kube), (ELIXIR_VARIABLE, elixir), (KUBERNETES_VARIABLE, folder("kubernetes", "start.sh"))];
+    let paths = [(KUBE_VARIABLE, kube), (KUBERNETES_VARIABLE, folder("kubernetes", "start.sh"))];
     paths.into_iter().filter_map(|(variable, path)| Some((variable, path?))).collect()
 }
 
-/// Unpacks and compiles the available assets, unless the cache is up to date.
+/// Unpacks the API server, unless the cache is up to date.
 pub(crate) fn unpack() {
     if let Some(folder) = kube_folder()
         && !(is_complete(&cache_path("kube"))
@@ -61,12 +52,6 @@ pub(crate) fn unpack() {
         && let Err(reason) = build(&cache_path("kube"), |staging| unpack_kube(&folder, staging))
     {
         println!("cannot set up the Kubernetes API server for tests: {reason}");
-    }
-    if let Some(folder) = folder("elixir", BUILD_ELIXIR)
-        && !same_contents(&folder.join(BUILD_ELIXIR), &cache_path("elixir").join(BUILD_ELIXIR))
-        && let Err(reason) = build(&cache_path("elixir"), |staging| compile_elixir(&folder, staging))
-    {
-        println!("cannot build the Elixir libraries for tests: {reason}");
     }
 }
 
@@ -108,16 +93,6 @@ fn build(cache_path: &Path, fill: impl FnOnce(&Path) -> Result<(), String>) -> R
         let _ = fs::remove_dir_all(&staging);
     }
     result
-}
-
-/// Compiles the libraries. A copy of the build script records which version they came from.
-fn compile_elixir(folder: &Path, staging: &Path) -> Result<(), String> {
-    println!("compiling the Elixir libraries for tests");
-    let script = folder.join(BUILD_ELIXIR);
-    if !succeeds(Command::new("bash").arg(&script).arg(staging)) {
-        return Err(format!("{} failed", script.display()));
-    }
-    fs::copy(&script, staging.join(BUILD_ELIXIR)).map(drop).map_err(|error| format!("{}: {error}", staging.display()))
 }
 
 fn unpack_kube(folder: &Path, staging: &Path) -> Result<(), String> {

@@ -1,11 +1,12 @@
 //! Static checks: formatting, project rules, lints and documentation.
 
+use crate::packages::{self, Packages};
 use crate::report::Report;
 use crate::run::{cargo, output, succeeds};
 use crate::tidy;
 
-/// Runs every check and records the results in the report.
-pub(crate) fn all(report: &mut Report, quick: bool) {
+/// Checks the formatting, the project's rules and the lints.
+pub(crate) fn lints(report: &mut Report, packages: Packages) {
     ensure_components();
 
     report.stage("format");
@@ -15,30 +16,31 @@ pub(crate) fn all(report: &mut Report, quick: bool) {
     report.check("tidy (cargo xtask tidy)", tidy::passes());
 
     report.stage("clippy");
-    let clippy = succeeds(
-        cargo()
-            .args(["clippy", "--workspace", "--all-targets", "--all-features", "--quiet"])
-            .args(["--", "-D", "warnings"]),
-    );
-    report.check("clippy", clippy);
-    // With all features enabled, one feature can hide a dependency that another forgets to declare.
-    let tool_only = ["clippy", "-p", "beamline", "--no-default-features", "--features", "tool", "--quiet"];
-    let compiles = succeeds(cargo().args(tool_only).args(["--", "-D", "warnings"]));
-    report.check("build with only the `tool` feature (cargo clippy)", compiles);
-
-    if quick {
-        report.skipped.push("documentation: skipped by --quick".to_owned());
-        return;
+    report.check("clippy", clippy(&[&["--all-targets"], packages.arguments().as_slice()].concat()));
+    if packages == Packages::All {
+        // With all features enabled, one feature can hide a dependency that another forgets to declare.
+        let compiles = clippy(&["--package", "beamline", "--features", "tool,dashboard"]);
+        report.check("build with only the features `tool` and `dashboard` (cargo clippy)", compiles);
     }
+}
+
+/// Builds the documentation with all features, and as a new user does, with none.
+pub(crate) fn documentation(report: &mut Report) {
     report.stage("documentation");
-    let docs = succeeds(cargo().env("RUSTDOCFLAGS", "-D warnings").args([
-        "doc",
-        "--workspace",
-        "--no-deps",
-        "--all-features",
-        "--quiet",
-    ]));
-    report.check("documentation (cargo doc)", docs);
+    report.check("documentation (cargo doc)", rustdoc(&Packages::All.arguments()));
+    let mut without_features = Vec::new();
+    for package in packages::WITHOUT_FEATURES {
+        without_features.extend(["--package", package]);
+    }
+    report.check("documentation without features (cargo doc -p beamline)", rustdoc(&without_features));
+}
+
+fn clippy(arguments: &[&str]) -> bool {
+    succeeds(cargo().args(["clippy", "--quiet"]).args(arguments).args(["--", "-D", "warnings"]))
+}
+
+fn rustdoc(arguments: &[&str]) -> bool {
+    succeeds(cargo().env("RUSTDOCFLAGS", "-D warnings").args(["doc", "--no-deps", "--quiet"]).args(arguments))
 }
 
 /// Installs clippy and rustfmt with rustup if the toolchain lacks them.

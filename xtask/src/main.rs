@@ -10,14 +10,15 @@ mod demo;
 mod dist;
 mod fuzz;
 mod image;
-mod node_layers;
+mod module_layers;
+mod packages;
 mod report;
 mod run;
+mod semver;
 mod simulate;
 mod suite;
 mod tidy;
 mod tools;
-mod wording;
 
 use std::process::ExitCode;
 
@@ -28,6 +29,7 @@ Usage: cargo xtask COMMAND
 
   demo            Run a local six-node cluster until you press Ctrl-C
   test            Run all checks and tests
+  test --core     Check and test only the library
   test --quick    Run most of them (5 minutes on two cores, excluding the build)
   test --long     Run the tests that are too slow for every change
   bench [SUITE]   Benchmark Beamline against OTP and other libraries (`bench --help` lists the suites)

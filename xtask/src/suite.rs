@@ -12,8 +12,10 @@ use crate::assets;
 use crate::checks;
 use crate::fuzz;
 use crate::image;
+use crate::packages::Packages;
 use crate::report::{Report, Runner};
 use crate::run::{self, cargo, output, run_and_capture};
+use crate::semver;
 use crate::tools;
 
 const USAGE: &str = "\
@@ -23,14 +25,17 @@ real-peer and cluster tests and a few seconds of fuzzing.
 When run as root on Debian, this also installs any missing tools. With CI=true, a test that is
 skipped for a tool that apt can install counts as failed.
 
-Usage: cargo xtask test [--quick | --long]
+Usage: cargo xtask test [--core | --quick | --long]
 
+  --core    Check and test only the crates in crates/, without installing anything
   --quick   Skip documentation, fuzzing, images, browsers, OTP 27 and 29, and tests that must run alone
-  --long    Run only the tests that are too slow for every change, using the release images";
+  --long    Run only the tests that are too slow for every change, using the release images, and check
+            the public API";
 
 /// The set of tests to run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scope {
+    Core,
     Quick,
     Full,
     Long,
@@ -42,9 +47,14 @@ const LONG: &str = "::long_";
 const ALONE: &str = "alone";
 
 impl Scope {
+    fn packages(self) -> Packages {
+        if self == Self::Core { Packages::Library } else { Packages::All }
+    }
+
     /// Returns the path fragments that exclude a test from this run.
     fn excluded(self) -> &'static [&'static str] {
         match self {
+            Self::Core => &[LONG, "otp27", "otp29"],
             Self::Quick => &[LONG, "otp27", "otp29", "browser::", "browser_notebook::"],
             Self::Full => &[LONG],
             Self::Long => &[],
@@ -67,6 +77,7 @@ impl Scope {
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     let scope = match arguments {
         [] => Scope::Full,
+        ["--core"] => Scope::Core,
         ["--quick"] => Scope::Quick,
         ["--long"] => Scope::Long,
         ["--help" | "-h"] => {
@@ -82,9 +93,21 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     let mut report = Report::default();
 
     // Installing is mostly waiting for the network and the disk, and only the tests need the tools.
-    let installer = thread::spawn(move || tools::install(scope == Scope::Quick));
-    if scope != Scope::Long {
-        checks::all(&mut report, scope == Scope::Quick);
+    let installer = thread::spawn(move || {
+        if scope != Scope::Core {
+            tools::install(scope == Scope::Quick);
+        }
+    });
+    match scope {
+        Scope::Core | Scope::Quick => {
+            checks::lints(&mut report, scope.packages());
+            report.skipped.push("documentation: not part of this run".to_owned());
+        }
+        Scope::Full => {
+            checks::lints(&mut report, scope.packages());
+            checks::documentation(&mut report);
+        }
+        Scope::Long => semver::check(&mut report),
     }
     let is_built = build(&mut report, scope);
     report.stage("tools");
@@ -103,7 +126,7 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
         let _ = fuzz_build.join();
         fuzz::check(&mut report);
     }
-    if ci {
+    if ci && scope != Scope::Core {
         report.forbid_skips(tools::installable);
     }
     report.print();
@@ -114,10 +137,10 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
 fn build(report: &mut Report, scope: Scope) -> bool {
     report.stage("build");
     // Use one command. Binaries built without the tests would get different features and be compiled twice.
-    if !run::succeeds(cargo().args(["build", "--workspace", "--all-features", "--all-targets", "--quiet"])) {
+    if !run::succeeds(cargo().args(["build", "--all-targets", "--quiet"]).args(scope.packages().arguments())) {
         return false;
     }
-    if scope == Scope::Quick || !image::has_docker() {
+    if matches!(scope, Scope::Core | Scope::Quick) || !image::has_docker() {
         return true;
     }
     report.stage("images");
@@ -133,7 +156,7 @@ fn tests(report: &mut Report, scope: Scope) {
     report.stage("tests");
     if output(cargo().args(["nextest", "--version"])).is_some() {
         let mut command = cargo();
-        command.args(["nextest", "run", "--workspace", "--all-features", "--no-fail-fast", "--no-tests=pass"]);
+        command.args(["nextest", "run", "--no-fail-fast", "--no-tests=pass"]).args(scope.packages().arguments());
         command.args(["--color=never", "--status-level=all", "--final-status-level=fail", "-E", &scope.filter()]);
         // Most tests spend their time waiting for other nodes, so run two per core.
         let cores = thread::available_parallelism().map_or(1, usize::from);
@@ -145,7 +168,7 @@ fn tests(report: &mut Report, scope: Scope) {
     if scope != Scope::Long {
         report.stage("doctests");
         let mut command = cargo();
-        command.args(["test", "--doc", "--no-fail-fast", "--workspace", "--all-features"]);
+        command.args(["test", "--doc", "--no-fail-fast"]).args(scope.packages().arguments());
         run_tests(report, Runner::Cargo, &mut command, &log, scope);
     }
     if !scope.excluded().is_empty() {
@@ -162,12 +185,12 @@ fn cargo_tests(report: &mut Report, log: &Path, scope: Scope) {
     };
     let mut runs: Vec<(&[&str], &[&str])> =
         vec![(&["--lib", "--bins", "--test", "it", "--test", "hostile_memory"], &[])];
-    if scope != Scope::Quick {
+    if matches!(scope, Scope::Full | Scope::Long) {
         runs.push((&["--test", ALONE], &["--test-threads=1"]));
     }
     for (targets, extra_arguments) in runs {
         let mut command = cargo();
-        command.args(["test", "--no-fail-fast", "--workspace", "--all-features"]).args(targets);
+        command.args(["test", "--no-fail-fast"]).args(scope.packages().arguments()).args(targets);
         command.arg("--").args(&filters).args(extra_arguments);
         run_tests(report, Runner::Cargo, &mut command, log, scope);
     }
@@ -175,7 +198,7 @@ fn cargo_tests(report: &mut Report, log: &Path, scope: Scope) {
 
 fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, log: &Path, scope: Scope) {
     command.env("BEAMLINE_SKIP_LOG", log).envs(assets::variables());
-    if scope == Scope::Quick {
+    if matches!(scope, Scope::Core | Scope::Quick) {
         command.env("PROPTEST_CASES", "64");
     }
     let failed = report.failed.len();

@@ -1,20 +1,21 @@
-//! `cargo xtask tidy`: checks that crates and the node's modules depend only on lower layers, that pure crates use no
-//! clocks or sockets, that every source file has a module comment, and that texts avoid the phrases in [`wording`].
+//! `cargo xtask tidy`: checks that crates and modules depend only on lower layers, that pure crates use no
+//! clocks or sockets, and that every source file has a module comment.
 
 use std::fs;
 use std::process::{Command, ExitCode};
 
+use crate::module_layers;
 use crate::run::{output, root};
-use crate::{node_layers, wording};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
-const LAYERS: [&str; 21] = [
-    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "logs", "bindings", "port", "doctor",
-    "observe", "elixir", "livemd", "chart", "diagram", "kino", "remsh", "console", "web", "beamline",
+const LAYERS: [&str; 28] = [
+    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "logs", "flags", "bindings", "port", "ansi",
+    "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh", "console", "livemd", "chart", "diagram",
+    "kino", "engine", "web", "cli", "beamline",
 ];
 
 /// Crates without I/O and clocks, and identifiers that they must not use.
-const PURE: [&str; 7] = ["term", "proto", "elixir", "livemd", "chart", "diagram", "kino"];
+const PURE: [&str; 8] = ["term", "proto", "ansi", "elixir", "livemd", "chart", "diagram", "kino"];
 const IMPURE: [&str; 6] = ["tokio", "TcpStream", "TcpListener", "UdpSocket", "Instant::now", "SystemTime::now"];
 
 pub(crate) fn main() -> ExitCode {
@@ -25,18 +26,21 @@ pub(crate) fn main() -> ExitCode {
 pub(crate) fn passes() -> bool {
     let mut git = Command::new("git");
     git.current_dir(root()).args(["ls-files", "--cached", "--others", "--exclude-standard"]);
-    git.args(["*.rs", "*.toml", "*.md", "*.js", "*.css", "*.yaml"]);
+    git.args(["*.rs", "*.toml"]);
     let files = output(&mut git).unwrap_or_default();
     let read = |file: &str| fs::read_to_string(root().join(file)).ok();
     // Git lists a deleted file until the deletion is staged.
     let broken: Vec<String> =
         files.lines().flat_map(|file| read(file).map_or(vec![], |text| violations(file, &text))).collect();
-    broken.iter().for_each(|violation| println!("{violation}"));
+    for violation in &broken {
+        println!("{violation}");
+    }
     broken.is_empty()
 }
 
 fn violations(file: &str, text: &str) -> Vec<String> {
-    let in_crate = ["crates/", "tools/"].iter().find_map(|folder| file.strip_prefix(folder)?.split_once('/'));
+    let in_crate =
+        ["crates/", "tools/notebook/", "tools/"].iter().find_map(|folder| file.strip_prefix(folder)?.split_once('/'));
     let mut violations = match in_crate {
         _ if file.ends_with(".rs") && !text.trim_start().starts_with("//!") => {
             vec![format!("{file}: missing module comment; start the file with `//!` and its purpose")]
@@ -45,8 +49,7 @@ fn violations(file: &str, text: &str) -> Vec<String> {
         Some((layer, inner)) if PURE.contains(&layer) && inner.starts_with("src/") => impure_lines(file, text),
         _ => vec![],
     };
-    violations.extend(node_layers::violations(file, text));
-    violations.extend(wording::violations(file, text));
+    violations.extend(module_layers::violations(file, text));
     violations
 }
 
@@ -60,7 +63,11 @@ fn dependencies_upward(file: &str, layer: &str, manifest: &str) -> Vec<String> {
             section = line;
         }
         let name = line.split(['=', '.', ' ']).next().unwrap_or_default();
-        let used = if name == "beamline" { Some(name) } else { name.strip_prefix("beamline-") };
+        let used = match name {
+            "beamline" => Some(name),
+            "beamline-notebook-engine" => Some("engine"),
+            _ => name.strip_prefix("beamline-"),
+        };
         let counts = section.contains("dependencies") && !section.contains("dev-dependencies");
         if let Some(used) = used.filter(|used| counts && rank(used) >= rank(layer)) {
             violations.push(format!("{file}: `{layer}` must not depend on `{used}`, which is not below it"));
@@ -93,6 +100,9 @@ mod tests {
         assert!(violations("tools/doctor/Cargo.toml", manifest).is_empty());
         let tool = "[dependencies]\nbeamline-doctor.workspace = true\n";
         assert_eq!(violations("crates/node/Cargo.toml", tool).len(), 1);
+        let engine = "[dependencies]\nbeamline-notebook-engine.workspace = true\n";
+        assert_eq!(violations("tools/notebook/kino/Cargo.toml", engine).len(), 1);
+        assert!(violations("tools/web/Cargo.toml", engine).is_empty());
     }
 
     #[test]

@@ -229,7 +229,7 @@ impl Testbed {
 }
 
 fn elixir_libraries() -> PathBuf {
-    std::env::var_os("BEAMLINE_ELIXIR_LIBS").map_or_else(|| "/var/cache/beamline/elixir".into(), PathBuf::from)
+    std::env::var_os("BEAMLINE_ELIXIR_LIBS").unwrap_or_default().into()
 }
 
 /// A network namespace with only a loopback interface. Creating one needs root.

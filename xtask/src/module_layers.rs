@@ -1,9 +1,12 @@
-//! Checks that each top-level module of the node crate uses only the modules below it.
+//! Checks that each top-level module of the node crate and of the program uses only the modules below it, and that no
+//! command uses another.
 //!
 //! The check reads formatted source text. Comments and tests are exempt.
 
-/// The modules from the lowest up. Each may use those before it.
-const LAYERS: [&[&str]; 6] = [
+/// The modules of a crate from the lowest up. Each may use those before it.
+type Layers = &'static [&'static [&'static str]];
+
+const NODE: Layers = &[
     &[
         "error_chain",
         "reason",
@@ -23,25 +26,38 @@ const LAYERS: [&[&str]; 6] = [
     &["typed", "service", "builtin", "node", "supervisor", "internal"],
 ];
 
-fn rank(module: &str) -> Option<usize> {
-    LAYERS.into_iter().flatten().position(|other| *other == module)
-}
+const CLI: Layers = &[
+    &["exit", "error", "output", "new_file", "connection", "targets", "start", "guest", "selector", "doctor_options"],
+    &["client", "monitor", "display", "recording", "selection", "session", "site"],
+    &["commands"],
+];
+
+const CRATES: [(&str, Layers); 2] = [("crates/node/src/", NODE), ("tools/cli/src/", CLI)];
 
 /// Reports paths to higher modules or to the crate root's re-exports, and `impl` blocks for a lower module's types.
 pub(crate) fn violations(file: &str, text: &str) -> Vec<String> {
-    let Some(path) = file.strip_prefix("crates/node/src/").and_then(|path| path.strip_suffix(".rs")) else {
+    let in_crate = |(folder, layers): (&str, Layers)| Some((file.strip_prefix(folder)?.strip_suffix(".rs")?, layers));
+    let Some((path, layers)) = CRATES.into_iter().find_map(in_crate) else {
         return Vec::new();
     };
+    let rank = |module: &str| layers.iter().copied().flatten().position(|other| *other == module);
     let modules: Vec<&str> = path.trim_end_matches("/mod").split('/').collect();
     if path == "lib" || modules.iter().any(|module| module.ends_with("tests")) {
         return Vec::new();
     }
     let module = modules[0];
     let Some(own_rank) = rank(module) else {
-        return vec![format!("{file}: add `{module}` to the layers in xtask/src/node_layers.rs")];
+        return vec![format!("{file}: add `{module}` to the layers in xtask/src/module_layers.rs")];
     };
     let code = without_comments_and_tests(text).replace(&"super::".repeat(modules.len()), "crate::");
     let mut violations = Vec::new();
+    if let ["commands", command, inner @ ..] = modules.as_slice() {
+        let parent = "super::".repeat(inner.len() + 1);
+        if code.contains("crate::commands") || code.contains(&parent) {
+            violations
+                .push(format!("{file}: `{command}` must not use another command; share the code in a lower module"));
+        }
+    }
     for tree in code.split("crate::").skip(1).flat_map(subtrees) {
         let used = words(tree).next().unwrap_or("*");
         if rank(used).is_none_or(|rank| rank > own_rank) {
@@ -137,6 +153,17 @@ mod tests {
         assert_eq!(count("service/rex", &with("impl<T: Send> Call<T>")), 1);
         assert_eq!(count("service/rex", &with("impl From<Job> for Calls")), 0);
         assert_eq!(count("call/running", &with("impl Calls")), 0);
+    }
+
+    #[test]
+    fn commands_use_only_shared_modules() {
+        let count = |path: &str, text| violations(&format!("tools/cli/src/{path}.rs"), text).len();
+        assert_eq!(count("commands/top", "use crate::display::show;"), 0);
+        assert_eq!(count("commands/notebook/run", "use super::arguments::Format;"), 0);
+        assert_eq!(count("commands/top", "use super::observer::show;"), 1);
+        assert_eq!(count("commands/notebook/run", "use crate::commands::rpc;"), 1);
+        assert_eq!(count("display", "use crate::commands::observer;"), 1);
+        assert_eq!(count("start", "use crate::guest::with_guest;"), 1);
     }
 
     #[test]

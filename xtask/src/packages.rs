@@ -1,0 +1,43 @@
+//! The part of the workspace that a check or a test run covers.
+
+/// The crates in `crates/`.
+const LIBRARY: [&str; 12] = [
+    "beamline",
+    "beamline-bindings",
+    "beamline-cluster",
+    "beamline-derive",
+    "beamline-flags",
+    "beamline-logs",
+    "beamline-node",
+    "beamline-port",
+    "beamline-proto",
+    "beamline-pubsub",
+    "beamline-registry",
+    "beamline-term",
+];
+
+/// The facade, and those of its required crates whose documentation depends on features.
+pub(crate) const WITHOUT_FEATURES: [&str; 3] = ["beamline", "beamline-cluster", "beamline-node"];
+
+/// The library's features, except those that need the client of an external service.
+const LIBRARY_FEATURES: &str = "beamline/dns,beamline/flags,beamline/logs,beamline/port,beamline/testing,beamline/tls";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Packages {
+    Library,
+    All,
+}
+
+impl Packages {
+    /// Returns the arguments that select these packages and their features.
+    pub(crate) fn arguments(self) -> Vec<&'static str> {
+        if self == Packages::All {
+            return vec!["--workspace", "--all-features"];
+        }
+        let mut arguments = vec!["--features", LIBRARY_FEATURES];
+        for package in LIBRARY {
+            arguments.extend(["--package", package]);
+        }
+        arguments
+    }
+}
