@@ -13,7 +13,8 @@ impl Namespace {
 
     /// Takes `name`. If it is already taken, this appends a number.
     pub(crate) fn claim(&mut self, name: &str) -> String {
-        let (mut candidate, mut number) = (name.to_owned(), 1);
+        let mut candidate = name.to_owned();
+        let mut number = 1;
         while !self.0.insert(candidate.clone()) {
             number += 1;
             candidate = format!("{name}{number}");
@@ -24,7 +25,8 @@ impl Namespace {
 
 /// Converts the last segment of a dotted name: `Shop.LineItem` becomes `line_item`.
 pub(crate) fn snake_case(name: &str) -> String {
-    let (mut spaced, mut follows_lowercase) = (String::new(), false);
+    let mut spaced = String::new();
+    let mut follows_lowercase = false;
     for character in name.rsplit('.').next().unwrap_or_default().chars() {
         if follows_lowercase && character.is_ascii_uppercase() {
             spaced.push(' ');

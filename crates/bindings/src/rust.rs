@@ -35,12 +35,14 @@ impl Client {
 
 /// Returns the source of a Rust module. Functions with more than [`MAX_ARITY`] arguments are left out.
 pub fn module(Interface { module, doc, functions }: &Interface) -> String {
-    let (mut types, mut names) = (Types::new(), Namespace::reserving("on clone"));
+    let mut types = Types::new();
+    let mut names = Namespace::reserving("on clone");
     let about = comment(&format!("A client for `{module:?}`."), doc.as_deref());
     let mut code = format!("{HEADER}\nconst MODULE: &str = {:?};\n\n{about}\n{CLIENT}", module.as_str());
     for overloads in functions.chunk_by(|one, other| one.name == other.name) {
         for (index, function) in overloads.iter().enumerate() {
-            let (name, arity) = (&function.name, function.parameters.len());
+            let name = &function.name;
+            let arity = function.parameters.len();
             if arity > MAX_ARITY {
                 continue;
             }
@@ -62,13 +64,16 @@ fn spell_out(name: &str) -> String {
 }
 
 fn method(function: &Function, name: &str, types: &mut Types) -> String {
-    let (mut names, mut parameters, mut arguments) = (Namespace::reserving(""), String::new(), Vec::new());
+    let mut names = Namespace::reserving("");
+    let mut parameters = String::new();
+    let mut arguments = Vec::new();
     for (parameter, shape) in &function.parameters {
         let parameter = names.claim(&identifier(parameter));
         parameters += &format!(", {parameter}: {}", borrowed(&types.of(shape, &format!("{name}_{parameter}"))));
         arguments.push(parameter);
     }
-    let (remote, result) = (function.name.as_str(), types.of(&function.result, &format!("{name}_reply")));
+    let remote = function.name.as_str();
+    let result = types.of(&function.result, &format!("{name}_reply"));
     let about = comment(&format!("Calls `{remote}/{}`.", arguments.len()), function.doc.as_deref());
     let arguments = tuple(&arguments);
     format!(

@@ -81,9 +81,11 @@ impl Types {
         if fields.is_empty() || fields.iter().any(|field| is_serde_marker(&field.name)) {
             return "Term".into();
         }
-        let (mut names, mut body) = (Namespace::reserving(""), String::new());
+        let mut names = Namespace::reserving("");
+        let mut body = String::new();
         for Field { name: key, shape, is_required } in fields {
-            let (name, mut value) = (names.claim(&identifier(key.as_str())), self.of(shape, key.as_str()));
+            let name = names.claim(&identifier(key.as_str()));
+            let mut value = self.of(shape, key.as_str());
             if name != key.as_str() {
                 body += &format!("    {}", rename(key.as_str()));
             }
@@ -135,7 +137,8 @@ impl Types {
             let mut side = |values: &[Shape], place: &str| self.all(values, place).pop().unwrap_or("()".into());
             return format!("Result<{}, {}>", side(ok, place), side(error, &format!("{place}_error")));
         }
-        let (mut names, mut body) = (Namespace::reserving("Self"), String::new());
+        let mut names = Namespace::reserving("Self");
+        let mut body = String::new();
         for (tag, values) in variants {
             let values =
                 if values.is_empty() { String::new() } else { format!("({})", self.all(values, tag).join(", ")) };

@@ -88,7 +88,8 @@ async fn run_until(
     reconciler: impl Future<Output = ()> + Send + 'static,
     strategy: impl Future<Output = ()> + Send + 'static,
 ) {
-    let (mut strategies, mut reconcilers) = (JoinSet::new(), JoinSet::new());
+    let mut strategies = JoinSet::new();
+    let mut reconcilers = JoinSet::new();
     strategies.spawn(strategy);
     reconcilers.spawn(reconciler);
     leaving.await;

@@ -28,10 +28,12 @@ pub(crate) struct TopologyMetrics {
 
 impl TopologyMetrics {
     pub(crate) fn new(node: &NodeName, topology: &str) -> Self {
-        let (node, topology) = (node.to_string(), topology.to_owned());
+        let node = node.to_string();
+        let topology = topology.to_owned();
         let labels = [("node", node.clone()), ("topology", topology.clone())];
         let answers = |outcome: &'static str| {
-            let (node, topology) = (node.clone(), topology.clone());
+            let node = node.clone();
+            let topology = topology.clone();
             counter!("beamline_cluster_answers_total", "node" => node, "topology" => topology, "outcome" => outcome)
         };
         Self {
@@ -52,7 +54,8 @@ impl TopologyMetrics {
     }
 
     pub(crate) fn record_dial(&self, outcome: &'static str) {
-        let (node, topology) = (self.node.clone(), self.topology.clone());
+        let node = self.node.clone();
+        let topology = self.topology.clone();
         counter!("beamline_cluster_dials_total", "node" => node, "topology" => topology, "outcome" => outcome)
             .increment(1);
     }

@@ -34,7 +34,8 @@ pub(crate) async fn run(topology: Topology, reports: Reports, running: Running) 
         }
         delay = RESTART_BACKOFF.after_running(delay, started_at.elapsed());
         sleep(delay).await;
-        let (topology, reports) = (topology.clone(), reports.clone());
+        let topology = topology.clone();
+        let reports = reports.clone();
         attempt = Box::pin(async move {
             topology.strategy().start(reports)?.await;
             Ok(())

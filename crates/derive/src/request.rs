@@ -18,7 +18,9 @@ struct Options {
 
 impl Options {
     fn parse(input: &DeriveInput) -> Result<Options> {
-        let (mut reply, mut module, mut is_positional) = (None, None, false);
+        let mut reply = None;
+        let mut module = None;
+        let mut is_positional = false;
         let mut name = input.ident.to_string().to_snake_case();
         for attribute in input.attrs.iter().filter(|attribute| attribute.path().is_ident("request")) {
             attribute.parse_nested_meta(|option| {
@@ -146,7 +148,9 @@ pub(crate) fn expand(input: &DeriveInput) -> Result<TokenStream> {
 fn serde_impls(ident: &Ident, name: &str, values: &Values) -> TokenStream {
     let Values { borrowed, types, variables, request, .. } = values;
     let parameters: Vec<_> = (0..types.len()).map(|index| format_ident!("T{index}")).collect();
-    let (declared, sent, received) = (variant(&parameters), variant(borrowed), variant(variables));
+    let declared = variant(&parameters);
+    let sent = variant(borrowed);
+    let received = variant(variables);
     quote! {
         #[derive(__serde::Serialize, __serde::Deserialize)]
         #[serde(crate = "__serde")]

@@ -25,7 +25,8 @@ pub(crate) async fn run(mut me: Process, owner: Pid, mut subscription: Subscript
     let outcome = 'relay: loop {
         let Ok(Ok(())) = timeout(LEASE, me.send(&owner, &(atom("events"), &batch))).await else { return };
         batch.clear();
-        let (sent, mut is_requested) = (Instant::now(), false);
+        let sent = Instant::now();
+        let mut is_requested = false;
         loop {
             tokio::select! {
                 _ = subscription.events.recv_many(&mut batch, BATCH), if is_requested => break,

@@ -110,7 +110,8 @@ impl NodeContext {
     /// Like [`Self::spawn`], for a task that holds a resource such as the listening port. `Node::stop` waits for it to
     /// finish.
     pub(crate) fn spawn_awaited(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let (task, guard) = (self.spawn_joined(task), self.release_guard());
+        let task = self.spawn_joined(task);
+        let guard = self.release_guard();
         self.runtime.spawn(async move {
             // A cancelled task has released its resources too.
             let _ = task.await;

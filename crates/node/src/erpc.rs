@@ -110,10 +110,11 @@ mod tests {
 
     #[test]
     fn results_of_any_size_round_trip() {
-        let (origin, words) = (Origin::new(atom("a@host"), Creation::new(3)), [1, 2, 3]);
+        let origin = Origin::new(atom("a@host"), Creation::new(3));
+        let words = [1, 2, 3];
         let reference = Reference::at(&origin, &words).unwrap();
-        let (encoded_reference, other) =
-            (encoded(&reference.clone().into()), Reference::at(&origin, &[1, 2, 4]).unwrap());
+        let encoded_reference = encoded(&reference.clone().into());
+        let other = Reference::at(&origin, &[1, 2, 4]).unwrap();
         for length in [0, 30, 33, 34, 5000] {
             let value = encoded(&Term::binary(vec![7; length]));
             let mut reason = Vec::new();

@@ -102,7 +102,8 @@ impl NodeMetrics {
     /// Creates the metrics for a connection to this peer.
     pub(crate) fn connection(&self, peer: &Peer) -> ConnectionMetrics {
         let is_hidden = crate::visibility::is_hidden(peer.flags);
-        let (node, peer) = (&self.node, if is_hidden { "hidden" } else { peer.name.as_str() });
+        let node = &self.node;
+        let peer = if is_hidden { "hidden" } else { peer.name.as_str() };
         ConnectionMetrics {
             read: FlowMetrics::new(node, peer, "in"),
             written: FlowMetrics::new(node, peer, "out"),

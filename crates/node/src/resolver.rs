@@ -146,7 +146,8 @@ impl SystemResolver {
         // Limit concurrency. A system lookup cannot be cancelled, the blocking threads are shared with the program, and
         // a peer can name thousands of hosts whose lookups hang.
         static PERMITS: Semaphore = Semaphore::const_new(64);
-        let (permit, host) = (PERMITS.acquire().await.map_err(io::Error::other)?, host.to_owned());
+        let permit = PERMITS.acquire().await.map_err(io::Error::other)?;
+        let host = host.to_owned();
         let look_up = move || {
             let _permit = permit;
             let found = (host.as_str(), 0).to_socket_addrs()?;

@@ -113,7 +113,8 @@ fn encode_exception(raise: Raise) -> Vec<u8> {
         Kind::Throw => "throw",
         Kind::Exit => "exit",
     };
-    let (mut out, stack) = (Vec::new(), raise.stack());
+    let mut out = Vec::new();
+    let stack = raise.stack();
     encode::term(&mut out, &(atom(class), raise.reason, stack).into());
     out
 }

@@ -42,7 +42,9 @@ pub(crate) fn read(input: &mut impl Read) -> io::Result<Frame> {
     let mut header = [0; HEADER_SIZE];
     input.read_exact(&mut header)?;
     let mut header = header.as_slice();
-    let (size, kind, call) = (header.get_u32() as usize, header.get_u8(), header.get_u64());
+    let size = header.get_u32() as usize;
+    let kind = header.get_u8();
+    let call = header.get_u64();
     if size > MAX_TERM_SIZE {
         return Err(io::Error::other("cannot read a request: it exceeds 512 MiB"));
     }

@@ -76,7 +76,8 @@ pub(crate) fn send(kind: u8, call: u64, value: &impl Serialize) -> Result<(), Ra
     if OUTPUT.get().is_none() {
         return Err(Raise::runtime_error("cannot send to Elixir: `beamline::port::serve` is not running"));
     }
-    let (mut term, mut out) = (Vec::new(), Vec::new());
+    let mut term = Vec::new();
+    let mut out = Vec::new();
     beamline_term::serde::write(value, &mut term)?;
     frame::append(&mut out, kind, call, &term)?;
     write(&out);

@@ -15,7 +15,8 @@ async fn connected_pair() -> (Node, Node) {
     let epmd = own_epmd();
     let start =
         |name: &'static str| Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone()).start();
-    let (a, b) = (start("a").await.unwrap(), start("b").await.unwrap());
+    let a = start("a").await.unwrap();
+    let b = start("b").await.unwrap();
     a.connect(b.name()).await.unwrap();
     (a, b)
 }
@@ -35,10 +36,12 @@ async fn wait_for_workers(a: &Node, b: &Node, group: &'static str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn broadcast_reaches_all_nodes_in_order() {
     let (a, b) = connected_pair().await;
-    let (local, remote) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
+    let local = PubSub::new(&a, "App.PubSub").await.unwrap();
+    let remote = PubSub::new(&b, "App.PubSub").await.unwrap();
     wait_for_workers(&a, &b, "Elixir.App.PubSub.Adapter").await;
-    let (mut local_sub, mut remote_sub, mut other) =
-        (local.subscribe("t"), remote.subscribe("t"), remote.subscribe("other"));
+    let mut local_sub = local.subscribe("t");
+    let mut remote_sub = remote.subscribe("t");
+    let mut other = remote.subscribe("other");
     for number in 0..100 {
         local.broadcast("t", &("n", number)).await.unwrap();
     }
@@ -79,7 +82,8 @@ async fn unsubscribing_leaves_the_other_subscribers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn restarts_killed_worker() {
     let (a, b) = connected_pair().await;
-    let (local, remote) = (PubSub::new(&a, "App.PubSub").await.unwrap(), PubSub::new(&b, "App.PubSub").await.unwrap());
+    let local = PubSub::new(&a, "App.PubSub").await.unwrap();
+    let remote = PubSub::new(&b, "App.PubSub").await.unwrap();
     let mut remote_sub = remote.subscribe("t");
     let worker = b.whereis("Elixir.App.PubSub.Adapter").unwrap();
     a.send_exit(&worker, beamline_term::atom("kill"));
@@ -118,7 +122,8 @@ async fn slow_subscriber_drops_and_counts_oldest_messages() {
 async fn pool_uses_phoenix_process_names() {
     let (a, b) = connected_pair().await;
     let pool = |node: &Node| PubSub::builder(node, "App").adapter("bus").pool_size(3).start();
-    let (local, remote) = (pool(&a).await.unwrap(), pool(&b).await.unwrap());
+    let local = pool(&a).await.unwrap();
+    let remote = pool(&b).await.unwrap();
     for name in ["bus", "bus_2", "bus_3"] {
         assert!(a.whereis(name).is_some(), "{name}");
         wait_for_workers(&a, &b, name).await;
@@ -139,7 +144,8 @@ async fn pool_uses_phoenix_process_names() {
 #[tokio::test(flavor = "multi_thread")]
 async fn stalled_node_does_not_delay_other_nodes() {
     let (a, b, gates) = common::gates::apart().await;
-    let (local, _stalled) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
+    let local = PubSub::new(&a, "App").await.unwrap();
+    let _stalled = PubSub::new(&b, "App").await.unwrap();
     wait_for_workers(&a, &b, "Elixir.App.Adapter").await;
     let c = Node::builder("c@127.0.0.1").cookie("secret").epmd(Epmd::None).peer_port(a.port().unwrap());
     let c = c.connect_all(false).start().await.unwrap();
@@ -166,7 +172,8 @@ async fn stalled_node_does_not_delay_other_nodes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn broadcast_skips_disconnected_node_without_dialing() {
     let (a, b) = connected_pair().await;
-    let (local, _remote) = (PubSub::new(&a, "App").await.unwrap(), PubSub::new(&b, "App").await.unwrap());
+    let local = PubSub::new(&a, "App").await.unwrap();
+    let _remote = PubSub::new(&b, "App").await.unwrap();
     wait_for_workers(&a, &b, "Elixir.App.Adapter").await;
     assert!(a.disconnect(b.name()));
     local.broadcast("t", &1).await.unwrap();
@@ -194,7 +201,8 @@ async fn pools_of_different_sizes_interoperate() {
         .await;
     for topic in 0..20 {
         let topic = topic.to_string();
-        let (mut local_sub, mut remote_sub) = (small.subscribe(&topic), large.subscribe(&topic));
+        let mut local_sub = small.subscribe(&topic);
+        let mut remote_sub = large.subscribe(&topic);
         large.broadcast(&topic, &1).await.unwrap();
         assert_eq!(
             (next_message(&mut local_sub).await, next_message(&mut remote_sub).await),

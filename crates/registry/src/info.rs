@@ -72,7 +72,8 @@ impl NodeRegistry {
         // Dropping the `JoinSet` aborts the calls if the caller is cancelled.
         let mut calls = JoinSet::new();
         for (index, (node, _)) in all.iter().enumerate() {
-            let (registry, peer) = (self.clone(), node.clone());
+            let registry = self.clone();
+            let peer = node.clone();
             calls.spawn(async move { (index, registry.info_of(&peer).await) });
         }
         while let Some(joined) = calls.join_next().await {

@@ -49,7 +49,8 @@ impl NodeRegistry {
     /// Watches the names that begin with `prefix`: reports the registered ones first, then every change.
     pub fn watch(&self, prefix: impl Into<String>) -> PrefixWatch {
         let changes = self.node.global().changes();
-        let (registry, prefix) = (self.clone(), prefix.into());
+        let registry = self.clone();
+        let prefix = prefix.into();
         PrefixWatch { registry, prefix, seen: BTreeMap::new(), ready: VecDeque::new(), changes }
     }
 }

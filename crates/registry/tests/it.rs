@@ -75,7 +75,8 @@ async fn entries_are_found_by_name_and_prefix() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_report_their_entries() {
     let nodes = mesh(&["a", "b", "c"]).await;
-    let (reg_a, reg_b) = (&nodes[0].1, &nodes[1].1);
+    let reg_a = &nodes[0].1;
+    let reg_b = &nodes[1].1;
     let _one = reg_a.register("one").await.unwrap();
     let two = reg_b.register("two").await.unwrap();
     let info = reg_a.info_of(nodes[1].0.name()).await.unwrap().unwrap();
@@ -158,7 +159,8 @@ async fn repeatable_call_retries_on_another_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_call_retries_on_another_node() {
     let epmd = own_epmd();
-    let ((a, registry), (b, other)) = (start("a", &epmd).await, start("b", &epmd).await);
+    let (a, registry) = start("a", &epmd).await;
+    let (b, other) = start("b", &epmd).await;
     let mut limits = Limits::default();
     limits.running_calls = 0;
     let full = Node::builder("full@127.0.0.1").cookie("secret").epmd(epmd).limits(limits).start().await.unwrap();
@@ -179,7 +181,8 @@ async fn watch_reports_added_and_removed_names() {
     let registry = nodes[0].1.clone();
     let _local = registry.register("app_0").await.unwrap();
     let mut watch = registry.watch("app");
-    let (a, b): (NodeName, NodeName) = (nodes[0].0.name().clone(), nodes[1].0.name().clone());
+    let a: NodeName = nodes[0].0.name().clone();
+    let b: NodeName = nodes[1].0.name().clone();
     assert_eq!(watch.next().await, Some(Event::Added { name: "app_0".into(), node: a }));
     let entry = nodes[1].1.register("app_1").await.unwrap();
     let _other = nodes[1].1.register("other").await.unwrap();
@@ -204,7 +207,8 @@ async fn entry_is_lost_after_name_conflict() {
 #[tokio::test(flavor = "multi_thread")]
 async fn exported_module_does_not_keep_node_alive() {
     let mut nodes = mesh(&["a", "b"]).await;
-    let (a, (b, registry)) = (nodes.remove(0).0, nodes.remove(0));
+    let a = nodes.remove(0).0;
+    let (b, registry) = nodes.remove(0);
     let name = b.name().clone();
     assert_eq!(a.call::<Term>(&name, ("Elixir.NodeRegistry", "all"), ()).await.unwrap(), Term::map([]));
     drop((b, registry));

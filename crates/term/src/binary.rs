@@ -54,7 +54,8 @@ impl Binary {
         if start > end || end > buffer.len() {
             return None;
         }
-        let (start, end) = (u32::try_from(start).ok()?, u32::try_from(end).ok()?);
+        let start = u32::try_from(start).ok()?;
+        let end = u32::try_from(end).ok()?;
         Some(Binary(Repr::Shared { buffer: Arc::clone(buffer), start, end }))
     }
 

@@ -108,7 +108,8 @@ impl<'a> Frame<'a> {
 /// Clones a term using an explicit stack.
 fn clone_iteratively(original: &Term) -> Term {
     let Some(first) = Frame::new(original) else { return clone_term(original, 1) };
-    let (mut inner, mut stack) = (first, Vec::new());
+    let mut inner = first;
+    let mut stack = Vec::new();
     loop {
         match inner.next() {
             Some(next) => match Frame::new(next) {

@@ -16,7 +16,8 @@ pub(crate) fn terms(left: &Term, right: &Term) -> bool {
 /// Returns `true` if the slices are strictly equal.
 pub(crate) fn slices(left: &[Term], right: &[Term]) -> bool {
     let mut pending = PendingSlices::new();
-    let (mut left, mut right) = (left, right);
+    let mut left = left;
+    let mut right = right;
     loop {
         if left.len() != right.len()
             || !left.iter().zip(right).all(|(left, right)| shallow_eq(left, right, &mut pending))

@@ -205,7 +205,8 @@ impl Reference {
     /// Fails if there are more than five words.
     #[inline]
     pub fn at(origin: &Origin, words: &[u32]) -> Result<Reference, ReferenceError> {
-        let (length, origin) = (words.len() as u8, origin.clone());
+        let length = words.len() as u8;
+        let origin = origin.clone();
         if let Some(words) = padded(words) {
             return Ok(Reference(Words::Inline { words, length, origin }));
         }
@@ -273,7 +274,8 @@ impl Ord for Reference {
     fn cmp(&self, other: &Reference) -> std::cmp::Ordering {
         // Missing words count as 0. Unlike Erlang, we treat references that differ only in trailing zeros as distinct.
         let all = |words| padded::<{ Reference::MAX_WORDS }>(words).into_iter().flatten().rev();
-        let (one, two) = (self.words(), other.words());
+        let one = self.words();
+        let two = other.words();
         self.origin().cmp(other.origin()).then_with(|| all(one).cmp(all(two))).then(one.len().cmp(&two.len()))
     }
 }

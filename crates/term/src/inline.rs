@@ -127,7 +127,8 @@ mod tests {
     fn constructors_agree() {
         let from: [u8; Inline::CAPACITY] = std::array::from_fn(|index| index as u8 + 1);
         for length in 0..=Inline::CAPACITY {
-            let (long, short) = (Inline::from_prefix(&from, length as u8), Inline::new(&from[..length]).expect("fits"));
+            let long = Inline::from_prefix(&from, length as u8);
+            let short = Inline::new(&from[..length]).expect("fits");
             assert!(long == short, "{length}");
             if length <= 16 {
                 for end in [length, 8, 16, 20].into_iter().filter(|end| *end >= length) {

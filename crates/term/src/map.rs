@@ -148,7 +148,8 @@ mod tests {
 
     #[test]
     fn key_equality_is_independent_of_list_storage() {
-        let (bytes, terms) = (Term::charlist("ab"), Term::list([97.into(), 98.into()]));
+        let bytes = Term::charlist("ab");
+        let terms = Term::list([97.into(), 98.into()]);
         let with = |key: &Term| Term::map([("x".into(), 1.into()), (key.clone(), 2.into()), (term!({ 1 }), 3.into())]);
         assert_eq!(with(&bytes), with(&terms));
         let alone = |key: &Term| Term::map([(3.into(), 1.into()), (key.clone(), 2.into())]);

@@ -131,7 +131,9 @@ mod tests {
 
     #[test]
     fn fun_equality_ignores_the_creating_process() {
-        let (one, two, other) = (fun(b'm', 1, 2, 3, 4), fun(b'm', 1, 2, 9, 4), fun(b'm', 1, 2, 3, 5));
+        let one = fun(b'm', 1, 2, 3, 4);
+        let two = fun(b'm', 1, 2, 9, 4);
+        let other = fun(b'm', 1, 2, 3, 5);
         assert!(one == two && one.cmp(&two).is_eq() && one.loosely_equals(&two));
         assert!(one != other && one < other);
         let state = RandomState::new();

@@ -28,7 +28,8 @@ impl Term {
     ///
     /// ```
     /// use beamline::term::Term;
-    /// let (one, two) = (Term::list([1.into()]), Term::list([1.0.into()]));
+    /// let one = Term::list([1.into()]);
+    /// let two = Term::list([1.0.into()]);
     /// assert!(one.loosely_equals(&two));
     /// assert_ne!(one, two);
     /// ```
@@ -224,7 +225,8 @@ fn compare_maps<'a>(
     pending: &mut Vec<Comparison<'a>>,
 ) -> Ordering {
     left.len().cmp(&right.len()).then_with(|| {
-        let (left, right) = (sorted(left), sorted(right));
+        let left = sorted(left);
+        let right = sorted(right);
         let pairs = || left.iter().zip(&right).rev();
         pending.extend(pairs().map(|([_, left], [_, right])| Comparison::Terms(left, right, numbers)));
         pending
@@ -252,7 +254,8 @@ fn compare_bits(left: &Term, right: &Term) -> Ordering {
             _ => (&[], 0),
         }
     }
-    let ((left, left_bits), (right, right_bits)) = (parts(left), parts(right));
+    let (left, left_bits) = parts(left);
+    let (right, right_bits) = parts(right);
     let common = left_bits.min(right_bits);
     let whole = common / 8;
     let mask = !(0xff_u8.checked_shr((common % 8) as u32).unwrap_or(0));

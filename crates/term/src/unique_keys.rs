@@ -143,7 +143,8 @@ mod tests {
         let inverse =
             (0..6).fold(inverse, |known, _| known.wrapping_mul(2_u64.wrapping_sub(inverse.wrapping_mul(known))));
         let colliding = (0..2000_u64).map(|number| {
-            let (upper, lower) = (number, number);
+            let upper = number;
+            let lower = number;
             Term::Integer((upper << 32 | lower).wrapping_mul(inverse) as i64)
         });
         let all = pairs(colliding);

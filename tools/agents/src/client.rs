@@ -78,7 +78,8 @@ impl<J: Job> AgentClient<J> {
     pub fn attach(&self, peer: NodeName) {
         let client = self.clone();
         let (sender, outcome) = tokio::sync::oneshot::channel();
-        let (updates, target) = (self.updates.clone(), peer.clone());
+        let updates = self.updates.clone();
+        let target = peer.clone();
         self.node.spawn(|me| async move { drop(sender.send(client.run(me, &target).await)) });
         // A peer can kill the process, so a plain task reports the end.
         tokio::spawn(async move {
@@ -96,7 +97,8 @@ impl<J: Job> AgentClient<J> {
         };
         me.monitor(&agent);
         let mut stop = self.stop.clone();
-        let (mut ready_at, mut is_stopping) = (None::<Instant>, false);
+        let mut ready_at = None::<Instant>;
+        let mut is_stopping = false;
         loop {
             let limit = if is_stopping { self.timeout } else { LEASE };
             let time_left = ready_at.map_or(Duration::MAX, |at| self.duration.saturating_sub(at.elapsed()));

@@ -53,7 +53,8 @@ impl FromStr for Function {
 
 impl fmt::Display for Function {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (module, name) = (self.module.as_str(), self.name.as_str());
+        let module = self.module.as_str();
+        let name = self.name.as_str();
         match module.strip_prefix("Elixir.") {
             Some(alias) => write!(f, "{alias}.{name}")?,
             None => write!(f, "{module}:{name}")?,

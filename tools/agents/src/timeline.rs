@@ -80,7 +80,8 @@ mod tests {
 
     #[test]
     fn sorts_lines_that_arrive_within_the_delay() {
-        let (mut timeline, start) = (Timeline::default(), Instant::now());
+        let mut timeline = Timeline::default();
+        let start = Instant::now();
         timeline.push(start, EventTime(20), "b".into());
         timeline.push(start, EventTime(20), "c".into());
         timeline.push(start + DELAY / 2, EventTime(i64::MAX), "wrong clock".into());
@@ -93,7 +94,8 @@ mod tests {
 
     #[test]
     fn releases_lines_early_when_full() {
-        let (mut timeline, now) = (Timeline::default(), Instant::now());
+        let mut timeline = Timeline::default();
+        let now = Instant::now();
         (0..=CAPACITY).for_each(|number| timeline.push(now, EventTime(0), number.to_string()));
         assert_eq!(timeline.take_due(now), ["0"]);
     }

@@ -123,7 +123,8 @@ fn is_name_clash(error: &CallError) -> bool {
 async fn connect_to_all(node: &Node, targets: &[NodeName], timeout: Duration) -> Vec<CallError> {
     let mut attempts = tokio::task::JoinSet::new();
     for target in targets {
-        let (node, target) = (node.clone(), target.clone());
+        let node = node.clone();
+        let target = target.clone();
         attempts.spawn(async move {
             match tokio::time::timeout(timeout, node.connect(&target)).await {
                 Ok(connected) => connected.map_err(CallError::Connect),

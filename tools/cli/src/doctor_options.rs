@@ -27,7 +27,8 @@ pub(crate) fn connection_options(cookie: &CookieArguments, ports: &PortArguments
 
 /// Collects the cookies on this machine, in order of precedence.
 fn cookies(arguments: &CookieArguments) -> Cookies {
-    let (given, file) = (arguments.cookie.as_deref(), arguments.cookie_file.as_deref());
+    let given = arguments.cookie.as_deref();
+    let file = arguments.cookie_file.as_deref();
     let mut found = cookie::find_all(given, file, |name| std::env::var(name).ok()).into_iter();
     let mut cookies = Cookies::default();
     cookies.chosen = given.is_some() || file.is_some();

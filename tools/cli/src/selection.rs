@@ -73,7 +73,8 @@ impl Selection {
         }
         // Any member can list the cluster, so the command outlives the node that it started from.
         let fallback = self.node.nodes(NodeSet::Connected).into_iter().find(|peer| !self.seeds.contains(peer));
-        let (mut peers, mut failure) = (BTreeSet::new(), None);
+        let mut peers = BTreeSet::new();
+        let mut failure = None;
         for via in self.seeds.iter().chain(&fallback) {
             if !peers.contains(via) {
                 match self.selector.select(&self.node, via, self.timeout).await {

@@ -59,7 +59,8 @@ impl Selector {
     ) -> Result<Vec<NodeName>, CallError> {
         let mut checks = tokio::task::JoinSet::new();
         for member in self.candidates(node, via, timeout).await? {
-            let (selector, node) = (self.clone(), node.clone());
+            let selector = self.clone();
+            let node = node.clone();
             checks.spawn(async move { (selector.matches(&node, &member, timeout).await, member) });
         }
         let mut selected = Vec::new();

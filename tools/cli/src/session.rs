@@ -81,7 +81,8 @@ pub(crate) async fn run<V: View>(selection: Selection, job: V::Job, view: V, dur
     };
     session.attach(peers);
     while session.has_agents() || (follows && session.was_ready && !*stop.borrow()) {
-        let (deadline, is_stopping) = (session.timeline.next_deadline(), *stop.borrow());
+        let deadline = session.timeline.next_deadline();
+        let is_stopping = *stop.borrow();
         tokio::select! {
             Some((peer, update)) = received.recv() => session.update(peer, update),
             Some(peers) = selected.recv(), if !is_stopping => session.attach(peers),

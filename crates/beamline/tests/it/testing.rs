@@ -90,7 +90,8 @@ async fn partition_blocks_connections_until_healed() -> Result<(), Error> {
     cluster.partition([0], [1, 2])?;
     cluster.wait_until_lists(0, [0usize; 0], DEADLINE).await?;
     cluster.wait_until_lists(1, [2], DEADLINE).await?;
-    let (local, remote) = (cluster.node(0)?, cluster.name(1)?);
+    let local = cluster.node(0)?;
+    let remote = cluster.name(1)?;
     let error = local.connect(&remote).await.expect_err("the nodes are partitioned");
     assert!(error.to_string().contains("app_a2@127.0.0.1"), "{error}");
     cluster.heal([0], [1])?;

@@ -42,7 +42,8 @@ fn dns_query_has_the_lowest_precedence() {
         };
         Topologies::from_variables(&variables, default_file)
     };
-    let (missing_file, query) = (Path::new("/nowhere/b.toml"), (QUERY_VARIABLE, " shop.internal, billing.internal,"));
+    let missing_file = Path::new("/nowhere/b.toml");
+    let query = (QUERY_VARIABLE, " shop.internal, billing.internal,");
     let by_query = "[dns_cluster: [strategy: DNSCluster]]";
     let topologies = load(&[query], missing_file);
     assert_eq!(topologies.to_string(), by_query);

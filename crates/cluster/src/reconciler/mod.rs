@@ -317,7 +317,8 @@ impl<C: Connector> Reconciler<C> {
     fn execute(&mut self, action: Action) {
         match action {
             Action::Dial(node, incarnation) => {
-                let (connector, name) = (self.connector.clone(), node.clone());
+                let connector = self.connector.clone();
+                let name = node.clone();
                 let dial = self.dials.spawn(async move {
                     connector.wait_until_resolvable().await;
                     let result = match incarnation {

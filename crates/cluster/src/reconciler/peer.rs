@@ -126,8 +126,13 @@ impl Peer {
         if !self.up {
             self.connected_at = now;
         }
-        (self.up, self.last_seen, self.failure, self.reported_code) = (true, now, None, None);
-        (self.restart, self.announced, self.prospect) = (None, false, Prospect::Alive);
+        self.up = true;
+        self.last_seen = now;
+        self.failure = None;
+        self.reported_code = None;
+        self.restart = None;
+        self.announced = false;
+        self.prospect = Prospect::Alive;
         if matches!(self.membership, Membership::Announced | Membership::Dormant) {
             self.membership = Membership::Verified;
         }

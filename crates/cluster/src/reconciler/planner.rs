@@ -174,7 +174,8 @@ impl Planner {
     /// Applies a complete node list from the strategy and returns the newly discovered nodes.
     pub(crate) fn on_answer(&mut self, now: Duration, answer: &Answer) -> Vec<NodeName> {
         self.next_poll = Some(Duration::ZERO);
-        let (mut discovered, mut hosts) = (Vec::new(), HashSet::new());
+        let mut discovered = Vec::new();
+        let mut hosts = HashSet::new();
         for name in &answer.nodes {
             if !self.is_peer(name) {
                 continue;
@@ -287,7 +288,8 @@ impl Planner {
             if up && !peer.up {
                 peer.mark_connected(now);
             } else if peer.up && !up {
-                (peer.up, peer.hidden) = (false, None);
+                peer.up = false;
+                peer.hidden = None;
                 // Two nodes with the same name can displace each other forever, so back off if connections keep
                 // dropping. The first few losses add no delay.
                 let was_stable = now.saturating_sub(peer.connected_at) >= MAX_BACKOFF;
@@ -299,7 +301,9 @@ impl Planner {
                 peer.backoff = Duration::ZERO;
                 peer.dial_at = now + jittered(&mut self.random, peer.flap_backoff.max(RECONNECT_DELAY));
                 peer.last_seen = now;
-                (peer.lost_at, peer.announced, peer.restart) = (Some(now), false, None);
+                peer.lost_at = Some(now);
+                peer.announced = false;
+                peer.restart = None;
                 if mem::take(&mut peer.connection_reported) && peer.needs_dial() {
                     actions.push(Action::Lost(name.clone()));
                 }
@@ -380,7 +384,8 @@ impl Planner {
             // Any other failure would only repeat, so it keeps its backoff.
             let seemed_absent = peer.failure.as_ref().is_none_or(|last| last.kind == FailureKind::Unregistered);
             if peer.prospect != Prospect::Alive && seemed_absent && name != *dialed {
-                (peer.prospect, peer.dial_at) = (Prospect::Alive, now);
+                peer.prospect = Prospect::Alive;
+                peer.dial_at = now;
                 self.queue.push(Prospect::Alive, now, name);
             }
         }
@@ -413,13 +418,15 @@ impl Planner {
                     class = FailureClass::Restarted;
                 }
                 let restart = restart.unwrap_or(Restart { creation, seen: now });
-                (peer.restart, peer.backoff) = (Some(restart), Duration::ZERO);
+                peer.restart = Some(restart);
+                peer.backoff = Duration::ZERO;
                 peer.failure = Some(DialFailure { kind: FailureKind::Restarted(creation), reason, code });
                 if peer.is_listed() {
                     peer.dial_at = if peer.announced { now } else { restart.seen.saturating_add(self.restart_delay) };
                 } else {
                     // An unlisted node is only known to be ready once it announces itself.
-                    (peer.membership, peer.dial_at) = (Membership::Dormant, now);
+                    peer.membership = Membership::Dormant;
+                    peer.dial_at = now;
                 }
             }
             Err(failure) if !is_connected => {

@@ -533,7 +533,8 @@ fn stopped_node_is_only_reported_if_it_stays_listed() {
     sim.finish_dials(Ok(()));
     sim.now += Duration::from_secs(1000);
     sim.up.clear();
-    let (started_at, mut failures) = (sim.now, Vec::new());
+    let started_at = sim.now;
+    let mut failures = Vec::new();
     while sim.now < started_at + RECONNECT_WINDOW * 2 {
         sim.advance(MAX_BACKOFF);
         let dialed = sim.dialing.clone();
@@ -651,7 +652,9 @@ fn large_answer_is_fully_dialed_within_budget() {
 
 /// Lists `nodes`, of which only the last exists, and returns the dials and the time that it takes to reach it.
 fn find_last(nodes: BTreeSet<NodeName>) -> (usize, Duration) {
-    let (mut sim, live, mut dials) = (Simulation::new(false), nodes.last().unwrap().clone(), 0);
+    let mut sim = Simulation::new(false);
+    let live = nodes.last().unwrap().clone();
+    let mut dials = 0;
     sim.apply_answer(&Answer { nodes, ..Answer::default() });
     while !sim.dialing.contains(&live) {
         for node in std::mem::take(&mut sim.dialing) {

@@ -135,7 +135,8 @@ struct Instances {
 
 impl Directory for Instances {
     async fn list(&mut self) -> Result<Answer, ServiceError> {
-        let (filter, value) = (format!("tag:{}", self.config.tagname), self.tag_value().await?);
+        let filter = format!("tag:{}", self.config.tagname);
+        let value = self.tag_value().await?;
         let parameters = [
             ("Filter.1.Name", filter.as_str()),
             ("Filter.1.Value.1", &value),
@@ -160,7 +161,8 @@ impl Directory for Instances {
         if !answer.is_empty() {
             return Ok(answer);
         }
-        let (region, tag) = (self.client.region().await?, format!("{}={value}", self.config.tagname));
+        let region = self.client.region().await?;
+        let tag = format!("{}={value}", self.config.tagname);
         let reason = if instances.is_empty() {
             format!("no running instance in {region} has the tag {tag}")
         } else {
@@ -194,7 +196,8 @@ impl Instances {
 
     /// Calls `DescribeInstances`, and returns the instances of all pages.
     async fn describe(&mut self, parameters: &[(&str, &str)]) -> Result<Vec<Instance>, ServiceError> {
-        let (mut instances, mut pages) = (Vec::new(), Pages::default());
+        let mut instances = Vec::new();
+        let mut pages = Pages::default();
         loop {
             let body = form_urlencoded::Serializer::new(String::new())
                 .extend_pairs([("Action", "DescribeInstances"), ("Version", "2016-11-15")])

@@ -197,7 +197,8 @@ impl Tasks {
 
     /// Returns the ARNs of all pages.
     async fn list_arns(&mut self, action: &str, mut request: Value) -> Result<Vec<String>, ServiceError> {
-        let (mut arns, mut pages) = (Vec::new(), Pages::default());
+        let mut arns = Vec::new();
+        let mut pages = Pages::default();
         request["maxResults"] = PAGE_SIZE.into();
         loop {
             let page: ArnPage = self.call(action, request.clone()).await?;

@@ -255,7 +255,8 @@ mod tests {
         let path = folder.path().join("hosts");
         std::fs::write(&path, "'127.0.0.1'.\n").unwrap();
         let config = ErlangHosts { path: Some(path), deadline: Duration::from_millis(20), ..ErlangHosts::default() };
-        let (port, mut last_answers) = (silent.local_addr().unwrap().port(), LastAnswers::default());
+        let port = silent.local_addr().unwrap().port();
+        let mut last_answers = LastAnswers::default();
         let result = tokio::time::timeout(Duration::from_secs(4), poll(&config, port, &mut last_answers)).await;
         assert!(matches!(result, Ok(Err(HostsError::Silent { hosts })) if hosts == ["127.0.0.1"]));
     }

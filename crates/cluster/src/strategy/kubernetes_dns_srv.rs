@@ -98,7 +98,9 @@ impl Strategy for KubernetesDnsSrv {
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
         dns::check_basename("application_name", &self.application_name)?;
-        let (config, client, record) = (self.clone(), dns::caching_client(&self.options), self.record());
+        let config = self.clone();
+        let client = dns::caching_client(&self.options);
+        let record = self.record();
         Ok(Box::pin(async move {
             let query = async || dns::names(&config.service, &config.application_name, client.targets(&record).await);
             dns::poll(&reports, config.polling_interval, query).await;

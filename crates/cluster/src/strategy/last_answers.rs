@@ -108,9 +108,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn limits_concurrent_queries() {
-        let (running, peak) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let running = Arc::new(AtomicUsize::new(0));
+        let peak = Arc::new(AtomicUsize::new(0));
         let query = |host: usize| {
-            let (running, peak) = (running.clone(), peak.clone());
+            let running = running.clone();
+            let peak = peak.clone();
             async move {
                 peak.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 tokio::time::sleep(Duration::from_millis(1)).await;

@@ -142,7 +142,8 @@ async fn dns_poll_keeps_the_known_addresses_of_a_family_whose_query_fails() {
     let server = server.await;
     let node = FakeNode::new("a@127.0.0.1");
     let mut strategy = DnsPoll::new("b", "app.");
-    (strategy.options, strategy.polling_interval) = (NameServer::options(&[&server]), Duration::from_millis(20));
+    strategy.options = NameServer::options(&[&server]);
+    strategy.polling_interval = Duration::from_millis(20);
     let cluster =
         Cluster::builder(&node, Topologies::new()).topology(Topology::new("dns", strategy)).start().await.unwrap();
     wait_for_answer(&cluster, &["b@10.0.0.1", "b@fd00::1"]).await;
@@ -155,7 +156,8 @@ async fn dns_poll_ignores_ttl() {
     let server = NameServer::start(|_| Reply::addresses(&["10.0.0.1"])).await;
     let node = FakeNode::new("a@127.0.0.1");
     let mut strategy = DnsPoll::new("a", "tasks.app");
-    (strategy.options, strategy.family) = (NameServer::options(&[&server]), Some(Family::V4));
+    strategy.options = NameServer::options(&[&server]);
+    strategy.family = Some(Family::V4);
     strategy.polling_interval = Duration::from_millis(20);
     let topology = Topology::new("docker", strategy);
     let _cluster = Cluster::builder(&node, Topologies::new()).topology(topology).start().await.unwrap();

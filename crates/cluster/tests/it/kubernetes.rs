@@ -50,7 +50,8 @@ impl MockApi {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let requests: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (log, response) = (requests.clone(), Arc::new(Mutex::new(response)));
+        let log = requests.clone();
+        let response = Arc::new(Mutex::new(response));
         tokio::spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.unwrap();
@@ -445,7 +446,8 @@ async fn errors_omit_credential_plugin_input_and_output() {
 #[tokio::test]
 async fn hanging_credential_plugin_is_reported_and_not_restarted() {
     let api = MockApi::start(|path| if path.contains("watch=true") { error(403, "no") } else { pods(1, &[]) }).await;
-    let (runs, release) = (api.folder.path().join("runs"), api.folder.path().join("on"));
+    let runs = api.folder.path().join("runs");
+    let release = api.folder.path().join("on");
     api.set_credential_plugin(&format!("echo >>{runs:?}; while ! [ -e {release:?} ]; do sleep 0.05; done; exit 3"));
     let node = FakeNode::new("app@10.0.0.9");
     let mut strategy = api.strategy(Lookup::Pods);

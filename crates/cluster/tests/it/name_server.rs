@@ -88,7 +88,8 @@ impl NameServer {
 
 /// Parses the question and returns it with the offset where it ends.
 fn read(packet: &[u8]) -> (Question, usize) {
-    let (mut name, mut at) = (String::new(), 12);
+    let mut name = String::new();
+    let mut at = 12;
     while packet[at] != 0 {
         let end = at + 1 + usize::from(packet[at]);
         name += &format!("{}.", String::from_utf8_lossy(&packet[at + 1..end]));

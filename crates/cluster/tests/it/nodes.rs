@@ -37,7 +37,8 @@ async fn start_six_nodes(epmd: &Server, topology: &Topology) -> Vec<(Node, Clust
 }
 
 async fn wait_for_full_mesh(nodes: &[(Node, Cluster)], within: Duration) {
-    let (mut took, mut last) = (Duration::ZERO, Instant::now());
+    let mut took = Duration::ZERO;
+    let mut last = Instant::now();
     while !nodes.iter().all(|(node, _)| node.list().len() == nodes.len() - 1) {
         let lists: Vec<_> = nodes.iter().map(|(node, _)| node.list()).collect();
         assert!(took < within, "{lists:?}");
@@ -123,7 +124,8 @@ async fn restarted_node_is_connected_after_delay_or_when_it_dials() {
     let epmd = epmd().await;
     let is_connected = |peers: &[PeerStatus]| peers.iter().any(|peer| peer.state == PeerState::Connected);
     for delay in [Duration::from_millis(300), Duration::MAX] {
-        let (ours, theirs) = (node("ours@127.0.0.1", &epmd).await, node("theirs@127.0.0.1", &epmd).await);
+        let ours = node("ours@127.0.0.1", &epmd).await;
+        let theirs = node("theirs@127.0.0.1", &epmd).await;
         let peer = theirs.name().clone();
         let topology = Topology::new("fixed", beamline_cluster::Epmd::new([peer.clone()])).restart_delay(delay);
         let cluster = Cluster::builder(&ours, [topology].into_iter().collect()).start().await.unwrap();
@@ -183,7 +185,8 @@ impl Strategy for Holding {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topologies_stop_when_their_node_drains() {
     let epmd = epmd().await;
-    let (node, held) = (node("a@127.0.0.1", &epmd).await, Arc::new(()));
+    let node = node("a@127.0.0.1", &epmd).await;
+    let held = Arc::new(());
     let topology = Topology::new("ours", Holding(Arc::clone(&held)));
     let before = Arc::strong_count(&held);
     let cluster = Cluster::builder(&node, [topology].into_iter().collect()).start().await.unwrap();

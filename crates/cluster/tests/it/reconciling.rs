@@ -215,7 +215,8 @@ async fn disconnects_after_grace_period_unless_another_topology_lists_the_node()
 #[tokio::test(start_paused = true)]
 async fn longer_grace_period_wins() {
     let net = net();
-    let ((short_results, short), (long_results, long)) = (scripted("short"), scripted("long"));
+    let (short_results, short) = scripted("short");
+    let (long_results, long) = scripted("long");
     let seconds = Duration::from_secs;
     let (builder, mut events) = builder(&net, [short.grace(seconds(1)), long.grace(seconds(30))]);
     for results in [&short_results, &long_results] {
@@ -233,7 +234,8 @@ async fn longer_grace_period_wins() {
 
 #[tokio::test(start_paused = true)]
 async fn infinite_grace_period_never_disconnects() {
-    let (net, (results, topology)) = (net(), scripted("one"));
+    let net = net();
+    let (results, topology) = scripted("one");
     let (builder, mut events) = builder(&net, [topology.grace(Duration::MAX)]);
     let cluster = builder.start().await.unwrap();
     results.send(Ok(names(&["a@h", "b@h"]))).unwrap();
@@ -283,7 +285,8 @@ async fn last_answer_outlives_the_strategy() {
 
 #[tokio::test(start_paused = true)]
 async fn restarts_panicking_strategy_with_backoff() {
-    let (net, begin) = (net(), Instant::now());
+    let net = net();
+    let begin = Instant::now();
     let (builder, mut events) = builder(&net, [Topology::new("ours", Flaky::default())]);
     let _cluster = builder.start().await.unwrap();
     assert!(matches!(next(&mut events).await, ClusterEvent::AnswerKept { reason, .. } if reason.contains("panicked")));

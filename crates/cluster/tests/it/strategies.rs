@@ -293,7 +293,8 @@ async fn nodes_with_a_secret_and_broadcast_find_each_other() {
     config.multicast_if = None;
     // The broadcast address of loopback's network.
     config.multicast_addr = Ipv4Addr::new(127, 255, 255, 255);
-    let (a, b) = (FakeNode::new("a@h"), FakeNode::new("b@h"));
+    let a = FakeNode::new("a@h");
+    let b = FakeNode::new("b@h");
     let _a = start(&a, Topology::new("gossip", config.clone())).await;
     let _b = start(&b, Topology::new("gossip", config)).await;
     until("either node to dial the other", || a.dialed().contains("b@h") || b.dialed().contains("a@h")).await;

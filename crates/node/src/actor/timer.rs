@@ -53,7 +53,8 @@ impl Timer {
             },
             _ => None,
         };
-        let (sender, is_cancelled) = (Arc::clone(processes), Arc::clone(&is_claimed));
+        let sender = Arc::clone(processes);
+        let is_cancelled = Arc::clone(&is_claimed);
         let task = processes.context().spawn(async move {
             let exited = async {
                 match &owner {

@@ -68,9 +68,11 @@ pub(super) fn module(processes: &Weak<Processes>, calls: &Weak<Calls>) -> Module
 
 /// Implements `statistics(Item)`. Some items report the change since the previous call.
 fn statistics(processes: &Weak<Processes>) -> impl Function<(Atom,)> {
-    let (processes, clocks) = (Weak::clone(processes), Arc::new(Clocks::default()));
+    let processes = Weak::clone(processes);
+    let clocks = Arc::new(Clocks::default());
     move |item: Atom| {
-        let (processes, clocks) = (Weak::clone(&processes), Arc::clone(&clocks));
+        let processes = Weak::clone(&processes);
+        let clocks = Arc::clone(&clocks);
         async move { clocks.item(&*upgrade(&processes)?, &item) }
     }
 }

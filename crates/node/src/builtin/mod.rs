@@ -29,7 +29,8 @@ use crate::service::Services;
 /// Returns the modules that every node exports.
 pub(crate) fn modules(calls: &Arc<Calls>, services: &Services) -> Vec<Module> {
     // The node owns its functions, so strong references would form a cycle.
-    let (processes, calls) = (&Arc::downgrade(calls.processes()), &Arc::downgrade(calls));
+    let processes = &Arc::downgrade(calls.processes());
+    let calls = &Arc::downgrade(calls);
     let registry = &Arc::downgrade(services.global());
     let elixir = [elixir::node(processes), elixir::process(processes), elixir::system()];
     let erlang = [

@@ -75,7 +75,8 @@ fn node_info(processes: &Processes, peer: &Atom) -> Term {
 
 fn info(processes: &Processes, connection: &Connection) -> Term {
     let kind = if connection.is_hidden() { "hidden" } else { "normal" };
-    let (read, written) = (connection.metrics.read.total(), connection.metrics.written.total());
+    let read = connection.metrics.read.total();
+    let written = connection.metrics.written.total();
     let counts = [
         ("in", read.frames),
         ("out", written.frames),

@@ -45,7 +45,8 @@ fn find(processes: &Processes, port: &Term) -> Result<Option<Arc<Connection>>, R
 }
 
 fn items(processes: &Processes, connection: &Connection) -> Vec<(&'static str, Term)> {
-    let (read, written) = (connection.metrics.read.total(), connection.metrics.written.total());
+    let read = connection.metrics.read.total();
+    let written = connection.metrics.written.total();
     vec![
         // A connection is named after its peer.
         ("registered_name", connection.peer.name.to_atom().into()),
@@ -86,7 +87,8 @@ pub(super) fn list(processes: &Processes) -> Term {
 }
 
 fn inet(connection: &Connection) -> Term {
-    let (read, written) = (connection.metrics.read.total(), connection.metrics.written.total());
+    let read = connection.metrics.read.total();
+    let written = connection.metrics.written.total();
     let statistics = [
         ("recv_oct", read.bytes),
         ("recv_cnt", read.frames + read.ticks),
@@ -95,7 +97,8 @@ fn inet(connection: &Connection) -> Term {
         ("send_pend", connection.queued() as u64),
     ];
     let statistics = Term::list(statistics.map(|(item, count)| (atom(item), count).into()));
-    let (local, remote) = (connection.addresses.local, connection.addresses.remote);
+    let local = connection.addresses.local;
+    let remote = connection.addresses.remote;
     Term::list([
         (atom("statistics"), statistics).into(),
         (atom("remote_address"), address(remote)).into(),

@@ -54,7 +54,8 @@ impl CallDeadline {
 
     /// Returns the error to report when the deadline passes.
     pub(crate) fn timeout_error(&self, connections: &Connections, peer: &NodeName) -> CallError {
-        let (name, after) = (peer.clone(), self.after);
+        let name = peer.clone();
+        let after = self.after;
         if self.is_sent.load(Ordering::Relaxed) {
             return CallError::Timeout { node: name, after };
         }

@@ -38,7 +38,8 @@ fn server_call(message: &Bytes) -> Option<(Pid, Reference)> {
     if decoder.tuple_header().ok()? != 3 || decoder.atom().ok()? != "$gen_call" || decoder.tuple_header().ok()? != 2 {
         return None;
     }
-    let (from, tag) = (decoder.pid().ok()?, decoder.term().ok()?);
+    let from = decoder.pid().ok()?;
+    let tag = decoder.term().ok()?;
     let reference = alias(&tag).or_else(|| tag.as_reference())?;
     Some((from, reference.clone()))
 }

@@ -157,7 +157,8 @@ impl SentCall {
     }
 
     fn decode<T: DeserializeOwned + 'static>(&self, outcome: Outcome) -> Result<T, CallError> {
-        let (calls, peer) = (&*self.pending.owner().0, self.peer.name());
+        let calls = &*self.pending.owner().0;
+        let peer = self.peer.name();
         let reply = match outcome {
             Outcome::Returned(value) => {
                 calls.context.metrics().made.record(true, ElapsedSince(self.started));
@@ -233,8 +234,8 @@ impl Request {
             Some(number) => {
                 let Request { calls, peer, target, body, timeout, options } = self;
                 let pending = PendingCall::resume(TableRef(calls), number);
-                let (arity, is_monitoring) =
-                    (body.as_deref().map_or(0, arity), matches!(target, CallTarget::Server(_)));
+                let arity = body.as_deref().map_or(0, arity);
+                let is_monitoring = matches!(target, CallTarget::Server(_));
                 Ok(SentCall { pending, peer, target, arity, started, timeout, options, is_monitoring })
             }
             None => Err(Box::new(self)),
@@ -246,7 +247,8 @@ impl Request {
             return None;
         };
         // A short timeout needs a dedicated timer, so it takes the slow path.
-        let (calls, until) = (&*self.calls, sweep_deadline(started, self.timeout)?);
+        let calls = &*self.calls;
+        let until = sweep_deadline(started, self.timeout)?;
         let pending = PendingCall::inline(&calls.processes, connection, until, waker.clone());
         match &self.target {
             CallTarget::Function(function) => {
@@ -276,7 +278,8 @@ impl Request {
     /// Runs the whole call on the slow path.
     pub(super) async fn run<T: DeserializeOwned + 'static>(mut self) -> Result<T, CallError> {
         let body = std::mem::replace(&mut self.body, Ok(Vec::new())).map_err(CallError::Arguments)?;
-        let (deadline, arity) = (CallDeadline::new(self.timeout), arity(&body));
+        let deadline = CallDeadline::new(self.timeout);
+        let arity = arity(&body);
         let reply = {
             let future = Box::pin(self.execute(body.into(), &deadline));
             deadline
@@ -410,7 +413,8 @@ impl Request {
         let connection = self.connection().await?;
         let reservation = connection.reserve(request.len()).await.map_err(|Closed| self.node_down())?;
         let bulk = connection.set_aside(reservation);
-        let (from, until) = (self.from().clone(), deadline.sweep_deadline());
+        let from = self.from().clone();
+        let until = deadline.sweep_deadline();
         let call = ServerCall::send(&self.calls.processes, Arc::clone(&connection), server, from, &request, until);
         drop(bulk);
         deadline.hand_over();

@@ -175,8 +175,11 @@ impl IntoFuture for SpawnOn {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let (calls, peer, deadline) = (Arc::clone(&self.calls), self.peer.clone(), CallDeadline::new(self.timeout));
-            let (function, arity) = (self.function.clone(), self.arguments.as_deref().map_or(0, arity));
+            let calls = Arc::clone(&self.calls);
+            let peer = self.peer.clone();
+            let deadline = CallDeadline::new(self.timeout);
+            let function = self.function.clone();
+            let arity = self.arguments.as_deref().map_or(0, arity);
             let outcome = deadline.enforce(Box::pin(self.run(&deadline))).await;
             let spawned = outcome.unwrap_or_else(|| Err(deadline.timeout_error(&calls.connections, &peer)));
             spawned.map_err(|error| error.with_callee(function.with_arity(arity)))
@@ -230,7 +233,8 @@ impl Calls {
                 state.links.linked(&pid, Some(line.clone()));
             }
             if flags & MONITORED != 0 {
-                let (target, node) = (Target::Pid(pid.clone()), pid.node().clone());
+                let target = Target::Pid(pid.clone());
+                let node = pid.node().clone();
                 state.links.watch(reference.clone(), Watch { target, node, line: Some(line.clone()), tag: None });
             }
             true

@@ -49,7 +49,8 @@ pub(crate) async fn listen(connections: Arc<Connections>, mut listener: Box<dyn 
         let counted = GaugeGuard::new(&connections.context.metrics().half_open);
         let task_connections = Arc::clone(&connections);
         let task = async move {
-            let (_counted, address) = (counted, incoming.peer);
+            let _counted = counted;
+            let address = incoming.peer;
             let result = accept(&task_connections, incoming).await;
             task_connections.context.metrics().record_connect("in", result.as_ref().map(|_| ()));
             match result {

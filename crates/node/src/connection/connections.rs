@@ -232,7 +232,8 @@ impl Connections {
 
     /// Announces a new connection. Called before its first message is read.
     pub(super) fn notify_up(&self, handler: &dyn ConnectionHandler, connection: &Connection) {
-        let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
+        let node = connection.peer.name.clone();
+        let hidden = connection.is_hidden();
         info!(%node, hidden, "node up");
         self.context.metrics().connections.increment(1.0);
         self.quarantine.end_for(&node);
@@ -242,7 +243,8 @@ impl Connections {
 
     /// Announces a closed connection. Called before the peer can reconnect.
     pub(super) fn notify_down(&self, handler: &dyn ConnectionHandler, connection: &Connection, reason: &DownReason) {
-        let (node, hidden) = (connection.peer.name.clone(), connection.is_hidden());
+        let node = connection.peer.name.clone();
+        let hidden = connection.is_hidden();
         match reason {
             DownReason::Protocol(_) => warn!(%node, hidden, %reason, "node down"),
             DownReason::Flooded => warn!(

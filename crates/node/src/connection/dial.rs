@@ -68,7 +68,9 @@ async fn join_attempt(connections: &Arc<Connections>, peer: &NodeName, intent: C
         DialDecision::Refused(cause) => return Err(cause),
         DialDecision::Wait(outcome) => outcome,
         DialDecision::Dial { sender, outcome, arrived } => {
-            let (context, connections, peer) = (&connections.context, Arc::clone(connections), peer.clone());
+            let context = &connections.context;
+            let connections = Arc::clone(connections);
+            let peer = peer.clone();
             let end = DialGuard(Arc::clone(&connections), peer.clone());
             let span =
                 info_span!("connection", node = %context.name(), %peer, direction = "out", hidden = field::Empty);

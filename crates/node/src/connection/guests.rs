@@ -77,7 +77,8 @@ mod tests {
         let two = guests.assign("h").unwrap();
         assert_ne!(one.name, two.name);
         assert!(one.name.host() == "h" && one.creation.get() >= 4);
-        let (name, creation) = (one.name.clone(), one.creation);
+        let name = one.name.clone();
+        let creation = one.creation;
         drop(one);
         assert_ne!(guests.assign("other").unwrap().name, name);
         let again = guests.assign("h").unwrap();

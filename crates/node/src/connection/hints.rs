@@ -47,7 +47,8 @@ mod tests {
 
     #[test]
     fn keeps_the_latest_hint_and_a_bounded_number() {
-        let (hints, peer) = (AddressHints::default(), "a@host".parse().unwrap());
+        let hints = AddressHints::default();
+        let peer = "a@host".parse().unwrap();
         for last in [1, 2] {
             hints.insert(&peer, IpAddr::from([10, 0, 0, last]));
         }
@@ -60,7 +61,8 @@ mod tests {
 
     #[test]
     fn needs_no_hint_for_a_name_with_an_address() {
-        let (hints, peer) = (AddressHints::default(), "a@10.0.0.1".parse().unwrap());
+        let hints = AddressHints::default();
+        let peer = "a@10.0.0.1".parse().unwrap();
         hints.insert(&peer, IpAddr::from([10, 0, 0, 2]));
         assert_eq!(hints.get(&peer), None);
     }

@@ -66,7 +66,8 @@ mod tests {
 
     #[test]
     fn remembers_the_creation_after_the_connection_is_lost() {
-        let (mut incarnations, peer) = (Incarnations::default(), "a@h".parse().unwrap());
+        let mut incarnations = Incarnations::default();
+        let peer = "a@h".parse().unwrap();
         incarnations.connected(&peer, Creation::new(7));
         assert!(!incarnations.lost_within(&peer, Duration::MAX));
         incarnations.lost(&peer);

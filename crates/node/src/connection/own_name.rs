@@ -18,7 +18,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Waits until the host in the node's name resolves to an address of this machine, for at most
 /// [`Limits::own_name`](crate::Limits::own_name).
 pub(super) async fn wait_until_resolvable(context: &NodeContext) {
-    let (host, limit) = (context.name().host(), context.limits().own_name);
+    let host = context.name().host();
+    let limit = context.limits().own_name;
     // A node that does not listen is never dialed, and a custom resolver may only know other nodes.
     let can_skip =
         host.parse::<IpAddr>().is_ok() || context.port().is_none() || !context.settings().resolver.resolves_hosts();

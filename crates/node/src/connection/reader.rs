@@ -34,9 +34,11 @@ pub(super) async fn run(
     let frames = frames.with_total_limit(context.limits().max_backlog()).between(context.ids().origin(), &peer);
     let mut state = ReadState { frames, wakers: Vec::new(), held: None };
     let mut backpressure = Backpressure::default();
-    let (mut bytes_read, mut bytes_since_yield) = (buffer_len, 0);
+    let mut bytes_read = buffer_len;
+    let mut bytes_since_yield = 0;
     // This must be unconstrained. Otherwise it would not register its waker when the task's budget is exhausted.
-    let (mut closed, mut is_first) = (pin!(unconstrained(connection.closed())), true);
+    let mut closed = pin!(unconstrained(connection.closed()));
+    let mut is_first = true;
     loop {
         // Discard buffered frames after a close: the peer may have reconnected and sent newer signals.
         if connection.is_closed() {

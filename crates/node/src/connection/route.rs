@@ -65,7 +65,8 @@ pub(super) async fn open(
     addresses: Vec<SocketAddr>,
     limit: Duration,
 ) -> Result<HandshakeStream, Cause> {
-    let (transport, tls) = (&*settings.transport, settings.tls.as_ref());
+    let transport = &*settings.transport;
+    let tls = settings.tls.as_ref();
     let mut last = None;
     for address in addresses {
         match HandshakeStream::connect(transport, tls, peer, address, limit, settings.limits.setup_time).await {

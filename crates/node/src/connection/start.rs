@@ -40,7 +40,8 @@ impl NewConnection {
         let NewConnection { peer, stream, last, replace, guest } = self;
         let handler = connections.handler.upgrade().ok_or(Cause::Stopped)?;
         let metrics = connections.context.metrics().connection(&peer);
-        let (local, remote) = (stream.channel.local, stream.channel.peer);
+        let local = stream.channel.local;
+        let remote = stream.channel.peer;
         let addresses = SocketAddresses { port: connections.context.ids().port(), local, remote };
         let connection = Arc::new(Connection::new(peer, addresses, connections.context.limits(), metrics));
         let notify = |earlier: Option<&Arc<Connection>>| {
@@ -63,7 +64,8 @@ impl NewConnection {
         span.record("hidden", connection.is_hidden());
         let HandshakeStream { channel: Channel { read, mut write, renewal, .. }, buffer, .. } = stream;
         if let Some(renewal) = renewal {
-            let (handler, connection) = (Arc::clone(&handler), Arc::clone(&connection));
+            let handler = Arc::clone(&handler);
+            let connection = Arc::clone(&connection);
             connections.context.spawn(async move {
                 tokio::select! {
                     () = renewal.notified() => handler.renew(&connection),

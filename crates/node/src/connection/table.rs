@@ -120,7 +120,8 @@ impl ConnectionTable {
             // Register before checking, so that no notification is missed.
             change.as_mut().enable();
             // The order matters: an attempt finishes after its connection is installed.
-            let (is_finished, is_up) = (is_finished(self), self.get(name.as_atom()).is_some());
+            let is_finished = is_finished(self);
+            let is_up = self.get(name.as_atom()).is_some();
             if is_up || is_finished {
                 return is_up;
             }
@@ -366,7 +367,8 @@ mod tests {
     #[tokio::test]
     async fn reports_result_of_incoming_handshake_to_waiters() {
         let table = ConnectionTable::new(AutoConnect::default(), 1);
-        let (local, peer) = (name("a@h"), name("b@h"));
+        let local = name("a@h");
+        let peer = name("b@h");
         assert!(!table.wait_for_incoming(&peer).await, "no handshake is in progress");
         assert_eq!(table.accept_incoming(&local, &peer), Status::Ok);
         assert!(!wait_during(&table, |table| table.end_incoming(&peer)).await);
@@ -378,7 +380,9 @@ mod tests {
     #[tokio::test]
     async fn greater_name_wins_simultaneous_attempts() {
         let table = ConnectionTable::new(AutoConnect::default(), 1);
-        let (local, less, greater) = (name("m@h"), name("a@h"), name("z@h"));
+        let local = name("m@h");
+        let less = name("a@h");
+        let greater = name("z@h");
         assert!(
             [&less, &greater]
                 .into_iter()
@@ -400,7 +404,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn incoming_handshake_has_precedence_until_timeout() {
         let table = ConnectionTable::new(AutoConnect::default(), 1);
-        let (local, peer) = (name("a@h"), name("b@h"));
+        let local = name("a@h");
+        let peer = name("b@h");
         assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit), DialDecision::Dial { .. }));
         assert_eq!(table.accept_incoming(&local, &peer), Status::Ok);
         let started = Instant::now();
@@ -413,7 +418,8 @@ mod tests {
 
     #[test]
     fn table_is_updated_before_notification() {
-        let (table, connection) = (ConnectionTable::new(AutoConnect::default(), 1), connection());
+        let table = ConnectionTable::new(AutoConnect::default(), 1);
+        let connection = connection();
         let is_up = || table.get(&atom("b@h")).is_some();
         table
             .install(&connection, false, |_| assert!(is_up(), "the connection must be usable from the callback"))
@@ -424,7 +430,8 @@ mod tests {
     #[test]
     fn lost_peer_is_only_redialed_on_request() {
         let table = ConnectionTable::new(AutoConnect::Once, 1);
-        let (peer, connection) = (name("b@h"), connection());
+        let peer = name("b@h");
+        let connection = connection();
         let needed = || table.begin_dial(&peer, ConnectIntent::Automatic);
         assert!(matches!(needed(), DialDecision::Dial { .. }));
         table.end_dial(&peer);

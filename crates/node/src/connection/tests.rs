@@ -49,7 +49,8 @@ async fn gauge_shows_bytes_that_peer_has_not_read() {
     let snapshotter = recorder.snapshotter();
     let limits = Limits { queue_bytes: 10_000, ..Limits::default() };
     let connection = metrics::with_local_recorder(&recorder, || new_connection(&limits));
-    let (message, payload) = (message(), Bytes::from(vec![106; 6000]));
+    let message = message();
+    let payload = Bytes::from(vec![106; 6000]);
     let whole_payload = Payload::from(payload.clone());
     connection.deliver(&message, &whole_payload).await.unwrap();
     connection.tick();
@@ -114,7 +115,8 @@ fn only_flushed_batch_bypasses_writer_on_busy_connection() {
 /// Runs a reader on the socket, closes the connection, and checks that the reader exits.
 async fn reads_until_closed(socket: ReadHalf) {
     let node = Node::builder("a@h").cookie("secret").epmd(Epmd::None).transport(Memory::new()).start().await.unwrap();
-    let (context, handler) = (Arc::clone(node.context()), node.connections().handler.upgrade().unwrap());
+    let context = Arc::clone(node.context());
+    let handler = node.connections().handler.upgrade().unwrap();
     let connection = Arc::new(new_connection(&Limits::default()));
     let read = Arc::clone(&connection);
     let reader = tokio::spawn(async move { reader::run(&context, &*handler, &read, socket, BytesMut::new()).await });

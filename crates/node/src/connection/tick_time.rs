@@ -59,7 +59,8 @@ impl TickState {
 
     fn schedule(&self) -> TickSchedule {
         let previous = self.previous.unwrap_or(self.time);
-        let (shorter, longer) = (self.time.min(previous), self.time.max(previous));
+        let shorter = self.time.min(previous);
+        let longer = self.time.max(previous);
         let max_silent = (longer * self.intensity).as_nanos().div_ceil(shorter.as_nanos());
         TickSchedule { interval: shorter / self.intensity, max_silent: u32::try_from(max_silent).unwrap_or(u32::MAX) }
     }

@@ -27,7 +27,8 @@ pub(super) async fn run(
     let mut schedules = connection.tick_schedule.subscribe();
     // The tick time may have changed before this task started.
     schedules.mark_changed();
-    let (mut silent, max_yields) = (0, max_yields());
+    let mut silent = 0;
+    let max_yields = max_yields();
     let mut writing: Option<Box<Sink>> = None;
     loop {
         tokio::select! {
@@ -57,7 +58,8 @@ pub(super) async fn run(
         {
             // Keep the share of the tick time that has passed. Silence that was normal must not become a timeout.
             silent = (u64::from(silent) * u64::from(schedule.max_silent) / u64::from(max_silent)) as u32;
-            (ticker, max_silent) = (start_ticker(schedule.interval), schedule.max_silent);
+            ticker = start_ticker(schedule.interval);
+            max_silent = schedule.max_silent;
             connection.tick();
         }
         if writing.is_none() {

@@ -153,8 +153,10 @@ impl Dns {
     }
 
     async fn find(&self, name: &str, kind: QueryKind) -> Result<RecordSet, DnsError> {
-        let (mut asked, mut servers) = (Vec::new(), Vec::new());
-        let (state, deadline) = (LookupState::default(), Instant::now() + self.options.deadline.min(MAX_DEADLINE));
+        let mut asked = Vec::new();
+        let mut servers = Vec::new();
+        let state = LookupState::default();
+        let deadline = Instant::now() + self.options.deadline.min(MAX_DEADLINE);
         let all = async {
             let config = self.config().await?;
             servers = config.servers.addresses();

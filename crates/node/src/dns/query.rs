@@ -183,7 +183,8 @@ impl DnsConfig {
 
     /// Looks up SRV records and follows CNAMEs, which hickory only does for other record types.
     async fn services(&self, name: &Name, state: &LookupState) -> Result {
-        let (mut name, mut expires) = (name.clone(), None::<Instant>);
+        let mut name = name.clone();
+        let mut expires = None::<Instant>;
         for _ in 0..MAX_ALIASES {
             let not_found = match self.records(&name, RecordType::SRV, state).await {
                 Ok(found) => {
@@ -227,7 +228,8 @@ async fn both_families<F: Future<Output = Result>>(
     deadline: Instant,
 ) -> Result {
     let other = if preferred == Family::V4 { Family::V6 } else { Family::V4 };
-    let (mut first, mut second) = (pin!(query(preferred)), pin!(query(other)));
+    let mut first = pin!(query(preferred));
+    let mut second = pin!(query(other));
     let (first, second) = tokio::select! {
         biased;
         result = &mut first => {

@@ -161,7 +161,8 @@ fn split(source: &str, words: &[String], flags: &mut Vec<Flag>, depth: usize) ->
     let is_flag = |word: &String| word.starts_with(['-', '+']);
     let mut rest = words;
     while let Some(start) = rest.iter().position(is_flag) {
-        let (name, after) = (&rest[start], &rest[start + 1..]);
+        let name = &rest[start];
+        let after = &rest[start + 1..];
         let end = after.iter().position(is_flag).unwrap_or(after.len());
         let (values, next) = after.split_at(end);
         match name.as_str() {

@@ -148,7 +148,8 @@ impl ErlFlags {
     pub fn or(self, other: ErlFlags) -> ErlFlags {
         // The two ends of the port range belong together.
         let range = if self.listen_min.or(self.listen_max).is_some() { &self } else { &other };
-        let (listen_min, listen_max) = (range.listen_min, range.listen_max);
+        let listen_min = range.listen_min;
+        let listen_max = range.listen_max;
         ErlFlags {
             dist_listen: self.dist_listen.or(other.dist_listen),
             erl_epmd_port: self.erl_epmd_port.or(other.erl_epmd_port),
@@ -253,7 +254,8 @@ impl ErlFlags {
             return Err(ErlFlagError::Missing("-kernel".to_owned()));
         }
         for pair in parameters.chunks(2) {
-            let (name, value) = (pair[0].as_str(), pair.get(1));
+            let name = pair[0].as_str();
+            let value = pair.get(1);
             let flag = format!("-kernel {name}");
             let value = || value.ok_or_else(|| ErlFlagError::Missing(flag.clone()));
             match name {

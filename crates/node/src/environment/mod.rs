@@ -267,7 +267,8 @@ impl Environment {
     /// Fails if the name is invalid or does not match `RELEASE_DISTRIBUTION`.
     pub fn node_name(&self) -> Result<Option<NodeName>, EnvironmentError> {
         let Some(NameFlag { is_long, name, source }) = &self.name else { return Ok(None) };
-        let (source_name, short) = (source.clone(), name.clone());
+        let source_name = source.clone();
+        let short = name.clone();
         if name == "undefined" {
             return Err(EnvironmentError::Undefined { source_name });
         }

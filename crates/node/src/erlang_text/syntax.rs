@@ -210,7 +210,8 @@ impl Parser<'_> {
     }
 
     fn quoted(&mut self, quote: char) -> Result<String, LineError> {
-        let (start, mut text) = (*self, String::new());
+        let start = *self;
+        let mut text = String::new();
         loop {
             match self.next_if(|_| true).ok_or_else(|| start.error("a quotation mark is not closed"))? {
                 '\\' => {
@@ -236,7 +237,8 @@ impl Parser<'_> {
 
     /// Skips to the end of an expression that is not a literal, so that the error can name its option.
     fn code(&mut self) -> Result<String, LineError> {
-        let (mut code, mut depth) = (String::new(), 0_usize);
+        let mut code = String::new();
+        let mut depth = 0_usize;
         while let Some(character) = self.next_if(|c| depth > 0 || !matches!(c, ',' | ']' | '}' | ')')) {
             match character {
                 '(' | '[' | '{' => depth += 1,

@@ -28,7 +28,8 @@ pub fn is_cancelled() -> bool {
 
 /// Runs `work` in the caller's span, and passes on its panic. Dropping the future cancels work that has not started.
 pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Raise> {
-    let (mut task, span) = (JoinSet::new(), Span::current());
+    let mut task = JoinSet::new();
+    let span = Span::current();
     let waiter = Arc::new(());
     let weak = Arc::downgrade(&waiter);
     task.spawn_blocking(move || WAITER.sync_scope(weak, || CaughtPanic::catch(|| span.in_scope(work))));

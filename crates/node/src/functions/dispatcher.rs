@@ -40,7 +40,8 @@ impl Dispatcher {
 
     /// Prepares a call without running it. `arguments` is an encoded list.
     pub fn dispatch(&self, function: &str, arguments: Bytes) -> DispatchedCall {
-        let (node, size) = (&UNKNOWN_CALLER, arguments.len());
+        let node = &UNKNOWN_CALLER;
+        let size = arguments.len();
         let caller = CallerInfo { node, group_leader: &|| None, process: None };
         let call = self.table.start(FunctionNameRef { module: self.module, function }, arguments, caller, node);
         DispatchedCall { call, size }

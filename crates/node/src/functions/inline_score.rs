@@ -55,7 +55,8 @@ mod tests {
 
     #[test]
     fn score_rises_with_quick_calls_and_falls_with_slow_ones() {
-        let (quick, slow) = (Duration::from_micros(1), Duration::from_millis(1));
+        let quick = Duration::from_micros(1);
+        let slow = Duration::from_millis(1);
         assert!(!is_quick_after(&[(INLINE_SCORE - 1, quick, true)]));
         assert!(is_quick_after(&[(INLINE_SCORE, quick, true)]));
         assert!(!is_quick_after(&[(1000, quick, true), (1, slow, true)]));

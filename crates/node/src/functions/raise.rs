@@ -34,7 +34,8 @@ pub enum Kind {
 /// # fn example(node: &Node, peer: NodeName) {
 /// let weak = node.weak();
 /// node.export(Module::new("Elixir.AppA").function("total", move |order: i64| {
-///     let (node, peer) = (weak.clone(), peer.clone());
+///     let node = weak.clone();
+///     let peer = peer.clone();
 ///     async move {
 ///         let net: i64 = node.call(&peer, ("Elixir.AppB", "net"), (order,)).await?;
 ///         Ok(net * 119 / 100)

@@ -101,7 +101,9 @@ impl FunctionTable {
     /// Creates a call that fails with `undef`. The search for a similar name runs later, outside the reader task.
     #[cold]
     fn undefined(&self, name: FunctionName, arguments: Bytes, caller: &Atom, local_node: &Atom) -> RunningCall {
-        let (modules, is_local, caller) = (self.0.load_full(), caller == local_node, caller.clone());
+        let modules = self.0.load_full();
+        let is_local = caller == local_node;
+        let caller = caller.clone();
         RunningCall::refused(move || {
             let is_allowed = |access: &Access| is_local || access.allows(&caller);
             let arity = apply::length(&arguments).ok();
@@ -147,8 +149,9 @@ impl FunctionTable {
         let future = match &function.handler {
             Handler::Plain(handler) => handler(function.mfa, arguments),
             Handler::WithOrigin(handler) => {
-                let (node, group_leader, process) =
-                    (caller.clone(), (caller_info.group_leader)(), caller_info.process.cloned());
+                let node = caller.clone();
+                let group_leader = (caller_info.group_leader)();
+                let process = caller_info.process.cloned();
                 let origin = Origin { node, group_leader, process };
                 handler(origin, function.mfa, arguments)
             }

@@ -32,8 +32,12 @@ pub(super) fn handle_frames(
     if let Some(message) = held.take() {
         handle_message(calls, connection, *message, &mut None).map_err(violation)?;
     }
-    let (mut count, mut ticks, mut clock, mut completer) = (0, 0, None, calls.processes().pending_calls().completer());
-    let (mut inbound, mut monitors) = (None, 0);
+    let mut count = 0;
+    let mut ticks = 0;
+    let mut clock = None;
+    let mut completer = calls.processes().pending_calls().completer();
+    let mut inbound = None;
+    let mut monitors = 0;
     while count + ticks < FRAMES_PER_YIELD {
         if let Some(reply) = frames.next_reply()
             && handle_reply(calls, reply, &mut completer, wakers)
@@ -54,7 +58,8 @@ pub(super) fn handle_frames(
             monitors += usize::from(is_monitor && handled.is_some());
             handled.is_some()
         }) {
-            (count, clock) = (count + 1, None);
+            count += 1;
+            clock = None;
             continue;
         }
         // Any other signal can change a name.

@@ -148,7 +148,8 @@ impl Node {
     /// Waits until the node starts to [drain](Node::drain) or stops. Use it to make a health check report that the
     /// program accepts no more work.
     pub fn draining(&self) -> impl Future<Output = ()> + Send + 'static {
-        let (mut started, mut stopping) = (self.context().draining(), self.context().stop_reason());
+        let mut started = self.context().draining();
+        let mut stopping = self.context().stop_reason();
         async move {
             // An error means that the node was dropped, which also counts.
             tokio::select! {

@@ -26,7 +26,8 @@ impl InboundHandler {
     /// Handles a signal. Returns `None`, with no effect, if it has to take the general path.
     #[inline]
     pub(super) fn handle(&mut self, calls: &Calls, signal: Inbound<'_>) -> Option<()> {
-        let (InboundHandler { line, last_named }, processes) = (self, calls.processes());
+        let InboundHandler { line, last_named } = self;
+        let processes = calls.processes();
         match signal {
             Inbound::Message { to, payload } if !calls.refuses_calls() => {
                 with_process(processes, last_named, &to, |process| {

@@ -26,7 +26,9 @@ const MAX_IDLE_WAIT: Duration = Duration::from_secs(2);
 
 /// Drains the connection, closes it, and connects again.
 pub(super) async fn renew(calls: Arc<Calls>, global: Arc<NameRegistry>, connection: Arc<Connection>) {
-    let (connections, settings, peer) = (calls.connections(), calls.context().settings(), &connection.peer.name);
+    let connections = calls.connections();
+    let settings = calls.context().settings();
+    let peer = &connection.peer.name;
     warn!(%peer, "reconnecting before the TLS 1.2 record limit; add 'tlsv1.3' to `versions` on all nodes to avoid this");
     connection.retire();
     let close = async {
@@ -71,7 +73,8 @@ async fn confirm_delivery(calls: &Calls, connection: &Arc<Connection>) -> Result
     while connection.queued() > 0 {
         sleep(IDLE_TIME).await;
     }
-    let (processes, context) = (calls.processes(), calls.context());
+    let processes = calls.processes();
+    let context = calls.context();
     let request = encoded(&(atom("is_auth"), context.name().to_atom()).into());
     let server = Target::Name(atom("net_kernel"));
     let ping =

@@ -93,7 +93,8 @@ impl ConnectionHandler for RunningNode {
     }
 
     fn renew(&self, connection: &Arc<Connection>) {
-        let (calls, global) = (Arc::clone(&self.calls), Arc::clone(self.services.global()));
+        let calls = Arc::clone(&self.calls);
+        let global = Arc::clone(self.services.global());
         self.calls.context().spawn(renewal::renew(calls, global, Arc::clone(connection)));
     }
 

@@ -234,7 +234,8 @@ impl Processes {
         if let Some(name) = name {
             self.table.unregister_from(&name, process);
         }
-        let (pid, mut deferred) = (&process.pid, DeferredExits::new());
+        let pid = &process.pid;
+        let mut deferred = DeferredExits::new();
         for alias in signals.aliases {
             self.forget_alias(&alias);
         }

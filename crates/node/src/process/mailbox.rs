@@ -147,7 +147,8 @@ impl Mailbox {
     /// Returns whether a message of `size` bytes would leave an eighth of the limit free for small messages. A closed
     /// mailbox always has room, because it discards messages.
     pub(crate) fn has_room_for(&self, size: usize) -> bool {
-        let (cost, limit) = (size + OVERHEAD, self.limit.load(Ordering::Relaxed));
+        let cost = size + OVERHEAD;
+        let limit = self.limit.load(Ordering::Relaxed);
         let _incoming = self.lock();
         let room = (limit - limit / 8).saturating_add(self.exempt_with(cost, limit));
         self.closed.load(Ordering::Relaxed) || self.bytes() + cost <= room
@@ -216,7 +217,8 @@ impl Mailbox {
         mark: Mark,
         mut wanted: impl FnMut(&Message) -> bool,
     ) -> impl Future<Output = Option<Message>> {
-        let (mut scanned, mut waiting) = (0, None);
+        let mut scanned = 0;
+        let mut waiting = None;
         poll_fn(move |context| {
             waiting.take();
             while !self.closed.load(Ordering::Relaxed) {
@@ -295,7 +297,8 @@ mod tests {
 
     #[tokio::test]
     async fn selective_receive_keeps_other_messages_in_order() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
+        let mailbox = Mailbox::new(64 << 20);
+        let mut taken = PrivateQueue::default();
         push(&mailbox, 0..6);
         let odd = |message: &Message| number(message) % 2 == 1;
         assert_eq!(number(&mailbox.receive(&mut taken, Mark::START, odd).await.unwrap()), 1);
@@ -310,7 +313,8 @@ mod tests {
 
     #[tokio::test]
     async fn counts_received_and_handled_messages() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
+        let mailbox = Mailbox::new(64 << 20);
+        let mut taken = PrivateQueue::default();
         push(&mailbox, 0..6);
         mailbox.receive(&mut taken, Mark::START, |message| number(message) == 3).await.unwrap();
         mailbox.receive_before(&mut taken, mailbox.mark()).unwrap();
@@ -320,7 +324,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn tests_each_message_once_per_receive() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
+        let mailbox = Mailbox::new(64 << 20);
+        let mut taken = PrivateQueue::default();
         let mut scanned = 0;
         let receive = mailbox.receive(&mut taken, Mark::START, |message| {
             scanned += 1;
@@ -339,7 +344,8 @@ mod tests {
 
     #[tokio::test]
     async fn mark_skips_earlier_messages() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
+        let mailbox = Mailbox::new(64 << 20);
+        let mut taken = PrivateQueue::default();
         push(&mailbox, 0..1000);
         assert_eq!(number(&mailbox.receive(&mut taken, Mark::START, |_| true).await.unwrap()), 0);
         push(&mailbox, 1000..1010);
@@ -355,7 +361,8 @@ mod tests {
 
     #[test]
     fn receive_before_stops_at_mark() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
+        let mailbox = Mailbox::new(64 << 20);
+        let mut taken = PrivateQueue::default();
         push(&mailbox, 0..2);
         let mark = mailbox.mark();
         push(&mailbox, 2..3);
@@ -367,7 +374,8 @@ mod tests {
 
     #[tokio::test]
     async fn cancelled_receive_loses_no_messages() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
+        let mailbox = Mailbox::new(64 << 20);
+        let mut taken = PrivateQueue::default();
         push(&mailbox, 0..3);
         let never = mailbox.receive(&mut taken, Mark::START, |_| false);
         assert!(timeout(Duration::from_millis(1), never).await.is_err());
@@ -378,7 +386,8 @@ mod tests {
 
     #[tokio::test]
     async fn frees_memory_after_burst() {
-        let (mailbox, mut taken) = (Mailbox::new(64 << 20), PrivateQueue::default());
+        let mailbox = Mailbox::new(64 << 20);
+        let mut taken = PrivateQueue::default();
         push(&mailbox, 0..10_000);
         mailbox.receive_before(&mut taken, mailbox.mark()).unwrap();
         push(&mailbox, 0..10_000);
@@ -403,7 +412,9 @@ mod tests {
         fn behaves_like_a_list(steps in prop::collection::vec((any::<bool>(), 0..4i64), 1..80)) {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             runtime.block_on(async {
-                let (mailbox, mut taken, mut model) = (Mailbox::new(64 << 20), PrivateQueue::default(), Vec::new());
+                let mailbox = Mailbox::new(64 << 20);
+                let mut taken = PrivateQueue::default();
+                let mut model = Vec::new();
                 for (send, value) in steps {
                     if send {
                         push(&mailbox, [value]);

@@ -301,7 +301,8 @@ mod tests {
             Tick(i64),
         }
         let origin = Origin::new(atom("a@h"), Creation::new(1));
-        let (pid, reference) = (Pid::at(&origin, 1, 2), Reference::at(&origin, &[1, 2, 3]).unwrap());
+        let pid = Pid::at(&origin, 1, 2);
+        let reference = Reference::at(&origin, &[1, 2, 3]).unwrap();
         let reason: Term = (atom("shutdown"), 1).into();
         let message = |object: &Term, reason: &Term| {
             Message::from_term(
@@ -324,7 +325,8 @@ mod tests {
     #[test]
     fn replaces_undecodable_exit_reason() {
         let origin = Origin::new(atom("a@h"), Creation::new(1));
-        let (pid, reference) = (Pid::at(&origin, 1, 2), Reference::at(&origin, &[1, 2, 3]).unwrap());
+        let pid = Pid::at(&origin, 1, 2);
+        let reference = Reference::at(&origin, &[1, 2, 3]).unwrap();
         let long = encoded(&Term::from(BigInt::from(1) << (8 * (4 << 20))));
         assert!(Decoder::new(&long).term().is_err());
         for reason in [long, Bytes::from_static(&[119, 1, 255])] {

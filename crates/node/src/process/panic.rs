@@ -88,7 +88,8 @@ pub(super) fn report_panic(panic: &(dyn Any + Send), process: Option<&ProcessSta
     // `resume_unwind` skips the hook, so the record may belong to an earlier panic.
     let location = LAST_PANIC.take().filter(|last| last.message == text).map(|last| last.location);
     if let Some(process) = process {
-        let (name, (call, arity)) = (process.name().flatten(), process.entry_point.initial_call());
+        let name = process.name().flatten();
+        let (call, arity) = process.entry_point.initial_call();
         tracing::error!(
             pid = ?process.pid,
             name = name.as_ref().map(Atom::as_str),

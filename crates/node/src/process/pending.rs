@@ -284,7 +284,8 @@ mod tests {
 
     #[test]
     fn cancelling_links_keeps_order_and_leaks_nothing() {
-        let (node, mut pending) = (atom("b@h"), PendingSignals::default());
+        let node = atom("b@h");
+        let mut pending = PendingSignals::default();
         pending.open(&node, None, link(0).1);
         for id in 1..6 {
             pending.push(&node, link(id).1, usize::MAX).unwrap();
@@ -304,7 +305,8 @@ mod tests {
 
     #[test]
     fn cancelled_monitors_free_space_behind_a_pending_one() {
-        let (node, mut pending) = (atom("b@h"), PendingSignals::default());
+        let node = atom("b@h");
+        let mut pending = PendingSignals::default();
         let reference = |id| Reference::at(&Origin::new(atom("a@h"), Creation::new(7)), &[id]).unwrap();
         let monitor =
             |id| OutgoingSignal::Monitor { reference: reference(id), target: Target::Name(atom("rex")), tag: None };

@@ -168,7 +168,8 @@ impl<'a> PendingCall<&'a PendingCalls> {
 impl Processes {
     /// Inserts an entry and returns its number. Starts the sweeper if necessary.
     fn register_call(&self, entry: Entry) -> u64 {
-        let (number, has_deadline) = (self.context.ids().reference_number(), entry.until.is_some());
+        let number = self.context.ids().reference_number();
+        let has_deadline = entry.until.is_some();
         let pending_calls = &self.pending_calls;
         pending_calls.lock(number).insert(number, entry);
         if has_deadline
@@ -267,7 +268,8 @@ impl PendingCalls {
 
     /// Expires overdue calls, for as long as any call has a deadline.
     async fn sweep(&self) {
-        let (mut idle, mut pause) = (0, MIN_SWEPT_TIMEOUT);
+        let mut idle = 0;
+        let mut pause = MIN_SWEPT_TIMEOUT;
         while idle < MAX_IDLE_SWEEPS {
             sleep(pause).await;
             let now = Instant::now();

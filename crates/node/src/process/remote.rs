@@ -60,7 +60,9 @@ impl Processes {
             Some(NewQueue(connection))
         });
         if let Some(Some(NewQueue(connection))) = pending {
-            let (this, sender, node) = (Arc::clone(self), Arc::clone(sender), node.clone());
+            let this = Arc::clone(self);
+            let sender = Arc::clone(sender);
+            let node = node.clone();
             self.context.spawn(async move { this.flush_pending(&sender, &node, connection).await });
         }
     }
@@ -180,7 +182,8 @@ impl Processes {
                     // Either the pid is stale, or the peer has restarted and this connection is. Only a reply can show
                     // which. Ask with a monitor, because BEAM nodes close the connection if a link to a stale pid is
                     // followed by an unlink or exit.
-                    let (to, reference) = (Target::Pid(pid.clone()), self.context.ids().reference().0);
+                    let to = Target::Pid(pid.clone());
+                    let reference = self.context.ids().reference().0;
                     let probe = Control::Monitor { from, to, reference };
                     if !probe.is_supported(connection.peer.flags) && state.links.exited(&pid, Some(&line)) {
                         sender.deliver_exit_locked(state, &pid, &reason("noproc"));
@@ -258,7 +261,8 @@ impl Processes {
         if let Some((_, signals)) = deferred.iter_mut().find(|(other, _)| *other == line) {
             return signals.push(control);
         }
-        let (ConnectionRef(connection), has_pending) = (&line, sender.has_pending_signals());
+        let ConnectionRef(connection) = &line;
+        let has_pending = sender.has_pending_signals();
         let is_behind =
             has_pending && sender.with_pending(|state| state.pending.is_waiting(connection.peer.name.as_atom()));
         if is_behind || connection.is_reserve_low(reason.len()) {
@@ -276,7 +280,9 @@ impl Processes {
         reason: &Bytes,
     ) {
         for (ConnectionRef(connection), signals) in deferred {
-            let (this, sender, reason) = (Arc::clone(self), Arc::clone(sender), reason.clone());
+            let this = Arc::clone(self);
+            let sender = Arc::clone(sender);
+            let reason = reason.clone();
             self.context.spawn(async move {
                 let _guard = OwnedWaitingReply::new(
                     Arc::clone(&connection),

@@ -125,8 +125,10 @@ impl ProcessState {
             task: None,
             exit_sender: None,
         };
-        let (mailbox, has_pending) = (Mailbox::new(mailbox_bytes), AtomicBool::new(false));
-        let (task_bytes, state) = (AtomicUsize::new(0), Mutex::new(state));
+        let mailbox = Mailbox::new(mailbox_bytes);
+        let has_pending = AtomicBool::new(false);
+        let task_bytes = AtomicUsize::new(0);
+        let state = Mutex::new(state);
         ProcessState {
             pid,
             number,

@@ -53,7 +53,8 @@ pub(super) struct Formatted<'a> {
 impl Display for Formatted<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let arguments = self.arguments.as_list().map(|list| list.to_vec()).unwrap_or_default();
-        let (mut arguments, mut format) = (arguments.iter(), self.format.chars().peekable());
+        let mut arguments = arguments.iter();
+        let mut format = self.format.chars().peekable();
         let mut out = TruncatingWriter { out: f, remaining: MAX_OUTPUT, is_truncated: false };
         while let Some(next) = format.next() {
             match next {

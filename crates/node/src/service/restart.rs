@@ -44,7 +44,8 @@ where
     /// Starts the service, and restarts it whenever it exits.
     pub(super) fn supervise(self, calls: &Arc<Calls>) {
         let mut exited = self.spawn(calls);
-        let (this, mut backoff) = (Arc::clone(calls), RestartBackoff::default());
+        let this = Arc::clone(calls);
+        let mut backoff = RestartBackoff::default();
         calls.context().spawn(async move {
             while let Ok(reason) = exited.await {
                 error!("restarting service {}, which exited: {}", self.name, reason_term(&reason));
@@ -96,7 +97,8 @@ pub(crate) type StopNode = Arc<dyn Fn(StopReason) + Send + Sync>;
 
 /// Stops the node when this process exits. Call it before the process runs.
 pub(super) fn stop_node_on_exit(context: &NodeContext, stop: &StopNode, process: &ProcessState, service: &'static str) {
-    let (exited, stop) = (process.subscribe_exit(), Arc::clone(stop));
+    let exited = process.subscribe_exit();
+    let stop = Arc::clone(stop);
     context.spawn(async move {
         if let Ok(reason) = exited.await {
             error!("stopping the node because its service {service} exited: {}", reason_term(&reason));

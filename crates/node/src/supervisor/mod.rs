@@ -90,7 +90,8 @@ impl Supervisor {
     /// If the limit is exceeded, the supervisor stops its children and exits with the reason `shutdown`, so that its
     /// own supervisor can react.
     pub fn intensity(mut self, restarts: usize, within: Duration) -> Supervisor {
-        (self.restarts, self.within) = (restarts, within);
+        self.restarts = restarts;
+        self.within = within;
         self
     }
 

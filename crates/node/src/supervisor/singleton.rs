@@ -52,7 +52,8 @@ impl ChildSpec {
             joined.await;
             joined_tx.send_replace(true);
         });
-        let (id, restart) = (self.id.clone(), self.restart);
+        let id = self.id.clone();
+        let restart = self.restart;
         let shutdown = match self.shutdown {
             Shutdown::BrutalKill => Shutdown::Timeout(SHUTDOWN_MARGIN),
             Shutdown::Timeout(time) => Shutdown::Timeout(time.saturating_add(SHUTDOWN_MARGIN)),

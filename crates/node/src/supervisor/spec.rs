@@ -136,12 +136,15 @@ async fn server<S: GenServer>(starting: StartServer<S>) -> Result<Pid, Term> {
 /// Creates the specification for a child supervisor.
 pub(super) fn supervisor(id: String, supervisor: Supervisor) -> ChildSpec {
     let mut spec = ChildSpec::new(id, move |parent| {
-        let (calls, parent, supervisor) = (Arc::clone(parent.calls()), Arc::clone(parent.state()), supervisor.clone());
+        let calls = Arc::clone(parent.calls());
+        let parent = Arc::clone(parent.state());
+        let supervisor = supervisor.clone();
         Box::pin(async move {
             let started = run::start(&calls, &parent, StartMode::Link, supervisor).await;
             started.map(|handle| handle.pid().clone()).map_err(|error| (atom("shutdown"), error.to_string()).into())
         })
     });
-    (spec.is_supervisor, spec.shutdown) = (true, Shutdown::Infinity);
+    spec.is_supervisor = true;
+    spec.shutdown = Shutdown::Infinity;
     spec
 }

@@ -25,7 +25,8 @@ pub(crate) struct Carrier(Bytes);
 impl Carrier {
     /// Reads the next term as a carrier, without decoding it.
     pub(crate) fn read(decoder: &mut Decoder<'_>) -> Option<Carrier> {
-        let (rest, start) = (decoder.rest(), decoder.position());
+        let rest = decoder.rest();
+        let start = decoder.position();
         decoder.skip().ok()?;
         Some(Carrier(rest.slice(..decoder.position() - start)))
     }

@@ -17,7 +17,8 @@ const MAX_CARRIER_BYTES: usize = 16 * 1024;
 impl Carrier {
     /// Returns the context of the current span, or `None` outside a trace.
     pub(crate) fn current() -> Option<Carrier> {
-        let (context, mut headers) = (Span::current().context(), HashMap::new());
+        let context = Span::current().context();
+        let mut headers = HashMap::new();
         get_text_map_propagator(|propagator| propagator.inject_context(&context, &mut headers));
         let headers: Vec<(String, String)> = headers.into_iter().filter(|(_, value)| !value.is_empty()).collect();
         if headers.is_empty() {

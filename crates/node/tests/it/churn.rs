@@ -33,7 +33,8 @@ fn usage() -> Usage {
 
 /// Waits until the descriptor and task counts stop changing.
 async fn stable_usage() -> Usage {
-    let (mut last, mut same) = (usage(), 0);
+    let mut last = usage();
+    let mut same = 0;
     while same < 10 {
         tokio::time::sleep(Duration::from_millis(20)).await;
         let now = usage();

@@ -121,11 +121,13 @@ async fn connection_attempt_continues_when_its_first_caller_stops_polling() {
             resolve_by_name(peer).await
         }
     });
-    let (a, b) = (a.start().await.unwrap(), builder_on(network, "b").start().await.unwrap());
+    let a = a.start().await.unwrap();
+    let b = builder_on(network, "b").start().await.unwrap();
     let mut first = Box::pin(a.connect(b.name()));
     assert!(timeout(Duration::from_millis(10), &mut first).await.is_err());
     let second = tokio::spawn({
-        let (a, peer) = (a.clone(), b.name().clone());
+        let a = a.clone();
+        let peer = b.name().clone();
         async move { a.connect(&peer).await }
     });
     go.add_permits(1);
@@ -151,7 +153,8 @@ async fn hanging_resolver_times_out() {
     let mut limits = Limits::default();
     limits.setup_time = Duration::from_millis(50);
     let a = builder_on(Memory::new(), "a").limits(limits).resolver(async |_| std::future::pending().await);
-    let (a, b) = (a.start().await.unwrap(), "b@memory".parse().unwrap());
+    let a = a.start().await.unwrap();
+    let b = "b@memory".parse().unwrap();
     let error = a.connect(&b).await.unwrap_err();
     assert!(matches!(error.cause(), Cause::TimedOut { step: Step::Resolving, .. }), "{error}");
     let late = a.call::<Atom>(&b, ("erlang", "node"), ()).timeout(Duration::from_millis(10)).await.unwrap_err();
@@ -354,7 +357,8 @@ async fn peer_without_mandatory_flags_gets_not_allowed() {
 #[tokio::test]
 async fn silent_connections_do_not_block_other_peers() {
     let mut limits = Limits::default();
-    (limits.half_open, limits.setup_time) = (4, Duration::from_millis(300));
+    limits.half_open = 4;
+    limits.setup_time = Duration::from_millis(300);
     let (a, port) = start_on_loopback(Node::builder("a@127.0.0.1").limits(limits)).await;
     let mut silent = Vec::new();
     for _ in 0..8 {

@@ -27,9 +27,11 @@ async fn node(network: &Memory, number: u16) -> Node {
 #[tokio::test(start_paused = true)]
 async fn unreachable_peers_do_not_delay_other_connections() {
     let network = Memory::new();
-    let (a, b) = (node(&network, 1).await, node(&network, 2).await);
+    let a = node(&network, 1).await;
+    let b = node(&network, 2).await;
     for number in 0..40 {
-        let (a, gone) = (a.clone(), format!("gone{number}@memory").parse().unwrap());
+        let a = a.clone();
+        let gone = format!("gone{number}@memory").parse().unwrap();
         tokio::spawn(async move { a.connect(&gone).await });
     }
     tokio::task::yield_now().await;
@@ -51,7 +53,8 @@ async fn simultaneous_connects_form_a_full_mesh() {
     let mut dials = tokio::task::JoinSet::new();
     for node in &nodes {
         for peer in names.iter().filter(|peer| *peer != node.name()) {
-            let (node, peer) = (node.clone(), peer.clone());
+            let node = node.clone();
+            let peer = peer.clone();
             dials.spawn(async move { node.connect(&peer).await });
         }
     }
@@ -81,8 +84,11 @@ fn hello(flags: Flags, name: &str) -> Vec<u8> {
 #[tokio::test(start_paused = true)]
 async fn spoofed_hellos_do_not_block_the_real_peer() {
     let network = Memory::new();
-    let (a, b) = (node(&network, 1).await, node(&network, 2).await);
-    let (address, own, peer) = (([127, 0, 0, 1], 1).into(), a.name().clone(), b.name().to_string());
+    let a = node(&network, 1).await;
+    let b = node(&network, 2).await;
+    let address = ([127, 0, 0, 1], 1).into();
+    let own = a.name().clone();
+    let peer = b.name().to_string();
     let spoofer = tokio::spawn(async move {
         loop {
             let mut channel = network.connect(&own, address).await.unwrap();
@@ -107,7 +113,8 @@ async fn connects_to_a_peer_whose_outgoing_attempt_hangs() {
     let firewalled = Node::builder("n2@memory").cookie("secret").epmd(Epmd::None).transport(network.clone());
     let firewalled = firewalled.resolver(async |_| pending().await).listen(Listen::Ports(2, 2)).start().await.unwrap();
     let stuck_attempt = tokio::spawn({
-        let (firewalled, peer) = (firewalled.clone(), a.name().clone());
+        let firewalled = firewalled.clone();
+        let peer = a.name().clone();
         async move { firewalled.connect(&peer).await }
     });
     sleep(Duration::from_millis(10)).await;
@@ -120,14 +127,16 @@ async fn connects_to_a_peer_whose_outgoing_attempt_hangs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn last_event_after_a_quick_reconnect_is_up() {
     let network = Memory::new();
-    let (a, b) = (node(&network, 1).await, node(&network, 2).await);
+    let a = node(&network, 1).await;
+    let b = node(&network, 2).await;
     let remote = b.spawn(|mut me: Process| async move { while me.receive().await.is_some() {} });
     for _ in 0..10 {
         b.connect(a.name()).await.unwrap();
         // Many monitors make the disconnect slow to process.
         let (ready, mut all_ready) = tokio::sync::mpsc::channel::<()>(1);
         for _ in 0..500 {
-            let (remote, ready) = (remote.clone(), ready.clone());
+            let remote = remote.clone();
+            let ready = ready.clone();
             a.spawn(|mut me: Process| async move {
                 me.monitor(&remote);
                 drop(ready);
@@ -155,7 +164,8 @@ async fn last_event_after_a_quick_reconnect_is_up() {
 
 /// Proxies one connection from port `from` to port `to`, delaying the client's first and second packets.
 async fn delay_proxy(network: &Memory, from: u16, to: u16, delays: [Duration; 2]) {
-    let (network, mut listener) = (network.clone(), network.listen(([127, 0, 0, 1], from).into()).await.unwrap());
+    let mut listener = network.listen(([127, 0, 0, 1], from).into()).await.unwrap();
+    let network = network.clone();
     tokio::spawn(async move {
         let mut client = listener.accept().await.unwrap().open.await.unwrap();
         let mut packet = vec![0; 1000];
@@ -194,12 +204,14 @@ async fn crossing_attempts_leave_one_stable_connection() {
             };
             builder.transport(network.clone()).resolver(via_proxy).listen(Listen::Ports(number, number)).start()
         };
-        let (a, b) = (node(1).await.unwrap(), node(2).await.unwrap());
+        let a = node(1).await.unwrap();
+        let b = node(2).await.unwrap();
         delay_proxy(&network, 12, 2, [none, Duration::from_millis(2100)]).await;
         delay_proxy(&network, 11, to, delays).await;
         let events = [a.events(), b.events()];
         let connect = |from: &Node, to: &Node| {
-            let (from, to) = (from.clone(), to.name().clone());
+            let from = from.clone();
+            let to = to.name().clone();
             tokio::spawn(async move { from.connect(&to).await })
         };
         let attempts = [connect(&a, &b), {

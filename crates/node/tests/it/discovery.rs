@@ -34,7 +34,8 @@ fn new_creation(result: Result<(), beamline_node::ConnectError>) -> Creation {
 #[tokio::test]
 async fn reconnect_accepts_the_same_incarnation_but_not_a_restarted_node() {
     let network = Memory::new();
-    let (a, b) = (node(&network, 1).await, node(&network, 2).await);
+    let a = node(&network, 1).await;
+    let b = node(&network, 2).await;
     let peer = b.name().clone();
     a.reconnect(&peer, None).await.unwrap();
     a.disconnect(&peer);
@@ -58,7 +59,8 @@ async fn reconnect_accepts_the_same_incarnation_but_not_a_restarted_node() {
 #[tokio::test]
 async fn restarted_node_can_connect_and_be_connected_explicitly() {
     let network = Memory::new();
-    let (a, b) = (node(&network, 1).await, node(&network, 2).await);
+    let a = node(&network, 1).await;
+    let b = node(&network, 2).await;
     let peer = b.name().clone();
     a.connect(&peer).await.unwrap();
     b.stop().await;

@@ -35,11 +35,13 @@ struct Pair {
 
 impl Pair {
     async fn start() -> Pair {
-        let (epmd, permits) = (own_epmd(), Arc::new(Semaphore::new(0)));
+        let epmd = own_epmd();
+        let permits = Arc::new(Semaphore::new(0));
         let (tx, started) = mpsc::unbounded_channel();
         let gate = Arc::clone(&permits);
         let module = Module::new("Elixir.Test").function("hold", move |number: i64| {
-            let (gate, tx) = (Arc::clone(&gate), tx.clone());
+            let gate = Arc::clone(&gate);
+            let tx = tx.clone();
             async move {
                 if number == 0 {
                     return Ok(0);
@@ -58,7 +60,8 @@ impl Pair {
 
     /// Starts a call and waits until its function is running.
     async fn call(&mut self, number: i64) -> tokio::task::JoinHandle<Result<i64, CallError>> {
-        let (caller, peer) = (self.caller.clone(), self.node.name().clone());
+        let caller = self.caller.clone();
+        let peer = self.node.name().clone();
         let call =
             tokio::spawn(async move { caller.call(&peer, ("Elixir.Test", "hold"), (number,)).timeout(LIMIT).await });
         assert_eq!(timeout(DEADLINE, self.started.recv()).await.unwrap(), Some(number));
@@ -107,7 +110,8 @@ async fn running_rex_calls_finish_and_new_ones_are_refused() {
         let request = (atom("call"), atom("Elixir.Test"), atom("hold"), vec![number], atom("user"));
         pair.caller.call_server::<Term>((atom("rex"), pair.node.name()), request).timeout(LIMIT)
     };
-    let (held, late) = (tokio::spawn(call_via_rex(1)), call_via_rex(2));
+    let held = tokio::spawn(call_via_rex(1));
+    let late = call_via_rex(2);
     assert_eq!(timeout(DEADLINE, pair.started.recv()).await.unwrap(), Some(1));
     let drained = pair.drain(LIMIT);
     pair.refusal().await;
@@ -226,7 +230,8 @@ async fn servers_handle_their_messages_and_terminate() {
     let drained = pair.drain(LIMIT);
     pair.refusal().await;
     for to in [call(4), {
-        let (caller, pid) = (pair.caller.clone(), server.pid().unwrap().clone());
+        let caller = pair.caller.clone();
+        let pid = server.pid().unwrap().clone();
         tokio::spawn(async move { caller.call_server::<i64>(&pid, 5).await })
     }] {
         let refused = timeout(DEADLINE, to).await.unwrap().unwrap().unwrap_err();
@@ -234,7 +239,8 @@ async fn servers_handle_their_messages_and_terminate() {
         assert!(refused.is_safe_to_retry());
     }
     // The sender of a cast would not notice a refusal.
-    let (peer, cast) = (pair.node.name().clone(), (atom("$gen_cast"), 10));
+    let peer = pair.node.name().clone();
+    let cast = (atom("$gen_cast"), 10);
     pair.caller.send((atom("sum"), &peer), &cast).await.unwrap();
     until("the cast waits in the mailbox", || waiting() == 3).await;
     assert!(!drained.is_finished());

@@ -19,7 +19,8 @@ async fn starts_from_environment_variables() {
         println!("{} {port} {listens:?}", node.name());
         return;
     }
-    let (port, epmd_port) = (free_port(), free_port());
+    let port = free_port();
+    let epmd_port = free_port();
     let range = format!("-kernel inet_dist_listen_min {port} inet_dist_listen_max {port}");
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["environment::starts_from_environment_variables", "--exact", "--nocapture"]);

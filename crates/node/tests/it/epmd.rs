@@ -161,14 +161,16 @@ async fn on_another_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 
 #[tokio::test]
 async fn concurrent_lookups_share_few_requests() {
     let server = Server::bind(on_loopback(0)).await.unwrap();
-    let (server_port, port) = (server.port(), server.port());
+    let server_port = server.port();
+    let port = server.port();
     let nodes: Vec<_> = (0..100_u16).map(|number| node(&format!("n{number}"), 2000 + number)).collect();
     let mut registered = Vec::new();
     for node in &nodes {
         registered.push(register(&Epmd::External(Client::local(port).address()), node).await.unwrap());
     }
     let proxy = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let (address, requests) = (proxy.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+    let address = proxy.local_addr().unwrap();
+    let requests = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&requests);
     tokio::spawn(async move {
         loop {

@@ -118,7 +118,8 @@ async fn stopped_waits_for_the_server_to_exit() {
 #[tokio::test]
 async fn server_can_monitor_its_callers() {
     let node = standalone_node().await;
-    let (room, state) = (node.start_server(Room::new(&node)).await.unwrap(), Room::new(&node));
+    let room = node.start_server(Room::new(&node)).await.unwrap();
+    let state = Room::new(&node);
     let server = room.clone();
     let (count, started) = run(&node, async move |me| {
         let started = me.start_server(state).await.unwrap();
@@ -246,7 +247,8 @@ async fn exit_with_an_undecodable_reason_is_still_handled() {
     let join = (atom("$gen_call"), Term::from((member.clone(), 1)), atom("join"));
     node.send(room.pid().unwrap(), &join).await.unwrap();
     assert_eq!(room.call(&atom("count")).await.unwrap(), 1.into());
-    let (pg, global) = (node.pg("pg").unwrap(), node.global());
+    let pg = node.pg("pg").unwrap();
+    let global = node.global();
     pg.join("group", std::slice::from_ref(&member)).await;
     global.register("name", &member).await.unwrap();
     send_exit(&member);

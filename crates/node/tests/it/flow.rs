@@ -18,11 +18,13 @@ use tokio::time::timeout;
 /// Waits until a counter stops changing.
 async fn stalled(count: &AtomicUsize) -> usize {
     let wait = async {
-        let (mut last, mut since) = (usize::MAX, Instant::now());
+        let mut last = usize::MAX;
+        let mut since = Instant::now();
         loop {
             let now = count.load(Ordering::Relaxed);
             if now != last {
-                (last, since) = (now, Instant::now());
+                last = now;
+                since = Instant::now();
             } else if now > 0 && since.elapsed() > Duration::from_millis(300) {
                 return now;
             }
@@ -42,7 +44,9 @@ fn resident() -> usize {
 /// Sends `count` messages of the form `{number, binary}`, and counts the sends that complete.
 fn sender(from: &Node, to: &NodeName, count: usize, size: usize) -> (Arc<AtomicUsize>, tokio::task::JoinHandle<()>) {
     let sent = Arc::new(AtomicUsize::new(0));
-    let (node, peer, counter) = (from.clone(), to.clone(), Arc::clone(&sent));
+    let node = from.clone();
+    let peer = to.clone();
+    let counter = Arc::clone(&sent);
     let content = Binary::from(vec![7; size]);
     let task = tokio::spawn(async move {
         for number in 0..count {
@@ -159,7 +163,8 @@ async fn cancelled_send_sends_nothing() {
     let (_, mut rx) = listener(&b, "sink");
     let to = ("sink", b.name());
     gates.from_a.send_replace(false);
-    let (mut accepted, mut from_processes) = (0, 0);
+    let mut accepted = 0;
+    let mut from_processes = 0;
     for size in [32 << 10, 200 << 10] {
         let content = Binary::from(vec![7; size]);
         while let Ok(sent) = timeout(BRIEF, a.send(to, &(accepted, &content))).await {
@@ -213,7 +218,8 @@ async fn exit_does_not_overtake_a_large_message_from_the_same_process() {
 async fn small_calls_stay_fast_during_a_200_mb_transfer() {
     // Skip the proxy, whose buffers would add latency.
     let epmd = own_epmd();
-    let (a, b) = (node("a", &epmd).start().await.unwrap(), node("b", &epmd).start().await.unwrap());
+    let a = node("a", &epmd).start().await.unwrap();
+    let b = node("b", &epmd).start().await.unwrap();
     a.ping(b.name()).await.unwrap();
     let mut rounds = [Vec::new(), Vec::new()];
     // Other load on the machine can slow down some rounds, so use the median.
@@ -231,7 +237,9 @@ async fn small_calls_stay_fast_during_a_200_mb_transfer() {
 /// Returns the p99 latency of small calls while 200 MB are sent over the same connection.
 async fn p99_during_large_transfer(from: &Node, to: &Node) -> Duration {
     let start = Instant::now();
-    let (node, peer, runtime) = (from.clone(), to.name().clone(), Handle::current());
+    let node = from.clone();
+    let peer = to.name().clone();
+    let runtime = Handle::current();
     // Encoding this much data would block a runtime thread.
     let big = std::thread::spawn(move || {
         let content = Binary::from(vec![1; 200 << 20]);
@@ -248,7 +256,8 @@ async fn p99_during_large_transfer(from: &Node, to: &Node) -> Duration {
     }
     assert_eq!(big.join().unwrap().unwrap(), 200 << 20);
     times.sort();
-    let (count, p99) = (times.len(), times[times.len() * 99 / 100]);
+    let count = times.len();
+    let p99 = times[times.len() * 99 / 100];
     eprintln!(
         "{count} calls during a 200 MB transfer of {:?}: median {:?}, p99 {p99:?}",
         start.elapsed(),
@@ -264,7 +273,8 @@ async fn function_replies_wait_for_a_slow_reader() {
     gates.from_b.send_replace(false);
     let calls: Vec<_> = (0..400)
         .map(|_| {
-            let (node, peer) = (a.clone(), b.name().clone());
+            let node = a.clone();
+            let peer = b.name().clone();
             tokio::spawn(async move {
                 let call = node.call::<Binary>(&peer, ("Elixir.Test", "bytes"), (100_000usize,));
                 call.timeout(HEAVY_TIMEOUT).await.map(|reply| reply.len())
@@ -320,7 +330,8 @@ async fn stale_signals_do_not_close_the_connection() {
     let foreign = Term::from(Pid::new(atom("x@127.0.0.1"), 1, 0, Creation::new(7)));
     let reference =
         |creation| Term::from(Reference::at(&Origin::new(b.name().to_atom(), creation), &[1, 2, 3]).unwrap());
-    let (known, past) = (reference(b.creation()), reference(earlier));
+    let known = reference(b.creation());
+    let past = reference(earlier);
     let nothing = Term::from(atom(""));
     let odd: Vec<(Term, bool)> = vec![
         // Unexpected replies and exits.
@@ -381,7 +392,8 @@ async fn protocol_violation_closes_the_connection_with_a_reason() {
         beamline_term::codec::encode::term(&mut body, &control);
         body
     };
-    let (a, x) = (pid("a@127.0.0.1"), pid("x@127.0.0.1"));
+    let a = pid("a@127.0.0.1");
+    let x = pid("x@127.0.0.1");
     for (body, reason) in [
         (message((1, x.clone(), a.clone()).into()), "belongs to another node"),
         (message((24, x.clone(), a.clone(), 1).into()), "unknown control message 24 with 4 elements"),
@@ -405,7 +417,8 @@ async fn ticks_keep_an_idle_connection_open_and_silence_closes_it() {
     let epmd = own_epmd();
     // Use hidden nodes so that `global` does not open or close connections.
     let quick = |name| node(name, &epmd).hidden(true).net_ticktime(Duration::from_millis(800));
-    let (a, b) = (quick("a").start().await.unwrap(), quick("b").start().await.unwrap());
+    let a = quick("a").start().await.unwrap();
+    let b = quick("b").start().await.unwrap();
     a.connect(b.name()).await.unwrap();
     let mut events = a.events();
     // Wait three times the tick time.

@@ -14,7 +14,8 @@ use crate::common::own_epmd;
 async fn serve(modules: Vec<Module>) -> impl AsyncFn(&'static str, Term) -> Result<Term, CallError> {
     let epmd = own_epmd();
     let start = async |name| Node::builder(name).cookie("secret").epmd(epmd.clone()).start().await.unwrap();
-    let (server, client) = (start("server@127.0.0.1").await, start("client@127.0.0.1").await);
+    let server = start("server@127.0.0.1").await;
+    let client = start("client@127.0.0.1").await;
     modules.into_iter().for_each(|module| server.export(module));
     async move |function, arguments| client.call(server.name(), ("Elixir.Shop", function), arguments).await
 }

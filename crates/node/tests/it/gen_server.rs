@@ -300,7 +300,9 @@ async fn call_cast_and_multi_call_reach_remote_servers() {
     let start = async |name: &str| {
         Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone()).start().await.unwrap()
     };
-    let (a, b, c) = (start("a").await, start("b").await, start("c").await);
+    let a = start("a").await;
+    let b = start("b").await;
+    let c = start("c").await;
     a.start_server(Counter::new().0).name("counter").await.unwrap();
     b.start_server(Counter::new().0).name("counter").await.unwrap();
     let remote = a.server::<Counter>(("counter", b.name()));

@@ -38,7 +38,8 @@ fn idle(node: &Node) -> Pid {
 #[tokio::test(flavor = "multi_thread")]
 async fn name_has_one_owner_on_all_nodes() {
     let nodes = mesh(&["a", "b", "c"]).await;
-    let (first, second) = (idle(&nodes[0]), idle(&nodes[1]));
+    let first = idle(&nodes[0]);
+    let second = idle(&nodes[1]);
     nodes[0].global().register("it", &first).await.unwrap();
     for node in &nodes {
         assert_eq!(node.global().whereis(&"it".into()), Some(first.clone()));
@@ -110,7 +111,8 @@ async fn conflict_loser_is_killed_on_a_node_that_is_not_connected_yet() {
     let nodes = [start("a", &epmd).await, start("b", &epmd).await, start("c", &epmd).await];
     nodes[1].connect(nodes[2].name()).await.unwrap();
     nodes[1].global().sync().await;
-    let (winner, loser) = (idle(&nodes[0]), idle(&nodes[2]));
+    let winner = idle(&nodes[0]);
+    let loser = idle(&nodes[2]);
     nodes[0].global().register("it", &winner).await.unwrap();
     nodes[2].global().register("it", &loser).await.unwrap();
     nodes[0].connect(nodes[1].name()).await.unwrap();
@@ -206,11 +208,13 @@ async fn notify_all_unregisters_both_processes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn lock_is_mutually_exclusive() {
     let nodes = mesh(&["a", "b", "c"]).await;
-    let (inside, passed) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+    let inside = Arc::new(AtomicUsize::new(0));
+    let passed = Arc::new(AtomicUsize::new(0));
     let mut tasks = Vec::new();
     for turn in 0..6 {
         let node = nodes[turn % nodes.len()].clone();
-        let (inside, passed) = (Arc::clone(&inside), Arc::clone(&passed));
+        let inside = Arc::clone(&inside);
+        let passed = Arc::clone(&passed);
         tasks.push(tokio::spawn(async move {
             let work = async {
                 assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0, "only one task holds the lock");
@@ -270,7 +274,8 @@ async fn apply_does_not_bypass_access_rules() {
 #[tokio::test]
 async fn stopped_node_returns_stopped_errors() {
     let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap();
-    let (global, pid) = (node.global(), node.spawn(|_| async {}));
+    let global = node.global();
+    let pid = node.spawn(|_| async {});
     node.stop().await;
     let name = || Term::from("it");
     assert_eq!(global.register("it", &pid).await, Err(RegisterError::Stopped { name: name() }));

@@ -9,9 +9,11 @@ use tokio::time::timeout;
 
 /// Returns a module whose function captures a weak node handle and `held`.
 fn capturing_module(node: &Node, held: &Arc<()>) -> Module {
-    let (weak, held) = (node.weak(), Arc::clone(held));
+    let weak = node.weak();
+    let held = Arc::clone(held);
     Module::new("Elixir.Handles").function("peers", move || {
-        let (node, _held) = (weak.clone(), Arc::clone(&held));
+        let node = weak.clone();
+        let _held = Arc::clone(&held);
         async move { Ok(node.list().len()) }
     })
 }
@@ -19,8 +21,11 @@ fn capturing_module(node: &Node, held: &Arc<()>) -> Module {
 #[tokio::test]
 async fn dropped_node_stops_despite_weak_handles() {
     let epmd = own_epmd();
-    let (a, b) = (node("a", &epmd).start().await.unwrap(), node("b", &epmd).start().await.unwrap());
-    let (held, name, weak) = (Arc::new(()), b.name().clone(), b.weak());
+    let a = node("a", &epmd).start().await.unwrap();
+    let b = node("b", &epmd).start().await.unwrap();
+    let held = Arc::new(());
+    let name = b.name().clone();
+    let weak = b.weak();
     b.export(capturing_module(&b, &held));
     b.spawn(|mut me| {
         let node = b.weak();

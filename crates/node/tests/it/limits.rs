@@ -32,7 +32,8 @@ async fn pair(limits: Limits) -> (Node, Node) {
         let builder = Node::builder(name).cookie("secret").epmd(Epmd::None).transport(network.clone()).module(module);
         builder.listen(Listen::Ports(port, port)).resolver(resolver).limits(limits).start().await.unwrap()
     };
-    let (a, b) = (start("a@m", 1, Limits::default()).await, start("b@m", 2, limits).await);
+    let a = start("a@m", 1, Limits::default()).await;
+    let b = start("b@m", 2, limits).await;
     b.connect(a.name()).await.unwrap();
     a.ping(b.name()).await.unwrap();
     (a, b)
@@ -221,13 +222,11 @@ async fn call_timeout_is_the_default_for_calls() {
 async fn backlog_bytes_limits_incomplete_messages_together() {
     for (backlog, count, fits) in [(None, 7, true), (None, 12, false), (Some(2 << 20), 4, false)] {
         let (a, b) = pair(limits_with(|limits| (limits.max_message, limits.backlog_bytes) = (1 << 20, backlog))).await;
-        let (mut events, sink) = (
-            b.events(),
-            b.spawn(|me| async move {
-                me.trap_exit(true);
-                std::future::pending().await
-            }),
-        );
+        let mut events = b.events();
+        let sink = b.spawn(|me| async move {
+            me.trap_exit(true);
+            std::future::pending().await
+        });
         a.ping(b.name()).await.unwrap();
         // Exit signals do not wait for the send queue, so their fragments interleave.
         for sink in vec![sink.clone(); count] {

@@ -62,7 +62,8 @@ async fn connections_calls_and_bytes_are_counted() {
             async |peer: NodeName| Ok(Route::port(Ipv4Addr::LOCALHOST.into(), if peer.alive() == "a" { 1 } else { 2 }));
         builder.listen(Listen::Ports(port, port)).resolver(resolver).start().await.unwrap()
     };
-    let (a, b) = (start("a@m", 1, "secret").await, start("b@m", 2, "secret").await);
+    let a = start("a@m", 1, "secret").await;
+    let b = start("b@m", 2, "secret").await;
     let wrong_cookie = start("c@m", 3, "other").await;
     assert!(wrong_cookie.connect(a.name()).await.is_err());
     for _ in 0..10 {
@@ -140,7 +141,8 @@ async fn global_repairs_are_counted() {
         let builder = Node::builder(name).cookie("secret").epmd(Epmd::None).transport(network.clone());
         builder.listen(Listen::Ports(port, port)).peer_port(2).start().await.unwrap()
     };
-    let (a, b) = (start("a@127.0.0.1", 1).await, start("b@127.0.0.1", 2).await);
+    let a = start("a@127.0.0.1", 1).await;
+    let b = start("b@127.0.0.1", 2).await;
     a.connect(b.name()).await.unwrap();
     a.global().sync().await;
     let name = Term::atom("worker");

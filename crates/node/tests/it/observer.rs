@@ -68,8 +68,10 @@ async fn process_info_describes_a_process() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn process_info_reports_links_and_monitors_like_the_beam() {
     let (a, b) = pair(false).await;
-    let (linked, watched) = (idle(&a).0, idle(&a).0);
-    let (inspector, inspected) = (b.clone(), a.clone());
+    let linked = idle(&a).0;
+    let watched = idle(&a).0;
+    let inspector = b.clone();
+    let inspected = a.clone();
     let items = term!([:links, :monitors, :monitored_by, :parent]);
     let (info, other, parent) = run(&a, |me| async move {
         me.link(&linked);
@@ -150,7 +152,8 @@ async fn procs_info_sends_chunks_and_exits_normally() {
         me.trap_exit(true);
         let to = me.pid().clone();
         let spawned = me.spawn_link_on(&name, ("observer_backend", "procs_info"), (to,)).await.unwrap().pid;
-        let (mut found, mut chunks) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut chunks = 0;
         loop {
             let message = me.receive().await.unwrap();
             if let Some(exit) = message.as_exit() {
@@ -217,7 +220,8 @@ async fn application_tree_shows_parents_and_children() {
     let apps = rpc(&b, &a, "application", "which_applications", vec![]).await;
     let app = apps.as_list().unwrap().get(0).unwrap().as_tuple().unwrap()[0].clone();
     let name = a.name().clone();
-    let (node, this) = (b.clone(), a.clone());
+    let node = b.clone();
+    let this = a.clone();
     let server = run(&b, |mut me| async move {
         let nothing = Term::nil();
         let server = rpc(

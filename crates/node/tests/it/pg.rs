@@ -15,8 +15,10 @@ fn idle(node: &Node) -> Pid {
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_replicated_and_leave_with_their_process_or_node() {
     let epmd = own_epmd();
-    let (a, b) = (builder("a", &epmd).start().await.unwrap(), builder("b", &epmd).start().await.unwrap());
-    let (pg_a, pg_b) = (a.pg("pg").unwrap(), b.pg("pg").unwrap());
+    let a = builder("a", &epmd).start().await.unwrap();
+    let b = builder("b", &epmd).start().await.unwrap();
+    let pg_a = a.pg("pg").unwrap();
+    let pg_b = b.pg("pg").unwrap();
     let early = idle(&a);
     pg_a.join("g", std::slice::from_ref(&early)).await;
     a.connect(b.name()).await.unwrap();
@@ -46,9 +48,11 @@ async fn hidden_node_shares_groups() {
     let epmd = own_epmd();
     let a = builder("a", &epmd).start().await.unwrap();
     let h = builder("h", &epmd).hidden(true).start().await.unwrap();
-    let (pg_a, pg_h) = (a.pg("news").unwrap(), h.pg("news").unwrap());
+    let pg_a = a.pg("news").unwrap();
+    let pg_h = h.pg("news").unwrap();
     h.connect(a.name()).await.unwrap();
-    let (one, two) = (idle(&a), idle(&h));
+    let one = idle(&a);
+    let two = idle(&h);
     pg_a.join(1, std::slice::from_ref(&one)).await;
     pg_h.join(1, std::slice::from_ref(&two)).await;
     until("the visible node sees the remote member", || pg_a.members(&1.into()).remote() == [two.clone()]).await;

@@ -154,9 +154,11 @@ async fn down_names_the_pid_or_name_that_was_monitored() {
     let (a, b) = pair().await;
     let peer = b.name().clone();
     for host in [&a, &b] {
-        let (pid, named) = (idle(host), idle(host));
+        let pid = idle(host);
+        let named = idle(host);
         host.register("named", &named).unwrap();
-        let (peer, own) = (peer.clone(), host.name().clone());
+        let peer = peer.clone();
+        let own = host.name().clone();
         let host_node = host.clone();
         run(&a, move |mut me| async move {
             let by_pid = me.monitor(&pid);
@@ -190,7 +192,8 @@ async fn down_names_the_pid_or_name_that_was_monitored() {
 async fn no_signal_arrives_after_demonitor_and_unlink() {
     let (a, b) = pair().await;
     for host in [a.clone(), b] {
-        let (pid, host_node) = (idle(&host), host.clone());
+        let pid = idle(&host);
+        let host_node = host.clone();
         run(&a, move |mut me| async move {
             let monitor = me.monitor(&pid);
             me.demonitor(&monitor);
@@ -251,7 +254,8 @@ async fn unreachable_node_gives_noconnection() {
     let gone = Pid::new(missing.to_atom(), gone.id(), gone.serial(), gone.creation());
     run(&a, move |mut me| async move {
         me.trap_exit(true);
-        let (by_pid, by_name) = (me.monitor(&gone), me.monitor((atom("x"), &missing)));
+        let by_pid = me.monitor(&gone);
+        let by_name = me.monitor((atom("x"), &missing));
         let removed = me.monitor(&gone);
         me.link(&gone);
         // Linking twice creates a single link.
@@ -286,9 +290,12 @@ async fn reply_removes_a_monitor_that_is_waiting_for_a_connection() {
 #[tokio::test]
 async fn lost_connection_fires_each_link_and_monitor_once() {
     let (a, b) = pair().await;
-    let (pid, other) = (idle(&b), idle(&b));
-    let (node, peer) = (a.clone(), b.name().clone());
-    let (linked, watched) = (pid.clone(), other.clone());
+    let pid = idle(&b);
+    let other = idle(&b);
+    let node = a.clone();
+    let peer = b.name().clone();
+    let linked = pid.clone();
+    let watched = other.clone();
     let mine = run(&a, move |mut me| async move {
         me.trap_exit(true);
         me.link(&linked);
@@ -361,7 +368,8 @@ async fn concurrent_remote_link_and_unlink_leave_no_state() {
 async fn local_link_and_unlink_update_both_ends_together() {
     let node = standalone_node().await;
     for _ in 0..20 {
-        let (one, two) = (idle(&node), idle(&node));
+        let one = idle(&node);
+        let two = idle(&node);
         let churn = |peer: Pid, own: Pid| {
             let node = node.clone();
             let done = oneshot::channel();
@@ -379,7 +387,8 @@ async fn local_link_and_unlink_update_both_ends_together() {
             });
             done.1
         };
-        let (first, second) = (churn(one.clone(), two.clone()), churn(two.clone(), one.clone()));
+        let first = churn(one.clone(), two.clone());
+        let second = churn(two.clone(), one.clone());
         first.await.unwrap();
         second.await.unwrap();
         for pid in [&one, &two] {
@@ -538,7 +547,8 @@ async fn aliases_deliver_until_they_are_deactivated() {
 #[tokio::test]
 async fn process_has_at_most_one_name_until_it_exits() {
     let node = standalone_node().await;
-    let (pid, other) = (idle(&node), idle(&node));
+    let pid = idle(&node);
+    let other = idle(&node);
     node.register("name", &pid).unwrap();
     assert_eq!(node.whereis("name"), Some(pid.clone()));
     assert!(matches!(node.register("name", &other), Err(LocalRegisterError::Taken { pid: taken, .. }) if taken == pid));
@@ -556,7 +566,8 @@ async fn process_has_at_most_one_name_until_it_exits() {
 async fn name_is_free_immediately_after_an_exit() {
     let node = standalone_node().await;
     for _ in 0..500 {
-        let (first, second) = (idle(&node), idle(&node));
+        let first = idle(&node);
+        let second = idle(&node);
         node.register("name", &first).unwrap();
         node.send_exit(&first, atom("kill"));
         // The process's task might not have been dropped yet.
@@ -626,7 +637,8 @@ async fn calls_from_a_process_carry_its_pid() {
         }
     });
     b.register("server", &server).unwrap();
-    let (own, peer) = (a.name().clone(), b.name().clone());
+    let own = a.name().clone();
+    let peer = b.name().clone();
     let local = a.spawn(|mut me| async move {
         while let Some(message) = me.receive().await {
             if let Ok(request) = Request::from_term(message.term().unwrap()) {
@@ -655,7 +667,8 @@ async fn calls_from_a_process_carry_its_pid() {
 async fn long_calls_over_the_limit_are_refused() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();
-    let (mut running, mut refused) = (0, 0);
+    let mut running = 0;
+    let mut refused = 0;
     while refused == 0 && running < 101_000 {
         let mut spawns = tokio::task::JoinSet::new();
         for _ in 0..2000 {

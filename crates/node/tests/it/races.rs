@@ -70,11 +70,14 @@ async fn relinking_to_an_exiting_process_delivers_one_exit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_signal_arrives_after_demonitor_and_unlink_during_a_disconnect() {
     let epmd = own_epmd();
-    let (a, b) = (builder("a", &epmd).start().await.unwrap(), builder("b", &epmd).start().await.unwrap());
+    let a = builder("a", &epmd).start().await.unwrap();
+    let b = builder("b", &epmd).start().await.unwrap();
     let others: Vec<Pid> = (0..1000).map(|_| idle(&b)).collect();
     for _ in 0..10 {
         a.connect(b.name()).await.unwrap();
-        let (node, peer, others) = (a.clone(), b.name().clone(), others.clone());
+        let node = a.clone();
+        let peer = b.name().clone();
+        let others = others.clone();
         run(&a, move |mut me| async move {
             me.trap_exit(true);
             let monitors: Vec<_> = others.iter().map(|other| me.monitor(other)).collect();
@@ -109,7 +112,8 @@ async fn incoming_connection_works_after_a_concurrent_lookup_fails() {
     };
     let a = builder("a", &own_epmd()).resolver(failing_resolver).start().await.unwrap();
     let proxy = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
-    let (port, target) = (proxy.local_addr().unwrap().port(), a.port().unwrap());
+    let port = proxy.local_addr().unwrap().port();
+    let target = a.port().unwrap();
     let via_proxy = move |_: NodeName| std::future::ready(Ok(Route::port([127, 0, 0, 1].into(), port)));
     let b = builder("b", &own_epmd()).resolver(via_proxy).start().await.unwrap();
 
@@ -120,10 +124,8 @@ async fn incoming_connection_works_after_a_concurrent_lookup_fails() {
     });
     lookups.recv().await.unwrap();
     tokio::spawn(async move {
-        let ((mut from_b, mut to_b), (mut from_a, mut to_a)) = (
-            proxy.accept().await.unwrap().0.into_split(),
-            TcpStream::connect(("127.0.0.1", target)).await.unwrap().into_split(),
-        );
+        let (mut from_b, mut to_b) = proxy.accept().await.unwrap().0.into_split();
+        let (mut from_a, mut to_a) = TcpStream::connect(("127.0.0.1", target)).await.unwrap().into_split();
         tokio::spawn(async move { tokio::io::copy(&mut from_b, &mut to_a).await });
         from_a.readable().await.unwrap();
         release.close();
@@ -132,7 +134,8 @@ async fn incoming_connection_works_after_a_concurrent_lookup_fails() {
     });
     b.connect(a.name()).await.unwrap();
 
-    let (watched, call) = (server.clone(), b.call_server::<i64>(&server, 1).timeout(HEAVY_TIMEOUT));
+    let watched = server.clone();
+    let call = b.call_server::<i64>(&server, 1).timeout(HEAVY_TIMEOUT);
     let (tx, rx) = oneshot::channel();
     b.spawn(move |mut me| async move {
         let monitor = me.monitor(&watched);

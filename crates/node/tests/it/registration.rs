@@ -142,7 +142,8 @@ async fn reports_another_program_on_the_epmd_port() {
 #[tokio::test]
 async fn replaces_an_epmd_that_stops_during_registration() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-    let (epmd, registrant) = (embedded_epmd(listener.local_addr().unwrap().port()), node("a", 1));
+    let epmd = embedded_epmd(listener.local_addr().unwrap().port());
+    let registrant = node("a", 1);
     let stop = async move {
         let (connection, _) = listener.accept().await.unwrap();
         drop(listener);

@@ -105,7 +105,8 @@ async fn server_down_arrives_after_its_last_reply() {
     let content = Binary::from(vec![7; 1000]);
     while timeout(Duration::from_millis(200), b.send(("nobody", a.name()), &content)).await.is_ok() {}
     let (sent_tx, sent_rx) = tokio::sync::oneshot::channel();
-    let (peer, watched) = (b.name().clone(), pid.clone());
+    let peer = b.name().clone();
+    let watched = pid.clone();
     let received = tokio::spawn(async move {
         run(&a, |mut me| async move {
             let monitor = me.monitor(&watched);

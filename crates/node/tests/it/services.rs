@@ -10,7 +10,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 async fn pair() -> (Node, Node) {
     let epmd = own_epmd();
-    let (a, b) = (node("a", &epmd).start().await.unwrap(), node("b", &epmd).start().await.unwrap());
+    let a = node("a", &epmd).start().await.unwrap();
+    let b = node("b", &epmd).start().await.unwrap();
     a.connect(b.name()).await.unwrap();
     (a, b)
 }
@@ -18,7 +19,8 @@ async fn pair() -> (Node, Node) {
 /// Kills a service from another node, and returns the pid that it had.
 async fn kill(from: &Node, node: &Node, service: &str) -> Pid {
     let pid = node.whereis(service).unwrap();
-    let (killed, peer) = (pid.clone(), node.name().clone());
+    let killed = pid.clone();
+    let peer = node.name().clone();
     let service = service.to_owned();
     run(from, |mut me| async move {
         let monitor = me.monitor(&killed);
@@ -57,9 +59,11 @@ async fn stateless_services_restart() {
 async fn pg_scope_keeps_its_members_after_a_restart() {
     let (a, b) = pair().await;
     let group = Term::from("workers");
-    let (pg_a, pg_b) = (a.pg("pg").unwrap(), b.pg("pg").unwrap());
+    let pg_a = a.pg("pg").unwrap();
+    let pg_b = b.pg("pg").unwrap();
     let idle = |node: &Node| node.spawn(|mut me| async move { while me.receive().await.is_some() {} });
-    let (on_a, on_b) = (idle(&a), idle(&b));
+    let on_a = idle(&a);
+    let on_b = idle(&b);
     pg_a.join("workers", std::slice::from_ref(&on_a)).await;
     pg_b.join("workers", &[on_b.clone(), on_b.clone()]).await;
     let is_synced = || [&pg_a, &pg_b].iter().all(|pg| pg.members(&group).iter().count() == 3);
@@ -90,7 +94,8 @@ async fn repeated_service_restarts_back_off() {
     let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).start().await.unwrap();
     node.pg("pg").unwrap();
     for service in ["rex", "pg"] {
-        let (started_at, mut kills) = (Instant::now(), 0);
+        let started_at = Instant::now();
+        let mut kills = 0;
         while started_at.elapsed() < Duration::from_secs(30) {
             if let Some(pid) = node.whereis(service) {
                 node.send_exit(&pid, atom("kill"));

@@ -71,7 +71,8 @@ async fn call_job(node: &Node, crash: bool) -> Result<NodeName, CallError> {
 async fn older_holder_wins_regardless_of_node_names() {
     for (old, new) in [("a", "z"), ("z", "a")] {
         let fixture = Fixture::new();
-        let (joiner, holder) = (fixture.node(new).await, fixture.node(old).await);
+        let joiner = fixture.node(new).await;
+        let holder = fixture.node(old).await;
         fixture.supervise(&holder, 0, async {}).await;
         fixture.expect(&format!("+{old}")).await;
         sleep(Duration::from_millis(500)).await;
@@ -91,7 +92,8 @@ async fn older_holder_wins_regardless_of_node_names() {
 #[tokio::test]
 async fn joiner_stands_by_until_draining_holder_has_stopped() {
     let fixture = Fixture::new();
-    let (joiner, holder) = (fixture.node("a").await, fixture.node("z").await);
+    let joiner = fixture.node("a").await;
+    let holder = fixture.node("z").await;
     let alone = Cluster::builder(&holder, Topologies::new()).start().await.unwrap();
     assert!(!alone.joined(Duration::from_millis(30)).await);
     fixture.supervise(&holder, 0, async {}).await;

@@ -58,13 +58,15 @@ async fn each_connection_has_a_span_with_its_fields() {
         let builder = Node::builder(name).cookie("secret").epmd(Epmd::None).transport(network.clone()).hidden(hidden);
         builder.listen(Listen::Ports(port, port)).resolver(resolver).start().await.unwrap()
     };
-    let (a, b) = (start("a@m", 1, false).await, start("b@m", 2, true).await);
+    let a = start("a@m", 1, false).await;
+    let b = start("b@m", 2, true).await;
     a.connect(b.name()).await.unwrap();
     a.ping(b.name()).await.unwrap();
     let spans = spans.lock().unwrap().clone();
     let span_fields = |direction: &str| {
         let mut all = spans.values().filter(|fields| fields.0.get("direction").is_some_and(|found| found == direction));
-        let (found, more) = (all.next().unwrap(), all.next());
+        let found = all.next().unwrap();
+        let more = all.next();
         assert!(more.is_none(), "expected one span: {spans:?}");
         let get = |field| found.0.get(field).cloned().unwrap_or_default();
         (get("node"), get("peer"), get("hidden"), get("address").is_empty())

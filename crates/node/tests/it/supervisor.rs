@@ -32,7 +32,8 @@ impl Log {
 
 /// Returns a child that logs when it starts and when it is shut down. Any other message becomes its exit reason.
 fn child(id: &str, log: &Log) -> ChildSpec {
-    let (id, log) = (id.to_owned(), log.clone());
+    let id = id.to_owned();
+    let log = log.clone();
     ChildSpec::process(id.clone(), move |me| work(me, id.clone(), log.clone()))
 }
 
@@ -339,7 +340,8 @@ async fn handles_system_messages() {
     let log = Log::default();
     let supervisor = Supervisor::new(Strategy::OneForOne).child(child("a", &log)).start(&node).await.unwrap();
     until_started(&log, 1).await;
-    let (pid, first) = (supervisor.pid(), pid_of(&supervisor, "a").await.unwrap());
+    let pid = supervisor.pid();
+    let first = pid_of(&supervisor, "a").await.unwrap();
     assert!(system(&node, pid, atom("get_status")).await.to_string().starts_with("{:status, "));
     // A suspended supervisor does not restart children.
     assert!(system(&node, pid, atom("suspend")).await.is_atom("ok"));

@@ -49,7 +49,8 @@ async fn silent_peer_is_down_after_the_tick_time() {
             peer.ping(a.name()).await.unwrap();
             let last_received = Instant::now();
             let silent = next_down(&mut events, peer.name()).await - last_received;
-            let (min, max) = (TICK_TIME - interval, TICK_TIME + interval);
+            let min = TICK_TIME - interval;
+            let max = TICK_TIME + interval;
             assert!(silent >= min && silent <= max + Duration::from_millis(10), "{intensity}: {silent:?}");
         }
     }
@@ -68,7 +69,8 @@ async fn next_down(events: &mut Events, peer: &NodeName) -> Instant {
 async fn idle_connection_ticks_once_per_interval_and_stays_open() {
     for intensity in [4, 100] {
         let network = Memory::new();
-        let (a, b) = (node(&network, 1, TICK_TIME, intensity).await, node(&network, 2, TICK_TIME, intensity).await);
+        let a = node(&network, 1, TICK_TIME, intensity).await;
+        let b = node(&network, 2, TICK_TIME, intensity).await;
         a.connect(b.name()).await.unwrap();
         let mut events = a.events();
         let start = Instant::now();
@@ -86,7 +88,8 @@ async fn idle_connection_ticks_once_per_interval_and_stays_open() {
 #[tokio::test(start_paused = true)]
 async fn busy_connection_does_not_tick() {
     let network = Memory::new();
-    let (a, b) = (node(&network, 1, TICK_TIME, 4).await, node(&network, 2, NEVER, 4).await);
+    let a = node(&network, 1, TICK_TIME, 4).await;
+    let b = node(&network, 2, NEVER, 4).await;
     a.connect(b.name()).await.unwrap();
     for _ in 0..100 {
         a.ping(b.name()).await.unwrap();
@@ -130,7 +133,8 @@ async fn nodes_stay_connected_while_they_change_the_tick_time_in_turn() {
     let transition = 30 * TICK_TIME;
     for time in [TICK_TIME / 10, TICK_TIME * 10] {
         let network = Memory::new();
-        let (a, b) = (node(&network, 1, TICK_TIME, 4).await, node(&network, 2, TICK_TIME, 4).await);
+        let a = node(&network, 1, TICK_TIME, 4).await;
+        let b = node(&network, 2, TICK_TIME, 4).await;
         assert_eq!(a.set_net_ticktime(TICK_TIME, transition), TickTimeChange::Unchanged);
         a.connect(b.name()).await.unwrap();
         for node in [&a, &b] {

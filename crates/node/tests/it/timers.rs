@@ -76,7 +76,8 @@ async fn cancel_racing_with_expiry_reports_the_true_outcome() {
 #[tokio::test]
 async fn timer_of_an_exited_process_sends_only_locally() {
     let epmd = own_epmd();
-    let (a, b) = (node("a", &epmd).start().await.unwrap(), node("b", &epmd).start().await.unwrap());
+    let a = node("a", &epmd).start().await.unwrap();
+    let b = node("b", &epmd).start().await.unwrap();
     a.connect(b.name()).await.unwrap();
     let (remote, mut remote_rx) = listener(&b, "far");
     let (local, mut local_rx) = listener(&a, "near");

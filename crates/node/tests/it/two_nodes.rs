@@ -139,9 +139,11 @@ async fn connection_errors_report_their_cause() {
 async fn simultaneous_attempts_make_one_connection() {
     for _ in 0..50 {
         let (a, b) = pair().await;
-        let (mut a_events, mut b_events) = (a.events(), b.events());
+        let mut a_events = a.events();
+        let mut b_events = b.events();
         let connect = |from: &Node, to: &Node| {
-            let (from, to) = (from.clone(), to.name().clone());
+            let from = from.clone();
+            let to = to.name().clone();
             tokio::spawn(async move { from.connect(&to).await })
         };
         let (one, two) = tokio::join!(connect(&a, &b), connect(&b, &a));
@@ -227,7 +229,8 @@ async fn restarted_node_has_a_new_creation() {
     let a = node("a", &epmd).start().await.unwrap();
     let b = node("b", &epmd).start().await.unwrap();
     a.connect(b.name()).await.unwrap();
-    let (old, creation) = (b.spawn(|mut me| async move { while me.receive().await.is_some() {} }), b.creation());
+    let old = b.spawn(|mut me| async move { while me.receive().await.is_some() {} });
+    let creation = b.creation();
     drop(b);
     until("b is down", || a.list().is_empty()).await;
     let b = node("b", &epmd).start().await.unwrap();

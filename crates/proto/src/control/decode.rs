@@ -94,7 +94,8 @@ impl Head {
                 Control::Demonitor { from: decoder.pid()?, to: target(decoder)?, reference: decoder.reference()? }
             }
             (21, 5) | (28, 4) => {
-                let (from, to) = (target(decoder)?, decoder.pid()?);
+                let from = target(decoder)?;
+                let to = decoder.pid()?;
                 let control = Control::MonitorExit { from, to, reference: decoder.reference()? };
                 if operation == 21 {
                     inline_reason = Some(reason(decoder, false)?);
@@ -146,11 +147,15 @@ fn id(decoder: &mut Decoder<'_>, operation: i64) -> Result<u64, ControlError> {
 }
 
 fn spawn_request(decoder: &mut Decoder<'_>, operation: i64, arity: usize) -> Result<Control, ControlError> {
-    let (reference, from, group_leader) = (decoder.reference()?, decoder.pid()?, decoder.pid()?);
+    let reference = decoder.reference()?;
+    let from = decoder.pid()?;
+    let group_leader = decoder.pid()?;
     if decoder.tuple_header()? != 3 {
         return Err(ControlError::Unknown { operation, arity });
     }
-    let (module, function, arity) = (decoder.atom()?, decoder.atom()?, decoder.integer()?);
+    let module = decoder.atom()?;
+    let function = decoder.atom()?;
+    let arity = decoder.integer()?;
     let options = options(decoder)?;
     let request = SpawnRequest { reference, from, group_leader, module, function, arity, options };
     Ok(Control::SpawnRequest(Box::new(request)))
@@ -188,7 +193,8 @@ pub(super) fn options(decoder: &mut Decoder<'_>) -> Result<SpawnOptions, DecodeE
 }
 
 fn spawn_reply(decoder: &mut Decoder<'_>, operation: i64) -> Result<Control, ControlError> {
-    let (reference, to) = (decoder.reference()?, decoder.pid()?);
+    let reference = decoder.reference()?;
+    let to = decoder.pid()?;
     let flags = u8::try_from(decoder.integer()?).map_err(|_| ControlError::Value { operation, what: "flags field" })?;
     let result = match target(decoder)? {
         Target::Pid(pid) => Ok(pid),

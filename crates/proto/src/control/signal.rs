@@ -115,7 +115,9 @@ impl Signal for MonitorChange<'_> {
     }
 
     fn to_control(&self) -> Control {
-        let (from, to, reference) = (self.from.clone(), self.to.clone(), self.reference.clone());
+        let from = self.from.clone();
+        let to = self.to.clone();
+        let reference = self.reference.clone();
         if self.is_set { Control::Monitor { from, to, reference } } else { Control::Demonitor { from, to, reference } }
     }
 }
@@ -204,7 +206,8 @@ impl Signal for Started<'_> {
     }
 
     fn to_control(&self) -> Control {
-        let (reference, to) = (self.reference.clone(), self.to.clone());
+        let reference = self.reference.clone();
+        let to = self.to.clone();
         Control::SpawnReply { reference, to, flags: self.flags, result: Ok(self.pid.clone()) }
     }
 }
@@ -231,7 +234,8 @@ impl Signal for Down<'_> {
     }
 
     fn to_control(&self) -> Control {
-        let (from, to) = (Target::Pid(self.from.clone()), self.to.clone());
+        let from = Target::Pid(self.from.clone());
+        let to = self.to.clone();
         Control::MonitorExit { from, to, reference: self.reference.clone() }
     }
 }

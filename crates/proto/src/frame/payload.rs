@@ -52,7 +52,8 @@ impl Payload {
 
     /// Removes and returns up to `length` bytes from the front.
     pub(super) fn split_to(&mut self, length: usize) -> Payload {
-        let (mut taken, mut left) = (Payload::default(), length);
+        let mut taken = Payload::default();
+        let mut left = length;
         while left > 0 && !self.is_empty() {
             let piece = self.first.split_to(self.first.len().min(left));
             left -= piece.len();

@@ -72,8 +72,11 @@ impl Reader {
     /// `limit` is the maximum size in bytes of one message, and of all partly received messages together. `buffer`
     /// holds any bytes that have already been received.
     pub fn new(flags: Flags, limit: usize, buffer: BytesMut) -> Reader {
-        let (form, read_end) = (Form::of(flags), usize::MAX);
-        let (reassembly, pool, allocation) = (Reassembly::default(), BufferPool::default(), buffer.capacity());
+        let form = Form::of(flags);
+        let read_end = usize::MAX;
+        let reassembly = Reassembly::default();
+        let pool = BufferPool::default();
+        let allocation = buffer.capacity();
         Reader {
             form,
             limit,
@@ -137,7 +140,8 @@ impl Reader {
         let size = if self.reassembly.buffered() > 0 { PEEK_READ } else { self.size };
         if self.buffer.is_empty() && self.buffer.capacity() > 8 * size {
             // Traffic has dropped, so free the memory that the burst needed.
-            (self.buffer, self.allocation) = (BytesMut::new(), 0);
+            self.buffer = BytesMut::new();
+            self.allocation = 0;
             self.pool.clear();
         }
         let room = self.buffer.capacity() - self.buffer.len();
@@ -176,7 +180,8 @@ impl Reader {
         if self.read_end == usize::MAX {
             return;
         }
-        let (read_end, end) = (std::mem::replace(&mut self.read_end, usize::MAX), self.buffer.len());
+        let read_end = std::mem::replace(&mut self.read_end, usize::MAX);
+        let end = self.buffer.len();
         if end == read_end {
             self.size = (self.size * 2).min(MAX_READ);
         } else if end < self.size / 8 {
@@ -188,7 +193,8 @@ impl Reader {
     #[inline]
     pub fn next_reply(&mut self) -> Option<Reply<'_>> {
         let (prefix, body) = self.peek_plain_frame(ReferencePrefix::REPLIES, |reader| &reader.reference_prefix)?;
-        let (reply, frame) = (prefix.parse_reply(body)?, BODY_OFFSET + body.len());
+        let reply = prefix.parse_reply(body)?;
+        let frame = BODY_OFFSET + body.len();
         Some(Reply { reader: self, frame, reason: reply.reason.map(|start| BODY_OFFSET + start), words: reply.words })
     }
 
@@ -197,7 +203,8 @@ impl Reader {
     pub fn next_alias_message(&mut self) -> Option<AliasMessage<'_>> {
         let (prefix, body) =
             self.peek_plain_frame(ReferencePrefix::ALIAS_MESSAGES, |reader| &reader.reference_prefix)?;
-        let ((words, start), frame) = (prefix.parse_alias_message(body)?, BODY_OFFSET + body.len());
+        let (words, start) = prefix.parse_alias_message(body)?;
+        let frame = BODY_OFFSET + body.len();
         Some(AliasMessage { reader: self, frame, payload: BODY_OFFSET + start, words })
     }
 
@@ -208,7 +215,8 @@ impl Reader {
         let Some((parser, body)) = self.peek_plain_frame(InboundParser::OPERATIONS, |reader| &reader.inbound) else {
             return false;
         };
-        let (frame, is_handled) = (BODY_OFFSET + body.len(), parser.parse(body).is_some_and(handle));
+        let frame = BODY_OFFSET + body.len();
+        let is_handled = parser.parse(body).is_some_and(handle);
         if is_handled {
             self.buffer.advance(frame);
         }
@@ -279,7 +287,8 @@ impl Reader {
         self.buffer.advance(4);
         let body = if is_continued {
             self.buffer.advance(2);
-            let (sequence, number) = (self.buffer.get_u64(), self.buffer.get_u64());
+            let sequence = self.buffer.get_u64();
+            let number = self.buffer.get_u64();
             let memory = self.reassembly.buffer_for(sequence, number)?;
             check_size(memory.len().saturating_add(length - CONTINUATION_HEADER_LEN), self.limit)?;
             let mut memory = std::mem::take(memory);
@@ -351,7 +360,8 @@ impl Reader {
                     return Err(FrameError::Form { what: "truncated fragment" });
                 }
                 body.advance(2);
-                let (sequence, number) = (body.get_u64(), body.get_u64());
+                let sequence = body.get_u64();
+                let number = body.get_u64();
                 if is_first {
                     expect_no_atoms(&mut body)?;
                     return Ok(part(self.reassembly.first(sequence, number, body)?));

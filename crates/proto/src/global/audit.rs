@@ -73,7 +73,8 @@ impl Global {
             let holders = Term::list(holders.iter().map(|pid| (pid.clone(), self.lock_generation).into()));
             (resource.clone(), requester.clone(), holders).into()
         });
-        let (known, connected) = (self.known_terms(message::VERSION), Term::list(self.up.iter().map(Term::from)));
+        let known = self.known_terms(message::VERSION);
+        let connected = Term::list(self.up.iter().map(Term::from));
         (i64::from(message::VERSION), known, connected, self.names.terms(), Term::list(locks)).into()
     }
 }

@@ -95,7 +95,9 @@ impl Global {
 
     fn try_claim(&mut self, request: RequestId) {
         let Some(claim) = self.claims.get_mut(&request) else { return };
-        let (pid, nodes, lock) = (claim.pid.clone(), claim.nodes.clone(), claim.lock.clone());
+        let pid = claim.pid.clone();
+        let nodes = claim.nodes.clone();
+        let lock = claim.lock.clone();
         let command = match &mut claim.action {
             Action::Set { retry_at, .. } => {
                 *retry_at = None;

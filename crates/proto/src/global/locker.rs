@@ -227,7 +227,8 @@ impl Global {
     }
 
     fn locked(&mut self, mut attempt: Attempt, stage: Stage) {
-        let (me, peer) = (self.config.node.clone(), attempt.hold.node.clone());
+        let me = self.config.node.clone();
+        let peer = attempt.hold.node.clone();
         match stage {
             Stage::Boss(boss) => {
                 let mut pair = vec![me];
@@ -269,7 +270,8 @@ impl Global {
     }
 
     fn hold(&mut self, hold: SessionLock) {
-        let (node, lock) = (hold.node.clone(), hold.lock.clone());
+        let node = hold.node.clone();
+        let lock = hold.lock.clone();
         self.locker.failures = 0;
         self.locker.state = State::Held(hold);
         self.both_locked(&node, lock);

@@ -93,7 +93,8 @@ mod tests {
 
     #[test]
     fn full_table_evicts_oldest_reports_but_not_recent_ones() {
-        let (mut history, second) = (LossHistory::default(), Duration::from_secs(1));
+        let mut history = LossHistory::default();
+        let second = Duration::from_secs(1);
         assert_eq!(history.record(&lost(1, 1), Duration::ZERO), ReportStatus::New);
         assert_eq!(history.record(&lost(2, 1), second), ReportStatus::New);
         // Fill the table as if the same pair had disconnected repeatedly.
@@ -112,7 +113,8 @@ mod tests {
 
     #[test]
     fn later_report_for_the_same_pair_gets_full_retention() {
-        let (mut history, later) = (LossHistory::default(), RETENTION / 2);
+        let mut history = LossHistory::default();
+        let later = RETENTION / 2;
         assert_eq!(history.record(&lost(1, 1), Duration::ZERO), ReportStatus::New);
         assert_eq!(history.record(&lost(1, 2), later), ReportStatus::New);
         assert_eq!(history.record(&lost(2, 1), RETENTION), ReportStatus::New);

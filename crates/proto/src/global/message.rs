@@ -167,11 +167,15 @@ fn cast(body: &Term) -> Option<(NodeName, Message)> {
             (sender?, Message::Exchange { names: list(names, entry)?, tag: tag.clone() })
         }
         ("resolved", [_, ops, known, _, externals, tag]) => {
-            let (ops, known, externals) = (list(ops, op)?, list(known, member)?, list(externals, external)?);
+            let ops = list(ops, op)?;
+            let known = list(known, member)?;
+            let externals = list(externals, external)?;
             (sender?, Message::Resolved { ops, known, externals, tag: tag.clone() })
         }
         ("new_nodes", [_, ops, externals, nodes, extra]) => {
-            let (ops, nodes, externals) = (list(ops, op)?, list(nodes, member)?, list(externals, external)?);
+            let ops = list(ops, op)?;
+            let nodes = list(nodes, member)?;
+            let externals = list(externals, external)?;
             (sender?, Message::NewNodes { ops, externals, nodes, requester: requester(extra) })
         }
         ("in_sync", [_, known]) => (sender?, Message::InSync { known: !known.is_atom("false") }),
@@ -225,8 +229,10 @@ fn info(elements: &[Term]) -> Option<(NodeName, Message)> {
         }
         ("cancel_connect", [_, tag]) => (sender?, Message::CancelConnect { tag: tag.clone() }),
         ("lost_connection", [_, creation, operation, other]) => {
-            let (node, other) = (sender?, node_of(other)?);
-            let (creation, operation) = (creation.as_i64()?, operation.as_i64()?);
+            let node = sender?;
+            let other = node_of(other)?;
+            let creation = creation.as_i64()?;
+            let operation = operation.as_i64()?;
             (node.clone(), Message::LostConnection(LostConnection { node, creation, operation, other }))
         }
         ("remove_connection", [_]) => (sender?, Message::RemoveConnection),

@@ -396,7 +396,8 @@ impl Global {
         if self.names.get(&entry.name).is_none() && self.names.len() >= MAX_NAMES {
             return;
         }
-        let (name, pid) = (entry.name.clone(), entry.pid.clone());
+        let name = entry.name.clone();
+        let pid = entry.pid.clone();
         self.monitor(&pid);
         let previous = self.names.insert(entry, external);
         if let Some(previous) = &previous {

@@ -200,7 +200,8 @@ impl Global {
         self.registrar.tries = 0;
         self.locker.futile_releases = 0;
         let from = self.config.name_server.clone();
-        let (mut commands, mut completions) = (Vec::new(), Vec::new());
+        let mut commands = Vec::new();
+        let mut completions = Vec::new();
         let jobs = self.registrar.queue.len().min(MAX_BATCH);
         for job in self.registrar.queue.drain(..jobs).collect::<Vec<_>>() {
             let (request, change) = match job {

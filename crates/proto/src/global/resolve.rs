@@ -165,7 +165,8 @@ impl Global {
     fn run_method(&mut self, resolver: &mut Resolver, theirs: Entry, ours: Entry) {
         let id = CallId(self.fresh_id());
         let Ok(node) = NodeName::from_atom(ours.pid.node()) else { return };
-        let (name, method) = (ours.name.clone(), ours.method.clone());
+        let name = ours.name.clone();
+        let method = ours.method.clone();
         let pids = [Term::Pid(theirs.pid.clone()), Term::Pid(ours.pid.clone())];
         let is_local = node == self.config.node;
         let resolution =

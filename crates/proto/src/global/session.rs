@@ -190,7 +190,8 @@ impl Global {
         let (Some(resolver), Some(peer)) = (&mut session.resolver, &session.peer) else { return };
         let peer_ops = std::mem::take(&mut resolver.peer_ops);
         session.local_ops = Some(std::mem::take(&mut resolver.local_ops));
-        let (version, tag) = (peer.version, peer.tag.clone());
+        let version = peer.version;
+        let tag = peer.tag.clone();
         let known = self.known_terms(version);
         let message = message::resolved(&self.config.node, &peer_ops, known, self.external_terms(), &tag);
         self.send(node, message);

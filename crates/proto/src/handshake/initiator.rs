@@ -35,7 +35,8 @@ impl Initiator {
         let hello = hello(local.flags, local.creation, local.name.as_str());
         let own = Some((local.name.clone(), local.creation));
         let state = State::Status;
-        let (flags, is_simultaneous) = (local.flags, false);
+        let flags = local.flags;
+        let is_simultaneous = false;
         (Initiator { own, flags, nameless_host: None, dialed, cookie, challenge, is_simultaneous, state }, hello)
     }
 
@@ -43,7 +44,9 @@ impl Initiator {
     pub fn nameless(host: &str, dialed: NodeName, cookie: Cookie, challenge: u32) -> (Initiator, Vec<u8>) {
         let hello = hello(Flags::OFFERED | Flags::NAME_ME, Creation::new(0), host);
         let nameless_host = Some(host.to_owned());
-        let (flags, is_simultaneous, state) = (Flags::OFFERED, false, State::Status);
+        let flags = Flags::OFFERED;
+        let is_simultaneous = false;
+        let state = State::Status;
         (Initiator { own: None, flags, nameless_host, dialed, cookie, challenge, is_simultaneous, state }, hello)
     }
 

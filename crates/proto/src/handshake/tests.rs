@@ -14,8 +14,10 @@ type Outcome = Result<Option<Peer>, HandshakeError>;
 /// Runs a handshake between the initiator and `b@h`. Returns the initiator's and the acceptor's outcomes.
 fn run_handshake((mut initiator, first): (Initiator, Vec<u8>), status: &Status, cookie: &str) -> (Outcome, Outcome) {
     let mut acceptor = Acceptor::new(local("b@h"), 5678);
-    let (mut to_acceptor, mut to_initiator) = (vec![first], Vec::new());
-    let (mut a, mut b) = (Ok(None), Ok(None));
+    let mut to_acceptor = vec![first];
+    let mut to_initiator = Vec::new();
+    let mut a = Ok(None);
+    let mut b = Ok(None);
     for _ in 0..8 {
         for packet in std::mem::take(&mut to_acceptor) {
             match acceptor.packet(&packet) {
@@ -129,7 +131,8 @@ fn acceptor_assigns_a_dynamic_name() {
 fn initiator_receives_a_dynamic_name() {
     let status = Status::Named("1X@host".parse().unwrap(), Creation::new(9));
     let (a, b) = run_handshake(dial_nameless("host"), &status, "c");
-    let (a, b) = (a.unwrap().unwrap(), b.unwrap().unwrap());
+    let a = a.unwrap().unwrap();
+    let b = b.unwrap().unwrap();
     assert_eq!((a.name.as_str(), b.name.as_str(), b.creation), ("b@h", "1X@host", Creation::new(9)));
     assert_eq!(a.flags, b.flags);
     assert!(!a.flags.contains(Flags::PUBLISHED) && !a.flags.contains(Flags::NAME_ME));

@@ -88,7 +88,8 @@ impl<K: Eq + Hash, V> Entries<K, V> {
 
     /// Frees unused capacity, so that a process does not keep its peak memory for the rest of its life.
     fn shrink(&mut self) {
-        let (length, capacity) = (self.rest.len(), self.rest.capacity());
+        let length = self.rest.len();
+        let capacity = self.rest.capacity();
         // This is rare enough that the cost of rehashing is amortised over the earlier removals.
         if capacity > MAX_IDLE_CAPACITY && length < capacity / 8 {
             self.rest.shrink_to(2 * length);
@@ -116,7 +117,8 @@ mod tests {
     proptest! {
         #[test]
         fn behaves_like_a_hash_map(steps in prop::collection::vec((0..4u8, 0..5u8), 0..60)) {
-            let (mut map, mut model) = (SmallMap::default(), HashMap::new());
+            let mut map = SmallMap::default();
+            let mut model = HashMap::new();
             for (step, key) in steps {
                 match step {
                     0 | 1 => {

@@ -86,7 +86,8 @@ struct Peer {
 impl Scope {
     /// Creates an empty scope for the scope process `me`.
     pub fn new(me: Pid) -> Scope {
-        let (table, effects) = (Table::default(), VecDeque::new());
+        let table = Table::default();
+        let effects = VecDeque::new();
         Scope { me, table, local: HashMap::new(), peers: HashMap::new(), effects }
     }
 

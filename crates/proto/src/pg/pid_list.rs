@@ -50,7 +50,8 @@ impl PidList {
 
     /// Rebuilds the list. When many members leave together, that is cheaper than updating the index for each.
     fn take_in_one_pass(&mut self, leaving: &HashMap<&Pid, usize>, repeats: usize) -> Vec<Pid> {
-        let (before, mut taken) = (std::mem::take(&mut self.pids), Vec::new());
+        let before = std::mem::take(&mut self.pids);
+        let mut taken = Vec::new();
         self.index = None;
         let mut counts: HashMap<&Pid, usize> = HashMap::new();
         for pid in before.iter() {
@@ -96,7 +97,8 @@ mod tests {
     #[test]
     fn removing_all_members_one_by_one_takes_linear_work() {
         let origin = Origin::new(atom("a@b"), Creation::new(1));
-        let (mut pids, members) = (PidList::default(), (0..20_000).map(|id| Pid::at(&origin, id, 0)));
+        let mut pids = PidList::default();
+        let members = (0..20_000).map(|id| Pid::at(&origin, id, 0));
         pids.extend(members.clone());
         for pid in members.rev() {
             assert_eq!(pids.take(&HashMap::from([(&pid, 1)]), 1), [pid]);
@@ -108,7 +110,8 @@ mod tests {
         #[test]
         fn behaves_like_a_vec(steps in prop::collection::vec((any::<bool>(), prop::collection::vec(0..600_u32, 0..600)), 1..12)) {
             let origin = Origin::new(atom("a@b"), Creation::new(1));
-            let (mut pids, mut model) = (PidList::default(), Vec::new());
+            let mut pids = PidList::default();
+            let mut model = Vec::new();
             let sorted = |pids: &mut Vec<Pid>| {
                 pids.sort();
                 pids.clone()

@@ -59,7 +59,8 @@ impl Pids {
 
     /// Removes an entry by moving the last one into its place.
     pub(super) fn swap_remove(&mut self, position: usize) -> Option<Pid> {
-        let (chunk, position) = (position / CHUNK_LEN, position % CHUNK_LEN);
+        let chunk = position / CHUNK_LEN;
+        let position = position % CHUNK_LEN;
         let chunks = Arc::make_mut(&mut self.chunks);
         let end = chunks.last_mut()?;
         let last = Arc::make_mut(end).pop()?;

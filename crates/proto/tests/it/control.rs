@@ -89,7 +89,8 @@ fn send_is_encoded_like_otp() {
 
 #[test]
 fn older_and_traced_forms_decode_to_the_same_signal() {
-    let (from, to): (Term, Term) = (local_pid(1).into(), local_pid(2).into());
+    let from: Term = local_pid(1).into();
+    let to: Term = local_pid(2).into();
     let name = Term::atom("rex");
     let nothing = Term::atom("");
     let payload = Term::atom("payload");
@@ -159,7 +160,8 @@ fn decodes_exits_to_names_and_aliases() {
 
 #[test]
 fn rejects_messages_that_the_beam_rejects() {
-    let (from, to): (Term, Term) = (local_pid(1).into(), local_pid(2).into());
+    let from: Term = local_pid(1).into();
+    let to: Term = local_pid(2).into();
     let payload = Term::atom("payload");
     let huge = Term::from(-1i64 << 62);
     let broken = [
@@ -193,7 +195,9 @@ fn rejects_messages_that_the_beam_rejects() {
 #[test]
 fn encodes_the_newest_negotiated_form() {
     let alias_send = Control::AliasSend { from: local_pid(1), to: reference() };
-    let (from, to, alias): (Term, Term, Term) = (local_pid(1).into(), local_pid(2).into(), reference().into());
+    let from: Term = local_pid(1).into();
+    let to: Term = local_pid(2).into();
+    let alias: Term = reference().into();
     let payload = Term::atom("payload");
     let older = Flags::OFFERED.without(Flags::ALTACT_SIG).without(Flags::EXIT_PAYLOAD).without(Flags::SEND_SENDER);
     for (flags, control, written, has_payload) in [
@@ -335,7 +339,8 @@ fn call_frame(
     options: u8,
 ) -> Vec<u8> {
     let entry_point = tuple([Term::atom("erpc"), Term::atom("execute_call"), 4.into()]);
-    let (monitor, reply) = (Term::atom("monitor"), tuple([Term::atom("reply"), Term::atom("error_only")]));
+    let monitor = Term::atom("monitor");
+    let reply = tuple([Term::atom("reply"), Term::atom("error_only")]);
     let options = match options {
         0 => Term::list([monitor]),
         1 => Term::list([reply, monitor]),
@@ -548,7 +553,10 @@ proptest! {
             prop_assert!(!message.into_payload().is_empty());
         }
         if let Ok(Some(Frame::Execute(call))) = reader.next_frame() {
-            let (_, arguments, tag, _) = (call.name(), call.arguments(), call.tag(), call.group_leader());
+            let _ = call.name();
+            let arguments = call.arguments();
+            let tag = call.tag();
+            let _ = call.group_leader();
             prop_assert!(!arguments.is_empty() && !tag.is_empty() && !call.is_from(&atom("nobody@nowhere")));
             let whole = read(Flags::OFFERED, &out).ok();
             let request = call.decode().ok().map(|(request, payload)| Message { control: Control::SpawnRequest(request), payload });
@@ -596,7 +604,8 @@ fn finds_link_and_monitor_among_other_spawn_options() {
     let pid = Pid::new(atom("a@h"), 1, 0, Creation::new(7));
     let options_in = |options: Term| {
         let entry_point = Term::tuple([Term::atom("m"), Term::atom("f"), 0.into()]);
-        let (reference, pid) = (Term::Reference(reference.clone()), Term::Pid(pid.clone()));
+        let reference = Term::Reference(reference.clone());
+        let pid = Term::Pid(pid.clone());
         let control = Term::tuple([29.into(), reference, pid.clone(), pid, entry_point, options]);
         match decode(&control, Some(&Term::nil())).map(|message| message.control) {
             Ok(Control::SpawnRequest(request)) => Some((request.options.link, request.options.monitor)),

@@ -117,7 +117,8 @@ fn shared_and_contiguous_payloads_fragment_identically() {
 
 #[test]
 fn fragments_only_large_payloads_when_negotiated() {
-    let (small, large) = (payload(10, 0).into(), payload(MAX_UNFRAGMENTED, 0).into());
+    let small = payload(10, 0).into();
+    let large = payload(MAX_UNFRAGMENTED, 0).into();
     assert!(Fragments::new(Flags::OFFERED, 1, &control(1), &small).is_none());
     assert!(
         Fragments::new(Flags::OFFERED, 1, &control(1), &payload(FRAGMENT_SIZE, 0).into()).is_none(),
@@ -201,7 +202,9 @@ fn number_of_partial_messages_is_limited() {
 fn rejects_invalid_fragments() {
     let whole = payload(3 * FRAGMENT_SIZE, 0);
     let frames = fragment_frames(1, &control(1), &whole);
-    let (first, second, last) = (&frames[0], &frames[1], &frames[3]);
+    let first = &frames[0];
+    let second = &frames[1];
+    let last = &frames[3];
     let mut truncated = first[..20].to_vec();
     truncated[..4].copy_from_slice(&16u32.to_be_bytes());
     let mut number_0 = first.clone();

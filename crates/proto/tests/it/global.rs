@@ -127,7 +127,8 @@ impl Simulation {
         };
         self.alive.extend([pid(1), pid(2)]);
         let core = Global::new(config);
-        let (incarnation, watchers) = (self.incarnations, BTreeSet::new());
+        let incarnation = self.incarnations;
+        let watchers = BTreeSet::new();
         self.nodes.insert(node.clone(), Node { core, incarnation, tick: None, processes: 10, watchers });
     }
 
@@ -162,7 +163,8 @@ impl Simulation {
 
     fn request(&mut self, node: &NodeName, act: impl FnOnce(&mut Global, RequestId, Duration)) -> RequestId {
         self.requests += 1;
-        let (id, now) = (RequestId(self.requests), self.now);
+        let id = RequestId(self.requests);
+        let now = self.now;
         act(&mut self.nodes.get_mut(node).expect("a running node").core, id, now);
         self.run_effects(node);
         id
@@ -171,7 +173,8 @@ impl Simulation {
     // Connections.
 
     fn dial(&mut self, from: &NodeName, to: &NodeName) {
-        let (delay, incarnation) = (2 * self.delay(from, to), self.nodes[from].incarnation);
+        let delay = 2 * self.delay(from, to);
+        let incarnation = self.nodes[from].incarnation;
         self.schedule(delay, Event::Dial(from.clone(), to.clone(), incarnation));
     }
 
@@ -324,7 +327,8 @@ impl Simulation {
             Packet::RpcReply(id, reply) => self.with(me, |core| core.rpc_reply(id, Ok(reply), now)),
             Packet::Rpc(id, caller, arguments) => {
                 let [method, name, first, second] = arguments.as_slice() else { panic!("expected four arguments") };
-                let (first, second) = (first.as_pid().expect("a pid"), second.as_pid().expect("a pid"));
+                let first = first.as_pid().expect("a pid");
+                let second = second.as_pid().expect("a pid");
                 let outcome = resolve(&Method::from_term(method), name, first, second).expect("a built-in method");
                 if let Some(loser) = &outcome.kill {
                     self.effect(me, Effect::Kill(loser.clone()));
@@ -586,7 +590,8 @@ fn releases_a_lock_when_the_request_queue_is_full() {
     let pid = sim.spawn(&node);
     let lock = |requester: i64| LockId { resource: atom("job").into(), requester: requester.into() };
     let set = |sim: &mut Simulation, requester| {
-        let (pid, nodes) = (pid.clone(), vec![node.clone()]);
+        let pid = pid.clone();
+        let nodes = vec![node.clone()];
         sim.request(&node, |core, id, now| core.set_lock(id, pid, lock(requester), nodes, None, now))
     };
     let first = set(&mut sim, 0);
@@ -609,7 +614,8 @@ fn resends_names_that_a_member_dropped() {
         sim.request(&one, |core, id, now| core.register(id, word.into(), pid, now));
     }
     let cancel = |sim: &mut Simulation| {
-        let (cancel, now) = ((atom("cancel_connect"), &other, 1).into(), sim.now);
+        let cancel = (atom("cancel_connect"), &other, 1).into();
+        let now = sim.now;
         sim.with(&one, |core| core.message(&cancel, now));
         sim.run(Duration::from_secs(1));
     };
@@ -617,7 +623,8 @@ fn resends_names_that_a_member_dropped() {
     let whole = sim.table(&one);
     assert_eq!(whole.len(), 2);
     // Drop only one name, as if the other had been registered afterwards.
-    let (caller, now) = (sim.spawn(&other), sim.now);
+    let caller = sim.spawn(&other);
+    let now = sim.now;
     let forget = (atom("$gen_call"), (caller, 0), (atom("unregister"), "it")).into();
     sim.with(&other, |core| core.message(&forget, now));
     assert_eq!(sim.table(&other).len(), 1);
@@ -684,7 +691,9 @@ fn requests(core: &mut Global) -> Vec<String> {
 fn releases_unanswered_lock_request_after_reconnecting() {
     let mut sim = Simulation::new(7, 2);
     sim.settle();
-    let (pid, peer, now) = (sim.spawn(&name(0)), name(1), sim.now);
+    let pid = sim.spawn(&name(0));
+    let peer = name(1);
+    let now = sim.now;
     let core = &mut sim.nodes.get_mut(&name(0)).expect("a running node").core;
     let lock = LockId { resource: 1.into(), requester: 2.into() };
     core.set_lock(RequestId(1000), pid, lock, vec![peer.clone()], None, now);
@@ -697,7 +706,8 @@ fn releases_unanswered_lock_request_after_reconnecting() {
 #[test]
 fn releases_lock_when_peer_abandons_the_session() {
     let mut sim = Simulation::new(7, 2);
-    let (locker, peer) = (sim.spawn(&name(1)), name(1));
+    let locker = sim.spawn(&name(1));
+    let peer = name(1);
     let core = &mut sim.nodes.get_mut(&name(0)).expect("a running node").core;
     core.node_up(&peer, Duration::ZERO);
     let init_connect = (atom("init_connect"), (8, 1), &peer, (atom("locker"), 0, 0, locker));

@@ -104,7 +104,8 @@ impl Simulation {
                     if is_reachable && pid.creation().get() == self.nodes[to].incarnation {
                         self.nodes[me].monitored.insert(pid);
                     } else {
-                        let (now, incarnation) = (self.now, self.nodes[me].incarnation);
+                        let now = self.now;
+                        let incarnation = self.nodes[me].incarnation;
                         self.schedule(now, Event::Down { to: me, incarnation, pid });
                     }
                 }
@@ -157,7 +158,8 @@ impl Simulation {
 
     fn random_action(&mut self) {
         let size = self.nodes.len() as u64;
-        let (a, b) = (self.random(size) as usize, self.random(size) as usize);
+        let a = self.random(size) as usize;
+        let b = self.random(size) as usize;
         let group = Term::from(self.random(3) as i64);
         let index = self.random(4) as usize;
         let pid = self.nodes[a].processes[index].clone();
@@ -278,7 +280,8 @@ fn messages_match_otp() {
     let pid = |node: &str, id| {
         Pid::new(format!("{node}@h").parse::<NodeName>().expect("a name").to_atom(), id, 0, Creation::new(4))
     };
-    let (mut scope, peer) = (Scope::new(pid("a", 1)), pid("b", 1));
+    let mut scope = Scope::new(pid("a", 1));
+    let peer = pid("b", 1);
     let sent = |scope: &mut Scope| -> Vec<String> {
         std::iter::from_fn(|| scope.next_effect())
             .filter_map(|effect| match effect {

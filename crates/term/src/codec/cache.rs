@@ -71,7 +71,8 @@ mod tests {
     #[test]
     fn repeated_atoms_share_storage() {
         let name = b"Elixir.A.Module.With.A.Long.Name";
-        let (one, two) = (atom(name).expect("an atom"), atom(name).expect("an atom"));
+        let one = atom(name).expect("an atom");
+        let two = atom(name).expect("an atom");
         assert_eq!(one.as_str().as_ptr(), two.as_str().as_ptr());
         assert_eq!(atom(&[0xff; 40]), None);
         assert_eq!(atom(&[b'a'; 256]), None);

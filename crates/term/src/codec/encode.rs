@@ -172,14 +172,16 @@ pub fn pid(out: &mut Vec<u8>, pid: &Pid) {
 }
 
 pub(super) fn port(out: &mut Vec<u8>, port: &Port) {
-    let (high, low) = ((port.id() >> 32) as u32, port.id() as u32);
+    let high = (port.id() >> 32) as u32;
+    let low = port.id() as u32;
     let numbers = [high, low, port.origin().creation().get()];
     identifier(out, [tag::V4_PORT], port.origin().node(), numbers.map(u32::to_be_bytes));
 }
 
 /// Writes a reference.
 pub fn reference(out: &mut Vec<u8>, reference: &Reference) {
-    let (node, creation) = (reference.node(), reference.creation().get());
+    let node = reference.node();
+    let creation = reference.creation().get();
     match *reference.words() {
         [one, two, three] => {
             let numbers = [creation, one, two, three];

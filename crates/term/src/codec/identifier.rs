@@ -143,7 +143,8 @@ impl<'a> Decoder<'a> {
             return Err(self.unexpected(tag, "a pid"));
         }
         let node = self.raw_atom()?;
-        let (id, serial) = (self.u32()?, self.u32()?);
+        let id = self.u32()?;
+        let serial = self.u32()?;
         Ok(Pid::with_origin(self.origin(node, tag == tag::PID)?, id, serial))
     }
 
@@ -256,7 +257,8 @@ mod tests {
             encode::reference(&mut out, &reference);
             encode::nil(&mut out);
             let bytes = Bytes::from(out);
-            let (mut decoder, mut other) = (Decoder::new(&bytes), Decoder::new(&bytes));
+            let mut decoder = Decoder::new(&bytes);
+            let mut other = Decoder::new(&bytes);
             assert_eq!(other.reference().as_ref(), Ok(&reference));
             let found = decoder.own_reference(&own);
             let is_ours = origin == own && words.len() == 3;
@@ -273,7 +275,8 @@ mod tests {
         encode::pid(&mut out, &pid);
         for length in 0..=out.len() {
             let bytes = Bytes::copy_from_slice(&out[..length]);
-            let (mut decoder, mut other) = (Decoder::new(&bytes), Decoder::new(&bytes));
+            let mut decoder = Decoder::new(&bytes);
+            let mut other = Decoder::new(&bytes);
             assert_eq!(decoder.skip_pid().is_ok(), other.pid().is_ok_and(|read| read == pid), "{length}");
         }
         for words in [&[1, 2, 3][..], &[1, 2, 3, 4, 5]] {
@@ -282,7 +285,8 @@ mod tests {
             encode::reference(&mut out, &reference);
             for length in 0..=out.len() {
                 let bytes = Bytes::copy_from_slice(&out[..length]);
-                let (mut decoder, mut other) = (Decoder::new(&bytes), Decoder::new(&bytes));
+                let mut decoder = Decoder::new(&bytes);
+                let mut other = Decoder::new(&bytes);
                 let is_read = other.reference().is_ok_and(|read| read == reference);
                 assert_eq!(decoder.skip_reference().is_ok(), is_read, "{length}");
             }

@@ -34,7 +34,8 @@ impl Decoder<'_> {
             tag::NEW_FUN => self.fun(),
             tag::EXPORT => {
                 self.u8()?;
-                let (module, function) = (self.atom()?, self.atom()?);
+                let module = self.atom()?;
+                let function = self.atom()?;
                 let arity = u8::try_from(self.integer()?).map_err(|_| self.invalid("fun arity"))?;
                 Ok(Term::Export(Box::new(ExportFun { module, function, arity })))
             }

@@ -299,7 +299,8 @@ impl<'a> Decoder<'a> {
         self.u8()?;
         let count = self.count(2)?;
         let exported = self.u8()? != 0;
-        let (module, name) = (self.atom()?, self.atom()?);
+        let module = self.atom()?;
+        let name = self.atom()?;
         self.charge::<(Atom, Term)>(count)?;
         let mut fields = Vec::with_capacity(count);
         for _ in 0..count {

@@ -138,7 +138,8 @@ impl Document {
             return out.write_str(&self.text);
         }
         self.measure();
-        let (mut column, mut rest) = (0, self.text.as_str());
+        let mut column = 0;
+        let mut rest = self.text.as_str();
         // For each open group, whether it is split across lines.
         let mut broken: Vec<bool> = Vec::new();
         for (index, piece) in self.pieces.iter().enumerate() {
@@ -146,7 +147,8 @@ impl Document {
                 Piece::Text(length) => {
                     let (now, later) = rest.split_at(length);
                     out.write_str(now)?;
-                    (column, rest) = (column + length, later);
+                    column += length;
+                    rest = later;
                 }
                 Piece::Open { required_width, .. } => broken.push(column + required_width > width),
                 Piece::Close => drop(broken.pop()),
@@ -193,7 +195,8 @@ impl Document {
             breaks: bool,
             furthest: usize,
         }
-        let (mut column, mut open_groups) = (0, Vec::<Group>::new());
+        let mut column = 0;
+        let mut open_groups = Vec::<Group>::new();
         for index in 0..self.pieces.len() {
             match self.pieces[index] {
                 Piece::Text(length) => column += length,

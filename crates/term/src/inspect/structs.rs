@@ -123,7 +123,9 @@ fn text<'a>(map: &'a Map, key: &str) -> Option<&'a str> {
 fn range(map: &Map) -> Option<String> {
     let [first, last, step] = ["first", "last", "step"]
         .map(|key| map.get_atom(key).filter(|value| matches!(value, Term::Integer(_) | Term::BigInteger(_))));
-    let (first, last, step) = (first?, last?, step?);
+    let first = first?;
+    let last = last?;
+    let step = step?;
     let plain = *step == Term::Integer(1) && last >= first;
     Some(if plain { format!("{first}..{last}") } else { format!("{first}..{last}//{step}") })
 }
@@ -133,7 +135,9 @@ fn date_range(map: &Map) -> Option<String> {
         Term::Map(day) if day.struct_name() == Some(&atom("Elixir.Date")) => date(day),
         _ => None,
     };
-    let (first, last, step) = (day("first")?, day("last")?, number(map, "step")?);
+    let first = day("first")?;
+    let last = day("last")?;
+    let step = number(map, "step")?;
     let step = if step == 1 { String::new() } else { format!(", {step}") };
     Some(format!("Date.range(~D[{first}], ~D[{last}]{step})"))
 }
@@ -196,7 +200,9 @@ fn date(map: &Map) -> Option<String> {
     if !map.get_atom("calendar")?.is_atom("Elixir.Calendar.ISO") {
         return None;
     }
-    let (year, month, day) = (number(map, "year")?, number(map, "month")?, number(map, "day")?);
+    let year = number(map, "year")?;
+    let month = number(map, "month")?;
+    let day = number(map, "day")?;
     let sign = if year < 0 { "-" } else { "" };
     Some(format!("{sign}{:04}-{month:02}-{day:02}", year.unsigned_abs()))
 }
@@ -219,13 +225,17 @@ fn time(map: &Map) -> Option<String> {
 }
 
 fn date_time(map: &Map) -> Option<String> {
-    let (date, time) = (date(map)?, time(map)?);
+    let date = date(map)?;
+    let time = time(map)?;
     let offset = number(map, "utc_offset")?.checked_add(number(map, "std_offset")?)?;
-    let (zone, abbreviation) = (text(map, "time_zone")?, text(map, "zone_abbr")?);
+    let zone = text(map, "time_zone")?;
+    let abbreviation = text(map, "zone_abbr")?;
     if zone == "Etc/UTC" {
         return Some(format!("~U[{date} {time}Z]"));
     }
-    let (sign, seconds) = (if offset < 0 { '-' } else { '+' }, offset.unsigned_abs());
-    let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
+    let sign = if offset < 0 { '-' } else { '+' };
+    let seconds = offset.unsigned_abs();
+    let hours = seconds / 3600;
+    let minutes = seconds / 60 % 60;
     Some(format!("#DateTime<{date} {time}{sign}{hours:02}:{minutes:02} {abbreviation} {zone}>"))
 }

@@ -19,7 +19,8 @@ pub(super) fn write(tree: &Tree, out: &mut dyn Write, width: usize) -> fmt::Resu
     }
     let mut hanging_indent = Some(1);
     for attempt in [None, Some(4)] {
-        (layout.hanging_indent, layout.fits) = (attempt, true);
+        layout.hanging_indent = attempt;
+        layout.fits = true;
         layout.tree(tree, Position { column, indent: 0, closing: 0, used: 0 })?;
         if layout.fits {
             hanging_indent = attempt;
@@ -207,11 +208,13 @@ impl Layout<'_> {
             self.text(",")?;
             if element.is_text() && self.fits_after_comma(element.width, column, closing, used) {
                 self.flat(element)?;
-                (column, used) = (column + 1 + to_isize(element.width), used + 1 + to_isize(element.width));
+                column = column + 1 + to_isize(element.width);
+                used = used + 1 + to_isize(element.width);
             } else {
                 self.line(at.indent)?;
                 let taken = self.element(element, at.closing(closing).used(0))?;
-                (column, used) = (at.column + taken, taken);
+                column = at.column + taken;
+                used = taken;
             }
         }
         let Some(tail) = tail else { return Ok(()) };
@@ -234,17 +237,20 @@ impl Layout<'_> {
     fn entries<P: Entry>(&mut self, entries: &[P], at: Position, counted: bool) -> fmt::Result {
         let Some((first, rest)) = entries.split_first() else { return Ok(()) };
         let taken = self.entry(first, at.closing(closing_brackets(rest, at.closing)))?;
-        let (mut column, mut used) = (at.column + taken, if counted { at.used + taken } else { taken });
+        let mut column = at.column + taken;
+        let mut used = if counted { at.used + taken } else { taken };
         for (index, entry) in rest.iter().enumerate() {
             let closing = closing_brackets(&rest[index + 1..], at.closing);
             self.text(",")?;
             if entry.is_plain() && self.fits_after_comma(entry.width(), column, closing, used) {
                 self.flat_entry(entry)?;
-                (column, used) = (column + 1 + to_isize(entry.width()), used + 1 + to_isize(entry.width()));
+                column = column + 1 + to_isize(entry.width());
+                used = used + 1 + to_isize(entry.width());
             } else {
                 self.line(at.indent)?;
                 let taken = self.entry(entry, at.closing(closing).used(0))?;
-                (column, used) = (at.column + taken, taken);
+                column = at.column + taken;
+                used = taken;
             }
         }
         Ok(())

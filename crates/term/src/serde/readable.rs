@@ -39,7 +39,8 @@ impl Serialize for Readable<'_> {
                 Err(_) => serializer.serialize_bytes(bytes),
             },
             Term::List(list) => {
-                let (inner, mut elements) = (inner()?, serializer.serialize_seq(Some(list.len()))?);
+                let inner = inner()?;
+                let mut elements = serializer.serialize_seq(Some(list.len()))?;
                 list.iter().try_for_each(|element| elements.serialize_element(&Readable(&element, inner)))?;
                 elements.end()
             }

@@ -57,7 +57,8 @@ fn nested(wrap: Wrap, innermost: i64) -> Term {
 
 /// Runs every operation on one term, on two equal terms, and on two terms that differ only at the innermost level.
 fn all_operations(name: &str, wrap: Wrap) {
-    let (one, greater) = (nested(wrap, 300), nested(wrap, 301));
+    let one = nested(wrap, 300);
+    let greater = nested(wrap, 301);
     let copy = one.clone();
     assert!(copy == one && one != greater, "{name}: equality");
     assert!(one.cmp(&copy).is_eq() && one.cmp(&greater).is_lt() && greater.cmp(&one).is_gt(), "{name}: order");
@@ -114,7 +115,8 @@ fn mixed_nesting_does_not_overflow_the_stack() {
         let mixed = |innermost: i64| {
             (0..LEVELS).fold(Term::from(innermost), |inner, level| WRAPS[level % WRAPS.len()].1(inner))
         };
-        let (one, two) = (mixed(1), mixed(2));
+        let one = mixed(1);
+        let two = mixed(2);
         assert!(one.clone() == one && one != two && one < two);
         let bytes = Bytes::from(one.encode());
         let mut decoder = Decoder::new(&bytes);

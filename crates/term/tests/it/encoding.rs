@@ -37,7 +37,8 @@ proptest! {
 
     #[test]
     fn compressed_terms_round_trip(term in term()) {
-        let (compressed, plain) = (term.encode_compressed(), term.encode());
+        let compressed = term.encode_compressed();
+        let plain = term.encode();
         prop_assert!(compressed.len() <= plain.len());
         prop_assert_eq!(compressed.get(1) == Some(&tag::COMPRESSED), compressed != plain);
         prop_assert_eq!(Term::decode(&compressed.into()), Ok(term));

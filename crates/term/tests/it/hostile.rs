@@ -113,7 +113,8 @@ fn nested_keys_use_bounded_stack_and_time() {
 #[test]
 fn locally_built_deep_terms_do_not_overflow_the_stack() {
     let deep = || (0..300_000).fold(Term::nil(), |inner, _| Term::tuple([Term::list([inner])]));
-    let (one, two) = (deep(), deep());
+    let one = deep();
+    let two = deep();
     assert_eq!(one, two);
     assert!(one.cmp(&two).is_eq() && one.loosely_equals(&two));
     let state = RandomState::new();

@@ -82,7 +82,9 @@ fn compare(mut command: Command, min_terms: usize, test: &str, needs: &str, prin
     };
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).expect("Base64");
-    let (mut terms, mut texts, mut mismatches) = (0, 0, Vec::new());
+    let mut terms = 0;
+    let mut texts = 0;
+    let mut mismatches = Vec::new();
     for line in text.lines() {
         let mut columns = line.split('\t').map(decode);
         let term = Term::decode(&Bytes::from(columns.next().expect("a term"))).expect("a term");

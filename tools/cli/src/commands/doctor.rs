@@ -136,7 +136,8 @@ async fn examine_with_retries(
     mut options: Options,
     arguments: &DoctorArguments,
 ) -> Result<Vec<Examination>, TargetError> {
-    let (started, wait) = (Instant::now(), arguments.wait.unwrap_or_default());
+    let started = Instant::now();
+    let wait = arguments.wait.unwrap_or_default();
     let show_progress = std::io::stderr().is_terminal();
     let mut attempt = 1;
     loop {

@@ -82,7 +82,8 @@ impl<'a> Registration<'a> {
             return None;
         }
         state.registrations += 1;
-        let (name, number) = (info.name.clone(), state.registrations);
+        let name = info.name.clone();
+        let number = state.registrations;
         state.endpoints[endpoint].registered.insert(name.clone(), (number, info));
         drop(state);
         Some(Registration { name, number, endpoint, shared })

@@ -44,8 +44,8 @@ async fn relay(inbound: TcpStream, to: Endpoint, mode: watch::Receiver<Mode>, sh
     let outbound = TcpStream::connect(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).await?;
     inbound.set_nodelay(true)?;
     outbound.set_nodelay(true)?;
-    let ((inbound_read, inbound_write), (outbound_read, outbound_write)) =
-        (inbound.into_split(), outbound.into_split());
+    let (inbound_read, inbound_write) = inbound.into_split();
+    let (outbound_read, outbound_write) = outbound.into_split();
     tokio::select! {
         result = forward(inbound_read, outbound_write, mode.clone()) => result,
         result = forward(outbound_read, inbound_write, mode) => result,

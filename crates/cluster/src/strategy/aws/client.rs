@@ -88,7 +88,8 @@ impl AwsClient {
     async fn call_once(&mut self, action: &str, body: Bytes) -> Result<Bytes, ServiceError> {
         self.last_code = None;
         let region = self.region().await?;
-        let (endpoint, credential) = (self.endpoint(&region)?, self.credential().await?);
+        let endpoint = self.endpoint(&region)?;
+        let credential = self.credential().await?;
         let request = self.sign(endpoint, &region, &credential, action, body).await;
         // The signer's errors can quote a header.
         let request = request.map_err(|_| self.credentials_error("the keys contain invalid characters"))?;

@@ -246,7 +246,9 @@ impl Poller {
                 None => drop(addresses.insert(address)),
             }
         }
-        let (port, time_limit, selection) = (self.epmd_port, self.config.epmd_timeout, self.config.nodes.clone());
+        let port = self.epmd_port;
+        let time_limit = self.config.epmd_timeout;
+        let selection = self.config.nodes.clone();
         let query = |address: IpAddr| {
             let client = Client::new(SocketAddr::new(address, port)).deadline(time_limit);
             let selection = selection.clone();

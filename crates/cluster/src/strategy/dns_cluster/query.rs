@@ -75,7 +75,8 @@ impl Queries {
                 (query, result)
             });
         }
-        let (mut failures, mut is_answered) = (Vec::new(), false);
+        let mut failures = Vec::new();
+        let mut is_answered = false;
         for (mut query, result) in polls.join_all().await {
             let failure = result
                 .err()
@@ -165,7 +166,8 @@ impl Query {
                 None => None,
             }
         };
-        let (mut by_host, mut by_service) = (pin!(by_host), pin!(by_service));
+        let mut by_host = pin!(by_host);
+        let mut by_service = pin!(by_service);
         tokio::select! {
             found = &mut by_host => {
                 let services = match found {
@@ -193,7 +195,8 @@ impl ServiceLookup {
         let targets = self.dns.targets(name).await?.records;
         let targets = targets.into_iter().take(MAX_TARGETS).map(|host| host + ".").collect();
         let deadline = self.dns.options().deadline;
-        let (dns, family) = (&self.hosts_dns, self.family);
+        let dns = &self.hosts_dns;
+        let family = self.family;
         let query = |host: String| {
             let dns = dns.clone();
             async move { dns.addresses(&host, family).await.map(|answer| answer.records) }

@@ -68,7 +68,9 @@ impl Api {
     /// Reloads the credential files. Returns whether the server or the namespace has changed.
     pub(super) async fn refresh(&mut self) -> Result<bool, KubernetesError> {
         let load_task = self.load_task.get_or_insert_with(|| {
-            let (config, before, session) = (self.config.clone(), self.files.take(), self.session.take());
+            let config = self.config.clone();
+            let before = self.files.take();
+            let session = self.session.take();
             spawn_blocking(move || {
                 let files = CredentialFiles::read(&config)?;
                 match session {
@@ -90,7 +92,9 @@ impl Api {
         if has_changed {
             self.slice_version = None;
         }
-        (self.files, self.session, self.target) = (Some(files), Some(session), target);
+        self.files = Some(files);
+        self.session = Some(session);
+        self.target = target;
         Ok(has_changed)
     }
 

@@ -222,7 +222,8 @@ mod tests {
     #[test]
     fn lists_unready_pods_without_wait_for_ready() {
         let mut index = index("app@10.0.0.9");
-        (index.config.ip_lookup_mode, index.config.wait_for_ready) = (Lookup::Pods, false);
+        index.config.ip_lookup_mode = Lookup::Pods;
+        index.config.wait_for_ready = false;
         index.replace_all(&[pod("p1", "False", None), pod("p2", "Unknown", None), pod("p3", "False", Some("now"))]);
         assert_eq!(names(&mut index), ["app@10.0.0.1", "app@10.0.0.2"]);
     }
@@ -230,7 +231,8 @@ mod tests {
     #[test]
     fn addresses_of_pods_are_known_before_they_are_ready() {
         let mut index = index("app@10.0.0.9");
-        (index.config.ip_lookup_mode, index.config.mode) = (Lookup::Pods, Mode::Dns);
+        index.config.ip_lookup_mode = Lookup::Pods;
+        index.config.mode = Mode::Dns;
         index.replace_all(&[pod("p1", "True", None), pod("p2", "False", None), pod("p3", "True", Some("now"))]);
         let answer = index.answer().unwrap();
         assert_eq!(answer.nodes.len(), 1);

@@ -128,7 +128,9 @@ mod tests {
             let mut cuts = cuts;
             cuts.sort_unstable();
             cuts.push(RECORDED.len());
-            let (mut decoder, mut events, mut from) = (EventDecoder::default(), Vec::new(), 0);
+            let mut decoder = EventDecoder::default();
+            let mut events = Vec::new();
+            let mut from = 0;
             for cut in cuts {
                 events.extend(decoder.push(&RECORDED.as_bytes()[from..cut]).unwrap());
                 from = cut;

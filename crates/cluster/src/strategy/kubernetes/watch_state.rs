@@ -133,7 +133,9 @@ impl WatchState {
     pub(super) fn on_watch_end(&mut self, end: &WatchEnd) -> Duration {
         match end {
             WatchEnd::Closed { duration, had_changes } if *had_changes || *duration >= MIN_WATCH_TIME => {
-                (self.failed_watches, self.lists, self.busy) = (0, 0, 0);
+                self.failed_watches = 0;
+                self.lists = 0;
+                self.busy = 0;
                 if *duration >= MIN_WATCH_TIME { Duration::ZERO } else { REWATCH_DELAY }
             }
             WatchEnd::Closed { .. } => self.on_failed_watch(),
@@ -172,7 +174,9 @@ impl WatchState {
 
     fn start_polling(&mut self) {
         self.lists = (self.lists * 2).clamp(MIN_POLL_LISTS, MAX_POLL_LISTS);
-        (self.version, self.failed_watches, self.lists_left) = (None, 0, self.lists);
+        self.version = None;
+        self.failed_watches = 0;
+        self.lists_left = self.lists;
     }
 }
 

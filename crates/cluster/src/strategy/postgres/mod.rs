@@ -149,7 +149,8 @@ impl Postgres {
             ..default
         };
         if section.is_table("ssl") {
-            (config.ssl, config.ssl_opts) = (Some(true), SslOptions::read(section, "ssl")?);
+            config.ssl = Some(true);
+            config.ssl_opts = SslOptions::read(section, "ssl")?;
         } else {
             config.ssl = section.boolean("ssl");
         }
@@ -162,7 +163,8 @@ impl Postgres {
                 section.invalid("socket", server::SOCKET_FORM);
                 return None;
             };
-            (config.socket_dir, config.port) = (Some(folder.into()), Some(port));
+            config.socket_dir = Some(folder.into());
+            config.port = Some(port);
         }
         // The environment is only read when the strategy starts.
         super::service::check(section, Server::new(&config, &|_| None))?;
@@ -268,7 +270,8 @@ impl Listener {
     async fn overhear(self, context: ProbeContext) -> Result<Vec<NodeName>, ServiceError> {
         let mut session = Session::listen(&self.server, &self.channel).await?;
         let wait = self.heartbeat_interval + PROBE_MARGIN;
-        let (deadline, mut nodes) = (Instant::now() + wait, BTreeSet::new());
+        let deadline = Instant::now() + wait;
+        let mut nodes = BTreeSet::new();
         while !nodes.contains(&context.target)
             && let Ok(node) = timeout_at(deadline, session.next()).await
         {

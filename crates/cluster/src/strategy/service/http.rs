@@ -49,7 +49,8 @@ impl HttpClient {
 
     /// Sends a request and reads the whole response, whatever its status.
     pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, ServiceError> {
-        let (service, address) = (self.service, display_address(request.uri()));
+        let service = self.service;
+        let address = display_address(request.uri());
         let kept = self.pool.lock().unwrap_or_else(PoisonError::into_inner).take();
         let pool = match kept {
             Some(pool) => pool,

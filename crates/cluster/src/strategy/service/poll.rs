@@ -26,7 +26,8 @@ pub(crate) trait Directory: Send + 'static {
 pub(crate) fn run(mut directory: impl Directory, reports: Reports, interval: Duration) -> Running {
     let interval = clamp_interval(interval);
     Box::pin(async move {
-        let (mut has_found_nodes, mut delay) = (false, interval);
+        let mut has_found_nodes = false;
+        let mut delay = interval;
         loop {
             let result = match directory.list().await {
                 Err(ServiceError::Empty { .. }) if has_found_nodes => Ok(Answer::default()),

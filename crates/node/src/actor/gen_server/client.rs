@@ -261,7 +261,8 @@ impl<S: GenServer> IntoFuture for StartServer<S> {
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
             let StartServer { calls, parent, mode, state, name } = self;
-            let ((result_tx, result_rx), mut exited) = (oneshot::channel(), None);
+            let (result_tx, result_rx) = oneshot::channel();
+            let mut exited = None;
             let (pid, _) = spawn_process(&calls, &parent, mode, EntryPoint::server::<S>(), |me| {
                 exited = Some(me.state.subscribe_exit());
                 async move {

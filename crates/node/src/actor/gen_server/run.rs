@@ -38,7 +38,8 @@ pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: im
         return on_init(Err(reason));
     }
     on_init(Ok(()));
-    let (mut system, mut final_reply) = (SystemState::default(), None);
+    let mut system = SystemState::default();
+    let mut final_reply = None;
     let reason = loop {
         next = match next {
             Next::Stop(Reason(reason)) => break reason,

@@ -69,7 +69,8 @@ async fn run(mut me: Process, client: Pid) {
             None => {}
         }
         let now = Instant::now();
-        let (mut kept, mut sent) = (Vec::new(), true);
+        let mut kept = Vec::new();
+        let mut sent = true;
         for mut task in tasks {
             if task.due <= now {
                 sent &= perform(&me, &mut task, &mut load).await;
@@ -92,7 +93,9 @@ fn handle_message(me: &Process, tasks: &mut Vec<Task>, message: &Message) {
     {
         tasks.retain(|task| (&task.client, &task.kind, &task.aux) != (client, kind, aux));
         if switch.is_atom("true") && tasks.len() < MAX_TASKS {
-            let (client, kind, aux) = (client.clone(), kind.clone(), aux.clone());
+            let client = client.clone();
+            let kind = kind.clone();
+            let aux = aux.clone();
             tasks.push(Task { client, kind, aux, interval: interval(options), due: Instant::now(), last_sent: None });
         }
     } else if let Ok(request) = Request::from_term(term) {
@@ -126,7 +129,8 @@ impl Load {
     /// Takes a sample and returns `{Old, New}` in percent.
     fn next(&mut self, processes: &Processes) -> Term {
         let now = statistics::load(processes);
-        let (busy, total) = (now.0.saturating_sub(self.previous.0), now.1.saturating_sub(self.previous.1));
+        let busy = now.0.saturating_sub(self.previous.0);
+        let total = now.1.saturating_sub(self.previous.1);
         let share = busy.as_secs_f64() / total.as_secs_f64().max(f64::EPSILON);
         let percent = (share * 100.0).clamp(0.0, 100.0) as u64;
         self.previous = now;
@@ -139,7 +143,8 @@ async fn perform(me: &Process, task: &mut Task, load: &mut Load) -> bool {
     let processes = me.processes();
     let result = match task.kind.as_str() {
         "app_ctrl" => {
-            let (master, program) = (processes.caller().clone(), applications::program());
+            let master = processes.caller().clone();
+            let program = applications::program();
             term!([{master, (applications::name()), program}])
         }
         "app" if task.aux == Term::from(applications::name()) => tree::build(processes, me.pid()),

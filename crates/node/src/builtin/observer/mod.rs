@@ -63,7 +63,8 @@ where
 {
     let calls = Weak::clone(calls);
     move |origin, arguments| {
-        let (calls, run) = (Weak::clone(&calls), run.clone());
+        let calls = Weak::clone(&calls);
+        let run = run.clone();
         Box::pin(async move {
             let calls = upgrade(&calls)?;
             let process = origin.process.and_then(|pid| calls.processes().get(&pid));

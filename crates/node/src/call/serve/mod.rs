@@ -66,7 +66,8 @@ pub(crate) fn request(
     now: Instant,
 ) -> Option<Instant> {
     let refuse = |reason: &'static str| {
-        let (reference, to) = (request.reference.clone(), request.from.clone());
+        let reference = request.reference.clone();
+        let to = request.from.clone();
         let reply = Control::SpawnReply { reference, to, flags: 0, result: Err(Atom::from_static(reason)) };
         let _ = connection.send(&reply, |_| {});
         None
@@ -76,7 +77,8 @@ pub(crate) fn request(
     if let Some(reason) = CallPermit::refusal(calls, is_awaited) {
         return refuse(reason);
     }
-    let (pid, leader) = (calls.context.ids().pid(), || Some(request.group_leader.clone()));
+    let pid = calls.context.ids().pid();
+    let leader = || Some(request.group_leader.clone());
     let caller = CallerInfo { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
     let size = arguments.len();
     let mut call = calls.functions.start((&function).into(), arguments, caller, calls.context.name().as_atom());
@@ -110,7 +112,8 @@ pub(crate) fn execute(
         let (whole, payload) = execute.decode()?;
         return Ok(request(calls, connection, whole, payload, now));
     };
-    let (pid, leader) = (calls.context.ids().pid(), || execute.group_leader());
+    let pid = calls.context.ids().pid();
+    let leader = || execute.group_leader();
     let caller = CallerInfo { node: connection.peer.name.as_atom(), group_leader: &leader, process: Some(&pid) };
     let arguments = execute.arguments();
     let size = arguments.len();
@@ -150,7 +153,9 @@ fn run_as_process(calls: &Arc<Calls>, connection: &Arc<Connection>, request: Spa
     let spawn_info = SpawnInfo { parent: requester.pid.clone(), group_leader, entry_point: call.entry_point() };
     let process = calls.processes.insert_process(pid, spawn_info);
     requester.attach_child(&process, connection);
-    let (task_process, task_calls, connection) = (Arc::clone(&process), Arc::clone(calls), Arc::clone(connection));
+    let task_process = Arc::clone(&process);
+    let task_calls = Arc::clone(calls);
+    let connection = Arc::clone(connection);
     calls.processes.run(process, async move {
         let reason = match reason {
             Some(reason) => reason,
@@ -181,8 +186,10 @@ pub(super) fn local(
     if !CallPermit::is_allowed(calls) {
         return Err(Atom::from_static("system_limit"));
     }
-    let (running, started_at) = (CallPermit::start(calls, arguments.len()), Instant::now());
-    let (pid, leader) = (calls.context.ids().pid(), parent.group_leader());
+    let running = CallPermit::start(calls, arguments.len());
+    let started_at = Instant::now();
+    let pid = calls.context.ids().pid();
+    let leader = parent.group_leader();
     let caller = CallerInfo {
         node: calls.context.name().as_atom(),
         group_leader: &|| Some(leader.clone()),
@@ -191,7 +198,8 @@ pub(super) fn local(
     let call = calls.functions.start((&function).into(), arguments, caller, calls.context.name().as_atom());
     let process = calls.processes.insert_process(pid.clone(), SpawnInfo::child_of(parent, call.entry_point()));
     let monitor = calls.processes.attach_child(parent, &pid, mode);
-    let (task_process, task_calls) = (Arc::clone(&process), Arc::clone(calls));
+    let task_process = Arc::clone(&process);
+    let task_calls = Arc::clone(calls);
     calls.processes.run(process, async move {
         let outcome = call.run().await;
         task_calls.context.metrics().served.record(outcome.is_ok(), started_at.elapsed());
@@ -326,7 +334,8 @@ mod tests {
         let module = Module::new("m").function("f", quick).function("g", quick).function("h", quick);
         let node = Node::builder("a@127.0.0.1").cookie("secret").listen(Listen::Off).module(module);
         let node = node.start().await.expect("the node starts");
-        let (calls, name) = (node.calls(), node.name().as_atom());
+        let calls = node.calls();
+        let name = node.name().as_atom();
         let runs_inline = |function, size| {
             let caller = CallerInfo { node: name, group_leader: &|| None, process: None };
             let named = FunctionNameRef { module: "m", function };

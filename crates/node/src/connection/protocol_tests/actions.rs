@@ -77,7 +77,8 @@ impl World {
 
     /// Sends a message to a pid, an alias or the registered name.
     fn send(&mut self, line: ConnectionId, local: &Pid, peer: &Pid) {
-        let (from, to) = (local.clone(), peer.clone());
+        let from = local.clone();
+        let to = peer.clone();
         let alias = self.process(peer).map(|process| process.alias.clone());
         let control = match (self.random(6), alias) {
             (0, _) => Control::RegSend { from, to: NAME },
@@ -196,7 +197,9 @@ impl World {
         let lines: Vec<ConnectionId> = self.channels.keys().copied().collect();
         lines.into_iter().for_each(|line| self.close(line, side));
         let node = &mut self.nodes[side];
-        (node.creation, node.flags, node.numbers) = (Creation::new(node.creation.get() + 1), flags, 0);
+        node.creation = Creation::new(node.creation.get() + 1);
+        node.flags = flags;
+        node.numbers = 0;
         for _ in 0..self.min_processes {
             self.spawn(side);
         }

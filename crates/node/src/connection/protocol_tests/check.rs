@@ -53,7 +53,8 @@ impl World {
             assert!(channel.sent.iter().all(Vec::is_empty), "all signals were delivered");
         }
         for side in 0..2 {
-            let (mut set, mut known) = (Vec::new(), Vec::new());
+            let mut set = Vec::new();
+            let mut known = Vec::new();
             for (pid, process) in &self.nodes[side].processes {
                 let mut links: Vec<&Pid> = process.links.links().collect();
                 links.sort();
@@ -98,7 +99,8 @@ impl World {
             let Some(process) = self.process(pid) else { continue };
             let alias = process.alias.clone();
             assert!(process.links.unalias(&alias));
-            let (linked, watching) = (process.linked.clone(), process.watching.clone());
+            let linked = process.linked.clone();
+            let watching = process.watching.clone();
             linked.iter().for_each(|peer| self.unlink(pid, peer));
             watching.keys().for_each(|reference: &Reference| self.demonitor(pid, reference));
         }

@@ -121,7 +121,8 @@ impl World {
             Ok(Progress::Done(peer, Some(ack))) => {
                 assert!(*has_cookie, "connected with the wrong cookie");
                 write_packet(pipe, &ack);
-                let (rest, replaces) = (std::mem::take(buffer), *status == Some(Status::Alive));
+                let rest = std::mem::take(buffer);
+                let replaces = *status == Some(Status::Alive);
                 self.establish(line, side, &peer, rest, replaces);
             }
             Err(HandshakeError::Cookie) => {

@@ -189,8 +189,10 @@ fn schedule(seed: u64) -> Events {
 #[test]
 fn preserves_order_notifies_once_and_leaks_nothing() {
     let number = |name, default| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
-    let (first, count) = (number("PROTOCOL_FIRST_SEED", 1), number("PROTOCOL_SEEDS", 1000));
-    let (mut failed, mut events) = (Vec::new(), Events::default());
+    let first = number("PROTOCOL_FIRST_SEED", 1);
+    let count = number("PROTOCOL_SEEDS", 1000);
+    let mut failed = Vec::new();
+    let mut events = Events::default();
     for seed in first..first + count {
         match catch_unwind(|| schedule(seed)) {
             Ok(seen) => events.iter_mut().zip(seen).for_each(|(all, seen)| *all += seen),

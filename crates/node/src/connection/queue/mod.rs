@@ -166,7 +166,8 @@ impl Queue {
         cost: impl FnOnce(usize) -> Cost,
     ) -> Result<(), FrameError> {
         if !self.large.is_empty() {
-            let (control, flags) = (signal.to_control(), self.flags);
+            let control = signal.to_control();
+            let flags = self.flags;
             if let Some(large) = self.blocker_of(&control) {
                 let mut bytes = Vec::new();
                 frame::write(&mut bytes, flags, signal, payload)?;

@@ -61,7 +61,9 @@ fn read(stream: &[u8]) -> Vec<(u32, u32, usize)> {
 
 #[test]
 fn small_messages_only_overtake_large_ones_of_other_pairs() {
-    let (mut queue, mut batch, mut stream) = (Queue::new(Flags::OFFERED), Batch::default(), Vec::new());
+    let mut queue = Queue::new(Flags::OFFERED);
+    let mut batch = Batch::default();
+    let mut stream = Vec::new();
     push(&mut queue, &send(1, 2), 0, 1 << 20);
     push(&mut queue, &send(1, 2), 1, 10);
     push(&mut queue, &send(3, 2), 2, 10);
@@ -79,7 +81,8 @@ fn small_messages_only_overtake_large_ones_of_other_pairs() {
 
 #[test]
 fn single_small_message_uses_one_recycled_chunk() {
-    let (mut queue, mut batch) = (Queue::new(Flags::OFFERED), Batch::default());
+    let mut queue = Queue::new(Flags::OFFERED);
+    let mut batch = Batch::default();
     let mut buffers = Vec::new();
     for number in 0..6 {
         push(&mut queue, &send(1, 2), number, 10);
@@ -102,8 +105,11 @@ proptest! {
         steps in prop::collection::vec((0..3u32, 0..3u32, prop_oneof![0..200usize, 0..20_000usize, 60_000..400_000usize], any::<bool>()), 1..40),
         piece in 1_000..100_000usize,
     ) {
-        let (mut queue, mut batch, mut stream) = (Queue::new(Flags::OFFERED), Batch::default(), Vec::new());
-        let (mut cost, mut taken) = (Cost::default(), Cost::default());
+        let mut queue = Queue::new(Flags::OFFERED);
+        let mut batch = Batch::default();
+        let mut stream = Vec::new();
+        let mut cost = Cost::default();
+        let mut taken = Cost::default();
         for (number, (from, to, size, take_now)) in steps.iter().enumerate() {
             let counted = |bytes| { taken += Cost { small: bytes, ..Cost::default() }; Cost { small: bytes, ..Cost::default() } };
             queue.push(&send(*from, *to), &payload(number, *size).into(), counted).unwrap();

@@ -43,7 +43,8 @@ const LOCK_RETRIES: u32 = 2;
 pub(super) async fn run(registry: Arc<NameRegistry>, mut changes: watch::Receiver<()>) {
     let auditor = Auditor(registry);
     while changes.changed().await.is_ok() {
-        let (mut findings, mut pause) = (Findings::default(), INTERVAL);
+        let mut findings = Findings::default();
+        let mut pause = INTERVAL;
         // A message between two other nodes can be stuck for the whole tick time, and do damage when it arrives.
         let ticks = auditor.0.connections().tick_schedule();
         let settled = Instant::now() + ticks.interval * (ticks.max_silent + 1);
@@ -189,7 +190,8 @@ impl Auditor {
     /// Calls the name server of a connected peer.
     async fn request(&self, peer: &NodeName, request: &'static str) -> Option<Term> {
         let connection = self.0.connections().get(peer.as_atom())?;
-        let (from, request) = (self.0.processes().caller().clone(), encoded(&Term::atom(request)));
+        let from = self.0.processes().caller().clone();
+        let request = encoded(&Term::atom(request));
         let call = ServerCall::send(self.0.processes(), connection, &Target::Name(NAME), from, &request, None).ok()?;
         let reply = timeout(REPLY_TIMEOUT, call.reply(REPLY_TIMEOUT)).await.ok()?.ok()?;
         Decoder::new(&reply).term().ok()

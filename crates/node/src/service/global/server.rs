@@ -292,7 +292,8 @@ impl NameServer {
 
     fn apply_effects(&mut self) {
         self.record_loss();
-        let (mut is_changed, mut batches) = (false, Vec::new());
+        let mut is_changed = false;
+        let mut batches = Vec::new();
         while let Some(effect) = self.core.next_effect() {
             if let Some(pid) = caller_of(&effect) {
                 batches.extend(self.registry.connections().get(pid.node()).map(SignalBatch::new));

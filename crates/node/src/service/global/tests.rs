@@ -19,7 +19,8 @@ async fn node(network: &Memory, number: u16) -> Node {
 #[tokio::test(start_paused = true)]
 async fn drops_member_that_disconnects_before_dial_finishes() {
     let network = Memory::new();
-    let (a, b) = (node(&network, 1).await, node(&network, 2).await);
+    let a = node(&network, 1).await;
+    let b = node(&network, 2).await;
     b.connect(a.name()).await.unwrap();
     a.global().sync().await;
     let known = async || {
@@ -65,7 +66,9 @@ async fn dials_restarted_node_only_after_stale_report_window() {
         };
         builder.transport(network.clone()).resolver(route).listen(Listen::Ports(number, number)).start().await.unwrap()
     };
-    let (a, b, third) = (start(1).await, start(2).await, start(3).await);
+    let a = start(1).await;
+    let b = start(2).await;
+    let third = start(3).await;
     let name = third.name().clone();
     b.connect(a.name()).await.unwrap();
     third.connect(a.name()).await.unwrap();

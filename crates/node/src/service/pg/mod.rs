@@ -183,13 +183,15 @@ impl Pg {
         if self.context.is_draining() && !self.shared.stays_while_draining.load(Ordering::Relaxed) {
             return;
         }
-        let (group, pids) = (group.into(), pids.to_vec());
+        let group = group.into();
+        let pids = pids.to_vec();
         self.shared.request(|sender| Input::Join(group, pids, sender)).await;
     }
 
     /// Removes one membership of each local process from a group. Returns `false` if none of them was a member.
     pub async fn leave(&self, group: impl Into<Term>, pids: &[Pid]) -> bool {
-        let (group, pids) = (group.into(), pids.to_vec());
+        let group = group.into();
+        let pids = pids.to_vec();
         self.shared.request(|sender| Input::Leave(group, pids, sender)).await
     }
 

@@ -50,7 +50,9 @@ pub(super) fn start(
 ) -> Result<(), Pid> {
     let inputs = Arc::new(Mutex::new(inputs));
     let mut exited = spawn(scopes, name, &shared, &inputs)?;
-    let (this, name, mut backoff) = (Arc::clone(scopes), name.clone(), RestartBackoff::default());
+    let this = Arc::clone(scopes);
+    let name = name.clone();
+    let mut backoff = RestartBackoff::default();
     scopes.calls.context().spawn(async move {
         while let Ok(reason) = exited.await {
             error!(scope = %name, "restarting pg scope, which exited: {}", reason_term(&reason));
@@ -83,14 +85,16 @@ fn spawn(
     let me = Process::new(&scopes.calls, &process);
     me.trap_exit(true);
     let core = Scope::new(process.pid.clone());
-    let (name, shared) = (name.clone(), Arc::clone(shared));
+    let name = name.clone();
+    let shared = Arc::clone(shared);
     let mut server = ScopeServer { name, me, core, shared, monitors: HashMap::new(), changed: HashSet::new() };
     server.restore();
     let set = if server.is_visible() { NodeSet::Visible } else { NodeSet::Connected };
     for peer in scopes.calls.connections().nodes(set) {
         server.core.node_up(&peer);
     }
-    let (exited, inputs) = (process.subscribe_exit(), Arc::clone(inputs));
+    let exited = process.subscribe_exit();
+    let inputs = Arc::clone(inputs);
     scopes.calls.processes().run(process, async move { server.run(&mut *inputs.lock().await).await });
     Ok(exited)
 }

@@ -134,7 +134,8 @@ impl Endpoint {
         checks_host: bool,
     ) -> io::Result<Channel> {
         self.refresh().await;
-        let (configs, role) = (self.configs(), &self.options.client);
+        let configs = self.configs();
+        let role = &self.options.client;
         let host = match &role.host_check {
             _ if !checks_host => None,
             HostCheck::Disabled => None,

@@ -40,7 +40,8 @@ pub(super) struct TlsStream {
 impl TlsStream {
     pub(super) fn new(mut session: Connection, channel: Channel, role: &Role) -> TlsStream {
         session.set_buffer_limit(Some(MAX_WRITE));
-        let (session, renewal) = (Arc::new(Mutex::new(session)), Arc::default());
+        let session = Arc::new(Mutex::new(session));
+        let renewal = Arc::default();
         let Channel { read, write, local, peer, .. } = channel;
         let reader = TlsReader {
             session: Arc::clone(&session),

@@ -43,14 +43,16 @@ pub(crate) async fn apart_with(configure_b: impl FnOnce(NodeBuilder) -> NodeBuil
     let a = node("a", &epmd).peer_port(port).start().await.unwrap();
     let (to_b, inserted) = mpsc::unbounded_channel();
     let gates = Gates { from_a: watch::Sender::new(true), from_b: watch::Sender::new(true), to_b };
-    let (from_a, from_b) = (gates.from_a.subscribe(), gates.from_b.subscribe());
+    let from_a = gates.from_a.subscribe();
+    let from_b = gates.from_b.subscribe();
     let target = b.port().unwrap();
     tokio::spawn(async move {
         let (a, _) = proxy.accept().await.unwrap();
         let b = TcpStream::connect((Ipv4Addr::LOCALHOST, target)).await.unwrap();
         a.set_nodelay(true).unwrap();
         b.set_nodelay(true).unwrap();
-        let ((a_read, a_write), (b_read, b_write)) = (a.into_split(), b.into_split());
+        let (a_read, a_write) = a.into_split();
+        let (b_read, b_write) = b.into_split();
         let (_keep, nothing) = mpsc::unbounded_channel();
         tokio::join!(forward(a_read, b_write, from_a, inserted), forward(b_read, a_write, from_b, nothing));
     });

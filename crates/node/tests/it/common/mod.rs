@@ -57,7 +57,8 @@ where
 
 /// Sends a system message like the `sys` module does, and returns the reply.
 pub(crate) async fn system(node: &Node, pid: &Pid, request: impl Into<Term>) -> Term {
-    let (pid, request) = (pid.clone(), request.into());
+    let pid = pid.clone();
+    let request = request.into();
     run(node, |mut me| async move {
         let from = Term::from((me.pid().clone(), 7));
         me.send(&pid, &Term::from((atom("system"), from, request))).await.unwrap();

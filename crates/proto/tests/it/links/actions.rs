@@ -66,7 +66,8 @@ impl Simulation {
     }
 
     pub(super) fn link(&mut self, me: &Pid, peer: &Pid) {
-        let (local, remote) = (node_of(me), node_of(peer));
+        let local = node_of(me);
+        let remote = node_of(peer);
         if me == peer {
             return;
         }
@@ -116,7 +117,8 @@ impl Simulation {
     }
 
     pub(super) fn monitor(&mut self, me: &Pid, object: &Monitored) {
-        let (local, remote) = (node_of(me), object.node());
+        let local = node_of(me);
+        let remote = object.node();
         let line = (local != remote).then(|| {
             self.connect(local, remote);
             self.up[&(local, remote)]
@@ -228,7 +230,8 @@ impl Simulation {
             21 if self.processes_per_node > 1 => self.exit(&me),
             22 if self.processes_per_node > 1 || self.random(4) == 0 => {
                 // One side notices the disconnect now. The other notices later, at the latest when they reconnect.
-                let (a, b) = (self.random(NODES), self.random(NODES));
+                let a = self.random(NODES);
+                let b = self.random(NODES);
                 self.notice_disconnect(a, b);
             }
             // Limit the number of spawned processes, because they never exit by themselves.

@@ -108,7 +108,8 @@ impl Simulation {
     ) {
         let request = self.pending_spawns.remove(&reference);
         assert_eq!(request, Some((me.clone(), line)), "the reply arrives on the request's connection");
-        let (is_linked, is_watched) = (flags & 1 != 0, flags & 2 != 0);
+        let is_linked = flags & 1 != 0;
+        let is_watched = flags & 2 != 0;
         let has_given_up = self.random(8) == 0;
         if let Some(process) = self.processes.get_mut(me)
             && (!has_given_up || process.table.links().any(|peer| *peer == pid))

@@ -58,7 +58,8 @@ impl Date {
         let years = self.year - i32::from(self.month <= 2);
         let month = (i32::from(self.month) + 9) % 12;
         let day_of_year = (153 * month + 2) / 5 + i32::from(self.day) - 1;
-        let (era, year) = (years.div_euclid(400), years.rem_euclid(400));
+        let era = years.div_euclid(400);
+        let year = years.rem_euclid(400);
         era * 146_097 + year * 365 + year / 4 - year / 100 + day_of_year - 719_468
     }
 
@@ -68,7 +69,8 @@ impl Date {
     /// Fails if the year is outside -9999 to 9999.
     pub fn from_days_since_1970(days: i64) -> Result<Date, InvalidValue> {
         let days = days.saturating_add(719_468);
-        let (era, day) = (days.div_euclid(146_097), days.rem_euclid(146_097));
+        let era = days.div_euclid(146_097);
+        let day = days.rem_euclid(146_097);
         let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
         let day_of_year = day - (365 * year + year / 4 - year / 100);
         let shifted = (5 * day_of_year + 2) / 153;

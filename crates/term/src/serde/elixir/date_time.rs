@@ -85,7 +85,8 @@ const MICROSECONDS_PER_DAY: i64 = 86_400_000_000;
 impl DateTime {
     /// Interprets a naive date and time as UTC.
     pub fn utc(at: NaiveDateTime) -> DateTime {
-        let (time_zone, zone_abbr) = ("Etc/UTC".to_owned(), "UTC".to_owned());
+        let time_zone = "Etc/UTC".to_owned();
+        let zone_abbr = "UTC".to_owned();
         DateTime { local: at, time_zone, zone_abbr, utc_offset: 0, std_offset: 0 }
     }
 

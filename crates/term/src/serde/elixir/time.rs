@@ -118,7 +118,8 @@ impl Time {
 
     /// Creates a time with 6 digits of precision from the microseconds since midnight. Wraps around after 24 hours.
     pub fn from_microseconds_since_midnight(microseconds: u64) -> Time {
-        let (seconds, value) = (microseconds / 1_000_000 % 86_400, (microseconds % 1_000_000) as u32);
+        let seconds = microseconds / 1_000_000 % 86_400;
+        let value = (microseconds % 1_000_000) as u32;
         let [hour, minute, second] = [seconds / 3600, seconds / 60 % 60, seconds % 60].map(|part| part as u8);
         Time { hour, minute, second, microsecond: Microsecond { value, precision: 6 } }
     }

@@ -158,7 +158,8 @@ impl<'a> Compound<'a> {
     pub(super) fn finish_counted(self) -> Result<usize, Error> {
         if self.written != self.declared && self.kind != CompoundKind::Inline {
             if self.kind == CompoundKind::Tuple {
-                let (declared, written) = (self.declared, self.written);
+                let declared = self.declared;
+                let written = self.written;
                 return Err(ser::Error::custom(format_args!(
                     "expected {declared} tuple elements, but {written} were serialized"
                 )));

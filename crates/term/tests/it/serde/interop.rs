@@ -155,7 +155,8 @@ fn compare(test: &str, needs: &str, mut elixir: Command) {
     let Ok(output) = elixir.output() else {
         return skip(test, needs);
     };
-    let (text, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let text = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
     if !output.status.success() && (errors.contains("No such file") || errors.contains("not permitted")) {
         return skip(test, needs);
     }

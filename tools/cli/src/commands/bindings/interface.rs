@@ -103,7 +103,8 @@ fn is_generated(name: &str) -> bool {
 
 /// Combines a function's spec and documentation. Returns `None` for a function with `@doc false`.
 fn describe(resolver: &mut Resolver, module: &Atom, key: &(Atom, u8), docs: &Docs) -> Option<Function> {
-    let (name, arity) = (&key.0, usize::from(key.1));
+    let name = &key.0;
+    let arity = usize::from(key.1);
     let mut docs = docs.functions.get(key).cloned().unwrap_or_default();
     if docs.is_hidden {
         return None;

@@ -75,7 +75,8 @@ impl Resolver {
     pub(super) fn signature(&mut self, module: &Atom, name: &Atom, arity: usize) -> Option<(Vec<Shape>, Shape)> {
         self.budget = MAX_TYPES;
         let declarations = Rc::clone(self.modules.get(module)?);
-        let (mut parameters, mut results) = (vec![Vec::new(); arity], Vec::new());
+        let mut parameters = vec![Vec::new(); arity];
+        let mut results = Vec::new();
         for clause in declarations.specs.get(&(name.clone(), arity))? {
             let mut scope = Scope { module, arguments: BTreeMap::new(), constraints: BTreeMap::new() };
             let mut parts = operands(clause);
@@ -156,7 +157,8 @@ impl Resolver {
     }
 
     fn map(&mut self, entries: &[Term], scope: &Scope<'_>) -> Option<Shape> {
-        let (mut module, mut fields) = (None, Vec::new());
+        let mut module = None;
+        let mut fields = Vec::new();
         for entry in entries {
             let is_required = element(entry, 2)?.is_atom("map_field_exact");
             match <[Shape; 2]>::try_from(self.shapes(&operands(entry), scope)).ok()? {

@@ -131,7 +131,8 @@ fn create_all(arguments: &NewArguments) -> Result<(), CertsError> {
 
 /// Returns the CA in `folder` and its certificate, creating them if neither file exists.
 fn open_ca(folder: &Path) -> Result<(Issuer<'static, KeyPair>, String), CertsError> {
-    let (certificate_path, key_path) = (folder.join("ca.crt"), folder.join("ca.key"));
+    let certificate_path = folder.join("ca.crt");
+    let key_path = folder.join("ca.key");
     if !certificate_path.exists() && !key_path.exists() {
         let key = KeyPair::generate()?;
         // A unique name keeps two CAs apart while one replaces the other.
@@ -154,7 +155,8 @@ fn open_ca(folder: &Path) -> Result<(Issuer<'static, KeyPair>, String), CertsErr
 }
 
 fn parameters(common_name: &str, days: u32) -> CertificateParams {
-    let (mut parameters, now) = (CertificateParams::default(), SystemTime::now());
+    let mut parameters = CertificateParams::default();
+    let now = SystemTime::now();
     parameters.distinguished_name.push(DnType::CommonName, common_name);
     parameters.not_before = (now - CLOCK_SKEW).into();
     parameters.not_after = (now + DAY * days).into();
