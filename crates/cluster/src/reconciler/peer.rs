@@ -36,20 +36,30 @@ pub(super) struct Restart {
     pub(super) seen: Duration,
 }
 
+/// The connection to a node, as the planner last saw it. A dial can be running in either state.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Link {
+    Down,
+    Up {
+        since: Duration,
+        /// Whether the node is hidden. `None` until that has been checked.
+        is_hidden: Option<bool>,
+        /// Whether [`Action::Connected`] has been returned for this connection.
+        is_reported: bool,
+    },
+}
+
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) membership: Membership,
     /// When the node last announced itself or was connected, whichever is later.
     pub(super) last_seen: Duration,
-    pub(super) up: bool,
-    pub(super) connected_at: Duration,
+    pub(super) link: Link,
     pub(super) lost_at: Option<Duration>,
     /// The node's new incarnation, if that is not connected yet.
     pub(super) restart: Option<Restart>,
     /// Whether the node has announced itself since both its last connection and its last dial.
     pub(super) announced: bool,
-    /// Whether the node is hidden. `None` until that has been checked for the current connection.
-    pub(super) hidden: Option<bool>,
     pub(super) dialing: bool,
     pub(super) dial_at: Duration,
     pub(super) prospect: Prospect,
@@ -61,7 +71,6 @@ pub(super) struct Peer {
     /// The code of the last failure that was reported.
     pub(super) reported_code: Option<&'static str>,
     pub(super) discovery_reported: bool,
-    pub(super) connection_reported: bool,
 }
 
 impl Peer {
@@ -69,12 +78,10 @@ impl Peer {
         Self {
             membership,
             last_seen: now,
-            up: false,
-            connected_at: now,
+            link: Link::Down,
             lost_at: None,
             restart: None,
             announced: false,
-            hidden: None,
             dialing: false,
             dial_at: now,
             prospect: Prospect::Alive,
@@ -83,7 +90,6 @@ impl Peer {
             failure: None,
             reported_code: None,
             discovery_reported: false,
-            connection_reported: false,
         }
     }
 
@@ -100,21 +106,31 @@ impl Peer {
 
     /// Returns the action that reports the current connection, once per connection.
     pub(super) fn report_connected(&mut self, name: &NodeName) -> Option<Action> {
-        let is_unreported = self.up && !mem::replace(&mut self.connection_reported, self.up);
-        is_unreported.then(|| Action::Connected {
-            node: name.clone(),
-            is_new: !mem::replace(&mut self.discovery_reported, true),
-        })
+        let Link::Up { is_reported, .. } = &mut self.link else { return None };
+        if mem::replace(is_reported, true) {
+            return None;
+        }
+        let is_new = !mem::replace(&mut self.discovery_reported, true);
+        Some(Action::Connected { node: name.clone(), is_new })
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        matches!(self.link, Link::Up { .. })
+    }
+
+    /// Returns whether the node is known to be connected as a hidden node.
+    pub(super) fn is_hidden(&self) -> bool {
+        matches!(self.link, Link::Up { is_hidden: Some(true), .. })
     }
 
     /// Returns whether the node has announced itself but has not connected yet.
     pub(super) fn is_unverified(&self) -> bool {
-        matches!(self.membership, Membership::Announced | Membership::Dormant) && !self.up
+        matches!(self.membership, Membership::Announced | Membership::Dormant) && !self.is_up()
     }
 
     /// Returns whether the node should be dialed once its backoff expires.
     pub(super) fn needs_dial(&self) -> bool {
-        !self.up && matches!(self.membership, Membership::Listed | Membership::Announced | Membership::Verified)
+        !self.is_up() && matches!(self.membership, Membership::Listed | Membership::Announced | Membership::Verified)
     }
 
     /// Returns whether the node belongs in the dial queue.
@@ -123,10 +139,9 @@ impl Peer {
     }
 
     pub(super) fn mark_connected(&mut self, now: Duration) {
-        if !self.up {
-            self.connected_at = now;
+        if !self.is_up() {
+            self.link = Link::Up { since: now, is_hidden: None, is_reported: false };
         }
-        self.up = true;
         self.last_seen = now;
         self.failure = None;
         self.reported_code = None;
@@ -143,7 +158,7 @@ impl Peer {
         match self.membership {
             _ if self.dialing => None,
             Membership::Leaving { at, confirmed: true } | Membership::Disconnecting { retry_at: at } => Some(at),
-            Membership::Dormant | Membership::Verified if !self.up => {
+            Membership::Dormant | Membership::Verified if !self.is_up() => {
                 Some(self.dial_at.max(self.last_seen + RECONNECT_WINDOW))
             }
             _ => None,

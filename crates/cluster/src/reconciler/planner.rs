@@ -14,7 +14,7 @@ use rand::{SeedableRng, rngs::StdRng};
 use super::{
     dial_limits::{COOKIE_MISMATCH_BACKOFF, DIAL_BACKOFF, DialBudget, INITIAL_BACKOFF, MAX_BACKOFF},
     dial_queue::{DialQueue, Prospect},
-    peer::{Membership, Peer, Restart},
+    peer::{Link, Membership, Peer, Restart},
 };
 use crate::{
     backoff::{Backoff, jittered},
@@ -233,7 +233,7 @@ impl Planner {
                     peer.dial_at = peer.dial_at.min(now);
                 }
             }
-            if is_connected && !peer.up {
+            if is_connected && !peer.is_up() {
                 peer.mark_connected(now);
                 self.count_unverified();
             } else if peer.membership == Membership::Dormant && now >= peer.dial_at {
@@ -285,14 +285,13 @@ impl Planner {
         let pruning = self.pruning.enabled;
         self.peers.retain(|name, peer| {
             let up = is_connected(name);
-            if up && !peer.up {
+            if up && !peer.is_up() {
                 peer.mark_connected(now);
-            } else if peer.up && !up {
-                peer.up = false;
-                peer.hidden = None;
+            } else if !up && let Link::Up { since, is_reported, .. } = peer.link {
+                peer.link = Link::Down;
                 // Two nodes with the same name can displace each other forever, so back off if connections keep
                 // dropping. The first few losses add no delay.
-                let was_stable = now.saturating_sub(peer.connected_at) >= MAX_BACKOFF;
+                let was_stable = now.saturating_sub(since) >= MAX_BACKOFF;
                 peer.flap_backoff = if was_stable {
                     Duration::ZERO
                 } else {
@@ -304,13 +303,13 @@ impl Planner {
                 peer.lost_at = Some(now);
                 peer.announced = false;
                 peer.restart = None;
-                if mem::take(&mut peer.connection_reported) && peer.needs_dial() {
+                if is_reported && peer.needs_dial() {
                     actions.push(Action::Lost(name.clone()));
                 }
             }
             actions.extend(peer.report_connected(name));
-            if up && peer.hidden.is_none() {
-                peer.hidden = Some(is_hidden(name));
+            if let Link::Up { is_hidden: known, .. } = &mut peer.link {
+                known.get_or_insert_with(|| is_hidden(name));
             }
             if peer.dialing {
                 return true;
@@ -517,7 +516,7 @@ impl Planner {
     /// Returns the number of wanted nodes and how many of them are connected.
     pub(crate) fn peer_counts(&self) -> (usize, usize) {
         let wanted = self.peers.values().filter(|peer| peer.is_listed() || peer.membership == Membership::Verified);
-        wanted.fold((0, 0), |(all, up), peer| (all + 1, up + usize::from(peer.up)))
+        wanted.fold((0, 0), |(all, up), peer| (all + 1, up + usize::from(peer.is_up())))
     }
 
     fn count_unverified(&mut self) {

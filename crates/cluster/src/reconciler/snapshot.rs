@@ -8,7 +8,7 @@ use crate::status::{PeerState, PeerStatus, TopologyStatus};
 impl TopologyState {
     pub(crate) fn has_visible_peer(&self) -> bool {
         let state = self.lock();
-        state.planner.peers.values().any(|peer| peer.up && peer.hidden != Some(true) && peer.disconnect_at().is_none())
+        state.planner.peers.values().any(|peer| peer.is_up() && !peer.is_hidden() && peer.disconnect_at().is_none())
     }
 
     /// Returns whether the first dial to any wanted node has yet to finish.
@@ -28,8 +28,8 @@ impl TopologyState {
                 node: node.clone(),
                 state: match peer.disconnect_at() {
                     Some(at) => PeerState::Leaving { disconnect_in: at.saturating_sub(elapsed) },
-                    None if peer.up && peer.hidden == Some(true) => PeerState::ConnectedHidden,
-                    None if peer.up => PeerState::Connected,
+                    None if peer.is_hidden() => PeerState::ConnectedHidden,
+                    None if peer.is_up() => PeerState::Connected,
                     None if peer.is_unverified() => PeerState::Heard,
                     None if peer.dialing => PeerState::Connecting,
                     None if peer.needs_dial() => PeerState::Waiting { retry_in: peer.dial_at.saturating_sub(elapsed) },

@@ -76,12 +76,8 @@ pub(super) struct SendState {
     pub(super) queue: Queue,
     /// The socket, or `None` while a task is writing.
     sink: Option<Box<Sink>>,
-    /// Whether the writer task has been woken but has not run yet.
-    woken: bool,
-    /// Whether more signals are likely to follow soon, which makes batching worthwhile.
-    busy: bool,
-    /// Whether the queued signals are left to the writer task, even if the connection is not busy.
-    deferred: bool,
+    writer: Writer,
+    load: Load,
     /// The number of consecutive reads that held a single frame.
     single_reads: u8,
     /// The number of tasks that are about to queue more and will then trigger the write: the reader during a batch, and
@@ -97,6 +93,33 @@ pub(super) struct SendState {
     pub(super) set_aside: Cost,
     /// The part of the reserve that is in use.
     pub(super) reserved: Cost,
+}
+
+/// What the writer task owes the queued signals.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Writer {
+    /// Nothing, so a sender can write them itself.
+    Idle,
+    /// They are left to it, even under light load. It has not been woken yet.
+    Deferred,
+    /// It has been woken, but has not run yet.
+    Woken,
+}
+
+/// Whether more signals are likely to follow soon.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Load {
+    /// They are not, so each is written at once.
+    Light,
+    /// They are, which makes batching worthwhile.
+    Busy,
+}
+
+impl Load {
+    /// More frames than one call needs mean that more will follow.
+    fn of(frames: usize) -> Load {
+        if frames > FRAMES_PER_CALL { Load::Busy } else { Load::Light }
+    }
 }
 
 /// The action to take after queuing a signal.
@@ -116,9 +139,8 @@ impl SendState {
             large_budget: SendBudget::new(budget),
             queue: Queue::new(flags),
             sink: None,
-            woken: false,
-            busy: false,
-            deferred: false,
+            writer: Writer::Idle,
+            load: Load::Light,
             single_reads: 0,
             corked: 0,
             closed: false,
@@ -135,22 +157,21 @@ impl SendState {
 
     /// Decides which task writes the queued data.
     pub(super) fn next(&mut self) -> WriteAction {
-        if self.corked > 0 || self.woken || self.sink.is_none() || self.queue.is_empty() {
+        if self.corked > 0 || self.writer == Writer::Woken || self.sink.is_none() || self.queue.is_empty() {
             return WriteAction::Nothing;
         }
         // Batching only helps until a chunk is full.
-        if self.should_batch() || self.deferred {
-            self.woken = true;
+        if self.should_batch() || self.writer == Writer::Deferred {
+            self.writer = Writer::Woken;
             return WriteAction::Wake;
         }
-        self.busy = true;
+        self.load = Load::Busy;
         self.take().map_or(WriteAction::Nothing, WriteAction::Write)
     }
 
     /// Takes the socket with the next batch. Returns `None` if another task is writing or there is nothing to write.
     pub(super) fn take(&mut self) -> Option<Box<Sink>> {
-        self.woken = false;
-        self.deferred = false;
+        self.writer = Writer::Idle;
         let mut sink = self.sink.take()?;
         self.queue.take(&mut sink.batch);
         if sink.batch.is_empty() && !sink.needs_flush {
@@ -163,7 +184,7 @@ impl SendState {
 
     /// Like [`SendState::take`], for the writer task. It also decides from the queue length whether to keep batching.
     pub(super) fn take_for_writer(&mut self) -> Option<Box<Sink>> {
-        self.busy = self.queue.messages() > FRAMES_PER_CALL;
+        self.load = Load::of(self.queue.messages());
         self.take()
     }
 
@@ -184,21 +205,27 @@ impl SendState {
         self.queue.reuse(&mut sink.batch);
         let is_blocked = !sink.batch.is_empty() || sink.needs_flush;
         self.sink = Some(sink);
-        let wake = !self.woken && (is_blocked || self.corked == 0 && !self.queue.is_empty());
-        self.woken |= wake;
+        let wake = self.writer != Writer::Woken && (is_blocked || self.corked == 0 && !self.queue.is_empty());
+        if wake {
+            self.writer = Writer::Woken;
+        }
         wake
     }
 
     /// Leaves the next write to the writer task. With a single caller it does not wait for more signals, because
     /// yielding wakes another worker.
     pub(super) fn defer_write(&mut self) {
-        self.deferred = true;
-        self.busy |= self.single_reads < SINGLE_CALLER_READS;
+        if self.writer == Writer::Idle {
+            self.writer = Writer::Deferred;
+        }
+        if self.single_reads < SINGLE_CALLER_READS {
+            self.load = Load::Busy;
+        }
     }
 
     /// Lets the next sender write by itself, as on an idle connection.
     pub(super) fn stop_batching(&mut self) {
-        self.busy = false;
+        self.load = Load::Light;
     }
 
     /// Holds back writes until the matching call of [`SendState::uncork`].
@@ -216,15 +243,14 @@ impl SendState {
         // Write everything that the batch produced right away.
         self.stop_batching();
         let next = self.uncork();
-        // More frames than one call needs mean that more replies will follow, which can be batched.
-        self.busy = frames > FRAMES_PER_CALL;
+        self.load = Load::of(frames);
         self.single_reads = if frames > 1 { 0 } else { self.single_reads.saturating_add(1) };
         next
     }
 
     /// Returns whether it is worth waiting for more signals before the next write.
     fn should_batch(&self) -> bool {
-        self.busy && !self.queue.has_full_chunk()
+        self.load == Load::Busy && !self.queue.has_full_chunk()
     }
 
     /// Returns the number of queued messages, if it is worth waiting for more.
