@@ -110,7 +110,9 @@ impl Topics {
     pub(crate) fn deliver(&self, message: &Broadcast) {
         let topics = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let subscribers = topics.as_ref().and_then(|topics| topics.get(message.topic()));
-        subscribers.into_iter().flatten().for_each(|inbox| inbox.push(message.clone()));
+        for inbox in subscribers.into_iter().flatten() {
+            inbox.push(message.clone());
+        }
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -120,7 +122,9 @@ impl Topics {
     /// Ends all subscriptions.
     pub(crate) fn close(&self) {
         let topics = self.0.write().unwrap_or_else(PoisonError::into_inner).take();
-        topics.into_iter().flat_map(HashMap::into_values).flatten().for_each(|inbox| inbox.close());
+        for inbox in topics.into_iter().flat_map(HashMap::into_values).flatten() {
+            inbox.close();
+        }
     }
 
     fn unsubscribe(&self, topic: &str, inbox: &Arc<Inbox>) {

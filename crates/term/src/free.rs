@@ -17,7 +17,9 @@ pub(crate) fn free_children(mut terms: Box<[Term]>) {
     for term in &mut terms {
         if has_children(term) {
             return descend(terms, |mut terms| {
-                terms.iter_mut().for_each(clear);
+                for term in terms.iter_mut() {
+                    clear(term);
+                }
                 pool::recycle(terms);
             });
         }

@@ -40,7 +40,9 @@ impl Map {
         for group in groups {
             if let [first, .., last] = group[..] {
                 flat.swap(first + 1, last + 1);
-                group[1..].iter().for_each(|key| is_kept[*key..*key + 2].fill(false));
+                for key in group[1..].iter() {
+                    is_kept[*key..*key + 2].fill(false);
+                }
             }
         }
         let pairs = flat.into_iter().zip(is_kept).filter_map(|(term, is_kept)| is_kept.then_some(term));

@@ -34,7 +34,9 @@ impl Fun {
     fn parts(&self) -> (&[u8], &[u8]) {
         let offsets = || {
             let mut decoder = self.at_module()?;
-            (0..3).try_for_each(|_| decoder.discard()).ok()?;
+            for _ in 0..3 {
+                decoder.discard().ok()?;
+            }
             let pid = decoder.position();
             decoder.discard().ok()?;
             Some((pid, decoder.position()))

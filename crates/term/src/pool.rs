@@ -69,7 +69,9 @@ mod tests {
         for size in 0..20 {
             let all: Vec<_> = (0..2000).map(|_| take(size)).collect();
             assert!(all.iter().all(|terms| terms.len() == size && terms.iter().all(owns_nothing)));
-            all.into_iter().for_each(recycle);
+            for buffer in all {
+                recycle(buffer);
+            }
             let full = pooled(size);
             assert_eq!(full, if (1..=MAX_LENGTH).contains(&size) { MAX_BYTES / size / size_of::<Term>() } else { 0 });
             let some = take(size);

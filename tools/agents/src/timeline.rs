@@ -96,7 +96,9 @@ mod tests {
     fn releases_lines_early_when_full() {
         let mut timeline = Timeline::default();
         let now = Instant::now();
-        (0..=CAPACITY).for_each(|number| timeline.push(now, EventTime(0), number.to_string()));
+        for number in 0..=CAPACITY {
+            timeline.push(now, EventTime(0), number.to_string());
+        }
         assert_eq!(timeline.take_due(now), ["0"]);
     }
 

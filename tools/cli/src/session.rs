@@ -89,10 +89,16 @@ pub(crate) async fn run<V: View>(selection: Selection, job: V::Job, view: V, dur
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => {}
             Ok(()) = stop.changed() => {}
         }
-        session.timeline.take_due(Instant::now()).iter().for_each(|line| print(line));
+        for line in session.timeline.take_due(Instant::now()).iter() {
+            print(line);
+        }
     }
-    session.timeline.into_lines().for_each(|line| print(&line));
-    session.summaries.iter().for_each(|summary| note(summary));
+    for line in session.timeline.into_lines() {
+        print(&line);
+    }
+    for summary in session.summaries.iter() {
+        note(summary);
+    }
     session.client.node.stop().await;
     match session.was_ready {
         true if follows => Exit::Ok,
@@ -164,7 +170,11 @@ impl<V: View> Session<V> {
             Update::Ended(Ok(outcome)) => {
                 match self.view.outcome(&peer, &outcome) {
                     Outcome::Done(summary) => self.summaries.extend(summary),
-                    Outcome::Skipped(message) => message.lines().for_each(note),
+                    Outcome::Skipped(message) => {
+                        for line in message.lines() {
+                            note(line);
+                        }
+                    }
                     Outcome::Failed(message) => return self.fail(peer, &CliError::new(Exit::Failure, message)),
                 }
                 self.peers.insert(peer, PeerState::Finished);

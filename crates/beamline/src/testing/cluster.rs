@@ -211,7 +211,9 @@ impl LocalCluster {
         let one = one.into_iter().map(|selector| self.member(selector)).collect::<Result<Vec<_>, _>>()?;
         let other = other.into_iter().map(|selector| self.member(selector)).collect::<Result<Vec<_>, _>>()?;
         let pairs = one.iter().flat_map(|a| other.iter().map(move |b| (a.endpoint, b.endpoint)));
-        pairs.filter(|(a, b)| a != b).for_each(|(a, b)| self.network.set_mode(a, b, mode));
+        for (a, b) in pairs.filter(|(a, b)| a != b) {
+            self.network.set_mode(a, b, mode);
+        }
         Ok(())
     }
 

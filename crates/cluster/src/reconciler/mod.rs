@@ -236,7 +236,9 @@ impl<C: Connector> Reconciler<C> {
                     self.actual_names.apply(&mut answer, &self.connector.peer_addresses());
                 }
                 let now = self.shared.now();
-                answer.addresses.iter().for_each(|(node, address)| self.connector.add_address_hint(node, *address));
+                for (node, address) in answer.addresses.iter() {
+                    self.connector.add_address_hint(node, *address);
+                }
                 let (discovered, skipped) = {
                     let mut state = self.shared.lock();
                     state.answer =
@@ -309,7 +311,9 @@ impl<C: Connector> Reconciler<C> {
             };
             (actions, state.planner.next_deadline(now))
         };
-        actions.into_iter().for_each(|action| self.execute(action));
+        for action in actions {
+            self.execute(action);
+        }
         // A deadline that overflows the clock never expires.
         next.and_then(|next| self.shared.started_at.checked_add(next))
     }

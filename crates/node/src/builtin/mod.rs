@@ -87,7 +87,11 @@ fn node_sets(processes: &Processes, kinds: &Term) -> Result<Term, Raise> {
     match kinds.as_list() {
         // Limit the work: each entry can expand to many nodes, and there are only five kinds.
         Some(kinds) if kinds.len() > 64 => return Err(badarg()),
-        Some(kinds) => kinds.iter().try_for_each(|kind| add(&kind))?,
+        Some(kinds) => {
+            for kind in kinds.iter() {
+                add(&kind)?;
+            }
+        }
         None => add(kinds)?,
     }
     Ok(Term::list(found.iter().map(Term::from)))

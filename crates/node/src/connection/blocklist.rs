@@ -44,7 +44,9 @@ mod tests {
     fn evicts_oldest_entries() {
         let name = |number: usize| format!("n{number}@h").parse().unwrap();
         let mut blocklist = ReconnectBlocklist::default();
-        (0..=MAX_PEERS).for_each(|number| blocklist.add(&name(number)));
+        for number in 0..=MAX_PEERS {
+            blocklist.add(&name(number));
+        }
         assert!(!blocklist.contains(&name(0)) && blocklist.contains(&name(MAX_PEERS)));
         assert_eq!(blocklist.lost.len(), MAX_PEERS / 2);
         blocklist.remove(&name(MAX_PEERS));

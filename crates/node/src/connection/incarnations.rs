@@ -58,7 +58,9 @@ mod tests {
     fn forgets_the_peers_connected_longest_ago() {
         let name = |number: usize| format!("n{number}@h").parse().unwrap();
         let mut incarnations = Incarnations::default();
-        (0..=MAX_PEERS).for_each(|number| incarnations.connected(&name(number), Creation::new(7)));
+        for number in 0..=MAX_PEERS {
+            incarnations.connected(&name(number), Creation::new(7));
+        }
         assert_eq!(incarnations.last(&name(0)), None);
         assert_eq!(incarnations.last(&name(MAX_PEERS)), Some(Creation::new(7)));
         assert_eq!(incarnations.peers.len(), MAX_PEERS / 2);

@@ -6,7 +6,7 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Poll;
 
 use beamline_proto::frame::Reader;
 use beamline_term::Origin;
@@ -52,7 +52,9 @@ pub(super) async fn run(
         connection.uncork(signals + ticks - monitors.min(2));
         // Wake the callers together. Waking them one by one would rouse another worker repeatedly, for one task each
         // time.
-        state.wakers.drain(..).for_each(Waker::wake);
+        for waker in state.wakers.drain(..) {
+            waker.wake();
+        }
         if let Some(message) = &state.held {
             backpressure.pause(handler, connection, message).await;
             continue;

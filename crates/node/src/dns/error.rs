@@ -102,7 +102,9 @@ impl fmt::Display for DnsError {
         }
         if let [first, more @ ..] = servers.as_slice() {
             write!(f, " (queried {first}")?;
-            more.iter().try_for_each(|server| write!(f, ", {server}"))?;
+            for server in more.iter() {
+                write!(f, ", {server}")?;
+            }
             write!(f, " for {records} records of {})", asked.join(", "))?;
         }
         Ok(())

@@ -154,10 +154,14 @@ mod tests {
             encode::atom(out, &atom(module));
             encode::atom(out, &atom(function));
         };
-        (1..depth).for_each(|_| open(&mut out, "erlang", "apply"));
+        for _ in 1..depth {
+            open(&mut out, "erlang", "apply");
+        }
         open(&mut out, "m", "f");
         encode::term(&mut out, &Term::list([Term::atom("x")]));
-        (0..depth).for_each(|_| encode::nil(&mut out));
+        for _ in 0..depth {
+            encode::nil(&mut out);
+        }
         out.into()
     }
 

@@ -97,7 +97,9 @@ fn plain_list(arguments: &Bytes) -> Cow<'_, Bytes> {
     let bytes = arguments.get(3..).unwrap_or_default();
     let mut out = Vec::with_capacity(bytes.len() * 2 + 6);
     encode::list_header(&mut out, bytes.len());
-    bytes.iter().for_each(|byte| encode::integer(&mut out, i64::from(*byte)));
+    for byte in bytes.iter() {
+        encode::integer(&mut out, i64::from(*byte));
+    }
     encode::nil(&mut out);
     Cow::Owned(Bytes::from(out))
 }

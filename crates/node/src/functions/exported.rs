@@ -150,13 +150,17 @@ mod tests {
     fn function_that_holds_the_reader_is_logged_once_and_leaves_it() {
         let module = Module::new("m").function("f", || async { Ok(()) });
         let function = &module.functions[&("f", 0)].function;
-        (0..100).for_each(|_| function.record_inline(Duration::ZERO, true));
+        for _ in 0..100 {
+            function.record_inline(Duration::ZERO, true);
+        }
         assert!(function.runs_inline());
         let file = tempfile::NamedTempFile::new().unwrap();
         tracing::subscriber::with_default(
             tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish(),
             || {
-                (0..3).for_each(|_| function.record_inline(Duration::from_millis(11), true));
+                for _ in 0..3 {
+                    function.record_inline(Duration::from_millis(11), true);
+                }
             },
         );
         let log = std::fs::read_to_string(&file).unwrap();
@@ -171,7 +175,9 @@ mod tests {
         let runs_inline = |module: Module| {
             ["a", "b"].map(|name| {
                 let function = &module.functions[&(name, 0)].function;
-                (0..100).for_each(|_| function.record_in_task(Duration::ZERO, true));
+                for _ in 0..100 {
+                    function.record_in_task(Duration::ZERO, true);
+                }
                 function.runs_inline()
             })
         };

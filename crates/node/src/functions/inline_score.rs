@@ -48,7 +48,9 @@ mod tests {
     fn is_quick_after(calls: &[(i32, Duration, bool)]) -> bool {
         let inline_score = InlineScore::default();
         for (count, elapsed, completed) in calls {
-            (0..*count).for_each(|_| inline_score.record(*elapsed, *completed));
+            for _ in 0..*count {
+                inline_score.record(*elapsed, *completed);
+            }
         }
         inline_score.is_quick()
     }

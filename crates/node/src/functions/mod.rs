@@ -297,7 +297,9 @@ impl Module {
     ///
     /// Other functions that the node exports under the same module name are not affected.
     pub fn access(mut self, access: Access) -> Module {
-        self.functions.values_mut().for_each(|entry| entry.access = access.clone());
+        for entry in self.functions.values_mut() {
+            entry.access = access.clone();
+        }
         self.access = access;
         self
     }

@@ -40,7 +40,9 @@ impl FunctionTable {
     #[cfg(test)]
     pub(super) fn new(modules: impl IntoIterator<Item = Module>) -> FunctionTable {
         let table = FunctionTable::default();
-        modules.into_iter().for_each(|module| table.add(module));
+        for module in modules {
+            table.add(module);
+        }
         table
     }
 

@@ -395,7 +395,9 @@ impl NodeBuilder {
         if self.observer {
             modules.extend(builtin::observer::modules(&Arc::downgrade(node.calls())));
         }
-        modules.into_iter().chain(self.modules).for_each(|module| node.export(module));
+        for module in modules.into_iter().chain(self.modules) {
+            node.export(module);
+        }
         node
     }
 }

@@ -133,7 +133,9 @@ impl Mailbox {
         incoming.queue.push_back((number, message));
         let waker = incoming.waker.take();
         drop(incoming);
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
         Ok(())
     }
 
@@ -206,7 +208,9 @@ impl Mailbox {
             (std::mem::take(&mut incoming.queue), incoming.waker.take())
         };
         drop(queue);
-        waker.into_iter().for_each(Waker::wake);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
     }
 
     /// Waits for the first matching message after `mark`. Each message is tested once, and the others stay queued in

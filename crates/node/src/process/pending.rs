@@ -184,7 +184,9 @@ impl Queue {
             self.signals.retain(|(signal, _)| signal.is_some());
             self.cancelled = 0;
             let left = self.signals.iter().filter_map(|(signal, _)| signal.as_ref());
-            left.zip(self.first..).for_each(|(signal, number)| self.index.insert(signal, number));
+            for (signal, number) in left.zip(self.first..) {
+                self.index.insert(signal, number);
+            }
         }
     }
 }

@@ -259,7 +259,9 @@ impl PendingCalls {
     pub(crate) fn complete(&self, ids: &IdAllocator, reference: &Reference, outcome: Outcome) -> bool {
         match ids.number_of(reference).and_then(|number| self.completer().complete(number, |_| outcome)) {
             Some(waker) => {
-                waker.into_iter().for_each(Waker::wake);
+                if let Some(waker) = waker {
+                    waker.wake();
+                }
                 true
             }
             None => false,
@@ -301,7 +303,9 @@ impl PendingCalls {
             let open = shard.values().filter(|entry| entry.is_open());
             first = open.filter_map(|entry| entry.until).chain(first).min();
             drop(shard);
-            wakers.into_iter().for_each(Waker::wake);
+            for waker in wakers {
+                waker.wake();
+            }
         }
         first
     }

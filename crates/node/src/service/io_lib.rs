@@ -135,11 +135,15 @@ impl Directive {
         };
         let padding = repeat_n(self.pad, self.width.unwrap_or(0).saturating_sub(text.chars().count()));
         if !self.is_left {
-            padding.clone().try_for_each(|pad| f.write_char(pad))?;
+            for pad in padding.clone() {
+                f.write_char(pad)?;
+            }
         }
         f.write_str(&text)?;
         if self.is_left {
-            padding.clone().try_for_each(|pad| f.write_char(pad))?;
+            for pad in padding.clone() {
+                f.write_char(pad)?;
+            }
         }
         Ok(())
     }

@@ -46,7 +46,9 @@ impl ChildSpec {
     /// [share global names](crate::Visibility), so every hidden node runs its own.
     pub fn singleton(self, node: &Node, name: impl Into<Term>, joined: impl Future + Send + 'static) -> ChildSpec {
         let global = node.global();
-        global.election_modules().into_iter().for_each(|module| node.export(module));
+        for module in global.election_modules() {
+            node.export(module);
+        }
         let (joined_tx, has_joined) = watch::channel(false);
         node.context().spawn(async move {
             joined.await;

@@ -226,7 +226,9 @@ async fn small_calls_stay_fast_during_a_200_mb_transfer() {
     for round in 1..=9 {
         rounds[0].push(p99_during_large_transfer(&a, &b).await);
         rounds[1].push(p99_during_large_transfer(&b, &a).await);
-        rounds.iter_mut().for_each(|times| times.sort());
+        for times in rounds.iter_mut() {
+            times.sort();
+        }
         if round >= 3 && rounds.iter().all(|times| times[round / 2] < Duration::from_millis(50)) {
             return;
         }

@@ -16,7 +16,9 @@ async fn serve(modules: Vec<Module>) -> impl AsyncFn(&'static str, Term) -> Resu
     let start = async |name| Node::builder(name).cookie("secret").epmd(epmd.clone()).start().await.unwrap();
     let server = start("server@127.0.0.1").await;
     let client = start("client@127.0.0.1").await;
-    modules.into_iter().for_each(|module| server.export(module));
+    for module in modules {
+        server.export(module);
+    }
     async move |function, arguments| client.call(server.name(), ("Elixir.Shop", function), arguments).await
 }
 

@@ -75,7 +75,9 @@ async fn send_reaches_the_owner_of_a_name() {
 async fn conflict(resolve: Resolve, export: impl Fn(&Node)) -> ([Option<Pid>; 2], [Pid; 2], [Node; 2]) {
     let epmd = own_epmd();
     let nodes = [start("a", &epmd).await, start("b", &epmd).await];
-    nodes.iter().for_each(export);
+    for node in nodes.iter() {
+        export(node);
+    }
     let pids = [idle(&nodes[0]), idle(&nodes[1])];
     for (node, pid) in nodes.iter().zip(&pids) {
         node.global().register_with("it", pid, &resolve).await.unwrap();

@@ -115,7 +115,9 @@ async fn exit_with_many_monitors_does_not_exhaust_queue_reserve() {
         });
         let node = b.clone();
         run(&a, async move |mut me| {
-            (0..monitors).for_each(|_| drop(me.monitor(&watched)));
+            for _ in 0..monitors {
+                me.monitor(&watched);
+            }
             until("all monitors are set", || {
                 node.process_info(&watched).is_some_and(|info| info.monitored_by.len() == monitors)
             })

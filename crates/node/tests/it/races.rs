@@ -81,11 +81,17 @@ async fn no_signal_arrives_after_demonitor_and_unlink_during_a_disconnect() {
         run(&a, move |mut me| async move {
             me.trap_exit(true);
             let monitors: Vec<_> = others.iter().map(|other| me.monitor(other)).collect();
-            others.iter().for_each(|other| me.link(other));
+            for other in others.iter() {
+                me.link(other);
+            }
             let lost = tokio::task::spawn_blocking(move || node.disconnect(&peer));
             me.receive().await.unwrap();
-            monitors.iter().for_each(|monitor| me.demonitor(monitor));
-            others.iter().for_each(|other| me.unlink(other));
+            for monitor in monitors.iter() {
+                me.demonitor(monitor);
+            }
+            for other in others.iter() {
+                me.unlink(other);
+            }
             while me.receive_within(Duration::ZERO).await.is_some() {}
             // All signals have been delivered once `disconnect` returns.
             lost.await.unwrap();

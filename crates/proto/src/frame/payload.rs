@@ -37,7 +37,9 @@ impl Payload {
 
     /// Appends the whole payload to `out`.
     pub fn write(&self, out: &mut Vec<u8>) {
-        self.pieces().for_each(|piece| out.extend_from_slice(piece));
+        for piece in self.pieces() {
+            out.extend_from_slice(piece);
+        }
     }
 
     /// Returns the payload as one buffer, copying it if it has several.
@@ -86,7 +88,9 @@ impl From<Rope> for Payload {
             Ok(whole) => Payload::from(Bytes::from(whole)),
             Err(rope) => {
                 let mut payload = Payload::default();
-                rope.into_pieces().into_iter().for_each(|piece| payload.push(piece));
+                for piece in rope.into_pieces() {
+                    payload.push(piece);
+                }
                 payload
             }
         }

@@ -48,7 +48,9 @@ impl Global {
             return;
         }
         if self.locks.is_set(&Term::Atom(GLOBAL)) {
-            self.cancelled.values_mut().flatten().for_each(|due| *due = self.now + CHECK_DELAY);
+            for due in self.cancelled.values_mut().flatten() {
+                *due = self.now + CHECK_DELAY;
+            }
             return;
         }
         let own: Vec<Term> = self.own_names().map(|entry| entry.name).take(SAMPLE_SIZE).collect();

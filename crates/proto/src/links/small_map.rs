@@ -108,8 +108,12 @@ mod tests {
     #[test]
     fn shrinks_after_removals() {
         let mut map = SmallMap::default();
-        (0..10_000).for_each(|key| map.insert(key, ()));
-        (5..10_000).for_each(|key| assert!(map.remove(&key).is_some()));
+        for key in 0..10_000 {
+            map.insert(key, ());
+        }
+        for key in 5..10_000 {
+            assert!(map.remove(&key).is_some());
+        }
         assert_eq!(map.len(), 5);
         assert!(map.0.unwrap().rest.capacity() <= MAX_IDLE_CAPACITY);
     }

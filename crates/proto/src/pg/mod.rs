@@ -231,7 +231,9 @@ impl Scope {
                 touched.extend((!before.groups.contains_key(group)).then(|| group.clone()));
             }
         }
-        touched.iter().for_each(|group| self.changed(group));
+        for group in touched.iter() {
+            self.changed(group);
+        }
     }
 
     fn peer_joined(&mut self, from: &Pid, group: &Term, pids: &[Pid]) {

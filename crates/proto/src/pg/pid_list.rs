@@ -124,7 +124,7 @@ mod tests {
                     model.extend(changed);
                 } else {
                     let mut leaving = HashMap::new();
-                    changed.iter().for_each(|pid| *leaving.entry(pid).or_default() += 1);
+                    for pid in changed.iter() { *leaving.entry(pid).or_default() += 1; }
                     let mut taken = Vec::new();
                     for pid in &changed {
                         taken.extend(model.iter().position(|member| member == pid).map(|position| model.swap_remove(position)));

@@ -162,7 +162,9 @@ fn identifier<const HEAD: usize, const NUMBERS: usize>(
     out.extend_from_slice(&head);
     atom_bytes(out, name);
     // Copy word by word. The words were just stored separately, so one wide load would stall.
-    numbers.iter().for_each(|number| out.extend_from_slice(number));
+    for number in numbers.iter() {
+        out.extend_from_slice(number);
+    }
 }
 
 /// Writes a pid.

@@ -100,6 +100,8 @@ pub(super) fn is_compound(tag: u8) -> bool {
 
 /// Fills in a record's values, which are encoded after all the field names.
 pub(super) fn record_with_values(mut record: Record, values: impl IntoIterator<Item = Term>) -> Term {
-    record.fields.iter_mut().zip(values).for_each(|((_, slot), value)| *slot = value);
+    for ((_, slot), value) in record.fields.iter_mut().zip(values) {
+        *slot = value;
+    }
     Term::Record(Box::new(record))
 }

@@ -251,7 +251,9 @@ fn write_shallow<'a, S: Sink>(sink: &mut S, value: &'a Term) -> Option<Children<
             out.push(u8::from(record.exported));
             encode::atom(out, &record.module);
             encode::atom(out, &record.name);
-            record.fields.iter().for_each(|(name, _)| encode::atom(out, name));
+            for (name, _) in record.fields.iter() {
+                encode::atom(out, name);
+            }
             return Some(Children::Record(record.fields.iter()));
         }
     }

@@ -227,7 +227,9 @@ impl Reference {
 
     fn write(&self, f: &mut Formatter<'_>, origin: impl fmt::Display) -> fmt::Result {
         write!(f, "#Reference<{origin}")?;
-        self.words().iter().rev().try_for_each(|word| write!(f, ".{word}"))?;
+        for word in self.words().iter().rev() {
+            write!(f, ".{word}")?;
+        }
         f.write_str(">")
     }
 }

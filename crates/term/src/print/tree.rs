@@ -268,7 +268,9 @@ fn write_leaf(out: &mut String, term: &Term) -> fmt::Result {
         Term::Port(port) => write!(out, "{port:?}"),
         Term::Reference(reference) => {
             write!(out, "#Ref<{}", EscapedNodeName(reference.node()))?;
-            reference.words().iter().rev().try_for_each(|word| write!(out, ".{word}"))?;
+            for word in reference.words().iter().rev() {
+                write!(out, ".{word}")?;
+            }
             out.write_str(">")
         }
         Term::Fun(fun) => match fun.name() {

@@ -112,7 +112,9 @@ impl Error {
 
 impl Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.path().try_for_each(|segment| segment.fmt(f))?;
+        for segment in self.path() {
+            segment.fmt(f)?;
+        }
         if !self.0.path.is_empty() {
             f.write_str(": ")?;
         }

@@ -84,7 +84,9 @@ pub(super) fn copy_output(out: &Vec<u8>, start: usize) -> Bytes {
     {
         // Zero the length field that precedes each shared binary.
         let lengths = rope.shared_offsets().filter_map(|end| end.checked_sub(start + 4));
-        lengths.for_each(|at| written[at..at + 4].fill(0));
+        for at in lengths {
+            written[at..at + 4].fill(0);
+        }
         SHARED.set(Some(rope));
     }
     written.into()
@@ -321,7 +323,9 @@ pub mod bigint {
 impl Serialize for List {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut elements = serializer.serialize_seq(Some(self.len()))?;
-        self.iter().try_for_each(|element| elements.serialize_element(element.as_ref()))?;
+        for element in self.iter() {
+            elements.serialize_element(element.as_ref())?;
+        }
         elements.end()
     }
 }

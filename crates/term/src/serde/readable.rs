@@ -41,7 +41,9 @@ impl Serialize for Readable<'_> {
             Term::List(list) => {
                 let inner = inner()?;
                 let mut elements = serializer.serialize_seq(Some(list.len()))?;
-                list.iter().try_for_each(|element| elements.serialize_element(&Readable(&element, inner)))?;
+                for element in list.iter() {
+                    elements.serialize_element(&Readable(&element, inner))?;
+                }
                 elements.end()
             }
             Term::Tuple(tuple) => {

@@ -74,7 +74,9 @@ fn open_containers_count_towards_memory() {
     // The memory is refunded when a container is complete.
     let row: Bytes = [&[tag::SMALL_TUPLE, 1].repeat(20)[..], &[tag::NIL]].concat().repeat(1000).into();
     let mut decoder = Decoder::with_limits(&row, Limits::default().with_memory_bytes((1000 * 20 + 100) * TERM));
-    (0..1000).for_each(|_| assert!(decoder.term().is_ok()));
+    for _ in 0..1000 {
+        assert!(decoder.term().is_ok());
+    }
 }
 
 #[test]

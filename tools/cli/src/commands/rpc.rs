@@ -168,7 +168,11 @@ fn print_result(peer: &NodeName, result: &Evaluation, output: ValueFormat) {
         (Ok(value), ValueFormat::Json) => print_json(&JsonLine::value(node, value)),
         (Err(error), ValueFormat::Json) => print_json(&JsonLine::Error { node, error: failure(error) }),
         (Ok(value), _) => print(&format!("{peer}: {}", escape_controls(value))),
-        (Err(error), _) => failure(error).lines().for_each(|line| eprintln!("{peer}: {line}")),
+        (Err(error), _) => {
+            for line in failure(error).lines() {
+                eprintln!("{peer}: {line}");
+            }
+        }
     }
 }
 

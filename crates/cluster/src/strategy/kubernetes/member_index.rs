@@ -49,7 +49,9 @@ impl MemberIndex {
 
     pub(super) fn replace_all(&mut self, objects: &[Object]) {
         self.objects.clear();
-        objects.iter().for_each(|object| self.upsert(object));
+        for object in objects.iter() {
+            self.upsert(object);
+        }
     }
 
     pub(super) fn upsert(&mut self, object: &Object) {

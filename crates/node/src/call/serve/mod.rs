@@ -341,7 +341,9 @@ mod tests {
             let named = FunctionNameRef { module: "m", function };
             let mut call = calls.functions.start(named, Bytes::from_static(&[tag::NIL]), caller, name);
             let function = call.function.as_deref().expect("the function is exported");
-            (0..100).for_each(|_| function.record_inline(Duration::ZERO, true));
+            for _ in 0..100 {
+                function.record_inline(Duration::ZERO, true);
+            }
             try_inline(calls, &mut call, size, Instant::now(), None).0.is_some()
         };
         assert!(runs_inline("f", 1) && runs_inline("g", MAX_INLINE_ARGUMENTS));

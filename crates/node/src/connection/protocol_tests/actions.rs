@@ -195,7 +195,9 @@ impl World {
         }
         node.named = None;
         let lines: Vec<ConnectionId> = self.channels.keys().copied().collect();
-        lines.into_iter().for_each(|line| self.close(line, side));
+        for line in lines {
+            self.close(line, side);
+        }
         let node = &mut self.nodes[side];
         node.creation = Creation::new(node.creation.get() + 1);
         node.flags = flags;

@@ -1,7 +1,7 @@
 //! The invariants: signals stay in order, each notification arrives once, and nothing leaks.
 
 use beamline_proto::control::{Control, Target};
-use beamline_term::{Pid, Reference};
+use beamline_term::Pid;
 use bytes::Bytes;
 
 use super::channel::{Endpoint, Sent, Up};
@@ -101,14 +101,22 @@ impl World {
             assert!(process.links.unalias(&alias));
             let linked = process.linked.clone();
             let watching = process.watching.clone();
-            linked.iter().for_each(|peer| self.unlink(pid, peer));
-            watching.keys().for_each(|reference: &Reference| self.demonitor(pid, reference));
+            for peer in linked.iter() {
+                self.unlink(pid, peer);
+            }
+            for reference in watching.keys() {
+                self.demonitor(pid, reference);
+            }
         }
         self.settle();
         for process in self.nodes.iter().flat_map(|node| node.processes.values()) {
             assert!(process.links.is_empty(), "leaked {:?}", process.links);
         }
-        (0..2).for_each(|side| self.nodes[side].up.into_iter().for_each(|line| self.close(line, side)));
+        for side in 0..2 {
+            if let Some(line) = self.nodes[side].up {
+                self.close(line, side);
+            }
+        }
         assert!(self.channels.is_empty());
     }
 }

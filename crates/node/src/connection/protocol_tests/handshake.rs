@@ -106,7 +106,9 @@ impl World {
         match acceptor.packet(packet) {
             Ok(Progress::Hello(hello)) => {
                 assert_eq!(hello, Hello::Named(name(1 - side)));
-                acceptor.answer(&answer, &cookie()).iter().for_each(|packet| write_packet(pipe, packet));
+                for packet in acceptor.answer(&answer, &cookie()).iter() {
+                    write_packet(pipe, packet);
+                }
                 *status = Some(answer.clone());
                 match answer {
                     Status::Nok => self.close(line, side),

@@ -195,7 +195,11 @@ fn preserves_order_notifies_once_and_leaks_nothing() {
     let mut events = Events::default();
     for seed in first..first + count {
         match catch_unwind(|| schedule(seed)) {
-            Ok(seen) => events.iter_mut().zip(seen).for_each(|(all, seen)| *all += seen),
+            Ok(seen) => {
+                for (all, seen) in events.iter_mut().zip(seen) {
+                    *all += seen;
+                }
+            }
             Err(_) => failed.push(seed),
         }
     }

@@ -67,7 +67,9 @@ impl PeerCalls {
     fn send(&mut self, peer: &NodeName, from: Pid, request: &Term) -> Result<ServerCall, CallFailure> {
         let connection = self.registry.connections().get(peer.as_atom()).ok_or(CallFailure::NodeDown)?;
         let batch = SignalBatch::new(Arc::clone(&connection));
-        self.spent_monitors.remove(peer).into_iter().flatten().for_each(MonitorGuard::remove_now);
+        for monitor in self.spent_monitors.remove(peer).into_iter().flatten() {
+            monitor.remove_now();
+        }
         let call =
             ServerCall::send(self.registry.processes(), connection, &Target::Name(NAME), from, &encoded(request), None);
         batch.flush();

@@ -316,7 +316,9 @@ impl NameServer {
                 effect => self.effect(effect),
             }
         }
-        batches.into_iter().for_each(SignalBatch::flush);
+        for batch in batches {
+            batch.flush();
+        }
         if is_changed {
             self.registry.changed.send_replace(());
         }

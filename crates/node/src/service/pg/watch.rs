@@ -76,8 +76,12 @@ impl Stream for GroupWatch {
 
 fn difference(before: &Members, now: &Members) -> Change {
     let mut counts: HashMap<&Pid, i64> = HashMap::new();
-    now.iter().for_each(|pid| *counts.entry(pid).or_default() += 1);
-    before.iter().for_each(|pid| *counts.entry(pid).or_default() -= 1);
+    for pid in now.iter() {
+        *counts.entry(pid).or_default() += 1;
+    }
+    for pid in before.iter() {
+        *counts.entry(pid).or_default() -= 1;
+    }
     let mut change = Change::default();
     for (pid, count) in counts {
         let side = if count > 0 { &mut change.joined } else { &mut change.left };

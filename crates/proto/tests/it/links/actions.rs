@@ -5,7 +5,9 @@ use super::*;
 impl Simulation {
     pub(super) fn exit(&mut self, pid: &Pid) {
         let Some(process) = self.processes.remove(pid) else { return };
-        self.names.iter_mut().for_each(|owner| drop(owner.take_if(|owner| owner == pid)));
+        for owner in self.names.iter_mut() {
+            owner.take_if(|owner| owner == pid);
+        }
         let signals = process.table.into_exit_signals();
         for (peer, line) in signals.links {
             match line {
@@ -247,7 +249,9 @@ impl Simulation {
     pub(super) fn restart(&mut self, node: usize) {
         let old: Vec<Pid> = self.processes.keys().filter(|pid| node_of(pid) == node).cloned().collect();
         // The node stops without sending any signals.
-        old.iter().for_each(|pid| drop(self.processes.remove(pid)));
+        for pid in old.iter() {
+            self.processes.remove(pid);
+        }
         self.aliases.retain(|_, owner| node_of(owner) != node);
         self.names[node] = None;
         for peer in 0..NODES {

@@ -75,7 +75,9 @@ impl<'a> Serializer<'a> {
         }
         check_size(count)?;
         encode::list_header(self.out, count);
-        text.chars().for_each(|character| encode::integer(self.out, i64::from(u32::from(character))));
+        for character in text.chars() {
+            encode::integer(self.out, i64::from(u32::from(character)));
+        }
         encode::nil(self.out);
         Ok(())
     }
