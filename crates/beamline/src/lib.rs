@@ -232,7 +232,7 @@ struct Service;
 #[doc = include_str!("../docs/elixir.md")]
 struct ForElixir;
 
-#[cfg(all(doctest, feature = "web"))]
+#[cfg(all(doctest, feature = "dashboard"))]
 #[doc = include_str!("../docs/dashboard.md")]
 struct Dashboard;
 
