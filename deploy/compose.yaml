@@ -1,4 +1,4 @@
-# The cluster from docs/article.md: three app_a and three app_b nodes connected by gossip, plus a notebook server.
+# The cluster from docs/deploy/walkthrough.md: three app_a and three app_b nodes connected by gossip, plus a notebook server.
 #
 #   cargo xtask image                                   builds the images
 #   docker compose -f deploy/compose.yaml up            (or docker-compose)

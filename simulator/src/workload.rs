@@ -1,4 +1,4 @@
-//! The random activity on a node. Each action checks the promises of docs/semantics.md that it can observe itself.
+//! The random activity on a node. Each action checks the promises of docs/reference/semantics.md that it can observe itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -10,6 +10,7 @@ mod demo;
 mod dist;
 mod fuzz;
 mod image;
+mod links;
 mod module_layers;
 mod packages;
 mod report;

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime};
 use crate::run::{cargo, succeeds, target_folder};
 
 const USAGE: &str = "\
-Run real nodes on a simulated network with random faults, and check the promises of docs/semantics.md.
+Run real nodes on a simulated network with random faults, and check the promises of docs/reference/semantics.md.
 
 Usage: cargo xtask simulate [SEED | FIRST..END] [OPTIONS]
 

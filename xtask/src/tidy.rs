@@ -1,11 +1,11 @@
 //! `cargo xtask tidy`: checks that crates and modules depend only on lower layers, that pure crates use no
-//! clocks or sockets, and that every source file has a module comment.
+//! clocks or sockets, that every source file has a module comment, and that no link to the manual is broken.
 
 use std::fs;
 use std::process::{Command, ExitCode};
 
-use crate::module_layers;
 use crate::run::{output, root};
+use crate::{links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
 const LAYERS: [&str; 28] = [
@@ -26,7 +26,7 @@ pub(crate) fn main() -> ExitCode {
 pub(crate) fn passes() -> bool {
     let mut git = Command::new("git");
     git.current_dir(root()).args(["ls-files", "--cached", "--others", "--exclude-standard"]);
-    git.args(["*.rs", "*.toml"]);
+    git.args(["*.rs", "*.toml", "*.md", "*.yaml", "*.exs"]);
     let files = output(&mut git).unwrap_or_default();
     let read = |file: &str| fs::read_to_string(root().join(file)).ok();
     // Git lists a deleted file until the deletion is staged.
@@ -50,6 +50,10 @@ fn violations(file: &str, text: &str) -> Vec<String> {
         _ => vec![],
     };
     violations.extend(module_layers::violations(file, text));
+    // A symlinked page is checked where it really is.
+    if !root().join(file).is_symlink() {
+        violations.extend(links::violations(&root(), file, text));
+    }
     violations
 }
 

@@ -1,4 +1,4 @@
-//! A pricing service for an Elixir cluster. `docs/service.md` explains its parts.
+//! A pricing service for an Elixir cluster. The pages in `docs/guide` explain its parts.
 
 mod service;
 

@@ -23,7 +23,7 @@
 //! for member in members.iter() {
 //!     node.send(member, "resize").await?;
 //! }
-//! assert_eq!(members.len(), 1);
+//! assert_eq!(members.iter().count(), 1);
 //! # Ok(())
 //! # }
 //! ```

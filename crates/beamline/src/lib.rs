@@ -33,6 +33,8 @@
 //!
 //! # Where to go next
 //!
+//! The [guides](guide) explain each subject with a complete example.
+//!
 //! | to | read |
 //! | --- | --- |
 //! | start a node, or shut it down without losing calls | [`Node::builder`], [`Node::from_env`], [`Node::drain_on_signal`] |
@@ -138,6 +140,8 @@ pub use beamline_web as web;
 
 pub mod calls;
 pub mod groups;
+#[cfg(doc)]
+pub mod guide;
 pub mod names;
 pub mod processes;
 pub mod servers;
@@ -225,17 +229,13 @@ mod tests {
 struct Readme;
 
 #[cfg(doctest)]
-#[doc = include_str!("../docs/service.md")]
-struct Service;
+#[doc = include_str!("../docs/start/first-node.md")]
+struct FirstNode;
 
-#[cfg(all(doctest, feature = "cli"))]
-#[doc = include_str!("../docs/elixir.md")]
-struct ForElixir;
+#[cfg(all(doctest, feature = "flags"))]
+#[doc = include_str!("../docs/start/elixir-cluster.md")]
+struct ElixirCluster;
 
 #[cfg(all(doctest, feature = "dashboard"))]
-#[doc = include_str!("../docs/dashboard.md")]
+#[doc = include_str!("../docs/tools/dashboard.md")]
 struct Dashboard;
-
-#[cfg(all(doctest, feature = "testing", unix))]
-#[doc = include_str!("../docs/testing.md")]
-struct Testing;

@@ -1,4 +1,4 @@
-//! Runs the OTP and Elixir libraries that call other nodes against a Rust node. `docs/builtins.md` lists the results.
+//! Runs the OTP and Elixir libraries that call other nodes against a Rust node. `docs/reference/builtins.md` lists the results.
 
 use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;

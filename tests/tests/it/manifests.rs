@@ -18,9 +18,9 @@ fn files(name: &str) -> Vec<PathBuf> {
     files.filter(|file| file.extension().is_some_and(|extension| extension == "yaml")).collect()
 }
 
-/// Writes the manifest from `docs/deploy.md` to a file and returns its path.
+/// Writes the manifest from `docs/deploy/kubernetes.md` to a file and returns its path.
 fn example() -> PathBuf {
-    let page = fs::read_to_string(folder("../docs/deploy.md")).expect("the page");
+    let page = fs::read_to_string(folder("../docs/deploy/kubernetes.md")).expect("the page");
     let manifest = page.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("a manifest");
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("deploy.yaml");
     fs::write(&file, manifest).expect("a file");
@@ -36,7 +36,7 @@ fn manifests_match_strict_schemas() {
         );
     }
     for version in ["1.34", "1.30"] {
-        let examples = ("docs/deploy.md", vec![example()]);
+        let examples = ("docs/deploy/kubernetes.md", vec![example()]);
         for (name, files) in FOLDERS.into_iter().map(|name| (name, files(name))).chain([examples]) {
             let mut validate = Command::new(VALIDATOR);
             validate.args(["--strict", "--kubernetes-version", version]).args(files);

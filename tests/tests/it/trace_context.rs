@@ -1,4 +1,4 @@
-//! Tests that a call from Elixir to Rust and back is one trace, with the Elixir module from `docs/tracing.md`.
+//! Tests that a call from Elixir to Rust and back is one trace, with the Elixir module from `docs/guide/tracing.md`.
 
 use std::sync::mpsc::{Sender, channel};
 
@@ -93,7 +93,8 @@ fn call_to_rust_and_back_is_one_trace(otp: Otp) {
     }));
     node.export(Module::new("Elixir.Local").function("secret", || async { Ok(1) }).access(Access::Local));
 
-    let module = include_str!("../../../docs/tracing.md").split("```").find_map(|block| block.strip_prefix("elixir\n"));
+    let module =
+        include_str!("../../../docs/guide/tracing.md").split("```").find_map(|block| block.strip_prefix("elixir\n"));
     if beam.eval("Code.ensure_loaded?(:otel_ctx)") == "false" {
         beam.eval(API);
     }

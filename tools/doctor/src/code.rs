@@ -86,7 +86,7 @@ impl Code {
         format!("{id}  {title}  ({rung}, {weight})\n\n{}\n\nWhat to do: {}\n", self.meaning, self.cure)
     }
 
-    /// Renders all codes as Markdown, as they appear in `docs/doctor.md`.
+    /// Renders all codes and their explanations as Markdown.
     pub fn markdown() -> String {
         let mut text = String::new();
         for check in Check::all() {
@@ -173,11 +173,14 @@ mod tests {
 
     #[test]
     fn docs_list_every_code() {
-        let page = include_str!("../doctor.md");
-        assert!(
-            page.contains(&Code::markdown()),
-            "docs/doctor.md is out of date; replace its list of codes with:\n{}",
-            Code::markdown()
-        );
+        let page = include_str!("../error-codes.md");
+        let mut list = String::new();
+        for check in Check::all() {
+            list += &format!("\n## {}\n\n", check.name());
+            for code in Code::all().filter(|code| code.rung == check) {
+                list += &format!("- **{}** ({}): {}\n", code.id, code.weight.name(), code.title);
+            }
+        }
+        assert!(page.ends_with(&list), "docs/reference/error-codes.md is out of date; replace its list with:\n{list}");
     }
 }

@@ -51,6 +51,6 @@ pub fn build(results: &mut ResultsSection) -> Result<(), Error> {
     targets.check("first build, CPU s", Some(total), Bound::AtMost(106.0), Bound::AtMost(53.0));
     targets.check("`app_a`, MB", megabytes(&program), Bound::AtMost(170.0), Bound::AtMost(170.0));
     targets.check("`app_a` stripped, MB", megabytes(&stripped), Bound::AtMost(24.0), Bound::AtMost(12.0));
-    results.append(&targets.finish());
+    results.print_only(&targets.finish());
     Ok(fs::remove_dir_all(empty)?)
 }

@@ -56,7 +56,7 @@ pub fn calls(testbed: &Testbed, options: &Options, results: &mut ResultsSection)
         let mut pairs = Pairs::new(testbed, cores);
         for callers in &options.callers {
             let set = measure(&mut pairs, &ROWS, *callers, options, results, cpu_label);
-            results.append(&targets(&set, *callers, cpu_label));
+            results.print_only(&targets(&set, *callers, cpu_label));
         }
     }
     Ok(())
@@ -71,7 +71,7 @@ pub fn mixed(testbed: &Testbed, options: &Options, results: &mut ResultsSection)
                 let mut targets = Targets::new(set.noisy);
                 let ratio = set.ratio(RUST_TO_OTP, OTP, |sample| sample.p50);
                 targets.check("Rust to OTP, p50 vs OTP `erpc`", ratio, Bound::AtMost(0.875), Bound::AtMost(0.875));
-                results.append(&targets.finish());
+                results.print_only(&targets.finish());
             }
         }
     }

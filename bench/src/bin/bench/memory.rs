@@ -71,6 +71,6 @@ pub fn memory(testbed: &Testbed, options: &Options, results: &mut ResultsSection
     let mut targets = Targets::new(false);
     targets.check("idle node, MB", ours.0, Bound::AtMost(8.0), Bound::AtMost(6.0));
     targets.check("idle connection, KB", ours.1, Bound::AtMost(16.0), Bound::AtMost(10.0));
-    results.append(&targets.finish());
+    results.print_only(&targets.finish());
     Ok(())
 }

@@ -134,7 +134,7 @@ pub fn mesh(testbed: &Testbed, options: &Options, results: &mut ResultsSection) 
                 Bound::AtMost(1.0),
             );
         }
-        results.append(&target.finish());
+        results.print_only(&target.finish());
     }
     Ok(())
 }

@@ -70,7 +70,7 @@ pub fn names(testbed: &Testbed, options: &Options, results: &mut ResultsSection)
             Bound::AtMost(required),
             Bound::AtMost(0.45),
         );
-        results.append(&target.finish());
+        results.print_only(&target.finish());
     }
     Ok(())
 }

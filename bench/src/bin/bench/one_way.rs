@@ -52,7 +52,7 @@ pub fn one_way(testbed: &Testbed, options: &Options, results: &mut ResultsSectio
             ]);
         }
         results.append(&format!("### {size} bytes, two cores\n\n{}\n\n{}", heading(&set), table.finish()));
-        results.append(&targets(&set, *size));
+        results.print_only(&targets(&set, *size));
     }
     Ok(())
 }
@@ -116,7 +116,7 @@ fn connect_after(pause: u64, testbed: &Testbed, options: &Options, results: &mut
     }
     let over_raw = set.ratio(BEAMLINE, CONNECTS[0].label, |sample| sample.p50);
     targets.check("p50 vs raw", over_raw, Bound::AtMost(4.1), Bound::AtMost(3.2));
-    results.append(&targets.finish());
+    results.print_only(&targets.finish());
     Ok(())
 }
 

@@ -37,6 +37,6 @@ pub fn processes(testbed: &Testbed, options: &Options, results: &mut ResultsSect
         }
     }
     results.append(&table.finish());
-    results.append(&targets.finish());
+    results.print_only(&targets.finish());
     Ok(())
 }

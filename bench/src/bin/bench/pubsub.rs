@@ -51,7 +51,7 @@ pub fn pubsub(testbed: &Testbed, options: &Options, results: &mut ResultsSection
     let mut targets = Targets::new(false);
     let ratio = median_of(|(ours, theirs)| Some(ours / (*theirs)?));
     targets.check("vs Phoenix.PubSub", ratio, Bound::AtLeast(1.0), Bound::AtLeast(3.0));
-    results.append(&targets.finish());
+    results.print_only(&targets.finish());
     beamline.iter_mut().chain(phoenix.iter_mut().flatten()).for_each(Peer::kill);
     Ok(())
 }

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 use crate::peer::Testbed;
 use crate::{Error, Options, SUITES, machine};
 
-const HEAD: &str =
-    "# Results\n\n`cargo xtask bench` writes the section of each suite. [README.md](README.md) explains the rows.\n";
+const HEAD: &str = "# Results\n\n`cargo xtask bench` writes the section of each suite. [The manual](../docs/internals/benchmarks.md) explains the rows.\n";
 
 /// The crates whose versions are recorded.
 const CRATES: [&str; 6] = ["tokio", "ractor_cluster", "tonic", "erl_rpc", "erl_dist", "smol"];
@@ -52,6 +51,13 @@ impl ResultsSection {
         println!("{text}\n");
         self.text.push_str(text);
         self.text.push_str("\n\n");
+    }
+
+    /// Prints a table of thresholds. They are for whoever runs the suite, so they stay out of the file.
+    pub fn print_only(&self, text: &str) {
+        if !text.is_empty() {
+            println!("{text}\n");
+        }
     }
 
     /// Replaces this suite's section in the file.

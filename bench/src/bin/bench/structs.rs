@@ -101,6 +101,6 @@ pub fn structs(options: &Options, results: &mut ResultsSection) -> Result<(), Er
         targets.check(&format!("{label}, vs the next codec"), lead, Bound::AtLeast(1.0), Bound::AtLeast(2.0));
     }
     results.append(&table.finish());
-    results.append(&targets.finish());
+    results.print_only(&targets.finish());
     Ok(())
 }

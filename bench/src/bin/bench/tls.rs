@@ -37,7 +37,7 @@ pub fn tls(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -
         let mut targets = Targets::new(set.noisy);
         targets.check("p50 vs OTP", set.ratio(BEAMLINE, OTP, latency), AtMost(0.5), AtMost(0.5));
         results.append(&format!("### 1 caller, {label}\n\n{}", table(&set, "p50 µs", latency)));
-        results.append(&targets.finish());
+        results.print_only(&targets.finish());
     }
     let mut pairs = Pairs::new(testbed, two_cores());
     for size in [64 << 10, 1 << 20] {
@@ -47,7 +47,7 @@ pub fn tls(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -
         let mut targets = Targets::new(set.noisy);
         targets.check("vs OTP", set.ratio(BEAMLINE, OTP, throughput), AtLeast(10.0), AtLeast(10.0));
         results.append(&format!("### {size} bytes, two cores\n\n{}", table(&set, "MB/s", throughput)));
-        results.append(&targets.finish());
+        results.print_only(&targets.finish());
     }
     Ok(())
 }

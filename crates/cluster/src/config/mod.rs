@@ -26,7 +26,7 @@
 //! [`Topologies::from_env`] uses the first of these that is set and not empty:
 //!
 //! 1. `BEAMLINE_CONFIG`: the path of a configuration file
-//! 2. `LIBCLUSTER_STRATEGY`: a strategy name, which selects a preset topology (see `docs/article.md`)
+//! 2. `LIBCLUSTER_STRATEGY`: a strategy name, which selects a preset topology (see `docs/deploy/kubernetes.md`)
 //! 3. `beamline.toml` in the working directory
 //! 4. `DNS_CLUSTER_QUERY`: a Phoenix application's DNS query, which starts the [`dns_cluster`](crate::strategy)
 //!    strategy
@@ -51,7 +51,7 @@ fn environment(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
 
-/// Returns the preset topology for a strategy. Most presets match the applications in `docs/article.md`.
+/// Returns the preset topology for a strategy. Most presets match the applications in `docs/deploy/kubernetes.md`.
 #[cfg_attr(not(feature = "dns"), expect(unused_variables))]
 fn preset(short: &str, variables: Variables<'_>) -> Option<Topology> {
     match short {

@@ -134,7 +134,7 @@ impl<T> Call<T> {
 
     /// Sends the current span's trace context with the call, so that the callee continues the trace.
     ///
-    /// Every Rust node accepts such a call. An Elixir node needs the `Beamline.Trace` module from `docs/tracing.md`.
+    /// Every Rust node accepts such a call. An Elixir node needs the `Beamline.Trace` module from `docs/guide/tracing.md`.
     /// This has no effect outside a trace, or if the program has not set a global text map propagator.
     #[cfg(feature = "opentelemetry")]
     pub fn traced(self) -> Call<T> {

@@ -301,6 +301,19 @@ impl NodeBuilder {
     ///
     /// They can see its load, its connections, and its processes with their names, links and monitors. They never see
     /// messages or process state.
+    ///
+    /// | in observer | meaning for a Rust node |
+    /// | --- | --- |
+    /// | Processes: Name or Initial Func | the registered name; otherwise the function that defines the closure (`app_a::prices:run/1`), the `GenServer` type (`Counter:init/1`), or the called function |
+    /// | Reds | the number of messages received |
+    /// | Memory | the mailbox, the task and the process table entry; heap allocations are not tracked per process |
+    /// | Current Function | the entry point; the current `.await` is not known at run time |
+    /// | Messages, Dictionary, State | always empty; `:sys.get_state(pid)` returns the result of a `GenServer`'s `state` method |
+    /// | Ports | connections, named after their peers, with byte counts |
+    /// | Load Charts, Schedulers | utilisation of the Tokio workers, and the length of their shared task queue |
+    /// | System, Memory | `Total` is the program's resident memory, and `Processes` is the sum of the Memory column |
+    /// | Sockets, Table Viewer | always empty |
+    /// | Applications | the program, with its spawn tree of up to 1000 processes |
     pub fn observer(mut self, observer: bool) -> NodeBuilder {
         self.observer = observer;
         self

@@ -93,7 +93,7 @@ impl<'a> SiteServer<'a> {
             eprintln!(
                 "warning: {address} is not a loopback address, so other machines can try to sign in, and all traffic \
                  is unencrypted, including the token or password; put a TLS proxy in front of it (see \
-                 docs/dashboard.md)"
+                 docs/tools/dashboard.md)"
             );
         }
         let origin = format!("http://{}:{}", host_of(address), address.port());

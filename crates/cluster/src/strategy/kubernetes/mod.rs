@@ -4,7 +4,7 @@
 //! immediately, and only needs a headless service in `hostname` mode. If you cannot grant that permission, use one of
 //! the DNS strategies.
 //!
-//! `LIBCLUSTER_STRATEGY=kubernetes` selects the set-up from `docs/article.md`: a StatefulSet whose nodes are named
+//! `LIBCLUSTER_STRATEGY=kubernetes` selects the set-up from `docs/deploy/kubernetes.md`: a StatefulSet whose nodes are named
 //! `cluster-app@POD.beam-cluster.NAMESPACE.svc.cluster.local`. It is equivalent to this file:
 //!
 //! ```toml

@@ -31,7 +31,7 @@
 //! | `heartbeat_interval` | 5000 | ms between announcements |
 //! | `deadline` | 10000 | timeout in ms for connecting and for each statement |
 //!
-//! Unlike Postgrex, `ssl = true` and `sslmode=require` verify the server's certificate. Name its CA in `cacertfile`, or
+//! `ssl = true` and `sslmode=require` verify the server's certificate. Name its CA in `cacertfile`, or
 //! set `verify = "verify_none"`. With a CA file, `sslmode=verify-ca` accepts a certificate for any host. `prefer` tries
 //! TLS and then plain text, and `allow` does the reverse; neither checks the certificate. The URL's `host`, `port`,
 //! `socket` and `socket_dir` parameters override its host and port.

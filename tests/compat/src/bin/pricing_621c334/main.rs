@@ -1,4 +1,4 @@
-//! A pricing service for an Elixir cluster. `docs/service.md` explains its parts.
+//! A pricing service for an Elixir cluster. This is `apps/pricing` as of commit 621c334.
 
 mod service;
 

@@ -14,7 +14,7 @@ use crate::Finding;
 
 /// The limit of this check, which every report shows.
 pub(crate) const BLIND_SPOT: &str = "the doctor cannot see how the application itself uses Node.list(); see \
-                                     docs/elixir.md#before-the-first-rust-node-joins";
+                                     docs/start/elixir-cluster.md#before-the-first-rust-node-joins";
 
 const RUST_ONLY: &str = "start the Rust node with `--visibility rust-only`";
 

@@ -223,7 +223,15 @@ impl Report {
         document.to_html()
     }
 
-    /// Returns the report as JSON. `docs/notebook.md` describes the fields.
+    /// Returns the report as JSON, as `beamline notebook run -o json` prints it.
+    ///
+    /// | object | fields |
+    /// | --- | --- |
+    /// | top level | `schema_version` (1), `notebook`, `node`, `kind` (`elixir`, `erlang`, `rust`), `success`, `is_late` (the run timed out), `is_interrupted`, `lost` (the error, if the connection was lost), `took_ms`, `cells` |
+    /// | each cell | `number` (position among the code cells, from 1), `section`, `language`, `title` (the first line), `status` (`passed`, `failed`, `aborted`, `skipped`), `output` |
+    /// | `output` | `printed`, `took_ms`, `result` |
+    /// | `printed` | `text`, and the total `lines` and `bytes` printed |
+    /// | `result` | One of `{"value": {"text", "table"}}`, `"silent"`, `{"failed": {"message", "line"}}` or `{"aborted": reason}` |
     pub fn json(&self) -> String {
         let json = Json {
             schema_version: 1,

@@ -1,0 +1,47 @@
+//! The guides of the manual. Each starts with a problem, shows a complete example, and then gives the rules.
+//!
+//! The rest of the manual, with deployment, the tools and the semantics, starts at `docs/README.md` in the repository.
+
+// This module only exists in the documentation. A link definition here overrides the page's own, which names a file.
+
+/// [semantics]: crate::CallError
+/// [bindings]: crate::guide
+///
+#[doc = include_str!("../docs/guide/calls.md")]
+pub mod calls {}
+
+#[doc = include_str!("../docs/guide/terms.md")]
+pub mod terms {}
+
+/// [names]: crate::guide::names_and_groups
+/// [semantics]: crate::guide
+///
+#[doc = include_str!("../docs/guide/processes.md")]
+pub mod processes {}
+
+/// [visibility]: crate::node::Visibility
+/// [conflicts]: crate::names::Resolve
+///
+#[doc = include_str!("../docs/guide/names-and-groups.md")]
+pub mod names_and_groups {}
+
+/// [configuration]: crate#features
+///
+#[doc = include_str!("../docs/guide/discovery.md")]
+pub mod discovery {}
+
+#[doc = include_str!("../docs/guide/shutdown.md")]
+pub mod shutdown {}
+
+#[doc = include_str!("../docs/guide/upgrades.md")]
+pub mod upgrades {}
+
+#[doc = include_str!("../docs/guide/tracing.md")]
+#[cfg(any(not(doctest), feature = "opentelemetry"))]
+pub mod tracing {}
+
+/// [broken link]: crate::guide
+///
+#[doc = include_str!("../docs/guide/testing.md")]
+#[cfg(any(not(doctest), all(feature = "testing", unix)))]
+pub mod testing {}

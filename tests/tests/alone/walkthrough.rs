@@ -1,0 +1,213 @@
+//! Runs the commands in `docs/deploy/walkthrough.md` and compares their output with the page.
+//!
+//! In a `console` block, each command starts with `$ ` and is followed by its output. A `console terminal` block keeps
+//! running until the next section. A `console hosts` block has app-a1.docker in its /etc/hosts. Cargo commands are
+//! skipped, and so are `console cluster` blocks, which need Kubernetes. In expected output, `...` stands for any text.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use whole_clusters::{DEADLINE, compose_program, free_port, path, skip, wait_until};
+
+struct Block {
+    section: String,
+    kind: String,
+    commands: Vec<Step>,
+}
+
+/// A command and its expected output. For `iex`, the output is a transcript that includes the input.
+struct Step {
+    command: String,
+    expected_output: String,
+}
+
+fn blocks() -> Vec<Block> {
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/deploy/walkthrough.md");
+    let page = fs::read_to_string(page).expect("the page");
+    let (mut blocks, mut section, mut open) = (Vec::new(), String::new(), false);
+    for line in page.lines() {
+        if let Some(title) = line.strip_prefix("## ") {
+            section = title.to_owned();
+        } else if let Some(kind) = line.strip_prefix("```console") {
+            open = true;
+            blocks.push(Block { section: section.clone(), kind: kind.trim().to_owned(), commands: Vec::new() });
+        } else if line.starts_with("```") {
+            open = false;
+        } else if open {
+            let commands = &mut blocks.last_mut().expect("a block").commands;
+            match (line.strip_prefix("$ "), commands.last_mut()) {
+                (Some(command), _) => {
+                    commands.push(Step { command: command.to_owned(), expected_output: String::new() })
+                }
+                (None, Some(step)) => step.expected_output.push_str(&format!("{line}\n")),
+                (None, None) => panic!("a block without a command: {line}"),
+            }
+        }
+    }
+    blocks
+}
+
+/// Compares a command's output with the page. The order of lines, the width of columns and ages such as `0.4s` can differ.
+fn is_expected(printed: &str, expected: &str) -> bool {
+    let normalise = |line: &str| {
+        let is_age = |word: &str| word.strip_suffix('s').is_some_and(|number| number.parse::<f64>().is_ok());
+        line.split_whitespace().map(|word| if is_age(word) { "AGE" } else { word }).collect::<Vec<_>>().join(" ")
+    };
+    let printed: Vec<String> = printed.lines().map(normalise).collect();
+    let is_printed = |wanted: String| {
+        printed.iter().any(|line| match wanted.split_once("...") {
+            Some((start, end)) => line.starts_with(start) && line.ends_with(end),
+            None => *line == wanted,
+        })
+    };
+    printed.len() == expected.lines().count() && expected.lines().map(normalise).all(is_printed)
+}
+
+/// The reader's environment: a folder that contains `deploy`, Beamline's programs on the PATH, and a private epmd.
+struct Reader {
+    folder: PathBuf,
+    epmd_port: u16,
+    compose: String,
+    terminals: Vec<Child>,
+}
+
+impl Reader {
+    fn new(name: &str, compose: String) -> Self {
+        let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+        fs::create_dir_all(&folder).expect("a folder");
+        let deploy = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy");
+        // The link may exist from an earlier run.
+        let _ = std::os::unix::fs::symlink(deploy, folder.join("deploy"));
+        fs::write(folder.join("hosts"), "127.0.0.1 localhost app-a1.docker\n").expect("a file");
+        Self { folder, epmd_port: free_port(), compose, terminals: Vec::new() }
+    }
+
+    /// Returns a shell command that runs `line`.
+    fn shell(&self, kind: &str, line: &str) -> Command {
+        let line = line.replace("docker compose", &self.compose);
+        let mut shell = match kind {
+            "hosts" => whole_clusters::with_hosts(&self.folder.join("hosts"), Path::new("sh")),
+            _ => Command::new("sh"),
+        };
+        let programs = path("beamline").parent().expect("a folder").display().to_string();
+        let rest = std::env::var("PATH").unwrap_or_default();
+        shell.args(["-c", &line]).current_dir(&self.folder).env("PATH", format!("{programs}:{rest}"));
+        shell.env("ERL_EPMD_PORT", self.epmd_port.to_string()).env("TERM", "dumb").env("LC_ALL", "C.UTF-8");
+        for variable in ["BEAMLINE_COOKIE", "BEAMLINE_CONFIG", "BEAMLINE_NODE", "LIBCLUSTER_STRATEGY", "PORT"] {
+            shell.env_remove(variable);
+        }
+        shell.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        shell
+    }
+
+    fn run_block(&mut self, block: &Block) {
+        for step in &block.commands {
+            if block.kind == "cluster" || step.command.starts_with("cargo ") || step.command.starts_with("export ") {
+                continue;
+            }
+            if block.kind == "terminal" {
+                // Use `exec`, so that killing the child stops the command itself.
+                let mut shell = self.shell("", &format!("exec env {}", step.command));
+                let child = shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a shell");
+                self.terminals.push(child);
+            } else if step.command.starts_with("iex ") {
+                self.iex(&block.kind, step);
+            } else if step.expected_output.is_empty() {
+                let output = self.shell(&block.kind, &step.command).output().expect("a shell");
+                let printed =
+                    String::from_utf8_lossy(&[output.stdout.as_slice(), &output.stderr].concat()).into_owned();
+                assert!(output.status.success() && output.stdout.is_empty(), "$ {}\n{printed}", step.command);
+            } else {
+                // Nodes take a moment to start and connect.
+                wait_until(&format!("$ {}", step.command), DEADLINE, || {
+                    let output = self.shell(&block.kind, &step.command).output().expect("a shell");
+                    let printed = String::from_utf8_lossy(&output.stdout);
+                    if is_expected(&printed, &step.expected_output) {
+                        return Ok(());
+                    }
+                    Err(format!("{printed}{}", String::from_utf8_lossy(&output.stderr)))
+                });
+            }
+        }
+    }
+
+    fn iex(&self, kind: &str, step: &Step) {
+        let version = Command::new("iex").arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).status();
+        if !version.is_ok_and(|status| status.success()) {
+            return skip("the iex of docs/deploy/walkthrough.md", "iex");
+        }
+        let (mut input, mut expected) = (String::new(), Vec::new());
+        for line in step.expected_output.lines() {
+            match line.strip_prefix("iex(").and_then(|rest| rest.split_once("> ")) {
+                Some((_, line)) => input.push_str(&format!("{line}\n")),
+                None => expected.push(line),
+            }
+        }
+        input.push_str("System.halt()\n");
+        let mut shell = self.shell(kind, &step.command);
+        let mut iex = shell.stdin(Stdio::piped()).spawn().expect("a shell");
+        iex.stdin.take().expect("a pipe").write_all(input.as_bytes()).expect("iex should accept input");
+        let output = iex.wait_with_output().expect("iex should exit");
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+        let results = printed.lines().filter_map(|line| line.strip_prefix("iex(")?.split_once("> "));
+        let results: Vec<&str> = results.map(|(_, result)| result).filter(|result| !result.is_empty()).collect();
+        assert_eq!(results, expected, "{printed}{}", String::from_utf8_lossy(&output.stderr));
+    }
+
+    /// Kills all commands that are still running.
+    fn close_terminals(&mut self) {
+        for mut terminal in self.terminals.drain(..) {
+            // The process may have exited already.
+            let _ = terminal.kill();
+            let _ = terminal.wait();
+        }
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.close_terminals();
+    }
+}
+
+fn run_sections(reader: &mut Reader, is_selected: impl Fn(&str) -> bool) {
+    let blocks: Vec<Block> = blocks().into_iter().filter(|block| is_selected(&block.section)).collect();
+    assert!(!blocks.is_empty());
+    let mut section = String::new();
+    for block in &blocks {
+        if block.section != section {
+            reader.close_terminals();
+            section = block.section.clone();
+        }
+        reader.run_block(block);
+    }
+    reader.close_terminals();
+}
+
+#[test]
+fn local_sections_match_their_output() {
+    run_sections(&mut Reader::new("article", String::new()), |section| section != "Docker Compose");
+}
+
+#[test]
+fn long_compose_section_matches_its_output() {
+    let test = "long_compose_section_matches_its_output";
+    let compose = match compose_program() {
+        Ok(program) => program.join(" "),
+        Err(needs) => return skip(test, needs),
+    };
+    let mut reader = Reader::new("article-compose", compose);
+    // Clean up before the test, in case an earlier run was killed, and afterwards, even if this one fails.
+    let down =
+        |reader: &Reader| reader.shell("", "docker compose -f deploy/compose.yaml down --timeout 2 --volumes").output();
+    let _ = down(&reader);
+    let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+        run_sections(&mut reader, |section| section == "Docker Compose");
+    }));
+    let _ = down(&reader);
+    if let Err(panic) = result {
+        std::panic::resume_unwind(panic);
+    }
+}
