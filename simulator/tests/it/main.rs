@@ -12,7 +12,14 @@ fn simulate(arguments: &str) -> Result<String, String> {
 
 #[test]
 fn fixed_seeds_pass() -> Result<(), String> {
-    (1..=40).try_for_each(|seed| simulate(&seed.to_string()).map(drop))
+    (1..=12).try_for_each(|seed| simulate(&seed.to_string()).map(drop))
+}
+
+mod more_seeds {
+    #[test]
+    fn long_fixed_seeds_pass() -> Result<(), String> {
+        (13..=40).try_for_each(|seed| super::simulate(&seed.to_string()).map(drop))
+    }
 }
 
 #[test]
