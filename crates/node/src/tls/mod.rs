@@ -57,6 +57,10 @@ pub struct Tls {
     checks_host: bool,
 }
 
+// The options refer to rustls's ciphers and curves as trait objects, but those are immutable statics.
+impl std::panic::UnwindSafe for Tls {}
+impl std::panic::RefUnwindSafe for Tls {}
+
 impl Tls {
     /// Reads this node's certificate chain, its private key, and the certificates of the CAs to trust.
     ///
