@@ -38,6 +38,7 @@ Usage: cargo xtask COMMAND
   fuzz            Fuzz the code that parses untrusted input, for ten minutes per target
   image           Build the images in deploy/ (requires a Docker engine)
   dist            Build static programs, a tar file and a Debian package, with checksums
+  semver          Check that the public API has lost nothing (requires cargo-semver-checks)
   tidy            Check the project rules, such as crate layers and module comments
   tools           Install the tools that the tests need (requires Debian and root)
 
@@ -58,9 +59,10 @@ fn main() -> ExitCode {
         ("fuzz", rest) => fuzz::main(rest),
         ("image", rest) => image::main(rest),
         ("dist", rest) => dist::main(rest),
+        ("semver", []) => semver::main(),
         ("tidy", []) => tidy::main(),
         ("tools", []) => tools::main(),
-        ("help" | "--help" | "-h", _) | ("tidy" | "tools", ["--help" | "-h"]) => {
+        ("help" | "--help" | "-h", _) | ("semver" | "tidy" | "tools", ["--help" | "-h"]) => {
             println!("{USAGE}");
             ExitCode::SUCCESS
         }
