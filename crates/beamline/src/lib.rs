@@ -18,7 +18,7 @@
 //!     let node = Node::builder("app_a@127.0.0.1").cookie("secret").module(module).start().await?;
 //!     let mut events = node.events();
 //!
-//!     // Reads LIBCLUSTER_STRATEGY=gossip or beamline.toml. Discovery runs until `_cluster` is dropped.
+//!     // Reads LIBCLUSTER_STRATEGY or beamline.toml, and runs until it is dropped.
 //!     let _cluster = Cluster::from_env(&node).start().await?;
 //!
 //!     while let Some(event) = events.next().await {

@@ -34,7 +34,7 @@
 //! let topology = Topology::new("ours", NamesFile("nodes.txt".into())).grace(Duration::from_secs(30));
 //! ```
 //!
-//! The DNS strategies require the cargo feature `dns`. [`consul`], [`ec2`], [`ecs`], [`kubernetes`] and [`postgres`] each
+//! The DNS strategies require the cargo feature `dns`. `consul`, `ec2`, `ecs`, `kubernetes` and `postgres` each
 //! require the feature with their name.
 
 #[cfg(feature = "__aws")]

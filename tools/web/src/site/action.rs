@@ -43,6 +43,7 @@ pub(crate) trait Action: 'static {
 
 /// The response to a successful action.
 #[derive(Debug)]
+#[cfg_attr(not(feature = "notebook"), allow(dead_code, reason = "only notebooks choose their JSON"))]
 pub(crate) enum ActionResponse {
     /// Redirects browsers to a path within the site. JSON clients get `{"see": PATH}`.
     Redirect(String),

@@ -25,7 +25,9 @@ pub(crate) use assets::Asset;
 pub(crate) use assets::{NOTEBOOK_SCRIPT, NOTEBOOK_STYLE};
 pub(crate) use layout::NavItem;
 pub(crate) use page::{NoParams, Page, Versioned, route};
-pub(crate) use permissions::{Act, Eval, Permission, Permissions, Permit, Reveal};
+#[cfg(any(test, feature = "notebook"))]
+pub(crate) use permissions::Eval;
+pub(crate) use permissions::{Act, Permission, Permissions, Permit, Reveal};
 pub(crate) use plural::plural;
 pub(crate) use problem::Problem;
 pub(crate) use request::Refresh;

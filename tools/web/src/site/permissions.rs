@@ -69,7 +69,9 @@ macro_rules! permission_markers {
     )*};
 }
 
-permission_markers!(Reveal: REVEAL, Act: ACT, Eval: EVAL);
+permission_markers!(Reveal: REVEAL, Act: ACT);
+#[cfg(any(test, feature = "notebook"))]
+permission_markers!(Eval: EVAL);
 
 /// Proof that a request's visitor has a permission. Issued by [`Site::permit`](super::Site::permit).
 #[derive(Debug, Clone)]
@@ -84,6 +86,7 @@ impl<L: Permission> Permit<L> {
     }
 
     /// Returns a permit for the user who started the program.
+    #[cfg(feature = "notebook")]
     pub(crate) fn operator() -> Self {
         Self::new("operator".to_owned())
     }
