@@ -125,7 +125,8 @@ fn old_pids_are_dead_after_restart(otp: Otp) {
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     let whereis = format!(":rpc.call(:{name:?}, :erlang, :whereis, [:echo])");
     beam.eval(&format!("old = {whereis}; is_pid(old)"));
-    drop(node);
+    // Unlike a drop, this waits until epmd has released the name.
+    runtime.block_on(node.stop());
     beam.eval_until("Node.list()", "[]");
     let node = start(&runtime, &name, &epmd, COOKIE);
     echo(&node);
