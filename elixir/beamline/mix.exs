@@ -7,7 +7,7 @@ defmodule Beamline.MixProject do
       version: "0.1.1",
       elixir: "~> 1.14",
       xref: xref(),
-      description: "Runs a Rust program under an Elixir supervisor, and calls it like a module"
+      description: "Calls Rust like a module, under an Elixir supervisor or as a service on other nodes"
     ]
   end
 

@@ -1,4 +1,4 @@
-//! The program that each machine runs: a node with discovery, a registry entry, a `pg` scope and a PubSub.
+//! The program that each machine runs: a node with discovery, a registry entry, a `pg` scope, a PubSub and a service.
 
 use std::net::Ipv4Addr;
 use std::pin::pin;
@@ -17,6 +17,7 @@ use crate::ledger::Ledger;
 use crate::network::multicast::SimulatedGossip;
 use crate::network::{Host, Interface};
 use crate::otp::OtpGlobal;
+use crate::service;
 
 #[derive(Clone)]
 pub(crate) struct AppConfig {
@@ -25,6 +26,8 @@ pub(crate) struct AppConfig {
     pub(crate) discovery: Discovery,
     pub(crate) tick_time: Duration,
     pub(crate) limits: Limits,
+    /// Whether the node is a replica and a client of the simulated service.
+    pub(crate) has_service: bool,
 }
 
 /// The implementation of `global` that a node runs.
@@ -60,6 +63,9 @@ impl App {
         hold_registry_entry(host, &node, otp.clone(), ledger.clone());
         let pg = node.pg("pg").expect("the scope's name is free");
         let pubsub = PubSub::new(&node, "Sim.PubSub").await.expect("the PubSub's name is free");
+        if config.has_service {
+            service::start(&node, &ledger).await;
+        }
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
             Discovery::List(hosts) => {

@@ -14,7 +14,7 @@ use crate::network::Host;
 use crate::trace::now;
 use crate::workload::{self, Phase};
 use crate::world::World;
-use crate::{Violation, broken_link, check, random_millis};
+use crate::{Violation, broken_link, check, random_millis, service};
 
 const TICK_TIME: Duration = Duration::from_secs(4);
 
@@ -71,6 +71,7 @@ pub fn run(population: Population, duration: Duration, heap: fn() -> usize) -> R
         world.run_until(Duration::from_secs(1), |world| check::names(world).and(check::groups(world)))?;
         check::locks(&mut world)?;
         check::broadcasts(&mut world)?;
+        service::check(&mut world)?;
         if otp == 0 && !population.mixed && visible >= 3 && rand::random() {
             broken_link::run(&mut world, TICK_TIME)?;
             heal(&mut world)?;
@@ -108,6 +109,7 @@ fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
         discovery: discovery.clone(),
         tick_time: TICK_TIME,
         limits: limits.clone(),
+        has_service: true,
     };
     modes.into_iter().map(config).collect()
 }
@@ -144,6 +146,7 @@ fn inject_faults(world: &mut World, phase: &watch::Sender<Phase>) -> Result<(), 
         if rand::random_ratio(1, steps_per_action) {
             let host = Host(rand::random_range(0..world.hosts().len() as u16));
             world.spawn(host, |app| workload::act(app, phase.subscribe()));
+            world.spawn(host, service::act);
         }
         world.run_for(random_millis(1..=20))?;
         faults.expire(world, now());

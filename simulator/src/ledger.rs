@@ -26,6 +26,14 @@ struct Records {
     connection_changes: BTreeMap<(Atom, Atom), Duration>,
     clock_jumps: BTreeMap<Host, Duration>,
     operations: BTreeMap<(Host, &'static str), usize>,
+    service_calls: BTreeMap<u64, ServiceCall>,
+}
+
+/// How often a call to the service has started on a replica, and how often it may.
+#[derive(Default)]
+struct ServiceCall {
+    runs: u32,
+    max_runs: u32,
 }
 
 #[derive(Clone, Default)]
@@ -75,7 +83,27 @@ impl Ledger {
     pub(crate) fn forget_exited(&self) {
         let mut records = lock(&self.0);
         records.workers.clear();
+        records.service_calls.clear();
         records.processes.retain(|_, record| record.exit_reason.is_none());
+    }
+
+    /// Sets how often a call to the service may run, including its earlier runs.
+    pub(crate) fn limit_runs(&self, call: u64, max_runs: u32) {
+        self.update_service_call(call, |record| record.max_runs = max_runs);
+    }
+
+    pub(crate) fn record_run(&self, call: u64) {
+        self.update_service_call(call, |record| record.runs += 1);
+    }
+
+    fn update_service_call(&self, call: u64, change: impl FnOnce(&mut ServiceCall)) {
+        let mut records = lock(&self.0);
+        let record = records.service_calls.entry(call).or_default();
+        change(record);
+        let ServiceCall { runs, max_runs } = *record;
+        if runs > max_runs {
+            records.violation.get_or_insert(format!("the service ran call {call} {runs} times instead of {max_runs}"));
+        }
     }
 
     pub(crate) fn record_connection_change(&self, node: Atom, peer: Atom) {

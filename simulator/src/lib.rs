@@ -24,6 +24,7 @@ mod otp;
 #[cfg(test)]
 mod regressions;
 pub mod scale;
+mod service;
 pub mod trace;
 mod workload;
 mod world;

@@ -35,6 +35,7 @@ pub fn run(shape: Shape, nodes: u16, heap: fn() -> usize) -> Result<String, Viol
     let dialed = if shape == Shape::Sparse { NEIGHBOURS.min(nodes - 1) } else { nodes - 1 };
     let peers = (2 * usize::from(dialed)).min(usize::from(nodes - 1));
     let config = |host: u16| AppConfig {
+        has_service: false,
         global: if shape == Shape::Mesh { GlobalMode::Beamline } else { GlobalMode::Off },
         visibility: Visibility::Visible,
         discovery: Discovery::List((host + 1..nodes).chain(0..host).take(dialed.into()).map(Host).collect()),

@@ -8,10 +8,10 @@ use crate::run::{output, root};
 use crate::{links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
-const LAYERS: [&str; 28] = [
-    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "logs", "flags", "bindings", "port", "ansi",
-    "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh", "console", "livemd", "chart", "diagram",
-    "kino", "engine", "web", "cli", "beamline",
+const LAYERS: [&str; 29] = [
+    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "service", "logs", "flags", "bindings", "port",
+    "ansi", "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh", "console", "livemd", "chart",
+    "diagram", "kino", "engine", "web", "cli", "beamline",
 ];
 
 /// Crates without I/O and clocks, and identifiers that they must not use.

@@ -1,5 +1,7 @@
 //! A pricing service for an Elixir cluster. The pages in `docs/guide` explain its parts.
 
+mod baskets;
+mod forecast;
 mod service;
 
 use beamline::flags::{NodeFlags, TopologyFlags};
@@ -20,13 +22,17 @@ struct Arguments {
     /// The node that has the stock
     #[arg(long)]
     stock: Option<NodeName>,
+    /// Delay each quote and order by this many milliseconds, to see how callers treat a slow replica
+    #[arg(long, value_name = "MILLISECONDS", default_value_t = 0)]
+    delay: u64,
 }
 
 #[tokio::main]
 async fn main() -> beamline::Result<()> {
     tracing_subscriber::fmt().finish().with(beamline::logs::layer()).init();
-    let Arguments { node: flags, topologies, stock } = Arguments::parse();
-    let node = flags.builder()?.module(service::module()).start().await?;
+    let Arguments { node: flags, topologies, stock, delay } = Arguments::parse();
+    let node = flags.builder()?.start().await?;
+    node.serve(service::module(Duration::from_millis(delay))).await?;
     node.export(beamline::logs::module(&node));
     if let Some(stock) = stock {
         tokio::spawn(log_stock(node.weak(), node.events(), stock));
@@ -34,7 +40,7 @@ async fn main() -> beamline::Result<()> {
     let cluster = Cluster::builder(&node, topologies.read(&flags)?).start().await?;
     let nightly = ChildSpec::process("nightly", async |mut me| while me.receive().await.is_some() {});
     let servers = Supervisor::new(Strategy::OneForOne)
-        .child(ChildSpec::named_server("Elixir.Pricing.Baskets", service::Baskets::default))
+        .child(ChildSpec::named_server("Elixir.Pricing.Baskets", baskets::Baskets::default))
         .child(nightly.singleton(&node, GlobalName::string("pricing_nightly"), cluster.joined(Duration::from_secs(5))))
         .start(&node)
         .await?;

@@ -1,20 +1,25 @@
-//! The functions and processes of the pricing service.
+//! The functions of the service `Pricing`. Every replica has them, so callers do not name a node.
 
-use std::collections::HashMap;
-use std::time::Instant;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use beamline::node::Down;
 use beamline::prelude::*;
-use beamline::term::Reference;
-use beamline::typed::{FunctionRequest, Handler, Protocol, Reply, Request, dispatch};
+use beamline::service::Sink;
+use beamline::typed::{FunctionRequest, Request};
 use serde::{Deserialize, Serialize};
+
+use crate::forecast::forecast;
+
+const LABELS_PER_SHEET: usize = 8192;
+
+/// The number of orders that this replica has taken.
+static ORDERS: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Request)]
 #[request(module = "Elixir.Pricing", reply = Result<Total, Atom>)]
 struct Quote(Order);
 
 #[derive(Serialize, Deserialize)]
-struct Order {
+pub(crate) struct Order {
     sku: String,
     qty: u64,
 }
@@ -24,82 +29,40 @@ struct Total {
     total: u64,
 }
 
-fn price(order: &Order) -> Result<u64, Atom> {
+pub(crate) fn price(order: &Order) -> Result<u64, Atom> {
     let (_, price) = [("a", 5), ("b", 7)].into_iter().find(|(sku, _)| *sku == order.sku).ok_or(atom("unknown_sku"))?;
     order.qty.checked_mul(price).ok_or(atom("too_many"))
 }
 
-/// Computes for 200 ms.
-fn forecast(days: u64) -> u64 {
-    let (started, mut sum) = (Instant::now(), days);
-    while started.elapsed() < Duration::from_millis(200) {
-        sum = sum.wrapping_mul(6364136223846793005).wrapping_add(1);
+async fn look_up_price(order: Order, delay: Duration) -> Result<u64, Atom> {
+    if !delay.is_zero() {
+        tokio::time::sleep(delay).await;
     }
-    sum % 1000
+    price(&order)
 }
 
-pub(crate) fn module() -> Module {
-    Quote::serve(|Quote(order)| async move { Ok(price(&order).map(|total| Total { total })) })
-        .blocking("forecast", |days: u64| Ok(forecast(days)))
+async fn labels(sku: String, sheets: u64, sink: Sink) -> Result<(), Raise> {
+    let order = Order { sku, qty: 1 };
+    let sheet = format!("{} {}.00\n\n", order.sku, price(&order)?).repeat(LABELS_PER_SHEET);
+    for _ in 0..sheets {
+        sink.send(&sheet).await?;
+    }
+    Ok(())
 }
 
-#[derive(Request)]
-#[request(reply = Result<u64, Atom>)]
-pub(crate) struct Add(Order);
-
-#[derive(Request)]
-#[request(reply = Result<usize, Atom>)]
-pub(crate) struct Count;
-
-#[derive(Protocol)]
-pub(crate) enum Basket {
-    Add(Add),
-    Count(Count),
-}
-
-/// The monitor and the basket total of each calling process. A basket is removed when its owner exits.
-#[derive(Default)]
-pub(crate) struct Baskets(HashMap<Pid, (Reference, u64)>);
-
-impl GenServer for Baskets {
-    type Call = Basket;
-    type Reply = Reply;
-    type Cast = ();
-    type Info = Down;
-
-    async fn call(&mut self, request: Basket, caller: Caller<Reply>, me: &mut Process) -> Answer<Reply> {
-        dispatch(self, request, caller, me).await
-    }
-
-    async fn info(&mut self, down: Down, _: &mut Process) -> Next {
-        self.0.retain(|_, (monitor, _)| *monitor != down.reference);
-        Next::Wait
-    }
-}
-
-impl Handler<Add> for Baskets {
-    async fn handle(
-        &mut self,
-        add: Add,
-        caller: Caller<Result<u64, Atom>>,
-        me: &mut Process,
-    ) -> Answer<Result<u64, Atom>> {
-        let total = price(&add.0).and_then(|price| {
-            let (_, total) = self.0.entry(caller.pid().clone()).or_insert_with(|| (me.monitor(caller.pid()), 0));
-            *total = total.checked_add(price).ok_or(atom("too_many"))?;
-            Ok(*total)
-        });
-        total.into()
-    }
-}
-
-impl Handler<Count> for Baskets {
-    async fn handle(
-        &mut self,
-        _: Count,
-        _: Caller<Result<usize, Atom>>,
-        _: &mut Process,
-    ) -> Answer<Result<usize, Atom>> {
-        Ok(self.0.len()).into()
-    }
+pub(crate) fn module(delay: Duration) -> Module {
+    Quote::serve(move |Quote(order)| async move { Ok(look_up_price(order, delay).await.map(|total| Total { total })) })
+        .doc("Returns the price of an order.")
+        .returns::<Result<Total, Atom>>()
+        .idempotent()
+        .function("place", move |order: Order| async move {
+            Ok(look_up_price(order, delay).await.map(|_| ORDERS.fetch_add(1, Ordering::Relaxed) + 1))
+        })
+        .doc("Takes an order, and returns its number on this replica. A second call would be a second order.")
+        .limit(500, 1000)
+        .cpu_bound("forecast", forecast)
+        .doc("Returns the stock that covers the demand of the next days with a probability of 95 %.")
+        .idempotent()
+        .function("labels", labels)
+        .doc("Streams sheets of price labels for a product.")
 }

@@ -39,7 +39,8 @@
 //! | --- | --- |
 //! | start a node, or shut it down without losing calls | [`Node::builder`], [`Node::from_env`], [`Node::drain_on_signal`] |
 //! | find the other nodes | [`cluster`], or [`Node::connect`] for a known one |
-//! | call functions, and export your own | [`calls`] |
+//! | serve a module on several nodes, and call it by name | [`service`] |
+//! | call functions on one node, and export your own | [`calls`] |
 //! | keep state behind a `GenServer`, or call one | [`servers`] |
 //! | have the compiler check requests and replies | [`typed`] |
 //! | send, receive, link and monitor | [`processes`] |
@@ -132,6 +133,8 @@ pub use beamline_registry as registry;
 #[doc(inline)]
 pub use beamline_remsh as remsh;
 #[doc(inline)]
+pub use beamline_service as service;
+#[doc(inline)]
 pub use beamline_term as term;
 /// **Feature `dashboard` or `web`:**
 #[cfg(feature = "dashboard")]
@@ -166,6 +169,8 @@ pub mod prelude {
     pub use beamline_proto::NodeName;
     #[doc(no_inline)]
     pub use beamline_registry::NodeRegistry;
+    #[doc(no_inline)]
+    pub use beamline_service::Services;
     #[doc(no_inline)]
     pub use beamline_term::{Atom, Pid, Term, atom};
 }

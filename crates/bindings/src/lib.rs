@@ -59,4 +59,10 @@ impl Function {
         };
         Function { name, parameters: (0..arity.into()).map(parameter).collect(), doc: docs.text, result }
     }
+
+    /// Returns whether the last parameter is a `Sink`.
+    fn takes_sink(&self) -> bool {
+        let last = self.parameters.last().map(|(_, shape)| shape.unnamed());
+        matches!(last, Some(Shape::Struct(_, fields)) if fields.iter().any(|field| field.name == "beamline_sink"))
+    }
 }

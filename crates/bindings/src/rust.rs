@@ -13,13 +13,27 @@ const HEADER: &str = "\
 #![allow(dead_code, missing_docs, unreachable_pub, unused_imports, clippy::all, rustdoc::all)]
 
 use std::collections::BTreeMap;
+";
 
-use beamline::node::{Call, Node, NodeName};
+const TERM_IMPORTS: &str = "\
 use beamline::term::{Atom, Binary, Pid, Reference, Term};
 use serde::{Deserialize, Serialize};
 ";
 
-const CLIENT: &str = "\
+const SERVICE_CLIENT: &str = "\
+#[derive(Clone, Debug)]
+pub struct Client {
+    service: beamline::service::Client,
+}
+
+impl Client {
+    /// Creates a client for the service. It does not keep `node` running.
+    pub fn new(node: &Node) -> Client {
+        Client { service: beamline::service::Services::service(node, MODULE) }
+    }
+";
+
+const NODE_CLIENT: &str = "\
 #[derive(Clone, Debug)]
 pub struct Client {
     node: Node,
@@ -33,12 +47,27 @@ impl Client {
     }
 ";
 
+/// What a client calls.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Callee {
+    /// The module on one node.
+    Node,
+    /// Any replica of the service.
+    Service,
+}
+
 /// Returns the source of a Rust module. Functions with more than [`MAX_ARITY`] arguments are left out.
-pub fn module(Interface { module, doc, functions }: &Interface) -> String {
+pub fn module(Interface { module, doc, functions }: &Interface, callee: Callee) -> String {
+    let (imports, client, reserved) = match callee {
+        Callee::Node => ("use beamline::node::{Call, Node, NodeName};", NODE_CLIENT, "on clone"),
+        Callee::Service => ("use beamline::node::Node;\nuse beamline::service::Call;", SERVICE_CLIENT, "new clone"),
+    };
     let mut types = Types::new();
-    let mut names = Namespace::reserving("on clone");
+    let mut names = Namespace::reserving(reserved);
     let about = comment(&format!("A client for `{module:?}`."), doc.as_deref());
-    let mut code = format!("{HEADER}\nconst MODULE: &str = {:?};\n\n{about}\n{CLIENT}", module.as_str());
+    let module = module.as_str();
+    let mut code =
+        format!("{HEADER}\n{imports}\n{TERM_IMPORTS}\nconst MODULE: &str = {module:?};\n\n{about}\n{client}");
     for overloads in functions.chunk_by(|one, other| one.name == other.name) {
         for (index, function) in overloads.iter().enumerate() {
             let name = &function.name;
@@ -48,7 +77,7 @@ pub fn module(Interface { module, doc, functions }: &Interface) -> String {
             }
             let suffix = if index == 0 { String::new() } else { format!("_{arity}") };
             let name = names.claim(&identifier(&(spell_out(name.as_str()) + &suffix)));
-            code += &method(function, &name, &mut types);
+            code += &method(function, &name, &mut types, callee);
         }
     }
     code + "}\n" + &types.definitions
@@ -63,11 +92,12 @@ fn spell_out(name: &str) -> String {
     }
 }
 
-fn method(function: &Function, name: &str, types: &mut Types) -> String {
+fn method(function: &Function, name: &str, types: &mut Types, callee: Callee) -> String {
+    let is_stream = callee == Callee::Service && function.takes_sink();
     let mut names = Namespace::reserving("");
     let mut parameters = String::new();
     let mut arguments = Vec::new();
-    for (parameter, shape) in &function.parameters {
+    for (parameter, shape) in &function.parameters[..function.parameters.len() - usize::from(is_stream)] {
         let parameter = names.claim(&identifier(parameter));
         parameters += &format!(", {parameter}: {}", borrowed(&types.of(shape, &format!("{name}_{parameter}"))));
         arguments.push(parameter);
@@ -76,11 +106,23 @@ fn method(function: &Function, name: &str, types: &mut Types) -> String {
     let result = types.of(&function.result, &format!("{name}_reply"));
     let about = comment(&format!("Calls `{remote}/{}`.", arguments.len()), function.doc.as_deref());
     let arguments = tuple(&arguments);
+    let body = match callee {
+        Callee::Node => format!("self.node.call(&self.peer, (MODULE, {remote:?}), {arguments})"),
+        Callee::Service if is_stream => format!("self.service.stream({remote:?}, {arguments})"),
+        Callee::Service => format!("self.service.call({remote:?}, {arguments})"),
+    };
+    // A sink takes items of any type, so the caller names it.
+    let signature = if is_stream {
+        let item = "<__T: serde::de::DeserializeOwned + Send + 'static>";
+        format!("{item}(&self{parameters}) -> beamline::service::CallStream<__T>")
+    } else {
+        format!("(&self{parameters}) -> Call<{result}>")
+    };
     format!(
         "
     {about}
-    pub fn {name}(&self{parameters}) -> Call<{result}> {{
-        self.node.call(&self.peer, (MODULE, {remote:?}), {arguments})
+    pub fn {name}{signature} {{
+        {body}
     }}
 "
     )

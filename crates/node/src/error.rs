@@ -155,7 +155,13 @@ fn function(node: &NodeName) -> &str {
 }
 
 fn explain_raise(node: &NodeName, reason: &Term, stack: &Term) -> String {
-    let verdict = if was_rejected(node, reason, stack) { " (not understood, did not run)" } else { "" };
+    let verdict = if was_rejected(node, reason, stack) {
+        " (not understood, did not run)"
+    } else if was_overloaded(node, reason, stack) {
+        " (did not run)"
+    } else {
+        ""
+    };
     format!("{}{verdict}", cause(node, stack).unwrap_or_default())
 }
 
@@ -164,7 +170,16 @@ fn explain_raise(node: &NodeName, reason: &Term, stack: &Term) -> String {
 /// A `function_clause` from a BEAM node does not count, because it can come from a recursive call.
 fn was_rejected(node: &NodeName, reason: &Term, stack: &Term) -> bool {
     let is_rejection = reason.is_atom("undef") || (reason.is_atom("function_clause") && cause(node, stack).is_some());
-    let Some(frames) = stack.as_list().filter(|frames| is_rejection && frames.len() == 1) else { return false };
+    is_rejection && names_only_callee(node, stack)
+}
+
+/// Returns whether the called Rust function has reached its concurrency limit.
+fn was_overloaded(node: &NodeName, reason: &Term, stack: &Term) -> bool {
+    reason.is_atom("overloaded") && cause(node, stack).is_some() && names_only_callee(node, stack)
+}
+
+fn names_only_callee(node: &NodeName, stack: &Term) -> bool {
+    let Some(frames) = stack.as_list().filter(|frames| frames.len() == 1) else { return false };
     let failed = frames.iter().next().and_then(|frame| FunctionName::of_frame(&frame));
     failed.is_some_and(|(name, arity)| node.callee() == Some(&name.with_arity(arity)))
 }
@@ -216,7 +231,8 @@ impl CallError {
     }
 
     /// Returns whether the call definitely did not run, so that it can be retried on the same node or another one. A
-    /// [draining](crate::Node::drain) node refuses calls with such an error.
+    /// [draining](crate::Node::drain) node refuses calls with such an error, and so does a function at its
+    /// [limit](crate::Module::limit).
     ///
     /// Limit the retries, because the cause can be permanent, such as a wrong cookie or a call that is
     /// [not understood](CallError::is_not_understood).
@@ -235,6 +251,7 @@ impl CallError {
         match self {
             CallError::Connect(_) | CallError::NotSent { .. } | CallError::Refused { .. } => true,
             CallError::Exited { reason, .. } => reason.is_atom("noproc"),
+            CallError::Raised { node, reason, stack } if was_overloaded(node, reason, stack) => true,
             _ => self.is_not_understood(),
         }
     }

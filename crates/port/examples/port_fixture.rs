@@ -1,12 +1,15 @@
-//! The program that the Mix package's tests run. Several of its functions misbehave on purpose.
+//! The program that the Mix package's tests run, under a supervisor and as a service. Several of its functions misbehave
+//! on purpose.
 
 use std::process::Command;
 use std::sync::{Arc, Barrier};
+use std::time::Duration;
 
-use beamline_node::{Module, Raise};
+use beamline_node::{Module, Node, Raise};
 use beamline_port::{Sink, is_cancelled, send, serve_with};
+use beamline_service::Services;
 use beamline_term::{Pid, Term, atom};
-use tokio::runtime::Handle;
+use tokio::runtime::{Handle, Runtime};
 
 /// Sends `:started` to a process, and `:stopped` when it is dropped.
 struct Progress(Pid);
@@ -69,6 +72,19 @@ async fn count(observer: Pid, sink: Sink) -> Result<(), Raise> {
     Ok(())
 }
 
+/// Serves the module on a node that the environment describes, until that node's input closes or it gets SIGTERM.
+async fn run_as_service(module: Module, parent: &str) -> Result<(), Box<dyn std::error::Error>> {
+    std::thread::spawn(|| {
+        let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+        std::process::exit(0);
+    });
+    let node = Node::from_env()?.start().await?;
+    node.serve(module).await?;
+    node.connect(&parent.parse()?).await?;
+    node.drain_on_signal(Duration::from_secs(30)).await;
+    Ok(())
+}
+
 fn main() {
     println!("printed before serving");
     let module = Module::new("Elixir.Fixture")
@@ -76,6 +92,10 @@ fn main() {
         .function("divide", |a: i64, b: i64| async move { Ok(a / b) })
         .doc("Divides two integers.")
         .function("wait", wait)
+        .function("wait_alone", wait)
+        .limit(1, 0)
+        .function("wait_again", wait)
+        .idempotent()
         .function("spin", spin)
         .function("count", count)
         .blocking("compute", compute)
@@ -91,5 +111,9 @@ fn main() {
             println!("printed by a function");
             Ok(Command::new("sh").args(["-c", "cat; echo printed by a child"]).status()?.success())
         });
+    if let Ok(parent) = std::env::var("SERVICE_PARENT") {
+        let runtime = Runtime::new().expect("a runtime");
+        return runtime.block_on(run_as_service(module, &parent)).expect("the node runs");
+    }
     serve_with(module, async |_| std::env::var("INIT_ERROR").map_or(Ok(()), |error| Err(error.into())))
 }

@@ -18,7 +18,6 @@ mod calls;
 mod frame;
 mod logger;
 mod pipes;
-mod sink;
 mod startup;
 
 use std::error::Error;
@@ -29,7 +28,8 @@ use serde::Serialize;
 
 #[doc(inline)]
 pub use beamline_node::dispatcher::is_cancelled;
-pub use sink::Sink;
+#[doc(inline)]
+pub use beamline_service::Sink;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
@@ -57,8 +57,10 @@ pub fn serve_with(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result
 
 /// Sends a message to an Elixir process. If a function sends it, it arrives before the function's result.
 ///
+/// This is [`beamline::service::send`](beamline_service::send), so it also works once the module runs as a service.
+///
 /// # Errors
-/// Fails if the message cannot be encoded or exceeds 512 MiB, or if [`serve`] is not running.
+/// Fails if the message cannot be encoded or exceeds 512 MiB, or if the program serves no module.
 pub fn send(to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Raise> {
-    pipes::send(frame::MESSAGE, 0, &(to, message))
+    beamline_service::send(to, message)
 }

@@ -4,11 +4,14 @@ use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Write};
 use std::os::fd::AsFd;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use std::{process, thread};
 
 use beamline_node::Raise;
+use beamline_service::internal::{Messenger, Output, add_messenger};
+use beamline_term::Pid;
+use beamline_term::codec::encode;
 use serde::Serialize;
 
 use crate::frame::{self, Frame};
@@ -18,6 +21,7 @@ pub(crate) const BUFFER_SIZE: usize = 64 << 10;
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
 static OUTPUT: OnceLock<Mutex<File>> = OnceLock::new();
+static MESSENGER: LazyLock<Arc<Pipe>> = LazyLock::new(|| Arc::new(Pipe));
 static IS_READING: AtomicBool = AtomicBool::new(false);
 
 /// The pipe from the VM.
@@ -48,6 +52,7 @@ pub(crate) fn open() -> io::Result<Input> {
     rustix::stdio::dup2_stdout(io::stderr())?;
     output.write_all(frame::GREETING)?;
     OUTPUT.get_or_init(|| Mutex::new(output));
+    add_messenger(Arc::downgrade(&MESSENGER) as _);
     thread::Builder::new().name("beamline-watchdog".into()).spawn(watch)?;
     Ok(Input(BufReader::with_capacity(BUFFER_SIZE, input.into())))
 }
@@ -77,9 +82,33 @@ pub(crate) fn send(kind: u8, call: u64, value: &impl Serialize) -> Result<(), Ra
         return Err(Raise::runtime_error("cannot send to Elixir: `beamline::port::serve` is not running"));
     }
     let mut term = Vec::new();
-    let mut out = Vec::new();
     beamline_term::serde::write(value, &mut term)?;
-    frame::append(&mut out, kind, call, &term)?;
-    write(&out);
-    Ok(())
+    frame::check_size(&term)?;
+    Pipe.send(kind, call, term)
+}
+
+/// The pipe to the VM, for the items and messages of functions.
+pub(crate) struct Pipe;
+
+impl Output for Pipe {
+    fn send(&self, kind: u8, call: u64, term: Vec<u8>) -> Result<(), Raise> {
+        let mut out = Vec::new();
+        frame::append(&mut out, kind, call, &term);
+        write(&out);
+        Ok(())
+    }
+
+    fn is_open(&self) -> bool {
+        true
+    }
+}
+
+impl Messenger for Pipe {
+    fn deliver(&self, to: &Pid, message: &[u8]) -> bool {
+        let mut term = Vec::new();
+        encode::tuple_header(&mut term, 2);
+        encode::pid(&mut term, to);
+        term.extend_from_slice(message);
+        frame::check_size(&term).and_then(|()| self.send(frame::MESSAGE, 0, term)).is_ok()
+    }
 }

@@ -8,6 +8,7 @@ use beamline_bindings::{Interface, elixir};
 use beamline_node::dispatcher::Dispatcher;
 use beamline_node::internal::{parse_visibility, visibility_from_env};
 use beamline_node::{Epmd, ErlFlags, Module, Node};
+use beamline_service::Services;
 use beamline_term::serde::from_bytes;
 use beamline_term::{Atom, atom};
 use serde::Deserialize;
@@ -56,7 +57,7 @@ fn serve(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxE
     let mut input = pipes::open()?;
     let first = input.read()?;
     // The decoder's error is left out, because it could quote the cookie.
-    let (frame::START, Ok(Settings { name, log_level, node })) = (first.kind, from_bytes(&first.term)) else {
+    let (frame::START, Ok(Settings { name, log_level, node })) = (first.kind, from_bytes(&first.payload)) else {
         return Err("cannot read the settings; use the same Beamline version in mix.exs and Cargo.toml".into());
     };
     let dispatcher = Dispatcher::new(module.clone());
@@ -69,8 +70,11 @@ fn serve(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxE
     // Dropping the runtime would wait for functions that may never return.
     let runtime = ManuallyDrop::new(Runtime::new()?);
     let _context = runtime.enter();
-    let node = node.map(|settings| runtime.block_on(join(settings, module))).transpose()?;
+    let node = node.map(|settings| runtime.block_on(join(settings, module.clone()))).transpose()?;
     runtime.block_on(init(node.clone()))?;
+    if let Some(node) = &node {
+        runtime.block_on(node.serve(module))?;
+    }
     pipes::send(frame::READY, 0, &()).map_err(|raise| raise.reason.to_string())?;
     calls::serve(&mut input, &dispatcher)?;
     if let Some(node) = node {

@@ -9,12 +9,18 @@ defmodule Beamline do
 
   `mix beamline.new` creates the crate, and `mix compile.beamline` builds it and generates the module. The program is a
   separate OS process, so it cannot crash or block the VM.
+
+  If the module runs on other nodes instead, start `Beamline.Service` in place of this child. The calls stay the same.
   """
 
-  alias Beamline.{Frame, Server}
+  alias Beamline.{Config, Frame, Reply, Server, Telemetry}
+  alias Beamline.Service.Request
 
   # A stream asks for this many items at a time, and stays at most two batches ahead of its consumer.
   @batch 16
+
+  @typedoc "An option of `call/4` or `stream/4`."
+  @type option :: {:timeout, timeout()} | {:key, String.Chars.t()}
 
   @doc "Returns a child spec for `start_link/1`."
   @spec child_spec(keyword()) :: Supervisor.child_spec()
@@ -33,7 +39,7 @@ defmodule Beamline do
     * `:start_timeout` - the time that the program has to become ready. Defaults to 30 000 ms.
     * `:cancel_timeout` - the time that a cancelled call has to stop before the program is killed. Defaults to 5000 ms.
     * `:node` - a node name, or `[name: name, visibility: visibility]`. With it, the program also joins this node's
-      cluster. The visibility is `:visible` (the default), `:hidden`, or `:rust_only`, which keeps the node out of
+      cluster, and serves its module there. The visibility is `:visible` (the default), `:hidden`, or `:rust_only`, which keeps the node out of
       `Node.list/0` but lets the cluster's Rust nodes see each other.
     * `:erl_flags` - `erl` flags for that node, as a string.
 
@@ -58,103 +64,98 @@ defmodule Beamline do
   defp validate_node!(_name), do: :ok
 
   @doc """
-  Calls a function. The generated module does this for you; call it directly to pass a `:timeout`.
+  Calls a function of a program or a service. The generated module does this for you; call it directly to pass options.
 
-  An error in Rust is raised in the caller. Like `GenServer.call/3`, this exits with `{reason, location}` if the program
-  is not running, exits, or does not reply in time. A timeout cancels the work in Rust.
+  An error in the function is raised in the caller. Like `GenServer.call/3`, this exits with `{reason, location}` if
+  the program is not running, exits, or does not reply in time. A timeout cancels the work. The reason is `:overloaded`
+  if the function has reached its limit, and `Beamline.Service` lists the further reasons of a service.
+
+  ## Options
+
+    * `:timeout` - replaces the child's timeout.
+    * `:key` - sends all calls with this key to the same replica of a service. A program ignores it.
   """
-  @spec call(module(), atom(), list(), timeout: timeout()) :: term()
+  @spec call(module(), atom(), list(), [option()]) :: term()
   def call(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
-    timeout = timeout(name, options)
-    id = System.unique_integer([:positive])
-    server = whereis(name)
-    # The reference stays outside any tuple, so that the compiler lets `receive` skip older messages.
-    ref = request(server, id, Frame.encode(:call, id, {function, arguments}))
-    {:return, value} = await(server, id, ref, timeout, {name, function, length(arguments)})
-    value
+    config = Config.get(name)
+    {timeout, target} = read_options(options, config)
+    location = {name, function, length(arguments)}
+
+    Telemetry.span(config.telemetry?, :call, location, fn ->
+      {handle, event} = start(config, :call, location, arguments, timeout, target)
+      {:return, value} = Reply.value(event, handle, location)
+      value
+    end)
   end
 
   @doc """
-  Returns a lazy stream of the items that a function sends to its last argument, a `beamline::port::Sink`.
+  Returns a lazy stream of the items that a Rust function sends to its last argument, a `Sink`. For a service in
+  Elixir, the items are those of the enumerable that the function returns.
 
   Halting the stream cancels the function. The `:timeout` applies to each item, and failures are those of `call/4`.
   """
-  @spec stream(module(), atom(), list(), timeout: timeout()) :: Enumerable.t()
+  @spec stream(module(), atom(), list(), [option()]) :: Enumerable.t()
   def stream(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
     location = {name, function, length(arguments)}
 
-    Stream.resource(
-      fn -> {open_stream(name, function, arguments), 1} end,
-      &next_item(&1, timeout(name, options), location),
-      fn {request, _position} -> cancel(request) end
-    )
+    open = fn ->
+      config = Config.get(name)
+      {timeout, target} = read_options(options, config)
+      first = fn -> start(config, :stream, location, arguments, timeout, target) end
+      span = Telemetry.start(config.telemetry?, :stream, location)
+      %{first: first, handle: nil, position: 1, timeout: timeout, span: span}
+    end
+
+    Stream.resource(open, &next_item(&1, location), &close_stream/1)
   end
 
-  defp open_stream(name, function, arguments) do
+  defp read_options([], config), do: {config.timeout, :any}
+
+  defp read_options(options, config) do
+    options = Keyword.validate!(options, [:key, timeout: config.timeout])
+    target = if Keyword.has_key?(options, :key), do: {:key, to_string(options[:key])}, else: :any
+    {options[:timeout], target}
+  end
+
+  # Sends a call, and returns its handle and its first event.
+  defp start(config, kind, {name, function, _arity} = location, arguments, timeout, target) do
     id = System.unique_integer([:positive])
-    call = Frame.encode(:stream, id, {function, arguments ++ [%{beamline_sink: id}]})
-    server = whereis(name)
-    {server, id, request(server, id, [call, Frame.encode(:demand, id, 2 * @batch)])}
+    arguments = if kind == :stream, do: arguments ++ [%{beamline_sink: id}], else: arguments
+    term = Frame.term({function, arguments})
+    demand = if kind == :stream, do: Frame.encode(:demand, id, 2 * @batch), else: []
+
+    case config.service do
+      nil ->
+        # Unlike a bare name, the tuple does not make `send` raise, so the monitor reports a missing server.
+        server = Process.whereis(name) || {name, node()}
+        Reply.request(server, id, [Frame.wrap(kind, id, term) | demand], timeout)
+
+      service ->
+        request = %Request{service: service, location: location, id: id, kind: kind, term: term, demand: demand}
+        Request.send(request, timeout, target, Telemetry.carrier(config.traces?))
+    end
   end
 
-  defp next_item({{server, id, ref} = request, position} = state, timeout, location) do
-    case await(server, id, ref, timeout, location) do
+  defp next_item(%{handle: nil} = stream, location) do
+    {handle, event} = stream.first.()
+    emit(event, %{stream | handle: handle, first: nil}, location)
+  end
+
+  defp next_item(stream, location), do: emit(Reply.await(stream.handle, stream.timeout), stream, location)
+
+  defp emit(event, %{handle: {server, id, _ref}, position: position} = stream, location) do
+    case Reply.value(event, stream.handle, location) do
       {:item, item} ->
-        if rem(position, @batch) == 0, do: send(server, {:write, Frame.encode(:demand, id, @batch)})
-        {[item], {request, position + 1}}
+        if rem(position, @batch) == 0, do: send(server, {:write, id, Frame.encode(:demand, id, @batch)})
+        {[item], %{stream | position: position + 1}}
 
       {:return, _value} ->
-        {:halt, state}
+        {:halt, stream}
     end
   end
 
-  defp timeout(name, []), do: Server.default_timeout(name)
-  defp timeout(_name, timeout: timeout), do: timeout
-
-  # Unlike a bare name, the tuple does not make `send` raise, so the monitor reports a missing server.
-  defp whereis(name), do: Process.whereis(name) || {name, node()}
-
-  @compile {:inline, request: 3}
-  defp request(server, id, frames) do
-    ref = :erlang.monitor(:process, server, alias: :demonitor)
-    send(server, {:request, id, {self(), ref}, frames})
-    ref
-  end
-
-  defp await(server, id, ref, timeout, location) do
-    receive do
-      {^ref, kind, term} ->
-        if kind != :item, do: Process.demonitor(ref, [:flush])
-        value = :erlang.binary_to_term(term)
-        if kind == :raise, do: fail(value), else: {kind, value}
-
-      {:DOWN, ^ref, _, _, reason} ->
-        exit({reason, location})
-    after
-      timeout ->
-        cancel({server, id, ref})
-        exit({:timeout, location})
-    end
-  end
-
-  defp fail({:error, :function_clause, [{_, _, _, [error_info: %{cause: cause}]}]}), do: raise(ArgumentError, cause)
-
-  defp fail({class, reason, rust_stack}) do
-    {:current_stacktrace, [_process_info, _fail | stack]} = Process.info(self(), :current_stacktrace)
-    :erlang.raise(class, reason, rust_stack ++ stack)
-  end
-
-  defp cancel({server, id, ref}) do
-    Process.demonitor(ref, [:flush])
-    send(server, {:cancel, id})
-    discard_replies(ref)
-  end
-
-  defp discard_replies(ref) do
-    receive do
-      {^ref, _kind, _term} -> discard_replies(ref)
-    after
-      0 -> :ok
-    end
+  defp close_stream(stream) do
+    if stream.handle, do: Reply.cancel(stream.handle)
+    Telemetry.stop(stream.span)
   end
 end

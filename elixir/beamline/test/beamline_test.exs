@@ -1,27 +1,13 @@
 defmodule BeamlineTest do
   use ExUnit.Case
+  use Beamline.CallTests
 
   import Beamline.TestHelper
 
   defp spec(options), do: {Beamline, Keyword.merge([name: Fixture, program: fixture(), timeout: 30_000], options)}
-  defp call(function, arguments \\ [], options \\ []), do: Beamline.call(Fixture, function, arguments, options)
 
   setup context do
     %{server: start_supervised!(spec(context[:options] || [])), me: self()}
-  end
-
-  test "passes terms and large binaries" do
-    for term <- [{self(), make_ref(), %{a: [1.5, 2 ** 80]}}, 7, :binary.copy("0123456", 5_000_000)] do
-      assert call(:echo, [term]) == term
-    end
-  end
-
-  test "gives each of 1000 callers its own replies" do
-    replies = fn caller -> Enum.all?(1..5, &(call(:echo, [{caller, &1}]) == {caller, &1})) end
-
-    assert 1..1000
-           |> Task.async_stream(replies, max_concurrency: 1000, timeout: :infinity)
-           |> Enum.all?(&(&1 == {:ok, true}))
   end
 
   test "reassembles frames that are split at any byte" do
@@ -32,14 +18,6 @@ defmodule BeamlineTest do
       {frames, _} = Enum.flat_map_reduce(chunks, Beamline.Frame.empty_buffer(), &Beamline.Frame.decode(&2, &1))
       assert frames == [{:return, 1, "one"}, {:item, 2, "two"}]
     end
-  end
-
-  test "errors and panics only fail their call" do
-    os_pid = call(:os_pid)
-    assert_raise ArgumentError, ~r/argument 2/, fn -> call(:divide, [1, "two"]) end
-    assert_raise UndefinedFunctionError, fn -> call(:missing) end
-    assert catch_exit(call(:divide, [1, 0])) == {:panic, "attempt to divide by zero"}
-    assert call(:os_pid) == os_pid
   end
 
   test "printing and child processes do not disturb calls" do
@@ -53,40 +31,6 @@ defmodule BeamlineTest do
     call(:log)
     assert_receive %{level: :warning, msg: {:string, "low stock"}, meta: metadata}
     assert %{beamline: Fixture, sku: "tea", left: 2, rust_time: "noon", target: "port_fixture"} = metadata
-  end
-
-  for function <- [:wait, :compute] do
-    test "a timeout cancels #{function}", %{me: me} do
-      # On a busy machine, the call can be cancelled before it starts.
-      wait_until(fn ->
-        assert {:timeout, {Fixture, _, 1}} = catch_exit(call(unquote(function), [me], timeout: 50))
-        :started in elem(Process.info(me, :messages), 1)
-      end)
-
-      assert_receive :stopped
-      call(:os_pid)
-      refute_received {_ref, _kind, _term}
-    end
-
-    test "the caller's exit cancels #{function}", %{me: me} do
-      caller = spawn(fn -> call(unquote(function), [me]) end)
-      assert_receive :started
-      Process.exit(caller, :kill)
-      assert_receive :stopped
-    end
-  end
-
-  test "a stream ends or fails with its function" do
-    assert Enum.to_list(Beamline.stream(Fixture, :parse, [Enum.join(1..200, " ")])) == Enum.to_list(1..200)
-    assert_raise RuntimeError, ~r/invalid digit/, fn -> Stream.run(Beamline.stream(Fixture, :parse, ["1 x"])) end
-  end
-
-  test "a stream waits for its consumer, and stops when it is halted", %{me: me} do
-    stream = Stream.each(Beamline.stream(Fixture, :count, [me]), fn _ -> assert_receive {:sent, 32} end)
-    assert Enum.take(stream, 1) == [1]
-    assert_receive :stopped
-    refute_received {:sent, 33}
-    refute_received {_ref, :item, _term}
   end
 
   test "a crash fails every waiting caller, and the supervisor restarts the program", %{me: me, server: server} do
@@ -139,8 +83,7 @@ defmodule BeamlineTest do
 
   @tag :cluster
   test "joins the cluster only if asked", %{me: me} do
-    {:ok, _} = Node.start(:"parent@127.0.0.1")
-    on_exit(&Node.stop/0)
+    start_node(:"parent@127.0.0.1")
 
     for {options, peers} <- [{[], []}, {[node: :rust], [:"rust@127.0.0.1"]}] do
       stop_supervised!(Fixture)
@@ -150,6 +93,8 @@ defmodule BeamlineTest do
     end
 
     assert :erpc.call(:"rust@127.0.0.1", Fixture, :divide, [6, 3]) == 2
+    Beamline.Scope.ensure_started()
+    wait_until(fn -> Enum.map(:pg.get_members(:beamline_services, Fixture), &node/1) == [:"rust@127.0.0.1"] end)
     server = Process.whereis(Fixture)
     signal(call(:os_pid), 9)
     wait_until(fn -> Process.whereis(Fixture) not in [nil, server] end)
@@ -158,8 +103,7 @@ defmodule BeamlineTest do
 
   @tag :cluster
   test "joins with the chosen visibility" do
-    {:ok, _} = Node.start(:"host@127.0.0.1")
-    on_exit(&Node.stop/0)
+    start_node(:"host@127.0.0.1")
     env = [{"BEAMLINE_VISIBILITY", "rust-only"}]
 
     for {options, node, visibility, kind} <- [

@@ -13,7 +13,19 @@ defmodule Beamline.TestHelper do
     end
   end
 
+  @doc "Makes this VM a node until the test has ended."
+  def start_node(name) do
+    {:ok, _} = Node.start(name)
+
+    ExUnit.Callbacks.on_exit(fn ->
+      Node.stop()
+      # The VM keeps its name until its connections have closed.
+      wait_until(fn -> not Node.alive?() end)
+    end)
+  end
+
   def signal(os_pid, signal), do: :os.cmd(~c"kill -#{signal} #{os_pid}") == []
 end
 
+Code.require_file("call_tests_helper.exs", __DIR__)
 ExUnit.start(assert_receive_timeout: 30_000, capture_log: true, exclude: [:cargo, :cluster])

@@ -183,7 +183,7 @@ fn shows_process_details_and_fits_a_phone() {
     let subpath =
         ["", "/charts", "/processes", "/applications", "/ports", "/ets", "/memory", "/distribution", "/functions"];
     let node_paths = subpath.iter().map(|path| format!("/n/{elixir}{path}"));
-    let cluster_paths = ["/", "/names", "/events", "/doctor"].map(str::to_owned);
+    let cluster_paths = ["/", "/services", "/names", "/events", "/doctor"].map(str::to_owned);
     for path in cluster_paths.into_iter().chain(node_paths) {
         chrome.open(&site.at(&path));
         chrome.wait_until("the page has loaded", || chrome.count("main h1") > 0 || chrome.count("main .problem") > 0);

@@ -96,7 +96,7 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
             assert!(dashboard.html(&path).contains("<h1>"), "{path}");
         }
     }
-    for page in ["/names", "/events", "/doctor", "/snapshot"] {
+    for page in ["/services", "/names", "/events", "/doctor", "/snapshot"] {
         dashboard.json(page);
         dashboard.html(page);
     }

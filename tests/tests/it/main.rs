@@ -46,6 +46,7 @@ mod processes;
 mod programs;
 mod rejected_names;
 mod remote_logs;
+mod replicas;
 mod resolvers;
 mod restarts;
 mod rings;

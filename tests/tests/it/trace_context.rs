@@ -11,7 +11,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
 use tracing::Dispatch;
 use tracing_subscriber::layer::SubscriberExt;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
+use whole_clusters::{DEADLINE, Epmd, Otp, for_each_otp, unique};
 
 for_each_otp!(; long: call_to_rust_and_back_is_one_trace);
 
@@ -80,7 +80,7 @@ fn call_to_rust_and_back_is_one_trace(otp: Otp) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().on_thread_start(subscribe).build();
     let (runtime, epmd) = (runtime.expect("a runtime"), Epmd::beamline());
 
-    let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "secret");
+    let mut beam = crate::replicas::start_with_package(otp, &epmd, "secret");
     let peer: NodeName = beam.name().parse().expect("a name");
     let builder = Node::builder(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.start()).expect("the node should start");
@@ -91,6 +91,12 @@ fn call_to_rust_and_back_is_one_trace(otp: Otp) {
         let call = weak.request(&peer, Headers).traced();
         async { Ok(call.await?) }
     }));
+    let probe = node.service("Elixir.Probe");
+    let relay = Module::new("Elixir.Relay").function("served", move || {
+        let call = probe.request(Headers).timeout(DEADLINE);
+        async { Ok(call.await?) }
+    });
+    runtime.block_on(node.serve(relay)).expect("the scope should start");
     node.export(Module::new("Elixir.Local").function("secret", || async { Ok(1) }).access(Access::Local));
 
     let module =
@@ -100,12 +106,16 @@ fn call_to_rust_and_back_is_one_trace(otp: Otp) {
     }
     beam.eval(&format!("Code.eval_string({:?}); rust = {:?}", module.expect("an Elixir block"), node.name()));
     beam.eval(PROBE);
+    beam.eval(
+        "Beamline.Replica.start_link(module: Probe, functions: [headers: 0]); Beamline.Service.start_link(name: Relay)",
+    );
     beam.eval(&format!(r#"carrier = [{{"traceparent", "00-{TRACE}-{PARENT}-01"}}, {{"tracestate", "shop=1"}}]"#));
     beam.eval(":otel_ctx.attach(:otel_propagator_text_map.extract_to(:otel_ctx.new(), carrier))");
 
     for (call, name) in [
         ("Beamline.Trace.call(rust, Relay, :headers, [])", "Relay.headers/0"),
         ("GenServer.call({:relay, rust}, Beamline.Trace.wrap(:headers))", std::any::type_name::<Relay>()),
+        ("Beamline.call(Relay, :served, [], timeout: 30_000)", "Relay.served/0"),
     ] {
         let headers = beam.eval(call);
         let span = spans.recv_timeout(DEADLINE).expect("a span");

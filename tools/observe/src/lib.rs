@@ -14,7 +14,7 @@
 // | `process`, `application` | Process lists, process details and supervision trees |
 // | `system`, `port`, `table`, `module`, `distribution` | The resources of one node |
 // | `top`, `checks`, `recording` | The top processes and problems of the whole cluster, live and on disk |
-// | `name` | Cluster-wide names |
+// | `name`, `service` | Cluster-wide names, and the replicas of services |
 // | `diagnosis` | Doctor results |
 // | `state`, `mesh`, `history`, `event`, `snapshot` | Membership and history, without I/O |
 // | `client`, `query_cache`, `error` | Remote calls, their cache and their errors |
@@ -61,6 +61,8 @@ pub mod recording;
 mod sampler;
 #[doc(hidden)]
 pub mod selection;
+#[doc(hidden)]
+pub mod service;
 #[doc(hidden)]
 pub mod snapshot;
 #[doc(hidden)]

@@ -9,7 +9,8 @@ use beamline::term::term;
 use beamline::testing::LocalCluster;
 use tracing::subscriber::DefaultGuard;
 
-use crate::service::{self, Basket, Baskets, Count};
+use crate::baskets::{Basket, Baskets, Count};
+use crate::service;
 
 /// The log of the current thread.
 #[derive(Default)]
@@ -45,7 +46,7 @@ impl io::Write for &Log {
 }
 
 fn builder() -> NodeBuilder {
-    Node::builder("pricing@127.0.0.1").cookie("secret").listen(Listen::Off).module(service::module())
+    Node::builder("pricing@127.0.0.1").cookie("secret").listen(Listen::Off).module(service::module(Duration::ZERO))
 }
 
 #[tokio::test]
@@ -58,6 +59,20 @@ async fn basket_adds_orders_and_rejects_bad_ones() -> beamline::Result<()> {
     let refusal = call(term!({:add, %{sku: "b", qty: :one}})).await?.to_string();
     assert!(refusal.contains(".qty: expected u64, found the atom :one"), "{refusal}");
     assert_eq!(node.client::<Basket>("baskets").call(Count).await?, Ok(1));
+    Ok(())
+}
+
+#[tokio::test]
+async fn forecast_covers_more_than_the_usual_demand() -> beamline::Result<()> {
+    let node = builder().start().await?;
+    node.serve(service::module(Duration::ZERO)).await?;
+    let forecast = |days: u64| node.service("Elixir.Pricing").call::<u64>("forecast", days).timeout(crate::DEADLINE);
+    assert_eq!(forecast(0).await?, 0);
+    let week = forecast(7).await?;
+    assert!((7 * 20 + 10..7 * 30).contains(&week), "{week}");
+    assert_eq!(forecast(7).await?, week);
+    let error = forecast(u64::MAX).await.expect_err("too many days").to_string();
+    assert!(error.contains("the limit is 3650"), "{error}");
     Ok(())
 }
 
@@ -93,7 +108,7 @@ async fn blocking_in_async_function_is_logged() -> beamline::Result<()> {
     let log = Arc::new(Log::default());
     tracing_subscriber::fmt().with_ansi(false).with_writer(Arc::clone(&log)).init();
     let cluster = LocalCluster::start("p", 1).await?;
-    cluster.node("p1")?.export(service::module().function("slow", || async {
+    cluster.node("p1")?.export(service::module(Duration::ZERO).function("slow", || async {
         std::thread::sleep(Duration::from_millis(20));
         Ok(())
     }));

@@ -1,5 +1,9 @@
 //! Runs the pricing service, and checks that each common mistake gets a message that names its cause.
 
+#[path = "../../src/baskets.rs"]
+mod baskets;
+#[path = "../../src/forecast.rs"]
+mod forecast;
 mod in_process;
 #[path = "../../src/service.rs"]
 mod service;
@@ -42,7 +46,7 @@ async fn bad_calls_and_missing_discovery_are_explained() -> beamline::Result<()>
         format!("Pricing.qoute/1 on {peer} raised :undef: did you mean Pricing.quote/1? (not understood, did not run)")
     );
     assert_eq!(
-        message(call("forecast", term!(7)).timeout(Duration::from_millis(5)).await),
+        message(call("forecast", term!(365)).timeout(Duration::from_millis(5)).await),
         format!("no reply from Pricing.forecast/1 on {peer} within 5ms")
     );
     assert_eq!(

@@ -5,7 +5,7 @@ use beamline_term::codec::tag;
 use beamline_term::serde::{self, Error};
 
 /// Encodes a tuple, a sequence or `()` as an argument list. Any other value becomes the only argument.
-pub(crate) fn argument_list(arguments: &impl Serialize) -> Result<Vec<u8>, Error> {
+pub fn argument_list(arguments: &impl Serialize) -> Result<Vec<u8>, Error> {
     // A list header is three bytes longer than a small tuple header. Leave space to overwrite it in place.
     const PADDING: usize = 3;
     let mut out = Vec::with_capacity(64);

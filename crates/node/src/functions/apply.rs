@@ -91,13 +91,20 @@ pub(super) fn unwrap(named: FunctionNameRef<'_>, list: &Bytes) -> Result<Option<
 }
 
 /// Runs `call` in the caller's trace if `wrapper`, whose arguments are `list`, carries one.
-pub(super) fn continue_trace(wrapper: FunctionNameRef<'_>, list: &Bytes, mut call: RunningCall) -> RunningCall {
+pub(super) fn continue_trace(wrapper: FunctionNameRef<'_>, list: &Bytes, call: RunningCall) -> RunningCall {
     let mut decoder = Decoder::new(list);
     if wrapper.module == trace::MODULE
-        && let Some(function) = &call.function
         && decoder.list_header().is_ok()
         && let Some(carrier) = Carrier::read(&mut decoder)
     {
+        return in_trace(call, &carrier);
+    }
+    call
+}
+
+/// Runs `call` in a span that continues the carrier's trace.
+pub(crate) fn in_trace(mut call: RunningCall, carrier: &Carrier) -> RunningCall {
+    if let Some(function) = &call.function {
         let Mfa { module, function, arity } = function.mfa;
         let span = carrier.server_span(|| FunctionName::from((module, function)).with_arity(arity));
         call.future = Box::pin(call.future.instrument(span));

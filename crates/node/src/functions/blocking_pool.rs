@@ -3,6 +3,7 @@
 //! A separate task is not enough for such code. On a quiet runtime, the worker that read a request also runs the task
 //! that it spawns, and the other workers stay asleep. While that worker blocks, no thread polls the sockets or timers.
 
+use std::any::Any;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
@@ -13,7 +14,14 @@ use tracing::Span;
 use super::{CallFuture, Raise};
 use crate::process::CaughtPanic;
 
+/// A value that follows a call to the thread that runs it.
+pub type CallContext = Arc<dyn Any + Send + Sync>;
+
 tokio::task_local! {
+    /// What the service or port that started the current call knows about it.
+    pub static CALL_CONTEXT: Option<CallContext>;
+    /// The current call's place within its concurrency limit.
+    pub(super) static PERMIT: CallContext;
     /// Alive while a caller waits for the work on this thread.
     static WAITER: Weak<()>;
 }
@@ -32,7 +40,13 @@ pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'st
     let span = Span::current();
     let waiter = Arc::new(());
     let weak = Arc::downgrade(&waiter);
-    task.spawn_blocking(move || WAITER.sync_scope(weak, || CaughtPanic::catch(|| span.in_scope(work))));
+    let context = CALL_CONTEXT.try_with(Option::clone).unwrap_or_default();
+    let permit = PERMIT.try_with(Arc::clone).ok();
+    task.spawn_blocking(move || {
+        // A cancelled call still occupies this thread, so it keeps its permit.
+        let _permit = permit;
+        CALL_CONTEXT.sync_scope(context, || WAITER.sync_scope(weak, || CaughtPanic::catch(|| span.in_scope(work))))
+    });
     match task.join_next().await {
         Some(Ok(Ok(value))) => Ok(value),
         Some(Ok(Err(panic))) => panic.resume(),

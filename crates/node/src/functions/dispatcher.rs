@@ -1,4 +1,4 @@
-//! Runs a module's functions without a node, for `beamline-port`. The rules for where a call runs are the same.
+//! Runs calls that arrive in the frames of a port or a service. The rules for where a call runs are the same.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -55,6 +55,10 @@ pub struct DispatchedCall {
 }
 
 impl DispatchedCall {
+    pub(crate) fn new(call: RunningCall, size: usize) -> DispatchedCall {
+        DispatchedCall { call, size }
+    }
+
     /// Polls the call once if its function is usually quick. If this returns `None`, continue with [`Self::run`].
     pub fn try_inline(&mut self) -> Option<Result<Vec<u8>, Raise>> {
         let RunningCall { future, function } = &mut self.call;
@@ -62,7 +66,8 @@ impl DispatchedCall {
         let started_at = Instant::now();
         let polled = pin!(exit_on_panic(future)).poll(&mut Context::from_waker(Waker::noop()));
         function.record_inline(started_at.elapsed(), polled.is_ready());
-        if let Poll::Ready(outcome) = polled { Some(outcome) } else { None }
+        let Poll::Ready(outcome) = polled else { return None };
+        Some(outcome.inspect_err(|raise| function.warn_of_bad_argument(raise)))
     }
 
     /// Runs the call to its end.

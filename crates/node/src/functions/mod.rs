@@ -12,6 +12,7 @@ mod docs;
 mod explain;
 mod exported;
 mod inline_score;
+mod policy;
 mod raise;
 mod table;
 
@@ -27,11 +28,13 @@ use bytes::Bytes;
 use crate::process::{EntryPoint, Mfa};
 
 pub(crate) use apply::{CLOSURE_ADVICE, closure_reason, last_element};
+pub use blocking_pool::{CALL_CONTEXT, CallContext};
 pub use closure::{BlockingFunction, Function};
 use docs::Signature;
 use exported::{ExportedFunction, Placement};
 use inline_score::InlineScore;
-pub use raise::{Kind, Raise};
+use policy::Policy;
+pub use raise::{Kind, Raise, Refusal};
 pub(crate) use table::{FunctionNameRef, FunctionTable};
 
 /// The calling node of a request that does not identify one. It can only call functions that are open to every node.
@@ -112,6 +115,8 @@ pub struct Module {
     docs: docs::Docs,
     /// The placement of the functions that are added next.
     placement: Placement,
+    /// The policy of the functions that are added next.
+    policy: Policy,
     /// The most recently added function.
     last: Option<(&'static str, usize)>,
 }
@@ -123,6 +128,7 @@ struct Entry {
     function: Arc<ExportedFunction>,
     signature: Signature,
     access: Access,
+    policy: Policy,
 }
 
 /// The available information about a caller.
@@ -178,6 +184,7 @@ impl Module {
             functions: HashMap::default(),
             docs: docs::Docs::default(),
             placement: Placement::Adaptive,
+            policy: Policy::default(),
             last: None,
         }
     }
@@ -208,7 +215,8 @@ impl Module {
     /// does not delay other calls.
     ///
     /// The pool runs up to 512 calls at once by default, and queues the rest. A call that has started runs to its end,
-    /// even if its process is killed or the node stops.
+    /// even if its process is killed or the node stops. For work that needs a whole core, use
+    /// [`cpu_bound`](Module::cpu_bound).
     ///
     /// ```
     /// # use beamline::node::Module;
@@ -244,6 +252,10 @@ impl Module {
         self
     }
 
+    pub(crate) fn name(&self) -> &'static str {
+        self.name
+    }
+
     fn last_entry(&mut self) -> Option<&mut Entry> {
         self.functions.get_mut(&self.last?)
     }
@@ -260,7 +272,8 @@ impl Module {
         let name = (function, arity);
         self.last = Some(name);
         let function = ExportedFunction::new(mfa, handler, placement);
-        self.functions.insert(name, Entry { function, signature, access: self.access.clone() });
+        let entry = Entry { function, signature, access: self.access.clone(), policy: self.policy.clone() };
+        self.functions.insert(name, entry);
     }
 
     /// Adds a function that receives its caller's [`Origin`], and its `arity` arguments as untyped terms.

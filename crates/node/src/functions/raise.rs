@@ -61,6 +61,17 @@ enum Stack {
     Arguments(FunctionName, Bytes),
     /// The function, its arguments, and an explanation of the failure.
     Explained(Box<(FunctionName, Bytes, String)>),
+    /// The function, and a description of the limit that it has reached.
+    Overloaded(Box<(Mfa, String)>),
+}
+
+/// The reason why the function table did not run a call that another node might run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The function is undefined, or cannot decode its arguments.
+    NotUnderstood,
+    /// The function has reached its concurrency limit.
+    Overloaded,
 }
 
 impl Raise {
@@ -113,10 +124,26 @@ impl Raise {
         Raise { stack: Stack::Explained(Box::new((name, arguments, cause))), ..Raise::function_clause() }
     }
 
-    /// Returns this node's explanation of a `function_clause` or `undef` error.
+    pub(super) fn overloaded(mfa: Mfa, cause: String) -> Raise {
+        Raise { stack: Stack::Overloaded(Box::new((mfa, cause))), ..Raise::error(Term::atom("overloaded")) }
+    }
+
+    /// Returns why the function did not run. Only the function table creates these stacks, so an error that the function
+    /// raises or passes on never counts.
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
+        match &self.stack {
+            Stack::Explained(_) => Some(Refusal::NotUnderstood),
+            Stack::Arguments(..) if self.reason.is_atom("undef") => Some(Refusal::NotUnderstood),
+            Stack::Overloaded(_) => Some(Refusal::Overloaded),
+            _ => None,
+        }
+    }
+
+    /// Returns this node's explanation of a `function_clause`, `undef` or `overloaded` error.
     pub(super) fn cause(&self) -> Option<&str> {
         match &self.stack {
             Stack::Explained(frame) => Some(&frame.2),
+            Stack::Overloaded(frame) => Some(&frame.1),
             _ => None,
         }
     }
@@ -152,13 +179,17 @@ impl Raise {
         let (name, last) = match &self.stack {
             Stack::Unknown => return Term::nil(),
             Stack::Forwarded(stack) => return stack.clone(),
-            Stack::Arity(name, arity) => (name, Term::Integer(*arity as i64)),
-            Stack::Arguments(name, arguments) => (name, decode(arguments)),
-            Stack::Explained(frame) => (&frame.0, decode(&frame.1)),
+            Stack::Arity(name, arity) => (name.clone(), Term::Integer(*arity as i64)),
+            Stack::Arguments(name, arguments) => (name.clone(), decode(arguments)),
+            Stack::Explained(frame) => (frame.0.clone(), decode(&frame.1)),
+            Stack::Overloaded(frame) => {
+                let Mfa { module, function, arity } = frame.0;
+                (FunctionName::from((module, function)), Term::Integer(arity as i64))
+            }
         };
         let info = self.cause().map(|cause| Term::map([(Term::atom("cause"), cause.into())]));
         let location = Term::list(info.map(|info| (Term::atom("error_info"), info).into()));
-        let entry: Term = (name.module.clone(), name.function.clone(), last, location).into();
+        let entry: Term = (name.module, name.function, last, location).into();
         Term::list([entry])
     }
 

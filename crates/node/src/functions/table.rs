@@ -78,6 +78,14 @@ impl FunctionTable {
         self.0.load().get(module.as_str()).map(atoms).unwrap_or_default()
     }
 
+    /// Returns whether a function is marked as safe to repeat.
+    pub(crate) fn is_idempotent(&self, module: &str, function: &str, arity: usize) -> bool {
+        let modules = self.0.load();
+        let Some(module) = modules.get(module) else { return false };
+        let functions: &HashMap<(&str, usize), _> = &module.functions;
+        functions.get(&(function, arity)).is_some_and(|entry| entry.policy.is_idempotent)
+    }
+
     /// Returns the names of all modules.
     pub(crate) fn modules(&self) -> Vec<Atom> {
         self.0.load().keys().map(|name| Atom::from_static(name)).collect()
@@ -130,7 +138,7 @@ impl FunctionTable {
             let functions: &HashMap<(&str, usize), _> = &module.functions;
             functions.get(&(named.function, apply::length(&arguments).ok()?))
         });
-        let Some(Entry { function, access, .. }) = entry else {
+        let Some(Entry { function, access, policy, .. }) = entry else {
             return match apply::unwrap(named, &arguments) {
                 Ok(Some((name, inner))) if depth < apply::MAX_DEPTH => {
                     let call = self.start_nested((&name).into(), inner, caller_info, local_node, depth + 1);
@@ -157,6 +165,16 @@ impl FunctionTable {
                 let origin = Origin { node, group_leader, process };
                 handler(origin, function.mfa, arguments)
             }
+        };
+        let future = match &policy.limit {
+            None => future,
+            Some(limit) => match limit.admit(future) {
+                Some(admitted) => admitted,
+                None => {
+                    let raise = Raise::overloaded(function.mfa, limit.explain());
+                    return RunningCall::refused(|| raise);
+                }
+            },
         };
         RunningCall { future, function: Some(Arc::clone(function)) }
     }

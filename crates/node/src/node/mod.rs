@@ -5,6 +5,7 @@ mod calls;
 mod connections;
 mod dispatch;
 mod drain;
+mod extensions;
 mod inbound;
 mod processes;
 mod rejoin;
@@ -17,6 +18,7 @@ use beamline_proto::NodeName;
 use beamline_term::Creation;
 
 use self::builder::Identity;
+use self::extensions::Extensions;
 use self::running::RunningNode;
 use crate::call::Calls;
 use crate::connection::Connections;
@@ -216,6 +218,10 @@ impl Node {
 
     pub(crate) fn calls(&self) -> &Arc<Calls> {
         self.handle.running.calls()
+    }
+
+    pub(crate) fn extensions(&self) -> &Extensions {
+        self.handle.running.extensions()
     }
 
     pub(crate) fn services(&self) -> &Services {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwapOption;
 use beamline_proto::control::Message;
 
+use super::extensions::Extensions;
 use super::{dispatch, renewal};
 use crate::call::Calls;
 use crate::connection::{Connection, ConnectionHandler, Connections, Cookies, FrameCounts, ReadState};
@@ -19,6 +20,7 @@ use crate::stopped::StopReason;
 pub(super) struct RunningNode {
     calls: Arc<Calls>,
     services: Services,
+    extensions: Extensions,
     registration: ArcSwapOption<Registration>,
 }
 
@@ -40,7 +42,8 @@ impl RunningNode {
                 }
             };
             let services = Services::start(&calls, Arc::new(stop));
-            RunningNode { calls, services, registration: ArcSwapOption::from_pointee(registration) }
+            let registration = ArcSwapOption::from_pointee(registration);
+            RunningNode { calls, services, extensions: Extensions::new(), registration }
         })
     }
 
@@ -50,6 +53,10 @@ impl RunningNode {
 
     pub(super) fn services(&self) -> &Services {
         &self.services
+    }
+
+    pub(super) fn extensions(&self) -> &Extensions {
+        &self.extensions
     }
 
     /// Stops the node. Only the first reason is kept.
@@ -68,6 +75,7 @@ impl RunningNode {
         }
         // Exported functions may hold references to the node.
         self.calls.functions().clear();
+        self.extensions.clear();
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) const APPLY: FunctionName =
 const REQUEST_TAG: &str = "$traced";
 
 /// An encoded list of `{name, value}` headers, such as `traceparent`.
-pub(crate) struct Carrier(Bytes);
+pub(crate) struct Carrier(pub(crate) Bytes);
 
 impl Carrier {
     /// Reads the next term as a carrier, without decoding it.

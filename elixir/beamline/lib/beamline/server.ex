@@ -5,7 +5,7 @@ defmodule Beamline.Server do
 
   use GenServer
 
-  alias Beamline.{Frame, Program}
+  alias Beamline.{Config, Frame, Program}
 
   @max_batch 128
   # Checking the pending calls at this interval is much cheaper than monitoring every caller.
@@ -18,12 +18,10 @@ defmodule Beamline.Server do
   @derive {Inspect, only: [:name, :port]}
   defstruct [:name, :port, :cancel_timeout, :buffer, pending: %{}, batch: [], batched: 0, ready: false, sweeping: false]
 
-  def default_timeout(name), do: :persistent_term.get({__MODULE__, name}, 5000)
-
   @impl true
   def init(%{name: name} = options) do
     Process.flag(:trap_exit, true)
-    :persistent_term.put({__MODULE__, name}, options.timeout)
+    Config.put(name, options.timeout, nil)
     port = Program.open(options)
     state = %__MODULE__{name: name, port: port, cancel_timeout: options.cancel_timeout, buffer: Frame.empty_buffer()}
     timer = if options.start_timeout != :infinity, do: :erlang.start_timer(options.start_timeout, self(), :start)
@@ -48,7 +46,7 @@ defmodule Beamline.Server do
   def handle_info({port, {:data, chunk}}, %{port: port} = state),
     do: state |> flush() |> handle_data(chunk) |> continue()
 
-  def handle_info({:write, frames}, state), do: state |> enqueue(frames) |> continue()
+  def handle_info({:write, _id, frames}, state), do: state |> enqueue(frames) |> continue()
   def handle_info({:cancel, id}, state), do: id |> cancel(state) |> continue()
   def handle_info(:timeout, state), do: {:noreply, flush(state)}
 

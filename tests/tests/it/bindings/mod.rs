@@ -1,6 +1,6 @@
 //! Tests `beamline bindings`: its output must match the files in this directory, compile, and make real calls.
 //!
-//! Run the tests with `BEAMLINE_OVERWRITE=1` to update `stock.rs` and `pricing.ex`.
+//! Run the tests with `BEAMLINE_OVERWRITE=1` to update `stock.rs`, `pricing.ex` and `../replicas/pricing.rs`.
 
 #[rustfmt::skip]
 mod stock;
@@ -33,7 +33,7 @@ fn bindings(epmd: &Epmd, language: &str, node: &str, module: &str) -> Result<(St
     if output.status.success() { Ok((code, messages)) } else { Err(messages) }
 }
 
-fn assert_matches_file(code: &str, file: &str) {
+pub(crate) fn assert_matches_file(code: &str, file: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/bindings").join(file);
     if std::env::var_os("BEAMLINE_OVERWRITE").is_some() {
         std::fs::write(&path, code).expect("the file is writable");

@@ -25,6 +25,7 @@ mod ping;
 #[cfg(feature = "full")]
 mod record;
 mod rpc;
+mod services;
 mod shell;
 #[cfg(feature = "full")]
 mod top;
@@ -79,6 +80,8 @@ pub(crate) enum Command {
     Nodes(TargetArguments),
     /// Check whether a node is reachable (prints pong or pang)
     Ping(TargetArguments),
+    /// List the cluster's services, with each replica's load and errors
+    Services(services::ServicesArguments),
     /// Write typed Rust or Elixir calls for a module on a node
     Bindings(bindings::BindingsArguments),
     /// Inspect peer discovery on a node
@@ -139,6 +142,7 @@ impl Command {
             Command::Shell(arguments) => shell::run(*arguments).await,
             Command::Nodes(arguments) => nodes::run(&arguments).await,
             Command::Ping(arguments) => ping::run(&arguments).await,
+            Command::Services(arguments) => services::run(&arguments).await,
             Command::Bindings(arguments) => bindings::run(&arguments).await,
             Command::Cluster(arguments) => cluster::run(&arguments).await,
             Command::Doctor(arguments) => doctor::run(*arguments).await,
@@ -223,10 +227,10 @@ mod tests {
             .filter_map(|line| line.split_whitespace().next())
             .collect();
         let expected = if cfg!(feature = "full") {
-            "rpc shell nodes ping bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
+            "rpc shell nodes ping services bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
              node env epmd completions man help"
         } else {
-            "rpc shell nodes ping bindings cluster doctor k8s certs node env epmd help"
+            "rpc shell nodes ping services bindings cluster doctor k8s certs node env epmd help"
         };
         assert_eq!(commands.join(" "), expected);
         assert!(help.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{help}");

@@ -7,7 +7,9 @@ mod error;
 mod interface;
 mod specs;
 
+use beamline_bindings::rust::Callee;
 use beamline_bindings::{Interface, elixir, rust};
+use beamline_service::internal::{ReplicaStatus, replicas_on};
 use beamline_term::{Atom, AtomError};
 use clap::{Args, ValueEnum};
 
@@ -20,6 +22,9 @@ use crate::guest::with_guest;
 use crate::output::write;
 
 const HELP: &str = "\
+If the node serves the module as a service, the code calls any of its replicas.
+Otherwise it calls one node.
+
 Examples:
   beamline bindings rust shop Shop.Stock > src/stock.rs
   beamline bindings elixir pricing Pricing > lib/pricing.ex";
@@ -34,6 +39,9 @@ pub(super) struct BindingsArguments {
     /// Module to call, such as Shop.Stock or :lists
     #[arg(value_parser = parse_module)]
     module: Atom,
+    /// Call one node, even if the module is a service
+    #[arg(long)]
+    direct: bool,
     #[command(flatten)]
     connection: ConnectArguments,
 }
@@ -42,7 +50,7 @@ pub(super) struct BindingsArguments {
 enum Language {
     /// A Rust client for an Elixir, Erlang or Rust module
     Rust,
-    /// An Elixir module that calls a Rust node
+    /// An Elixir module that calls a Rust node or service
     Elixir,
 }
 
@@ -55,26 +63,44 @@ fn parse_module(name: &str) -> Result<Atom, AtomError> {
 
 /// Reads the module and prints its bindings.
 pub(super) async fn run(arguments: &BindingsArguments) -> Result<Exit, CliError> {
-    let BindingsArguments { language, node, module, connection } = arguments;
+    let BindingsArguments { language, node, module, direct, connection } = arguments;
     with_guest(node, connection, async |node, peer| {
         let reader = Reader { node, peer, timeout: connection.timeout };
-        write(&generate(&reader, module, *language).await?);
+        let replicas = if *direct { Vec::new() } else { replicas_on(node, peer, connection.timeout).await? };
+        let replica = replicas.iter().find(|replica| replica.service == *module);
+        write(&generate(&reader, module, *language, replica).await?);
         Ok(Exit::Ok)
     })
     .await
 }
 
-async fn generate(reader: &Reader<'_>, module: &Atom, language: Language) -> Result<String, BindingsError> {
-    match (language, reader.is_rust_node().await?) {
-        (Language::Rust, false) => Ok(rust_client(&reader.beam_module(module).await?)),
-        (Language::Rust, true) => Ok(rust_client(&reader.rust_module(module).await?)),
-        (Language::Elixir, true) => Ok(elixir::module(&reader.rust_module(module).await?, reader.peer.as_atom())),
-        (Language::Elixir, false) => Err(BindingsError::NotRust(reader.peer.clone())),
+async fn generate(
+    reader: &Reader<'_>,
+    module: &Atom,
+    language: Language,
+    replica: Option<&ReplicaStatus>,
+) -> Result<String, BindingsError> {
+    let mut interface = match (reader.is_rust_node().await?, language) {
+        (true, _) => reader.rust_module(module).await?,
+        (false, Language::Rust) => reader.beam_module(module).await?,
+        (false, Language::Elixir) => return Err(BindingsError::NotRust(reader.peer.clone())),
+    };
+    if let Some(replica) = replica {
+        interface.functions.retain(|function| {
+            let arity = function.parameters.len();
+            replica.functions.iter().any(|offered| function.name == *offered.name && offered.arity == arity)
+        });
     }
+    Ok(match (language, replica) {
+        (Language::Rust, None) => rust_client(&interface, Callee::Node),
+        (Language::Rust, Some(_)) => rust_client(&interface, Callee::Service),
+        (Language::Elixir, None) => elixir::module(&interface, reader.peer.as_atom()),
+        (Language::Elixir, Some(_)) => elixir::service_module(&interface),
+    })
 }
 
 /// Writes the Rust client, and warns about the functions that it lacks.
-fn rust_client(interface: &Interface) -> String {
+fn rust_client(interface: &Interface, callee: Callee) -> String {
     for function in &interface.functions {
         let arity = function.parameters.len();
         if arity > rust::MAX_ARITY {
@@ -82,5 +108,5 @@ fn rust_client(interface: &Interface) -> String {
             eprintln!("warning: skipped {name:?}/{arity}, because it has more than {} arguments", rust::MAX_ARITY);
         }
     }
-    rust::module(interface)
+    rust::module(interface, callee)
 }

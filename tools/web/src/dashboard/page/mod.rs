@@ -16,6 +16,7 @@ mod ports;
 mod process;
 mod processes;
 mod replay;
+mod services;
 mod snapshot;
 mod tables;
 #[cfg(test)]
@@ -31,6 +32,7 @@ use crate::site::{NavItem, Site, route};
 pub(crate) const NAV_ITEMS: &[NavItem] = &[
     NavItem { label: "Cluster", path: "/" },
     NavItem { label: "Top", path: "/top" },
+    NavItem { label: "Services", path: "/services" },
     NavItem { label: "Names", path: "/names" },
     NavItem { label: "Events", path: "/events" },
     NavItem { label: "Doctor", path: "/doctor" },
@@ -56,6 +58,7 @@ pub(crate) fn routes(site: &Site, router: Router<Site>) -> Router<Site> {
     }
     let router = route::<cluster::Cluster>(router);
     let router = route::<top::Top>(router);
+    let router = route::<services::Services>(router);
     let router = route::<names::Names>(router);
     let router = route::<events::Events>(router);
     let router = route::<doctor::Doctor>(router);

@@ -1,5 +1,7 @@
 //! Items for Beamline's other crates. They are not part of the API, and can change in any release.
 
+pub mod hosting;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
@@ -78,6 +80,11 @@ async fn ask_about(node: &Node, via: &NodeName, peers: Vec<NodeName>) -> Vec<(No
         }
         Err(_) => Vec::new(),
     }
+}
+
+/// Returns whether one of Beamline's tools chose this node name.
+pub fn is_tool(name: &NodeName) -> bool {
+    tool_name::is_pooled(name)
 }
 
 /// Parses `visible`, `rust-only` or `hidden`.

@@ -1,0 +1,159 @@
+//! What the service crate needs to run and make calls over its own protocol, under the node's rules and limits.
+
+use std::sync::Arc;
+
+use beamline_term::codec::Rope;
+use beamline_term::{Atom, Pid};
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::actor::{Process, spawn_process};
+pub use crate::call::argument_list;
+use crate::call::{CallPermit, InFlightCall};
+use crate::config::Limits;
+use crate::destination::Destination;
+use crate::functions::dispatcher::DispatchedCall;
+pub use crate::functions::{CALL_CONTEXT, CallContext, Refusal};
+use crate::functions::{CallerInfo, FunctionNameRef, Module, Raise, apply};
+use crate::metrics::ElapsedSince;
+use crate::node::Node;
+use crate::process::{EntryPoint, ProcessState, Processes, StartMode};
+use crate::trace::Carrier;
+
+/// Returns the node's value of this type. The node drops it when it stops.
+pub fn extension<T: Default + Send + Sync + 'static>(node: &Node) -> Arc<T> {
+    node.extensions().get()
+}
+
+/// Returns the node's limits.
+pub fn limits(node: &Node) -> &Limits {
+    node.context().limits()
+}
+
+/// Spawns a task that is cancelled when the node stops.
+pub fn spawn_task(node: &Node, task: impl Future<Output = ()> + Send + 'static) {
+    node.context().spawn(task);
+}
+
+/// Spawns a process that a drain does not wait for. Tools show it as `beamline:NAME/0`.
+pub fn spawn_system_process<Fut>(node: &Node, name: &'static str, run: impl FnOnce(Process) -> Fut) -> Pid
+where
+    Fut: Future<Output = ()> + Send + 'static,
+{
+    let parent = node.processes().caller_process();
+    let (pid, _) = spawn_process(node.calls(), parent, StartMode::None, EntryPoint::service(name), |me| {
+        me.set_mailbox_limit(limits(node).max_backlog());
+        run(me)
+    });
+    pid
+}
+
+/// A handle that sends encoded messages for a process while the process is receiving. It never opens a connection.
+pub struct Sender {
+    processes: Arc<Processes>,
+    process: Arc<ProcessState>,
+}
+
+impl Sender {
+    /// Creates the handle for a process.
+    pub fn new(process: &Process) -> Sender {
+        Sender { processes: Arc::clone(process.processes()), process: Arc::clone(process.state()) }
+    }
+
+    /// Sends a term, waiting for space in the send queue. Returns `false` if the recipient's node is not connected.
+    pub async fn send(&self, to: &Pid, term: Vec<u8>) -> bool {
+        let mut message = Rope::new();
+        *message.buffer() = term;
+        self.processes.connections().is_local_or_connected(to.node())
+            && self.processes.send_from(&self.process, to.into(), message).await.is_ok()
+    }
+}
+
+/// Returns whether `to` is on this node or on a connected one.
+pub fn can_reach(node: &Node, to: &Pid) -> bool {
+    !node.context().is_stopping() && node.connections().is_local_or_connected(to.node())
+}
+
+/// Sends an encoded term without waiting. If the send queue is full, the message is buffered like a reply.
+pub fn send_now(node: &Node, to: Pid, term: Bytes) {
+    let processes = node.processes();
+    processes.send_now(processes.caller_process(), &Destination::Pid(to), term, true);
+}
+
+/// Returns a module's name.
+pub fn module_name(module: &Module) -> &'static str {
+    module.name()
+}
+
+/// Returns the name and arity of each function that the node exports in a module.
+pub fn exports(node: &Node, module: &'static str) -> Vec<(Atom, usize)> {
+    node.calls().functions().exports(&Atom::from_static(module))
+}
+
+/// Returns whether an exported function is marked as safe to repeat.
+pub fn is_idempotent(node: &Node, module: &str, function: &str, arity: usize) -> bool {
+    node.calls().functions().is_idempotent(module, function, arity)
+}
+
+/// Returns the length of an encoded list, or 0 if it is not a list.
+pub fn arity(arguments: &Bytes) -> usize {
+    apply::length(arguments).unwrap_or(0)
+}
+
+/// Prepares a call from the node `caller`, without running it. `trace` is an encoded carrier.
+pub fn dispatch(
+    node: &Node,
+    caller: &Atom,
+    (module, function): (&str, &str),
+    arguments: Bytes,
+    trace: Option<Bytes>,
+) -> DispatchedCall {
+    let size = arguments.len();
+    let caller = CallerInfo { node: caller, group_leader: &|| None, process: None };
+    let name = FunctionNameRef { module, function };
+    let mut call = node.calls().functions().start(name, arguments, caller, node.name().as_atom());
+    if let Some(carrier) = trace {
+        call = apply::in_trace(call, &Carrier(carrier));
+    }
+    DispatchedCall::new(call, size)
+}
+
+/// Returns the encoded carrier of the current trace, if there is one.
+pub fn current_trace() -> Option<Bytes> {
+    #[cfg(feature = "opentelemetry")]
+    return Carrier::current().map(|carrier| carrier.0);
+    #[cfg(not(feature = "opentelemetry"))]
+    None
+}
+
+/// Returns why the function table refused a call, if `raise` is a refusal.
+pub fn function_refusal(raise: &Raise) -> Option<Refusal> {
+    raise.refusal()
+}
+
+/// Returns `draining` or `system_limit` if the node takes no more calls.
+pub fn node_refusal(node: &Node) -> Option<&'static str> {
+    CallPermit::refusal(node.calls(), true)
+}
+
+/// A guard that counts a call towards the node's limits. `size` is the size of its arguments.
+pub fn count_call(node: &Node, size: usize) -> impl Send + use<> {
+    CallPermit::start(node.calls(), size)
+}
+
+/// A guard that keeps a draining node running.
+pub struct DrainGuard {
+    _call: InFlightCall,
+}
+
+impl DrainGuard {
+    /// Creates the guard.
+    pub fn new(node: &Node) -> DrainGuard {
+        DrainGuard { _call: InFlightCall::new(node.calls()) }
+    }
+}
+
+/// Returns the seconds since an instant, for a histogram. The clock is only read if a recorder is installed.
+pub fn elapsed_since(start: Instant) -> impl metrics::IntoF64 {
+    ElapsedSince(start)
+}

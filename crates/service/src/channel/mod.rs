@@ -1,0 +1,219 @@
+//! Frames between a client's process and its session on a replica.
+//!
+//! The client sends `{beamline_open, Version, Pid}` to the replica, and the session answers with
+//! `{beamline_session, Version, Pid, Token}`. From then on, both send `{Token, Frames}`. A message does not prove who
+//! sent it, but only the client's node learns the token, so the session can apply that node's access rules.
+
+mod inbox;
+mod outbox;
+
+use std::pin::pin;
+
+use beamline_node::internal::hosting::{self, Sender};
+use beamline_node::{Message, Node, Process};
+use beamline_term::codec::{Decoder, encode};
+use beamline_term::{Atom, Pid, atom, serde};
+use bytes::Bytes;
+use tracing::warn;
+
+use self::inbox::Inbox;
+pub(crate) use self::outbox::Outbox;
+use crate::frame::{Frame, encoded};
+
+/// The newest version of the protocol that this crate speaks. A replica answers with the lower of both ends' versions.
+const VERSION: u64 = 1;
+
+/// The number of calls whose large frames can be in transit at once.
+const MAX_TRANSFERS: usize = 8;
+
+/// A description of what the other end did wrong. It closes the channel.
+#[derive(Debug, PartialEq)]
+pub(crate) struct ProtocolError(pub(crate) &'static str);
+
+/// The code at one end of a channel.
+pub(crate) trait Endpoint: Sync {
+    fn outbox(&self) -> &Outbox;
+
+    /// Handles a frame. It ignores unknown kinds, so that later releases can add some.
+    fn handle(&self, frame: Frame) -> Result<(), ProtocolError>;
+
+    /// Returns whether other calls are in progress, whose frames could share the next message.
+    fn is_busy(&self) -> bool;
+}
+
+/// One end of an open channel. It monitors the other end.
+pub(crate) struct Channel {
+    me: Process,
+    peer: Pid,
+    token: u64,
+}
+
+impl Channel {
+    /// Asks a replica for a session. Returns `None` if the replica exits first.
+    pub(crate) async fn open(mut me: Process, replica: &Pid) -> Option<Channel> {
+        me.monitor(replica);
+        let request = encoded(&(atom("beamline_open"), VERSION, me.pid().clone()).into());
+        if !Sender::new(&me).send(replica, request).await {
+            return None;
+        }
+        let is_answer = |message: &Message| message.is_tagged("beamline_session", 4) || message.is_tagged("DOWN", 5);
+        let answer = me.receive_matching(is_answer).await?;
+        let (_, VERSION, peer, token) = answer.decode::<(Atom, u64, Pid, u64)>().ok()? else { return None };
+        me.monitor(&peer);
+        Some(Channel { me, peer, token })
+    }
+
+    /// Returns the client, if this message asks for a session.
+    pub(crate) fn read_open(message: &Message) -> Option<Pid> {
+        let (tag, version, client): (Atom, u64, Pid) = message.decode().ok()?;
+        (tag == "beamline_open" && version >= VERSION).then_some(client)
+    }
+
+    /// Answers a client's request. Returns `None` if its node is not connected.
+    pub(crate) async fn accept(me: Process, client: Pid) -> Option<Channel> {
+        // A larger integer would be slower to match on the BEAM.
+        let token = rand::random::<u64>() >> 6;
+        let answer = encoded(&(atom("beamline_session"), VERSION, me.pid().clone(), token).into());
+        if !Sender::new(&me).send(&client, answer).await {
+            return None;
+        }
+        me.monitor(&client);
+        Some(Channel { me, peer: client, token })
+    }
+
+    /// Exchanges frames until the other end exits, disconnects or breaks the protocol.
+    pub(crate) async fn run(self, node: &Node, endpoint: &impl Endpoint) {
+        let Channel { mut me, peer, token } = self;
+        let mut inbox = Inbox::new(hosting::limits(node).max_message);
+        let mut writer = pin!(write(Sender::new(&me), &peer, token, endpoint));
+        loop {
+            let message = tokio::select! {
+                biased;
+                () = &mut writer => return,
+                message = me.receive() => message,
+            };
+            let Some(message) = message else { return };
+            match read_batch(&message, token) {
+                Some(batch) => {
+                    // The next iteration polls the writer anyway, and a task that wakes itself also wakes a thread.
+                    endpoint.outbox().forget_waker();
+                    if let Err(ProtocolError(what)) = inbox.read(batch, |frame| endpoint.handle(frame)) {
+                        return warn!(?peer, "closing a service channel, because the other end sent {what}");
+                    }
+                }
+                None if message.is_tagged("DOWN", 5) => return,
+                None => {}
+            }
+        }
+    }
+}
+
+/// Sends the outbox's frames, until the peer's node disconnects.
+async fn write(sender: Sender, peer: &Pid, token: u64, endpoint: &impl Endpoint) {
+    loop {
+        endpoint.outbox().wait_for_frames().await;
+        if endpoint.is_busy() {
+            // Let the tasks that are ready add their frames. This waits for no timer and no packet.
+            tokio::task::yield_now().await;
+        }
+        for batch in endpoint.outbox().take() {
+            let mut message = Vec::with_capacity(24 + batch.len());
+            encode::tuple_header(&mut message, 2);
+            encode::unsigned(&mut message, token);
+            encode::binary(&mut message, &batch);
+            if !sender.send(peer, message).await {
+                return;
+            }
+        }
+    }
+}
+
+/// Returns the frames of `{Token, Frames}`.
+fn read_batch(message: &Message, token: u64) -> Option<Bytes> {
+    let encoded = message.encoded();
+    let mut decoder = Decoder::new(encoded);
+    if decoder.tuple_header().ok()? != 2 || serde::read::<u64>(&mut decoder).ok()? != token {
+        return None;
+    }
+    let size = decoder.binary().ok()?.len();
+    Some(encoded.slice(decoder.position() - size..decoder.position()))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::frame::{ITEM, TERM_VERSION};
+
+    /// Moves one round of messages, and returns the frames that they complete.
+    fn transfer(outbox: &Outbox, inbox: &mut Inbox) -> Vec<Frame> {
+        let mut frames = Vec::new();
+        for batch in outbox.take() {
+            assert!(batch.len() < 70 << 10, "the node would fragment {} bytes", batch.len());
+            let collect = |frame| {
+                frames.push(frame);
+                Ok(())
+            };
+            inbox.read(batch.into(), collect).unwrap();
+        }
+        frames
+    }
+
+    proptest! {
+        #[test]
+        fn each_call_gets_its_frames_in_order(
+            steps in vec((0..20_u64, prop_oneof![0..50_usize, 30_000..200_000_usize], prop::bool::weighted(0.2)), 0..60),
+        ) {
+            let outbox = Outbox::new(None);
+            let mut inbox = Inbox::new(usize::MAX);
+            let mut sent = Vec::new();
+            let mut received = Vec::new();
+            for (number, (call, size, transfers)) in steps.into_iter().enumerate() {
+                let term = vec![number as u8; size];
+                sent.push(Frame { kind: ITEM, call, payload: [TERM_VERSION, &term].concat().into() });
+                outbox.push_term(ITEM, call, term);
+                if transfers {
+                    received.extend(transfer(&outbox, &mut inbox));
+                }
+            }
+            while outbox.size() > 0 {
+                received.extend(transfer(&outbox, &mut inbox));
+            }
+            sent.sort_by_key(|frame| frame.call);
+            received.sort_by_key(|frame| frame.call);
+            assert!(received == sent);
+        }
+
+        #[test]
+        fn arbitrary_batches_do_not_panic(batches in vec(vec(prop_oneof![Just(0), Just(16), any::<u8>()], 0..80), 0..5)) {
+            let mut inbox = Inbox::new(1000);
+            for batch in batches {
+                let _ = inbox.read(batch.into(), |_| Ok(()));
+            }
+        }
+    }
+
+    #[test]
+    fn large_frame_holds_up_no_other_call() {
+        let outbox = Outbox::new(None);
+        let mut inbox = Inbox::new(usize::MAX);
+        outbox.push_term(ITEM, 1, vec![0; 10 << 20]);
+        outbox.push_term(ITEM, 2, vec![0; 100_000]);
+        outbox.push_term(ITEM, 3, vec![0; 10]);
+        let mut arrivals = Vec::new();
+        for round in 0..5 {
+            arrivals.extend(transfer(&outbox, &mut inbox).iter().map(|frame| (round, frame.call)));
+        }
+        assert_eq!(arrivals, [(0, 3), (3, 2)]);
+    }
+
+    #[test]
+    fn frame_above_the_limit_is_rejected_at_its_first_part() {
+        let outbox = Outbox::new(None);
+        outbox.push_term(ITEM, 1, vec![0; 2 << 20]);
+        let first = outbox.take().remove(0);
+        assert!(Inbox::new(1 << 20).read(first.into(), |_| Ok(())).is_err());
+    }
+}

@@ -1,0 +1,124 @@
+//! The future of a call to a service.
+
+use std::fmt::{self, Display};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use beamline_node::NodeName;
+use beamline_node::internal::hosting;
+use serde::de::DeserializeOwned;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use super::error::ServiceError;
+use super::link::Link;
+use super::request::{Request, Target};
+
+/// A future for the result of a call to a service. The request is sent when you `.await` it, and dropping the future
+/// cancels the work on the replica.
+#[must_use = "a call does nothing until it is awaited"]
+pub struct Call<T>(State<T>);
+
+enum State<T> {
+    New(Result<Request, ServiceError>),
+    Running(Pin<Box<dyn Future<Output = Result<T, ServiceError>> + Send>>),
+    Done,
+}
+
+impl<T> fmt::Debug for Call<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call").finish_non_exhaustive()
+    }
+}
+
+impl<T: DeserializeOwned + Send + 'static> Call<T> {
+    pub(super) fn new(request: Result<Request, ServiceError>) -> Call<T> {
+        Call(State::New(request))
+    }
+
+    /// Sets how long to wait, including retries and the wait for a replica. Defaults to
+    /// [`Limits::call_timeout`](beamline_node::Limits::call_timeout), which is 5 s.
+    pub fn timeout(mut self, timeout: Duration) -> Call<T> {
+        if let State::New(Ok(request)) = &mut self.0 {
+            request.timeout = timeout;
+        }
+        self
+    }
+
+    /// Sends all calls with this key to the same replica, for example to use its cache. Rust and Elixir callers agree
+    /// on the replica if their keys have the same text.
+    ///
+    /// If that replica cannot take the call, the key's next replica gets it. A key therefore is not a lock.
+    pub fn key(mut self, key: impl Display) -> Call<T> {
+        if let State::New(Ok(request)) = &mut self.0 {
+            request.target = Target::Key(key.to_string());
+        }
+        self
+    }
+
+    /// Sends the call to every replica at once, without retries, and returns their results sorted by node.
+    ///
+    /// # Errors
+    /// Fails if the request is invalid, or if there is no replica before the timeout.
+    ///
+    /// # Panics
+    /// Panics if the call has already been polled.
+    pub async fn all(self) -> Result<Vec<(NodeName, Result<T, ServiceError>)>, ServiceError> {
+        let State::New(request) = self.0 else { panic!("`Call::all` needs a call that has not been polled") };
+        let mut request = request?;
+        request.trace = hosting::current_trace();
+        let started = Instant::now();
+        let links = timeout(request.timeout, wait_for_links(&request)).await.map_err(|_| request.no_replica())??;
+        request.timeout = request.timeout.saturating_sub(started.elapsed());
+        let mut calls = JoinSet::new();
+        for link in links {
+            let node = link.node.clone();
+            let mut request = request.clone();
+            request.target = Target::Only(link);
+            calls.spawn(async move { (node, run(request).await) });
+        }
+        let mut results = calls.join_all().await;
+        results.sort_by(|(one, _), (other, _)| one.cmp(other));
+        Ok(results)
+    }
+}
+
+async fn wait_for_links(request: &Request) -> Result<Vec<Arc<Link>>, ServiceError> {
+    let mut changes = request.pool.changes();
+    loop {
+        request.check_pool()?;
+        let links: Vec<Arc<Link>> = request.pool.links().iter().filter(|link| !link.has_left()).cloned().collect();
+        if !links.is_empty() {
+            return Ok(links);
+        }
+        let _ = changes.changed().await;
+    }
+}
+
+async fn run<T: DeserializeOwned>(request: Request) -> Result<T, ServiceError> {
+    let started = Instant::now();
+    let result = request.send(started).await.and_then(|(attempt, event)| request.value(&attempt.link, event));
+    request.record(result.is_ok(), started);
+    result
+}
+
+impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
+    type Output = Result<T, ServiceError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        if let State::Running(call) = &mut self.0 {
+            let result = ready!(call.as_mut().poll(context));
+            self.0 = State::Done;
+            return Poll::Ready(result);
+        }
+        let State::New(request) = std::mem::replace(&mut self.0, State::Done) else {
+            unreachable!("`Call` polled after completion")
+        };
+        let mut request = request?;
+        request.trace = hosting::current_trace();
+        self.0 = State::Running(Box::pin(run(request)));
+        self.poll(context)
+    }
+}

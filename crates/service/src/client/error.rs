@@ -1,0 +1,130 @@
+//! The error of a call to a service.
+
+use std::time::Duration;
+
+use beamline_node::{CallError, NodeName, PgError, Raise};
+use beamline_term::{Atom, Term, serde};
+
+/// The error returned when a call to a service fails, after any retries.
+///
+/// In an exported function, `?` passes an exception on unchanged, and turns any other failure into a `RuntimeError`.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct ServiceError(Box<Failure>);
+
+/// The category of a [`ServiceError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// No replica took the call before its deadline. It did not run.
+    NoReplica,
+    /// The replicas that were tried are at their limit. The call did not run.
+    Overloaded,
+    /// No replica has the function or can decode its arguments. The call did not run.
+    NotUnderstood,
+    /// The request cannot be encoded, or belongs to another module. It was not sent.
+    InvalidRequest,
+    /// There was no reply in time, so the call was cancelled. It may have run, in part or in full.
+    Timeout,
+    /// The replica stopped or disconnected during the call. It may have run, in part or in full.
+    ReplicaDown,
+    /// The function raised, threw or exited. See [`ServiceError::raised`].
+    Raised,
+    /// The function ran, but its reply cannot be decoded into the expected type.
+    InvalidReply,
+}
+
+/// The details of an error. `callee` is the function, as in `Pricing.quote/1`.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Failure {
+    #[error(
+        "cannot call {callee}: no replica was available within {after:?}; check that a connected node serves the module"
+    )]
+    NoReplica { callee: String, after: Duration },
+    #[error("cannot call {callee}: the replica on {node} has left")]
+    Left { callee: String, node: NodeName },
+    #[error("cannot call {callee}: this node has stopped")]
+    Stopped { callee: String },
+    #[error("cannot look for the replicas of {callee}")]
+    Scope { callee: String, source: PgError },
+    #[error("{callee} on {node} is overloaded, so the call did not run; retry later")]
+    Overloaded { callee: String, node: NodeName },
+    #[error("{}", exception.to_call_error(callee, node))]
+    NotUnderstood { callee: String, node: NodeName, exception: Exception },
+    #[error("cannot encode the arguments of {function}")]
+    Arguments { function: String, source: serde::Error },
+    #[error("cannot call {function}: the arguments exceed 512 MiB")]
+    TooLarge { function: String },
+    #[error("cannot send a request for {module}.{function} to the service {service}")]
+    OtherModule { module: &'static str, function: &'static str, service: &'static str },
+    #[error("no reply from {callee} on {node} within {after:?}")]
+    Timeout { callee: String, node: NodeName, after: Duration },
+    #[error("the replica on {node} was lost during the call to {callee}")]
+    ReplicaDown { callee: String, node: NodeName },
+    #[error("{}", exception.to_call_error(callee, node))]
+    Raised { callee: String, node: NodeName, exception: Exception },
+    #[error("cannot decode the reply from {callee} on {node}")]
+    Reply { callee: String, node: NodeName, source: serde::Error },
+}
+
+/// `{Class, Reason, Stack}`.
+#[derive(Debug, ::serde::Deserialize)]
+pub(super) struct Exception(Atom, Term, Term);
+
+impl Exception {
+    fn to_call_error(&self, callee: &str, node: &NodeName) -> CallError {
+        let Exception(class, reason, stack) = self;
+        let node = node.with_callee(callee.to_owned());
+        match class.as_str() {
+            "throw" => CallError::Thrown { node, value: reason.clone() },
+            "exit" => CallError::Exited { node, reason: reason.clone() },
+            _ => CallError::Raised { node, reason: reason.clone(), stack: stack.clone() },
+        }
+    }
+}
+
+impl ServiceError {
+    /// Returns the category of the error.
+    pub fn kind(&self) -> ErrorKind {
+        match &*self.0 {
+            Failure::NoReplica { .. } | Failure::Left { .. } | Failure::Stopped { .. } | Failure::Scope { .. } => {
+                ErrorKind::NoReplica
+            }
+            Failure::Overloaded { .. } => ErrorKind::Overloaded,
+            Failure::NotUnderstood { .. } => ErrorKind::NotUnderstood,
+            Failure::Arguments { .. } | Failure::TooLarge { .. } | Failure::OtherModule { .. } => {
+                ErrorKind::InvalidRequest
+            }
+            Failure::Timeout { .. } => ErrorKind::Timeout,
+            Failure::ReplicaDown { .. } => ErrorKind::ReplicaDown,
+            Failure::Raised { .. } => ErrorKind::Raised,
+            Failure::Reply { .. } => ErrorKind::InvalidReply,
+        }
+    }
+
+    /// Returns whether a replica could still run the call without harm. The client has already tried the replicas that
+    /// it knows, so wait before you retry.
+    pub fn is_safe_to_retry(&self) -> bool {
+        matches!(self.kind(), ErrorKind::NoReplica | ErrorKind::Overloaded | ErrorKind::NotUnderstood)
+    }
+
+    /// Returns the exception, if the function raised, threw or exited.
+    pub fn raised(&self) -> Option<Raise> {
+        match &*self.0 {
+            Failure::Raised { callee, node, exception } => Some(exception.to_call_error(callee, node).into()),
+            _ => None,
+        }
+    }
+}
+
+impl From<Failure> for ServiceError {
+    fn from(failure: Failure) -> ServiceError {
+        ServiceError(Box::new(failure))
+    }
+}
+
+impl From<ServiceError> for Raise {
+    fn from(error: ServiceError) -> Raise {
+        error.raised().unwrap_or_else(|| Raise::from_error(error))
+    }
+}

@@ -1,0 +1,360 @@
+//! A client's channel to one replica, with the calls that wait on it and the replica's health.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use beamline_node::internal::hosting;
+use beamline_node::{Node, NodeName, Process};
+use beamline_term::codec::Decoder;
+use beamline_term::serde::from_bytes;
+use beamline_term::{Atom, DecodeError, Pid, Term};
+use bytes::Bytes;
+use serde::Deserialize;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use super::choice::Load;
+use super::latency::Latency;
+use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
+use crate::frame::{self, Frame};
+use crate::{HashMap, lock};
+
+/// Silence is counted in ticks instead of time, so that a pause of this program does not count against the replica.
+const TICK: Duration = Duration::from_millis(100);
+/// The silent ticks after which the link asks for a sign of life.
+const PROBE_TICKS: u32 = 5;
+/// The silent ticks after which the replica counts as frozen.
+const FROZEN_TICKS: u32 = 15;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Status {
+    Opening,
+    Ready,
+    /// The replica gets no new calls until it sends anything.
+    Frozen,
+    /// The replica has left. The link closes when its calls have ended.
+    Retiring,
+    Closed,
+}
+
+/// News about a call. The first four carry a frame's term.
+pub(super) enum Event {
+    Returned(Bytes),
+    Raised(Bytes),
+    Refused(Bytes),
+    Item(Bytes),
+    /// The replica is silent, but may still reply.
+    Frozen,
+    Lost,
+}
+
+pub(super) struct Link {
+    /// The member of the service's group.
+    pub(super) replica: Pid,
+    pub(super) node: NodeName,
+    local: Node,
+    outbox: Outbox,
+    /// Whether the status is `Ready`, so that choosing a replica need not lock them all.
+    is_ready: AtomicBool,
+    changed: watch::Sender<()>,
+    state: Mutex<State>,
+}
+
+struct State {
+    status: Status,
+    silent_ticks: u32,
+    last_id: u64,
+    calls: HashMap<u64, PendingCall>,
+    latency: Latency,
+    idempotent: Vec<(Atom, usize)>,
+}
+
+#[derive(Default)]
+struct PendingCall {
+    events: VecDeque<Event>,
+    waker: Option<Waker>,
+    /// The number of items that the replica may still send.
+    demand: usize,
+    has_ended: bool,
+}
+
+/// The term of a `READY` frame.
+#[derive(Deserialize)]
+struct Description {
+    idempotent: Vec<(Atom, usize)>,
+}
+
+impl PendingCall {
+    /// Queues an event, and returns the waker of its reader.
+    fn add(&mut self, event: Event) -> Option<Waker> {
+        if self.has_ended {
+            return None;
+        }
+        self.has_ended = !matches!(event, Event::Item(_) | Event::Frozen);
+        self.events.push_back(event);
+        self.waker.take()
+    }
+}
+
+impl State {
+    /// Adds an event to every call, in the order in which they started.
+    fn notify_all(&mut self, event: fn() -> Event) {
+        let mut calls: Vec<_> = self.calls.iter_mut().collect();
+        calls.sort_by_key(|(id, _)| **id);
+        for (_, call) in calls {
+            if let Some(waker) = call.add(event()) {
+                waker.wake();
+            }
+        }
+    }
+}
+
+/// Closes the link when its process ends, however that happens.
+struct CloseGuard(Arc<Link>);
+
+impl Drop for CloseGuard {
+    fn drop(&mut self) {
+        let mut state = lock(&self.0.state);
+        self.0.set_status(&mut state, Status::Closed);
+        self.0.outbox.close();
+        state.notify_all(|| Event::Lost);
+    }
+}
+
+/// The life of a link.
+impl Link {
+    /// Starts a link, unless the replica's node is not connected. Connecting is left to discovery.
+    pub(super) fn open(local: &Node, replica: &Pid, changed: watch::Sender<()>) -> Option<Arc<Link>> {
+        let node = NodeName::from_atom(replica.node()).ok().filter(|_| hosting::can_reach(local, replica))?;
+        let state = State {
+            status: Status::Opening,
+            silent_ticks: 0,
+            last_id: 0,
+            calls: HashMap::default(),
+            latency: Latency::default(),
+            idempotent: Vec::new(),
+        };
+        let link = Arc::new(Link {
+            replica: replica.clone(),
+            node,
+            local: local.clone(),
+            outbox: Outbox::new(None),
+            is_ready: AtomicBool::new(false),
+            changed,
+            state: Mutex::new(state),
+        });
+        let guard = CloseGuard(Arc::clone(&link));
+        hosting::spawn_system_process(local, "service_link", async move |me| guard.0.run(me).await);
+        Some(link)
+    }
+
+    async fn run(&self, me: Process) {
+        let exchange = async {
+            if let Some(channel) = Channel::open(me, &self.replica).await {
+                channel.run(&self.local, self).await;
+            }
+        };
+        let ticks = async {
+            while self.tick() {
+                sleep(TICK).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = exchange => {}
+            () = ticks => {}
+        }
+    }
+
+    /// Checks the replica's health. Returns `false` once the link is no longer needed.
+    fn tick(&self) -> bool {
+        let mut state = lock(&self.state);
+        if state.status == Status::Retiring && state.calls.is_empty() {
+            return false;
+        }
+        state.silent_ticks = state.silent_ticks.saturating_add(1);
+        if state.silent_ticks == PROBE_TICKS {
+            self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil()));
+        }
+        if state.silent_ticks == FROZEN_TICKS {
+            if state.status != Status::Retiring {
+                self.set_status(&mut state, Status::Frozen);
+            }
+            state.notify_all(|| Event::Frozen);
+            drop(state);
+            warn!(peer = %self.node, "a replica has been silent for 1.5 s, so it gets no calls until it responds");
+        }
+        true
+    }
+
+    /// Sends no more calls to the replica.
+    pub(super) fn retire(&self) {
+        let mut state = lock(&self.state);
+        if !matches!(state.status, Status::Retiring | Status::Closed) {
+            self.set_status(&mut state, Status::Retiring);
+        }
+    }
+
+    fn set_status(&self, state: &mut State, status: Status) {
+        state.status = status;
+        self.is_ready.store(status == Status::Ready, Ordering::Relaxed);
+        self.changed.send_replace(());
+    }
+}
+
+/// What a request needs to know and do.
+impl Link {
+    pub(super) fn is_ready(&self) -> bool {
+        self.is_ready.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether the link is ready, or will probably be ready soon.
+    pub(super) fn is_expected(&self) -> bool {
+        self.is_ready() || matches!(lock(&self.state).status, Status::Opening | Status::Ready)
+    }
+
+    /// Returns whether the link will never be ready again.
+    pub(super) fn has_left(&self) -> bool {
+        matches!(lock(&self.state).status, Status::Retiring | Status::Closed)
+    }
+
+    pub(super) fn load(&self, now: Instant) -> Load {
+        let state = lock(&self.state);
+        Load { calls: state.calls.len(), latency: state.latency.estimate(now) }
+    }
+
+    pub(super) fn is_idempotent(&self, function: &str, arity: usize) -> bool {
+        lock(&self.state).idempotent.iter().any(|marked| marked.0 == function && marked.1 == arity)
+    }
+
+    /// Sends a `CALL` or `STREAM` frame. Returns `None`, without sending, if the link is not ready.
+    pub(super) fn start(self: Arc<Self>, kind: u8, header: &[u8], request: Bytes, now: Instant) -> Option<Attempt> {
+        let mut state = lock(&self.state);
+        if state.status != Status::Ready {
+            return None;
+        }
+        state.last_id += 1;
+        let id = state.last_id;
+        state.calls.insert(id, PendingCall::default());
+        drop(state);
+        self.outbox.push(kind, id, header, request);
+        Some(Attempt { link: self, id, measured_from: (kind == frame::CALL).then_some(now) })
+    }
+
+    fn deliver_message(&self, term: &Bytes) -> Result<(), DecodeError> {
+        let mut decoder = Decoder::new(term);
+        decoder.version()?;
+        decoder.tuple_header()?;
+        let to = decoder.pid()?;
+        // A copy does not keep the whole batch in the recipient's mailbox.
+        hosting::send_now(&self.local, to, Bytes::copy_from_slice(&decoder.rest()));
+        Ok(())
+    }
+}
+
+impl Endpoint for Link {
+    fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    fn handle(&self, Frame { kind, call, payload }: Frame) -> Result<(), ProtocolError> {
+        let mut state = lock(&self.state);
+        state.silent_ticks = 0;
+        if kind == frame::READY {
+            let description: Description = from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
+            state.idempotent = description.idempotent;
+        }
+        if state.status == Status::Frozen {
+            info!(peer = %self.node, "a silent replica responds again");
+        }
+        if matches!(state.status, Status::Opening | Status::Frozen) {
+            self.set_status(&mut state, Status::Ready);
+        }
+        if kind == frame::MESSAGE {
+            drop(state);
+            return self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"));
+        }
+        // A call that is not in the table was cancelled.
+        let Some(pending) = state.calls.get_mut(&call) else { return Ok(()) };
+        let event = match kind {
+            frame::RETURN => Event::Returned(payload),
+            frame::RAISE => Event::Raised(payload),
+            frame::REFUSED => Event::Refused(payload),
+            frame::ITEM => {
+                pending.demand = pending.demand.checked_sub(1).ok_or(ProtocolError("an item without demand"))?;
+                Event::Item(payload)
+            }
+            _ => return Ok(()),
+        };
+        let waker = pending.add(event);
+        drop(state);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+        Ok(())
+    }
+
+    fn is_busy(&self) -> bool {
+        lock(&self.state).calls.len() > 1
+    }
+}
+
+/// A call on one replica. Dropping it cancels the call.
+pub(super) struct Attempt {
+    pub(super) link: Arc<Link>,
+    id: u64,
+    /// When the call started, if its duration says something about the replica.
+    measured_from: Option<Instant>,
+}
+
+impl Attempt {
+    /// Waits for the next event. There is none after the one that ends the call.
+    pub(super) async fn next(&mut self) -> Event {
+        let event = poll_fn(|context| {
+            let mut state = lock(&self.link.state);
+            let Some(call) = state.calls.get_mut(&self.id) else { return Poll::Ready(Event::Lost) };
+            if let Some(event) = call.events.pop_front() {
+                return Poll::Ready(event);
+            }
+            call.waker = Some(context.waker().clone());
+            Poll::Pending
+        })
+        .await;
+        if matches!(event, Event::Refused(_)) {
+            self.measured_from = None;
+        }
+        event
+    }
+
+    /// Lets the replica send more items.
+    pub(super) fn add_demand(&self, items: u8) {
+        if let Some(call) = lock(&self.link.state).calls.get_mut(&self.id) {
+            call.demand += usize::from(items);
+        }
+        self.link.outbox.push_term(frame::DEMAND, self.id, frame::encoded(&Term::Integer(items.into())));
+    }
+}
+
+impl Drop for Attempt {
+    fn drop(&mut self) {
+        let mut state = lock(&self.link.state);
+        let has_ended = state.calls.remove(&self.id).is_none_or(|call| call.has_ended);
+        if let Some(started) = self.measured_from {
+            let now = Instant::now();
+            if has_ended {
+                state.latency.record(now - started, now);
+            } else {
+                state.latency.record_at_least(now - started, now);
+            }
+        }
+        drop(state);
+        if !has_ended {
+            self.link.outbox.push_term(frame::CANCEL, self.id, frame::encoded(&Term::nil()));
+        }
+    }
+}

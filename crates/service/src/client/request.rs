@@ -1,0 +1,311 @@
+//! One call on its way through the replicas. This file has all rules for retries, like `Beamline.Service.Request`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::serde::Serialize;
+use ::serde::de::DeserializeOwned;
+use beamline_node::internal::hosting;
+use beamline_term::codec::{encode, tag};
+use beamline_term::serde::{self, from_bytes};
+use beamline_term::{Atom, atom};
+use bytes::{BufMut, Bytes};
+use tokio::time::{Instant, timeout};
+
+use super::choice;
+use super::error::{ErrorKind, Exception, Failure, ServiceError};
+use super::link::{Attempt, Event, Link};
+use super::pool::Pool;
+use super::telemetry::RetryReason;
+use crate::frame::{self, CallHeader};
+use crate::sink::Placeholder;
+
+/// A stream asks for this many items at a time, and stays at most two batches ahead of its reader.
+pub(super) const DEMAND_BATCH: u8 = 16;
+
+/// How often an idempotent call is repeated. A call that crashes its replica must not take all of them down.
+const MAX_REPEATS: u8 = 2;
+
+/// The replicas that a call may go to.
+#[derive(Clone)]
+pub(super) enum Target {
+    Any,
+    Key(String),
+    Only(Arc<Link>),
+}
+
+#[derive(Clone)]
+pub(super) struct Request {
+    pub(super) pool: Arc<Pool>,
+    function: &'static str,
+    arity: usize,
+    is_stream: bool,
+    /// `{Function, Arguments}`, with its version byte.
+    term: Bytes,
+    pub(super) timeout: Duration,
+    pub(super) target: Target,
+    pub(super) trace: Option<Bytes>,
+}
+
+/// The replicas that a call has been sent to.
+#[derive(Default)]
+struct History {
+    /// The replicas that refused the call, or failed during it.
+    tried: Vec<Arc<Link>>,
+    /// The last replica on which the call may have run.
+    may_have_run: Option<Arc<Link>>,
+    repeats: u8,
+    /// The error to return if no other replica is left.
+    refusal: Option<ServiceError>,
+}
+
+impl Request {
+    pub(super) fn new(
+        pool: &Arc<Pool>,
+        function: &'static str,
+        arguments: &impl Serialize,
+        is_stream: bool,
+    ) -> Result<Request, ServiceError> {
+        let name = || format!("{:?}.{function}", atom(pool.service));
+        let mut list = hosting::argument_list(arguments);
+        if is_stream {
+            list = list.and_then(append_sink);
+        }
+        let list = Bytes::from(list.map_err(|source| Failure::Arguments { function: name(), source })?);
+        let mut term = Vec::with_capacity(8 + function.len() + list.len());
+        encode::version(&mut term);
+        encode::tuple_header(&mut term, 2);
+        encode::atom(&mut term, &atom(function));
+        term.put_slice(&list);
+        frame::check_size(&term).map_err(|_| Failure::TooLarge { function: name() })?;
+        Ok(Request {
+            pool: Arc::clone(pool),
+            function,
+            arity: hosting::arity(&list),
+            is_stream,
+            term: term.into(),
+            timeout: hosting::limits(&pool.node).call_timeout,
+            target: Target::Any,
+            trace: None,
+        })
+    }
+
+    /// Sends the call until a replica runs it, and returns that replica's first reply.
+    pub(super) async fn send(&self, started: Instant) -> Result<(Attempt, Event), ServiceError> {
+        self.pool.earn_retries();
+        let mut history = History::default();
+        match timeout(self.timeout, self.try_replicas(&mut history, started)).await {
+            Ok(result) => result,
+            Err(_) => Err(match (history.may_have_run, history.refusal) {
+                (Some(link), _) => self.timed_out(&link),
+                (None, Some(refusal)) => refusal,
+                (None, None) => self.no_replica(),
+            }),
+        }
+    }
+
+    async fn try_replicas(&self, history: &mut History, started: Instant) -> Result<(Attempt, Event), ServiceError> {
+        loop {
+            let mut attempt = self.start_attempt(history, started).await?;
+            let earlier = history.may_have_run.replace(Arc::clone(&attempt.link));
+            loop {
+                match attempt.next().await {
+                    Event::Refused(term) => {
+                        history.may_have_run = earlier;
+                        self.handle_refusal(&attempt.link, &term, history)?;
+                        break;
+                    }
+                    Event::Lost if self.repeat(&attempt.link, history) => break,
+                    Event::Frozen => {
+                        if self.has_alternative(&attempt.link, history) && self.repeat(&attempt.link, history) {
+                            break;
+                        }
+                    }
+                    event => return Ok((attempt, event)),
+                }
+            }
+            history.tried.push(Arc::clone(&attempt.link));
+        }
+    }
+
+    /// Sends the call to a replica that has not been tried, and waits for one if necessary.
+    async fn start_attempt(&self, history: &mut History, started: Instant) -> Result<Attempt, ServiceError> {
+        let mut changes = None;
+        loop {
+            let now = Instant::now();
+            if let Some(link) = self.choose(history, now) {
+                // A stream's timeout applies to each item, so the replica has no deadline for it.
+                let timeout = (!self.is_stream).then(|| self.timeout.saturating_sub(now - started));
+                let header = CallHeader { timeout, trace: self.trace.clone() }.encode();
+                let kind = if self.is_stream { frame::STREAM } else { frame::CALL };
+                if let Some(attempt) = link.start(kind, &header, self.term.clone(), now) {
+                    if self.is_stream {
+                        attempt.add_demand(2 * DEMAND_BATCH);
+                    }
+                    return Ok(attempt);
+                }
+            }
+            self.check_worth_waiting(history)?;
+            match &mut changes {
+                // Look once more after subscribing, so that no change is missed.
+                None => changes = Some(self.pool.changes()),
+                Some(changes) => drop(changes.changed().await),
+            }
+        }
+    }
+
+    fn choose(&self, history: &History, now: Instant) -> Option<Arc<Link>> {
+        let links = self.pool.links();
+        let untried = links.iter().filter(|link| !history.has_tried(link));
+        let link = match &self.target {
+            Target::Any => choice::less_busy(untried.filter(|link| link.is_ready()), |link| link.load(now)),
+            // Wait for a link that is opening, or the key would go to whichever replica answers first.
+            Target::Key(key) => {
+                untried.filter(|link| link.is_expected()).max_by_key(|link| choice::rank(key, link.node.as_str()))
+            }
+            Target::Only(link) => Some(link).filter(|link| !history.has_tried(link)),
+        };
+        link.cloned()
+    }
+
+    /// Fails if the call should not wait for a replica.
+    fn check_worth_waiting(&self, history: &mut History) -> Result<(), ServiceError> {
+        self.check_pool()?;
+        let is_expected = |link: &Arc<Link>| link.is_expected() && !history.has_tried(link);
+        let has_other = !matches!(self.target, Target::Only(_)) && self.pool.links().iter().any(is_expected);
+        if let Some(refusal) = history.refusal.take_if(|_| !has_other) {
+            return Err(refusal);
+        }
+        match &self.target {
+            Target::Only(link) if link.has_left() => {
+                Err(Failure::Left { callee: self.callee(), node: link.node.clone() }.into())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if the pool can never find a replica.
+    pub(super) fn check_pool(&self) -> Result<(), ServiceError> {
+        match &self.pool.scope {
+            Err(error) => Err(Failure::Scope { callee: self.callee(), source: error.clone() }.into()),
+            Ok(_) if self.pool.has_stopped() => Err(Failure::Stopped { callee: self.callee() }.into()),
+            Ok(_) => Ok(()),
+        }
+    }
+
+    /// Notes why a replica did not run the call. Fails if the call must not go to another one.
+    fn handle_refusal(&self, link: &Arc<Link>, term: &Bytes, history: &mut History) -> Result<(), ServiceError> {
+        let (why, exception): (Atom, Exception) = self.decode(link, term)?;
+        let callee = self.callee();
+        let node = link.node.clone();
+        let has_alternative = self.has_alternative(link, history);
+        let reason = match why.as_str() {
+            "draining" => {
+                link.retire();
+                RetryReason::Draining
+            }
+            "not_understood" => {
+                // An overloaded replica might understand the call later, so its error is the more useful one.
+                if history.refusal.as_ref().is_none_or(|error| error.kind() != ErrorKind::Overloaded) {
+                    history.refusal = Some(Failure::NotUnderstood { callee, node, exception }.into());
+                }
+                RetryReason::NotUnderstood
+            }
+            _ => {
+                let error = Failure::Overloaded { callee, node }.into();
+                if !has_alternative || !self.pool.spend_retry() {
+                    return Err(error);
+                }
+                history.refusal = Some(error);
+                RetryReason::Overloaded
+            }
+        };
+        if has_alternative {
+            self.pool.metrics.record_retry(reason);
+        }
+        Ok(())
+    }
+
+    /// Decides whether a call that may have run on `link` goes to another replica, and pays for that.
+    fn repeat(&self, link: &Link, history: &mut History) -> bool {
+        let repeats = !matches!(self.target, Target::Only(_))
+            && history.repeats < MAX_REPEATS
+            && link.is_idempotent(self.function, self.arity)
+            && !self.pool.has_stopped()
+            && self.pool.spend_retry();
+        if repeats {
+            history.repeats += 1;
+            self.pool.metrics.record_retry(RetryReason::Repeated);
+        }
+        repeats
+    }
+
+    fn has_alternative(&self, current: &Arc<Link>, history: &History) -> bool {
+        let is_other = |link: &Arc<Link>| !Arc::ptr_eq(link, current) && !history.has_tried(link) && link.is_expected();
+        !matches!(self.target, Target::Only(_)) && self.pool.links().iter().any(is_other)
+    }
+}
+
+/// Results and errors.
+impl Request {
+    /// Returns the term that an event carries, or the error that it stands for.
+    pub(super) fn value<T: DeserializeOwned>(&self, link: &Link, event: Event) -> Result<T, ServiceError> {
+        match event {
+            Event::Returned(term) | Event::Item(term) => self.decode(link, &term),
+            Event::Raised(term) => {
+                let exception = self.decode(link, &term)?;
+                Err(Failure::Raised { callee: self.callee(), node: link.node.clone(), exception }.into())
+            }
+            // A refusal only gets here after an item, when the call has run.
+            Event::Refused(_) | Event::Frozen | Event::Lost => {
+                Err(Failure::ReplicaDown { callee: self.callee(), node: link.node.clone() }.into())
+            }
+        }
+    }
+
+    fn decode<T: DeserializeOwned>(&self, link: &Link, term: &Bytes) -> Result<T, ServiceError> {
+        let failure = |source| Failure::Reply { callee: self.callee(), node: link.node.clone(), source }.into();
+        from_bytes(term).map_err(failure)
+    }
+
+    pub(super) fn timed_out(&self, link: &Link) -> ServiceError {
+        Failure::Timeout { callee: self.callee(), node: link.node.clone(), after: self.timeout }.into()
+    }
+
+    pub(super) fn no_replica(&self) -> ServiceError {
+        Failure::NoReplica { callee: self.callee(), after: self.timeout }.into()
+    }
+
+    pub(super) fn record(&self, is_ok: bool, started: Instant) {
+        self.pool.metrics.record_call(self.function, self.arity, is_ok, started);
+    }
+
+    fn callee(&self) -> String {
+        format!("{:?}.{}/{}", atom(self.pool.service), self.function, self.arity)
+    }
+}
+
+impl History {
+    fn has_tried(&self, link: &Arc<Link>) -> bool {
+        self.tried.iter().any(|tried| Arc::ptr_eq(tried, link))
+    }
+}
+
+/// Adds the placeholder of a sink to the end of an encoded list.
+fn append_sink(list: Vec<u8>) -> Result<Vec<u8>, serde::Error> {
+    let list = Bytes::from(list);
+    let mut out = Vec::with_capacity(list.len() + 32);
+    encode::list_header(&mut out, hosting::arity(&list) + 1);
+    match &*list {
+        [tag::LIST, _, _, _, _, elements @ .., _tail] => out.put_slice(elements),
+        [tag::STRING, _, _, bytes @ ..] => {
+            for byte in bytes {
+                encode::integer(&mut out, (*byte).into());
+            }
+        }
+        _ => {}
+    }
+    serde::write(&Placeholder { beamline_sink: 0 }, &mut out)?;
+    encode::nil(&mut out);
+    Ok(out)
+}

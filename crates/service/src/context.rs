@@ -1,0 +1,88 @@
+//! What a running function knows about its call, so that it can send items and messages to its caller.
+
+use std::sync::{Arc, Mutex, Weak};
+
+use beamline_node::Raise;
+use beamline_node::internal::hosting::CALL_CONTEXT;
+use beamline_term::{Pid, serde};
+use tokio::sync::Semaphore;
+
+use crate::{frame, lock};
+
+/// The way from running functions to their callers: the pipe of a port, or the channel of a session.
+pub trait Output: Send + Sync + 'static {
+    /// Sends a frame without waiting for its receiver. `term` has no version byte.
+    fn send(&self, kind: u8, call: u64, term: Vec<u8>) -> Result<(), Raise>;
+
+    /// Returns whether the other end is still there.
+    fn is_open(&self) -> bool;
+}
+
+/// A port or a node that can deliver the messages that are sent outside a call.
+pub trait Messenger: Send + Sync + 'static {
+    /// Sends an encoded message, or returns `false` if its recipient is out of reach.
+    fn deliver(&self, to: &Pid, message: &[u8]) -> bool;
+}
+
+/// The messengers of this program, oldest first.
+static MESSENGERS: Mutex<Vec<Weak<dyn Messenger>>> = Mutex::new(Vec::new());
+
+/// Lets [`send`] use a messenger for as long as it lives.
+pub fn add_messenger(messenger: Weak<dyn Messenger>) {
+    let mut messengers = lock(&MESSENGERS);
+    messengers.retain(|other| other.strong_count() > 0);
+    messengers.push(messenger);
+}
+
+/// A call that a port or a replica is running.
+pub(crate) struct CallContext {
+    pub(crate) id: u64,
+    pub(crate) output: Arc<dyn Output>,
+    /// The number of items that the call may still send, if it is a stream.
+    pub(crate) demand: Option<Semaphore>,
+}
+
+impl CallContext {
+    /// Returns the call that this task or blocking thread is running.
+    pub(crate) fn current() -> Option<Arc<CallContext>> {
+        CALL_CONTEXT.try_with(Option::clone).ok()??.downcast().ok()
+    }
+
+    pub(crate) fn send(&self, kind: u8, value: &(impl ::serde::Serialize + ?Sized)) -> Result<(), Raise> {
+        self.output.send(kind, self.id, encode(value)?)
+    }
+}
+
+/// Sends a message to a process, for example to report progress. It works in a service and under the Mix package.
+///
+/// If a function sends it, it arrives before the function's result. Any other task or thread can also send, to a process
+/// on a connected node. Like `send/2`, it never waits for the recipient.
+///
+/// # Errors
+/// Fails if the message cannot be encoded or exceeds 512 MiB, or if the recipient is out of reach. In a service, it also
+/// fails while 512 MiB are queued for the caller.
+pub fn send(to: &Pid, message: &(impl ::serde::Serialize + ?Sized)) -> Result<(), Raise> {
+    if let Some(call) = CallContext::current().filter(|call| call.output.is_open()) {
+        return call.send(frame::MESSAGE, &(to, message));
+    }
+    let message = encode(message)?;
+    let messengers: Vec<Arc<dyn Messenger>> = lock(&MESSENGERS).iter().filter_map(Weak::upgrade).collect();
+    for messenger in &messengers {
+        if messenger.deliver(to, &message) {
+            return Ok(());
+        }
+    }
+    let reason = if messengers.is_empty() {
+        "the program serves no module; call `Node::serve` or `beamline::port::serve` first"
+    } else {
+        "its node is not connected"
+    };
+    Err(Raise::runtime_error(format!("cannot send to {to:?}: {reason}")))
+}
+
+fn encode(value: &(impl ::serde::Serialize + ?Sized)) -> Result<Vec<u8>, Raise> {
+    let mut term = Vec::new();
+    serde::write(value, &mut term)?;
+    frame::check_size(&term)?;
+    Ok(term)
+}

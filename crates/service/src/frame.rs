@@ -1,0 +1,230 @@
+//! The frames of ports and services: `<<size::32, kind::8, call::64, payload::binary-size(size)>>`.
+//!
+//! `call` is 0 if the frame belongs to no call. The payload is a term in the external format, unless its kind says
+//! otherwise. `Beamline.Frame` is the Elixir side, and `docs/internals/service-protocol.md` describes the exchange.
+
+use std::time::Duration;
+
+use beamline_node::{Kind, Raise};
+use beamline_term::codec::{Decoder, encode, tag};
+use beamline_term::{Atom, DecodeError, Term, atom};
+use bytes::{Buf, BufMut, Bytes};
+
+/// The size of the fields before the payload.
+pub const HEADER_SIZE: usize = 13;
+/// The largest request, result, item or message.
+pub const MAX_TERM_SIZE: usize = 512 << 20;
+/// A larger trace context is left out.
+const MAX_TRACE_SIZE: usize = 16 << 10;
+/// The byte that starts an encoded term.
+pub(crate) const TERM_VERSION: &[u8] = &[tag::VERSION];
+
+/// The settings of a port.
+pub const START: u8 = 1;
+/// `{Function, Arguments}`. For a service, the timeout and the trace context come first.
+pub const CALL: u8 = 2;
+/// Like [`CALL`], for a function that sends items.
+pub const STREAM: u8 = 3;
+/// The number of further items that a stream may send, up to 255.
+pub const DEMAND: u8 = 4;
+/// The caller has given up.
+pub const CANCEL: u8 = 5;
+/// The port must exit.
+pub const STOP: u8 = 6;
+/// The port or replica takes calls. A replica sends `%{idempotent: [{Function, Arity}]}`.
+pub const READY: u8 = 7;
+/// Why a port cannot start.
+pub const FAILED: u8 = 8;
+/// A call's result.
+pub const RETURN: u8 = 9;
+/// `{Class, Reason, Stack}`.
+pub const RAISE: u8 = 10;
+/// An item of a stream.
+pub const ITEM: u8 = 11;
+/// `{Pid, Message}`, for the other end to deliver.
+pub const MESSAGE: u8 = 12;
+/// A port's log event.
+pub const LOG: u8 = 13;
+/// A sign of life. A replica answers it with the same frame.
+pub const PROBE: u8 = 14;
+/// `{Why, {Class, Reason, Stack}}`: a replica did not run the call.
+pub const REFUSED: u8 = 15;
+/// Not a term, but the next bytes of a call's large frames.
+pub const PART: u8 = 16;
+
+/// A received frame.
+#[derive(Debug, PartialEq)]
+pub struct Frame {
+    /// One of this module's constants.
+    pub kind: u8,
+    /// The call that the frame belongs to.
+    pub call: u64,
+    /// The contents.
+    pub payload: Bytes,
+}
+
+impl Frame {
+    /// Removes the first frame from `buffer`, if all of it is there.
+    pub(crate) fn split(buffer: &mut Bytes) -> Option<Frame> {
+        if !is_complete(buffer) {
+            return None;
+        }
+        let size = buffer.get_u32() as usize;
+        let kind = buffer.get_u8();
+        let call = buffer.get_u64();
+        Some(Frame { kind, call, payload: buffer.split_to(size) })
+    }
+}
+
+/// Returns the size of the payload that `buffer` announces.
+pub(crate) fn payload_size(mut buffer: &[u8]) -> Option<usize> {
+    (buffer.len() >= HEADER_SIZE).then(|| buffer.get_u32() as usize)
+}
+
+/// Returns whether `buffer` starts with a whole frame.
+pub fn is_complete(buffer: &[u8]) -> bool {
+    payload_size(buffer).is_some_and(|size| buffer.len() - HEADER_SIZE >= size)
+}
+
+pub(crate) fn append_header(out: &mut Vec<u8>, kind: u8, call: u64, size: usize) {
+    out.put_u32(size as u32);
+    out.put_u8(kind);
+    out.put_u64(call);
+}
+
+/// Fails with `system_limit` if a term is too large for a frame. `term` has no version byte.
+pub fn check_size(term: &[u8]) -> Result<(), Raise> {
+    if term.len() < MAX_TERM_SIZE { Ok(()) } else { Err(Raise::error(atom("system_limit"))) }
+}
+
+/// Appends a frame. `term` has no version byte, and has passed [`check_size`].
+pub fn append(out: &mut Vec<u8>, kind: u8, call: u64, term: &[u8]) {
+    out.reserve(HEADER_SIZE + 1 + term.len());
+    append_header(out, kind, call, 1 + term.len());
+    out.put_slice(TERM_VERSION);
+    out.put_slice(term);
+}
+
+/// Reads `{Function, Arguments}`. The arguments stay encoded.
+pub fn read_request(term: &Bytes) -> Result<(Atom, Bytes), DecodeError> {
+    let mut decoder = Decoder::new(term);
+    decoder.version()?;
+    decoder.tuple_header()?;
+    let function = decoder.atom()?;
+    Ok((function, decoder.rest()))
+}
+
+/// Returns the kind and the term of a call's last frame.
+pub fn reply(outcome: Result<Vec<u8>, Raise>) -> (u8, Vec<u8>) {
+    let (kind, term) = match outcome {
+        Ok(value) => (RETURN, value),
+        Err(raise) => (RAISE, encoded(&exception(raise))),
+    };
+    match check_size(&term) {
+        Ok(()) => (kind, term),
+        Err(too_large) => reply(Err(too_large)),
+    }
+}
+
+/// Returns `{Class, Reason, Stack}`.
+pub(crate) fn exception(raise: Raise) -> Term {
+    let class = match raise.kind {
+        Kind::Error => "error",
+        Kind::Throw => "throw",
+        Kind::Exit => "exit",
+    };
+    let stack = raise.stack();
+    (atom(class), raise.reason, stack).into()
+}
+
+pub(crate) fn encoded(term: &Term) -> Vec<u8> {
+    let mut out = Vec::new();
+    encode::term(&mut out, term);
+    out
+}
+
+/// What precedes the request in a call to a service: `<<milliseconds::32, size::16, trace::binary-size(size)>>`.
+#[derive(Debug, PartialEq)]
+pub(crate) struct CallHeader {
+    /// How much longer the caller waits. No limit is sent as zero.
+    pub(crate) timeout: Option<Duration>,
+    /// The trace context, without its version byte.
+    pub(crate) trace: Option<Bytes>,
+}
+
+impl CallHeader {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        // Round up, so that the replica never gives up before the caller.
+        let milliseconds = self.timeout.and_then(|timeout| u32::try_from(timeout.as_millis() + 1).ok());
+        let mut out = Vec::with_capacity(8);
+        out.put_u32(milliseconds.unwrap_or(0));
+        match self.trace.as_ref().filter(|trace| trace.len() < MAX_TRACE_SIZE) {
+            Some(trace) => {
+                out.put_u16(1 + trace.len() as u16);
+                out.put_slice(TERM_VERSION);
+                out.put_slice(trace);
+            }
+            None => out.put_u16(0),
+        }
+        out
+    }
+
+    /// Removes the header from a payload.
+    pub(crate) fn split(payload: &mut Bytes) -> Option<CallHeader> {
+        let milliseconds = payload.try_get_u32().ok()?;
+        let size = usize::from(payload.try_get_u16().ok()?);
+        if size > payload.len() {
+            return None;
+        }
+        let timeout = (milliseconds > 0).then(|| Duration::from_millis(milliseconds.into()));
+        let trace = (size > 0).then(|| payload.split_to(size).slice(1..));
+        Some(CallHeader { timeout, trace })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn splits_only_whole_frames(kind: u8, call: u64, term: Vec<u8>) {
+            let mut out = Vec::new();
+            append(&mut out, kind, call, &term);
+            for end in 0..out.len() {
+                assert_eq!(Frame::split(&mut Bytes::copy_from_slice(&out[..end])), None);
+            }
+            let payload = [TERM_VERSION, &term].concat().into();
+            assert_eq!(Frame::split(&mut out.into()), Some(Frame { kind, call, payload }));
+        }
+
+        #[test]
+        fn header_round_trips(milliseconds: Option<u16>, trace: Option<Vec<u8>>) {
+            let timeout = milliseconds.map(|milliseconds| Duration::from_millis(milliseconds.into()));
+            let trace = trace.map(Bytes::from);
+            let mut payload = Bytes::from(CallHeader { timeout, trace: trace.clone() }.encode());
+            let timeout = timeout.map(|timeout| timeout + Duration::from_millis(1));
+            assert_eq!(CallHeader::split(&mut payload), Some(CallHeader { timeout, trace }));
+            assert!(payload.is_empty());
+        }
+
+        #[test]
+        fn arbitrary_calls_do_not_panic(payload: Vec<u8>) {
+            let mut payload = Bytes::from(payload);
+            let _ = CallHeader::split(&mut payload);
+            let _ = read_request(&payload);
+        }
+    }
+
+    #[test]
+    fn endless_timeout_and_large_trace_are_left_out() {
+        let header = CallHeader { timeout: Some(Duration::MAX), trace: Some(vec![0; MAX_TRACE_SIZE].into()) };
+        assert_eq!(header.encode(), [0; 6]);
+    }
+
+    #[test]
+    fn oversized_result_becomes_an_error() {
+        let expected = reply(Err(Raise::error(atom("system_limit"))));
+        assert_eq!(reply(Ok(vec![0; MAX_TERM_SIZE])), expected);
+    }
+}

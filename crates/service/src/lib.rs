@@ -1,0 +1,106 @@
+//! Serve a module on any number of nodes, and call it by name from Rust or Elixir.
+//!
+//! A *service* is a [`Module`] that nodes offer under its name, and each of those nodes is a *replica*. A [`Client`]
+//! finds the replicas, chooses one for each call, and tries another if the call did not run. Callers therefore do not
+//! notice a rolling restart.
+//!
+//! ```
+//! use beamline::prelude::*;
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> beamline::Result<()> {
+//! # let node = Node::builder("a@127.0.0.1").cookie("secret").listen(beamline::node::Listen::Off).start().await?;
+//! // On each replica:
+//! let prices = Module::new("Elixir.Prices").function("net", async |gross: f64| Ok(gross / 1.25)).idempotent();
+//! node.serve(prices).await?;
+//!
+//! // On any node. In Elixir: Beamline.call(Prices, :net, [125.0])
+//! let net: f64 = node.service("Elixir.Prices").call("net", (125.0,)).await?;
+//! assert_eq!(net, 100.0);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The guide in `beamline::guide::services` has the rules, and the Elixir side.
+
+// | Module | Contents |
+// | --- | --- |
+// | `client` | finding, choosing and calling replicas |
+// | `replica` | accepting clients and serving their calls |
+// | `running`, `sink`, `context` | running calls, for a replica and for the Mix package's port |
+// | `channel` | batches of frames between two processes |
+// | `frame` | the frames themselves |
+
+mod channel;
+mod client;
+mod context;
+mod frame;
+mod replica;
+mod running;
+mod sink;
+mod status;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+#[doc(inline)]
+pub use beamline_node::dispatcher::is_cancelled;
+use beamline_node::{Module, Node, PgError};
+pub use client::{Call, CallStream, Client, ErrorKind, ServiceError};
+pub use context::send;
+pub use sink::Sink;
+
+/// Items for Beamline's other crates. They are not part of the API, and can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::context::{Messenger, Output, add_messenger};
+    pub use crate::running::{Job, RunningCalls};
+    pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, replicas_on};
+
+    /// The frames that ports and services share.
+    pub mod frame {
+        pub use crate::frame::*;
+    }
+}
+
+/// The `pg` scope of all services. A service's group is its module name.
+const SCOPE: &str = "beamline_services";
+
+type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
+
+/// The methods of a [`Node`] that serve and call services. It is part of the prelude, and only `Node` implements it.
+pub trait Services: sealed::Sealed {
+    /// [Exports](Node::export) a module, and makes this node a replica of the service with the module's name.
+    ///
+    /// Calls can arrive at once, so finish any setup first. The node serves until it [drains](Node::drain) or stops.
+    /// Serving another module with the same name adds its functions to the service.
+    ///
+    /// # Errors
+    /// Fails if another local process has the name `beamline_services`.
+    fn serve(&self, module: Module) -> impl Future<Output = Result<(), PgError>> + Send;
+
+    /// Returns the client for a service, such as `"Elixir.Pricing"`. The service need not be running yet.
+    ///
+    /// A node has one client per service, so it is cheap to call this for every request.
+    fn service(&self, name: &'static str) -> Client;
+}
+
+impl Services for Node {
+    async fn serve(&self, module: Module) -> Result<(), PgError> {
+        replica::serve(self, module).await
+    }
+
+    fn service(&self, name: &'static str) -> Client {
+        Client::new(self, name)
+    }
+}
+
+mod sealed {
+    pub trait Sealed {}
+
+    impl Sealed for beamline_node::Node {}
+}
+
+/// Locks a mutex. No user code runs under this crate's locks, so a poisoned one is still consistent.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

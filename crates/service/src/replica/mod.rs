@@ -1,0 +1,171 @@
+//! A node's replicas. Each is a process in its service's `pg` group, which starts a [`session`] for every client.
+
+mod session;
+mod statistics;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use arc_swap::ArcSwap;
+use beamline_node::internal::hosting;
+use beamline_node::{Module, Node, Pg, PgError, Process};
+use beamline_term::{Atom, Pid, Term, atom};
+use bytes::Bytes;
+use tokio::sync::{OnceCell, oneshot};
+use tracing::error;
+
+use self::statistics::FunctionStatistics;
+use crate::channel::Channel;
+use crate::context::{Messenger, add_messenger};
+use crate::status::{self, ReplicaStatus};
+use crate::{HashMap, SCOPE, frame, lock};
+
+/// How long a replica stays out of its group after its process was killed.
+const RESTART_DELAY: Duration = Duration::from_millis(100);
+
+/// The replicas of one node, by service.
+#[derive(Default)]
+struct Replicas(Mutex<BTreeMap<&'static str, Arc<Replica>>>);
+
+/// One service on this node.
+struct Replica {
+    node: Node,
+    name: &'static str,
+    exports: ArcSwap<Exports>,
+    /// The statistics of the calls that match no function.
+    undefined: Arc<FunctionStatistics>,
+    clients: AtomicU64,
+    has_joined: OnceCell<()>,
+}
+
+/// The functions of a replica. Serving another module under its name replaces this.
+#[derive(Default)]
+struct Exports {
+    functions: HashMap<(Atom, usize), Arc<FunctionStatistics>>,
+    /// The term of the `READY` frame.
+    description: Vec<u8>,
+}
+
+pub(crate) async fn serve(node: &Node, module: Module) -> Result<(), PgError> {
+    let pg = node.pg(SCOPE)?;
+    let name = hosting::module_name(&module);
+    node.export(module);
+    let replicas = hosting::extension::<Replicas>(node);
+    node.export(status_module(Arc::downgrade(&replicas)));
+    let replica = {
+        let mut replicas = lock(&replicas.0);
+        let replica = replicas.entry(name).or_insert_with(|| Replica::new(node, name));
+        replica.read_exports();
+        Arc::clone(replica)
+    };
+    let join = async || {
+        let (joined, has_joined) = oneshot::channel();
+        hosting::spawn_task(node, supervise(Arc::clone(&replica), pg, joined));
+        // The sender is only dropped unused if the node stops.
+        let _ = has_joined.await;
+    };
+    replica.has_joined.get_or_init(join).await;
+    Ok(())
+}
+
+fn status_module(replicas: Weak<Replicas>) -> Module {
+    let list = move || {
+        let mut statuses = Vec::new();
+        if let Some(replicas) = replicas.upgrade() {
+            statuses.extend(lock(&replicas.0).values().map(|replica| replica.status()));
+        }
+        async { Ok(statuses) }
+    };
+    Module::new(status::MODULE).function("list", list).doc("Returns the services that this node serves.")
+}
+
+/// Keeps the replica's process running and in its group.
+async fn supervise(replica: Arc<Replica>, pg: Pg, joined: oneshot::Sender<()>) {
+    let mut joined = Some(joined);
+    loop {
+        let (is_alive, exited) = oneshot::channel::<()>();
+        let listener = Arc::clone(&replica);
+        let pid = hosting::spawn_system_process(&replica.node, "replica", async move |me| {
+            let _is_alive = is_alive;
+            listener.accept_clients(me).await;
+        });
+        pg.join(atom(replica.name), &[pid]).await;
+        if let Some(joined) = joined.take() {
+            let _ = joined.send(());
+        }
+        let _ = exited.await;
+        tokio::time::sleep(RESTART_DELAY).await;
+        error!(service = replica.name, "restarting the process of a replica, which was killed");
+    }
+}
+
+impl Replica {
+    fn new(node: &Node, name: &'static str) -> Arc<Replica> {
+        let replica = Arc::new(Replica {
+            node: node.weak(),
+            name,
+            exports: ArcSwap::default(),
+            undefined: FunctionStatistics::new(node, name, "undefined".to_owned()),
+            clients: AtomicU64::new(0),
+            has_joined: OnceCell::new(),
+        });
+        add_messenger(Arc::downgrade(&replica) as _);
+        replica
+    }
+
+    /// Updates the exports from the node's function table. Known functions keep their statistics.
+    fn read_exports(&self) {
+        let old = self.exports.load();
+        let mut names = hosting::exports(&self.node, self.name);
+        names.sort();
+        let mut functions = HashMap::default();
+        let mut idempotent = Vec::new();
+        for (name, arity) in names {
+            if hosting::is_idempotent(&self.node, self.name, name.as_str(), arity) {
+                idempotent.push(Term::from((name.clone(), arity as u64)));
+            }
+            let statistics = match old.functions.get(&(name.clone(), arity)) {
+                Some(statistics) => Arc::clone(statistics),
+                None => FunctionStatistics::new(&self.node, self.name, format!("{}/{arity}", name.as_str())),
+            };
+            functions.insert((name, arity), statistics);
+        }
+        let description = frame::encoded(&Term::map([(Term::atom("idempotent"), Term::list(idempotent))]));
+        self.exports.store(Arc::new(Exports { functions, description }));
+    }
+
+    async fn accept_clients(self: Arc<Self>, mut me: Process) {
+        while let Some(message) = me.receive().await {
+            if let Some(client) = Channel::read_open(&message) {
+                let replica = Arc::clone(&self);
+                hosting::spawn_system_process(&self.node, "service_session", |me| session::run(me, replica, client));
+            }
+        }
+    }
+
+    fn status(&self) -> ReplicaStatus {
+        let mut functions = Vec::new();
+        for ((name, arity), statistics) in &self.exports.load().functions {
+            functions.push(statistics.status(name.as_str(), *arity));
+        }
+        functions.sort_by(|one, other| (&one.name, one.arity).cmp(&(&other.name, other.arity)));
+        ReplicaStatus {
+            service: atom(self.name),
+            clients: self.clients.load(Ordering::Relaxed),
+            functions,
+            undefined: self.undefined.refused(),
+        }
+    }
+}
+
+impl Messenger for Replica {
+    fn deliver(&self, to: &Pid, message: &[u8]) -> bool {
+        let can_reach = hosting::can_reach(&self.node, to);
+        if can_reach {
+            hosting::send_now(&self.node, to.clone(), Bytes::copy_from_slice(message));
+        }
+        can_reach
+    }
+}

@@ -1,0 +1,161 @@
+//! The process that serves the calls of one client. When the client exits or disconnects, its calls are cancelled.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+
+use beamline_node::internal::hosting::{self, DrainGuard, Refusal};
+use beamline_node::{Process, Raise};
+use beamline_term::serde::from_bytes;
+use beamline_term::{Atom, Pid, Term, atom};
+use tokio::time::Instant;
+
+use super::statistics::Ending;
+use super::{Exports, Replica};
+use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
+use crate::context::Output;
+use crate::frame::{self, CallHeader, Frame};
+use crate::lock;
+use crate::running::RunningCalls;
+
+/// While this much is queued for the client, functions cannot send messages, which have no other flow control.
+const MAX_BACKLOG: usize = 512 << 20;
+
+struct Session {
+    replica: Arc<Replica>,
+    /// The client's node, whose access rules apply.
+    caller: Atom,
+    outbox: Arc<Outbox>,
+    calls: RunningCalls,
+    /// The exports that the client knows.
+    announced: Mutex<Arc<Exports>>,
+}
+
+pub(super) async fn run(me: Process, replica: Arc<Replica>, client: Pid) {
+    let caller = client.node().clone();
+    let Some(channel) = Channel::accept(me, client).await else { return };
+    let session = Session::new(replica, caller);
+    channel.run(&session.replica.node, &session).await;
+}
+
+impl Session {
+    fn new(replica: Arc<Replica>, caller: Atom) -> Session {
+        replica.clients.fetch_add(1, Ordering::Relaxed);
+        let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
+        let calls = RunningCalls::new(Arc::clone(&outbox) as _);
+        let session = Session { replica, caller, outbox, calls, announced: Mutex::default() };
+        session.announce(&session.replica.exports.load());
+        session
+    }
+
+    /// Describes the exports to the client, unless it knows them.
+    fn announce(&self, exports: &Arc<Exports>) {
+        let mut announced = lock(&self.announced);
+        if !Arc::ptr_eq(&announced, exports) {
+            *announced = Arc::clone(exports);
+            self.outbox.push_term(frame::READY, 0, exports.description.clone());
+        }
+    }
+
+    fn start_call(&self, Frame { kind, call: id, mut payload }: Frame) -> Result<(), ProtocolError> {
+        let Replica { node, name: module, .. } = &*self.replica;
+        let header = CallHeader::split(&mut payload).ok_or(ProtocolError("a call without a header"))?;
+        let (function, arguments) = frame::read_request(&payload).map_err(|_| ProtocolError("an invalid call"))?;
+        let started = Instant::now();
+        let exports = self.replica.exports.load();
+        self.announce(&exports);
+        let key = (function, hosting::arity(&arguments));
+        let statistics = exports.functions.get(&key).unwrap_or(&self.replica.undefined);
+
+        // Take the guard first, so that a drain either waits for this call or has already refused it.
+        let drain_guard = DrainGuard::new(node);
+        if let Some(reason) = hosting::node_refusal(node) {
+            let why = if reason == "draining" { reason } else { "overloaded" };
+            statistics.record(refuse(&self.outbox, id, why, Raise::error(atom(reason))), started);
+            return Ok(());
+        }
+        let is_stream = kind == frame::STREAM;
+        let call = hosting::dispatch(node, &self.caller, (module, key.0.as_str()), arguments, header.trace);
+        let mut job = self.calls.prepare(id, call, is_stream);
+        if let Some(outcome) = job.try_inline() {
+            statistics.record(reply(&self.outbox, id, outcome), started);
+            return Ok(());
+        }
+        let guards = (drain_guard, hosting::count_call(node, payload.len()));
+        let running = statistics.start();
+        let outbox = Arc::clone(&self.outbox);
+        self.calls.spawn(job, header.timeout, move |outcome| {
+            let ending = match outcome {
+                Some(outcome) => reply(&outbox, id, outcome),
+                None if is_stream => Ending::Ok,
+                None => Ending::Cancelled,
+            };
+            running.finish(ending, started);
+            drop(guards);
+        });
+        Ok(())
+    }
+}
+
+/// Sends a call's last frame.
+fn reply(outbox: &Outbox, id: u64, outcome: Result<Vec<u8>, Raise>) -> Ending {
+    let refusal = outcome.as_ref().err().and_then(hosting::function_refusal);
+    match (outcome, refusal) {
+        (Err(raise), Some(Refusal::NotUnderstood)) => refuse(outbox, id, "not_understood", raise),
+        (Err(raise), Some(Refusal::Overloaded)) => refuse(outbox, id, "overloaded", raise),
+        (outcome, _) => {
+            let (kind, term) = frame::reply(outcome);
+            outbox.push_term(kind, id, term);
+            if kind == frame::RETURN { Ending::Ok } else { Ending::Error }
+        }
+    }
+}
+
+fn refuse(outbox: &Outbox, id: u64, why: &'static str, raise: Raise) -> Ending {
+    outbox.push_term(frame::REFUSED, id, frame::encoded(&(atom(why), frame::exception(raise)).into()));
+    Ending::Refused
+}
+
+impl Endpoint for Session {
+    fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    fn handle(&self, frame: Frame) -> Result<(), ProtocolError> {
+        match frame.kind {
+            frame::CALL | frame::STREAM => self.start_call(frame)?,
+            frame::DEMAND => {
+                let items = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid demand"))?;
+                self.calls.add_demand(frame.call, items);
+            }
+            frame::CANCEL => self.calls.cancel(frame.call),
+            frame::PROBE => self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil())),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn is_busy(&self) -> bool {
+        !self.calls.is_empty()
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.outbox.close();
+        self.replica.clients.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Output for Outbox {
+    fn send(&self, kind: u8, call: u64, term: Vec<u8>) -> Result<(), Raise> {
+        if kind == frame::MESSAGE && self.size() >= MAX_BACKLOG {
+            return Err(Raise::runtime_error("cannot send a message: 512 MiB are queued for the caller"));
+        }
+        self.push_term(kind, call, term);
+        Ok(())
+    }
+
+    fn is_open(&self) -> bool {
+        Outbox::is_open(self)
+    }
+}

@@ -1,0 +1,114 @@
+//! The calls that a port or a session is running, with their cancellation and the demand of their streams.
+
+use std::future::pending;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use beamline_node::Raise;
+use beamline_node::dispatcher::DispatchedCall;
+use beamline_node::internal::hosting::CALL_CONTEXT;
+use tokio::sync::{Semaphore, oneshot};
+
+use crate::context::{CallContext, Output};
+use crate::{HashMap, lock};
+
+/// The calls from one caller that run in tasks. Dropping this cancels them.
+pub struct RunningCalls {
+    output: Arc<dyn Output>,
+    table: Arc<Mutex<HashMap<u64, RunningCall>>>,
+}
+
+/// A call that has not finished.
+pub struct Job {
+    call: DispatchedCall,
+    context: Arc<CallContext>,
+}
+
+/// A call that runs in a task. Dropping this cancels it.
+struct RunningCall {
+    context: Arc<CallContext>,
+    _cancel: oneshot::Sender<()>,
+}
+
+impl Drop for RunningCall {
+    fn drop(&mut self) {
+        if let Some(demand) = &self.context.demand {
+            demand.close();
+        }
+    }
+}
+
+impl Job {
+    /// Runs the call on this thread if its function is usually quick. If this returns `None`, spawn the job.
+    pub fn try_inline(&mut self) -> Option<Result<Vec<u8>, Raise>> {
+        if self.context.demand.is_some() {
+            return None;
+        }
+        CALL_CONTEXT.sync_scope(Some(Arc::clone(&self.context) as _), || self.call.try_inline())
+    }
+}
+
+impl RunningCalls {
+    /// Creates the table. Items and messages go to `output`.
+    pub fn new(output: Arc<dyn Output>) -> RunningCalls {
+        RunningCalls { output, table: Arc::default() }
+    }
+
+    /// Gives a call its context. A stream starts without demand.
+    pub fn prepare(&self, id: u64, call: DispatchedCall, is_stream: bool) -> Job {
+        let demand = is_stream.then(|| Semaphore::new(0));
+        Job { call, context: Arc::new(CallContext { id, output: Arc::clone(&self.output), demand }) }
+    }
+
+    /// Runs a job in a task. `finish` receives its outcome, or `None` if it was cancelled or timed out.
+    pub fn spawn(
+        &self,
+        Job { call, context }: Job,
+        timeout: Option<Duration>,
+        finish: impl FnOnce(Option<Result<Vec<u8>, Raise>>) + Send + 'static,
+    ) {
+        let id = context.id;
+        let (_cancel, cancelled) = oneshot::channel();
+        lock(&self.table).insert(id, RunningCall { context: Arc::clone(&context), _cancel });
+        let table = Arc::clone(&self.table);
+        tokio::spawn(async move {
+            let outcome = tokio::select! {
+                biased;
+                _ = cancelled => None,
+                outcome = CALL_CONTEXT.scope(Some(context as _), call.run()) => Some(outcome),
+                () = expiry(timeout) => None,
+            };
+            lock(&table).remove(&id);
+            finish(outcome);
+        });
+    }
+
+    /// Lets a stream send more items, unless it has ended.
+    pub fn add_demand(&self, id: u64, items: u8) {
+        if let Some(demand) = lock(&self.table).get(&id).and_then(|call| call.context.demand.as_ref()) {
+            demand.add_permits(items.into());
+        }
+    }
+
+    /// Cancels a call, unless it has finished.
+    pub fn cancel(&self, id: u64) {
+        lock(&self.table).remove(&id);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        lock(&self.table).is_empty()
+    }
+}
+
+impl Drop for RunningCalls {
+    fn drop(&mut self) {
+        lock(&self.table).clear();
+    }
+}
+
+async fn expiry(timeout: Option<Duration>) {
+    match timeout {
+        Some(timeout) => tokio::time::sleep(timeout).await,
+        None => pending().await,
+    }
+}

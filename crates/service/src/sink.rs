@@ -1,0 +1,80 @@
+//! The sending end of a stream.
+
+use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+
+use beamline_node::Raise;
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+
+use crate::context::CallContext;
+use crate::frame;
+
+/// The sending end of a stream. A function that takes it as its last argument is a lazy stream in Elixir, and a
+/// [`CallStream`](crate::CallStream) in Rust. The stream ends when the function returns.
+///
+/// ```
+/// # use beamline::{node::Module, service::Sink};
+/// let module = Module::new("Elixir.Numbers").function("below", |limit: u64, sink: Sink| async move {
+///     for number in 0..limit {
+///         sink.send(number).await?;
+///     }
+///     Ok(())
+/// });
+/// ```
+#[derive(Clone, Deserialize)]
+#[serde(from = "Placeholder")]
+pub struct Sink {
+    call: Option<Arc<CallContext>>,
+}
+
+/// The argument that a caller sends in the place of a sink. The generators recognise a stream by its key.
+#[derive(Deserialize, Serialize)]
+#[serde(rename = "Sink")]
+pub(crate) struct Placeholder {
+    pub(crate) beamline_sink: u64,
+}
+
+impl From<Placeholder> for Sink {
+    fn from(_: Placeholder) -> Sink {
+        Sink { call: CallContext::current() }
+    }
+}
+
+// A sink only adds whole frames to a queue, so a panic cannot leave it inconsistent.
+impl UnwindSafe for Sink {}
+impl RefUnwindSafe for Sink {}
+
+impl fmt::Debug for Sink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sink").finish_non_exhaustive()
+    }
+}
+
+impl Sink {
+    /// Sends an item. This waits while the consumer is 32 items behind.
+    ///
+    /// # Errors
+    /// Fails if the stream has ended, if the function was not called as a stream, or if the item cannot be encoded or
+    /// exceeds 512 MiB.
+    pub async fn send(&self, item: impl Serialize) -> Result<(), Raise> {
+        let Some((call, demand)) = self.call.as_ref().and_then(|call| Some((call, call.demand.as_ref()?))) else {
+            let advice = "use `Beamline.stream` or `Client::stream`";
+            return Err(Raise::runtime_error(format!("cannot send an item: the call is not a stream; {advice}")));
+        };
+        let ended = |_| Raise::runtime_error("cannot send an item: the stream has ended");
+        let permit = demand.acquire().await.map_err(ended)?;
+        call.send(frame::ITEM, &item)?;
+        permit.forget();
+        Ok(())
+    }
+
+    /// Like [`send`](Sink::send), for a function that is exported with `Module::blocking`.
+    ///
+    /// # Panics
+    /// Panics in async code.
+    pub fn blocking_send(&self, item: impl Serialize) -> Result<(), Raise> {
+        Handle::try_current().map_err(Raise::from_error)?.block_on(self.send(item))
+    }
+}

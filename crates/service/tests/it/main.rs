@@ -1,0 +1,9 @@
+//! Services between nodes in one process. The clock is simulated unless a test needs real threads.
+
+mod calls;
+mod choosing;
+mod common;
+mod failures;
+mod limits;
+mod metrics;
+mod streams;

@@ -1,0 +1,117 @@
+defmodule Beamline.Channel do
+  @moduledoc false
+  # One end of the channel between a client and a replica, as in `crates/service/src/channel`. Small frames share a
+  # message, and large ones take turns in parts. Sending never suspends the owner, even if the other node is frozen.
+
+  alias Beamline.Frame
+
+  @version 1
+  @max_small_size 32 * 1024
+  @part_size 64 * 1024
+  @max_transfers 8
+  # The owner sends when its mailbox is empty, or after this many messages.
+  @max_events 128
+  @max_delay 100
+
+  # `unsent` holds finished messages, and `transfers` holds `{id, binaries}`. `delay` is above zero while the connection
+  # is busy. `incoming` has the incomplete frames of the other end.
+  defstruct [:peer, :token, batch: [], size: 0, events: 0, unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}]
+
+  @type t :: %__MODULE__{}
+
+  @doc "Returns the version of the protocol."
+  @spec version() :: pos_integer()
+  def version, do: @version
+
+  @doc "Adds the frames of one call. They stay behind its earlier frames."
+  @spec push(t(), non_neg_integer(), iodata()) :: t()
+  def push(channel, id, frames) do
+    size = IO.iodata_length(frames)
+
+    case List.keyfind(channel.transfers, id, 0) do
+      nil when size <= @max_small_size ->
+        channel = %{channel | batch: [channel.batch | frames], size: channel.size + size}
+        if channel.size >= @max_small_size, do: close_batch(channel), else: channel
+
+      nil ->
+        %{channel | transfers: channel.transfers ++ [{id, :erlang.iolist_to_iovec(frames)}]}
+
+      {^id, binaries} ->
+        transfer = {id, binaries ++ :erlang.iolist_to_iovec(frames)}
+        %{channel | transfers: List.keyreplace(channel.transfers, id, 0, transfer)}
+    end
+  end
+
+  @doc "Returns the result of a `GenServer` callback for a state with a `:channel`. On `:timeout`, call `flush/1`."
+  @spec continue(state) :: {:noreply, state, timeout()} when state: %{:channel => t(), optional(atom()) => term()}
+  def continue(%{channel: channel} = state) do
+    cond do
+      channel.peer == nil or idle?(channel) -> {:noreply, state, :infinity}
+      channel.events >= @max_events -> continue(%{state | channel: flush(channel)})
+      true -> {:noreply, %{state | channel: %{channel | events: channel.events + 1}}, channel.delay}
+    end
+  end
+
+  defp idle?(channel), do: channel.size == 0 and channel.transfers == [] and :queue.is_empty(channel.unsent)
+
+  @doc "Sends all small frames and one part, as far as the connection takes them."
+  @spec flush(t()) :: t()
+  def flush(%{peer: nil} = channel), do: channel
+
+  def flush(channel) do
+    channel = %{channel | events: 0} |> close_batch() |> send_unsent()
+    if channel.delay == 0, do: channel |> take_part() |> send_unsent(), else: channel
+  end
+
+  defp close_batch(%{size: 0} = channel), do: channel
+  defp close_batch(channel), do: enqueue(%{channel | batch: [], size: 0}, channel.batch)
+
+  defp enqueue(channel, frames), do: %{channel | unsent: :queue.in(IO.iodata_to_binary(frames), channel.unsent)}
+
+  defp send_unsent(channel) do
+    with {{:value, frames}, rest} <- :queue.out(channel.unsent),
+         :ok <- :erlang.send(channel.peer, {channel.token, frames}, [:nosuspend, :noconnect]) do
+      send_unsent(%{channel | unsent: rest})
+    else
+      {:empty, _} -> %{channel | delay: 0}
+      # Without a connection, the owner's monitor is about to fire.
+      _busy -> %{channel | delay: min(channel.delay + 1, @max_delay)}
+    end
+  end
+
+  defp take_part(%{transfers: []} = channel), do: channel
+
+  defp take_part(%{transfers: [{id, binaries} | others]} = channel) do
+    {part, rest} = take_bytes(binaries, @part_size, [])
+    transfers = if rest == [], do: others, else: List.insert_at(others, @max_transfers - 1, {id, rest})
+    enqueue(%{channel | transfers: transfers}, Frame.wrap(:part, id, part))
+  end
+
+  defp take_bytes([], _size, taken), do: {taken, []}
+
+  defp take_bytes([binary | rest], size, taken) when byte_size(binary) <= size,
+    do: take_bytes(rest, size - byte_size(binary), [taken, binary])
+
+  defp take_bytes([binary | rest], size, taken) do
+    {[taken, binary_part(binary, 0, size)], [binary_part(binary, size, byte_size(binary) - size) | rest]}
+  end
+
+  @doc "Returns the frames that a message contains or completes. Raises if the other end breaks the protocol."
+  @spec read(t(), binary()) :: {[{atom(), non_neg_integer(), binary()}], t()}
+  def read(channel, batch) do
+    {frames, {"", _}} = Frame.decode(Frame.empty_buffer(), batch)
+    if List.keymember?(frames, :part, 0), do: Enum.flat_map_reduce(frames, channel, &join/2), else: {frames, channel}
+  end
+
+  defp join({:part, id, bytes}, channel) do
+    {frames, buffer} = Frame.decode(Map.get(channel.incoming, id, Frame.empty_buffer()), bytes)
+
+    incoming =
+      if elem(buffer, 0) == "", do: Map.delete(channel.incoming, id), else: Map.put(channel.incoming, id, buffer)
+
+    if map_size(incoming) > @max_transfers, do: raise("the other end sent too many large terms at once")
+    {frames, %{channel | incoming: incoming}}
+  end
+
+  defp join(frame, channel), do: {[frame], channel}
+end

@@ -1,0 +1,160 @@
+defmodule Beamline.Replica do
+  @moduledoc """
+  Offers chosen functions of a module as a service, which Rust and Elixir nodes call by the module's name.
+
+      children = [
+        {Beamline.Replica, module: Shop.Orders, functions: [get: 1, place: 1], idempotent: [get: 1]}
+      ]
+
+  Each call runs in a new process, which is killed if its caller times out or exits. A caller that asks for a stream gets
+  the items of the enumerable that the function returns.
+
+  Put this child after everything that its functions need. When it stops, it leaves the service and waits for its
+  running calls, so callers do not notice a restart.
+  """
+
+  use GenServer
+
+  alias Beamline.{Channel, Config, Scope}
+  alias Beamline.Replica.{Limiter, Session, Statistics}
+
+  @doc "Returns a child spec for `start_link/1`."
+  @spec child_spec(keyword()) :: Supervisor.child_spec()
+  def child_spec(options) do
+    id = {__MODULE__, Keyword.fetch!(options, :module)}
+    %{id: id, start: {__MODULE__, :start_link, [options]}, shutdown: Keyword.get(options, :shutdown, 5000)}
+  end
+
+  @doc """
+  Starts the replica.
+
+  ## Options
+
+    * `:module` - the module, which also names the service. Required.
+    * `:functions` - the functions to offer, as `[name: arity]`. Required.
+    * `:idempotent` - those of the functions that are safe to repeat. If a replica fails or freezes during such a call,
+      the client sends it to another one.
+    * `:limits` - concurrency limits by function name, as `[place: [running: 8, queued: 100]]`. Further calls are refused
+      as overloaded, and so are a client's calls beyond 10 000.
+    * `:shutdown` - how long the supervisor lets running calls finish. Defaults to 5000 ms.
+  """
+  @spec start_link(keyword()) :: GenServer.on_start()
+  def start_link(options) do
+    options = Keyword.validate!(options, [:module, :functions, :shutdown, idempotent: [], limits: []])
+    module = Code.ensure_loaded!(Keyword.fetch!(options, :module))
+    functions = Keyword.fetch!(options, :functions)
+
+    for entry <- functions, not exported?(module, entry) do
+      raise ArgumentError,
+            "cannot offer #{inspect(entry)}: #{inspect(module)} has no public function {name, arity} like it"
+    end
+
+    for entry <- options[:idempotent], entry not in functions do
+      raise ArgumentError, "cannot mark #{inspect(entry)} as idempotent: it is not in :functions"
+    end
+
+    limits = Map.new(options[:limits], &limit!(&1, functions))
+    GenServer.start_link(__MODULE__, {module, functions, options[:idempotent], limits})
+  end
+
+  defp exported?(module, {name, arity}) when is_atom(name) and arity in 0..255,
+    do: function_exported?(module, name, arity)
+
+  defp exported?(_module, _entry), do: false
+
+  defp limit!({name, limit}, functions) do
+    Keyword.has_key?(functions, name) || raise ArgumentError, "cannot limit #{inspect(name)}: it is not in :functions"
+
+    with true <- Keyword.keyword?(limit),
+         {:ok, limit} <- Keyword.validate(limit, [:running, queued: 0]),
+         %{running: running, queued: queued} when running in 1..1_000_000 and queued in 0..1_000_000 <- Map.new(limit) do
+      {name, {running, queued}}
+    else
+      _ -> raise ArgumentError, "cannot limit #{inspect(name)} to #{inspect(limit)}; use [running: 8, queued: 100]"
+    end
+  end
+
+  @doc "Returns the replicas on this node, with the counts that `beamline services` shows."
+  @spec list() :: [map()]
+  def list do
+    groups = if Process.whereis(Scope.name()), do: :pg.which_groups(Scope.name()), else: []
+    for group <- Enum.sort(groups), pid <- :pg.get_local_members(Scope.name(), group), status <- status(pid), do: status
+  end
+
+  defp status(pid) do
+    [GenServer.call(pid, :status)]
+  catch
+    :exit, _stopping -> []
+  end
+
+  @impl true
+  def init({module, functions, idempotent, limits}) do
+    Process.flag(:trap_exit, true)
+    {:ok, limiter} = GenServer.start_link(Limiter, limits)
+
+    offered =
+      Map.new(functions, fn {name, arity} ->
+        function = %{name: name, limiter: if(limits[name], do: limiter), statistics: Statistics.new()}
+        {{Atom.to_string(name), arity}, function}
+      end)
+
+    # A client counts the sink among a stream's arguments. A name with both arities must be marked for both.
+    streams = for {name, arity} <- idempotent, {name, arity + 1} not in functions, do: {name, arity + 1}
+
+    idempotent =
+      Enum.reject(idempotent ++ streams, fn {name, arity} -> {name, arity - 1} in (functions -- idempotent) end)
+
+    exports = %{module: module, functions: offered, idempotent: idempotent, undefined: Statistics.new()}
+    {:ok, join(%{exports: Map.put(exports, :config, Config.detect()), limiter: limiter, sessions: MapSet.new()})}
+  end
+
+  @impl true
+  def handle_call(:status, _from, %{exports: exports} = state) do
+    functions =
+      for {{name, arity}, function} <- Enum.sort_by(exports.functions, &elem(&1, 0)) do
+        Map.merge(%{name: name, arity: arity}, Statistics.read(function.statistics))
+      end
+
+    undefined = Statistics.read(exports.undefined).refused
+
+    status = %{
+      service: exports.module,
+      clients: MapSet.size(state.sessions),
+      functions: functions,
+      undefined: undefined
+    }
+
+    {:reply, status, state}
+  end
+
+  @impl true
+  def handle_info({:beamline_open, version, client}, state) when is_integer(version) and is_pid(client) do
+    {:ok, session} = GenServer.start_link(Session, {state.exports, client, min(version, Channel.version())})
+    {:noreply, %{state | sessions: MapSet.put(state.sessions, session)}}
+  end
+
+  def handle_info({:EXIT, limiter, reason}, %{limiter: limiter} = state), do: {:stop, reason, state}
+
+  def handle_info({:EXIT, session, _reason}, state),
+    do: {:noreply, update_in(state.sessions, &MapSet.delete(&1, session))}
+
+  def handle_info({:DOWN, _ref, _, _scope, _reason}, state), do: {:noreply, join(state)}
+  def handle_info(_other, state), do: {:noreply, state}
+
+  # Each client closes its session once it has seen the replica leave and its calls have ended.
+  @impl true
+  def terminate(reason, state) do
+    if reason in [:normal, :shutdown] or match?({:shutdown, _}, reason) do
+      if Process.whereis(Scope.name()), do: :pg.leave(Scope.name(), state.exports.module, self())
+      for session <- state.sessions, do: receive(do: ({:EXIT, ^session, _reason} -> :ok))
+    end
+
+    Process.exit(state.limiter, :shutdown)
+  end
+
+  defp join(state) do
+    Process.monitor(Scope.ensure_started())
+    :ok = :pg.join(Scope.name(), state.exports.module, self())
+    state
+  end
+end

@@ -1,0 +1,173 @@
+defmodule Beamline.Replica.Session do
+  @moduledoc false
+  # Serves the calls of one client, each in a process of its own. When the client exits or disconnects, they are killed.
+
+  use GenServer
+
+  alias Beamline.{Channel, Frame}
+  alias Beamline.Replica.{Statistics, Worker}
+
+  # A client must not be able to fill the VM's process table.
+  @max_calls 10_000
+  # How often deadlines are checked. They only matter if the client cannot cancel its calls.
+  @sweep_interval 100
+
+  # `calls` maps an id to its worker, deadline and statistics. A stream also has its demand, and the item that waits.
+  @derive {Inspect, only: [:client]}
+  defstruct [:exports, :client, :channel, calls: %{}, sweeping: false]
+
+  @impl true
+  def init({exports, client, version}) do
+    Process.flag(:trap_exit, true)
+    channel = %Channel{peer: client, token: :rand.uniform(2 ** 58)}
+    {:ok, %__MODULE__{exports: exports, client: client, channel: channel}, {:continue, version}}
+  end
+
+  # A busy connection suspends both signals, which must not hold up the replica.
+  @impl true
+  def handle_continue(version, state) do
+    case :erlang.send(state.client, {:beamline_session, version, self(), state.channel.token}, [:noconnect]) do
+      :ok ->
+        Process.monitor(state.client)
+        state |> push(0, Frame.encode(:ready, 0, %{idempotent: state.exports.idempotent})) |> Channel.continue()
+
+      :noconnect ->
+        {:stop, :normal, state}
+    end
+  end
+
+  @impl true
+  def handle_call({:item, id, frame}, from, state),
+    do: state |> update_stream(id, &%{&1 | item: {from, frame}}) |> Channel.continue()
+
+  @impl true
+  def handle_info({token, batch}, %{channel: %{token: token}} = state) when is_binary(batch) do
+    {frames, channel} = Channel.read(Channel.flush(state.channel), batch)
+    frames |> List.foldl(%{state | channel: channel}, &handle_frame/2) |> schedule_sweep() |> Channel.continue()
+  end
+
+  def handle_info({:done, id, ending, frame}, state), do: state |> finish(id, ending, frame) |> Channel.continue()
+  def handle_info(:timeout, state), do: Channel.continue(%{state | channel: Channel.flush(state.channel)})
+  def handle_info({:EXIT, _worker, :normal}, state), do: Channel.continue(state)
+
+  # A process that was linked to the worker has crashed.
+  def handle_info({:EXIT, worker, reason}, state) do
+    for({id, %{worker: ^worker}} <- state.calls, do: id)
+    |> Enum.reduce(state, &finish(&2, &1, :error, Frame.encode(:raise, &1, {:exit, reason, []})))
+    |> Channel.continue()
+  end
+
+  def handle_info(:sweep, state) do
+    now = now()
+    expired = for {id, %{deadline: deadline}} <- state.calls, deadline != nil and deadline <= now, do: id
+    state = Enum.reduce(expired, %{state | sweeping: false, channel: Channel.flush(state.channel)}, &cancel/2)
+    state |> schedule_sweep() |> Channel.continue()
+  end
+
+  def handle_info({:DOWN, _ref, _, client, _reason}, %{client: client} = state), do: {:stop, :normal, state}
+  def handle_info(_other, state), do: Channel.continue(state)
+
+  @impl true
+  def terminate(_reason, state), do: Enum.reduce(Map.keys(state.calls), state, &cancel/2)
+
+  defp handle_frame({kind, id, payload}, state) when kind in [:call, :stream] do
+    <<timeout::32, size::16, carrier::binary-size(size), term::binary>> = payload
+    {name, arity} = signature(term)
+    arity = if kind == :stream, do: arity - 1, else: arity
+
+    case state.exports.functions[{name, arity}] do
+      nil ->
+        stack = [{state.exports.module, String.to_atom(name), arity, []}]
+        refuse(state, id, state.exports.undefined, Worker.refusal(id, :not_understood, :undef, stack))
+
+      function when map_size(state.calls) >= @max_calls ->
+        refuse(state, id, function.statistics, Worker.refusal(id, :overloaded, :system_limit, []))
+
+      function ->
+        %{module: module, config: config} = state.exports
+        call = %{session: self(), id: id, kind: kind, module: module, function: function, config: config}
+        start(state, Map.merge(call, %{carrier: carrier, term: term}), timeout)
+    end
+  end
+
+  defp handle_frame({:demand, id, term}, state),
+    do: update_stream(state, id, &%{&1 | demand: &1.demand + :erlang.binary_to_term(term)})
+
+  defp handle_frame({:cancel, id, _term}, state), do: cancel(id, state)
+  defp handle_frame({:probe, _id, _term}, state), do: push(state, 0, Frame.encode(:probe, 0, nil))
+  defp handle_frame(_unknown, state), do: state
+
+  # Reads the name and the arity in `{function, arguments}`, without decoding the arguments.
+  defp signature(<<131, 104, 2, 119, size, name::binary-size(size), list::binary>>), do: {name, arity(list)}
+  defp signature(<<131, 104, 2, 118, size::16, name::binary-size(size), list::binary>>), do: {name, arity(list)}
+
+  defp signature(<<131, 104, 2, 100, size::16, name::binary-size(size), list::binary>>),
+    do: {:unicode.characters_to_binary(name, :latin1), arity(list)}
+
+  defp arity(<<106>>), do: 0
+  defp arity(<<107, length::16, _::binary>>), do: length
+  defp arity(<<108, length::32, _::binary>>), do: length
+
+  defp start(state, %{function: %{statistics: statistics}} = call, timeout) do
+    Statistics.start(statistics)
+    worker = spawn_link(Worker, :run, [call])
+    deadline = if timeout > 0, do: now() + timeout
+    entry = %{worker: worker, kind: call.kind, deadline: deadline, statistics: statistics, demand: 0, item: nil}
+    %{state | calls: Map.put(state.calls, call.id, entry)}
+  end
+
+  defp refuse(state, id, statistics, frame) do
+    Statistics.start(statistics)
+    Statistics.finish(statistics, :refused)
+    push(state, id, frame)
+  end
+
+  # Sends the stream's waiting item if the client wants it.
+  defp update_stream(state, id, update) when is_map_key(state.calls, id) do
+    case update.(state.calls[id]) do
+      %{item: {from, frame}, demand: demand} = call when demand > 0 ->
+        GenServer.reply(from, :ok)
+        push(%{state | calls: %{state.calls | id => %{call | item: nil, demand: demand - 1}}}, id, frame)
+
+      call ->
+        %{state | calls: %{state.calls | id => call}}
+    end
+  end
+
+  defp update_stream(state, _id, _update), do: state
+
+  defp finish(state, id, ending, frame) do
+    case Map.pop(state.calls, id) do
+      {nil, _calls} ->
+        state
+
+      {call, calls} ->
+        Statistics.finish(call.statistics, ending)
+        push(%{state | calls: calls}, id, frame)
+    end
+  end
+
+  defp cancel(id, state) do
+    case Map.pop(state.calls, id) do
+      {nil, _calls} ->
+        state
+
+      {call, calls} ->
+        Process.unlink(call.worker)
+        Process.exit(call.worker, :kill)
+        Statistics.finish(call.statistics, if(call.kind == :stream, do: :ok, else: :error))
+        %{state | calls: calls}
+    end
+  end
+
+  defp push(state, id, frames), do: %{state | channel: Channel.push(state.channel, id, frames)}
+
+  defp schedule_sweep(%{sweeping: false, calls: calls} = state) when map_size(calls) > 0 do
+    Process.send_after(self(), :sweep, @sweep_interval)
+    %{state | sweeping: true}
+  end
+
+  defp schedule_sweep(state), do: state
+
+  defp now, do: System.monotonic_time(:millisecond)
+end

@@ -1,0 +1,48 @@
+defmodule Beamline.Replica.Worker do
+  @moduledoc false
+  # The process of one call. It decodes the arguments and encodes the result, so that its session only moves bytes.
+
+  alias Beamline.{Frame, Telemetry}
+  alias Beamline.Replica.Limiter
+
+  @doc "Runs the call, and sends its last frame to the session."
+  @spec run(map()) :: term()
+  def run(%{config: config, function: function} = call) do
+    Telemetry.continue_trace(config.traces?, call.carrier)
+    {_name, arguments} = :erlang.binary_to_term(call.term)
+    arguments = if call.kind == :stream, do: Enum.drop(arguments, -1), else: arguments
+
+    {ending, frame} =
+      with :overloaded <- Limiter.run(function.limiter, function.name, fn -> outcome(call, arguments) end) do
+        {:refused, refusal(call.id, :overloaded, :overloaded, [])}
+      end
+
+    send(call.session, {:done, call.id, ending, frame})
+  end
+
+  @doc "Returns the frame for a call that did not run."
+  @spec refusal(non_neg_integer(), atom(), term(), list()) :: iodata()
+  def refusal(id, why, reason, stack), do: Frame.encode(:refused, id, {why, {:error, reason, stack}})
+
+  defp outcome(%{module: module, function: %{name: name}} = call, arguments) do
+    location = {module, name, length(arguments)}
+    work = fn -> deliver(call, apply(module, name, arguments)) end
+    {:ok, Frame.encode(:return, call.id, Telemetry.span(call.config.telemetry?, :serve, location, work))}
+  catch
+    class, reason ->
+      case {class, reason, __STACKTRACE__} do
+        # Only the first call can fail with these very arguments, so the function has done nothing.
+        {:error, :function_clause, [{^module, ^name, ^arguments, _} = frame | _]} ->
+          {:refused, refusal(call.id, :not_understood, reason, [frame])}
+
+        exception ->
+          {:error, Frame.encode(:raise, call.id, exception)}
+      end
+  end
+
+  defp deliver(%{kind: :call}, value), do: value
+
+  # The session replies once the client wants the item. A message would be visible to the function's own `receive`.
+  defp deliver(%{kind: :stream} = call, items),
+    do: Enum.each(items, &GenServer.call(call.session, {:item, call.id, Frame.encode(:item, call.id, &1)}, :infinity))
+end

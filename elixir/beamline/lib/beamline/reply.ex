@@ -1,0 +1,76 @@
+defmodule Beamline.Reply do
+  @moduledoc false
+  # The caller's side of one call to `Beamline.Server` or `Beamline.Service.Link`. Both take the messages that this
+  # module sends, and answer with `{alias, kind, contents}`.
+
+  @typedoc "The server, the call's id, and the monitor that is also the alias for replies."
+  @type handle :: {pid() | {atom(), node()}, pos_integer(), reference()}
+  @type event :: {atom(), term()}
+
+  @doc "Sends a request, and waits for its first event."
+  @spec request(pid() | {atom(), node()}, pos_integer(), term(), timeout()) :: {handle(), event()}
+  def request(server, id, request, timeout) do
+    ref = :erlang.monitor(:process, server, alias: :demonitor)
+    send(server, {:request, id, {self(), ref}, request})
+    # The reference stays outside any tuple, so that the compiler lets `receive` skip older messages.
+    event = receive_event(ref, timeout)
+    {{server, id, ref}, event}
+  end
+
+  @spec await(handle(), timeout()) :: event()
+  def await({_server, _id, ref}, timeout), do: receive_event(ref, timeout)
+
+  defp receive_event(ref, timeout) do
+    receive do
+      {^ref, kind, contents} ->
+        if kind not in [:item, :frozen], do: Process.demonitor(ref, [:flush])
+        {kind, contents}
+
+      {:DOWN, ^ref, _, _, reason} ->
+        {:down, reason}
+    after
+      timeout -> {:timeout, nil}
+    end
+  end
+
+  @doc "Returns the value in an event, or raises or exits with its failure."
+  @spec value(event(), handle(), mfa()) :: {:return | :item, term()}
+  def value({kind, term}, _handle, _location) when kind in [:return, :item], do: {kind, :erlang.binary_to_term(term)}
+  def value({:raise, term}, _handle, location), do: fail(:erlang.binary_to_term(term), location)
+  def value({:down, reason}, _handle, location), do: exit({reason, location})
+  def value({:lost, {node, _idempotent}}, _handle, location), do: exit({{:replica_down, node}, location})
+
+  def value({:timeout, nil}, handle, location) do
+    cancel(handle)
+    exit({:timeout, location})
+  end
+
+  @doc "Raises a function's exception in the caller."
+  @spec fail({atom(), term(), list()}, mfa()) :: no_return()
+  def fail({:error, :function_clause, [{_, _, _, [error_info: %{cause: cause}]}]}, _location),
+    do: raise(ArgumentError, cause)
+
+  def fail({:error, :overloaded, [{name, function, _, [error_info: _]}]}, {name, function, _arity} = location),
+    do: exit({:overloaded, location})
+
+  def fail({class, reason, remote_stack}, _location) do
+    {:current_stacktrace, [_process_info, _fail | stack]} = Process.info(self(), :current_stacktrace)
+    :erlang.raise(class, reason, remote_stack ++ stack)
+  end
+
+  @doc "Cancels a call, and removes its replies from the mailbox."
+  @spec cancel(handle()) :: :ok
+  def cancel({server, id, ref}) do
+    Process.demonitor(ref, [:flush])
+    send(server, {:cancel, id})
+    discard_replies(ref)
+  end
+
+  defp discard_replies(ref) do
+    receive do
+      {^ref, _kind, _contents} -> discard_replies(ref)
+    after
+      0 -> :ok
+    end
+  end
+end

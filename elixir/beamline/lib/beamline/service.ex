@@ -1,0 +1,87 @@
+defmodule Beamline.Service do
+  @moduledoc """
+  Calls a service: a module that runs on any number of connected Rust or Elixir nodes.
+
+      children = [{Beamline.Service, name: Pricing}]
+
+      Beamline.call(Pricing, :quote, [%{sku: "tea", qty: 2}])
+      #=> {:ok, %{total: 10}}
+
+  Each call goes to the less busy of two replicas, and to another one if it did not run. `Beamline.call/4`,
+  `Beamline.stream/4` and the generated modules work as they do for a program. A call can also exit with these reasons:
+
+  | reason | meaning |
+  | --- | --- |
+  | `:no_replica` | No replica took the call before its timeout. It did not run. |
+  | `:overloaded` | The replicas that were tried are at their limit. The call did not run. |
+  | `{:replica_down, node}` | The replica stopped or disconnected during the call, which may have run. |
+
+  To offer an Elixir module as a service, use `Beamline.Replica`.
+  """
+
+  alias Beamline.{Config, Frame, Reply, Telemetry}
+  alias Beamline.Service.{Pool, Request}
+
+  @doc "Returns a child spec for `start_link/1`."
+  @spec child_spec(keyword()) :: Supervisor.child_spec()
+  def child_spec(options), do: %{id: Keyword.fetch!(options, :name), start: {__MODULE__, :start_link, [options]}}
+
+  @doc """
+  Starts the client. It does not wait for a replica, and connects to no node.
+
+  ## Options
+
+    * `:name` - the service's module. The process is registered under this name. Required.
+    * `:timeout` - the default timeout of a call, including retries and the wait for a replica. Defaults to 5000 ms.
+  """
+  @spec start_link(keyword()) :: GenServer.on_start()
+  def start_link(options) do
+    options = Keyword.validate!(options, [:name, timeout: 5000])
+    GenServer.start_link(Pool, Map.new(options), name: Keyword.fetch!(options, :name))
+  end
+
+  @doc "Returns the nodes whose replicas take calls now, sorted by name."
+  @spec replicas(module()) :: [node()]
+  def replicas(name) do
+    location = {__MODULE__, :replicas, 1}
+    {_version, links} = Pool.links(service!(Config.get(name), location), location)
+    for %{status: :ready, node: node} <- links, do: node
+  end
+
+  @doc """
+  Calls a function on every replica at once, without retries, and returns the results sorted by node.
+
+  A failure is `{:error, {kind, reason}}`, with what `catch kind, reason` would get from `Beamline.call/4`. This exits
+  with `:no_replica` if there is none before the `:timeout`.
+  """
+  @spec call_all(module(), atom(), list(), timeout: timeout()) :: [{node(), {:ok, term()} | {:error, {atom(), term()}}}]
+  def call_all(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
+    config = Config.get(name)
+    timeout = Keyword.validate!(options, timeout: config.timeout)[:timeout]
+    location = {name, function, length(arguments)}
+    id = System.unique_integer([:positive])
+    term = Frame.term({function, arguments})
+    request = %Request{service: service!(config, location), location: location, id: id, kind: :call, term: term}
+    carrier = Telemetry.carrier(config.traces?)
+    {links, timeout} = Request.await_links(request, timeout)
+
+    links
+    |> Task.async_stream(&{&1.node, call_one(config, request, timeout, &1, carrier)},
+      max_concurrency: length(links),
+      timeout: :infinity
+    )
+    |> Enum.map(fn {:ok, result} -> result end)
+  end
+
+  defp call_one(config, request, timeout, link, carrier) do
+    Telemetry.span(config.telemetry?, :call, request.location, fn ->
+      {handle, event} = Request.send(request, timeout, {:only, link.pid}, carrier)
+      {:return, value} = Reply.value(event, handle, request.location)
+      {:ok, value}
+    end)
+  catch
+    kind, reason -> {:error, {kind, reason}}
+  end
+
+  defp service!(config, location), do: config.service || exit({:noproc, location})
+end

@@ -1,0 +1,189 @@
+defmodule Beamline.Service.Link do
+  @moduledoc false
+  # A client's channel to one replica. Callers encode and decode their own terms, so this process only moves bytes and
+  # watches the replica's health, like `crates/service/src/client/link.rs`.
+  #
+  # Before it exits with `:normal`, it ends every call that it has sent. A caller that only sees that exit therefore
+  # knows that its call did not run.
+
+  use GenServer
+
+  require Logger
+
+  alias Beamline.{Channel, Frame}
+  alias Beamline.Service.Choice
+
+  @tick 100
+  @probe_ticks 5
+  @frozen_ticks 15
+
+  # `pending` maps a call's id to `{caller, alias, phase}`. The phase is the start time of a plain call, `:stream`, or
+  # `:streaming` after the first item.
+  @derive {Inspect, only: [:replica, :status]}
+  defstruct [:pool, :replica, :load, :channel, status: :opening, pending: %{}, idempotent: []] ++
+              [silent_ticks: 0, samples: {0, 0, 0}]
+
+  @doc "Sends no more calls to the replica. The link exits when its calls have ended."
+  @spec retire(pid()) :: term()
+  def retire(link), do: send(link, :retire)
+
+  @impl true
+  def init({pool, replica, load}) do
+    Process.monitor(pool)
+    {:ok, %__MODULE__{pool: pool, replica: replica, load: load, channel: %Channel{}}, {:continue, :open}}
+  end
+
+  # A busy connection suspends both signals, which must not hold up the pool.
+  @impl true
+  def handle_continue(:open, state) do
+    Process.monitor(state.replica)
+    :erlang.send(state.replica, {:beamline_open, Channel.version(), self()}, [:noconnect])
+    Process.send_after(self(), :tick, @tick)
+    {:noreply, state}
+  end
+
+  @impl true
+  def handle_info({:request, id, {caller, ref}, {phase, frames}}, %{status: :ready} = state) do
+    pending = Map.put(state.pending, id, {caller, ref, phase})
+    Channel.continue(%{state | pending: pending, channel: Channel.push(state.channel, id, frames)})
+  end
+
+  def handle_info({:request, _id, {_caller, ref}, _request}, state) do
+    Choice.add_calls(state.load, -1)
+    send(ref, {ref, :unavailable, nil})
+    Channel.continue(state)
+  end
+
+  def handle_info({token, batch}, %{channel: %{token: token}} = state) when is_binary(batch) do
+    {frames, channel} = Channel.read(Channel.flush(state.channel), batch)
+    now = System.monotonic_time(:microsecond)
+    state = wake(%{state | channel: channel, silent_ticks: 0})
+    frames |> List.foldl(state, &handle_frame(&1, &2, now)) |> Channel.continue()
+  end
+
+  def handle_info(:timeout, state), do: Channel.continue(%{state | channel: Channel.flush(state.channel)})
+  def handle_info({:write, id, frames}, state), do: state |> push(id, frames) |> Channel.continue()
+  def handle_info({:cancel, id}, state), do: id |> cancel(state) |> Channel.continue()
+  def handle_info(:retire, state), do: state |> put_status(:retiring) |> Channel.continue()
+
+  def handle_info({:beamline_session, 1, session, token}, %{channel: %{peer: nil}} = state) do
+    Process.monitor(session)
+    Channel.continue(%{state | channel: %{state.channel | peer: session, token: token}})
+  end
+
+  def handle_info(:tick, %{status: :retiring, pending: pending} = state) when pending == %{},
+    do: {:stop, :normal, state}
+
+  def handle_info(:tick, state) do
+    Process.send_after(self(), :tick, @tick)
+    # Checking the callers here is much cheaper than monitoring each of them.
+    abandoned = for {id, {caller, _ref, _phase}} <- state.pending, not Process.alive?(caller), do: id
+    state = abandoned |> Enum.reduce(state, &cancel/2) |> count_silence()
+    # This corrects the count if a caller was killed just after it had chosen this link.
+    Choice.put_calls(state.load, map_size(state.pending))
+    Channel.continue(%{state | channel: Channel.flush(state.channel)})
+  end
+
+  def handle_info({:DOWN, _ref, _, pool, _reason}, %{pool: pool} = state), do: {:stop, :shutdown, state}
+  def handle_info({:DOWN, _ref, _, _pid, _reason}, state), do: {:stop, :normal, state}
+  def handle_info(_other, state), do: Channel.continue(state)
+
+  @impl true
+  def terminate(:shutdown, _state), do: :ok
+
+  def terminate(_reason, state) do
+    lost = {node(state.replica), state.idempotent}
+    for {_id, {_caller, ref, _phase}} <- state.pending, do: send(ref, {ref, :lost, lost})
+  end
+
+  defp handle_frame({kind, id, term}, state, now) when kind in [:return, :raise, :refused] do
+    case Map.pop(state.pending, id) do
+      {nil, _pending} ->
+        state
+
+      {{_caller, ref, phase}, pending} ->
+        Choice.add_calls(state.load, -1)
+        measured? = is_integer(phase) and kind != :refused
+        samples = if measured?, do: Choice.record(state.load, state.samples, now - phase, now), else: state.samples
+        send(ref, {ref, kind, term})
+        %{state | pending: pending, samples: samples}
+    end
+  end
+
+  defp handle_frame({:item, id, term}, state, _now) do
+    case state.pending do
+      %{^id => {caller, ref, phase}} when is_atom(phase) ->
+        send(ref, {ref, :item, term})
+        %{state | pending: %{state.pending | id => {caller, ref, :streaming}}}
+
+      _ ->
+        state
+    end
+  end
+
+  defp handle_frame({:message, _id, term}, state, _now) do
+    {pid, message} = :erlang.binary_to_term(term)
+    send(pid, message)
+    state
+  end
+
+  defp handle_frame({:ready, _id, term}, state, _now),
+    do: %{state | idempotent: :erlang.binary_to_term(term).idempotent}
+
+  defp handle_frame(_probe_or_unknown, state, _now), do: state
+
+  defp push(state, id, frames), do: %{state | channel: Channel.push(state.channel, id, frames)}
+
+  defp cancel(id, state) do
+    case Map.pop(state.pending, id) do
+      {nil, _pending} ->
+        state
+
+      {{_caller, _ref, phase}, pending} ->
+        Choice.add_calls(state.load, -1)
+        %{state | pending: pending} |> record_at_least(phase) |> push(id, Frame.encode(:cancel, id, nil))
+    end
+  end
+
+  # A cancelled call would have taken longer, so it can only raise the estimate.
+  defp record_at_least(state, started) do
+    now = System.monotonic_time(:microsecond)
+
+    if is_integer(started) and now - started > Choice.latency(state.samples),
+      do: %{state | samples: Choice.record(state.load, state.samples, now - started, now)},
+      else: state
+  end
+
+  # Ticks do not count a pause of this VM against the replica, as a clock would.
+  defp count_silence(state) do
+    state = %{state | silent_ticks: state.silent_ticks + 1}
+
+    case state.silent_ticks do
+      @probe_ticks -> push(state, 0, Frame.encode(:probe, 0, nil))
+      @frozen_ticks -> freeze(state)
+      _ -> state
+    end
+  end
+
+  defp freeze(state) do
+    Logger.warning(
+      "a replica on #{node(state.replica)} has been silent for 1.5 s, so it gets no calls until it responds"
+    )
+
+    for {_id, {_caller, ref, phase}} <- state.pending, phase != :streaming do
+      send(ref, {ref, :frozen, state.idempotent})
+    end
+
+    put_status(state, :frozen)
+  end
+
+  defp wake(%{status: :ready} = state), do: state
+  defp wake(state), do: put_status(state, :ready)
+
+  defp put_status(%{status: :retiring} = state, _status), do: state
+
+  defp put_status(state, status) do
+    send(state.pool, {:status, self(), status})
+    %{state | status: status}
+  end
+end

@@ -1,0 +1,127 @@
+defmodule Beamline.Service.Pool do
+  @moduledoc false
+  # Keeps a link to each member of a service's `pg` group, and publishes the links in a table. Calls do not pass through
+  # this process unless they have to wait for a replica.
+
+  use GenServer
+
+  alias Beamline.{Config, Scope}
+  alias Beamline.Service.{Choice, Link}
+
+  @compile {:no_warn_undefined, {:pg, :monitor, 2}}
+
+  # How often the pool reopens links, and looks at the group if `pg` is too old to report changes.
+  @tick 100
+
+  # Each call adds one unit to the retry budget, and a retry costs five. The budget starts full.
+  @retry_cost 5
+  @max_budget 1000 * @retry_cost
+
+  @type service :: %{pool: pid(), table: :ets.tid(), budget: :atomics.atomics_ref()}
+  @type link :: %{pid: pid(), node: node(), status: :opening | :ready | :frozen, load: Choice.load()}
+
+  @doc "Returns the links, sorted by node, with a number that grows when they change."
+  @spec links(service(), mfa()) :: {non_neg_integer(), [link()]}
+  def links(service, location) do
+    :ets.lookup_element(service.table, :links, 2)
+  rescue
+    ArgumentError -> exit({:noproc, location})
+  end
+
+  @doc "Waits until the links may differ from this version."
+  @spec await_change(service(), non_neg_integer(), timeout(), mfa()) :: :ok | :timeout
+  def await_change(service, version, timeout, location) do
+    GenServer.call(service.pool, {:await_change, version}, timeout)
+  catch
+    :exit, {:timeout, _} -> :timeout
+    :exit, {reason, _} -> exit({reason, location})
+  end
+
+  @doc "Adds a call's share to the retry budget."
+  @spec earn_retries(service()) :: term()
+  def earn_retries(%{budget: budget}), do: if(:atomics.get(budget, 1) < @max_budget, do: :atomics.add(budget, 1, 1))
+
+  @doc "Pays for a retry, or returns `false` if the budget is used up."
+  @spec spend_retry(service()) :: boolean()
+  def spend_retry(%{budget: budget}) do
+    paid? = :atomics.sub_get(budget, 1, @retry_cost) >= 0
+    if not paid?, do: :atomics.add(budget, 1, @retry_cost)
+    paid?
+  end
+
+  @impl true
+  def init(%{name: name, timeout: timeout}) do
+    Process.flag(:trap_exit, true)
+    table = :ets.new(__MODULE__, read_concurrency: true)
+    budget = :atomics.new(1, [])
+    :atomics.put(budget, 1, @max_budget)
+    # `links` maps each member to its link. A link that is retiring is in neither that map nor the table.
+    state = publish(%{name: name, table: table, scope: nil, links: %{}, version: 0, waiting: []})
+    Config.put(name, timeout, %{pool: self(), table: table, budget: budget})
+    {:ok, tick(state)}
+  end
+
+  @impl true
+  def handle_call({:await_change, version}, from, %{version: version} = state),
+    do: {:noreply, %{state | waiting: [from | state.waiting]}}
+
+  def handle_call({:await_change, _older}, _from, state), do: {:reply, :ok, state}
+
+  @impl true
+  def handle_info(:tick, state), do: {:noreply, tick(state)}
+  def handle_info({_ref, change, _group, _pids}, state) when change in [:join, :leave], do: {:noreply, follow(state)}
+  def handle_info({:status, pid, :retiring}, state), do: {:noreply, remove(state, pid)}
+  def handle_info({:EXIT, pid, _reason}, state), do: {:noreply, remove(state, pid)}
+
+  def handle_info({:status, pid, status}, state) do
+    update = fn link -> if link.pid == pid, do: %{link | status: status}, else: link end
+    {:noreply, put_links(state, Map.new(state.links, fn {member, link} -> {member, update.(link)} end))}
+  end
+
+  def handle_info(_other, state), do: {:noreply, state}
+
+  # Waking the callers keeps those that have timed out from piling up.
+  defp tick(state) do
+    Process.send_after(self(), :tick, @tick)
+    state |> watch_scope() |> follow() |> wake_callers()
+  end
+
+  defp watch_scope(state) do
+    scope = Scope.ensure_started()
+    if scope != state.scope and function_exported?(:pg, :monitor, 2), do: :pg.monitor(Scope.name(), state.name)
+    %{state | scope: scope}
+  end
+
+  defp follow(state) do
+    members = Enum.uniq(:pg.get_members(Scope.name(), state.name))
+    {kept, left} = Map.split(state.links, members)
+    for {_member, link} <- left, do: Link.retire(link.pid)
+
+    # Connecting is left to the application's discovery.
+    new = for member <- members, not is_map_key(kept, member), connected?(node(member)), do: {member, open(member)}
+    put_links(state, Enum.into(new, kept))
+  end
+
+  defp connected?(node), do: node == node() or node in Node.list(:connected)
+
+  defp open(member) do
+    load = Choice.new_load()
+    {:ok, pid} = GenServer.start_link(Link, {self(), member, load})
+    %{pid: pid, node: node(member), status: :opening, load: load}
+  end
+
+  defp remove(state, pid), do: put_links(state, Map.reject(state.links, fn {_member, link} -> link.pid == pid end))
+
+  defp put_links(%{links: links} = state, links), do: state
+  defp put_links(state, links), do: publish(%{state | links: links, version: state.version + 1})
+
+  defp publish(state) do
+    :ets.insert(state.table, {:links, {state.version, Enum.sort_by(Map.values(state.links), & &1.node)}})
+    wake_callers(state)
+  end
+
+  defp wake_callers(state) do
+    for from <- Enum.reverse(state.waiting), do: GenServer.reply(from, :ok)
+    %{state | waiting: []}
+  end
+end

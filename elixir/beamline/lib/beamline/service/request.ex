@@ -1,0 +1,163 @@
+defmodule Beamline.Service.Request do
+  @moduledoc false
+  # One call on its way through the replicas. It runs in the caller, and has the same rules for retries as
+  # `crates/service/src/client/request.rs`.
+
+  alias Beamline.{Frame, Reply}
+  alias Beamline.Service.{Choice, Link, Pool}
+
+  @max_repeats 2
+  @max_milliseconds 0xFFFFFFFF
+
+  # `tried` has the links that refused the call or failed during it. `refusal` is the failure to report if no other link
+  # is left: `:overloaded`, or the exception of a replica that did not understand the call.
+  defstruct [:service, :location, :id, :kind, :term, :deadline, :target, :carrier, :refusal] ++
+              [demand: [], tried: [], repeats: 0]
+
+  @type t :: %__MODULE__{}
+  @type target :: :any | {:key, binary()} | {:only, pid()}
+
+  @doc "Sends the call until a replica runs it, and returns its handle and first event."
+  @spec send(t(), timeout(), target(), binary()) :: {Reply.handle(), Reply.event()}
+  def send(request, timeout, target, carrier) do
+    Pool.earn_retries(request.service)
+    now = now()
+    route(%{request | deadline: deadline(timeout, now), target: target, carrier: carrier}, now)
+  end
+
+  @doc "Waits until the service has a replica. Returns the links, and what is left of the timeout."
+  @spec await_links(t(), timeout()) :: {[Pool.link(), ...], timeout()}
+  def await_links(request, timeout), do: await_links(%{request | deadline: deadline(timeout, now())})
+
+  defp await_links(request) do
+    case links(request) do
+      {version, []} -> request |> await_change(version) |> await_links()
+      {_version, links} -> {links, remaining(request, now())}
+    end
+  end
+
+  defp route(request, now) do
+    {version, links} = links(request)
+
+    case choose(request, links, now) do
+      %{status: :ready} = link -> attempt(request, link, version, now)
+      nil when request.refusal != nil or elem(request.target, 0) == :only -> wait_if_expected(request, links, version)
+      _ -> request |> await_change(version) |> retry()
+    end
+  end
+
+  defp choose(%{target: :any, tried: tried}, links, now),
+    do: Choice.less_busy(for(%{status: :ready} = link <- links, link.pid not in tried, do: link), now)
+
+  # This waits for a link that is opening, or the key would go to whichever replica answers first.
+  defp choose(%{target: {:key, key}} = request, links, _now), do: Choice.by_key(alternatives(request, links), key)
+
+  defp choose(%{target: {:only, pid}, tried: tried}, links, _now),
+    do: Enum.find(links, &(&1.pid == pid and pid not in tried))
+
+  defp alternatives(%{target: {:only, _pid}}, _links), do: []
+  defp alternatives(request, links), do: Enum.filter(links, &(&1.status != :frozen and &1.pid not in request.tried))
+
+  defp alternative?(request), do: alternatives(request, elem(links(request), 1)) != []
+
+  defp wait_if_expected(request, links, version) do
+    cond do
+      alternatives(request, links) != [] -> request |> await_change(version) |> retry()
+      request.refusal -> refuse(request)
+      true -> give_up(request)
+    end
+  end
+
+  defp attempt(request, link, version, now) do
+    timeout = remaining(request, now)
+    # A stream's timeout applies to each item, so the replica has no deadline for it.
+    limit = if request.kind == :call and timeout < @max_milliseconds, do: timeout + 1, else: 0
+    header = <<limit::32, byte_size(request.carrier)::16>>
+    frames = [Frame.wrap(request.kind, request.id, [header, request.carrier, request.term]) | request.demand]
+    phase = if request.kind == :call, do: now, else: :stream
+    Choice.add_calls(link.load, 1)
+    {handle, event} = Reply.request(link.pid, request.id, {phase, frames}, timeout)
+    handle_event(event, handle, request, version)
+  end
+
+  defp handle_event({:refused, term}, {link, _id, _ref}, request, _version) do
+    request = %{request | tried: [link | request.tried]}
+
+    case :erlang.binary_to_term(term) do
+      {:draining, _exception} ->
+        Link.retire(link)
+        retry(request)
+
+      # An overloaded replica might understand the call later, so that is the more useful failure.
+      {:not_understood, exception} ->
+        retry(%{request | refusal: if(request.refusal == :overloaded, do: :overloaded, else: exception)})
+
+      {_overloaded, _exception} ->
+        request = %{request | refusal: :overloaded}
+        if alternative?(request) and Pool.spend_retry(request.service), do: retry(request), else: refuse(request)
+    end
+  end
+
+  defp handle_event({:lost, {_node, idempotent}} = event, {link, _id, _ref} = handle, request, _version) do
+    if repeat?(request, idempotent), do: retry(repeated(request, link)), else: {handle, event}
+  end
+
+  defp handle_event({:frozen, idempotent}, {link, _id, _ref} = handle, request, version) do
+    if alternative?(repeated(request, link)) and repeat?(request, idempotent) do
+      Reply.cancel(handle)
+      retry(repeated(request, link))
+    else
+      handle |> Reply.await(remaining(request, now())) |> handle_event(handle, request, version)
+    end
+  end
+
+  # The link did not send the call, and the pool is about to publish why.
+  defp handle_event(event, _handle, request, version) when event in [unavailable: nil, down: :normal, down: :noproc],
+    do: request |> await_change(version) |> retry()
+
+  defp handle_event(event, handle, _request, _version), do: {handle, event}
+
+  # Decides whether a call that may have run goes to another replica, and pays for that.
+  defp repeat?(%{location: {_name, function, arity}} = request, idempotent) do
+    arity = if request.kind == :stream, do: arity + 1, else: arity
+
+    not match?({:only, _pid}, request.target) and request.repeats < @max_repeats and {function, arity} in idempotent and
+      Pool.spend_retry(request.service)
+  end
+
+  defp repeated(request, link), do: %{request | tried: [link | request.tried], repeats: request.repeats + 1}
+
+  defp retry(request) do
+    now = now()
+    if remaining(request, now) == 0, do: give_up(request), else: route(request, now)
+  end
+
+  defp await_change(request, version) do
+    case Pool.await_change(request.service, version, remaining(request, now()), request.location) do
+      :ok -> request
+      :timeout -> give_up(request)
+    end
+  end
+
+  defp give_up(request) do
+    cond do
+      request.repeats > 0 -> exit({:timeout, request.location})
+      request.refusal -> refuse(request)
+      true -> exit({:no_replica, request.location})
+    end
+  end
+
+  defp refuse(%{refusal: :overloaded} = request), do: exit({:overloaded, request.location})
+  defp refuse(request), do: Reply.fail(request.refusal, request.location)
+
+  defp links(request), do: Pool.links(request.service, request.location)
+
+  defp now, do: System.monotonic_time(:microsecond)
+
+  defp deadline(:infinity, _now), do: :infinity
+  defp deadline(timeout, now) when is_integer(timeout) and timeout >= 0, do: now + 1000 * timeout
+
+  # Returns milliseconds, rounded up.
+  defp remaining(%{deadline: :infinity}, _now), do: :infinity
+  defp remaining(%{deadline: deadline}, now), do: max(div(deadline - now + 999, 1000), 0)
+end

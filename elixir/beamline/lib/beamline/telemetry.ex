@@ -1,0 +1,63 @@
+defmodule Beamline.Telemetry do
+  @moduledoc false
+  # Spans and trace contexts, for applications that have those packages. The first argument says whether they do. This
+  # package depends on neither, so it calls them through `apply/3`.
+
+  @max_carrier_size 16 * 1024
+
+  @spec span(boolean(), atom(), mfa(), (() -> result)) :: result when result: var
+  def span(false, _event, _location, work), do: work.()
+
+  def span(true, event, location, work) do
+    metadata = metadata(location)
+    apply(:telemetry, :span, [[:beamline, event], metadata, fn -> {work.(), metadata} end])
+  end
+
+  @doc "Starts a span that does not fit into one function."
+  @spec start(boolean(), atom(), mfa()) :: tuple() | nil
+  def start(false, _event, _location), do: nil
+
+  def start(true, event, location) do
+    started = System.monotonic_time()
+    metadata = Map.put(metadata(location), :telemetry_span_context, make_ref())
+    measurements = %{monotonic_time: started, system_time: System.system_time()}
+    apply(:telemetry, :execute, [[:beamline, event, :start], measurements, metadata])
+    {event, started, metadata}
+  end
+
+  @spec stop(tuple() | nil) :: :ok
+  def stop(nil), do: :ok
+
+  def stop({event, started, metadata}) do
+    now = System.monotonic_time()
+    apply(:telemetry, :execute, [[:beamline, event, :stop], %{monotonic_time: now, duration: now - started}, metadata])
+  end
+
+  @doc "Returns the encoded context of the current trace, or an empty binary."
+  @spec carrier(boolean()) :: binary()
+  def carrier(false), do: ""
+
+  def carrier(true) do
+    with [_ | _] = headers <- apply(:otel_propagator_text_map, :inject, [[]]),
+         carrier when byte_size(carrier) <= @max_carrier_size <- :erlang.term_to_binary(headers) do
+      carrier
+    else
+      _ -> ""
+    end
+  end
+
+  @doc "Makes this process continue the carrier's trace. An invalid carrier never fails a call."
+  @spec continue_trace(boolean(), binary()) :: term()
+  def continue_trace(traces?, carrier) when not traces? or carrier == "", do: :ok
+
+  def continue_trace(true, carrier) do
+    context =
+      apply(:otel_propagator_text_map, :extract_to, [apply(:otel_ctx, :new, []), :erlang.binary_to_term(carrier)])
+
+    apply(:otel_ctx, :attach, [context])
+  catch
+    :error, _reason -> :ok
+  end
+
+  defp metadata({name, function, arity}), do: %{name: name, function: function, arity: arity}
+end

@@ -1,0 +1,78 @@
+defmodule Beamline.CallTests do
+  @moduledoc false
+  # The tests for calls, streams and cancellation. They pass whether `Fixture` is a program or a service.
+
+  defmacro __using__(_options) do
+    quote location: :keep do
+      import Beamline.TestHelper
+
+      defp call(function, arguments \\ [], options \\ []), do: Beamline.call(Fixture, function, arguments, options)
+
+      test "passes terms and large binaries" do
+        for term <- [{self(), make_ref(), %{a: [1.5, 2 ** 80]}}, 7, :binary.copy("0123456", 5_000_000)] do
+          assert call(:echo, [term]) == term
+        end
+      end
+
+      test "gives each of 1000 callers its own replies" do
+        replies = fn caller -> Enum.all?(1..5, &(call(:echo, [{caller, &1}]) == {caller, &1})) end
+
+        assert 1..1000
+               |> Task.async_stream(replies, max_concurrency: 1000, timeout: :infinity)
+               |> Enum.all?(&(&1 == {:ok, true}))
+      end
+
+      test "errors and panics only fail their call" do
+        os_pid = call(:os_pid)
+        assert_raise ArgumentError, ~r/argument 2/, fn -> call(:divide, [1, "two"]) end
+        assert_raise UndefinedFunctionError, fn -> call(:missing) end
+        assert catch_exit(call(:divide, [1, 0])) == {:panic, "attempt to divide by zero"}
+        assert call(:os_pid) == os_pid
+      end
+
+      for function <- [:wait, :compute] do
+        @function function
+
+        test "a timeout cancels #{function}", %{me: me} do
+          # On a busy machine, the call can be cancelled before it starts.
+          wait_until(fn ->
+            assert {:timeout, {Fixture, _, 1}} = catch_exit(call(@function, [me], timeout: 50))
+            :started in elem(Process.info(me, :messages), 1)
+          end)
+
+          assert_receive :stopped
+          call(:os_pid)
+          refute_received {_ref, _kind, _term}
+        end
+
+        test "the caller's exit cancels #{function}", %{me: me} do
+          caller = spawn(fn -> call(@function, [me]) end)
+          assert_receive :started
+          Process.exit(caller, :kill)
+          assert_receive :stopped
+        end
+      end
+
+      test "a stream ends or fails with its function" do
+        assert Enum.to_list(Beamline.stream(Fixture, :parse, [Enum.join(1..200, " ")])) == Enum.to_list(1..200)
+        assert_raise RuntimeError, ~r/invalid digit/, fn -> Stream.run(Beamline.stream(Fixture, :parse, ["1 x"])) end
+      end
+
+      test "a stream waits for its consumer, and stops when it is halted", %{me: me} do
+        stream = Stream.each(Beamline.stream(Fixture, :count, [me]), fn _ -> assert_receive {:sent, 32} end)
+        assert Enum.take(stream, 1) == [1]
+        assert_receive :stopped
+        refute_received {:sent, 33}
+        refute_received {_ref, :item, _term}
+      end
+
+      test "a call beyond the function's limit exits without running", %{me: me} do
+        caller = spawn(fn -> call(:wait_alone, [me]) end)
+        assert_receive :started
+        assert catch_exit(call(:wait_alone, [me])) == {:overloaded, {Fixture, :wait_alone, 1}}
+        refute_received :started
+        Process.exit(caller, :kill)
+      end
+    end
+  end
+end

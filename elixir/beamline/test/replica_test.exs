@@ -1,0 +1,147 @@
+defmodule Beamline.ReplicaTest do
+  use ExUnit.Case
+
+  import Beamline.TestHelper
+
+  alias Beamline.{Replica, Service}
+
+  defmodule Orders do
+    def echo(term), do: term
+    def half(number) when is_integer(number), do: div(number, 2)
+    def half_of_text(text), do: half(text)
+    def numbers(observer), do: Stream.each(1..1_000_000, &send(observer, {:made, &1}))
+    def crash, do: Process.sleep(spawn_link(fn -> exit(:broken) end) && :infinity)
+    def private, do: :secret
+
+    def wait(observer) do
+      send(observer, {:started, self()})
+      receive do: (:finish -> :finished)
+    end
+  end
+
+  @functions [echo: 1, half: 1, half_of_text: 1, numbers: 1, crash: 0, wait: 1]
+
+  defp start_replica(options), do: start_supervised!({Replica, [module: Orders, functions: @functions] ++ options})
+  defp call(function, arguments, options \\ []), do: Beamline.call(Orders, function, arguments, options)
+
+  setup context do
+    start_replica(context[:options] || [])
+    start_supervised!({Service, name: Orders, timeout: 30_000})
+    %{me: self()}
+  end
+
+  test "offers only the chosen functions, and counts their calls" do
+    large = :binary.copy("0123456", 1_000_000)
+    assert call(:echo, [large]) == large
+    assert call(:half, [8]) == 4
+    assert_raise UndefinedFunctionError, fn -> call(:private, []) end
+    assert_raise FunctionClauseError, fn -> call(:half, ["8"]) end
+    assert_raise FunctionClauseError, fn -> call(:half_of_text, ["8"]) end
+    assert catch_exit(call(:crash, [])) == :broken
+
+    assert [%{service: Orders, clients: 1, undefined: 1, functions: functions}] = Replica.list()
+    counts = for %{calls: calls} = f <- functions, calls > 0, do: {f.name, f.running, calls, f.errors, f.refused}
+    assert counts == [{"crash", 0, 1, 1, 0}, {"echo", 0, 1, 0, 0}, {"half", 0, 2, 0, 1}, {"half_of_text", 0, 1, 1, 0}]
+  end
+
+  test "kills the work when the caller exits", %{me: me} do
+    caller = spawn(fn -> call(:wait, [me]) end)
+    assert_receive {:started, worker}
+    ref = Process.monitor(worker)
+    Process.exit(caller, :kill)
+    assert_receive {:DOWN, ^ref, _, _, :killed}
+  end
+
+  test "enforces the deadline of a caller that cannot cancel", %{me: me} do
+    call(:echo, [1])
+    caller = spawn(fn -> call(:wait, [me], timeout: 1000) end)
+    assert_receive {:started, worker}
+    :erlang.suspend_process(caller)
+    wait_until(fn -> not Process.alive?(worker) end)
+    Process.exit(caller, :kill)
+  end
+
+  test "a stream waits for its consumer", %{me: me} do
+    stream = Beamline.stream(Orders, :numbers, [me])
+    assert stream |> Stream.each(fn _ -> assert_receive {:made, 33} end) |> Enum.take(1) == [1]
+    refute_received {:made, 34}
+    assert Enum.take(stream, 200) == Enum.to_list(1..200)
+  end
+
+  @tag options: [limits: [wait: [running: 1, queued: 1]]]
+  test "queues calls up to the limit", %{me: me} do
+    first = spawn(fn -> call(:wait, [me]) end)
+    assert_receive {:started, _worker}
+
+    for _ <- 1..2,
+        do: spawn(fn -> send(me, {:result, try(do: call(:wait, [me]), catch: (:exit, reason -> reason))}) end)
+
+    assert_receive {:result, {:overloaded, {Orders, :wait, 1}}}
+    refute_received {:started, _}
+    Process.exit(first, :kill)
+    assert_receive {:started, worker}
+    send(worker, :finish)
+    assert_receive {:result, :finished}
+  end
+
+  test "finishes its calls when it stops, and later calls wait for its successor", %{me: me} do
+    running = Task.async(fn -> call(:wait, [me]) end)
+    assert_receive {:started, worker}
+
+    spawn_link(fn ->
+      wait_until(fn -> Service.replicas(Orders) == [] end)
+      send(worker, :finish)
+    end)
+
+    stop_supervised!({Replica, Orders})
+    assert Task.await(running, :infinity) == :finished
+    waiting = Task.async(fn -> call(:echo, [1]) end)
+    start_replica([])
+    assert Task.await(waiting, :infinity) == 1
+  end
+
+  test "survives a crash of the scope" do
+    scope = Process.whereis(:beamline_services)
+    Process.exit(scope, :kill)
+    wait_until(fn -> Process.whereis(:beamline_services) not in [nil, scope] end)
+    assert call(:echo, [1]) == 1
+  end
+
+  test "rejects options that cannot work" do
+    for {options, message} <- [
+          {[functions: [echo: 2]], ~r/cannot offer {:echo, 2}/},
+          {[functions: [echo: 1], idempotent: [half: 1]], ~r/not in :functions/},
+          {[functions: [echo: 1], limits: [half: [running: 1]]], ~r/not in :functions/},
+          {[functions: [echo: 1], limits: [echo: 8]], ~r/use \[running: 8, queued: 100\]/}
+        ] do
+      assert_raise ArgumentError, message, fn -> Replica.start_link([module: Orders] ++ options) end
+    end
+  end
+
+  test "emits spans if the application has telemetry" do
+    Process.register(self(), :span_observer)
+
+    # This stands in for the two functions of the package that Beamline uses.
+    defmodule :telemetry do
+      def execute(event, _measurements, metadata), do: send(:span_observer, {event, metadata})
+
+      def span(event, _metadata, work) do
+        {result, metadata} = work.()
+        execute(event ++ [:stop], %{}, metadata)
+        result
+      end
+    end
+
+    on_exit(fn -> :code.delete(:telemetry) end)
+    stop_supervised!(Orders)
+    stop_supervised!({Replica, Orders})
+    start_replica([])
+    start_supervised!({Service, name: Orders, timeout: 30_000})
+    assert Enum.to_list(Beamline.stream(Orders, :echo, [[1, 2]])) == [1, 2]
+    assert call(:half, [2]) == 1
+
+    for {event, function} <- [stream: :echo, serve: :echo, call: :half, serve: :half] do
+      assert_received {[:beamline, ^event, :stop], %{name: Orders, function: ^function, arity: 1}}
+    end
+  end
+end
