@@ -30,15 +30,18 @@ defmodule Beamline.Replica.Worker do
     {:ok, Frame.encode(:return, call.id, Telemetry.span(call.config.telemetry?, :serve, location, work))}
   catch
     class, reason ->
-      case {class, reason, __STACKTRACE__} do
-        # Only the first call can fail with these very arguments, so the function has done nothing.
-        {:error, :function_clause, [{^module, ^name, ^arguments, _} = frame | _]} ->
-          {:refused, refusal(call.id, :not_understood, reason, [frame])}
-
-        exception ->
-          {:error, Frame.encode(:raise, call.id, exception)}
-      end
+      if {class, reason} == {:error, :function_clause} and
+           rejected?(List.first(__STACKTRACE__), module, name, arguments),
+         do: {:refused, refusal(call.id, :not_understood, reason, [{module, name, arguments, []}])},
+         else: {:error, Frame.encode(:raise, call.id, {class, reason, __STACKTRACE__})}
   end
+
+  # Only the first call can fail with these very arguments, so the function has done nothing. The frame has another name
+  # if the compiler has inlined the clauses.
+  defp rejected?({module, failed, arguments, _location}, module, name, arguments),
+    do: "#{failed}" in ["#{name}", "-inlined-#{name}/#{length(arguments)}-"]
+
+  defp rejected?(_frame, _module, _name, _arguments), do: false
 
   defp deliver(%{kind: :call}, value), do: value
 
