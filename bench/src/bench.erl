@@ -2,7 +2,7 @@
 %% the other.
 -module(bench).
 -behaviour(gen_server).
--export([main/1, echo/1]).
+-export([main/1, echo/1, serve/0]).
 -export([init/1, handle_call/3, handle_cast/2]).
 
 main([Role | Arguments]) ->
@@ -138,7 +138,27 @@ call(rpc, Node) -> fun() -> 42 = rpc:call(Node, bench, echo, [42]) end;
 call(erpc, Node) -> fun() -> 42 = erpc:call(Node, bench, echo, [42]) end;
 call(gen_server, Node) -> fun() -> 42 = gen_server:call({server, Node}, 42) end;
 call(send, Node) -> fun() -> {echo, Node} ! {self(), 42}, receive 42 -> ok end end;
+call(service, Node) ->
+    case load_package() of
+        true ->
+            true = erpc:call(Node, bench, serve, []),
+            'Elixir.Beamline.Service':start_link([{name, bench}]),
+            Call = fun() -> 42 = 'Elixir.Beamline':call(bench, echo, [42]) end,
+            Call(),
+            Call;
+        false -> none
+    end;
 call(_, _) -> none.
+
+%% Only the service rows load Elixir, so that it changes no other measurement.
+load_package() ->
+    code:add_paths(filelib:wildcard(filename:join(filename:dirname(code:which(?MODULE)), "package/*/ebin"))),
+    element(1, application:ensure_all_started(logger)) =:= ok.
+
+%% Makes this node a replica, unless it is one. The replica's parent must outlive the call.
+serve() ->
+    Start = fun() -> 'Elixir.Beamline.Replica':start_link([{module, bench}, {functions, [{echo, 1}]}]), idle() end,
+    load_package() andalso ('Elixir.Beamline.Replica':list() =/= [] orelse is_pid(spawn(Start))).
 
 calls(Call, Callers, Limit) ->
     Start = now_ns(),

@@ -10,6 +10,7 @@ use beamline_cluster::{Cluster, Topologies, Topology};
 use beamline_node::{DownReason, Epmd, Events, Limits, Module, Node, NodeEvent, Pg, Visibility, epmd};
 use beamline_pubsub::PubSub;
 use beamline_registry::NodeRegistry;
+use beamline_service::Client;
 use beamline_term::{Pid, Term, atom};
 use tokio::time::sleep;
 
@@ -50,6 +51,7 @@ pub(crate) struct App {
     pub(crate) node: Node,
     pub(crate) pg: Pg,
     pub(crate) pubsub: PubSub,
+    pub(crate) service: Option<Client>,
     pub(crate) ledger: Ledger,
     otp: Option<OtpGlobal>,
     _cluster: Cluster,
@@ -63,9 +65,7 @@ impl App {
         hold_registry_entry(host, &node, otp.clone(), ledger.clone());
         let pg = node.pg("pg").expect("the scope's name is free");
         let pubsub = PubSub::new(&node, "Sim.PubSub").await.expect("the PubSub's name is free");
-        if config.has_service {
-            service::start(&node, &ledger).await;
-        }
+        let service = if config.has_service { Some(service::start(&node, &ledger).await) } else { None };
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
             Discovery::List(hosts) => {
@@ -73,7 +73,16 @@ impl App {
             }
         };
         let cluster = Cluster::builder(&node, Topologies::from_iter([topology])).start().await;
-        Arc::new(App { host, node, pg, pubsub, ledger, otp, _cluster: cluster.expect("the topology is valid") })
+        Arc::new(App {
+            host,
+            node,
+            pg,
+            pubsub,
+            service,
+            ledger,
+            otp,
+            _cluster: cluster.expect("the topology is valid"),
+        })
     }
 
     /// Stops the node without waiting for its cleanup.

@@ -109,7 +109,8 @@ fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
         discovery: discovery.clone(),
         tick_time: TICK_TIME,
         limits: limits.clone(),
-        has_service: true,
+        // A cluster of only OTP peers tests the model of OTP's `global`, not Beamline.
+        has_service: otp < nodes,
     };
     modes.into_iter().map(config).collect()
 }

@@ -20,7 +20,8 @@ const MAX_IDEMPOTENT_RUNS: u32 = 3;
 /// More than a stream's window, so that its demand matters.
 const ITEMS: u64 = 40;
 
-pub(crate) async fn start(node: &Node, ledger: &Ledger) {
+/// Starts the replica, and returns the client.
+pub(crate) async fn start(node: &Node, ledger: &Ledger) -> Client {
     let for_calls = ledger.clone();
     let run = move |call: u64, millis: u64, padding: Binary| {
         let ledger = for_calls.clone();
@@ -56,22 +57,18 @@ pub(crate) async fn start(node: &Node, ledger: &Ledger) {
         module = module.function("new", run);
     }
     node.serve(module).await.expect("the scope's name is free");
-    // Open the links now, so that they count among the tasks of an idle node.
-    node.service(NAME);
+    node.service(NAME)
 }
 
 /// Makes one random call, and tells the ledger how often it may run.
 pub(crate) async fn act(app: Arc<App>) {
+    let Some(client) = &app.service else { return };
     let _operation = app.ledger.begin(app.host, "a call to the service");
-    let client = app.node.service(NAME);
     let id = rand::random::<u64>();
     let function = ["once", "once", "again", "again", "limited", "new", "count"][rand::random_range(0..7)];
     app.ledger.limit_runs(id, if function == "again" { MAX_IDEMPOTENT_RUNS } else { 1 });
-    let result = if function == "count" {
-        read_stream(&app, &client, id).await
-    } else {
-        call(&app, &client, function, id).await
-    };
+    let result =
+        if function == "count" { read_stream(&app, client, id).await } else { call(&app, client, function, id).await };
     let Err(error) = result else { return };
     let is_plausible = match error.kind() {
         ErrorKind::NoReplica | ErrorKind::Timeout | ErrorKind::ReplicaDown => true,
@@ -127,10 +124,10 @@ pub(crate) fn check(world: &mut World) -> Result<(), Violation> {
     for host in world.hosts() {
         let operation = world.ledger.begin(host, "the check of the service");
         world.spawn(host, |app| async move {
+            let Some(client) = &app.service else { return };
             let id = rand::random::<u64>();
             app.ledger.limit_runs(id, nodes as u32);
-            let results =
-                app.node.service(NAME).call::<(u64, Binary)>("once", (id, 0, Binary::from(vec![]))).all().await;
+            let results = client.call::<(u64, Binary)>("once", (id, 0, Binary::from(vec![]))).all().await;
             if results.iter().flatten().filter(|(_, result)| result.is_ok()).count() != nodes {
                 app.ledger.fail(format!("{host} cannot call all {nodes} replicas: {results:?}"));
             }

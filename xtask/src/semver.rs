@@ -35,7 +35,7 @@ const CRATES: [&str; 16] = [
 ];
 
 /// The paths that are now re-exports from another crate. The programs in `tests/compat` check them instead.
-const MOVED: [&str; 1] = ["beamline::flags"];
+const MOVED: [&str; 2] = ["beamline::flags", "beamline_port::Sink"];
 
 /// JSON is an unstable format of rustdoc. Setting the variable for cargo instead would rebuild every dependency.
 const RUSTDOC: &str = "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc \"$@\"\n";

@@ -4,6 +4,17 @@
 
 // This module only exists in the documentation. A link definition here overrides the page's own, which names a file.
 
+/// [mix]: crate::guide
+/// [bindings]: crate::guide
+/// [discovery]: crate::guide::discovery
+/// [limits]: crate::node::Limits
+/// [metrics]: crate::guide
+/// [trace]: crate::guide::tracing
+///
+#[doc = include_str!("../docs/guide/services.md")]
+pub mod services {}
+
+/// [service]: crate::guide::services
 /// [semantics]: crate::CallError
 /// [bindings]: crate::guide
 ///
@@ -19,6 +30,7 @@ pub mod terms {}
 #[doc = include_str!("../docs/guide/processes.md")]
 pub mod processes {}
 
+/// [service]: crate::guide::services
 /// [visibility]: crate::node::Visibility
 /// [conflicts]: crate::names::Resolve
 ///

@@ -31,7 +31,10 @@ const ROWS: [Row; 13] = [
 
 const ERL_RPC: Row = Row::to("erl_rpc to OTP, as published: stalls", Program::ErlRpc, Program::Otp, "erpc");
 
-const MIXED: [Row; 9] = [
+const MIXED: [Row; 12] = [
+    Row::new("service, Rust to Rust", Program::Beamline, "service"),
+    Row::to("service, Rust to Elixir", Program::Beamline, Program::Otp, "service"),
+    Row::to("service, Elixir to Rust", Program::Otp, Program::Beamline, "service"),
     Row::new(BEAMLINE, Program::Beamline, "erpc"),
     Row::to(RUST_TO_OTP, Program::Beamline, Program::Otp, "erpc"),
     Row::to("Beamline `call_server` to OTP", Program::Beamline, Program::Otp, "gen_server"),

@@ -101,7 +101,15 @@ impl Testbed {
     fn compile(&self) -> Option<PathBuf> {
         let source = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/bench.erl");
         let compiled = Command::new("erlc").arg("-o").arg(&self.folder).arg(source).status();
+        self.compile_package();
         compiled.is_ok_and(|status| status.success()).then(|| self.folder.clone())
+    }
+
+    /// Compiles the Mix package for the Erlang rival. Without Elixir, the rows that need it report a failure.
+    fn compile_package(&self) {
+        let mut command = Command::new("elixir");
+        command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/src/package.exs")).arg(self.folder.join("package"));
+        _ = command.status();
     }
 
     /// Starts measuring CPU usage. epmd counts as part of the benchmark rather than as background load.

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use beamline::node::{Epmd, Module, Node, NodeBuilder, NodeSet, Process, Request};
 use beamline::proto::NodeName;
+use beamline::service::Services;
 use beamline::term::{Pid, Term, atom};
 use beamline_bench::asynchronous::{self, Commands};
 use beamline_bench::protocol::{Command, Error, Limit, Report, print_line, print_result};
@@ -43,7 +44,14 @@ fn builder(role: &str) -> NodeBuilder {
 
 async fn serve() -> Result<(String, Node), Error> {
     let module = Module::new("bench").function("echo", |value: i64| async move { Ok(value) });
-    let node = builder("server").module(module).start().await?;
+    let node = builder("server").module(module.clone()).start().await?;
+    // Only the service rows start a replica, so that it changes no other measurement.
+    let handle = node.weak();
+    node.export(Module::new("bench").function("serve", move || {
+        let node = handle.clone();
+        let module = module.clone();
+        async move { Ok(node.serve(module).await.is_ok()) }
+    }));
     let taken = |_| "the name is already registered";
     node.register("server", &node.spawn(serve_requests)).map_err(taken)?;
     let handle = node.clone();
@@ -124,6 +132,18 @@ async fn calls(node: &Node, peer: &NodeName, kind: &str, callers: usize, limit: 
                 let call = node.call::<i64>(&peer, ("bench", "echo"), (42,));
                 async move { check_reply(call.await?) }
             };
+            asynchronous::calls(callers, limit, call).await
+        }
+        "service" => {
+            if !node.call::<bool>(&peer, ("bench", "serve"), ()).await? {
+                return Err("the server cannot start a replica".into());
+            }
+            let service = node.service("bench");
+            let call = move || {
+                let call = service.call::<i64>("echo", (42,));
+                async move { check_reply(call.await?) }
+            };
+            call().await?;
             asynchronous::calls(callers, limit, call).await
         }
         // A single caller that runs directly in `main`, outside the runtime's workers.

@@ -30,6 +30,11 @@ pub fn limits(node: &Node) -> &Limits {
     node.context().limits()
 }
 
+/// Returns how many bytes of replies can wait for one peer.
+pub fn max_backlog(node: &Node) -> usize {
+    limits(node).max_backlog()
+}
+
 /// Spawns a task that is cancelled when the node stops.
 pub fn spawn_task(node: &Node, task: impl Future<Output = ()> + Send + 'static) {
     node.context().spawn(task);
@@ -42,7 +47,7 @@ where
 {
     let parent = node.processes().caller_process();
     let (pid, _) = spawn_process(node.calls(), parent, StartMode::None, EntryPoint::service(name), |me| {
-        me.set_mailbox_limit(limits(node).max_backlog());
+        me.set_mailbox_limit(max_backlog(node));
         run(me)
     });
     pid

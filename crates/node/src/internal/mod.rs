@@ -82,11 +82,6 @@ async fn ask_about(node: &Node, via: &NodeName, peers: Vec<NodeName>) -> Vec<(No
     }
 }
 
-/// Returns whether one of Beamline's tools chose this node name.
-pub fn is_tool(name: &NodeName) -> bool {
-    tool_name::is_pooled(name)
-}
-
 /// Parses `visible`, `rust-only` or `hidden`.
 pub fn parse_visibility(name: &str) -> Option<Visibility> {
     Visibility::from_name(name)

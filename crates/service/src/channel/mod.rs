@@ -49,7 +49,7 @@ pub(crate) struct Channel {
 }
 
 impl Channel {
-    /// Asks a replica for a session. Returns `None` if the replica exits first.
+    /// Asks a replica for a session. Returns `None` if the replica rejects this client, or exits first.
     pub(crate) async fn open(mut me: Process, replica: &Pid) -> Option<Channel> {
         me.monitor(replica);
         let request = encoded(&(atom("beamline_open"), VERSION, me.pid().clone()).into());
@@ -79,6 +79,14 @@ impl Channel {
         }
         me.monitor(&client);
         Some(Channel { me, peer: client, token })
+    }
+
+    /// Tells a client that it gets no session.
+    pub(crate) fn reject(node: &Node, replica: &Pid, client: Pid) {
+        if hosting::can_reach(node, &client) {
+            let answer = encoded(&(atom("beamline_session"), 0, replica.clone(), 0).into());
+            hosting::send_now(node, client, answer.into());
+        }
     }
 
     /// Exchanges frames until the other end exits, disconnects or breaks the protocol.

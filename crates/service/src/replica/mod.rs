@@ -16,6 +16,7 @@ use bytes::Bytes;
 use tokio::sync::{OnceCell, oneshot};
 use tracing::error;
 
+use self::session::Session;
 use self::statistics::FunctionStatistics;
 use crate::channel::Channel;
 use crate::context::{Messenger, add_messenger};
@@ -24,6 +25,9 @@ use crate::{HashMap, SCOPE, frame, lock};
 
 /// How long a replica stays out of its group after its process was killed.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
+
+/// The number of sessions that a replica keeps. Further clients ask again until there is room.
+const MAX_CLIENTS: u64 = 10_000;
 
 /// The replicas of one node, by service.
 #[derive(Default)]
@@ -138,10 +142,13 @@ impl Replica {
 
     async fn accept_clients(self: Arc<Self>, mut me: Process) {
         while let Some(message) = me.receive().await {
-            if let Some(client) = Channel::read_open(&message) {
-                let replica = Arc::clone(&self);
-                hosting::spawn_system_process(&self.node, "service_session", |me| session::run(me, replica, client));
+            let Some(client) = Channel::read_open(&message) else { continue };
+            if self.clients.load(Ordering::Relaxed) >= MAX_CLIENTS {
+                Channel::reject(&self.node, me.pid(), client);
+                continue;
             }
+            let session = Session::new(Arc::clone(&self), client);
+            hosting::spawn_system_process(&self.node, "service_session", |me| session.run(me));
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use beamline_node::internal::hosting::{self, DrainGuard, Refusal};
 use beamline_node::{Process, Raise};
 use beamline_term::serde::from_bytes;
-use beamline_term::{Atom, Pid, Term, atom};
+use beamline_term::{Pid, Term, atom};
 use tokio::time::Instant;
 
 use super::statistics::Ending;
@@ -18,33 +18,30 @@ use crate::lock;
 use crate::running::RunningCalls;
 
 /// While this much is queued for the client, functions cannot send messages, which have no other flow control.
-const MAX_BACKLOG: usize = 512 << 20;
+const MAX_MESSAGE_BACKLOG: usize = 512 << 20;
 
-struct Session {
+pub(super) struct Session {
     replica: Arc<Replica>,
-    /// The client's node, whose access rules apply.
-    caller: Atom,
+    /// The access rules for this process's node apply.
+    client: Pid,
     outbox: Arc<Outbox>,
     calls: RunningCalls,
     /// The exports that the client knows.
     announced: Mutex<Arc<Exports>>,
 }
 
-pub(super) async fn run(me: Process, replica: Arc<Replica>, client: Pid) {
-    let caller = client.node().clone();
-    let Some(channel) = Channel::accept(me, client).await else { return };
-    let session = Session::new(replica, caller);
-    channel.run(&session.replica.node, &session).await;
-}
-
 impl Session {
-    fn new(replica: Arc<Replica>, caller: Atom) -> Session {
+    pub(super) fn new(replica: Arc<Replica>, client: Pid) -> Session {
         replica.clients.fetch_add(1, Ordering::Relaxed);
         let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
         let calls = RunningCalls::new(Arc::clone(&outbox) as _);
-        let session = Session { replica, caller, outbox, calls, announced: Mutex::default() };
-        session.announce(&session.replica.exports.load());
-        session
+        Session { replica, client, outbox, calls, announced: Mutex::default() }
+    }
+
+    pub(super) async fn run(self, me: Process) {
+        let Some(channel) = Channel::accept(me, self.client.clone()).await else { return };
+        self.announce(&self.replica.exports.load());
+        channel.run(&self.replica.node, &self).await;
     }
 
     /// Describes the exports to the client, unless it knows them.
@@ -74,7 +71,7 @@ impl Session {
             return Ok(());
         }
         let is_stream = kind == frame::STREAM;
-        let call = hosting::dispatch(node, &self.caller, (module, key.0.as_str()), arguments, header.trace);
+        let call = hosting::dispatch(node, self.client.node(), (module, key.0.as_str()), arguments, header.trace);
         let mut job = self.calls.prepare(id, call, is_stream);
         if let Some(outcome) = job.try_inline() {
             statistics.record(reply(&self.outbox, id, outcome), started);
@@ -121,6 +118,9 @@ impl Endpoint for Session {
     }
 
     fn handle(&self, frame: Frame) -> Result<(), ProtocolError> {
+        if self.outbox.size() > hosting::max_backlog(&self.replica.node) {
+            return Err(ProtocolError("requests without reading the replies"));
+        }
         match frame.kind {
             frame::CALL | frame::STREAM => self.start_call(frame)?,
             frame::DEMAND => {
@@ -148,7 +148,7 @@ impl Drop for Session {
 
 impl Output for Outbox {
     fn send(&self, kind: u8, call: u64, term: Vec<u8>) -> Result<(), Raise> {
-        if kind == frame::MESSAGE && self.size() >= MAX_BACKLOG {
+        if kind == frame::MESSAGE && self.size() >= MAX_MESSAGE_BACKLOG {
             return Err(Raise::runtime_error("cannot send a message: 512 MiB are queued for the caller"));
         }
         self.push_term(kind, call, term);

@@ -6,4 +6,5 @@ mod common;
 mod failures;
 mod limits;
 mod metrics;
+mod protocol;
 mod streams;

@@ -18,6 +18,8 @@ defmodule Beamline.Replica do
   alias Beamline.{Channel, Config, Scope}
   alias Beamline.Replica.{Limiter, Session, Statistics}
 
+  @max_clients 10_000
+
   @doc "Returns a child spec for `start_link/1`."
   @spec child_spec(keyword()) :: Supervisor.child_spec()
   def child_spec(options) do
@@ -129,8 +131,13 @@ defmodule Beamline.Replica do
 
   @impl true
   def handle_info({:beamline_open, version, client}, state) when is_integer(version) and is_pid(client) do
-    {:ok, session} = GenServer.start_link(Session, {state.exports, client, min(version, Channel.version())})
-    {:noreply, %{state | sessions: MapSet.put(state.sessions, session)}}
+    if MapSet.size(state.sessions) < @max_clients do
+      {:ok, session} = GenServer.start_link(Session, {state.exports, client, min(version, Channel.version())})
+      {:noreply, %{state | sessions: MapSet.put(state.sessions, session)}}
+    else
+      :erlang.send(client, {:beamline_session, 0, self(), 0}, [:noconnect])
+      {:noreply, state}
+    end
   end
 
   def handle_info({:EXIT, limiter, reason}, %{limiter: limiter} = state), do: {:stop, reason, state}

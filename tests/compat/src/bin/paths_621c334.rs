@@ -1,13 +1,17 @@
 //! Uses items of commit 621c334 that have since moved to another crate, or are hidden from the documentation.
 
+use std::fmt::Debug;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+
 use beamline::cluster::config::{ConfigError, Problem, STRATEGY_VARIABLE, StrategyNotice};
 use beamline::cluster::reconciler::{INITIAL_BACKOFF, MAX_BACKOFF, MAX_DIALS};
 use beamline::cluster::{DEFAULT_RESTART_DELAY, Topologies};
 use beamline::flags::{CookieError, ErlFlagError, ErlFlags, FlagError, NodeFlags, TopologyFlags, cookie, short_host};
 use beamline::livemd::Notebook;
-use beamline::node::{Listen, Node};
+use beamline::node::{Listen, Module, Node};
 use beamline::observe::client::NodeClient;
 use beamline::observe::{ObservedNode, Sampler, unit};
+use beamline::port::Sink;
 use beamline::proto::control::{CallRequest, Envelope, Execute, Inbound};
 use beamline::proto::frame::{AliasMessage, Reply};
 use beamline::web::headless::Run;
@@ -51,10 +55,19 @@ fn discovery() {
     exists::<StrategyNotice>();
 }
 
+fn sinks() {
+    fn has_traits<T: Clone + Debug + Send + Sync + Unpin + UnwindSafe + RefUnwindSafe>() {}
+    has_traits::<Sink>();
+    let _ = Module::new("m")
+        .function("a", async |sink: Sink| sink.send(1).await)
+        .blocking("b", |sink: Sink| sink.blocking_send(1));
+}
+
 #[tokio::main]
 async fn main() -> beamline::Result<()> {
     flags()?;
     discovery();
+    sinks();
     exists::<(CallRequest, Envelope, Execute, Inbound, AliasMessage, Reply, ObservedNode)>();
 
     let node = Node::builder("paths@127.0.0.1").cookie("secret").listen(Listen::Off).start().await?;

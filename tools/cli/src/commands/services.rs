@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use beamline_node::internal::is_tool;
 use beamline_node::{CallError, Node, NodeName};
 use beamline_service::internal::{ReplicaRow, replicas_on};
 use beamline_term::{Atom, atom, escape_controls};
@@ -60,10 +59,16 @@ async fn survey(
     via: &NodeName,
     timeout: Duration,
 ) -> Result<(Vec<ReplicaRow>, Vec<CallError>), CallError> {
-    let peers: Vec<Atom> = node.call(via, ("erlang", "nodes"), (atom("connected"),)).timeout(timeout).await?;
-    let peers = peers.iter().filter_map(|peer| NodeName::from_atom(peer).ok());
+    let peers = async |kind| -> Result<Vec<NodeName>, CallError> {
+        let names: Vec<Atom> = node.call(via, ("erlang", "nodes"), (atom(kind),)).timeout(timeout).await?;
+        Ok(names.iter().filter_map(|name| NodeName::from_atom(name).ok()).collect())
+    };
+    let visible = peers("visible").await?;
+    let mut hidden = peers("hidden").await?;
+    // Tools and remote shells serve nothing.
+    hidden.retain(|peer| peer != node.name() && !peer.alive().starts_with("rem-"));
     let mut queries = JoinSet::new();
-    for member in peers.filter(|peer| !is_tool(peer) && peer != node.name()).chain([via.clone()]) {
+    for member in visible.iter().chain(&hidden).chain([via]).cloned() {
         let node = node.clone();
         queries.spawn(async move { (replicas_on(&node, &member, timeout).await, member) });
     }
@@ -72,6 +77,13 @@ async fn survey(
     for (result, member) in queries.join_all().await {
         match result {
             Ok(replicas) => rows.extend(replicas.into_iter().map(|status| ReplicaRow::new(&member, status))),
+            // Many hidden nodes do not listen, and a draining node has already left its services.
+            Err(CallError::Connect(_)) if hidden.contains(&member) => {
+                eprintln!("skipping {member}: cannot connect to it")
+            }
+            Err(CallError::Refused { reason, .. }) if reason == "draining" => {
+                eprintln!("skipping {member}: it is draining")
+            }
             Err(error) => failures.push(error),
         }
     }

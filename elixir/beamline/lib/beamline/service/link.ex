@@ -71,6 +71,8 @@ defmodule Beamline.Service.Link do
     Channel.continue(%{state | channel: %{state.channel | peer: session, token: token}})
   end
 
+  def handle_info({:beamline_session, _rejected, _pid, _token}, state), do: {:stop, :normal, state}
+
   def handle_info(:tick, %{status: :retiring, pending: pending} = state) when pending == %{},
     do: {:stop, :normal, state}
 

@@ -1,0 +1,7 @@
+# Compiles the Mix package into the given folder, and links the Elixir applications that `bench.erl` needs to run it.
+[folder] = System.argv()
+File.rm_rf!(folder)
+File.mkdir_p!("#{folder}/beamline/ebin")
+for app <- [:elixir, :logger], do: File.ln_s!(:code.lib_dir(app), "#{folder}/#{app}")
+sources = Path.wildcard(Path.expand("../../elixir/beamline/lib/{beamline.ex,beamline/**/*.ex}", __DIR__))
+{:ok, _modules, _warnings} = Kernel.ParallelCompiler.compile_to_path(sources, "#{folder}/beamline/ebin")
