@@ -153,7 +153,10 @@ call(_, _) -> none.
 %% Only the service rows load Elixir, so that it changes no other measurement.
 load_package() ->
     code:add_paths(filelib:wildcard(filename:join(filename:dirname(code:which(?MODULE)), "package/*/ebin"))),
-    element(1, application:ensure_all_started(logger)) =:= ok.
+    {Outcome, _} = application:ensure_all_started(logger),
+    %% Elixir switches the input to binaries.
+    io:setopts(user, [list]),
+    Outcome =:= ok.
 
 %% Makes this node a replica, unless it is one. The replica's parent must outlive the call.
 serve() ->
