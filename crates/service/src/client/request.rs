@@ -6,7 +6,8 @@ use std::time::Duration;
 use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_node::internal::hosting;
-use beamline_term::codec::{encode, tag};
+use beamline_term::codec::{Decoder, encode, tag};
+use beamline_term::internal::read_reply;
 use beamline_term::serde::{self, from_bytes};
 use beamline_term::{Atom, atom};
 use bytes::{BufMut, Bytes};
@@ -251,7 +252,8 @@ impl Request {
     /// Returns the term that an event carries, or the error that it stands for.
     pub(super) fn value<T: DeserializeOwned>(&self, link: &Link, event: Event) -> Result<T, ServiceError> {
         match event {
-            Event::Returned(term) | Event::Item(term) => self.decode(link, &term),
+            Event::Returned(term) => read_result(&term).map_err(|source| self.wrong_reply(link, source)),
+            Event::Item(term) => self.decode(link, &term),
             Event::Raised(term) => {
                 let exception = self.decode(link, &term)?;
                 Err(Failure::Raised { callee: self.callee(), node: link.node.clone(), exception }.into())
@@ -264,8 +266,11 @@ impl Request {
     }
 
     fn decode<T: DeserializeOwned>(&self, link: &Link, term: &Bytes) -> Result<T, ServiceError> {
-        let failure = |source| Failure::Reply { callee: self.callee(), node: link.node.clone(), source }.into();
-        from_bytes(term).map_err(failure)
+        from_bytes(term).map_err(|source| self.wrong_reply(link, source))
+    }
+
+    fn wrong_reply(&self, link: &Link, source: serde::Error) -> ServiceError {
+        Failure::Reply { callee: self.callee(), node: link.node.clone(), source }.into()
     }
 
     pub(super) fn timed_out(&self, link: &Link) -> ServiceError {
@@ -283,6 +288,12 @@ impl Request {
     fn callee(&self) -> String {
         format!("{:?}.{}/{}", atom(self.pool.service), self.function, self.arity)
     }
+}
+
+fn read_result<T: DeserializeOwned>(term: &Bytes) -> Result<T, serde::Error> {
+    let mut decoder = Decoder::new(term);
+    decoder.version()?;
+    read_reply(&mut decoder)
 }
 
 impl History {

@@ -54,6 +54,7 @@ async fn errors_name_their_cause() {
         assert_eq!(error.kind(), kind, "{error}");
         assert!(error.to_string().contains(message), "{error}");
     }
+    cluster.client.call::<String>("echo", atom("error")).await.expect_err("a failure is not a string");
     let thrown = Raise::from(cluster.client.call::<()>("throw", ()).await.expect_err("it throws"));
     assert_eq!((thrown.kind, thrown.reason), (Kind::Throw, term!(:ball)));
 }

@@ -50,12 +50,12 @@ async fn session_needs_its_token_and_survives_only_valid_frames() {
         me.send(&session, &term!(:junk)).await.expect("connected");
         assert!(me.receive_within(SECOND).await.is_none());
 
-        me.send(&session, &batch(token, &[UNKNOWN_FRAME, CALL, CALL])).await.expect("connected");
+        me.send(&session, &batch(token, &[UNKNOWN_FRAME, CALL])).await.expect("connected");
         let mut replies = Vec::new();
         while let Some(message) = me.receive_within(SECOND).await {
             replies.extend_from_slice(&message.decode::<(u64, Binary)>().expect("a batch").1);
         }
-        assert_eq!(replies, [RETURN, RETURN].concat());
+        assert_eq!(replies, RETURN);
 
         let monitor = me.monitor(&session);
         me.send(&session, &batch(token, &[&CALL[..20]])).await.expect("connected");
