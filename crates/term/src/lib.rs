@@ -131,6 +131,7 @@ mod macros;
 mod map;
 mod opaque;
 mod order;
+mod phash2;
 mod pool;
 pub mod print;
 pub mod serde;

@@ -45,6 +45,12 @@ impl Fun {
         (&self.body[..pid], &self.body[free..])
     }
 
+    /// Decodes the values that the closure has captured.
+    pub(crate) fn free_variables(&self) -> Vec<Term> {
+        let mut decoder = Decoder::from_slice(self.parts().1);
+        std::iter::from_fn(|| decoder.term().ok()).collect()
+    }
+
     /// Compares by module, index and unique number like Erlang, then by the number of free variables. The variables
     /// themselves are compared as bytes, whereas Erlang compares them as terms.
     pub(crate) fn compare(&self, other: &Fun) -> Ordering {
