@@ -23,6 +23,14 @@ pub(super) fn module(calls: &Weak<Calls>) -> Module {
             })),
         )
         .function(
+            "is_loaded",
+            with_weak!(calls, |calls, module: Atom| Ok(if calls.functions().has_module(&module) {
+                Term::from((atom("file"), atom("preloaded")))
+            } else {
+                false.into()
+            })),
+        )
+        .function(
             "all_loaded",
             with_weak!(calls, |calls| {
                 let modules = calls.functions().modules().into_iter();

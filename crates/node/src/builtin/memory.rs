@@ -11,12 +11,12 @@ use crate::functions::Raise;
 use crate::process::Processes;
 
 /// Memory use, in bytes.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Memory {
     pub(super) total: u64,
     pub(super) processes: u64,
-    binary: u64,
-    code: u64,
+    pub(super) binary: u64,
+    pub(super) code: u64,
 }
 
 impl Memory {

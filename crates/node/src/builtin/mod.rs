@@ -8,6 +8,7 @@ mod code;
 mod elixir;
 mod erlang;
 mod global;
+pub(crate) mod live_dashboard;
 mod memory;
 mod net_kernel;
 pub(crate) mod observer;

@@ -92,7 +92,7 @@ pub(super) fn mfa((name, arity): &(FunctionName, usize)) -> Term {
     (name.module.clone(), name.function.clone(), *arity).into()
 }
 
-fn value(info: &ProcessInfo, item: &Term) -> Option<Term> {
+pub(super) fn value(info: &ProcessInfo, item: &Term) -> Option<Term> {
     if matches!(item.as_tuple(), Some([kind, _]) if kind.is_atom("dictionary")) {
         return Some(Term::atom("undefined"));
     }
@@ -136,7 +136,7 @@ fn location((name, arity): &(FunctionName, usize)) -> Term {
 }
 
 /// Returns a pid or `{Name, Node}`.
-fn monitor_target(target: &Destination) -> Term {
+pub(super) fn monitor_target(target: &Destination) -> Term {
     match target {
         Destination::Pid(pid) => pid.clone().into(),
         Destination::Name(name) => name.clone().into(),

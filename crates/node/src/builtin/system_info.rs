@@ -9,8 +9,10 @@ use crate::process::Processes;
 /// The OTP release that we report. Tools expect a number, and this is the release whose behaviour we follow.
 pub(super) const OTP_RELEASE: &str = "27";
 
+pub(super) const BANNER: &str = concat!("Beamline ", env!("CARGO_PKG_VERSION"), " (a Rust node; not Erlang/OTP)");
+
 /// The value reported for limits that do not apply. Tools divide by it.
-const NO_LIMIT: u64 = u32::MAX as u64;
+pub(super) const NO_LIMIT: u64 = u32::MAX as u64;
 
 /// Implements `system_info(Item)`.
 pub(super) fn item(processes: &Processes, item: &Term) -> Result<Term, Raise> {
@@ -25,9 +27,7 @@ pub(super) fn item(processes: &Processes, item: &Term) -> Result<Term, Raise> {
 fn lookup(processes: &Processes, item: &Atom) -> Option<Term> {
     let processors = || std::thread::available_parallelism().map_or(1, |count| count.get() as u64);
     Some(match item.as_str() {
-        "system_version" => {
-            Term::charlist(concat!("Beamline ", env!("CARGO_PKG_VERSION"), " (a Rust node; not Erlang/OTP)\n"))
-        }
+        "system_version" => Term::charlist(&format!("{BANNER}\n")),
         "otp_release" => Term::charlist(OTP_RELEASE),
         "version" => Term::charlist(env!("CARGO_PKG_VERSION")),
         "machine" => Term::charlist("BEAMLINE"),

@@ -296,8 +296,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets whether Erlang's `observer` and `etop`, and Beamline's dashboard, can inspect this node. Defaults to
-    /// `false`.
+    /// Sets whether Erlang's `observer` and `etop`, Phoenix LiveDashboard and Beamline's dashboard can inspect this node.
+    /// Defaults to `false`.
     ///
     /// They can see its load, its connections, and its processes with their names, links and monitors. They never see
     /// messages or process state.
@@ -405,6 +405,7 @@ impl NodeBuilder {
             node.context().spawn(tls.watch(node.context().metrics().certificate_expiry()));
         }
         let mut modules = builtin::modules(node.calls(), node.services());
+        modules.push(builtin::live_dashboard::module(&Arc::downgrade(node.calls()), self.observer));
         if self.observer {
             modules.extend(builtin::observer::modules(&Arc::downgrade(node.calls())));
         }
