@@ -1,8 +1,10 @@
 //! Deserialises arbitrary bytes into various types. The result must be a value that round-trips or a printable error.
 #![no_main]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::net::IpAddr;
+use std::time::SystemTime;
 
 use beamline_term::elixir::{DateTime, MapSet, Range};
 use beamline_term::serde::{from_bytes, to_bytes};
@@ -67,5 +69,6 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     check_round_trip::<Map>(&bytes);
     check_round_trip::<(DateTime, Range)>(&bytes);
     check_round_trip::<MapSet<Atom>>(&bytes);
+    check_round_trip::<(IpAddr, SystemTime, BTreeSet<i64>)>(&bytes);
     drop(from_bytes::<Loose>(&bytes));
 });

@@ -1,4 +1,5 @@
-//! The program that each machine runs: a node with discovery, a registry entry, a `pg` scope, a PubSub and a service.
+//! The program that each machine runs: a node with discovery, a registry entry, a `pg` scope, a PubSub, a presence
+//! and a service.
 
 use std::net::Ipv4Addr;
 use std::pin::pin;
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use beamline_cluster::{Cluster, Topologies, Topology};
 use beamline_node::{DownReason, Epmd, Events, Limits, Module, Node, NodeEvent, Pg, Visibility, epmd};
+use beamline_presence::Presence;
 use beamline_pubsub::PubSub;
 use beamline_registry::NodeRegistry;
 use beamline_service::Client;
@@ -18,7 +20,7 @@ use crate::ledger::Ledger;
 use crate::network::multicast::SimulatedGossip;
 use crate::network::{Host, Interface};
 use crate::otp::OtpGlobal;
-use crate::service;
+use crate::{presence, service};
 
 #[derive(Clone)]
 pub(crate) struct AppConfig {
@@ -27,7 +29,7 @@ pub(crate) struct AppConfig {
     pub(crate) discovery: Discovery,
     pub(crate) tick_time: Duration,
     pub(crate) limits: Limits,
-    /// Whether the node is a replica and a client of the simulated service.
+    /// Whether the node is a replica and a client of the simulated service, and has a presence.
     pub(crate) has_service: bool,
 }
 
@@ -51,6 +53,7 @@ pub(crate) struct App {
     pub(crate) node: Node,
     pub(crate) pg: Pg,
     pub(crate) pubsub: PubSub,
+    pub(crate) presence: Option<Presence>,
     pub(crate) service: Option<Client>,
     pub(crate) ledger: Ledger,
     otp: Option<OtpGlobal>,
@@ -65,6 +68,7 @@ impl App {
         hold_registry_entry(host, &node, otp.clone(), ledger.clone());
         let pg = node.pg("pg").expect("the scope's name is free");
         let pubsub = PubSub::new(&node, "Sim.PubSub").await.expect("the PubSub's name is free");
+        let presence = config.has_service.then(|| presence::start(&pubsub));
         let service = if config.has_service { Some(service::start(&node, &ledger).await) } else { None };
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
@@ -78,6 +82,7 @@ impl App {
             node,
             pg,
             pubsub,
+            presence,
             service,
             ledger,
             otp,

@@ -14,7 +14,7 @@ use crate::network::Host;
 use crate::trace::now;
 use crate::workload::{self, Phase};
 use crate::world::World;
-use crate::{Violation, broken_link, check, random_millis, service};
+use crate::{Violation, broken_link, check, presence, random_millis, service};
 
 const TICK_TIME: Duration = Duration::from_secs(4);
 
@@ -66,9 +66,11 @@ pub fn run(population: Population, duration: Duration, heap: fn() -> usize) -> R
         inject_faults(&mut world, &phase)?;
         phase.send_replace(Phase::Healing);
         slowest = slowest.max(heal(&mut world)?);
+        world.run_until(REPAIR_LIMIT, presence::check)?;
         drop(phase);
         world.run_until(PATIENCE, |world| world.ledger.all_finished().and(check::no_leftovers(world, &idle_tasks)))?;
         world.run_until(Duration::from_secs(1), |world| check::names(world).and(check::groups(world)))?;
+        world.run_until(Duration::from_secs(1), presence::check)?;
         check::locks(&mut world)?;
         check::broadcasts(&mut world)?;
         service::check(&mut world)?;

@@ -42,6 +42,8 @@ pub(crate) struct ProcessRecord {
     /// A global name that no other process competes for.
     pub(crate) unique_name: Option<Term>,
     pub(crate) group: Option<Term>,
+    /// The topic of the process's presence, and how often it was updated.
+    pub(crate) presence: Option<(String, u32)>,
 }
 
 impl Ledger {

@@ -21,6 +21,7 @@ mod fault;
 mod ledger;
 mod network;
 mod otp;
+mod presence;
 #[cfg(test)]
 mod regressions;
 pub mod scale;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::app::App;
 use crate::trace::now;
-use crate::{Violation, random_millis};
+use crate::{Violation, presence, random_millis};
 
 /// The number of `pg` groups, of locks, and of global names that processes compete for.
 pub(crate) const KEYS: i64 = 3;
@@ -69,6 +69,7 @@ async fn work(app: &App, mut me: Process, mut phase: watch::Receiver<Phase>) -> 
             1 if app.register(unique.clone(), &pid).await => life.update(|record| record.unique_name = Some(unique)),
             _ => {}
         }
+        presence::come_and_go(app, &pid, &life, &phase).await;
         sleep(random_millis(1..=15_000)).await;
         while *phase.borrow() == Phase::Healing && phase.changed().await.is_ok() {}
     };

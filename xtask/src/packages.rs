@@ -1,7 +1,7 @@
 //! The part of the workspace that a check or a test run covers.
 
 /// The crates in `crates/`.
-const LIBRARY: [&str; 12] = [
+const LIBRARY: [&str; 14] = [
     "beamline",
     "beamline-bindings",
     "beamline-cluster",
@@ -10,9 +10,11 @@ const LIBRARY: [&str; 12] = [
     "beamline-logs",
     "beamline-node",
     "beamline-port",
+    "beamline-presence",
     "beamline-proto",
     "beamline-pubsub",
     "beamline-registry",
+    "beamline-service",
     "beamline-term",
 ];
 

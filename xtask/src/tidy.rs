@@ -8,10 +8,10 @@ use crate::run::{output, root};
 use crate::{links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
-const LAYERS: [&str; 29] = [
-    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "service", "logs", "flags", "bindings", "port",
-    "ansi", "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh", "console", "livemd", "chart",
-    "diagram", "kino", "engine", "web", "cli", "beamline",
+const LAYERS: [&str; 30] = [
+    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "presence", "service", "logs", "flags",
+    "bindings", "port", "ansi", "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh", "console",
+    "livemd", "chart", "diagram", "kino", "engine", "web", "cli", "beamline",
 ];
 
 /// Crates without I/O and clocks, and identifiers that they must not use.
@@ -47,6 +47,7 @@ fn violations(file: &str, text: &str) -> Vec<String> {
         }
         Some((layer, "Cargo.toml")) => dependencies_upward(file, layer, text),
         Some((layer, inner)) if PURE.contains(&layer) && inner.starts_with("src/") => impure_lines(file, text),
+        Some(("presence", inner)) if inner.starts_with("src/protocol/") => impure_lines(file, text),
         _ => vec![],
     };
     violations.extend(module_layers::violations(file, text));

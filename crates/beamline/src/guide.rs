@@ -31,11 +31,20 @@ pub mod terms {}
 pub mod processes {}
 
 /// [service]: crate::guide::services
+/// [presence]: crate::guide::presence
 /// [visibility]: crate::node::Visibility
 /// [conflicts]: crate::names::Resolve
 ///
 #[doc = include_str!("../docs/guide/names-and-groups.md")]
 pub mod names_and_groups {}
+
+#[doc = include_str!("../docs/guide/presence.md")]
+pub mod presence {}
+
+/// [service]: crate::guide::services
+///
+#[doc = include_str!("../docs/guide/recipes.md")]
+pub mod recipes {}
 
 /// [configuration]: crate#features
 ///

@@ -47,6 +47,7 @@
 //! | restart what crashes, or run it once per cluster | [`supervisors`] |
 //! | reach a process by name | [`names`] |
 //! | reach a set of processes | [`groups`], or [`pubsub`] for Phoenix topics |
+//! | know who is online, with Phoenix.Presence or without Elixir | [`presence`] |
 //! | convert between Rust types and Erlang terms | [`term::serde`] |
 //! | set limits, [encrypt connections](node::Tls) or [hide from a cluster](node::Visibility) | [`node`] |
 //!
@@ -60,6 +61,7 @@
 //! | `kubernetes`, `consul`, `ec2`, `ecs`, `postgres` | discovery through that service |
 //! | `tls` | [encrypted connections](node::Tls) |
 //! | `opentelemetry` | traces that continue across calls |
+//! | `chrono`, `time`, `jiff`, `rust_decimal`, `uuid` | sending that crate's types in [Elixir's form](term::serde::native) |
 //! | `flags` | the module `flags`: `--name`, `--cookie` and other `iex` flags for your program |
 //! | `logs` | the module `logs`: the `tracing` layer that `beamline logs` reads |
 //! | `port` | the module `port`: a program that runs under an Elixir supervisor (Unix only) |
@@ -122,6 +124,8 @@ pub use beamline_observe as observe;
 #[cfg(all(feature = "port", unix))]
 #[doc(inline)]
 pub use beamline_port as port;
+#[doc(inline)]
+pub use beamline_presence as presence;
 #[doc(inline)]
 pub use beamline_proto as proto;
 #[doc(inline)]

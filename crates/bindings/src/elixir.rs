@@ -1,6 +1,7 @@
 //! Writes an Elixir module that calls a Rust node, port or service. Every call goes through the private `beamline_call/2`.
 
 use beamline_term::Atom;
+use beamline_term::internal::IP_ADDRESS;
 use beamline_term::serde::shape::{Field, Shape};
 
 use crate::names::{Namespace, is_invisible, is_plain, is_word, snake_case};
@@ -103,7 +104,9 @@ fn function(Function { name, doc, parameters, result }: &Function, is_stream: bo
 }
 
 fn spec(shape: &Shape) -> String {
-    match shape.unnamed() {
+    match shape {
+        Shape::Named(name, _) if name == IP_ADDRESS => ":inet.ip_address()".into(),
+        Shape::Named(_, shape) => spec(shape),
         Shape::Boolean => "boolean()".into(),
         Shape::Integer => "integer()".into(),
         Shape::Unsigned => "non_neg_integer()".into(),
@@ -117,14 +120,28 @@ fn spec(shape: &Shape) -> String {
         Shape::List(element) => format!("[{}]", spec(element)),
         Shape::Tuple(elements) => format!("{{{}}}", join(elements.iter().map(spec), ", ")),
         Shape::Map(key, value) => format!("%{{optional({}) => {}}}", spec(key), spec(value)),
-        Shape::Struct(module, fields) => map_spec(module.as_ref(), fields),
+        Shape::Struct(module, fields) => match module.as_ref().and_then(|module| known_struct(module, fields)) {
+            Some(known) => known,
+            None => map_spec(module.as_ref(), fields),
+        },
         Shape::Union(members) if members.is_empty() => "none()".into(),
         Shape::Union(members) => join(members.iter().map(spec), " | "),
         _ => "term()".into(),
     }
 }
 
-/// A struct is written as an open map: its module need not exist, and it can have fields that Rust ignores.
+/// Returns the type of a struct that every Elixir programmer knows.
+fn known_struct(module: &Atom, fields: &[Field]) -> Option<String> {
+    match (module.as_str().strip_prefix("Elixir.")?, fields) {
+        ("MapSet", [Field { shape: Shape::Map(element, _), .. }]) => Some(format!("MapSet.t({})", spec(element))),
+        (name @ ("Date" | "Time" | "NaiveDateTime" | "DateTime" | "Decimal" | "Range" | "MapSet"), _) => {
+            Some(format!("{name}.t()"))
+        }
+        _ => None,
+    }
+}
+
+/// Any other struct is written as an open map: its module need not exist, and it can have fields that Rust ignores.
 fn map_spec(module: Option<&Atom>, fields: &[Field]) -> String {
     let entries = fields.iter().map(|Field { name, shape, is_required }| match is_required {
         true => format!("{} => {}", atom(name), spec(shape)),

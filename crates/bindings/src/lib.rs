@@ -50,6 +50,7 @@ impl Function {
         let parameter = |index: usize| {
             let shape = shapes.get(index).cloned().unwrap_or(Shape::Any);
             let name = match (docs.parameters.get(index), &shape) {
+                (None, Shape::Named(name, _)) if name.starts_with('$') => format!("arg{}", index + 1),
                 (Some(text), _) | (None, Shape::Named(text, _)) => {
                     text.split(' ').next().unwrap_or_default().to_owned()
                 }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use beamline_term::Atom;
+use beamline_term::internal::{EITHER_FORM, IP_ADDRESS};
 use beamline_term::serde::shape::{Field, Shape};
 
 use crate::names::{Namespace, camel_case, snake_case};
@@ -42,7 +43,13 @@ impl Types {
     /// Returns the type for a shape. An anonymous struct or enum is named after `place`.
     pub(crate) fn of(&mut self, shape: &Shape, place: &str) -> String {
         match shape {
-            Shape::Named(name, shape) => self.of(shape, name),
+            Shape::Named(name, _) if name == IP_ADDRESS => {
+                "beamline::term::serde::native::Native<std::net::IpAddr>".into()
+            }
+            Shape::Named(name, inner) => match own_form(shape) {
+                Some(own) => self.of(own, place),
+                None => self.of(inner, name),
+            },
             Shape::Boolean => "bool".into(),
             Shape::Literal(name) if *name == "true" || *name == "false" => "bool".into(),
             Shape::Integer => "i64".into(),
@@ -176,10 +183,20 @@ fn list_element(shape: &Shape) -> Option<Shape> {
     if let Shape::List(element) = shape.unnamed() { Some(Shape::clone(element)) } else { None }
 }
 
+/// Returns the Rust type's form of an argument that also accepts Elixir's. Results have that form, so both share a type.
+fn own_form(shape: &Shape) -> Option<&Shape> {
+    match (shape, shape.unnamed()) {
+        (Shape::Named(name, _), Shape::Union(forms)) if name == EITHER_FORM => forms.last(),
+        _ => None,
+    }
+}
+
 /// Collects the distinct members of nested unions.
 fn flatten(shapes: &[Shape], members: &mut Vec<Shape>) {
     for shape in shapes {
+        let shape = own_form(shape).unwrap_or(shape);
         match shape.unnamed() {
+            _ if matches!(shape, Shape::Named(name, _) if name == IP_ADDRESS) => members.push(shape.clone()),
             Shape::Union(nested) => flatten(nested, members),
             unnamed if members.iter().any(|member| member.unnamed() == unnamed) => {}
             _ => members.push(shape.clone()),

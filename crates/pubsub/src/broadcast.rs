@@ -16,7 +16,7 @@ use crate::channel::{self, CHANNEL_DISPATCHER};
 use crate::pubsub::{Broadcast, PubSub, PubSubError};
 
 /// The default dispatcher module on Elixir nodes, which sends the message unchanged to each subscriber.
-const DISPATCHER: Atom = atom("Elixir.Phoenix.PubSub");
+pub(crate) const DISPATCHER: Atom = atom("Elixir.Phoenix.PubSub");
 
 impl PubSub {
     /// Sends a message to all subscribers of a topic, on this node and on every connected node.
@@ -138,7 +138,7 @@ impl PubSub {
     }
 
     /// Returns the worker on each remote node that receives broadcasts for `topic`.
-    fn remote_workers(&self, topic: &str) -> Vec<Pid> {
+    pub(crate) fn remote_workers(&self, topic: &str) -> Vec<Pid> {
         let mut workers: Vec<Pid> = Vec::new();
         for pool in &self.inner.pools {
             // A node with a smaller pool may be missing from the topic's group, but it is always in the first.
@@ -153,7 +153,7 @@ impl PubSub {
 
     /// Returns the node of a group member. The group can still list members on a node that has just left, and a
     /// broadcast must never dial it.
-    fn connected_node_of(&self, pid: &Pid) -> Option<NodeName> {
+    pub(crate) fn connected_node_of(&self, pid: &Pid) -> Option<NodeName> {
         NodeName::from_atom(pid.node()).ok().filter(|name| self.inner.node.is_connected(name))
     }
 
@@ -234,7 +234,7 @@ fn group_for<'a>(pool: &'a [Atom], topic: &str) -> &'a Atom {
     &pool[(hasher.finish() % pool.len() as u64) as usize]
 }
 
-fn forward_to_local(topic: &str, message: Term, dispatcher: &Atom) -> Term {
+pub(crate) fn forward_to_local(topic: &str, message: Term, dispatcher: &Atom) -> Term {
     Term::from((atom("forward_to_local"), Binary::from(topic), message, dispatcher.clone()))
 }
 

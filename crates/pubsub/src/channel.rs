@@ -55,7 +55,7 @@ pub(crate) fn check(event: &Term) -> Result<(), String> {
 }
 
 /// Checks that a term has a JSON form. The reason names the nearest field, and never quotes a value.
-fn check_json(term: &Term, name: &str) -> Result<(), String> {
+pub(crate) fn check_json(term: &Term, name: &str) -> Result<(), String> {
     let mut pending: Vec<(&Term, &str)> = vec![(term, name)];
     while let Some((term, name)) = pending.pop() {
         let (what, advice) = match term {

@@ -26,12 +26,14 @@
 //! To push an event to the browsers that have joined a Phoenix channel, use [`PubSub::broadcast_event`].
 //!
 //! The message format is up to your applications. A Rust tuple becomes an Elixir tuple, a `&str` becomes a binary, and
-//! a struct becomes a map with atom keys. As in Phoenix, messages only reach connected nodes. Presence is not
-//! supported.
+//! a struct becomes a map with atom keys. As in Phoenix, messages only reach connected nodes. For Phoenix.Presence,
+//! see `beamline::presence`.
 
 mod broadcast;
 mod channel;
 mod deprecated;
+#[doc(hidden)]
+pub mod internal;
 mod names;
 mod pool;
 mod pubsub;

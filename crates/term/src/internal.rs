@@ -1,10 +1,13 @@
 //! Items for Beamline's other crates. They are not part of the API, and can change in any release.
 
 use ::serde::Deserialize;
+use ::serde::de::DeserializeOwned;
 
 use crate::codec::Decoder;
 use crate::serde::Error;
 pub use crate::serde::passthrough::is_native_format;
+use crate::serde::shape::Shape;
+pub use crate::serde::shape::everyday::{EITHER_FORM, IP_ADDRESS};
 
 /// Deserializes the reply to a call.
 ///
@@ -12,4 +15,9 @@ pub use crate::serde::passthrough::is_native_format;
 /// Fails like [`read`](crate::serde::read), and if a bare `:error` would become a string.
 pub fn read_reply<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, Error> {
     crate::serde::read_reply(decoder)
+}
+
+/// Describes the terms that a function's argument can be read from.
+pub fn argument_shape<T: DeserializeOwned>() -> Shape {
+    Shape::of_argument::<T>()
 }

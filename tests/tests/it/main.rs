@@ -20,6 +20,7 @@ mod drain;
 mod elixir_package;
 mod environment;
 mod evaluator;
+mod everyday;
 mod foreign_nodes;
 mod funs;
 mod guest_names;

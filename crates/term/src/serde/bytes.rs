@@ -4,7 +4,7 @@
 //! supports `Vec<u8>`, `Box<[u8]>`, `[u8; N]`, [`Bytes`], [`Binary`], `&[u8]` and an `Option` of any of these.
 //!
 //! A `&[u8]` borrows from the input, and `Bytes` and `Binary` share the input buffer without copying. Deserialization
-//! also accepts a list of bytes.
+//! also accepts iodata, such as a list of bytes.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -8,7 +8,13 @@ use serde::de::{Deserialize, Deserializer, SeqAccess, Visitor};
 use serde::ser::{Serialize, Serializer};
 
 /// A visitor that unwraps a helper's marker newtype, whichever way the deserializer presents it.
-struct NewtypeVisitor<T>(PhantomData<T>);
+pub(super) struct NewtypeVisitor<T>(PhantomData<T>);
+
+impl<T> NewtypeVisitor<T> {
+    pub(super) fn new() -> NewtypeVisitor<T> {
+        NewtypeVisitor(PhantomData)
+    }
+}
 
 impl<'de, T: Deserialize<'de>> Visitor<'de> for NewtypeVisitor<T> {
     type Value = T;
@@ -81,7 +87,7 @@ helper! {
     /// Serializes a value as a keyword list.
     |value: T| value,
     /// Deserializes a value from a keyword list.
-    |deserializer| deserializer.deserialize_newtype_struct(marker::KEYWORD, NewtypeVisitor(PhantomData))
+    |deserializer| deserializer.deserialize_newtype_struct(marker::KEYWORD, NewtypeVisitor::new())
 }
 
 helper! {
@@ -93,7 +99,7 @@ helper! {
     /// Serializes a value as a property list. Bare atoms are never written.
     |value: T| value,
     /// Deserializes a value from a property list.
-    |deserializer| deserializer.deserialize_newtype_struct(marker::PROPLIST, NewtypeVisitor(PhantomData))
+    |deserializer| deserializer.deserialize_newtype_struct(marker::PROPLIST, NewtypeVisitor::new())
 }
 
 helper! {
@@ -114,7 +120,7 @@ helper! {
     /// Serializes a string as an atom.
     |value: T| value,
     /// Deserializes a string from an atom.
-    |deserializer| deserializer.deserialize_newtype_struct(marker::ANY_ATOM, NewtypeVisitor(PhantomData))
+    |deserializer| deserializer.deserialize_newtype_struct(marker::ANY_ATOM, NewtypeVisitor::new())
 }
 
 helper! {
@@ -125,5 +131,5 @@ helper! {
     /// Serializes a string as a charlist.
     |value: T| value,
     /// Deserializes a string from a charlist, even one with control characters.
-    |deserializer| deserializer.deserialize_newtype_struct(marker::CHARLIST, NewtypeVisitor(PhantomData))
+    |deserializer| deserializer.deserialize_newtype_struct(marker::CHARLIST, NewtypeVisitor::new())
 }

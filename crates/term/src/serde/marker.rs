@@ -17,6 +17,8 @@ pub(super) const UNDEFINED: &str = "$beamline::undefined";
 pub(super) const KEYWORD: &str = "$beamline::keyword";
 /// A keyword list in which a bare atom is read as `true`.
 pub(super) const PROPLIST: &str = "$beamline::proplist";
+/// A value that is written in Elixir's own form. Only the probe for shapes acts on it.
+pub(super) const NATIVE: &str = "$beamline::native";
 /// A byte string that shares the input buffer.
 pub(super) const BYTES: &str = "$beamline::bytes";
 

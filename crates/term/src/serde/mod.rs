@@ -28,11 +28,13 @@
 //! | `char` | integer (`?a`) | a binary of one character |
 //! | `f32`, `f64` (infinity and NaN are errors) | float | integer |
 //! | `bool` | `true`, `false` | |
-//! | `String`, `&str` | binary | atom, printable charlist (not into `&str`); `nil`, `undefined`, `true` and `false` only as map keys |
+//! | `String`, `&str` | binary | atom, printable charlist or iodata (not into `&str`); `nil`, `undefined`, `true` and `false` only as map keys |
 //! | `Option` | `nil` for `None`, `:ok` for `Some(())`, otherwise the inner value | `undefined` |
 //! | `Some(None)`, and `Some` of anything else that is written as `nil` or `undefined` | that atom, which is **read back as `None`**; use an enum instead | |
 //! | `()`, unit structs | `nil` | `undefined`, `:ok`, `[]`, `{}` |
-//! | `Vec<T>` and other sequences, including `Vec<u8>` | list | tuple |
+//! | `Vec<T>` and other sequences, including `Vec<u8>` | list | tuple, `MapSet`; for `Vec<u8>`, a binary or iodata |
+//! | `Bytes` | binary | iodata |
+//! | dates and times, `Decimal`, `Uuid`, `IpAddr` | what their crate chooses | [Elixir's form](native); for `IpAddr`, a string |
 //! | tuples, arrays, tuple structs | tuple | list of the same length |
 //! | newtype structs | the inner value | |
 //! | maps | map | |
@@ -53,6 +55,7 @@
 //! | NAME | Field type | Serialized as |
 //! | --- | --- | --- |
 //! | [`bytes`](mod@bytes) | `Vec<u8>`, `[u8; N]`, `&[u8]`, `Bytes` ..., or an `Option` | binary |
+//! | [`native`] | dates and times, `Decimal`, `Uuid`, `IpAddr`, or an `Option` or `Vec` | Elixir's form, such as `~D[2024-02-29]` |
 //! | [`atom`](mod@atom) | `String`, or an `Option` or `Vec` of strings | atom |
 //! | [`charlist`](mod@charlist) | `String`, or an `Option` or `Vec` of strings | list of characters |
 //! | [`keyword`](mod@keyword) | struct, map, `Vec<(Atom, V)>` | keyword list |
@@ -83,6 +86,7 @@
 //! - In a list whose first or second pair has another atom as its key, `error` is an ordinary key.
 //! - A list of numbers that are all printable characters, such as `[104, 105]`, is the same term as a charlist, so it
 //!   fits a `String`. The [`charlist`](mod@charlist) helper also accepts control characters.
+//! - A list of strings is the same term as iodata, so it also fits a `String`, which joins them.
 //!
 //! # Enums
 //!
@@ -242,6 +246,7 @@
 //!   Use the helpers and `Term`, or use `$rest` instead of `flatten`.
 //! - A [failure](#failures) is only recognised if it is the whole input, and it then also fits a `Vec<Atom>` or
 //!   `Vec<Term>`.
+//! - Elixir's dates, decimals, sets and binaries only fit the types of other crates with the helper that writes them.
 //! - `keyword` and `proplist` only read lists of pairs, and the module of a type named `%MyApp.User` is not checked.
 //! - The tag is written as a binary, except with `#[serde(tag = "__struct__")]`. An atom is also accepted.
 //! - A struct with a `flatten` field is serialized as a map: its keys are binaries, and it has no `__struct__` even if
@@ -285,9 +290,11 @@ pub mod bytes;
 mod de;
 pub mod elixir;
 mod error;
+mod everyday;
 mod helpers;
 mod marker;
 mod module;
+pub mod native;
 pub(crate) mod passthrough;
 mod readable;
 mod result;

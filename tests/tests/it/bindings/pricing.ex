@@ -18,7 +18,7 @@ defmodule Pricing do
   @doc """
   Returns the price of an order.
   """
-  @spec quote(%{:sku => String.t(), :qty => non_neg_integer(), optional(:extras) => [term()], optional(:discount) => {:percent, float()} | {:bundle, non_neg_integer(), atom()} | {:until, %{:day => %{:calendar => atom(), :year => integer(), :month => non_neg_integer(), :day => non_neg_integer(), :__struct__ => Date, optional(atom()) => term()}}} | :"\"\#{raise ~s(atom)}" | nil}) :: {:ok, %{:total => non_neg_integer()}} | {:error, atom()}
+  @spec quote(%{:sku => String.t(), :qty => non_neg_integer(), optional(:extras) => [term()], optional(:discount) => {:percent, float()} | {:bundle, non_neg_integer(), atom()} | {:until, %{:day => Date.t()}} | :"\"\#{raise ~s(atom)}" | nil}) :: {:ok, %{:total => non_neg_integer()}} | {:error, atom()}
   def quote(order), do: beamline_call(:quote, [order])
 
   @doc "Sets the node that this module calls, and the timeout of each call."

@@ -1,8 +1,12 @@
-//! PubSub and channel broadcasts, with the real Phoenix and with messages that were recorded from it.
+//! PubSub, channels, Presence and LiveDashboard, with the real Phoenix and with messages that were recorded from it.
+
+mod live_dashboard;
+mod presence;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 
 use beamline::node::{Epmd as EpmdConfig, Visibility};
 use beamline::prelude::*;
@@ -61,7 +65,7 @@ fn next(runtime: &Runtime, subscription: &mut Subscription) -> Broadcast {
     next.expect("a broadcast should arrive").expect("the node should be running")
 }
 
-/// A browser's side of a Phoenix socket, for frames of under 126 bytes.
+/// A browser's side of a Phoenix socket, which sends frames of under 126 bytes.
 struct Browser(BufReader<TcpStream>);
 
 impl Browser {
@@ -87,7 +91,12 @@ impl Browser {
     fn frame(&mut self) -> Vec<u8> {
         let mut header = [0; 2];
         self.0.read_exact(&mut header).expect("a frame");
-        let mut body = vec![0; header[1].into()];
+        let mut length = u16::from(header[1]);
+        if length == 126 {
+            self.0.read_exact(&mut header).expect("a frame");
+            length = u16::from_be_bytes(header);
+        }
+        let mut body = vec![0; length.into()];
         self.0.read_exact(&mut body).expect("a frame");
         body
     }
@@ -99,14 +108,18 @@ impl Browser {
     }
 }
 
+/// Runs a script of this directory with the libraries in `folder`, and returns its result.
+fn run_script(beam: &mut Beam, folder: &Path, script: &str) -> String {
+    beam.eval(&format!("Enum.each(Path.wildcard(~S|{}/*/ebin|), &Code.prepend_path/1)", folder.display()));
+    beam.eval(&format!("elem(Code.eval_file(~S|{}/tests/it/phoenix/{script}|), 0)", env!("CARGO_MANIFEST_DIR")))
+}
+
 /// Starts the endpoint and joins `room:1`. The Elixir node's driver monitors the channel and the PubSub's worker.
 fn with_real_channel(test: &str, check: impl FnOnce(&mut Fixture, &mut Browser)) {
     let Some(folder) = elixir_libraries(test, "phoenix").and_then(|_| elixir_libraries(test, "bandit")) else { return };
     Otp::Host.run(test, |otp| {
         let mut fixture = Fixture::start(otp);
-        fixture.beam.eval(&format!("Enum.each(Path.wildcard(~S|{}/*/ebin|), &Code.prepend_path/1)", folder.display()));
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/phoenix/endpoint.exs");
-        let port = fixture.beam.eval(&format!("elem(Code.eval_file(~S|{script}|), 0)"));
+        let port = run_script(&mut fixture.beam, &folder, "endpoint.exs");
         let mut browser = Browser::join(&port, "room:1");
         fixture.connect();
         fixture.beam.eval(r#"Process.monitor(:room); Process.monitor(:"Elixir.my_pubsub.Adapter")"#);

@@ -31,7 +31,7 @@ const ORDERS: &str = r#"
     {:ok, _} = Supervisor.start_link([{Beamline.Replica, module: Shop.Orders, functions: functions}], strategy: :one_for_one)"#;
 
 /// Compiles Elixir code on the node, which may not see this file system.
-fn compile(beam: &mut Beam, source: &str) {
+pub(crate) fn compile(beam: &mut Beam, source: &str) {
     let hex: String = source.bytes().map(|byte| format!("{byte:02X}")).collect();
     beam.eval(&format!(r#"Code.compile_string(Base.decode16!("{hex}")); :ok"#));
 }

@@ -1,14 +1,18 @@
 //! The terms that are accepted as sequences, maps and structs.
 
+use std::any::type_name;
+
+use serde::de::value::SeqDeserializer;
 use serde::de::{self, Visitor};
 
 use super::access::{Elements, EntryAccess, FieldAccess, visit_sequence};
 use super::failure::{self, Tag};
 use super::keyword::KeywordDeserializer;
 use super::mismatch::{Expecting, type_mismatch};
-use super::{Deserializer, Place, byte_list};
+use super::{Deserializer, Place, byte_list, iodata};
 use crate::codec::{Decoder, TailCheck, tag};
 use crate::serde::error::Error;
+use crate::serde::everyday::{Everyday, is_system_time};
 use crate::serde::module::StructModule;
 
 impl<'de> Deserializer<'_, 'de> {
@@ -31,6 +35,22 @@ impl<'de> Deserializer<'_, 'de> {
                 visit_sequence(self.decoder, arity, Elements::Tuple, visitor)
             }
             _ => Err(self.type_mismatch(Expecting(&visitor))),
+        }
+    }
+
+    /// Visits a term for a `Vec`, a set or another collection.
+    #[inline]
+    pub(super) fn collection<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        match self.decoder.peek_tag()? {
+            tag::BINARY | tag::LIST if is_bytes::<V::Value>() => match iodata::bytes(self.decoder) {
+                Some(bytes) => visitor.visit_seq(SeqDeserializer::new(bytes.into_iter())),
+                None => self.sequence(visitor),
+            },
+            tag::MAP => self.map_set(visitor),
+            _ => match failure::peek_tag(self.decoder) {
+                Some(Tag::Ok | Tag::Failure) => Err(self.type_mismatch(Expecting(&visitor))),
+                _ => self.sequence(visitor),
+            },
         }
     }
 
@@ -58,6 +78,7 @@ impl<'de> Deserializer<'_, 'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
+            tag::MAP if is_system_time(name, fields) && self.is_struct("Elixir.DateTime") => self.system_time(visitor),
             tag::MAP => {
                 let count = self.decoder.map_header()?;
                 FieldAccess::visit(self.decoder, count, StructModule::from_type_name(name), fields, visitor)
@@ -71,6 +92,12 @@ impl<'de> Deserializer<'_, 'de> {
             _ => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }
+}
+
+#[inline]
+fn is_bytes<T>() -> bool {
+    // The first test keeps other lists from paying for the second.
+    type_name::<T>().ends_with("<u8>") && Everyday::of::<T>() == Some(Everyday::Bytes)
 }
 
 pub(super) fn end_of_list(decoder: &mut Decoder<'_>) -> Result<(), Error> {

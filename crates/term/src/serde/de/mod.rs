@@ -3,9 +3,12 @@
 mod access;
 mod byte_list;
 mod container;
+mod everyday;
 mod failure;
 mod integer;
+mod iodata;
 mod keyword;
+mod map_set;
 mod mismatch;
 mod opaque;
 mod rest;
@@ -15,6 +18,7 @@ mod variant;
 use serde::de::{self, Visitor};
 
 use super::error::Error;
+use super::everyday::Everyday;
 use super::module::StructModule;
 use super::{marker, passthrough};
 use crate::Term;
@@ -24,7 +28,6 @@ pub(super) use failure::explain;
 
 use access::FieldAccess;
 use container::{UnitVisitor, is_improper};
-use failure::Tag;
 use integer::small_integer;
 use keyword::KeywordDeserializer;
 use mismatch::{Expecting, type_mismatch};
@@ -131,6 +134,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                     Err(_) => visitor.visit_borrowed_bytes(bytes),
                 }
             }
+            tag::MAP if Everyday::of::<V::Value>() == Some(Everyday::Decimal) => self.struct_as_text(visitor),
             tag::MAP => self.map(visitor),
             tag::LIST if is_improper(self.decoder)? => opaque(self.decoder, visitor),
             tag::SMALL_TUPLE | tag::LARGE_TUPLE
@@ -198,6 +202,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             tag::NEW_FLOAT | tag::FLOAT => visitor.visit_f64(self.decoder.float()?),
             tag::SMALL_INTEGER | tag::INTEGER => self.integer(visitor),
             tag::SMALL_BIG | tag::LARGE_BIG => self.large_float(f64::MAX, visitor),
+            tag::MAP if Everyday::of::<V::Value>() == Some(Everyday::Decimal) => self.struct_as_text(visitor),
             _ => Err(self.type_mismatch("a float")),
         }
     }
@@ -225,7 +230,16 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
-            tag::BINARY => visitor.visit_borrowed_bytes(self.decoder.binary_bytes()?),
+            tag::BINARY => {
+                let bytes = self.decoder.binary_bytes()?;
+                if bytes.len() == everyday::UUID_TEXT_BYTES
+                    && Everyday::of::<V::Value>() == Some(Everyday::Uuid)
+                    && let Some(uuid) = everyday::parse_uuid(bytes)
+                {
+                    return visitor.visit_bytes(&uuid);
+                }
+                visitor.visit_borrowed_bytes(bytes)
+            }
             tag::STRING => {
                 self.decoder.u8()?;
                 let length = self.decoder.u16()?;
@@ -235,7 +249,11 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                 self.decoder.u8()?;
                 visitor.visit_borrowed_bytes(&[])
             }
-            tag::LIST => self.sequence(byte_list::ByteListVisitor(visitor)),
+            tag::LIST => match iodata::bytes(self.decoder) {
+                Some(bytes) => visitor.visit_byte_buf(bytes),
+                // This finds the element that is not a byte, for the error.
+                None => self.sequence(byte_list::ByteListVisitor(visitor)),
+            },
             _ => Err(self.type_mismatch("a binary")),
         }
     }
@@ -298,14 +316,14 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match failure::peek_tag(self.decoder) {
-            Some(Tag::Ok | Tag::Failure) => Err(self.type_mismatch(Expecting(&visitor))),
-            _ => self.sequence(visitor),
-        }
+        self.collection(visitor)
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, Error> {
-        self.tuple(visitor)
+    fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Error> {
+        match self.decoder.peek_tag()? {
+            tag::MAP => self.struct_as_numbers(length, visitor),
+            _ => self.tuple(visitor),
+        }
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -332,11 +350,20 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
-        self,
+        mut self,
         name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        if name == "IpAddr" && Everyday::of::<V::Value>() == Some(Everyday::IpAddr) {
+            if let Some(address) = self.address() {
+                return everyday::visit_address(address, visitor);
+            }
+            // serde's own form is `{:V4, {127, 0, 0, 1}}`.
+            if failure::peek_tag(self.decoder).is_none() {
+                return Err(self.type_mismatch("an IP address"));
+            }
+        }
         match self.decoder.peek_tag()? {
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => {
                 let start = self.decoder.position();

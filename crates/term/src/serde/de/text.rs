@@ -1,11 +1,11 @@
-//! Deserializes strings from binaries, atoms and charlists.
+//! Deserializes strings from binaries, atoms and chardata.
 
 use std::borrow::Cow;
 
 use serde::de::Visitor;
 
-use super::Deserializer;
 use super::mismatch::{Expecting, type_mismatch};
+use super::{Deserializer, iodata};
 use crate::DecodeError;
 use crate::codec::{Decoder, tag};
 use crate::serde::error::Error;
@@ -35,14 +35,13 @@ impl<'de> Deserializer<'_, 'de> {
                 }
             }
             tag::STRING | tag::LIST | tag::NIL => {
-                let start = self.decoder.position();
-                match charlist(self.decoder)? {
-                    Some(text) if self.decoder.expects_charlist || text.chars().all(is_printable) => {
-                        visitor.visit_string(text)
-                    }
-                    _ => Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor))),
+                let expects_charlist = self.decoder.expects_charlist;
+                match iodata::text(self.decoder, |character| expects_charlist || is_printable(character)) {
+                    Some(text) => visitor.visit_string(text),
+                    None => Err(self.type_mismatch(Expecting(&visitor))),
                 }
             }
+            tag::MAP => self.struct_as_text(visitor),
             _ => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }
@@ -67,40 +66,6 @@ pub(super) fn atom_text<'de>(decoder: &mut Decoder<'de>) -> Result<Cow<'de, str>
         Some(text) => Ok(Cow::Borrowed(text)),
         None => Ok(Cow::Owned(decoder.atom()?.as_str().to_owned())),
     }
-}
-
-/// Reads a charlist as a string. Returns `None` and consumes nothing if the list is not a charlist.
-fn charlist(decoder: &mut Decoder<'_>) -> Result<Option<String>, DecodeError> {
-    let start = decoder.position();
-    let mut text = String::new();
-    if decoder.peek_tag()? == tag::STRING {
-        decoder.u8()?;
-        let length = decoder.u16()?;
-        text.extend(decoder.take(length)?.iter().map(|byte| char::from(*byte)));
-        return Ok(Some(text));
-    }
-    let count = decoder.list_header()?;
-    for _ in 0..count {
-        let code = match decoder.peek_tag()? {
-            tag::SMALL_INTEGER | tag::INTEGER => decoder.integer()?,
-            _ => -1,
-        };
-        match u32::try_from(code).ok().and_then(char::from_u32) {
-            Some(character) => text.push(character),
-            None => {
-                decoder.seek(start);
-                return Ok(None);
-            }
-        }
-    }
-    if count > 0 && decoder.peek_tag()? != tag::NIL {
-        decoder.seek(start);
-        return Ok(None);
-    }
-    if count > 0 {
-        decoder.u8()?;
-    }
-    Ok(Some(text))
 }
 
 /// Returns whether Erlang counts a character as printable. A list with any other is more likely a list of numbers.

@@ -89,11 +89,8 @@ fn variant_for_module(module: &str, variants: &'static [&'static str]) -> Option
         .find(|variant| StructModule::from_variant_name(variant).is_some_and(|candidate| candidate.matches(module)))
 }
 
-/// Finds the variant that matches the `__struct__` of the next map. Consumes nothing.
-pub(super) fn find_struct_variant(
-    decoder: &Decoder<'_>,
-    variants: &'static [&'static str],
-) -> Result<&'static str, Error> {
+/// Returns the `__struct__` of the next map. Consumes nothing.
+pub(super) fn peek_struct<'de>(decoder: &Decoder<'de>) -> Result<Option<Cow<'de, str>>, Error> {
     let mut ahead = decoder.fork_at(decoder.position());
     for _ in 0..ahead.map_header()? {
         let is_struct = match ahead.peek_tag()? {
@@ -106,12 +103,22 @@ pub(super) fn find_struct_variant(
         let is_module =
             matches!(ahead.peek_tag()?, tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM);
         if is_struct && is_module {
-            if let Some(variant) = variant_for_module(&atom_text(&mut ahead)?, variants) {
-                return Ok(variant);
-            }
-            break;
+            return Ok(Some(atom_text(&mut ahead)?));
         }
         ahead.skip()?;
+    }
+    Ok(None)
+}
+
+/// Finds the variant that matches the `__struct__` of the next map. Consumes nothing.
+pub(super) fn find_struct_variant(
+    decoder: &Decoder<'_>,
+    variants: &'static [&'static str],
+) -> Result<&'static str, Error> {
+    if let Some(module) = peek_struct(decoder)?
+        && let Some(variant) = variant_for_module(&module, variants)
+    {
+        return Ok(variant);
     }
     let expected = match variants.iter().any(|variant| StructModule::from_variant_name(variant).is_some()) {
         true => "a struct that matches one of the enum's variants",

@@ -1,5 +1,6 @@
 //! Describes the terms that a Rust type maps to, so that tools can write type specifications.
 
+pub(crate) mod everyday;
 mod probe;
 mod type_name;
 
@@ -80,14 +81,23 @@ impl Shape {
     /// Untagged enums and the recursive parts of a type are [`Any`](Shape::Any). So is anything beyond 16 levels or 2000
     /// values.
     pub fn of<T: DeserializeOwned>() -> Shape {
+        Shape::explore::<T>(Form::Own)
+    }
+
+    /// Works like [`of`](Shape::of), and adds the Elixir forms that a type can only be read from.
+    pub(crate) fn of_argument<T: DeserializeOwned>() -> Shape {
+        Shape::explore::<T>(Form::Either)
+    }
+
+    fn explore<T: DeserializeOwned>(form: Form) -> Shape {
         let deserialize = |probe: Probe<'_>| T::deserialize(probe).err().unwrap_or(Finding::Unknown);
-        Explorer { deserialize, path: Vec::new(), enclosing: Vec::new(), budget: MAX_VALUES }.describe()
+        Explorer { deserialize, path: Vec::new(), enclosing: Vec::new(), budget: MAX_VALUES, form }.describe()
     }
 
     /// Describes a type that cannot be deserialized, from its name. This recognises the common types of the standard
     /// library and of this crate. Other types are [`Any`](Shape::Any).
     pub fn from_type_name<T: ?Sized>() -> Shape {
-        type_name::parse(std::any::type_name::<T>())
+        type_name::parse(std::any::type_name::<T>(), Form::Own)
     }
 
     /// Returns the shape without its names.
@@ -111,6 +121,15 @@ impl Shape {
     }
 }
 
+/// The form in which a date, a decimal or another everyday type is described.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Form {
+    /// The form that the type's crate writes.
+    Own,
+    Elixir,
+    Either,
+}
+
 /// A depth-first walk over a type, which sends one [`Probe`] to each of its values.
 struct Explorer {
     deserialize: fn(Probe<'_>) -> Finding,
@@ -118,6 +137,7 @@ struct Explorer {
     /// The Rust names of the structs and enums along the path.
     enclosing: Vec<&'static str>,
     budget: usize,
+    form: Form,
 }
 
 impl Explorer {
@@ -141,8 +161,25 @@ impl Explorer {
             return Shape::Any;
         }
         self.budget -= 1;
+        let own = self.describe_own_form();
+        let Finding::Everyday(kind) = self.at(Step::Identify, |this| this.probe()) else { return own };
+        let elixir = everyday::elixir_form(kind, &own);
+        match self.form {
+            Form::Own => own,
+            Form::Elixir => elixir,
+            Form::Either => Shape::Named(everyday::EITHER_FORM.to_owned(), Shape::Union(vec![elixir, own]).into()),
+        }
+    }
+
+    fn describe_own_form(&mut self) -> Shape {
         match self.probe() {
             Finding::Leaf(shape) => shape,
+            Finding::Native => {
+                let outer = std::mem::replace(&mut self.form, Form::Elixir);
+                let shape = self.child(0);
+                self.form = outer;
+                shape
+            }
             Finding::Newtype => self.child(0),
             Finding::Option => Shape::Union(vec![self.child(0), Shape::nil()]),
             Finding::List => Shape::List(self.child(0).into()),
@@ -159,7 +196,7 @@ impl Explorer {
                     variants.iter().map(|tag| super::result::atom(name, tag)).enumerate().map(variant).collect(),
                 )
             }),
-            Finding::MissingField(_) | Finding::Complete | Finding::Unknown => Shape::Any,
+            Finding::Everyday(_) | Finding::MissingField(_) | Finding::Complete | Finding::Unknown => Shape::Any,
         }
     }
 

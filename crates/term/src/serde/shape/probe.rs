@@ -9,7 +9,8 @@ use std::fmt::Display;
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, VariantAccess, Visitor};
 
-use super::{MAX_DEPTH, Shape};
+use super::{MAX_DEPTH, Shape, everyday};
+use crate::serde::everyday::{Everyday, is_system_time};
 use crate::serde::marker;
 
 type Names = &'static [&'static str];
@@ -20,6 +21,8 @@ pub(super) enum Step {
     Child(usize),
     /// Offers a struct only these fields, to find out whether it needs another.
     Fields(Vec<&'static str>),
+    /// Asks whether Elixir has its own form for the value.
+    Identify,
 }
 
 /// The value at the end of a path.
@@ -27,7 +30,10 @@ pub(super) enum Step {
 #[error("the probe has stopped")]
 pub(super) enum Finding {
     Leaf(Shape),
+    Everyday(Everyday),
     Newtype,
+    /// A value with the helper `native`.
+    Native,
     Option,
     List,
     Map,
@@ -74,6 +80,14 @@ impl<'a> Probe<'a> {
         Probe { path: None, depth: self.depth + 1 }
     }
 
+    /// Stops if the path asks for the value's kind, and it has one.
+    fn identify(self, kind: Option<Everyday>) -> Result<(), Finding> {
+        match (self.path, kind) {
+            (Some([Step::Identify]), Some(kind)) => Err(Finding::Everyday(kind)),
+            _ => Ok(()),
+        }
+    }
+
     /// Stops with `finding` at the end of the path. Otherwise returns the child to enter, and its probe.
     fn enter(self, finding: Finding) -> Result<(usize, Probe<'a>), Finding> {
         match self.path {
@@ -96,8 +110,14 @@ impl IntoDeserializer<'_, Finding> for Probe<'_> {
 macro_rules! leaves {
     ($($shape:expr, $visit:ident $placeholder:tt: $($method:ident)*;)*) => {
         $($(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+            let kind = Everyday::of::<V::Value>();
+            self.identify(kind)?;
             self.enter(Finding::Leaf($shape))?;
-            visitor.$visit $placeholder
+            match kind {
+                None => visitor.$visit $placeholder,
+                Some(Everyday::Uuid) => visitor.visit_bytes(&[0; 16]),
+                Some(kind) => visitor.visit_str(everyday::example(kind)),
+            }
         })*)*
     };
 }
@@ -134,6 +154,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         let finding = match name {
             marker::TERM | marker::ATOM => Finding::Leaf(Shape::from_type_name::<V::Value>()),
             marker::KEYWORD | marker::PROPLIST => Finding::Leaf(Shape::List(Shape::Any.into())),
+            marker::NATIVE => Finding::Native,
             marker::CHARLIST => return visitor.visit_newtype_struct(self),
             _ if name.starts_with(marker::PREFIX) => Finding::Leaf(Shape::Any),
             _ => Finding::Newtype,
@@ -143,11 +164,13 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+        self.identify(Everyday::of::<V::Value>())?;
         let (_, element) = self.enter(Finding::List)?;
         visitor.visit_seq(SeqDeserializer::new(element.path.map(Probe::along).into_iter()))
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Finding> {
+        self.identify(Everyday::of::<V::Value>())?;
         let (target, inner) = self.enter(Finding::Tuple(length))?;
         let elements = (0..length).map(|index| if index == target { inner } else { self.placeholder() });
         visitor.visit_seq(SeqDeserializer::new(elements))
@@ -174,6 +197,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         fields: Names,
         visitor: V,
     ) -> Result<V::Value, Finding> {
+        self.identify(is_system_time(name, fields).then_some(Everyday::DateTime))?;
         let visit = |names: &[&'static str], value: Self| {
             visitor.visit_map(MapDeserializer::new(names.iter().map(|name| (*name, value))))
         };
@@ -190,6 +214,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         variants: Names,
         visitor: V,
     ) -> Result<V::Value, Finding> {
+        self.identify(Everyday::of::<V::Value>())?;
         let (target, inner) = self.enter(Finding::Enum { rust: type_name::<V>(), name, variants })?;
         visitor.visit_enum(Variant(variants.get(target).ok_or(Finding::Unknown)?, inner))
     }

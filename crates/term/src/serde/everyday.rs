@@ -1,0 +1,59 @@
+//! Recognises the types of other crates that Elixir has its own form for, such as dates and decimals.
+//!
+//! serde does not tell a format which type it is reading, so this goes by [`std::any::type_name`]. That needs no dependency
+//! and fits every version of those crates. If a name ever changes, the type only loses its extra conversion.
+
+use std::any::type_name;
+
+/// A type that can be read from an Elixir term that its own `Deserialize` does not know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Everyday {
+    Date,
+    Time,
+    NaiveDateTime,
+    DateTime,
+    /// A date and time that is parsed together with the name of its time zone.
+    Zoned,
+    Decimal,
+    Uuid,
+    IpAddr,
+    /// A sequence of `u8`.
+    Bytes,
+    Set,
+}
+
+impl Everyday {
+    pub(super) fn of<T>() -> Option<Everyday> {
+        Everyday::from_type_name(type_name::<T>())
+    }
+
+    pub(super) fn from_type_name(name: &str) -> Option<Everyday> {
+        let (path, parameters) = name.split_once('<').unwrap_or((name, ""));
+        let (root, _) = path.split_once("::")?;
+        let (_, last) = path.rsplit_once("::")?;
+        Some(match (root, last) {
+            ("chrono", "NaiveDate") | ("jiff" | "time", "Date") => Everyday::Date,
+            ("chrono", "NaiveTime") | ("jiff" | "time", "Time") => Everyday::Time,
+            ("chrono", "NaiveDateTime") | ("jiff", "DateTime") | ("time", "PlainDateTime" | "PrimitiveDateTime") => {
+                Everyday::NaiveDateTime
+            }
+            ("chrono", "DateTime")
+            | ("jiff", "Timestamp")
+            | ("time", "OffsetDateTime" | "UtcDateTime")
+            | ("std", "SystemTime") => Everyday::DateTime,
+            ("jiff", "Zoned" | "ZonedDateTime") => Everyday::Zoned,
+            ("rust_decimal", "Decimal") => Everyday::Decimal,
+            ("uuid", "Uuid") => Everyday::Uuid,
+            ("core", "IpAddr") => Everyday::IpAddr,
+            ("alloc", "Vec" | "VecDeque") if parameters == "u8>" => Everyday::Bytes,
+            ("alloc", "BTreeSet") | ("std", "HashSet") => Everyday::Set,
+            _ => return None,
+        })
+    }
+}
+
+/// Returns whether serde is reading a `SystemTime`. Its visitor makes a `Duration`, so the type's name does not tell.
+#[inline]
+pub(super) fn is_system_time(name: &str, fields: &[&str]) -> bool {
+    name == "SystemTime" && fields == ["secs_since_epoch", "nanos_since_epoch"]
+}
