@@ -156,10 +156,11 @@ fn connects_over_ipv6(otp: Otp) {
         // An unfinished `global` sync would reconnect the nodes.
         assert_eq!(beam.eval(":global.sync()"), ":ok");
         runtime.block_on(node.global().sync());
+        // So would the reply to an audit that is under way, so wait for the event instead of an empty list.
+        let mut events = node.events();
         assert_eq!(beam.eval(&format!("Node.disconnect({peer})")), "true");
-        wait_until("the Rust node notices the disconnect", DEADLINE, || {
-            if node.list().is_empty() { Ok(()) } else { Err("not yet") }
-        });
+        let event = runtime.block_on(async { timeout(DEADLINE, events.next()).await });
+        assert!(matches!(event, Ok(Some(NodeEvent::Down { .. }))), "{event:?}");
         runtime.block_on(node.ping(&name_of(&beam))).expect("the ping should succeed");
         let output = Program::run("beamline", epmd.port(), &["ping", beam.name(), "--cookie", COOKIE]);
         assert_eq!(String::from_utf8_lossy(&output.stdout), "pong\n");
