@@ -88,14 +88,7 @@ impl Dispatcher {
     }
 
     async fn flush(&self) -> String {
-        // Recently sent messages may still be in the process's queue.
-        for _ in 0..100 {
-            if self.node().process_info(self.mailbox().pid()).is_none_or(|info| info.message_queue_len == 0) {
-                break;
-            }
-            tokio::task::yield_now().await;
-        }
-        let (messages, dropped) = self.mailbox().take();
+        let (messages, dropped) = self.mailbox().take().await;
         let mut text: String =
             messages.iter().map(|message| format!("{}\n", Inspect::new(message).width(80))).collect();
         if dropped > 0 {

@@ -1,11 +1,10 @@
 //! The process behind `self()` at a prompt. As in IEx, its messages are kept until `flush()` prints them.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
 
 use beamline_node::{Message, Node};
 use beamline_term::{Pid, Term};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 /// Messages beyond these limits are counted and dropped.
 const MAX_MESSAGES: usize = 1000;
@@ -15,8 +14,8 @@ const MAX_BYTES: usize = 8 << 20;
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     pid: Pid,
-    buffer: Arc<Mutex<Buffer>>,
-    _open: oneshot::Sender<()>,
+    /// Asks the process to hand over its buffer.
+    flushes: mpsc::Sender<oneshot::Sender<Buffer>>,
 }
 
 #[derive(Debug, Default)]
@@ -39,21 +38,29 @@ impl Buffer {
 
 impl Mailbox {
     pub(crate) fn start(node: &Node) -> Mailbox {
-        let buffer = Arc::new(Mutex::new(Buffer::default()));
-        let (open, mut closed) = oneshot::channel();
-        let shared = Arc::clone(&buffer);
+        let (flushes, mut requests) = mpsc::channel::<oneshot::Sender<Buffer>>(1);
+        let weak = node.weak();
         let pid = node.spawn(move |mut me| async move {
+            let mut buffer = Buffer::default();
             loop {
                 tokio::select! {
                     message = me.receive() => match message {
-                        Some(message) => shared.lock().unwrap_or_else(PoisonError::into_inner).add(message),
+                        Some(message) => buffer.add(message),
                         None => return,
                     },
-                    _ = &mut closed => return,
+                    request = requests.recv() => {
+                        let Some(reply) = request else { return };
+                        // A message that was sent just before may still be queued.
+                        for _ in 0..weak.process_info(me.pid()).map_or(0, |info| info.message_queue_len) {
+                            let Some(message) = me.receive().await else { return };
+                            buffer.add(message);
+                        }
+                        let _ = reply.send(std::mem::take(&mut buffer));
+                    }
                 }
             }
         });
-        Mailbox { pid, buffer, _open: open }
+        Mailbox { pid, flushes }
     }
 
     pub(crate) fn pid(&self) -> &Pid {
@@ -61,8 +68,11 @@ impl Mailbox {
     }
 
     /// Removes and returns the stored messages, with the number that were dropped.
-    pub(crate) fn take(&self) -> (Vec<Term>, usize) {
-        let buffer = std::mem::take(&mut *self.buffer.lock().unwrap_or_else(PoisonError::into_inner));
+    pub(crate) async fn take(&self) -> (Vec<Term>, usize) {
+        let (reply, buffer) = oneshot::channel();
+        // If the process was killed, there are no messages.
+        let _ = self.flushes.send(reply).await;
+        let buffer = buffer.await.unwrap_or_default();
         // Messages that cannot be decoded are skipped.
         (buffer.messages.iter().filter_map(|message| message.term().ok()).collect(), buffer.dropped)
     }
