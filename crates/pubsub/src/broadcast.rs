@@ -9,6 +9,7 @@ use beamline_node::{ErrorChain, SendError};
 use beamline_proto::NodeName;
 use beamline_term::serde::to_term;
 use beamline_term::{Atom, Binary, Pid, Term, atom};
+use bytes::Bytes;
 use serde::Serialize;
 use tokio::task::JoinSet;
 
@@ -215,9 +216,7 @@ impl PubSub {
     }
 
     fn deliver(&self, message: &Term) {
-        let mut encoded = Vec::new();
-        beamline_term::codec::encode::term(&mut encoded, message);
-        if let Some(broadcast) = Broadcast::parse(&encoded.into()) {
+        if let Some(broadcast) = Broadcast::parse(&encode(message)) {
             self.table().deliver(&broadcast);
         }
     }
@@ -238,17 +237,20 @@ pub(crate) fn forward_to_local(topic: &str, message: Term, dispatcher: &Atom) ->
     Term::from((atom("forward_to_local"), Binary::from(topic), message, dispatcher.clone()))
 }
 
+/// Encodes a worker's message, without the version byte.
+pub(crate) fn encode(message: &Term) -> Bytes {
+    let mut encoded = Vec::new();
+    beamline_term::codec::encode::term(&mut encoded, message);
+    encoded.into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn parses_only_valid_broadcasts() {
-        let parse = |term: Term| {
-            let mut encoded = Vec::new();
-            beamline_term::codec::encode::term(&mut encoded, &term);
-            Broadcast::parse(&encoded.into())
-        };
+        let parse = |term: Term| Broadcast::parse(&encode(&term));
         let valid = parse(forward_to_local("t", ("a", 1).into(), &DISPATCHER)).expect("a broadcast");
         assert_eq!((valid.topic(), valid.decode::<(String, i64)>().expect("a pair")), ("t", ("a".to_owned(), 1)));
         assert_eq!(valid.dispatcher(), &DISPATCHER.into());

@@ -4,7 +4,7 @@ use beamline_node::Node;
 use beamline_term::{Pid, Term};
 use bytes::Bytes;
 
-use crate::broadcast::{DISPATCHER, forward_to_local};
+use crate::broadcast::{DISPATCHER, encode, forward_to_local};
 use crate::{PubSub, channel, names};
 
 /// Returns the node that a PubSub runs on.
@@ -21,9 +21,7 @@ pub fn workers(pubsub: &PubSub, topic: &str) -> Vec<Pid> {
 
 /// Encodes the message that makes a worker deliver `message` to its node's subscribers.
 pub fn envelope(topic: &str, message: Term) -> Bytes {
-    let mut encoded = Vec::new();
-    beamline_term::codec::encode::term(&mut encoded, &forward_to_local(topic, message, &DISPATCHER));
-    encoded.into()
+    encode(&forward_to_local(topic, message, &DISPATCHER))
 }
 
 /// Returns the atom text of a name such as `MyApp.Presence` or `my_tracker`.
