@@ -97,7 +97,7 @@ impl Shard {
         result
     }
 
-    /// Sends without waiting, or one frozen peer would keep the heartbeats from all others.
+    /// Sends without waiting, so that one frozen peer cannot delay the heartbeats to the others.
     fn send(&self, me: &Replica, only: Option<&Atom>, message: Message) {
         let mut workers = internal::workers(&self.pubsub, &self.channel);
         workers.retain(|worker| only.is_none_or(|node| worker.node() == node));

@@ -313,7 +313,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// Waits for the next event. There is none after the one that ends the call.
+    /// Waits for the next event. No more events arrive after the call has ended.
     pub(super) async fn next(&mut self) -> Event {
         let event = poll_fn(|context| {
             let mut state = lock(&self.link.state);

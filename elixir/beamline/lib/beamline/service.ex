@@ -52,7 +52,7 @@ defmodule Beamline.Service do
   Calls a function on every replica at once, without retries, and returns the results sorted by node.
 
   A failure is `{:error, {kind, reason}}`, with what `catch kind, reason` would get from `Beamline.call/4`. This exits
-  with `:no_replica` if there is none before the `:timeout`.
+  with `:no_replica` if it finds no replica within the `:timeout`.
   """
   @spec call_all(module(), atom(), list(), timeout: timeout()) :: [{node(), {:ok, term()} | {:error, {atom(), term()}}}]
   def call_all(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
