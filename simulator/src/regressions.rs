@@ -192,6 +192,22 @@ fn cluster_settles_while_one_link_drops_packets() -> Result<(), Violation> {
 }
 
 #[test]
+fn cluster_settles_when_a_link_breaks_soon_after_another_node_restarted() -> Result<(), Violation> {
+    for (one, other) in [(0, 1), (0, 2), (1, 2)] {
+        let mut world = cluster_with_tick(&[Beamline; 4], 4 * SECOND)?;
+        world.set_running(Host(3), false);
+        world.run_for(SECOND)?;
+        world.set_running(Host(3), true);
+        world.run_for(5 * SECOND)?;
+        broken_link::begin(&mut world, Host(one), Host(other));
+        world.run_for(8 * SECOND)?;
+        broken_link::check_settled(&mut world, 20 * SECOND)?;
+        broken_link::repair(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Result<(), Violation> {
     for modes in [[Beamline, Otp, Otp], [Otp, Otp, Beamline], [Beamline, Otp, Beamline]] {
         let mut world = cluster(&modes)?;

@@ -14,12 +14,17 @@ use tokio::time::Instant;
 /// Reports about one link belong to the same round if they arrive within this time.
 const ROUND: Duration = Duration::from_secs(2);
 
+/// Evidence is kept for two tick times and this long, which covers the time until the peer has rejoined.
+const EVIDENCE_MARGIN: Duration = Duration::from_secs(30);
+
 /// The evidence about this node's links.
 pub(super) struct BrokenLinks {
     own: NodeName,
     links: HashMap<NodeName, Link>,
-    /// When each node was last in a report that does not involve this node.
-    troubled: HashMap<NodeName, Instant>,
+    /// When another node last reported that it had lost each of these nodes.
+    lost_by_others: HashMap<NodeName, Instant>,
+    /// When each of these nodes last reported that it had lost a third node.
+    reporters: HashMap<NodeName, Instant>,
 }
 
 /// The reports about one link since it was last connected.
@@ -44,25 +49,30 @@ pub(super) enum Evidence {
 
 impl BrokenLinks {
     pub(super) fn new(own: NodeName) -> BrokenLinks {
-        BrokenLinks { own, links: HashMap::new(), troubled: HashMap::new() }
+        BrokenLinks { own, links: HashMap::new(), lost_by_others: HashMap::new(), reporters: HashMap::new() }
     }
 
     pub(super) fn connected(&mut self, peer: &NodeName) {
         self.links.remove(peer);
-        self.troubled.remove(peer);
+        self.lost_by_others.remove(peer);
+        self.reporters.remove(peer);
     }
 
-    /// Forgets the evidence that is older than `age`.
-    pub(super) fn expire(&mut self, age: Duration, now: Instant) {
+    /// Forgets the evidence that is too old.
+    pub(super) fn expire(&mut self, tick_time: Duration, now: Instant) {
+        let age = tick_time.saturating_mul(2).saturating_add(EVIDENCE_MARGIN);
         self.links.retain(|_, link| now - link.round_started < age);
-        self.troubled.retain(|_, reported| now - *reported < age);
+        self.lost_by_others.retain(|_, reported| now - *reported < age);
+        // Every member reports a node that has stopped, which says nothing about the reporter. Links that break together
+        // time out within a quarter of the tick time, so only a recent report points to a common cause.
+        self.reporters.retain(|_, reported| now - *reported < tick_time / 2);
     }
 
     /// Records a report about a link between two other nodes.
-    pub(super) fn record_other_link(&mut self, ends: [NodeName; 2], now: Instant) {
-        for node in ends {
-            if self.troubled.len() < MAX_NODES {
-                self.troubled.insert(node, now);
+    pub(super) fn record_other_link(&mut self, reporter: NodeName, lost: NodeName, now: Instant) {
+        for (nodes, node) in [(&mut self.reporters, reporter), (&mut self.lost_by_others, lost)] {
+            if nodes.len() < MAX_NODES {
+                nodes.insert(node, now);
             }
         }
     }
@@ -82,9 +92,8 @@ impl BrokenLinks {
         let is_singled_out = link.rounds == 1 && was_connected && !link.is_reported_by_us;
         let last_round = if self.own > *peer { 1 } else { 2 };
         // A peer that has lost other nodes too is more likely to be the cause.
-        let leaves = evidence != Evidence::Lost
-            && !self.troubled.contains_key(peer)
-            && (is_singled_out || link.rounds >= last_round);
+        let is_troubled = self.reporters.contains_key(peer) || self.lost_by_others.contains_key(peer);
+        let leaves = evidence != Evidence::Lost && !is_troubled && (is_singled_out || link.rounds >= last_round);
         if leaves {
             self.links.remove(peer);
         }
@@ -147,7 +156,7 @@ mod tests {
     fn stays_while_the_peer_has_lost_others_too() {
         let mut links = BrokenLinks::new(name("z"));
         let now = Instant::now();
-        links.record_other_link([name("m"), name("b")], now);
+        links.record_other_link(name("m"), name("b"), now);
         assert!(!links.record(&name("m"), PeerReport, true, now));
         links.expire(CYCLE, now + CYCLE);
         assert!(links.record(&name("m"), PeerReport, true, now + CYCLE));

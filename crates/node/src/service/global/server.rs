@@ -35,9 +35,6 @@ pub(crate) const STALE_REPORT_WINDOW: Duration = Duration::from_secs(1);
 /// How long discovery gets to find a restarted member at its new address. Gossip repeats within 5 s.
 const NEW_ADDRESS_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Evidence of a broken link is kept for two tick times and this long, which covers the time until the peer has rejoined.
-const EVIDENCE_MARGIN: Duration = Duration::from_secs(30);
-
 /// Connects to a node that another member is connected to.
 ///
 /// DNS may still have a restarted pod's old address. If the attempt fails and discovery reports addresses, this retries
@@ -210,7 +207,7 @@ impl NameServer {
         } else if lost == *own {
             self.weigh(&reporter, Evidence::PeerReport);
         } else {
-            self.broken_links.record_other_link([reporter, lost], Instant::now());
+            self.broken_links.record_other_link(reporter, lost, Instant::now());
         }
     }
 
@@ -222,7 +219,7 @@ impl NameServer {
             return false;
         }
         let now = Instant::now();
-        self.broken_links.expire(settings.net_ticktime.saturating_mul(2).saturating_add(EVIDENCE_MARGIN), now);
+        self.broken_links.expire(settings.net_ticktime, now);
         let was_connected =
             connections.get(peer.as_atom()).is_some() || connections.lost_within(peer, STALE_REPORT_WINDOW);
         let must_leave = self.broken_links.record(peer, evidence, was_connected, now);
