@@ -40,25 +40,32 @@ mod running;
 mod sink;
 mod status;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 #[doc(inline)]
 pub use beamline_node::dispatcher::is_cancelled;
 use beamline_node::{Module, Node, PgError};
 pub use client::{Call, CallStream, Client, ErrorKind, ServiceError};
 pub use context::send;
+use internal::lock;
 pub use sink::Sink;
 
 /// Items for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    use std::sync::{Mutex, MutexGuard, PoisonError};
+
+    pub use crate::channel::{Channel, Endpoint, Outbox, ProtocolError, listen};
     pub use crate::context::{Messenger, Output, add_messenger};
     pub use crate::running::{Job, RunningCalls};
-    pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, replicas_on};
+    pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, empty_if_missing, replicas_on};
 
     /// The frames that ports and services share.
     pub mod frame {
         pub use crate::frame::*;
+    }
+
+    /// Locks a mutex under which no user code runs, so that a poisoned one is still consistent.
+    pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+        mutex.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -98,9 +105,4 @@ mod sealed {
     pub trait Sealed {}
 
     impl Sealed for beamline_node::Node {}
-}
-
-/// Locks a mutex. No user code runs under this crate's locks, so a poisoned one is still consistent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -71,10 +71,15 @@ impl ReplicaRow {
 
 /// Returns the replicas that run on `peer`.
 pub async fn replicas_on(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Vec<ReplicaStatus>, CallError> {
-    match node.call(peer, (MODULE, "list"), ()).timeout(timeout).await {
+    empty_if_missing(node.call(peer, (MODULE, "list"), ()).timeout(timeout).await)
+}
+
+/// Turns the failure of a node that lacks a status function into an empty result.
+pub fn empty_if_missing<T: Default>(result: Result<T, CallError>) -> Result<T, CallError> {
+    match result {
         // The node serves nothing, or is a C or Java node.
-        Err(error) if error.is_not_understood() => Ok(Vec::new()),
-        Err(CallError::Refused { reason, .. }) if reason == "notsup" => Ok(Vec::new()),
+        Err(error) if error.is_not_understood() => Ok(T::default()),
+        Err(CallError::Refused { reason, .. }) if reason == "notsup" => Ok(T::default()),
         result => result,
     }
 }

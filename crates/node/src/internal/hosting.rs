@@ -1,12 +1,15 @@
-//! What the service crate needs to run and make calls over its own protocol, under the node's rules and limits.
+//! What the service and entities crates need to run and make calls over their own protocols, under the node's rules and limits.
 
 use std::sync::Arc;
 
 use beamline_term::codec::Rope;
-use beamline_term::{Atom, Pid};
+use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
 use tokio::time::Instant;
 
+pub use crate::actor::gen_server::ReplyTo;
+pub use crate::actor::gen_server::hosted::{Feed, Work};
+use crate::actor::gen_server::{GenServer, hosted};
 use crate::actor::{Process, spawn_process};
 pub use crate::call::argument_list;
 use crate::call::{CallPermit, InFlightCall};
@@ -18,6 +21,7 @@ use crate::functions::{CallerInfo, FunctionNameRef, Module, Raise, apply};
 use crate::metrics::ElapsedSince;
 use crate::node::Node;
 use crate::process::{EntryPoint, ProcessState, Processes, StartMode};
+use crate::supervisor::{self, ChildSpec, Shutdown};
 use crate::trace::Carrier;
 
 /// Returns the node's value of this type. The node drops it when it stops.
@@ -51,6 +55,33 @@ where
         run(me)
     });
     pid
+}
+
+/// Spawns a server whose state comes from `load`, and whose calls and casts come from `feed`.
+pub fn spawn_hosted<S: GenServer>(
+    node: &Node,
+    load: impl Future<Output = Result<S, Term>> + Send + 'static,
+    feed: impl Feed<S>,
+) -> Pid {
+    hosted::spawn(node.calls(), load, feed)
+}
+
+/// Returns the child that starts and stops a singleton. It must enforce the singleton's shutdown policy itself.
+pub fn singleton_manager<Fut>(id: String, manage: impl Fn(Process) -> Fut + Send + Sync + 'static) -> ChildSpec
+where
+    Fut: Future<Output = ()> + Send + 'static,
+{
+    supervisor::singleton::manager(id, manage).shutdown(Shutdown::Infinity)
+}
+
+/// Starts a child that is linked to `parent`, and returns its pid or its exit reason.
+pub async fn start_child(spec: &ChildSpec, parent: &Process) -> Result<Pid, Term> {
+    spec.start(parent).await
+}
+
+/// Stops a child according to its shutdown policy, and waits for it to exit.
+pub async fn stop_child(spec: &ChildSpec, parent: &mut Process, child: &Pid) {
+    supervisor::children::stop(parent, child, spec).await;
 }
 
 /// A handle that sends encoded messages for a process while the process is receiving. It never opens a connection.

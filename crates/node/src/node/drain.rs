@@ -147,7 +147,7 @@ impl Node {
 
     /// Waits until the node starts to [drain](Node::drain) or stops. Use it to make a health check report that the
     /// program accepts no more work.
-    pub fn draining(&self) -> impl Future<Output = ()> + Send + 'static {
+    pub fn draining(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut started = self.context().draining();
         let mut stopping = self.context().stop_reason();
         async move {

@@ -239,7 +239,7 @@ impl Children {
 }
 
 /// Stops a child according to its shutdown setting, and waits for it to exit.
-pub(super) async fn stop(me: &mut Process, pid: &Pid, spec: &ChildSpec) {
+pub(crate) async fn stop(me: &mut Process, pid: &Pid, spec: &ChildSpec) {
     let monitor = me.monitor(pid);
     // Rely on the monitor from here on, and discard an exit message that the link has already delivered.
     me.unlink(pid);

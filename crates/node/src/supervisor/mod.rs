@@ -1,11 +1,11 @@
 //! Supervisors. [`children`] manages the list of children, [`intensity`] counts restarts, [`run`] is the process, and
 //! [`handle`] is the public handle. [`singleton`] runs a child on one node of the cluster.
 
-mod children;
+pub(crate) mod children;
 mod handle;
 mod intensity;
 mod run;
-mod singleton;
+pub(crate) mod singleton;
 mod spec;
 
 use std::time::Duration;

@@ -62,14 +62,19 @@ impl ChildSpec {
             Shutdown::Infinity => Shutdown::Infinity,
         };
         let singleton = Arc::new(Singleton { child: self, name: name_to_register(name), global, has_joined });
-        let manager = ChildSpec::new(id, move |parent| {
-            let manage = |me| Arc::clone(&singleton).manage(me);
-            let (pid, _) =
-                spawn_process(parent.calls(), parent.state(), StartMode::Link, EntryPoint::SINGLETON, manage);
-            Box::pin(ready(Ok(pid)))
-        });
-        manager.restart(restart).shutdown(shutdown)
+        manager(id, move |me| Arc::clone(&singleton).manage(me)).restart(restart).shutdown(shutdown)
     }
+}
+
+/// Returns the child that runs a manager. A drain leaves the manager's own children to it.
+pub(crate) fn manager<Fut>(id: String, manage: impl Fn(Process) -> Fut + Send + Sync + 'static) -> ChildSpec
+where
+    Fut: Future<Output = ()> + Send + 'static,
+{
+    ChildSpec::new(id, move |parent| {
+        let (pid, _) = spawn_process(parent.calls(), parent.state(), StartMode::Link, EntryPoint::SINGLETON, &manage);
+        Box::pin(ready(Ok(pid)))
+    })
 }
 
 struct Singleton {

@@ -5,6 +5,7 @@
 //! sent it, but only the client's node learns the token, so the session can apply that node's access rules.
 
 mod inbox;
+mod listener;
 mod outbox;
 
 use std::pin::pin;
@@ -17,7 +18,8 @@ use bytes::Bytes;
 use tracing::warn;
 
 use self::inbox::Inbox;
-pub(crate) use self::outbox::Outbox;
+pub use self::listener::listen;
+pub use self::outbox::Outbox;
 use crate::frame::{Frame, encoded};
 
 /// The newest version of the protocol that this crate speaks. A replica answers with the lower of both ends' versions.
@@ -28,10 +30,11 @@ const MAX_TRANSFERS: usize = 8;
 
 /// A description of what the other end did wrong. It closes the channel.
 #[derive(Debug, PartialEq)]
-pub(crate) struct ProtocolError(pub(crate) &'static str);
+pub struct ProtocolError(pub &'static str);
 
 /// The code at one end of a channel.
-pub(crate) trait Endpoint: Sync {
+pub trait Endpoint: Sync {
+    /// Returns the frames that this end sends.
     fn outbox(&self) -> &Outbox;
 
     /// Handles a frame. It ignores unknown kinds, so that later releases can add some.
@@ -42,7 +45,7 @@ pub(crate) trait Endpoint: Sync {
 }
 
 /// One end of an open channel. It monitors the other end.
-pub(crate) struct Channel {
+pub struct Channel {
     me: Process,
     peer: Pid,
     token: u64,
@@ -50,7 +53,7 @@ pub(crate) struct Channel {
 
 impl Channel {
     /// Asks a replica for a session. Returns `None` if the replica rejects this client, or exits first.
-    pub(crate) async fn open(mut me: Process, replica: &Pid) -> Option<Channel> {
+    pub async fn open(mut me: Process, replica: &Pid) -> Option<Channel> {
         me.monitor(replica);
         let request = encoded(&(atom("beamline_open"), VERSION, me.pid().clone()).into());
         if !Sender::new(&me).send(replica, request).await {
@@ -64,13 +67,13 @@ impl Channel {
     }
 
     /// Returns the client, if this message asks for a session.
-    pub(crate) fn read_open(message: &Message) -> Option<Pid> {
+    fn read_open(message: &Message) -> Option<Pid> {
         let (tag, version, client): (Atom, u64, Pid) = message.decode().ok()?;
         (tag == "beamline_open" && version >= VERSION).then_some(client)
     }
 
     /// Answers a client's request. Returns `None` if its node is not connected.
-    pub(crate) async fn accept(me: Process, client: Pid) -> Option<Channel> {
+    pub async fn accept(me: Process, client: Pid) -> Option<Channel> {
         // A larger integer would be slower to match on the BEAM.
         let token = rand::random::<u64>() >> 6;
         let answer = encoded(&(atom("beamline_session"), VERSION, me.pid().clone(), token).into());
@@ -82,7 +85,7 @@ impl Channel {
     }
 
     /// Tells a client that it gets no session.
-    pub(crate) fn reject(node: &Node, replica: &Pid, client: Pid) {
+    fn reject(node: &Node, replica: &Pid, client: Pid) {
         if hosting::can_reach(node, &client) {
             let answer = encoded(&(atom("beamline_session"), 0, replica.clone(), 0).into());
             hosting::send_now(node, client, answer.into());
@@ -90,7 +93,7 @@ impl Channel {
     }
 
     /// Exchanges frames until the other end exits, disconnects or breaks the protocol.
-    pub(crate) async fn run(self, node: &Node, endpoint: &impl Endpoint) {
+    pub async fn run(self, node: &Node, endpoint: &impl Endpoint) {
         let Channel { mut me, peer, token } = self;
         let mut inbox = Inbox::new(hosting::limits(node).max_message);
         let mut writer = pin!(write(Sender::new(&me), &peer, token, endpoint));

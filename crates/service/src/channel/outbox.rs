@@ -21,8 +21,7 @@ const MAX_SMALL_SIZE: usize = 32 << 10;
 const PART_SIZE: usize = 64 << 10;
 
 /// The queue of one end of a channel. Any thread can add to it without waiting.
-pub(crate) struct Outbox {
-    /// The node whose drain waits for these frames.
+pub struct Outbox {
     node: Option<Node>,
     state: Mutex<State>,
 }
@@ -48,7 +47,8 @@ struct Transfer {
 }
 
 impl Outbox {
-    pub(crate) fn new(node: Option<Node>) -> Outbox {
+    /// Creates an empty queue. If there is a `node`, its drain waits until the frames have been sent.
+    pub fn new(node: Option<Node>) -> Outbox {
         Outbox { node, state: Mutex::default() }
     }
 
@@ -57,8 +57,17 @@ impl Outbox {
         self.push(kind, call, TERM_VERSION, term);
     }
 
+    /// Adds a frame whose payload is a copy of `head` and `body`.
+    pub fn push_slice(&self, kind: u8, call: u64, head: &[u8], body: &[u8]) {
+        self.push_with(kind, call, head, body, Bytes::copy_from_slice);
+    }
+
     /// Adds a frame whose payload is `head` and then `body`. A closed outbox drops it.
     pub(crate) fn push(&self, kind: u8, call: u64, head: &[u8], body: impl AsRef<[u8]> + Into<Bytes>) {
+        self.push_with(kind, call, head, body, Into::into);
+    }
+
+    fn push_with<B: AsRef<[u8]>>(&self, kind: u8, call: u64, head: &[u8], body: B, keep: impl FnOnce(B) -> Bytes) {
         let size = head.len() + body.as_ref().len();
         let start = |out: &mut Vec<u8>| {
             frame::append_header(out, kind, call, size);
@@ -72,7 +81,7 @@ impl Outbox {
         if let Some(transfer) = state.transfer_for(call, size) {
             let mut first = Vec::new();
             start(&mut first);
-            transfer.pieces.extend([first.into(), body.into()]);
+            transfer.pieces.extend([first.into(), keep(body)]);
         } else {
             let batch = state.open_batch();
             start(batch);
@@ -89,7 +98,7 @@ impl Outbox {
     }
 
     /// Returns the number of queued bytes.
-    pub(crate) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         lock(&self.state).size
     }
 
@@ -98,7 +107,7 @@ impl Outbox {
     }
 
     /// Drops the queued frames and all later ones.
-    pub(crate) fn close(&self) {
+    pub fn close(&self) {
         *lock(&self.state) = State { is_closed: true, ..State::default() };
     }
 

@@ -6,25 +6,20 @@ mod statistics;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use beamline_node::internal::hosting;
-use beamline_node::{Module, Node, Pg, PgError, Process};
+use beamline_node::{Module, Node, PgError};
 use beamline_term::{Atom, Pid, Term, atom};
 use bytes::Bytes;
-use tokio::sync::{OnceCell, oneshot};
-use tracing::error;
+use tokio::sync::OnceCell;
 
 use self::session::Session;
 use self::statistics::FunctionStatistics;
-use crate::channel::Channel;
+use crate::channel::listen;
 use crate::context::{Messenger, add_messenger};
 use crate::status::{self, ReplicaStatus};
 use crate::{HashMap, SCOPE, frame, lock};
-
-/// How long a replica stays out of its group after its process was killed.
-const RESTART_DELAY: Duration = Duration::from_millis(100);
 
 /// The number of sessions that a replica keeps. Further clients ask again until there is room.
 const MAX_CLIENTS: u64 = 10_000;
@@ -64,12 +59,8 @@ pub(crate) async fn serve(node: &Node, module: Module) -> Result<(), PgError> {
         replica.read_exports();
         Arc::clone(replica)
     };
-    let join = async || {
-        let (joined, has_joined) = oneshot::channel();
-        hosting::spawn_task(node, supervise(Arc::clone(&replica), pg, joined));
-        // The sender is only dropped unused if the node stops.
-        let _ = has_joined.await;
-    };
+    let listener = Arc::clone(&replica);
+    let join = || listen(node, pg, name, "replica", move |client| listener.accept(client));
     replica.has_joined.get_or_init(join).await;
     Ok(())
 }
@@ -83,26 +74,6 @@ fn status_module(replicas: Weak<Replicas>) -> Module {
         async { Ok(statuses) }
     };
     Module::new(status::MODULE).function("list", list).doc("Returns the services that this node serves.")
-}
-
-/// Keeps the replica's process running and in its group.
-async fn supervise(replica: Arc<Replica>, pg: Pg, joined: oneshot::Sender<()>) {
-    let mut joined = Some(joined);
-    loop {
-        let (is_alive, exited) = oneshot::channel::<()>();
-        let listener = Arc::clone(&replica);
-        let pid = hosting::spawn_system_process(&replica.node, "replica", async move |me| {
-            let _is_alive = is_alive;
-            listener.accept_clients(me).await;
-        });
-        pg.join(atom(replica.name), &[pid]).await;
-        if let Some(joined) = joined.take() {
-            let _ = joined.send(());
-        }
-        let _ = exited.await;
-        tokio::time::sleep(RESTART_DELAY).await;
-        error!(service = replica.name, "restarting the process of a replica, which was killed");
-    }
 }
 
 impl Replica {
@@ -140,16 +111,13 @@ impl Replica {
         self.exports.store(Arc::new(Exports { functions, description }));
     }
 
-    async fn accept_clients(self: Arc<Self>, mut me: Process) {
-        while let Some(message) = me.receive().await {
-            let Some(client) = Channel::read_open(&message) else { continue };
-            if self.clients.load(Ordering::Relaxed) >= MAX_CLIENTS {
-                Channel::reject(&self.node, me.pid(), client);
-                continue;
-            }
-            let session = Session::new(Arc::clone(&self), client);
-            hosting::spawn_system_process(&self.node, "service_session", |me| session.run(me));
+    fn accept(self: &Arc<Self>, client: Pid) -> bool {
+        if self.clients.load(Ordering::Relaxed) >= MAX_CLIENTS {
+            return false;
         }
+        let session = Session::new(Arc::clone(self), client);
+        hosting::spawn_system_process(&self.node, "service_session", |me| session.run(me));
+        true
     }
 
     fn status(&self) -> ReplicaStatus {

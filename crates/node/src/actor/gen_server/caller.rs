@@ -11,31 +11,60 @@ use crate::process::{ProcessState, Processes};
 
 /// A handle for replying to a call. You can store it or move it to another task, and reply once.
 pub struct Caller<R> {
-    processes: Arc<Processes>,
-    server: Arc<ProcessState>,
-    from: Pid,
-    tag: Term,
+    route: ReplyRoute,
     reply: PhantomData<fn(R)>,
+}
+
+#[derive(Clone)]
+enum ReplyRoute {
+    /// The call came as a message.
+    Message {
+        processes: Arc<Processes>,
+        server: Arc<ProcessState>,
+        from: Pid,
+        tag: Term,
+    },
+    Hosted(Arc<dyn ReplyTo>),
+}
+
+/// The way back for a call that did not come as a message. Only its first answer counts.
+pub trait ReplyTo: Send + Sync + 'static {
+    /// Returns a process on the calling node.
+    fn caller(&self) -> &Pid;
+
+    /// Sends an encoded reply.
+    fn reply(&self, reply: &[u8]);
+
+    /// Reports that the request could not be decoded, and so did not run.
+    fn reject(&self, explanation: &str);
+
+    /// Reports that the request ran, but has no reply.
+    fn fail(&self, reason: &Term);
 }
 
 impl<R> std::fmt::Debug for Caller<R> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Caller({:?})", self.from)
+        write!(f, "Caller({:?})", self.pid())
     }
 }
 
 impl<R> Caller<R> {
     pub(super) fn new(processes: &Arc<Processes>, server: &Arc<ProcessState>, from: Pid, tag: Term) -> Caller<R> {
-        Caller { processes: Arc::clone(processes), server: Arc::clone(server), from, tag, reply: PhantomData }
+        let route = ReplyRoute::Message { processes: Arc::clone(processes), server: Arc::clone(server), from, tag };
+        Caller { route, reply: PhantomData }
+    }
+
+    pub(super) fn hosted(reply_to: Arc<dyn ReplyTo>) -> Caller<R> {
+        Caller { route: ReplyRoute::Hosted(reply_to), reply: PhantomData }
     }
 
     pub(super) fn duplicate(&self) -> Caller<R> {
-        Caller::new(&self.processes, &self.server, self.from.clone(), self.tag.clone())
+        Caller { route: self.route.clone(), reply: PhantomData }
     }
 
     /// Changes the type of the reply.
     pub(crate) fn cast<T>(self) -> Caller<T> {
-        Caller { processes: self.processes, server: self.server, from: self.from, tag: self.tag, reply: PhantomData }
+        Caller { route: self.route, reply: PhantomData }
     }
 
     pub(super) fn reply_term(self, reply: &Term) {
@@ -43,25 +72,36 @@ impl<R> Caller<R> {
     }
 
     pub(super) fn reply_encoded(self, reply: &[u8]) {
-        self.processes.reply(&self.server, &self.from, &self.tag, reply);
+        match &self.route {
+            ReplyRoute::Message { processes, server, from, tag } => processes.reply(server, from, tag, reply),
+            ReplyRoute::Hosted(reply_to) => reply_to.reply(reply),
+        }
     }
 
     /// Fails the call because its reply cannot be encoded. The caller sees an exit, which it cannot take for a reply.
     pub(super) fn fail(self, error: &beamline_term::serde::Error) {
         let message = ErrorChain(error).to_string();
-        tracing::error!(pid = ?self.server.pid, "a call failed because its reply cannot be encoded: {message}");
-        let reason = Term::from((atom("badarg"), message));
-        if !self.processes.fail_call(&self.server, &self.from, &self.tag, &crate::process::encoded(&reason)) {
-            self.reply_term(&(atom("EXIT"), reason).into());
+        let reason = Term::from((atom("badarg"), message.as_str()));
+        match &self.route {
+            ReplyRoute::Message { processes, server, from, tag } => {
+                tracing::error!(pid = ?server.pid, "a call failed because its reply cannot be encoded: {message}");
+                if !processes.fail_call(server, from, tag, &crate::process::encoded(&reason)) {
+                    self.reply_term(&(atom("EXIT"), reason).into());
+                }
+            }
+            ReplyRoute::Hosted(reply_to) => reply_to.fail(&reason),
         }
     }
 
     /// Returns the caller's pid.
     ///
     /// A call that is not made by a process carries a pid of the calling node that never exits, so monitoring it is not
-    /// useful. See [`Server::called_by`](crate::Server::called_by).
+    /// useful. See [`Server::called_by`](crate::Server::called_by). The same goes for a call to an entity.
     pub fn pid(&self) -> &Pid {
-        &self.from
+        match &self.route {
+            ReplyRoute::Message { from, .. } => from,
+            ReplyRoute::Hosted(reply_to) => reply_to.caller(),
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod caller;
 mod client;
+pub(crate) mod hosted;
 mod multi_call;
 mod run;
 mod system;
@@ -21,7 +22,7 @@ use serde::de::DeserializeOwned;
 use super::Process;
 use crate::reason::Reason;
 
-pub use caller::Caller;
+pub use caller::{Caller, ReplyTo};
 pub(crate) use client::wait_for_exit;
 pub use client::{Server, StartServer, StartServerError};
 pub use multi_call::{MultiCall, Replies};

@@ -65,9 +65,20 @@ pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: im
             }
         };
     };
+    let reason = terminate(&mut state, &mut me, reason, final_reply).await;
+    me.exit(reason).await;
+}
+
+/// Runs `terminate`, and then sends the reply to the call that stopped the server. Returns the exit reason.
+pub(super) async fn terminate<S: GenServer>(
+    state: &mut S,
+    me: &mut Process,
+    reason: Term,
+    final_reply: Option<FinalReply<S>>,
+) -> Term {
     // Send the final reply even if `terminate` panics.
     let process = Arc::clone(&me.state);
-    let terminated = catch_panic(pin!(state.terminate(&reason, &mut me)), Some(&process)).await;
+    let terminated = catch_panic(pin!(state.terminate(&reason, me)), Some(&process)).await;
     let reason = terminated.err().map_or(reason, |panic| reason_term(&panic));
     if let Some((caller, reply)) = final_reply {
         caller.reply_encoded(&reply);
@@ -75,7 +86,7 @@ pub(super) async fn run<S: GenServer>(mut state: S, mut me: Process, on_init: im
     if !is_clean_exit(&reason) {
         error!(pid = ?me.pid(), "server terminating: {reason}");
     }
-    me.exit(reason).await;
+    reason
 }
 
 /// Returns whether this exit reason is a clean shutdown rather than a failure.
@@ -85,11 +96,13 @@ pub(crate) fn is_clean_exit(reason: &Term) -> bool {
 }
 
 /// The result of handling a message.
-struct Handled<S: GenServer> {
-    next: Next,
-    /// The reply to the call that stops the server. It is sent after `terminate`.
-    reply: Option<(Caller<S::Reply>, Vec<u8>)>,
+pub(super) struct Handled<S: GenServer> {
+    pub(super) next: Next,
+    pub(super) reply: Option<FinalReply<S>>,
 }
+
+/// The reply to the call that stops the server. It is sent after `terminate`.
+pub(super) type FinalReply<S> = (Caller<<S as GenServer>::Reply>, Vec<u8>);
 
 impl<S: GenServer> From<Next> for Handled<S> {
     fn from(next: Next) -> Handled<S> {
@@ -98,7 +111,7 @@ impl<S: GenServer> From<Next> for Handled<S> {
 }
 
 /// Handles a message. Returns `None` if no callback saw it.
-async fn handle_message<S: GenServer>(
+pub(super) async fn handle_message<S: GenServer>(
     state: &mut S,
     me: &mut Process,
     message: &Message,
@@ -123,15 +136,24 @@ async fn handle_message<S: GenServer>(
         Ok(ServerMessage::ParentExit(reason)) => Next::Stop(reason.into()),
         Ok(ServerMessage::SystemState(request)) => Next::Stop(system.handle(me, state.state(), &request)?.into()),
         Err(error) => {
-            let error = ErrorChain(&error).to_string();
-            warn!(pid = ?me.pid(), "server dropped a message that it cannot decode: {}", escape_controls(&error));
+            log_dropped(me, &error);
             return None;
         }
     };
     Some(next.into())
 }
 
-async fn call<S: GenServer>(state: &mut S, me: &mut Process, caller: Caller<S::Reply>, request: S::Call) -> Handled<S> {
+pub(super) fn log_dropped(me: &Process, error: &beamline_term::serde::Error) {
+    let error = ErrorChain(error).to_string();
+    warn!(pid = ?me.pid(), "server dropped a message that it cannot decode: {}", escape_controls(&error));
+}
+
+pub(super) async fn call<S: GenServer>(
+    state: &mut S,
+    me: &mut Process,
+    caller: Caller<S::Reply>,
+    request: S::Call,
+) -> Handled<S> {
     let Answer { reply, next } = state.call(request, caller.duplicate(), me).await;
     let Some(reply) = reply else { return next.into() };
     match encode(&reply) {
