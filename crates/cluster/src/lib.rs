@@ -82,6 +82,15 @@ use events::Publisher;
 use join::JoinProgress;
 use reconciler::{Reconciler, TopologyState};
 
+/// Items for Beamline's other crates. They are not part of the API, and can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    #[cfg(feature = "kubernetes")]
+    pub use crate::strategy::kubernetes::namespaced::KubernetesApi;
+    #[cfg(feature = "postgres")]
+    pub use crate::strategy::postgres::database::{Database, DatabaseConnection};
+}
+
 /// Runs the two tasks of a topology until the node leaves its cluster.
 async fn run_until(
     leaving: impl Future<Output = ()>,

@@ -116,6 +116,7 @@ impl CredentialFiles {
                 (from_kubeconfig(paths)?, format!("the credentials in the kubeconfig {:?}", paths[0]))
             }
         };
+        trim_token_file(&mut access.auth_info);
         let mut server = display_address(&access.cluster_url);
         if let Some(proxy) = &proxy {
             server += &format!(" through the proxy {}", display_address(proxy.address()));
@@ -141,6 +142,15 @@ fn read(path: &Path) -> Result<Vec<u8>, KubernetesError> {
 fn read_trimmed(path: &Path) -> Result<String, KubernetesError> {
     let text = fs::read_to_string(path).map_err(|source| KubernetesError::File { path: path.to_owned(), source })?;
     Ok(text.trim().to_owned())
+}
+
+/// Uses the token of a `tokenFile` that ends in a line break, which `kubectl` accepts and `kube` does not.
+fn trim_token_file(auth: &mut AuthInfo) {
+    let text = auth.token_file.as_ref().and_then(|path| fs::read_to_string(path).ok());
+    if let Some(text) = text.filter(|text| text.trim() != text) {
+        auth.token = Some(text.trim().into());
+        auth.token_file = None;
+    }
 }
 
 /// Finds kubeconfig files the same way as `kubectl`.

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::{Request, Response, StatusCode};
+use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
 use kube::client::Body;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -26,7 +26,7 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(120);
 const MAX_LIST_SIZE: usize = 256 << 20;
 
 /// The size limit for all other responses.
-const MAX_RESPONSE_SIZE: usize = 1 << 20;
+pub(super) const MAX_RESPONSE_SIZE: usize = 1 << 20;
 
 /// An API client that follows changes to the credential files.
 pub(super) struct Api {
@@ -130,7 +130,7 @@ impl Api {
             percent_encode(version),
             percent_encode(&self.config.selector)
         );
-        let body = self.with_timeout(self.send(&path)).await?.into_body();
+        let body = self.with_timeout(self.send(Method::GET, &path, None)).await?.into_body();
         Ok(Watch { body, decoder: EventDecoder::default(), deadline: Instant::now() + seconds + self.config.deadline })
     }
 
@@ -173,18 +173,34 @@ impl Api {
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str, limit: usize) -> Result<T, KubernetesError> {
+        self.exchange(Method::GET, path, None, limit).await
+    }
+
+    /// Sends a request, and parses its response of at most `limit` bytes.
+    pub(super) async fn exchange<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        json: Option<String>,
+        limit: usize,
+    ) -> Result<T, KubernetesError> {
         let request = async {
-            let body = self.send(path).await?.into_body();
+            let body = self.send(method, path, json).await?.into_body();
             self.read_body(body, limit).await
         };
         let response = self.with_timeout(request).await?;
         serde_json::from_slice(&response).map_err(|error| self.unreadable(path, error.to_string()))
     }
 
-    /// Sends a GET request. A non-success status becomes an error.
-    async fn send(&self, path: &str) -> Result<Response<Body>, KubernetesError> {
+    /// Sends a request. The JSON of a `PATCH` is a merge patch. A non-success status becomes an error.
+    async fn send(&self, method: Method, path: &str, json: Option<String>) -> Result<Response<Body>, KubernetesError> {
         let session = self.session()?;
-        let request = Request::get(path).header("accept", "application/json").body(Body::empty());
+        let content_type = if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+        let request = Request::builder().method(method).uri(path).header("accept", "application/json");
+        let request = match json {
+            Some(json) => request.header("content-type", content_type).body(json.into_bytes().into()),
+            None => request.body(Body::empty()),
+        };
         let request = request.map_err(|error| self.unreadable(path, error.to_string()))?;
         let response =
             session.client.send(request).await.map_err(|error| self.unreachable(session.describe_error(&error)))?;
@@ -265,7 +281,7 @@ pub(super) fn resource_name(lookup: Lookup) -> &'static str {
 }
 
 /// Percent-encodes `text` according to RFC 3986.
-fn percent_encode(text: &str) -> String {
+pub(super) fn percent_encode(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {
         match byte {

@@ -91,6 +91,7 @@ mod api;
 mod error;
 mod member_index;
 mod names;
+pub(crate) mod namespaced;
 mod objects;
 mod proxy;
 mod run;

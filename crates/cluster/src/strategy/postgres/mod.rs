@@ -45,6 +45,7 @@
 //!
 //! In Rust: `Postgres::default()`.
 
+pub(crate) mod database;
 mod server;
 mod session;
 

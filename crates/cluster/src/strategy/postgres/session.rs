@@ -82,7 +82,7 @@ impl<'a> Session<'a> {
 type Opened = (Client, Connection<Socket, <Tls as MakeTlsConnect<Socket>>::Stream>);
 
 /// Opens a connection. If the server has a second TLS mode, that is tried when the first is refused.
-async fn open(server: &Server) -> Result<Opened, ServiceError> {
+pub(super) async fn open(server: &Server) -> Result<Opened, ServiceError> {
     let open_in = async |mode| {
         let mut config = server.config.clone();
         config.ssl_mode(mode);
@@ -110,7 +110,7 @@ async fn with_deadline<T>(server: &Server, step: impl Future<Output = Result<T, 
     }
 }
 
-fn classify(server: &Server, error: &Error) -> ServiceError {
+pub(super) fn classify(server: &Server, error: &Error) -> ServiceError {
     let service = SERVICE;
     let Some(error) = error.as_db_error() else {
         return match root_cause(error) {
@@ -145,7 +145,7 @@ fn unreachable(server: &Server, reason: String) -> ServiceError {
 }
 
 /// A TLS connector that can expect another name than the host's.
-struct Tls {
+pub(super) struct Tls {
     connector: MakeRustlsConnect,
     server_name: Option<String>,
 }
