@@ -20,7 +20,7 @@ use crate::ledger::Ledger;
 use crate::network::multicast::SimulatedGossip;
 use crate::network::{Host, Interface};
 use crate::otp::OtpGlobal;
-use crate::{presence, service};
+use crate::{entities, presence, service};
 
 #[derive(Clone)]
 pub(crate) struct AppConfig {
@@ -31,6 +31,8 @@ pub(crate) struct AppConfig {
     pub(crate) limits: Limits,
     /// Whether the node is a replica and a client of the simulated service, and has a presence.
     pub(crate) has_service: bool,
+    /// If this is set, the node hosts entities.
+    pub(crate) entities: Option<entities::Shared>,
 }
 
 /// The implementation of `global` that a node runs.
@@ -55,6 +57,7 @@ pub(crate) struct App {
     pub(crate) pubsub: PubSub,
     pub(crate) presence: Option<Presence>,
     pub(crate) service: Option<Client>,
+    pub(crate) entities: Vec<entities::Kind>,
     pub(crate) ledger: Ledger,
     otp: Option<OtpGlobal>,
     _cluster: Cluster,
@@ -62,14 +65,22 @@ pub(crate) struct App {
 
 impl App {
     pub(crate) async fn start(interface: Interface, config: AppConfig, ledger: Ledger) -> Arc<App> {
-        let (host, node) = (interface.host, start_node(&interface, &config).await);
+        let host = interface.host;
+        let node = start_node(&interface, &config).await;
         let otp = (config.global == GlobalMode::Otp).then(|| OtpGlobal::start(&node));
         tokio::spawn(record_events(host, node.events(), ledger.clone()));
-        hold_registry_entry(host, &node, otp.clone(), ledger.clone());
+        // A run with entities drains its nodes, which would refuse the entry.
+        if config.entities.is_none() {
+            hold_registry_entry(host, &node, otp.clone(), ledger.clone());
+        }
         let pg = node.pg("pg").expect("the scope's name is free");
         let pubsub = PubSub::new(&node, "Sim.PubSub").await.expect("the PubSub's name is free");
         let presence = config.has_service.then(|| presence::start(&pubsub));
         let service = if config.has_service { Some(service::start(&node, &ledger).await) } else { None };
+        let entities = match &config.entities {
+            Some(shared) => entities::start(&node, host, shared, &ledger).await,
+            None => Vec::new(),
+        };
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
             Discovery::List(hosts) => {
@@ -84,6 +95,7 @@ impl App {
             pubsub,
             presence,
             service,
+            entities,
             ledger,
             otp,
             _cluster: cluster.expect("the topology is valid"),
@@ -93,6 +105,11 @@ impl App {
     /// Stops the node without waiting for its cleanup.
     pub(crate) fn kill(&self) {
         let _ = pin!(self.node.clone().stop()).poll(&mut Context::from_waker(Waker::noop()));
+    }
+
+    /// Returns whether the node has finished a drain.
+    pub(crate) fn has_stopped(&self) -> bool {
+        pin!(self.node.stopped()).poll(&mut Context::from_waker(Waker::noop())).is_ready()
     }
 
     pub(crate) async fn register(&self, name: Term, pid: &Pid) -> bool {

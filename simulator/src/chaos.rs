@@ -16,13 +16,13 @@ use crate::workload::{self, Phase};
 use crate::world::World;
 use crate::{Violation, broken_link, check, presence, random_millis, service};
 
-const TICK_TIME: Duration = Duration::from_secs(4);
+pub(crate) const TICK_TIME: Duration = Duration::from_secs(4);
 
 /// How long names and groups may differ after the last fault or change of connections.
 const REPAIR_LIMIT: Duration = Duration::from_secs(10);
 
 /// How long anything else may take: reconnecting, finishing pending operations, and freeing tasks.
-const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 
 /// How long the cluster must stay consistent. Half-open connections time out within this time.
 const STABLE_TIME: Duration = Duration::from_secs(6);
@@ -63,7 +63,10 @@ pub fn run(population: Population, duration: Duration, heap: fn() -> usize) -> R
     let mut slowest = Duration::ZERO;
     loop {
         let phase = watch::Sender::new(Phase::Faults);
-        inject_faults(&mut world, &phase)?;
+        inject_faults(&mut world, |world, host| {
+            world.spawn(host, |app| workload::act(app, phase.subscribe()));
+            world.spawn(host, service::act);
+        })?;
         phase.send_replace(Phase::Healing);
         slowest = slowest.max(heal(&mut world)?);
         world.run_until(REPAIR_LIMIT, presence::check)?;
@@ -97,7 +100,7 @@ pub fn run(population: Population, duration: Duration, heap: fn() -> usize) -> R
     ))
 }
 
-fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
+pub(crate) fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
     let mut modes: Vec<_> = (0..nodes).map(|n| if n < otp { GlobalMode::Otp } else { GlobalMode::Beamline }).collect();
     modes.shuffle(&mut rand::rng());
     let discovery = if rand::random() { Discovery::Gossip } else { Discovery::List((0..nodes).map(Host).collect()) };
@@ -113,6 +116,7 @@ fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
         limits: limits.clone(),
         // A cluster of only OTP peers tests the model of OTP's `global`, not Beamline.
         has_service: otp < nodes,
+        entities: None,
     };
     modes.into_iter().map(config).collect()
 }
@@ -139,7 +143,8 @@ fn add_invisible_nodes(configs: &mut Vec<AppConfig>, rust_only: u16, hidden: u16
     }
 }
 
-fn inject_faults(world: &mut World, phase: &watch::Sender<Phase>) -> Result<(), Violation> {
+/// Runs random faults for some time, and calls `act` for random machines in between.
+pub(crate) fn inject_faults(world: &mut World, mut act: impl FnMut(&mut World, Host)) -> Result<(), Violation> {
     let (mut faults, end) = (Faults::default(), now() + random_millis(2_000..=20_000));
     // Activity reconnects nodes and changes names, which can hide damage, so some rounds have little of it.
     let steps_per_action = if rand::random_ratio(1, 4) { 30 } else { 3 };
@@ -148,8 +153,7 @@ fn inject_faults(world: &mut World, phase: &watch::Sender<Phase>) -> Result<(), 
         let step_started = now();
         if rand::random_ratio(1, steps_per_action) {
             let host = Host(rand::random_range(0..world.hosts().len() as u16));
-            world.spawn(host, |app| workload::act(app, phase.subscribe()));
-            world.spawn(host, service::act);
+            act(world, host);
         }
         world.run_for(random_millis(1..=20))?;
         faults.expire(world, now());

@@ -74,7 +74,10 @@ impl Fault {
                 }
             }
             Fault::PowerLoss(host) => world.network.sever(|(from, _)| from == host),
-            Fault::ClockJump(host, by) => world.jump_clock(host, by),
+            Fault::ClockJump(host, by) => {
+                world.ledger.record_wrong_clock();
+                world.jump_clock(host, by);
+            }
             _ => {}
         }
     }

@@ -25,6 +25,7 @@ struct Records {
     /// When a node last saw a peer connect or disconnect.
     connection_changes: BTreeMap<(Atom, Atom), Duration>,
     clock_jumps: BTreeMap<Host, Duration>,
+    has_wrong_clock: bool,
     operations: BTreeMap<(Host, &'static str), usize>,
     service_calls: BTreeMap<u64, ServiceCall>,
 }
@@ -128,6 +129,15 @@ impl Ledger {
     /// Returns the total time that a machine's clock has skipped in pauses and jumps.
     pub(crate) fn clock_jumps(&self, host: Host) -> Duration {
         lock(&self.0).clock_jumps.get(&host).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn record_wrong_clock(&self) {
+        lock(&self.0).has_wrong_clock = true;
+    }
+
+    /// Returns whether a running machine's clock has jumped, so that it may end the lease of another too early.
+    pub(crate) fn has_wrong_clock(&self) -> bool {
+        lock(&self.0).has_wrong_clock
     }
 
     /// Records an operation that must finish eventually. It is pending until the guard is dropped.

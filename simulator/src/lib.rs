@@ -8,7 +8,7 @@
 //! | `otp` | a model of OTP's `global`, for peers that stand in for BEAM nodes |
 //! | `fault` | the faults and their random selection |
 //! | `ledger`, `check` | the record of what really happened, and the checks against it |
-//! | [`chaos`], [`scale`] | the two kinds of run |
+//! | [`chaos`], [`entities`], [`scale`] | the three kinds of run |
 //!
 //! Nothing here may use a real socket, clock or second thread. The binary seeds the process's entropy source, so
 //! `rand::random`, `HashMap` and `tokio::select!` are deterministic.
@@ -17,6 +17,7 @@ mod app;
 mod broken_link;
 pub mod chaos;
 mod check;
+pub mod entities;
 mod fault;
 mod ledger;
 mod network;

@@ -12,7 +12,7 @@ use cap::Cap;
 use clap::Parser;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use simulator::{Violation, chaos, scale, trace};
+use simulator::{Violation, chaos, entities, scale, trace};
 
 #[global_allocator]
 static HEAP: Cap<System> = Cap::new(System, usize::MAX);
@@ -34,6 +34,9 @@ struct Arguments {
     /// Add rust-only and hidden nodes [default: for every fourth seed, unless --nodes is given]
     #[arg(long, conflicts_with = "scale")]
     mixed: bool,
+    /// Run entities with and without leases, instead of the usual activity
+    #[arg(long, conflicts_with_all = ["otp", "mixed", "hours", "scale"])]
+    entities: bool,
     /// Repeat rounds of faults for this many simulated hours [default: one round]
     #[arg(long, value_parser = hours)]
     hours: Option<Duration>,
@@ -78,12 +81,13 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(Arguments { seed, nodes, otp, mixed, hours, scale, .. }: Arguments) -> Result<String, Violation> {
+fn run(Arguments { seed, nodes, otp, mixed, entities, hours, scale, .. }: Arguments) -> Result<String, Violation> {
     let population = chaos::Population { visible: nodes, otp, mixed: mixed || nodes.is_none() && seed % 4 == 0 };
     let before = HEAP.allocated();
     // A new thread has not drawn any entropy yet, and frees its thread-local caches when it exits.
     let simulation = std::thread::spawn(move || match scale.zip(nodes) {
         Some((shape, nodes)) => scale::run(shape, nodes, || HEAP.allocated()),
+        None if entities => entities::run(nodes),
         None => chaos::run(population, hours.unwrap_or_default(), || HEAP.allocated()),
     });
     let summary = simulation.join().map_err(|_| "the simulation panicked")??;

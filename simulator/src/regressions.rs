@@ -17,7 +17,15 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Returns the configuration of a node that discovers the first `known` machines.
 fn config(global: GlobalMode, visibility: Visibility, known: usize) -> AppConfig {
     let discovery = Discovery::List((0..known as u16).map(Host).collect());
-    AppConfig { global, visibility, discovery, tick_time: 60 * SECOND, limits: Limits::default(), has_service: false }
+    AppConfig {
+        global,
+        visibility,
+        discovery,
+        tick_time: 60 * SECOND,
+        limits: Limits::default(),
+        has_service: false,
+        entities: None,
+    }
 }
 
 fn cluster(modes: &[GlobalMode]) -> Result<World, Violation> {

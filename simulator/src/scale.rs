@@ -36,6 +36,7 @@ pub fn run(shape: Shape, nodes: u16, heap: fn() -> usize) -> Result<String, Viol
     let peers = (2 * usize::from(dialed)).min(usize::from(nodes - 1));
     let config = |host: u16| AppConfig {
         has_service: false,
+        entities: None,
         global: if shape == Shape::Mesh { GlobalMode::Beamline } else { GlobalMode::Off },
         visibility: Visibility::Visible,
         discovery: Discovery::List((host + 1..nodes).chain(0..host).take(dialed.into()).map(Host).collect()),

@@ -1,11 +1,12 @@
 //! The part of the workspace that a check or a test run covers.
 
 /// The crates in `crates/`.
-const LIBRARY: [&str; 14] = [
+const LIBRARY: [&str; 15] = [
     "beamline",
     "beamline-bindings",
     "beamline-cluster",
     "beamline-derive",
+    "beamline-entities",
     "beamline-flags",
     "beamline-logs",
     "beamline-node",
@@ -19,7 +20,7 @@ const LIBRARY: [&str; 14] = [
 ];
 
 /// The facade, and those of its required crates whose documentation depends on features.
-pub(crate) const WITHOUT_FEATURES: [&str; 3] = ["beamline", "beamline-cluster", "beamline-node"];
+pub(crate) const WITHOUT_FEATURES: [&str; 4] = ["beamline", "beamline-cluster", "beamline-entities", "beamline-node"];
 
 /// The library's features, except those that need the client of an external service.
 const LIBRARY_FEATURES: &str = "beamline/dns,beamline/flags,beamline/logs,beamline/port,beamline/testing,beamline/tls";

@@ -20,6 +20,7 @@ The trace of a failure is saved in target/traces.
   --nodes N       The number of visible nodes [default: 3 to 7]
   --otp N         How many of the nodes follow OTP's `global` [default: random]
   --mixed         Add rust-only and hidden nodes [default: for every fourth seed, unless --nodes is given]
+  --entities      Run entities with and without leases, instead of the usual activity
   --hours H       Repeat rounds of faults for this many simulated hours [default: one round]
   --scale SHAPE   Measure a cluster instead of injecting faults: mesh, plain-mesh or sparse
   --trace         Print the faults and the nodes' logs

@@ -8,9 +8,9 @@ use crate::run::{output, root};
 use crate::{links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
-const LAYERS: [&str; 30] = [
-    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "presence", "service", "logs", "flags",
-    "bindings", "port", "ansi", "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh", "console",
+const LAYERS: [&str; 31] = [
+    "derive", "term", "proto", "node", "cluster", "registry", "pubsub", "presence", "service", "entities", "logs",
+    "flags", "bindings", "port", "ansi", "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh", "console",
     "livemd", "chart", "diagram", "kino", "engine", "web", "cli", "beamline",
 ];
 
@@ -47,7 +47,7 @@ fn violations(file: &str, text: &str) -> Vec<String> {
         }
         Some((layer, "Cargo.toml")) => dependencies_upward(file, layer, text),
         Some((layer, inner)) if PURE.contains(&layer) && inner.starts_with("src/") => impure_lines(file, text),
-        Some(("presence", inner)) if inner.starts_with("src/protocol/") => impure_lines(file, text),
+        Some(("presence" | "entities", inner)) if inner.starts_with("src/protocol/") => impure_lines(file, text),
         _ => vec![],
     };
     violations.extend(module_layers::violations(file, text));

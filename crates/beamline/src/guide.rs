@@ -6,6 +6,7 @@
 
 /// [mix]: crate::guide
 /// [bindings]: crate::guide
+/// [entities]: crate::guide::entities
 /// [discovery]: crate::guide::discovery
 /// [limits]: crate::node::Limits
 /// [metrics]: crate::guide
@@ -33,10 +34,19 @@ pub mod processes {}
 /// [service]: crate::guide::services
 /// [presence]: crate::guide::presence
 /// [visibility]: crate::node::Visibility
+/// [lease store]: crate::entities::Leases
 /// [conflicts]: crate::names::Resolve
 ///
 #[doc = include_str!("../docs/guide/names-and-groups.md")]
 pub mod names_and_groups {}
+
+/// [mix]: crate::guide
+/// [service]: crate::guide::services
+/// [metrics]: crate::guide
+/// [trace]: crate::guide::tracing
+///
+#[doc = include_str!("../docs/guide/entities.md")]
+pub mod entities {}
 
 #[doc = include_str!("../docs/guide/presence.md")]
 pub mod presence {}

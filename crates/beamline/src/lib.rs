@@ -40,6 +40,7 @@
 //! | start a node, or shut it down without losing calls | [`Node::builder`], [`Node::from_env`], [`Node::drain_on_signal`] |
 //! | find the other nodes | [`cluster`], or [`Node::connect`] for a known one |
 //! | serve a module on several nodes, and call it by name | [`service`] |
+//! | run one process per key, anywhere in the cluster | [`entities`] |
 //! | call functions on one node, and export your own | [`calls`] |
 //! | keep state behind a `GenServer`, or call one | [`servers`] |
 //! | have the compiler check requests and replies | [`typed`] |
@@ -58,7 +59,7 @@
 //! | feature | adds |
 //! | --- | --- |
 //! | `dns` | DNS discovery, and a host name resolver for static binaries |
-//! | `kubernetes`, `consul`, `ec2`, `ecs`, `postgres` | discovery through that service |
+//! | `kubernetes`, `consul`, `ec2`, `ecs`, `postgres` | discovery through that service, and the [lease stores](entities::Leases) for Kubernetes and PostgreSQL |
 //! | `tls` | [encrypted connections](node::Tls) |
 //! | `opentelemetry` | traces that continue across calls |
 //! | `chrono`, `time`, `jiff`, `rust_decimal`, `uuid` | sending that crate's types in [Elixir's form](term::serde::native) |
@@ -102,6 +103,8 @@ pub use beamline_doctor as doctor;
 #[cfg(any(feature = "remsh", feature = "shell"))]
 #[doc(inline)]
 pub use beamline_elixir as elixir;
+#[doc(inline)]
+pub use beamline_entities as entities;
 /// **Feature `flags`:**
 #[cfg(feature = "flags")]
 #[doc(inline)]
@@ -164,6 +167,8 @@ pub mod prelude {
 
     #[doc(no_inline)]
     pub use beamline_cluster::{Cluster, Topologies};
+    #[doc(no_inline)]
+    pub use beamline_entities::Sharding;
     #[doc(no_inline)]
     pub use beamline_node::{
         Answer, CallError, Caller, ChildSpec, GenServer, Message, Module, Next, Node, NodeEvent, NodeSet, Process,

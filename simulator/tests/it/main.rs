@@ -23,6 +23,11 @@ mod more_seeds {
 }
 
 #[test]
+fn entities_pass_with_fixed_seeds() -> Result<(), String> {
+    (1..=8).try_for_each(|seed| simulate(&format!("{seed} --entities")).map(drop))
+}
+
+#[test]
 fn clusters_with_all_three_visibilities_pass() -> Result<(), String> {
     for seed in 1..=4 {
         let summary = simulate(&format!("{seed} --nodes 3 --otp 2 --mixed"))?;

@@ -1,5 +1,8 @@
-//! The replicas of services that run on a node.
+//! The replicas of services and the hosts of entities that run on a node.
 
+#[doc(hidden)]
+pub use beamline_entities::internal::{HostStatus, Location};
+use beamline_entities::internal::{hosts_on, locate_on};
 pub use beamline_service::internal::ReplicaRow;
 use beamline_service::internal::replicas_on;
 
@@ -13,4 +16,18 @@ pub async fn replicas(client: &NodeClient<'_>) -> Result<Vec<ReplicaRow>, QueryE
         Ok(replicas) => Ok(replicas.into_iter().map(|status| ReplicaRow::new(peer, status)).collect()),
         Err(error) => Err(QueryError::of(peer, "Beamline.Replica.list", error)),
     }
+}
+
+/// Returns the kinds of entities that the node hosts.
+#[doc(hidden)]
+pub async fn hosts(client: &NodeClient<'_>) -> Result<Vec<HostStatus>, QueryError> {
+    let result = hosts_on(client.node(), client.peer(), DEFAULT_TIMEOUT).await;
+    result.map_err(|error| QueryError::of(client.peer(), "Beamline.Entities.list", error))
+}
+
+/// Returns where the node sends an entity's requests, or `None` if it does not host that kind.
+#[doc(hidden)]
+pub async fn locate(client: &NodeClient<'_>, kind: &str, id: &str) -> Result<Option<Location>, QueryError> {
+    let result = locate_on(client.node(), client.peer(), (kind, id), DEFAULT_TIMEOUT).await;
+    result.map_err(|error| QueryError::of(client.peer(), "Beamline.Entities.locate", error))
 }

@@ -80,7 +80,7 @@ pub(crate) enum Command {
     Nodes(TargetArguments),
     /// Check whether a node is reachable (prints pong or pang)
     Ping(TargetArguments),
-    /// List the cluster's services, with each replica's load and errors
+    /// List the cluster's services, with each replica's load and errors, and its entities
     Services(services::ServicesArguments),
     /// Write typed Rust or Elixir calls for a module on a node
     Bindings(bindings::BindingsArguments),

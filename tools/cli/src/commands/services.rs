@@ -1,11 +1,13 @@
-//! `beamline services`: lists the replicas on a node and on its peers, with their load and errors.
+//! `beamline services`: lists the replicas and the hosts of entities on a node and on its peers.
 
 use std::time::Duration;
 
+use beamline_entities::internal::{HostStatus, Location, hosts_on, locate_on};
 use beamline_node::{CallError, Node, NodeName};
 use beamline_service::internal::{ReplicaRow, replicas_on};
 use beamline_term::{Atom, atom, escape_controls};
 use clap::Args;
+use serde::Serialize;
 use tokio::task::JoinSet;
 
 use crate::error::{CliError, call_exit_code, format_call_error};
@@ -17,9 +19,10 @@ const HELP: &str = "\
 Each replica counts the calls of service clients since it started. RUNNING includes
 queued calls. ERRORS raised, timed out or were cancelled, and REFUSED did not run.
 
-If a node does not reply, the command lists the others and then fails.";
+A second table lists the nodes that host entities. MOVING counts the shards that are
+leaving or arriving now, and IN and OUT those that have been handed over.
 
-const HEADINGS: [&str; 7] = ["SERVICE", "NODE", "CLIENTS", "RUNNING", "CALLS", "ERRORS", "REFUSED"];
+If a node does not reply, the command lists the others and then fails.";
 
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
@@ -29,23 +32,34 @@ pub(super) struct ServicesArguments {
     /// Also list each replica's functions
     #[arg(long)]
     functions: bool,
-    /// Print JSON, with the functions
+    /// List only the hosts of entities
+    #[arg(long, conflicts_with = "functions")]
+    entities: bool,
+    /// Ask each host of a kind which node owns the entity with this id
+    #[arg(long, num_args = 2, value_names = ["KIND", "ID"], conflicts_with_all = ["functions", "entities"])]
+    owner: Option<Vec<String>>,
+    /// Print JSON: the replicas with their functions, or what --entities or --owner selects
     #[arg(long)]
     json: bool,
+}
+
+/// One host's answer to `--owner`.
+#[derive(Serialize)]
+struct Answer {
+    according_to: String,
+    #[serde(flatten)]
+    location: Location,
 }
 
 pub(super) async fn run(arguments: &ServicesArguments) -> Result<Exit, CliError> {
     let TargetArguments { node, connection } = &arguments.target;
     with_guest(node, connection, async |node, peer| {
         // A frozen node must not use up the time of the whole command.
-        let (rows, failures) = survey(node, peer, connection.timeout / 2).await?;
-        if arguments.json {
-            print_json(&rows);
-        } else if !rows.is_empty() {
-            print_table(&rows, arguments.functions);
-        } else if failures.is_empty() {
-            eprintln!("no services run on {peer} or its peers");
-        }
+        let timeout = connection.timeout / 2;
+        let failures = match arguments.owner.as_deref() {
+            Some([kind, id]) => show_owner(node, peer, timeout, (kind, id), arguments.json).await?,
+            _ => show_lists(node, peer, timeout, arguments).await?,
+        };
         let Some(first) = failures.first() else { return Ok(Exit::Ok) };
         let messages: Vec<String> = failures.iter().map(format_call_error).collect();
         Err(CliError::new(call_exit_code(first), messages.join("\n")))
@@ -53,12 +67,85 @@ pub(super) async fn run(arguments: &ServicesArguments) -> Result<Exit, CliError>
     .await
 }
 
-/// Returns the replicas by service and node, and the errors of the nodes that did not reply.
-async fn survey(
+/// Prints the replicas and the hosts, and returns the errors of the nodes that did not reply.
+async fn show_lists(
     node: &Node,
     via: &NodeName,
     timeout: Duration,
-) -> Result<(Vec<ReplicaRow>, Vec<CallError>), CallError> {
+    arguments: &ServicesArguments,
+) -> Result<Vec<CallError>, CliError> {
+    let query = |node: Node, member: NodeName| async move {
+        tokio::try_join!(replicas_on(&node, &member, timeout), hosts_on(&node, &member, timeout))
+    };
+    let (answers, failures) = survey(node, via, timeout, query).await?;
+    let mut replicas = Vec::new();
+    let mut hosts = Vec::new();
+    for (member, (statuses, kinds)) in answers {
+        replicas.extend(statuses.into_iter().map(|status| ReplicaRow::new(&member, status)));
+        hosts.extend(kinds);
+    }
+    replicas.retain(|_| !arguments.entities);
+    replicas.sort_by(|one, other| one.service.cmp(&other.service));
+    hosts.sort_by(|one, other| one.kind.cmp(&other.kind));
+    if arguments.json && arguments.entities {
+        print_json(&hosts);
+    } else if arguments.json {
+        print_json(&replicas);
+    } else if replicas.is_empty() && hosts.is_empty() && failures.is_empty() {
+        eprintln!("no {} run on {via} or its peers", if arguments.entities { "entities" } else { "services" });
+    } else {
+        print_replicas(&replicas, arguments.functions);
+        if !replicas.is_empty() && !hosts.is_empty() {
+            print("");
+        }
+        print_hosts(&hosts);
+    }
+    Ok(failures)
+}
+
+async fn show_owner(
+    node: &Node,
+    via: &NodeName,
+    timeout: Duration,
+    (kind, id): (&str, &str),
+    is_json: bool,
+) -> Result<Vec<CallError>, CliError> {
+    let query = |node: Node, member: NodeName| {
+        let kind = kind.to_owned();
+        let id = id.to_owned();
+        async move { locate_on(&node, &member, (&kind, &id), timeout).await }
+    };
+    let (replies, failures) = survey(node, via, timeout, query).await?;
+    let mut answers = Vec::new();
+    for (member, location) in replies {
+        answers.extend(location.map(|location| Answer { according_to: member.to_string(), location }));
+    }
+    if answers.is_empty() && failures.is_empty() {
+        return Err(CliError::new(
+            Exit::Failure,
+            format!("neither {via} nor its peers host entities of kind {kind:?}"),
+        ));
+    }
+    if is_json {
+        print_json(&answers);
+        return Ok(failures);
+    }
+    let mut lines = Vec::new();
+    for Answer { according_to, location: Location { shard, node, token } } in answers {
+        let token = token.map_or("-".to_owned(), |token| token.to_string());
+        lines.push(vec![according_to, node.unwrap_or("none".to_owned()), shard.to_string(), token]);
+    }
+    print_table(&["ACCORDING TO", "OWNER", "SHARD", "TOKEN"], 2, lines);
+    Ok(failures)
+}
+
+/// Queries a node and its peers. Returns the answers by node, and the errors of the nodes that did not reply.
+async fn survey<T: Send + 'static, Query: Future<Output = Result<T, CallError>> + Send + 'static>(
+    node: &Node,
+    via: &NodeName,
+    timeout: Duration,
+    query: impl Fn(Node, NodeName) -> Query,
+) -> Result<(Vec<(NodeName, T)>, Vec<CallError>), CallError> {
     let peers = async |kind| -> Result<Vec<NodeName>, CallError> {
         let names: Vec<Atom> = node.call(via, ("erlang", "nodes"), (atom(kind),)).timeout(timeout).await?;
         Ok(names.iter().filter_map(|name| NodeName::from_atom(name).ok()).collect())
@@ -69,14 +156,14 @@ async fn survey(
     hidden.retain(|peer| peer != node.name() && !peer.alive().starts_with("rem-"));
     let mut queries = JoinSet::new();
     for member in visible.iter().chain(&hidden).chain([via]).cloned() {
-        let node = node.clone();
-        queries.spawn(async move { (replicas_on(&node, &member, timeout).await, member) });
+        let query = query(node.clone(), member.clone());
+        queries.spawn(async move { (query.await, member) });
     }
-    let mut rows = Vec::new();
+    let mut answers = Vec::new();
     let mut failures = Vec::new();
     for (result, member) in queries.join_all().await {
         match result {
-            Ok(replicas) => rows.extend(replicas.into_iter().map(|status| ReplicaRow::new(&member, status))),
+            Ok(answer) => answers.push((member, answer)),
             // Many hidden nodes do not listen, and a draining node has already left its services.
             Err(CallError::Connect(_)) if hidden.contains(&member) => {
                 eprintln!("skipping {member}: cannot connect to it")
@@ -87,32 +174,52 @@ async fn survey(
             Err(error) => failures.push(error),
         }
     }
-    rows.sort_by(|one, other| (&one.service, &one.node).cmp(&(&other.service, &other.node)));
-    Ok((rows, failures))
+    answers.sort_by(|(one, _), (other, _)| one.cmp(other));
+    Ok((answers, failures))
 }
 
-fn print_table(rows: &[ReplicaRow], with_functions: bool) {
-    let mut lines = vec![HEADINGS.map(str::to_owned).to_vec()];
+fn print_replicas(rows: &[ReplicaRow], with_functions: bool) {
+    let mut lines = Vec::new();
     for row in rows {
         let counts = [row.running, row.calls, row.errors, row.refused];
-        lines.push(cells([&row.service, &row.node, &row.clients.to_string()], counts));
+        lines.push(cells(&[&row.service, &row.node, &row.clients.to_string()], counts));
         for function in row.functions.iter().filter(|_| with_functions) {
             let counts = [function.running, function.calls, function.errors, function.refused];
-            lines.push(cells([&format!("  {}/{}", function.name, function.arity), "", ""], counts));
+            lines.push(cells(&[&format!("  {}/{}", function.name, function.arity), "", ""], counts));
         }
     }
+    print_table(&["SERVICE", "NODE", "CLIENTS", "RUNNING", "CALLS", "ERRORS", "REFUSED"], 2, lines);
+}
+
+fn print_hosts(hosts: &[HostStatus]) {
+    let mut lines = Vec::new();
+    for host in hosts {
+        let leases = if host.is_leased { "yes" } else { "no" };
+        let shards = format!("{}/{}", host.shards, host.total_shards);
+        let counts = [host.entities, host.moving, host.moves_in, host.moves_out];
+        lines.push(cells(&[&host.kind, &host.node, &host.status, leases, &shards], counts));
+    }
+    print_table(&["KIND", "NODE", "STATUS", "LEASES", "SHARDS", "ENTITIES", "MOVING", "IN", "OUT"], 4, lines);
+}
+
+/// Prints a table, unless it has no rows. The columns after the first `texts` ones are aligned to the right.
+fn print_table(headings: &[&str], texts: usize, rows: Vec<Vec<String>>) {
+    if rows.is_empty() {
+        return;
+    }
+    let mut lines: Vec<Vec<String>> = vec![headings.iter().map(|heading| (*heading).to_owned()).collect()];
+    lines.extend(rows.iter().map(|row| row.iter().map(|cell| escape_controls(cell).to_string()).collect()));
     let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..HEADINGS.len()).map(width).collect();
+    let widths: Vec<usize> = (0..headings.len()).map(width).collect();
     for line in &lines {
         let mut padded = Vec::new();
         for (column, (cell, &width)) in line.iter().zip(&widths).enumerate() {
-            padded.push(if column < 2 { format!("{cell:width$}") } else { format!("{cell:>width$}") });
+            padded.push(if column < texts { format!("{cell:width$}") } else { format!("{cell:>width$}") });
         }
         print(&padded.join("  "));
     }
 }
 
-fn cells(texts: [&str; 3], counts: [u64; 4]) -> Vec<String> {
-    let texts = texts.map(|text| escape_controls(text).to_string());
-    texts.into_iter().chain(counts.map(|count| count.to_string())).collect()
+fn cells(texts: &[&str], counts: [u64; 4]) -> Vec<String> {
+    texts.iter().map(|text| (*text).to_owned()).chain(counts.map(|count| count.to_string())).collect()
 }

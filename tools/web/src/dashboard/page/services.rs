@@ -1,58 +1,87 @@
-//! The services page: the replicas on all members, with their load and errors.
+//! The services page: the replicas on all members, with their load and errors, and the hosts of entities.
+
+use std::collections::BTreeMap;
 
 use beamline_node::NodeName;
 use beamline_observe::ObservedNode;
 use beamline_observe::error::QueryError;
-use beamline_observe::service::{ReplicaRow, replicas};
+use beamline_observe::service::{HostStatus, Location, ReplicaRow, hosts, locate, replicas};
 use futures_util::future::join_all;
 use maud::{Markup, html};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::super::view::{link, unit};
 use super::lookup::note;
-use crate::site::{NoParams, Page, Problem, Site, plural};
+use crate::site::{Page, Problem, Site, plural};
 
 /// `/services`
 pub(super) struct Services;
 
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Params {
+    /// The kind and the id of an entity whose owner to show.
+    kind: Option<String>,
+    id: Option<String>,
+}
+
 /// The page's data, also served as JSON.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct View {
     /// Sorted by service and node.
     replicas: Vec<ReplicaRow>,
+    /// Sorted by kind and node.
+    hosts: Vec<HostStatus>,
+    /// Where each host of the chosen kind sends the requests for the chosen id, by host.
+    owners: BTreeMap<String, Location>,
     /// Why members are missing.
     problems: Vec<String>,
 }
 
-async fn query(site: &Site, node: &NodeName) -> Result<Vec<ReplicaRow>, QueryError> {
+async fn query(site: &Site, node: &NodeName, params: &Params) -> Result<View, QueryError> {
     let observed = ObservedNode::of(site.sampler(), node).await?;
     let client = observed.client();
-    Ok(observed.query("services", || replicas(&client)).await?.value.to_vec())
+    let mut view = View {
+        replicas: observed.query("services", || replicas(&client)).await?.value.to_vec(),
+        hosts: observed.query("entities", || hosts(&client)).await?.value.to_vec(),
+        ..View::default()
+    };
+    if let (Some(kind), Some(id)) = (&params.kind, &params.id)
+        && view.hosts.iter().any(|host| host.kind == *kind)
+    {
+        let location = observed.query(&format!("owner {kind:?} {id:?}"), || locate(&client, kind, id)).await?;
+        view.owners.extend(Option::clone(&location.value).map(|location| (node.to_string(), location)));
+    }
+    Ok(view)
 }
 
 impl Page for Services {
-    type Params = NoParams;
+    type Params = Params;
     type View = View;
     const PATH: &'static str = "/services";
 
-    async fn load(site: &Site, _params: &NoParams) -> Result<View, Problem> {
+    async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
         let members = site.sampler().cluster().await.members;
-        let mut view = View { replicas: Vec::new(), problems: Vec::new() };
-        for result in join_all(members.iter().map(|member| query(site, &member.name))).await {
+        let mut view = View::default();
+        for result in join_all(members.iter().map(|member| query(site, &member.name, params))).await {
             match result {
-                Ok(rows) => view.replicas.extend(rows),
+                Ok(part) => {
+                    view.replicas.extend(part.replicas);
+                    view.hosts.extend(part.hosts);
+                    view.owners.extend(part.owners);
+                }
                 Err(error) => view.problems.push(error.to_string()),
             }
         }
         view.replicas.sort_by(|one, other| (&one.service, &one.node).cmp(&(&other.service, &other.node)));
+        view.hosts.sort_by(|one, other| (&one.kind, &one.node).cmp(&(&other.kind, &other.node)));
         Ok(view)
     }
 
-    fn title(_params: &NoParams, _view: &View) -> String {
+    fn title(_params: &Params, _view: &View) -> String {
         "Services".to_owned()
     }
 
-    fn body(site: &Site, _params: &NoParams, view: &View) -> Markup {
+    fn body(site: &Site, params: &Params, view: &View) -> Markup {
         html! {
             h1 { "Services" }
             p.hint {
@@ -63,6 +92,9 @@ impl Page for Services {
             @if view.replicas.is_empty() { p { "No responding node serves a module." } }
             @for replicas in view.replicas.chunk_by(|one, other| one.service == other.service) {
                 (service(site, replicas))
+            }
+            @for hosts in view.hosts.chunk_by(|one, other| one.kind == other.kind) {
+                (entities(site, hosts, params, view))
             }
         }
     }
@@ -101,6 +133,59 @@ fn service(site: &Site, replicas: &[ReplicaRow]) -> Markup {
                     }
                 }
             }
+        }
+    }
+}
+
+fn entities(site: &Site, hosts: &[HostStatus], params: &Params, view: &View) -> Markup {
+    let kind = &hosts[0].kind;
+    let id = params.id.as_ref().filter(|_| params.kind.as_ref() == Some(kind));
+    html! {
+        section {
+            h2 { "Entities: " (kind) }
+            form.filters method="get" action=(site.path("/services")) {
+                input type="hidden" name="kind" value=(kind);
+                label { "Id" input type="text" name="id" value=[id] required; }
+                button type="submit" { "Find its owner" }
+            }
+            div.scroll {
+                table {
+                    caption { (plural(hosts.len(), "host", "hosts")) }
+                    thead {
+                        tr {
+                            th scope="col" { "Host" }
+                            th scope="col" { "Status" }
+                            @for heading in ["Shards", "Entities", "Shards moving", "Moved in", "Moved out"] {
+                                th.num scope="col" { (heading) }
+                            }
+                            @if let Some(id) = id { th scope="col" { "Owner of " (id) ", as seen by this host" } }
+                        }
+                    }
+                    tbody {
+                        @for host in hosts {
+                            tr {
+                                th scope="row" { (link::node(site, &host.node)) }
+                                td { (host.status) @if host.is_leased { ", uses leases" } }
+                                td.num { (host.shards) " of " (host.total_shards) }
+                                (counts([host.entities, host.moving, host.moves_in, host.moves_out]))
+                                @if id.is_some() { td { (owner(site, view.owners.get(&host.node))) } }
+                            }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn owner(site: &Site, location: Option<&Location>) -> Markup {
+    html! {
+        @if let Some(Location { shard, node, .. }) = location {
+            @match node {
+                Some(node) => (link::node(site, node)),
+                None => "none",
+            }
+            " (shard " (shard) ")"
         }
     }
 }

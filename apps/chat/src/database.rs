@@ -1,0 +1,65 @@
+//! The rooms' messages in PostgreSQL. Every write checks the room's fencing token, so a former owner cannot add any.
+
+use std::io;
+use std::time::Duration;
+
+use deadpool_postgres::{Manager, Pool};
+use tokio_postgres::{Config, NoTls};
+
+use crate::room::Line;
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+// The lock lets several nodes start at once.
+const SCHEMA: &str = "
+    SET LOCAL client_min_messages = warning;
+    SELECT pg_advisory_xact_lock(hashtext('chat_rooms_v1'));
+    CREATE TABLE IF NOT EXISTS chat_rooms_v1 (id text PRIMARY KEY, token bigint NOT NULL, last_seq bigint NOT NULL);
+    CREATE TABLE IF NOT EXISTS chat_messages_v1 (room text, seq bigint, text text NOT NULL, PRIMARY KEY (room, seq))";
+
+const TAKE_ROOM: &str = "
+    INSERT INTO chat_rooms_v1 AS room VALUES ($1, $2, 0)
+    ON CONFLICT (id) DO UPDATE SET token = $2 WHERE room.token <= $2
+    RETURNING last_seq";
+
+const APPEND: &str = "
+    WITH room AS (UPDATE chat_rooms_v1 SET last_seq = $3 WHERE id = $1 AND token = $2 AND last_seq < $3 RETURNING id)
+    INSERT INTO chat_messages_v1 SELECT id, $3, $4 FROM room";
+
+const MESSAGES: &str = "SELECT seq, text FROM chat_messages_v1 WHERE room = $1 ORDER BY seq";
+
+#[derive(Clone)]
+pub(crate) struct Database(Pool);
+
+impl Database {
+    /// Connects without TLS, and creates the tables.
+    pub(crate) async fn open(url: &str) -> beamline::Result<Database> {
+        let mut config: Config = url.parse()?;
+        config.connect_timeout(TIMEOUT).tcp_user_timeout(TIMEOUT);
+        let pool = Pool::builder(Manager::new(config, NoTls)).max_size(10).build()?;
+        pool.get().await?.batch_execute(SCHEMA).await?;
+        Ok(Database(pool))
+    }
+
+    /// Shuts out the room's earlier owners, and returns the number of its last message.
+    pub(crate) async fn take_room(&self, id: &str, token: u64) -> beamline::Result<i64> {
+        let row = self.0.get().await?.query_opt(TAKE_ROOM, &[&id, &token.cast_signed()]).await?;
+        Ok(row.ok_or_else(fenced)?.try_get(0)?)
+    }
+
+    pub(crate) async fn append(&self, id: &str, token: u64, line: &Line) -> beamline::Result<()> {
+        match self.0.get().await?.execute(APPEND, &[&id, &token.cast_signed(), &line.seq, &line.text]).await? {
+            0 => Err(fenced().into()),
+            _ => Ok(()),
+        }
+    }
+
+    pub(crate) async fn messages(&self, id: &str) -> beamline::Result<Vec<Line>> {
+        let rows = self.0.get().await?.query(MESSAGES, &[&id]).await?;
+        rows.iter().map(|row| Ok(Line { seq: row.try_get(0)?, text: row.try_get(1)? })).collect()
+    }
+}
+
+fn fenced() -> io::Error {
+    io::Error::other("the room has a newer owner")
+}

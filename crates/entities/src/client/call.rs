@@ -1,0 +1,128 @@
+//! The future of a request to an entity.
+
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use ::serde::Serialize;
+use ::serde::de::DeserializeOwned;
+use beamline_node::internal::hosting;
+use beamline_term::codec::Decoder;
+use beamline_term::serde;
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::router::Router;
+use super::routes::Request;
+use crate::error::{EntityError, Failure};
+use crate::frame::{Body, MAX_ID_SIZE};
+use crate::protocol::hash;
+
+/// A future for the reply of an entity. The request is sent when the future is first polled.
+///
+/// Dropping it withdraws a request that is still waiting for its shard. One that has been sent still runs.
+#[must_use = "a call does nothing until it is awaited"]
+pub struct EntityCall<T> {
+    router: Arc<Router>,
+    id: Arc<str>,
+    timeout: Duration,
+    state: State,
+    read: fn(&Bytes) -> Result<T, serde::Error>,
+}
+
+enum State {
+    New { kind: u8, body: Vec<u8> },
+    Invalid(EntityError),
+    Sent { number: u64, started: Instant },
+    Done,
+}
+
+impl<T> EntityCall<T> {
+    pub(super) fn new(
+        router: &Arc<Router>,
+        id: &Arc<str>,
+        kind: u8,
+        request: &impl Serialize,
+        read: fn(&Bytes) -> Result<T, serde::Error>,
+    ) -> EntityCall<T> {
+        let state = encode(router, id, request).map_or_else(State::Invalid, |body| State::New { kind, body });
+        let timeout = hosting::limits(&router.node).call_timeout;
+        EntityCall { router: Arc::clone(router), id: Arc::clone(id), timeout, state, read }
+    }
+
+    /// Sets how long to wait, including the wait for the entity's shard. Defaults to
+    /// [`Limits::call_timeout`](beamline_node::Limits::call_timeout), which is 5 s.
+    pub fn timeout(mut self, timeout: Duration) -> EntityCall<T> {
+        self.timeout = timeout;
+        self
+    }
+
+    fn finish(&mut self, outcome: Result<Bytes, Failure>, started: Instant) -> Result<T, EntityError> {
+        self.state = State::Done;
+        let error = |failure, source| EntityError::new(self.router.kind, &self.id, failure, source);
+        let result = match outcome {
+            Ok(reply) => (self.read)(&reply).map_err(|source| error(Failure::Decode, Some(source))),
+            Err(failure) => Err(error(failure, None)),
+        };
+        self.router.durations[usize::from(result.is_ok())].record(hosting::elapsed_since(started));
+        result
+    }
+}
+
+fn encode(router: &Router, id: &str, request: &impl Serialize) -> Result<Vec<u8>, EntityError> {
+    let error = |failure, source| EntityError::new(router.kind, id, failure, source);
+    if id.len() > MAX_ID_SIZE {
+        return Err(error(Failure::LongId, None));
+    }
+    let mut body = Body::start(id, hosting::current_trace().as_deref());
+    serde::write(request, &mut body).map_err(|source| error(Failure::Encode, Some(source)))?;
+    if body.len() > crate::max_term_size(&router.node) {
+        return Err(error(Failure::TooLarge, None));
+    }
+    Ok(body)
+}
+
+pub(super) fn read_reply<T: DeserializeOwned>(reply: &Bytes) -> Result<T, serde::Error> {
+    beamline_term::internal::read_reply(&mut Decoder::new(reply))
+}
+
+impl<T> Future for EntityCall<T> {
+    type Output = Result<T, EntityError>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        if let State::Sent { number, started } = self.state {
+            let outcome = ready!(self.router.routes().poll(number, context.waker()));
+            return Poll::Ready(self.finish(outcome, started));
+        }
+        let (kind, body) = match std::mem::replace(&mut self.state, State::Done) {
+            State::New { kind, body } => (kind, body),
+            State::Invalid(error) => return Poll::Ready(Err(error)),
+            State::Sent { .. } | State::Done => panic!("`EntityCall` polled after completion"),
+        };
+        let started = Instant::now();
+        let request = Request::new(kind, hash(&self.id), body, started, self.timeout);
+        match self.router.send(request, self.timeout, context.waker()) {
+            Ok(number) => {
+                self.state = State::Sent { number, started };
+                Poll::Pending
+            }
+            Err(failure) => Poll::Ready(self.finish(Err(failure), started)),
+        }
+    }
+}
+
+impl<T> Drop for EntityCall<T> {
+    fn drop(&mut self) {
+        if let State::Sent { number, .. } = self.state {
+            self.router.routes().cancel(number);
+        }
+    }
+}
+
+impl<T> fmt::Debug for EntityCall<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EntityCall").field("kind", &self.router.kind).field("id", &self.id).finish_non_exhaustive()
+    }
+}

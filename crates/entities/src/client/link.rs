@@ -1,0 +1,94 @@
+//! The process that exchanges frames with one host.
+
+use std::sync::Arc;
+
+use beamline_node::internal::hosting;
+use beamline_node::{NodeName, Process};
+use beamline_service::internal::frame::Frame;
+use beamline_service::internal::{Channel, Endpoint, Outbox, ProtocolError};
+use beamline_term::serde::from_bytes;
+use beamline_term::{Pid, escape_controls};
+use bytes::Buf;
+
+use super::router::Router;
+use super::routes::{Host, LinkId};
+use crate::frame::{self, Refusal};
+use crate::protocol::Announcement;
+
+/// A link to a host. Dropping it fails the requests that were sent over it.
+pub(super) struct Link {
+    router: Arc<Router>,
+    id: LinkId,
+    outbox: Arc<Outbox>,
+}
+
+impl Link {
+    /// Starts a link, unless the host's node is not connected. Connecting is left to discovery.
+    pub(super) fn open(router: &Arc<Router>, id: LinkId, listener: &Pid) -> bool {
+        let node = NodeName::from_atom(listener.node()).ok().filter(|_| hosting::can_reach(&router.node, listener));
+        let Some(node) = node else { return false };
+        let outbox = Arc::new(Outbox::new(None));
+        let host = Host { node, outbox: Arc::clone(&outbox), announcement: None, silent_ticks: 0, is_silent: false };
+        router.routes().hosts.insert(id, host);
+        let link = Link { router: Arc::clone(router), id, outbox };
+        let listener = listener.clone();
+        hosting::spawn_system_process(&router.node, "entity_link", |me| link.run(me, listener));
+        true
+    }
+
+    async fn run(self, me: Process, listener: Pid) {
+        if let Some(channel) = Channel::open(me, &listener).await {
+            channel.run(&self.router.node, &self).await;
+        }
+    }
+}
+
+impl Endpoint for Link {
+    fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    fn handle(&self, Frame { kind, call: lane, mut payload }: Frame) -> Result<(), ProtocolError> {
+        let mut routes = self.router.routes();
+        let Some(host) = routes.hosts.get_mut(&self.id) else { return Ok(()) };
+        host.silent_ticks = 0;
+        if host.is_silent {
+            self.router.set_silent(host, false);
+            routes.update();
+        }
+        match kind {
+            frame::RETURN => {
+                let waker = routes.returned(self.id, frame::split_number(&mut payload)?, payload);
+                drop(routes);
+                if let Some(waker) = waker {
+                    waker.wake();
+                }
+            }
+            frame::FAIL => {
+                let number = frame::split_number(&mut payload)?;
+                let refusal = Refusal::from_code(payload.try_get_u8().unwrap_or_default());
+                let text = escape_controls(&String::from_utf8_lossy(&payload)).to_string();
+                routes.refused(self.id, number, refusal, text);
+            }
+            frame::FLUSH => routes.flushed(self.id, lane),
+            frame::ANNOUNCE => {
+                drop(routes);
+                let announcement = from_bytes(&payload).ok().filter(Announcement::is_valid);
+                self.router.announced(self.id, announcement.ok_or(ProtocolError("an invalid announcement"))?)?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn is_busy(&self) -> bool {
+        self.router.routes().pending() > 1
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.outbox.close();
+        self.router.link_closed(self.id);
+    }
+}

@@ -1,0 +1,14 @@
+//! Calling entities.
+//!
+//! A [`router`] keeps a [`link`] to each host of a kind. Its [`routes`] send each request to the owner of its shard, and
+//! hold it while the shard has none. [`handle`] and [`call`] are what users see.
+
+mod call;
+mod handle;
+mod link;
+mod router;
+mod routes;
+
+pub use self::call::EntityCall;
+pub use self::handle::{Entities, Entity};
+pub(crate) use self::router::{Observer, Router, scope};

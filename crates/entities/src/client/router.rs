@@ -1,0 +1,265 @@
+//! One node's way to the hosts of a kind. Its task opens the links, notices silent hosts, and enforces timeouts.
+
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::task::Waker;
+use std::time::Duration;
+
+use beamline_node::internal::hosting;
+use beamline_node::{Node, Pg};
+use beamline_service::internal::ProtocolError;
+use beamline_term::{Pid, Term};
+use metrics::{Gauge, Histogram, gauge, histogram};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
+use tracing::{info, warn};
+
+use super::link::Link;
+use super::routes::{Host, LinkId, Request, Routes};
+use crate::error::{Failure, SetupError};
+use crate::protocol::{Announcement, HostId, Shard, States, Status, Token, hash};
+use crate::status::Location;
+use crate::{SCOPE, frame, lock};
+
+/// Silence is counted in ticks instead of time, so that a pause of this program does not count against a host.
+const TICK: Duration = Duration::from_millis(100);
+/// The silent ticks after which the router asks for a sign of life.
+const PROBE_TICKS: u32 = 4;
+/// The silent ticks after which a host's requests wait.
+const SILENT_TICKS: u32 = 10;
+
+/// How long the owner of a shard gets for one page of states.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The host on this node, which learns about its peers through the router. It must not call back.
+pub(crate) trait Observer: Send + Sync {
+    fn announced(&self, announcement: Announcement);
+    fn set_silent(&self, peer: HostId, is_silent: bool);
+    fn disconnected(&self, peer: HostId);
+}
+
+pub(crate) struct Router {
+    pub(super) node: Node,
+    pub(crate) kind: &'static str,
+    observer: Option<Weak<dyn Observer>>,
+    routes: Mutex<Routes>,
+    /// Notified about a timeout that can end before the next tick.
+    short_timeout: Notify,
+    /// The durations of failed and successful requests.
+    pub(super) durations: [Histogram; 2],
+    waiting: Gauge,
+}
+
+/// The routers of one node, by kind.
+#[derive(Default)]
+struct Routers(Mutex<BTreeMap<&'static str, Arc<Router>>>);
+
+/// Fails all requests when the router's task is cancelled.
+struct StopGuard(Arc<Router>);
+
+impl Drop for StopGuard {
+    fn drop(&mut self) {
+        self.0.routes().stop();
+    }
+}
+
+/// A request that is in the routes. Dropping it makes the router ignore the reply.
+pub(super) struct Pending<'a> {
+    pub(super) router: &'a Router,
+    pub(super) number: u64,
+}
+
+impl Drop for Pending<'_> {
+    fn drop(&mut self) {
+        self.router.routes().cancel(self.number);
+    }
+}
+
+/// Starting.
+impl Router {
+    pub(crate) fn get_or_start(node: &Node, kind: &'static str) -> Result<Arc<Router>, SetupError> {
+        let known = lock(&hosting::extension::<Routers>(node).0).get(kind).cloned();
+        if let Some(router) = known {
+            return Ok(router);
+        }
+        let router = Router::new(node, kind, None);
+        router.start(scope(node, kind)?);
+        Ok(router)
+    }
+
+    pub(crate) fn new(node: &Node, kind: &'static str, observer: Option<Weak<dyn Observer>>) -> Arc<Router> {
+        let labels = [("node", node.name().to_string()), ("kind", kind.to_owned())];
+        let durations = ["error", "ok"].map(|outcome| {
+            let mut labels = labels.to_vec();
+            labels.push(("outcome", outcome.to_owned()));
+            histogram!("beamline_entity_call_seconds", &labels)
+        });
+        Arc::new(Router {
+            node: node.weak(),
+            kind,
+            observer,
+            routes: Mutex::new(Routes::new()),
+            short_timeout: Notify::new(),
+            durations,
+            waiting: gauge!("beamline_entity_waiting_requests", &labels),
+        })
+    }
+
+    /// Starts the task, and makes this the router that the node's new clients get.
+    pub(crate) fn start(self: &Arc<Self>, pg: Pg) {
+        lock(&hosting::extension::<Routers>(&self.node).0).insert(self.kind, Arc::clone(self));
+        hosting::spawn_task(&self.node, run(StopGuard(Arc::clone(self)), pg));
+    }
+}
+
+/// Returns the `pg` scope in which hosts are found. A draining host stays there to hand its shards over.
+pub(crate) fn scope(node: &Node, kind: &'static str) -> Result<Pg, SetupError> {
+    let pg = node.pg(SCOPE).map_err(|source| SetupError::Scope { kind, source })?;
+    pg.stay_while_draining();
+    Ok(pg)
+}
+
+/// Requests and queries.
+impl Router {
+    pub(super) fn routes(&self) -> MutexGuard<'_, Routes> {
+        lock(&self.routes)
+    }
+
+    pub(super) fn send(&self, request: Request, timeout: Duration, waker: &Waker) -> Result<u64, Failure> {
+        let number = self.routes().start(request, waker)?;
+        if timeout < TICK {
+            self.short_timeout.notify_one();
+        }
+        Ok(number)
+    }
+
+    /// Returns the states of a shard that `from` offers, or `None` if that fails.
+    pub(crate) async fn fetch(&self, from: HostId, shard: Shard, token: Token) -> Option<States> {
+        let mut states = BTreeMap::new();
+        loop {
+            let body = (states.len() as u64).to_be_bytes().to_vec();
+            let request = Request::new(frame::FETCH, 0, body, Instant::now(), FETCH_TIMEOUT);
+            let pending = Pending { router: self, number: self.send_to(from, shard, token, request)? };
+            let page = poll_fn(|context| self.routes().poll(pending.number, context.waker())).await.ok()?;
+            let before = states.len();
+            states.extend(frame::read_page(&page).ok()?);
+            if states.len() == before {
+                return Some(states);
+            }
+        }
+    }
+
+    fn send_to(&self, to: HostId, shard: Shard, token: Token, request: Request) -> Option<u64> {
+        let mut routes = self.routes();
+        let link = *routes.hosts.iter().find(|(_, host)| id_of(host) == Some(to))?.0;
+        routes.start_on(link, shard, token, request)
+    }
+
+    pub(crate) fn locate(&self, id: &str) -> Location {
+        let routes = self.routes();
+        let shard = routes.shard_of(hash(id));
+        let owner = routes.owner(shard);
+        Location { shard, node: owner.map(|(node, _)| node.to_string()), token: owner.map(|(_, token)| token) }
+    }
+
+    /// Returns whether a responding host is up. If this node is a host, that must be this one.
+    pub(super) fn is_ready(&self) -> bool {
+        let is_up = |host: &Host| host.announcement.as_ref().is_some_and(|host| host.status == Status::Up);
+        let counts = |host: &Host| self.observer.is_none() || host.node == *self.node.name();
+        self.routes().hosts.values().any(|host| counts(host) && is_up(host) && !host.is_silent)
+    }
+}
+
+/// News about hosts.
+impl Router {
+    pub(super) fn announced(&self, link: LinkId, announcement: Announcement) -> Result<(), ProtocolError> {
+        let mut routes = self.routes();
+        let Some(host) = routes.hosts.get_mut(&link) else { return Ok(()) };
+        if id_of(host).is_some_and(|id| id != announcement.id) {
+            return Err(ProtocolError("the announcement of another host"));
+        }
+        self.tell_observer(|observer| observer.announced(announcement.clone()));
+        host.announcement = Some(announcement);
+        routes.update();
+        Ok(())
+    }
+
+    pub(super) fn set_silent(&self, host: &mut Host, is_silent: bool) {
+        host.is_silent = is_silent;
+        let Some(id) = id_of(host) else { return };
+        self.tell_observer(|observer| observer.set_silent(id, is_silent));
+        if is_silent {
+            warn!(kind = self.kind, peer = %host.node, "a host has been silent for 1 s, so its entities' calls wait");
+        } else {
+            info!(kind = self.kind, peer = %host.node, "a silent host responds again");
+        }
+    }
+
+    pub(super) fn link_closed(&self, link: LinkId) {
+        // The lock keeps this ahead of the first announcement on the next link.
+        let mut routes = self.routes();
+        if let Some(id) = routes.remove_host(link).as_ref().and_then(id_of) {
+            self.tell_observer(|observer| observer.disconnected(id));
+        }
+    }
+
+    fn tell_observer(&self, news: impl FnOnce(&dyn Observer)) {
+        if let Some(observer) = self.observer.as_ref().and_then(Weak::upgrade) {
+            news(&*observer);
+        }
+    }
+
+    fn count_silence(&self) {
+        let mut routes = self.routes();
+        let mut is_changed = false;
+        for host in routes.hosts.values_mut() {
+            host.silent_ticks = host.silent_ticks.saturating_add(1);
+            if host.silent_ticks == PROBE_TICKS {
+                host.outbox.push_slice(frame::PROBE, frame::PROBE_LANE, &[], &[]);
+            } else if host.silent_ticks == SILENT_TICKS {
+                self.set_silent(host, true);
+                is_changed = true;
+            }
+        }
+        if is_changed {
+            routes.update();
+        }
+        self.waiting.set(routes.waiting() as f64);
+    }
+}
+
+fn id_of(host: &Host) -> Option<HostId> {
+    host.announcement.as_ref().map(|announcement| announcement.id)
+}
+
+async fn run(guard: StopGuard, pg: Pg) {
+    let router = &guard.0;
+    let group = Term::atom(router.kind);
+    let (_, mut group_changes) = pg.watch(group.clone());
+    let mut links: BTreeMap<Pid, LinkId> = BTreeMap::new();
+    let mut last_link = 0;
+    let mut next_tick = Instant::now() + TICK;
+    loop {
+        // A link ends with its host's process or connection, so leaving the group needs no action.
+        links.retain(|_, link| router.routes().hosts.contains_key(link));
+        for listener in pg.members(&group).iter() {
+            if !links.contains_key(listener) && Link::open(router, last_link + 1, listener) {
+                last_link += 1;
+                links.insert(listener.clone(), last_link);
+            }
+        }
+        let now = Instant::now();
+        if now >= next_tick {
+            next_tick = now + TICK;
+            router.count_silence();
+        }
+        let next_timeout = router.routes().expire(now).min(next_tick - now);
+        tokio::select! {
+            biased;
+            change = group_changes.next() => if change.is_none() { return },
+            () = router.short_timeout.notified() => {}
+            () = sleep_until(now + next_timeout) => {}
+        }
+    }
+}

@@ -1,0 +1,376 @@
+//! The requests that one node has pending, and where each shard's requests go.
+//!
+//! Requests for one entity stay in order while its shard moves. A request names the token under which it expects the
+//! shard to run, so once a host has refused one, it also refuses all later ones. Before a route changes, a flush
+//! collects those refusals. The waiting requests then go to the new owner, in the order of their numbers.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use beamline_node::NodeName;
+use beamline_service::internal::Outbox;
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use crate::error::Failure;
+use crate::frame::{self, Refusal, RequestHead};
+use crate::protocol::{Announcement, Shard, Stage, Token, shard_of};
+
+/// The number of requests that can wait for their shards.
+const MAX_WAITING: usize = 10_000;
+/// Their total size. One request can be larger.
+const MAX_WAITING_BYTES: usize = 64 << 20;
+
+/// The number of a link. A new link to the same host has a new one.
+pub(super) type LinkId = u64;
+
+pub(super) type Outcome = Result<Bytes, Failure>;
+
+#[derive(Default)]
+pub(super) struct Routes {
+    pub(super) hosts: BTreeMap<LinkId, Host>,
+    /// There is always one route, so that requests can wait before any host is known.
+    routes: Vec<Route>,
+    requests: HashMap<u64, Request, foldhash::fast::RandomState>,
+    last_number: u64,
+    waiting: Backlog,
+    has_stopped: bool,
+}
+
+/// A host that this node has a link to.
+pub(super) struct Host {
+    pub(super) node: NodeName,
+    pub(super) outbox: Arc<Outbox>,
+    pub(super) announcement: Option<Announcement>,
+    pub(super) silent_ticks: u32,
+    pub(super) is_silent: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Owner {
+    link: LinkId,
+    token: Token,
+}
+
+#[derive(Default)]
+struct Route {
+    /// The owner according to the latest announcements.
+    announced: Option<Owner>,
+    /// The owner that the last request was sent to.
+    used: Option<Owner>,
+    phase: Phase,
+    waiting: BTreeSet<u64>,
+}
+
+/// The state of a route to its `used` owner.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Phase {
+    Open,
+    Flushing,
+    /// No refusal is on its way, so the route can change.
+    #[default]
+    Closed,
+}
+
+#[derive(Default)]
+struct Backlog {
+    count: usize,
+    bytes: usize,
+}
+
+pub(super) struct Request {
+    kind: u8,
+    hash: u64,
+    body: Vec<u8>,
+    started: Instant,
+    timeout: Duration,
+    progress: Progress,
+    waker: Option<Waker>,
+}
+
+enum Progress {
+    Waiting,
+    Sent(Owner),
+    Done(Outcome),
+}
+
+impl Request {
+    pub(super) fn new(kind: u8, hash: u64, body: Vec<u8>, started: Instant, timeout: Duration) -> Request {
+        Request { kind, hash, body, started, timeout, progress: Progress::Waiting, waker: None }
+    }
+
+    /// Sets the outcome, and returns the waker of the caller.
+    fn finish(&mut self, outcome: Outcome) -> Option<Waker> {
+        self.progress = Progress::Done(outcome);
+        self.waker.take()
+    }
+
+    fn fail(&mut self, failure: Failure) {
+        if let Some(waker) = self.finish(Err(failure)) {
+            waker.wake();
+        }
+    }
+}
+
+/// What callers do.
+impl Routes {
+    pub(super) fn new() -> Routes {
+        Routes { routes: vec![Route::default()], ..Routes::default() }
+    }
+
+    /// Sends a request or lets it wait, and returns its number.
+    pub(super) fn start(&mut self, mut request: Request, waker: &Waker) -> Result<u64, Failure> {
+        if self.has_stopped {
+            return Err(Failure::Stopped);
+        }
+        self.last_number += 1;
+        let number = self.last_number;
+        let shard = self.shard_of(request.hash);
+        request.waker = Some(waker.clone());
+        let route = &self.routes[usize::from(shard)];
+        if route.phase == Phase::Open
+            && let Some(owner) = route.used
+            && let Some(host) = self.hosts.get(&owner.link).filter(|host| !host.is_silent)
+        {
+            send(host, shard, owner, number, &mut request);
+            self.requests.insert(number, request);
+            return Ok(number);
+        }
+        if self.waiting.count >= MAX_WAITING || self.waiting.bytes >= MAX_WAITING_BYTES {
+            return Err(Failure::BufferFull);
+        }
+        self.requests.insert(number, request);
+        self.enqueue(number);
+        self.advance(shard);
+        Ok(number)
+    }
+
+    /// Sends a request to one host, whoever owns the shard.
+    pub(super) fn start_on(&mut self, link: LinkId, shard: Shard, token: Token, mut request: Request) -> Option<u64> {
+        self.last_number += 1;
+        send(self.hosts.get(&link)?, shard, Owner { link, token }, self.last_number, &mut request);
+        self.requests.insert(self.last_number, request);
+        Some(self.last_number)
+    }
+
+    /// Removes a request once it has an outcome.
+    pub(super) fn poll(&mut self, number: u64, waker: &Waker) -> Poll<Outcome> {
+        match self.requests.remove(&number) {
+            Some(Request { progress: Progress::Done(outcome), .. }) => Poll::Ready(outcome),
+            Some(request) => {
+                self.requests.insert(number, Request { waker: Some(waker.clone()), ..request });
+                Poll::Pending
+            }
+            None => Poll::Ready(Err(Failure::Stopped)),
+        }
+    }
+
+    pub(super) fn cancel(&mut self, number: u64) {
+        self.dequeue(number);
+        self.requests.remove(&number);
+    }
+
+    pub(super) fn shard_of(&self, hash: u64) -> Shard {
+        shard_of(hash, self.routes.len() as u16)
+    }
+
+    pub(super) fn owner(&self, shard: Shard) -> Option<(&NodeName, Token)> {
+        let owner = self.routes[usize::from(shard)].announced?;
+        Some((&self.hosts.get(&owner.link)?.node, owner.token))
+    }
+
+    pub(super) fn pending(&self) -> usize {
+        self.requests.len()
+    }
+
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.count
+    }
+}
+
+/// What hosts and timers do.
+impl Routes {
+    /// Completes a request, and returns the waker of its caller.
+    pub(super) fn returned(&mut self, link: LinkId, number: u64, reply: Bytes) -> Option<Waker> {
+        let request = self.requests.get_mut(&number)?;
+        matches!(request.progress, Progress::Sent(owner) if owner.link == link).then(|| request.finish(Ok(reply)))?
+    }
+
+    pub(super) fn refused(&mut self, link: LinkId, number: u64, refusal: Refusal, text: String) {
+        let shards = self.routes.len() as u16;
+        let (Some(request), Some(host)) = (self.requests.get_mut(&number), self.hosts.get(&link)) else { return };
+        let Progress::Sent(owner) = request.progress else { return };
+        let shard = shard_of(request.hash, shards);
+        let route = &mut self.routes[usize::from(shard)];
+        let node = host.node.clone();
+        match refusal {
+            _ if owner.link != link => {}
+            Refusal::Moved if request.kind != frame::FETCH && route.used == Some(owner) => {
+                route.announced = route.announced.filter(|announced| *announced != owner);
+                request.progress = Progress::Waiting;
+                self.enqueue(number);
+                self.advance(shard);
+            }
+            // Later requests have gone to another owner, so sending this one again would change their order.
+            Refusal::Moved => request.fail(Failure::Overtaken(node)),
+            Refusal::Overloaded => request.fail(Failure::QueueFull(node)),
+            Refusal::NotUnderstood => request.fail(Failure::NotUnderstood(node, text)),
+            Refusal::StartFailed => request.fail(Failure::StartFailed(node, text)),
+            Refusal::Exited => request.fail(Failure::Exited(node, text)),
+        }
+    }
+
+    pub(super) fn flushed(&mut self, link: LinkId, lane: u64) {
+        if let Ok(shard) = Shard::try_from(lane)
+            && let Some(route) = self.routes.get_mut(usize::from(shard))
+            && route.phase == Phase::Flushing
+            && route.used.is_some_and(|owner| owner.link == link)
+        {
+            route.phase = Phase::Closed;
+            self.advance(shard);
+        }
+    }
+
+    /// Forgets a host, and fails the requests that were sent to it.
+    pub(super) fn remove_host(&mut self, link: LinkId) -> Option<Host> {
+        let host = self.hosts.remove(&link)?;
+        for number in self.numbers(|request| matches!(request.progress, Progress::Sent(owner) if owner.link == link)) {
+            self.fail(number, Failure::OwnerDown(host.node.clone()));
+        }
+        self.update();
+        Some(host)
+    }
+
+    /// Fails the requests whose time is up, and returns the time that is left for the next one.
+    pub(super) fn expire(&mut self, now: Instant) -> Duration {
+        let left = |request: &Request| match request.progress {
+            Progress::Done(_) => Duration::MAX,
+            _ => request.timeout.saturating_sub(now - request.started),
+        };
+        for number in self.numbers(|request| left(request).is_zero()) {
+            let Request { progress, timeout, .. } = &self.requests[&number];
+            let failure = match progress {
+                Progress::Sent(owner) => Failure::Timeout(self.hosts[&owner.link].node.clone(), *timeout),
+                _ => Failure::NoOwner(*timeout),
+            };
+            self.fail(number, failure);
+        }
+        self.requests.values().map(left).min().unwrap_or(Duration::MAX)
+    }
+
+    /// Fails all requests, now and later.
+    pub(super) fn stop(&mut self) {
+        self.has_stopped = true;
+        for number in self.numbers(|request| matches!(request.progress, Progress::Waiting)) {
+            self.fail(number, Failure::Stopped);
+        }
+        while let Some(link) = self.hosts.keys().next().copied() {
+            self.remove_host(link);
+        }
+    }
+
+    /// Brings the routes in line with the hosts' announcements and silence.
+    pub(super) fn update(&mut self) {
+        let announcements = || self.hosts.iter().filter_map(|(link, host)| Some((*link, host.announcement.as_ref()?)));
+        let layout = announcements().max_by_key(|(_, host)| host.seniority()).map(|(_, host)| host.layout);
+        let shards = layout.map_or(self.routes.len() as u16, |layout| layout.shards);
+        let mut owners: Vec<Option<(Owner, &Announcement)>> = vec![None; shards.into()];
+        for (link, host) in announcements().filter(|(_, host)| Some(host.layout) == layout) {
+            for (&shard, holding) in host.holdings.iter().filter(|(_, holding)| holding.stage == Stage::Running) {
+                let best = &mut owners[usize::from(shard)];
+                if best.is_none_or(|(_, other)| other.rank(shard) < host.rank(shard)) {
+                    *best = Some((Owner { link, token: holding.token }, host));
+                }
+            }
+        }
+        let owners: Vec<Option<Owner>> = owners.into_iter().map(|best| Some(best?.0)).collect();
+        if self.routes.len() != owners.len() {
+            self.change_shards(owners.len());
+        }
+        for (shard, owner) in owners.into_iter().enumerate() {
+            self.routes[shard].announced = owner;
+            self.advance(shard as Shard);
+        }
+    }
+}
+
+impl Routes {
+    /// Takes a route as far towards its announced owner as it can go now.
+    fn advance(&mut self, shard: Shard) {
+        let route = &mut self.routes[usize::from(shard)];
+        let responding = |owner: Option<Owner>| self.hosts.get(&owner?.link).filter(|host| !host.is_silent);
+        if route.phase == Phase::Open && route.announced != route.used {
+            route.phase = Phase::Flushing;
+            if let Some(host) = responding(route.used) {
+                host.outbox.push_slice(frame::FLUSH, shard.into(), &[], &[]);
+            }
+        }
+        if route.phase == Phase::Flushing && responding(route.used).is_none() {
+            route.phase = Phase::Closed;
+        }
+        // A route only opens for a request, so that an unused one needs no flush.
+        if route.phase == Phase::Flushing || route.waiting.is_empty() {
+            return;
+        }
+        let (Some(owner), Some(host)) = (route.announced, responding(route.announced)) else { return };
+        route.phase = Phase::Open;
+        route.used = Some(owner);
+        for number in std::mem::take(&mut route.waiting) {
+            if let Some(request) = self.requests.get_mut(&number) {
+                self.waiting.remove(request);
+                send(host, shard, owner, number, request);
+            }
+        }
+    }
+
+    fn change_shards(&mut self, shards: usize) {
+        self.routes = (0..shards).map(|_| Route::default()).collect();
+        self.waiting = Backlog::default();
+        for number in self.numbers(|request| matches!(request.progress, Progress::Waiting)) {
+            self.enqueue(number);
+        }
+    }
+
+    fn enqueue(&mut self, number: u64) {
+        let request = &self.requests[&number];
+        let shard = self.shard_of(request.hash);
+        self.routes[usize::from(shard)].waiting.insert(number);
+        self.waiting.count += 1;
+        self.waiting.bytes += request.body.len();
+    }
+
+    fn dequeue(&mut self, number: u64) {
+        let Some(request) = self.requests.get(&number) else { return };
+        let shard = self.shard_of(request.hash);
+        if self.routes[usize::from(shard)].waiting.remove(&number) {
+            self.waiting.remove(request);
+        }
+    }
+
+    fn fail(&mut self, number: u64, failure: Failure) {
+        self.dequeue(number);
+        if let Some(request) = self.requests.get_mut(&number) {
+            request.fail(failure);
+        }
+    }
+
+    /// Returns the numbers of some requests, oldest first.
+    fn numbers(&self, is_selected: impl Fn(&Request) -> bool) -> BTreeSet<u64> {
+        self.requests.iter().filter(|(_, request)| is_selected(request)).map(|(number, _)| *number).collect()
+    }
+}
+
+impl Backlog {
+    fn remove(&mut self, request: &Request) {
+        self.count -= 1;
+        self.bytes -= request.body.len();
+    }
+}
+
+fn send(host: &Host, shard: Shard, owner: Owner, number: u64, request: &mut Request) {
+    let head = RequestHead { number, token: owner.token }.encode();
+    host.outbox.push_slice(request.kind, shard.into(), &head, &request.body);
+    request.progress = Progress::Sent(owner);
+}

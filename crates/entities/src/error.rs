@@ -1,0 +1,156 @@
+//! The errors of calling and hosting entities.
+
+use std::time::Duration;
+
+use beamline_node::{NodeName, PgError, Raise};
+use beamline_term::{atom, serde};
+
+use crate::frame::MAX_ID_SIZE;
+use crate::protocol::MAX_SHARDS;
+
+/// The error returned when a call or cast to an entity fails.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct EntityError(Box<Details>);
+
+/// The category of an [`EntityError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// No node took the request before its deadline. It did not run.
+    Unavailable,
+    /// Too many requests are waiting, on this node or for the entity. This one did not run.
+    Overloaded,
+    /// The entity cannot decode the request. It did not run.
+    NotUnderstood,
+    /// The entity could not start. The request did not run.
+    StartFailed,
+    /// The request cannot be encoded, or it or the id is too large. It was not sent.
+    InvalidRequest,
+    /// There was no reply in time. The request may have run, or may still run.
+    Timeout,
+    /// The entity's node stopped or disconnected during the call. The request may have run.
+    OwnerDown,
+    /// The entity crashed or was killed during the call, or dropped its `Caller` without a reply.
+    Exited,
+    /// The request ran, but its reply cannot be decoded into the expected type.
+    InvalidReply,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("cannot call the entity {kind} {id:?}: {failure}")]
+struct Details {
+    kind: &'static str,
+    id: String,
+    failure: Failure,
+    source: Option<serde::Error>,
+}
+
+/// What went wrong. A text that comes from a peer has its control characters escaped.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Failure {
+    #[error("no node took the request within {0:?}; check that a connected node hosts this kind, and see its log")]
+    NoOwner(Duration),
+    #[error("it has moved away from {0}, so the request did not run; retry")]
+    Overtaken(NodeName),
+    #[error("this node has stopped")]
+    Stopped,
+    #[error("too many requests are waiting for their shards, so this one did not run; retry later")]
+    BufferFull,
+    #[error("its queue on {0} is full, so the request did not run; retry later")]
+    QueueFull(NodeName),
+    #[error("{0} did not understand the request: {1}")]
+    NotUnderstood(NodeName, String),
+    #[error("it cannot start on {0}: {1}")]
+    StartFailed(NodeName, String),
+    #[error("the request cannot be encoded")]
+    Encode,
+    #[error("the request is larger than `Limits::max_message`")]
+    TooLarge,
+    #[error("its id is longer than {MAX_ID_SIZE} bytes")]
+    LongId,
+    #[error("no reply from {0} within {1:?}")]
+    Timeout(NodeName, Duration),
+    #[error("{0} was lost during the call")]
+    OwnerDown(NodeName),
+    #[error("it failed on {0}: {1}")]
+    Exited(NodeName, String),
+    #[error("its reply cannot be decoded")]
+    Decode,
+}
+
+impl EntityError {
+    pub(crate) fn new(kind: &'static str, id: &str, failure: Failure, source: Option<serde::Error>) -> EntityError {
+        EntityError(Box::new(Details { kind, id: id.chars().take(80).collect(), failure, source }))
+    }
+
+    /// Returns the category of the error.
+    pub fn kind(&self) -> ErrorKind {
+        match self.0.failure {
+            Failure::NoOwner(_) | Failure::Overtaken(_) | Failure::Stopped => ErrorKind::Unavailable,
+            Failure::BufferFull | Failure::QueueFull(_) => ErrorKind::Overloaded,
+            Failure::NotUnderstood(..) => ErrorKind::NotUnderstood,
+            Failure::StartFailed(..) => ErrorKind::StartFailed,
+            Failure::Encode | Failure::TooLarge | Failure::LongId => ErrorKind::InvalidRequest,
+            Failure::Timeout(..) => ErrorKind::Timeout,
+            Failure::OwnerDown(_) => ErrorKind::OwnerDown,
+            Failure::Exited(..) => ErrorKind::Exited,
+            Failure::Decode => ErrorKind::InvalidReply,
+        }
+    }
+
+    /// Returns whether the request did not run, and might succeed later. Wait before you retry, and set a limit.
+    pub fn is_safe_to_retry(&self) -> bool {
+        use ErrorKind::{NotUnderstood, Overloaded, StartFailed, Unavailable};
+        matches!(self.kind(), Unavailable | Overloaded | NotUnderstood | StartFailed)
+    }
+}
+
+/// In an exported function, `?` raises `{:entity, kind, message}`, where `kind` is an atom such as `:start_failed`.
+impl From<EntityError> for Raise {
+    fn from(error: EntityError) -> Raise {
+        let kind = match error.kind() {
+            ErrorKind::Unavailable => "unavailable",
+            ErrorKind::Overloaded => "overloaded",
+            ErrorKind::NotUnderstood => "not_understood",
+            ErrorKind::StartFailed => "start_failed",
+            ErrorKind::InvalidRequest => "invalid_request",
+            ErrorKind::Timeout => "timeout",
+            ErrorKind::OwnerDown => "owner_down",
+            ErrorKind::Exited => "exited",
+            ErrorKind::InvalidReply => "invalid_reply",
+        };
+        Raise::error((atom("entity"), atom(kind), error.to_string()))
+    }
+}
+
+/// The error returned when entities or a lease store cannot be set up.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SetupError {
+    /// The number of shards is out of range.
+    #[error("cannot host {kind} with {shards} shards; use 1 to {MAX_SHARDS}")]
+    Shards {
+        /// The kind of entity.
+        kind: &'static str,
+        /// The invalid number.
+        shards: u16,
+    },
+    /// The node already hosts this kind, or exports a module with its name.
+    #[error("cannot host {kind}: this node already has entities or a module with that name")]
+    NameTaken {
+        /// The kind of entity.
+        kind: &'static str,
+    },
+    /// Another local process has the name `beamline_entities` or `beamline_services`.
+    #[error("cannot look for the hosts of {kind}")]
+    Scope {
+        /// The kind of entity.
+        kind: &'static str,
+        /// The cause.
+        source: PgError,
+    },
+    /// The address of the lease store is invalid.
+    #[error("cannot set up the lease store")]
+    Store(#[source] Box<dyn std::error::Error + Send + Sync>),
+}

@@ -1,0 +1,133 @@
+//! The settings with which a node hosts a kind of entity.
+
+use std::fmt::{self, Display};
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use beamline_node::internal::hosting;
+use beamline_node::{GenServer, Node};
+use beamline_service::Services;
+use beamline_term::serde::write;
+use serde::Serialize;
+
+use super::entity::{Behaviour, EntityContext, IntoEntity, loader};
+use super::{Host, Settings, exports};
+use crate::client::{Entities, scope};
+use crate::error::SetupError;
+use crate::lease::Leases;
+use crate::protocol::MAX_SHARDS;
+
+/// A builder that makes a node a host of the entities with the server `S`. Get one from
+/// [`Sharding::entities`](crate::Sharding::entities).
+#[must_use = "a node hosts nothing until the builder is started"]
+pub struct EntitiesBuilder<S> {
+    node: Node,
+    kind: &'static str,
+    behaviour: Behaviour<S>,
+    settings: Settings,
+}
+
+impl<S: GenServer> EntitiesBuilder<S> {
+    pub(crate) fn new<Id, Fut, Marker>(
+        node: &Node,
+        kind: &'static str,
+        start: impl Fn(Id, EntityContext) -> Fut + Send + Sync + 'static,
+    ) -> EntitiesBuilder<S>
+    where
+        Id: FromStr + Display,
+        Fut: Future<Output: IntoEntity<Marker, Server = S>> + Send + 'static,
+    {
+        let settings = Settings {
+            shards: 256,
+            idle_timeout: Duration::from_secs(300),
+            max_entities: 1_000_000,
+            stop_timeout: Duration::from_secs(5),
+            join_timeout: Duration::from_secs(3),
+            leases: None,
+        };
+        EntitiesBuilder { node: node.weak(), kind, behaviour: Behaviour { load: loader(start), save: None }, settings }
+    }
+
+    /// Passes each entity's state to its successor when its shard moves, in a drain or a rebalance.
+    ///
+    /// `save` runs after `terminate`. The successor reads its result with [`EntityContext::inherited`]. It can run a newer
+    /// release, so change the type only in ways that can read the old form.
+    pub fn hand_over<T: Serialize>(mut self, save: impl Fn(S) -> T + Send + Sync + 'static) -> EntitiesBuilder<S> {
+        self.behaviour.save = Some(Box::new(move |server| {
+            let mut state = Vec::new();
+            write(&save(server), &mut state)?;
+            Ok(state)
+        }));
+        self
+    }
+
+    /// Runs each shard on at most one node, even during a partition. Every host of the kind must use the same store.
+    /// `None` means no store, which is the default.
+    pub fn leases(mut self, leases: impl Into<Option<Leases>>) -> EntitiesBuilder<S> {
+        self.settings.leases = leases.into();
+        self
+    }
+
+    /// Sets the number of shards, from 1 to 4096. Every host of the kind must use the same one.
+    ///
+    /// Choose at least ten times the largest number of hosts. The default is 256.
+    pub fn shards(mut self, shards: u16) -> EntitiesBuilder<S> {
+        self.settings.shards = shards;
+        self
+    }
+
+    /// Sets how long an entity runs without a call or cast before it is stopped. The default is 5 minutes. Use
+    /// `Duration::MAX` for entities whose state is only in memory.
+    pub fn idle_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
+        self.settings.idle_timeout = timeout;
+        self
+    }
+
+    /// Sets how many entities of this kind run on this node. Each further one stops the entity that has been idle for
+    /// longest. The default is a million.
+    pub fn max_entities(mut self, count: usize) -> EntitiesBuilder<S> {
+        self.settings.max_entities = count;
+        self
+    }
+
+    /// Sets how long an entity has to finish its work and run `terminate`, before it is killed. The default is 5 s.
+    pub fn stop_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
+        self.settings.stop_timeout = timeout;
+        self
+    }
+
+    /// Sets how long this node looks for other hosts before it assumes that it is the first. Calls wait until then.
+    ///
+    /// It must cover the time that discovery needs, or a restarted node runs second copies of the cluster's entities. The
+    /// default is 3 s.
+    pub fn join_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
+        self.settings.join_timeout = timeout;
+        self
+    }
+
+    /// Starts hosting, without waiting for other nodes or for the lease store. The node hosts until it drains or stops.
+    ///
+    /// # Errors
+    /// Fails if the number of shards is out of range, or the kind's name is in use on this node.
+    pub async fn start(self) -> Result<Entities<S::Call>, SetupError> {
+        let EntitiesBuilder { node, kind, behaviour, settings } = self;
+        if !(1..=MAX_SHARDS).contains(&settings.shards) {
+            return Err(SetupError::Shards { kind, shards: settings.shards });
+        }
+        let pg = scope(&node, kind)?;
+        let (host, exits) = Host::new(&node, kind, settings, Arc::new(behaviour));
+        if !hosting::exports(&node, kind).is_empty() || !exports::register(&node, &host) {
+            return Err(SetupError::NameTaken { kind });
+        }
+        node.serve(exports::service(&host)).await.map_err(|source| SetupError::Scope { kind, source })?;
+        host.start(exits, pg).await;
+        Ok(Entities::new(Arc::clone(&host.router)))
+    }
+}
+
+impl<S> fmt::Debug for EntitiesBuilder<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EntitiesBuilder").field("kind", &self.kind).finish_non_exhaustive()
+    }
+}

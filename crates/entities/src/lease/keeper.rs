@@ -1,0 +1,104 @@
+//! The loop that keeps one host's entry in a store's record up to date.
+
+use std::time::Duration;
+
+use beamline_node::{ErrorChain, Node};
+use beamline_term::escape_controls;
+use metrics::{Counter, counter};
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info};
+
+use super::{Leases, StoreError};
+use crate::clock::Clock;
+use crate::protocol::{HostId, Needs, Outcome, Record, Tenancy};
+
+/// The longest pause after a failed request. It is shorter for a short lease.
+const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// The longest pause after another host has written first.
+const MAX_COLLISION_DELAY: Duration = Duration::from_millis(20);
+
+/// The host or singleton that a keeper works for.
+pub(crate) trait Tenant: Sync {
+    fn needs(&self) -> Needs;
+    fn apply(&self, outcome: Outcome);
+}
+
+pub(crate) struct Keeper {
+    leases: Leases,
+    name: String,
+    clock: Clock,
+    tenancy: Tenancy,
+    errors: Counter,
+    /// The error that was logged last, while the store is failing.
+    last_error: Option<String>,
+}
+
+impl Keeper {
+    pub(crate) fn new(leases: &Leases, node: &Node, name: String, id: HostId, shards: u16, clock: Clock) -> Keeper {
+        let node = node.name().to_string();
+        Keeper {
+            leases: leases.clone(),
+            clock,
+            tenancy: Tenancy::new(id, node.clone(), clock.started, shards, leases.time),
+            errors: counter!("beamline_lease_errors_total", "node" => node, "name" => name.clone()),
+            name,
+            last_error: None,
+        }
+    }
+
+    /// Runs until the tenant is done. `changes` fires when its needs may have changed.
+    pub(crate) async fn run<T>(&mut self, tenant: &impl Tenant, mut changes: watch::Receiver<T>) {
+        loop {
+            changes.mark_unchanged();
+            let is_done = tenant.needs().is_done;
+            let limit = self.leases.time / 3;
+            let result = timeout(limit, self.exchange(tenant)).await;
+            let result = result.unwrap_or_else(|_| Err(format!("no response within {limit:.1?}").into()));
+            self.log(result.as_ref().err());
+            match result {
+                // If the entry could not be removed, it expires.
+                _ if is_done => return,
+                Ok(next_read) => tokio::select! {
+                    biased;
+                    Ok(()) = changes.changed() => {}
+                    () = self.clock.sleep_until(next_read) => {}
+                },
+                Err(_) => sleep(MAX_RETRY_DELAY.min(self.leases.time / 20)).await,
+            }
+        }
+    }
+
+    /// Reads the record and writes it back if necessary. Returns when to read it again.
+    async fn exchange(&mut self, tenant: &impl Tenant) -> Result<Duration, StoreError> {
+        let store = &self.leases.store;
+        loop {
+            let text = store.read(&self.name).await?;
+            let record = text.as_deref().map(Record::parse).transpose()?;
+            let now = self.clock.now();
+            let plan = self.tenancy.plan(record, &tenant.needs(), now)?;
+            if let Some(record) = plan.write {
+                if !store.swap(&self.name, text.as_deref(), &record.to_text()).await? {
+                    sleep(MAX_COLLISION_DELAY.mul_f64(rand::random_range(0.1..1.0))).await;
+                    continue;
+                }
+                self.tenancy.written(now);
+            }
+            tenant.apply(plan.outcome);
+            return Ok(plan.next_read);
+        }
+    }
+
+    /// Logs each new cause of failure once, and the recovery.
+    fn log(&mut self, error: Option<&StoreError>) {
+        let text = error.map(|error| ErrorChain(&**error).to_string());
+        self.errors.increment(text.is_some().into());
+        match &text {
+            _ if text == self.last_error => {}
+            Some(text) => error!(name = self.name, "cannot use the lease store: {}", escape_controls(text)),
+            None => info!(name = self.name, "the lease store works again"),
+        }
+        self.last_error = text;
+    }
+}

@@ -1,0 +1,200 @@
+//! One host's lease: what it writes to the store's record, and how long it may rely on that.
+//!
+//! No clocks are compared. A host counts its lease from before its own write. The others count it from after they have
+//! read that write, and then remove the host with a write that fails if it has renewed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::record::Entry;
+use super::{HostId, Record, RecordError, Shard, Token, next_token};
+
+/// How often a host reads the record while it waits for another host.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The same for the standby of a singleton, which waits all the time.
+const STANDBY_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct Tenancy {
+    id: HostId,
+    node: String,
+    /// When the host started, in microseconds since 1970.
+    started: u64,
+    shards: u16,
+    lease_time: Duration,
+    /// When this host began its last write that succeeded.
+    renewed_at: Option<Duration>,
+    /// The last renewal of each other host, and when its lease ends by this host's clock.
+    expiries: BTreeMap<HostId, (u64, Duration)>,
+    /// Since when each host has been cut off.
+    cut_off: BTreeMap<HostId, Duration>,
+}
+
+/// What a host's entry should become.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Needs {
+    /// The shards to acquire.
+    pub(crate) wanted: BTreeSet<Shard>,
+    /// The shards that may have running entities. All others are released.
+    pub(crate) kept: BTreeSet<Shard>,
+    /// The hosts that respond. `None` if the hosts need not reach each other.
+    pub(crate) heard: Option<BTreeSet<HostId>>,
+    /// Whether to remove the entry.
+    pub(crate) is_done: bool,
+}
+
+/// The next step with the store.
+pub(crate) struct Plan {
+    /// The record that must replace the one that was read, before the rest applies.
+    pub(crate) write: Option<Record>,
+    pub(crate) outcome: Outcome,
+    /// When to read the record again, unless the needs change.
+    pub(crate) next_read: Duration,
+}
+
+#[derive(Debug)]
+pub(crate) struct Outcome {
+    pub(crate) validity: Validity,
+    /// The shards that the record gives to this host.
+    pub(crate) held: BTreeSet<Shard>,
+    /// The wanted shards among them.
+    pub(crate) grants: BTreeMap<Shard, Grant>,
+    /// The hosts that have a lease and are not cut off.
+    pub(crate) active: BTreeSet<HostId>,
+}
+
+/// The times at which a host gives up its work, unless it has renewed its lease.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Validity {
+    /// When it asks its processes to stop.
+    pub(crate) stop_at: Duration,
+    /// When it kills them. The rest of the lease allows for a late timer, and for clocks that run at different rates.
+    pub(crate) kill_at: Duration,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Grant {
+    pub(crate) token: Token,
+    pub(crate) previous: Token,
+}
+
+impl Tenancy {
+    pub(crate) fn new(id: HostId, node: String, started: u64, shards: u16, lease_time: Duration) -> Tenancy {
+        let expiries = BTreeMap::new();
+        Tenancy { id, node, started, shards, lease_time, renewed_at: None, expiries, cut_off: BTreeMap::new() }
+    }
+
+    /// Decides what to do with a record. `now` must lie after it was read, and before the plan's record is written.
+    pub(crate) fn plan(&mut self, read: Option<Record>, needs: &Needs, now: Duration) -> Result<Plan, RecordError> {
+        let read = read.unwrap_or_else(|| Record::new(self.shards));
+        let mut record = read.clone();
+        let old_entry = record.hosts.remove(&self.id);
+        self.remove_expired(&mut record, now);
+        self.check_shards(&mut record)?;
+
+        let mut entry = self.entry(old_entry, &record, needs);
+        let grants = self.acquire(&mut record, &needs.wanted, now);
+        entry.shards.extend(grants.keys());
+        let held = entry.shards.clone();
+        if !needs.is_done {
+            record.hosts.insert(self.id, entry);
+        }
+        let active = self.active_hosts(&record, now);
+
+        let is_due = self.renewed_at.is_none_or(|renewed| now >= renewed + self.renewal_interval());
+        let must_write = record != read || is_due && !needs.is_done;
+        let renewed_at = self.renewed_at.filter(|_| !must_write).unwrap_or(now);
+        let mut next_read = renewed_at + self.renewal_interval();
+        if grants.len() < needs.wanted.len() || self.awaits_verdict(&record, &active) {
+            next_read = next_read.min(now + if needs.heard.is_some() { POLL_INTERVAL } else { STANDBY_INTERVAL });
+        }
+        next_read = self.expiries.values().map(|(_, expiry)| *expiry).fold(next_read, Duration::min);
+
+        record.revision = next_token(record.revision, self.clock(now));
+        if let Some(entry) = record.hosts.get_mut(&self.id) {
+            entry.renewed = record.revision;
+        }
+        let validity =
+            Validity { stop_at: renewed_at + self.lease_time * 6 / 10, kill_at: renewed_at + self.lease_time * 9 / 10 };
+        Ok(Plan { write: must_write.then_some(record), outcome: Outcome { validity, held, grants, active }, next_read })
+    }
+
+    /// Records that the store has accepted the record that was planned at this time.
+    pub(crate) fn written(&mut self, planned_at: Duration) {
+        self.renewed_at = Some(planned_at);
+    }
+
+    fn clock(&self, now: Duration) -> u64 {
+        self.started.saturating_add(now.as_micros() as u64)
+    }
+
+    fn renewal_interval(&self) -> Duration {
+        self.lease_time / 5
+    }
+
+    /// Removes the hosts whose entries have not changed for a whole lease time.
+    fn remove_expired(&mut self, record: &mut Record, now: Duration) {
+        let mut expiries = BTreeMap::new();
+        for (id, entry) in &record.hosts {
+            let known = self.expiries.get(id).copied().filter(|(renewed, _)| *renewed == entry.renewed);
+            let fresh = (entry.renewed, now.saturating_add(Duration::from_millis(entry.milliseconds)));
+            expiries.insert(*id, known.unwrap_or(fresh));
+        }
+        record.hosts.retain(|id, _| now < expiries[id].1);
+        self.expiries = expiries;
+    }
+
+    /// Lets the first host of a cluster change the number of shards.
+    fn check_shards(&self, record: &mut Record) -> Result<(), RecordError> {
+        if record.tokens.len() == usize::from(self.shards) {
+            return Ok(());
+        }
+        if !record.hosts.is_empty() {
+            return Err(RecordError::Shards(record.tokens.len()));
+        }
+        // Any id can be in any of the new shards.
+        record.tokens = vec![record.tokens.iter().copied().max().unwrap_or(0); self.shards.into()];
+        Ok(())
+    }
+
+    /// Returns this host's entry without new shards. `others` has the remaining hosts.
+    fn entry(&self, old: Option<Entry>, others: &Record, needs: &Needs) -> Entry {
+        let is_unheard = |id: &HostId| needs.heard.as_ref().is_some_and(|heard| !heard.contains(id));
+        Entry {
+            node: self.node.clone(),
+            renewed: old.as_ref().map_or(0, |old| old.renewed),
+            milliseconds: self.lease_time.as_millis() as u64,
+            shards: old.map(|old| &old.shards & &needs.kept).unwrap_or_default(),
+            unheard: others.hosts.keys().copied().filter(is_unheard).collect(),
+        }
+    }
+
+    /// Issues a token for each wanted shard that no other host has.
+    fn acquire(&self, others: &mut Record, wanted: &BTreeSet<Shard>, now: Duration) -> BTreeMap<Shard, Grant> {
+        let mut grants = BTreeMap::new();
+        for shard in wanted {
+            if !others.hosts.values().any(|entry| entry.shards.contains(shard)) {
+                let latest = &mut others.tokens[usize::from(*shard)];
+                let grant = Grant { token: next_token(*latest, self.clock(now)), previous: *latest };
+                *latest = grant.token;
+                grants.insert(*shard, grant);
+            }
+        }
+        grants
+    }
+
+    /// Returns the hosts that may run entities. A host only stands by after a third of the lease time, because the
+    /// reports about a partition arrive one at a time, and the first ones can blame the wrong side.
+    fn active_hosts(&mut self, record: &Record, now: Duration) -> BTreeSet<HostId> {
+        let since = |id| (id, self.cut_off.get(&id).copied().unwrap_or(now));
+        self.cut_off = record.cut_off_hosts().into_iter().map(since).collect();
+        let is_active = |id: &HostId| self.cut_off.get(id).is_none_or(|since| now < *since + self.lease_time / 3);
+        record.hosts.keys().copied().filter(is_active).collect()
+    }
+
+    /// Returns whether this host cannot reach one that is about to expire or to be cut off.
+    fn awaits_verdict(&self, record: &Record, active: &BTreeSet<HostId>) -> bool {
+        let own = record.hosts.get(&self.id).filter(|_| active.contains(&self.id));
+        own.is_some_and(|entry| !entry.unheard.is_disjoint(active))
+    }
+}

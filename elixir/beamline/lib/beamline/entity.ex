@@ -1,0 +1,29 @@
+defmodule Beamline.Entity do
+  @moduledoc """
+  Calls entities: Rust servers, one per id, that run somewhere in the cluster and start on first use.
+
+      children = [{Beamline.Service, name: :room}]
+
+      Beamline.Entity.call(:room, "lobby", {:post, %{text: "hello"}})
+      #=> {:ok, 1}
+
+  The name is the kind that the Rust nodes host. An id is anything that `to_string/1` accepts.
+
+  A call exits like any call to a `Beamline.Service`. If the host cannot reach the entity, the call raises the Erlang error
+  `{:entity, kind, message}`. It did not run if `kind` is `:unavailable`, `:overloaded`, `:not_understood`, `:start_failed`
+  or `:invalid_request`.
+  """
+
+  @doc "Calls an entity, like `GenServer.call/3`. The `:timeout` replaces that of the service's child."
+  @spec call(atom(), String.Chars.t(), term(), timeout: timeout()) :: term()
+  def call(kind, id, request, options \\ []), do: request(kind, :call, id, request, options)
+
+  @doc "Sends a message to an entity's `cast` callback, and returns once its node has queued it."
+  @spec cast(atom(), String.Chars.t(), term(), timeout: timeout()) :: :ok
+  def cast(kind, id, message, options \\ []), do: request(kind, :cast, id, message, options)
+
+  defp request(kind, function, id, term, options) do
+    id = to_string(id)
+    Beamline.call(kind, function, [id, term], [{:key, id} | Keyword.validate!(options, [:timeout])])
+  end
+end
