@@ -110,6 +110,19 @@ impl Network {
         hosts.iter().for_each(|host| run(&format!("-n {} link set p{host} master br0", self.switch())));
     }
 
+    /// Sets whether the packets between two hosts are dropped silently. Both still reach the others and the test.
+    pub fn set_link_broken(&self, one: usize, other: usize, is_broken: bool) {
+        for (from, to) in [(one, other), (other, one)] {
+            let neighbour = format!("{} dev eth0", self.address(to));
+            // No host has this hardware address.
+            let change = match is_broken {
+                true => format!("replace {neighbour} lladdr 02:00:00:00:00:ff nud permanent"),
+                false => format!("delete {neighbour}"),
+            };
+            run(&format!("-n {} neighbour {change}", self.name(from)));
+        }
+    }
+
     /// Kills all TCP connections between two hosts, which both notice immediately. Returns whether there were any.
     pub fn disconnect(&self, host: usize, other: usize) -> bool {
         let mut command = self.command(host, Path::new("ss"));

@@ -101,7 +101,7 @@ impl Program {
     /// Removes the environment variables that Beamline's programs read.
     fn clear_env(command: &mut Command) -> &mut Command {
         let ours = ["BEAMLINE_COOKIE", "BEAMLINE_CONFIG", "BEAMLINE_NODE", "LIBCLUSTER_STRATEGY", "DNS_CLUSTER_QUERY"];
-        let apps = ["START_SERVER", "PORT", "POSTFIX"];
+        let apps = ["START_SERVER", "PORT", "POSTFIX", "DATABASE_URL"];
         ours.iter().chain(&apps).fold(command, |command, variable| command.env_remove(variable))
     }
 
@@ -119,6 +119,14 @@ impl Program {
     /// Sends the program an OS signal, such as `STOP`.
     pub fn signal(&self, signal: &str) {
         send_signal(&self.child, signal);
+    }
+
+    /// Waits until the program has exited, and panics unless it succeeded.
+    #[track_caller]
+    pub fn wait_for_success(&mut self) {
+        wait_until("the program exits", DEADLINE, || self.child.try_wait().ok().flatten().map(drop).ok_or("it runs"));
+        let status = self.child.wait().expect("the process should be reaped");
+        assert!(status.success(), "the program exited with {status}");
     }
 
     /// Panics with the program's log if it has exited.
@@ -153,10 +161,16 @@ impl Program {
 
     /// Like [`get`](Self::get), for another host.
     pub fn get_from(host: &str, port: u16, path: &str) -> std::io::Result<(String, String)> {
-        let address = (host, port).to_socket_addrs()?.next().ok_or(std::io::ErrorKind::NotFound)?;
-        let mut stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
-        stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
+        Self::request((host, port), &format!("GET {path}"), "", Duration::from_secs(5))
+    }
+
+    /// Sends a request such as `POST /path` with a body, and returns the status line and the body of the response.
+    pub fn request(to: (&str, u16), request: &str, body: &str, timeout: Duration) -> std::io::Result<(String, String)> {
+        let address = to.to_socket_addrs()?.next().ok_or(std::io::ErrorKind::NotFound)?;
+        let mut stream = TcpStream::connect_timeout(&address, timeout)?;
+        stream.set_read_timeout(Some(timeout))?;
+        let headers = format!("Host: localhost\r\nConnection: close\r\nContent-Length: {}", body.len());
+        stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n\r\n{body}").as_bytes())?;
         let mut response = String::new();
         stream.read_to_string(&mut response)?;
         let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));

@@ -30,17 +30,22 @@ struct RelaySettings {
 impl Proxy {
     /// Starts a proxy that keeps each side open when the other closes.
     pub fn to(target: u16) -> Self {
-        Self::start(target, None, false)
+        Self::start(HOST, target, None, false)
     }
 
     /// Starts a proxy that forwards closes, for use with [`Proxy::pause`].
     pub fn pausable(target: u16) -> Self {
-        Self::start(target, None, true)
+        Self::start(HOST, target, None, true)
     }
 
     /// Starts a proxy that forwards closes and limits the bandwidth in each direction.
     pub fn slow(target: u16, bytes_per_second: u32) -> Self {
-        Self::start(target, Some(bytes_per_second), true)
+        Self::start(HOST, target, Some(bytes_per_second), true)
+    }
+
+    /// Starts a proxy on another address, through which the hosts of a test network reach a local server.
+    pub fn on(address: &str, target: u16) -> Self {
+        Self::start(address, target, None, true)
     }
 
     /// Holds back all traffic until [`Proxy::resume`] is called.
@@ -59,8 +64,8 @@ impl Proxy {
         lock(&self.sockets).len() / 2
     }
 
-    fn start(target: u16, rate: Option<u32>, forward_close: bool) -> Self {
-        let listener = TcpListener::bind((HOST, crate::free_port())).expect("a free port");
+    fn start(address: &str, target: u16, rate: Option<u32>, forward_close: bool) -> Self {
+        let listener = TcpListener::bind((address, crate::free_port())).expect("a free port");
         let port = listener.local_addr().expect("an address").port();
         let sockets = Arc::new(Mutex::new(Vec::new()));
         let shared_sockets = Arc::clone(&sockets);

@@ -7,7 +7,7 @@ use crate::run::{cargo, succeeds};
 const MANIFEST: &str = "bench/Cargo.toml";
 
 /// The driver's suites. If no suite is named, all of them run, followed by the term benchmarks.
-const SUITES: [&str; 13] = [
+const SUITES: [&str; 14] = [
     "calls",
     "mixed",
     "oneway",
@@ -17,6 +17,7 @@ const SUITES: [&str; 13] = [
     "mesh",
     "names",
     "processes",
+    "entities",
     "pubsub",
     "costs",
     "structs",

@@ -28,7 +28,7 @@ Development tasks for Beamline.
 
 Usage: cargo xtask COMMAND
 
-  demo            Run a local six-node cluster until you press Ctrl-C
+  demo [chat]     Run a local six-node cluster, or three nodes of the chat, until you press Ctrl-C
   test            Run all checks and tests
   test --core     Check and test only the library
   test --quick    Run most of them (5 minutes on two cores, excluding the build)

@@ -94,3 +94,14 @@ fn reports_another_program_on_the_epmd_port() {
     assert!(!output.status.success());
     assert!(printed.contains(&format!("port {port} is taken by a program that is not epmd")), "{printed}");
 }
+
+#[test]
+fn runs_three_chat_nodes() {
+    let port = free_port();
+    let mut command = demo(&folder("demo"), port);
+    let output = command.args(["chat", "--once"]).env_remove("DATABASE_URL").output().expect("the demo should run");
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{printed}\n{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(printed.matches(" has PID ").count(), 3, "{printed}");
+    wait_for_cleanup(port);
+}

@@ -8,7 +8,7 @@ use crate::{Error, Options, machine};
 
 const BASELINE: &str = "tokio, multiplexed";
 const BEAMLINE: &str = "Beamline `call`";
-const SERVER: &str = "Beamline `call_server`";
+pub const SERVER: &str = "Beamline `call_server`";
 const SEND: &str = "Beamline `send` echo";
 const OTP: &str = "OTP `erpc`";
 const RUST_TO_OTP: &str = "Beamline `call` to OTP";
@@ -47,7 +47,7 @@ const MIXED: [Row; 12] = [
 ];
 
 /// Returns the CPU sets to measure on. The single-core run avoids core 0, where system work would interfere.
-fn cpu_sets() -> Vec<(&'static str, &'static str)> {
+pub fn cpu_sets() -> Vec<(&'static str, &'static str)> {
     match machine::cores() {
         1 => vec![("one core", "0")],
         _ => vec![("one core", "1"), ("two cores", "0,1")],
@@ -81,7 +81,7 @@ pub fn mixed(testbed: &Testbed, options: &Options, results: &mut ResultsSection)
     Ok(())
 }
 
-fn measure(
+pub fn measure(
     pairs: &mut Pairs<'_>,
     rows: &[Row],
     callers: usize,

@@ -6,6 +6,7 @@
 mod build;
 mod calls;
 mod costs;
+mod entities;
 mod machine;
 mod memory;
 mod mesh;
@@ -37,6 +38,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   memory    Memory used by an idle node and an idle connection
   mesh      Time to form a full mesh of nodes on this machine
   names     Registering and looking up global names
+  entities  Calling and starting entities, and the memory of a million
   processes Starting a million processes, and a message around a ring
   pubsub    Broadcasts to 10 000 subscribers, compared with Phoenix.PubSub
   costs     Instructions, atomic operations and allocations per call
@@ -51,7 +53,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   --quick      Run a smoke test: 2 short rounds with fewer sizes and callers";
 
 /// The suites, in the order of their sections in the results.
-const SUITES: [&str; 13] = [
+const SUITES: [&str; 14] = [
     "calls",
     "costs",
     "mixed",
@@ -62,6 +64,7 @@ const SUITES: [&str; 13] = [
     "processes",
     "mesh",
     "names",
+    "entities",
     "pubsub",
     "structs",
     "build",
@@ -147,6 +150,7 @@ fn run(suites: &[&'static str], options: &Options) -> Result<(), Error> {
             "connect" => one_way::connect(&testbed, options, &mut section)?,
             "memory" => memory::memory(&testbed, options, &mut section)?,
             "names" => names::names(&testbed, options, &mut section)?,
+            "entities" => entities::entities(&testbed, options, &mut section)?,
             "processes" => processes::processes(&testbed, options, &mut section)?,
             "pubsub" => pubsub::pubsub(&testbed, options, &mut section)?,
             "costs" => costs::costs(&testbed, &mut section)?,

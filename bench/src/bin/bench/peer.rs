@@ -314,6 +314,11 @@ impl Peer {
     /// Sends a command, and returns the numbers in its reply.
     pub fn numbers<const N: usize>(&mut self, command: &str) -> Result<[f64; N], Error> {
         self.send_line(command)?;
+        self.read_numbers()
+    }
+
+    /// Returns the numbers in the next protocol line.
+    pub fn read_numbers<const N: usize>(&mut self) -> Result<[f64; N], Error> {
         let line = self.read_line()?;
         let numbers = line.split_whitespace().skip(1).map(|word| word.parse().ok()).collect::<Option<Vec<f64>>>();
         numbers.and_then(|numbers| numbers.try_into().ok()).ok_or_else(|| format!("unexpected reply: {line}").into())

@@ -5,6 +5,7 @@
 
 #[path = "../terms/allocations.rs"]
 mod allocations;
+mod entities;
 mod processes;
 mod pubsub;
 
@@ -13,6 +14,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use beamline::entities::Sharding;
 use beamline::node::{Epmd, Module, Node, NodeBuilder, NodeSet, Process, Request};
 use beamline::proto::NodeName;
 use beamline::service::Services;
@@ -51,6 +53,12 @@ async fn serve() -> Result<(String, Node), Error> {
         let node = handle.clone();
         let module = module.clone();
         async move { Ok(node.serve(module).await.is_ok()) }
+    }));
+    let handle = node.weak();
+    node.export(Module::new("bench").function("host", move || {
+        let node = handle.clone();
+        // A later round finds the host running.
+        async move { Ok(entities::host(&node, Duration::ZERO).await.is_ok()) }
     }));
     let taken = |_| "the name is already registered";
     node.register("server", &node.spawn(serve_requests)).map_err(taken)?;
@@ -141,6 +149,16 @@ async fn calls(node: &Node, peer: &NodeName, kind: &str, callers: usize, limit: 
             let service = node.service("bench");
             let call = move || {
                 let call = service.call::<i64>("echo", (42,));
+                async move { check_reply(call.await?) }
+            };
+            call().await?;
+            asynchronous::calls(callers, limit, call).await
+        }
+        "entity" => {
+            node.call::<bool>(&peer, ("bench", "host"), ()).await?;
+            let entities = node.entity_client::<i64>(entities::KIND)?;
+            let call = move || {
+                let call = entities.get(0).call_server::<i64>(42);
                 async move { check_reply(call.await?) }
             };
             call().await?;
@@ -286,6 +304,7 @@ async fn mesh(name: &str) -> Result<(), Error> {
     node.global().sync().await;
     print_line("synced");
     let mut bus = None;
+    let mut hosted = None;
     loop {
         match read_line().await?.split_whitespace().collect::<Vec<_>>().as_slice() {
             [] => return Ok(()),
@@ -299,7 +318,16 @@ async fn mesh(name: &str) -> Result<(), Error> {
                 let bus = bus.clone().ok_or("subscribe first")?;
                 print_result(pubsub::broadcast(&node, bus, count.parse()?, subscribers.parse()?).await);
             }
-            _ => print_line("failed: expected `register`, `whereis`, `subscribe` or `broadcast`, with counts"),
+            ["host"] => {
+                hosted = Some(entities::host(&node, Duration::from_millis(200)).await?);
+                print_line("ready");
+            }
+            ["start", first, count] => {
+                let hosted = hosted.clone().ok_or("host first")?;
+                print_result(entities::start(hosted, first.parse()?, count.parse()?).await);
+            }
+            ["compete", first] => print_result(entities::register(node.clone(), first.parse()?).await),
+            other => print_line(format_args!("failed: unknown command {other:?}")),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Services with replicas and callers in both languages, and the tools that show them.
 
+mod entities;
 mod long_load;
 #[rustfmt::skip]
 mod pricing;
