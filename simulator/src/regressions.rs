@@ -216,6 +216,20 @@ fn cluster_settles_when_a_link_breaks_soon_after_another_node_restarted() -> Res
 }
 
 #[test]
+fn gossip_finds_a_node_that_restarts_at_once_within_two_seconds() -> Result<(), Violation> {
+    let gossip = AppConfig { discovery: Discovery::Gossip, ..config(Beamline, Visibility::Visible, 0) };
+    let mut world = start(vec![gossip; 2])?;
+    for _ in 0..20 {
+        world.set_running(Host(1), false);
+        world.run_for(SECOND / 20)?;
+        world.set_running(Host(1), true);
+        world.run_until(2 * SECOND, check::full_mesh)?;
+        world.run_for(10 * SECOND)?;
+    }
+    Ok(())
+}
+
+#[test]
 fn mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Result<(), Violation> {
     for modes in [[Beamline, Otp, Otp], [Otp, Otp, Beamline], [Beamline, Otp, Beamline]] {
         let mut world = cluster(&modes)?;

@@ -26,7 +26,7 @@
 //! | `broadcast_only` | false | do not join a group; use with `multicast_addr = "255.255.255.255"` on networks without multicast |
 //! | `secret` | none | encrypts heartbeats; must be the same on all nodes |
 //!
-//! The first heartbeat is sent immediately, and later ones at random intervals of up to 5 s. A node that receives a
+//! The first heartbeat is sent immediately, the second after 1 s, and later ones at intervals of up to 5 s. A node that receives a
 //! heartbeat from an unconnected node dials it, first at the heartbeat's source address and then by name. Every node
 //! listens before it sends, so in any pair, one node receives the other's first heartbeat. This strategy never
 //! disconnects a node.
@@ -367,8 +367,9 @@ async fn run(config: Gossip, mut socket: impl GossipSocket, reports: Reports) {
                     debug!("[libcluster:{topology}] cannot send a heartbeat: {error}");
                 }
                 let now = Instant::now();
-                last = Some(now);
-                next = now + MAX_HEARTBEAT_INTERVAL.mul_f64(rand::random_range(0.0002..=1.0));
+                // After a quick restart, the peers take the first heartbeat for a late one from the node that has stopped.
+                let pause = MAX_HEARTBEAT_INTERVAL.mul_f64(rand::random_range(0.0002..=1.0));
+                next = now + if last.replace(now).is_none() { EARLY_HEARTBEAT_GAP } else { pause };
             }
             received = socket.receive(&mut packet) => match received {
                 Ok((length, from)) => listener.handle(&packet[..length], from).await,

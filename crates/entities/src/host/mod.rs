@@ -163,15 +163,11 @@ impl Host {
     fn step(self: &Arc<Self>, fetches: &mut JoinSet<()>) -> Duration {
         let mut member = lock(&self.member);
         member.step(self.clock.now());
+        let mut stopped = Vec::new();
         while let Some(effect) = member.next_effect() {
             match effect {
                 Effect::Open(shard, token) => self.table.open(shard, token),
-                Effect::Close(shard, reason) => {
-                    if self.table.close(shard, reason) {
-                        member.stopped(shard);
-                        self.changed.notify_one();
-                    }
-                }
+                Effect::Close(shard, reason) => stopped.extend(self.table.close(shard, reason).then_some(shard)),
                 Effect::Kill(shard) => drop(self.table.kill(shard)),
                 Effect::Store(shard, states) => self.table.set_states(shard, states),
                 Effect::Fetch { from, shard, token } => drop(fetches.spawn(Arc::clone(self).fetch(from, shard, token))),
@@ -180,6 +176,11 @@ impl Host {
             }
         }
         self.announce(member.announcement());
+        // This comes after the announcement, because the peers must see even a shard that this host gives up at once.
+        for shard in stopped {
+            member.stopped(shard);
+            self.changed.notify_one();
+        }
         if self.table.settings.leases.is_some() {
             let needs = member.needs();
             if *self.needs.borrow() != needs {

@@ -22,6 +22,8 @@ pub(crate) struct Announcement {
     pub(crate) holdings: BTreeMap<Shard, Holding>,
     /// The shards that it asks their owners for, or is receiving.
     pub(crate) wants: BTreeSet<Shard>,
+    /// The offers that it has taken, by shard and token, for as long as their owners announce them.
+    pub(crate) taken: BTreeMap<Shard, (HostId, Token)>,
     /// The shards without an owner that it takes once every member has seen this `round`.
     pub(crate) claims: BTreeSet<Shard>,
     /// Grows whenever a shard is added to `claims`.

@@ -30,8 +30,6 @@ pub(crate) struct Member {
     highest: Vec<Token>,
     /// The offers whose states are being fetched, with their tokens.
     fetching: BTreeMap<Shard, Token>,
-    /// The last offer of each shard that this host has taken. Its owner may still be announcing it.
-    taken: BTreeMap<Shard, (HostId, Token)>,
     lease: Option<Lease>,
     /// Why the host is on standby, as last reported.
     obstacle: Option<Notice>,
@@ -121,6 +119,7 @@ impl Member {
             members: BTreeSet::new(),
             holdings: BTreeMap::new(),
             wants: BTreeSet::new(),
+            taken: BTreeMap::new(),
             claims: BTreeSet::new(),
             round: 0,
             seen: BTreeMap::new(),
@@ -133,7 +132,6 @@ impl Member {
             leave_deadline: None,
             highest: vec![0; layout.shards.into()],
             fetching: BTreeMap::new(),
-            taken: BTreeMap::new(),
             lease: None,
             obstacle: None,
             effects: VecDeque::new(),
@@ -159,7 +157,7 @@ impl Member {
                 *highest = holding.token.max(*highest);
             }
             self.observe_claims(&announcement);
-            self.observe_successor(&announcement);
+            self.observe_moves(&announcement);
         }
         self.peers.insert(announcement.id, Peer { announcement, is_silent: false });
     }
@@ -174,6 +172,7 @@ impl Member {
     pub(crate) fn disconnected(&mut self, peer: HostId) {
         self.peers.remove(&peer);
         self.own.seen.remove(&peer);
+        self.own.taken.retain(|_, (from, _)| *from != peer);
     }
 
     /// Starts to give all shards away.

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::{Effect, Member, Notice, StopReason};
+use crate::protocol::announcement::Holding;
 use crate::protocol::{Announcement, HostId, Shard, Stage, States, Status, Token};
 
 /// How long a draining host waits for a request, before it stops its remaining entities without a successor.
@@ -35,7 +36,7 @@ impl Member {
         let offer = self.offers().into_iter().find(|offer| offer.shard == shard && offer.token == token);
         let Some(offer) = offer.filter(|_| self.fetching.get(&shard) == Some(&token)) else { return };
         self.fetching.remove(&shard);
-        self.taken.insert(shard, (offer.from, token));
+        self.own.taken.insert(shard, (offer.from, token));
         self.effects.push_back(Effect::Store(shard, states));
         self.take(shard, token, Some(offer.origin));
         self.effects.push_back(Effect::Report(Notice::MovedIn));
@@ -48,23 +49,43 @@ impl Member {
         }
     }
 
-    /// Completes the hand-over of the shards that a peer has taken.
-    pub(super) fn observe_successor(&mut self, peer: &Announcement) {
-        for (shard, theirs) in &peer.holdings {
-            if let Some(ours) = self.own.holdings.get(shard)
-                && let Stage::Offered(successor) = ours.stage
-                && (theirs.token > ours.token || peer.id == successor && theirs.stage.is_kept())
-            {
-                self.remove(*shard);
-                self.effects.push_back(Effect::Report(Notice::MovedOut));
+    /// Completes the hand-overs between this host and a peer, in both directions.
+    pub(super) fn observe_moves(&mut self, peer: &Announcement) {
+        let is_offered = |shard, token| peer.holdings.get(&shard).is_some_and(|holding| holding.token == token);
+        self.own.taken.retain(|shard, (from, token)| *from != peer.id || is_offered(*shard, *token));
+        for (shard, holding) in self.holdings() {
+            if self.is_taken_by(peer, shard, holding) {
+                self.complete_move(shard);
             }
         }
+    }
+
+    /// Returns whether this host offers a shard that its successor has, or that has run under a later token.
+    fn is_taken_by(&self, peer: &Announcement, shard: Shard, ours: Holding) -> bool {
+        let Stage::Offered(successor) = ours.stage else { return false };
+        if peer.taken.get(&shard) == Some(&(self.own.id, ours.token)) {
+            return true;
+        }
+        let Some(theirs) = peer.holdings.get(&shard) else { return false };
+        // After a partition, two hosts can offer each other the same shard under the same token.
+        let is_preferred = theirs.stage.is_kept() || theirs.token == ours.token && peer.id > self.own.id;
+        theirs.token > ours.token || peer.id == successor && is_preferred
+    }
+
+    fn complete_move(&mut self, shard: Shard) {
+        self.remove(shard);
+        self.effects.push_back(Effect::Report(Notice::MovedOut));
     }
 
     /// Runs the offered shards again whose successors will not fetch them.
     pub(super) fn take_back_offers(&mut self) {
         for (shard, holding) in self.holdings() {
             let Stage::Offered(successor) = holding.stage else { continue };
+            // The successor may have got another copy before this one had stopped.
+            if self.view().any(|peer| self.is_taken_by(&peer.announcement, shard, holding)) {
+                self.complete_move(shard);
+                continue;
+            }
             let will_fetch = |peer: &Announcement| peer.status == Status::Up || peer.wants.contains(&shard);
             if self.view().any(|peer| peer.announcement.id == successor && will_fetch(&peer.announcement)) {
                 continue;
@@ -95,7 +116,7 @@ impl Member {
         let mut offers = Vec::new();
         for peer in self.view().map(|peer| &peer.announcement) {
             for (&shard, holding) in &peer.holdings {
-                let is_new = self.taken.get(&shard) != Some(&(peer.id, holding.token));
+                let is_new = self.own.taken.get(&shard) != Some(&(peer.id, holding.token));
                 if holding.stage == Stage::Offered(self.own.id) && is_new && !self.own.holdings.contains_key(&shard) {
                     offers.push(Offer { from: peer.id, shard, token: holding.token, origin: holding.origin });
                 }
