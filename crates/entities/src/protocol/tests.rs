@@ -164,7 +164,8 @@ proptest! {
         let to_new = cluster.moves.iter().filter(|(_, to)| *to == HostId(hosts)).count();
         assert!(to_new <= usize::from(shards).div_ceil(hosts as usize + 1), "{to_new}");
         assert_eq!(cluster.moves.len(), to_new, "shards moved between the old hosts");
-        assert!(cluster.most_stopping <= 4, "{} shards moved at once", cluster.most_stopping);
+        // The host asks for four. An owner may also act on a request that has just been replaced.
+        assert!(cluster.most_stopping <= 8, "{} shards moved at once", cluster.most_stopping);
     }
 
     #[test]
