@@ -90,6 +90,7 @@ impl Cluster {
     fn step(&mut self, id: HostId) {
         // The clock alone makes a token grow if its previous owner crashed before anyone heard of it.
         self.now += Duration::from_micros(10);
+        let living: Vec<String> = self.members.keys().map(|id| format!("n{}", id.0)).collect();
         let member = self.members.get_mut(&id).unwrap();
         member.step(self.now);
         while let Some(effect) = member.next_effect() {
@@ -105,6 +106,8 @@ impl Cluster {
                     self.moves.push((from, id));
                     later.push_back(Input::Fetched(shard, token));
                 }
+                // The last announcement of a crashed host can arrive after its shards have started again.
+                Effect::Report(Notice::Conflict { winner, .. }) => assert!(!living.contains(&winner), "{winner}"),
                 Effect::Report(notice) => assert!(matches!(notice, Notice::MovedIn | Notice::MovedOut), "{notice:?}"),
                 Effect::Store(..) | Effect::Kill(_) | Effect::Extend(_) => {}
             }
@@ -163,7 +166,9 @@ proptest! {
         cluster.settle();
         let to_new = cluster.moves.iter().filter(|(_, to)| *to == HostId(hosts)).count();
         assert!(to_new <= usize::from(shards).div_ceil(hosts as usize + 1), "{to_new}");
-        assert_eq!(cluster.moves.len(), to_new, "shards moved between the old hosts");
+        // Outdated views can disagree on who gets the remainder.
+        let remainder = usize::from(shards) % (hosts as usize + 1);
+        assert!(cluster.moves.len() - to_new <= remainder, "shards moved between the old hosts");
         // The host asks for four. An owner may also act on a request that has just been replaced.
         assert!(cluster.most_stopping <= 8, "{} shards moved at once", cluster.most_stopping);
     }
@@ -204,6 +209,19 @@ proptest! {
             let _ = tenancy(1).plan(Some(record), &wanting(0), SECOND);
         }
     }
+}
+
+#[test]
+fn new_host_does_not_take_over_when_the_only_host_that_it_has_met_crashes() {
+    let mut cluster = Cluster::start(3, 2, 0);
+    cluster.add(2);
+    let is_from_second = |link: &(HostId, HostId)| *link == (HostId(1), HostId(2));
+    cluster.queues.retain(|link, _| is_from_second(link));
+    cluster.run(1);
+    cluster.crash(HostId(1));
+    cluster.queues.retain(|link, _| is_from_second(link));
+    cluster.run(1);
+    assert!(cluster.announced[&HostId(2)].holdings.is_empty());
 }
 
 #[test]

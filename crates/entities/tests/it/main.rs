@@ -1,5 +1,7 @@
 //! Tests of entities between Rust nodes, on an in-memory network and a paused clock.
 
+#![allow(clippy::unwrap_used, reason = "tests should panic when a step fails")]
+
 mod calls;
 mod common;
 mod leases;

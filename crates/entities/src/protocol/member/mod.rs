@@ -206,7 +206,10 @@ impl Member {
     }
 
     fn update_status(&mut self) {
-        let has_found_members = self.view().any(|peer| peer.announcement.is_member());
+        // Meeting one member is not enough: if that crashed, this host would take itself for the last one.
+        let is_known = |id: &HostId| *id == self.own.id || self.peers.contains_key(id);
+        let has_found_members =
+            self.view().any(|peer| peer.announcement.is_member() && peer.announcement.members.iter().all(is_known));
         self.join_deadline = self.join_deadline.filter(|deadline| !has_found_members && self.now < *deadline);
         let obstacle = self.other_layout().or_else(|| self.lease_obstacle());
         let is_leaving = self.leave_deadline.is_some();
