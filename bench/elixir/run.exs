@@ -77,11 +77,33 @@ defmodule Bench do
     end
   end
 
+  # The template's function ignores the extra field. Small calls run for as long as each large one takes.
+  def large do
+    order = Map.put(@order, :scan, :binary.copy("x", 20_000_000))
+
+    worst =
+      for _ <- 1..@rounds do
+        upload = Task.async(fn -> Pricing.quote(order) end)
+        times = Stream.repeatedly(fn -> {time(&call/0), Process.alive?(upload.pid)} end)
+
+        times =
+          Enum.reduce_while(times, [], fn {time, more?}, all -> {if(more?, do: :cont, else: :halt), [time | all]} end)
+
+        Task.await(upload)
+        Enum.max(times) / 1000
+      end
+
+    :io.format("the slowest small call while 20 MB pass: median ~.1f ms, worst ~.1f ms~n", [
+      median(worst),
+      Enum.max(worst)
+    ])
+  end
+
   def crashes do
     Logger.configure(level: :none)
     Application.stop(Mix.Project.config()[:app])
-    child = {Beamline, name: Pricing, crate: "native/pricing"}
-    {:ok, _} = Supervisor.start_link([child], strategy: :one_for_one, max_restarts: @kills)
+    child = {Beamline, name: Pricing, crate: "native/pricing", max_backoff: 0}
+    {:ok, _} = Supervisor.start_link([child], strategy: :one_for_one)
     shell = Port.open({:spawn, "sh"}, [])
     times = for _ <- 1..@kills, do: crash(shell) / 1000
 
@@ -99,7 +121,7 @@ defmodule Bench do
     time(fn ->
       Port.command(shell, "kill -9 #{os_pid}\n")
       receive do: ({:DOWN, _, _, _, {{:program_exited, _}, _}} -> :ok)
-      retry()
+      call()
     end)
     |> tap(fn _ -> stop(callers) end)
   end
@@ -110,12 +132,6 @@ defmodule Bench do
       Process.demonitor(ref, [:flush])
       Process.exit(pid, :kill)
     end
-  end
-
-  defp retry do
-    call()
-  catch
-    :exit, {:noproc, _} -> retry()
   end
 
   defp call, do: {:ok, %{total: 10}} = Pricing.quote(@order)
@@ -131,4 +147,5 @@ defmodule Bench do
 end
 
 Bench.calls()
+Bench.large()
 Bench.crashes()

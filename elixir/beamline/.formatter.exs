@@ -1,1 +1,1 @@
-[inputs: ["*.exs", "{lib,test}/**/*.{ex,exs}"], line_length: 120]
+[inputs: ["*.exs", "{lib,test}/**/*.{ex,exs}", "examples/*/**/*.exs"], line_length: 120]

@@ -134,6 +134,7 @@ fn spec(shape: &Shape) -> String {
 fn known_struct(module: &Atom, fields: &[Field]) -> Option<String> {
     match (module.as_str().strip_prefix("Elixir.")?, fields) {
         ("MapSet", [Field { shape: Shape::Map(element, _), .. }]) => Some(format!("MapSet.t({})", spec(element))),
+        ("Beamline.Resource", _) => Some("Beamline.Resource.t()".to_owned()),
         (name @ ("Date" | "Time" | "NaiveDateTime" | "DateTime" | "Decimal" | "Range" | "MapSet"), _) => {
             Some(format!("{name}.t()"))
         }

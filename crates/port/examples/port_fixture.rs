@@ -2,13 +2,14 @@
 //! on purpose.
 
 use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-use beamline_node::{Module, Node, Raise};
-use beamline_port::{Sink, is_cancelled, send, serve_with};
+use beamline_node::{FunctionName, Module, Node, Raise};
+use beamline_port::{Resource, Sink, call, is_cancelled, send, serve_all};
 use beamline_service::Services;
-use beamline_term::{Pid, Term, atom};
+use beamline_term::{Atom, Pid, Term, atom};
 use tokio::runtime::{Handle, Runtime};
 
 /// Sends `:started` to a process, and `:stopped` when it is dropped.
@@ -24,6 +25,16 @@ impl Drop for Progress {
     fn drop(&mut self) {
         let _ = send(&self.0, &atom("stopped"));
     }
+}
+
+/// The value of a resource.
+struct Counter {
+    count: AtomicU64,
+    _progress: Progress,
+}
+
+async fn open(observer: Pid) -> Result<Resource<Counter>, Raise> {
+    Ok(Resource::new(Counter { count: AtomicU64::new(0), _progress: Progress::start(observer)? }))
 }
 
 async fn wait(observer: Pid) -> Result<(), Raise> {
@@ -96,6 +107,16 @@ fn main() {
         .limit(1, 0)
         .function("wait_again", wait)
         .idempotent()
+        .function("open", open)
+        .returns::<Resource<Counter>>()
+        .function("open_text", async || Ok(Resource::new("text")))
+        .function("add", async |counter: Resource<Counter>| Ok(counter.count.fetch_add(1, Ordering::Relaxed) + 1))
+        .function("same", async |counter: Resource<Counter>| Ok(counter))
+        .function("add_all", async |counters: Vec<Resource<Counter>>| Ok(counters.len()))
+        .function("call_back", async |module: Atom, function: Atom, argument: Term| {
+            call::<Term>(FunctionName { module, function }, (argument,)).await
+        })
+        .blocking("abort", || -> Result<(), Raise> { std::process::abort() })
         .function("spin", spin)
         .function("count", count)
         .blocking("compute", compute)
@@ -115,5 +136,13 @@ fn main() {
         let runtime = Runtime::new().expect("a runtime");
         return runtime.block_on(run_as_service(module, &parent)).expect("the node runs");
     }
-    serve_with(module, async |_| std::env::var("INIT_ERROR").map_or(Ok(()), |error| Err(error.into())))
+    let second = Module::new("Elixir.Fixture.Second").function("name", async || Ok(atom("second")));
+    serve_all([module, second], async |_| {
+        if std::env::var_os("INIT_CALLS").is_some() {
+            call::<()>(("Elixir.Kernel", "self"), ()).await.map_err(|raise| raise.reason.to_string())?;
+        }
+        // The file lets a test make a restart fail.
+        let from_file = std::env::var("INIT_ERROR_FILE").ok().and_then(|file| std::fs::read_to_string(file).ok());
+        std::env::var("INIT_ERROR").ok().or(from_file).map_or(Ok(()), |error| Err(error.into()))
+    })
 }

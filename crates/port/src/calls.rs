@@ -4,50 +4,106 @@ use std::sync::Arc;
 
 use beamline_node::Raise;
 use beamline_node::dispatcher::Dispatcher;
-use beamline_service::internal::RunningCalls;
+use beamline_service::internal::{Holder, Inbox, RunningCalls};
 use beamline_term::serde::from_bytes;
 
-use crate::BoxError;
 use crate::frame::{self, Frame};
 use crate::pipes::{self, BUFFER_SIZE, Input, Pipe};
+use crate::{BoxError, callbacks};
 
-/// Serves requests until the VM stops the program. The replies to one batch of requests go out in one write.
-pub(crate) fn serve(input: &mut Input, dispatcher: &Dispatcher) -> Result<(), BoxError> {
-    let calls = RunningCalls::new(Arc::new(Pipe));
-    let mut replies = Vec::new();
+struct Server<'a> {
+    /// There is at least one. The first gets the calls that name no module.
+    modules: &'a [Dispatcher],
+    calls: RunningCalls,
+    /// The replies to one batch of requests, which go out in one write.
+    replies: Vec<u8>,
+}
+
+/// Serves requests until the VM stops the program.
+pub(crate) fn serve(input: &mut Input, modules: &[Dispatcher], holder: Option<Holder>) -> Result<(), BoxError> {
+    let mut server = Server { modules, calls: RunningCalls::new(Arc::new(Pipe), holder), replies: Vec::new() };
+    let mut inbox = Inbox::new(frame::MAX_TERM_SIZE);
     loop {
-        let Frame { kind, call: id, payload } = input.read()?;
-        match kind {
-            frame::CALL | frame::STREAM => {
-                let (function, arguments) = frame::read_request(&payload)?;
-                let call = dispatcher.dispatch(function.as_str(), arguments);
-                let mut job = calls.prepare(id, call, kind == frame::STREAM);
-                match job.try_inline() {
-                    Some(outcome) => append_reply(&mut replies, id, outcome),
-                    None => calls.spawn(job, None, move |outcome| write_reply(id, outcome)),
+        let frame = input.read()?;
+        match frame.kind {
+            frame::STOP => return Ok(()),
+            frame::PART => {
+                // The VM only sends a few parts ahead, so that small requests need not queue behind the rest.
+                frame::append_header(&mut server.replies, frame::TAKEN, 0, 0);
+                server.flush();
+                let mut frames = Vec::new();
+                let mut collect = |frame| {
+                    frames.push(frame);
+                    Ok(())
+                };
+                inbox.read_part(&frame, &mut collect).map_err(|error| format!("the VM sent {}", error.0))?;
+                for frame in frames {
+                    server.handle(frame)?;
                 }
             }
-            frame::DEMAND => calls.add_demand(id, from_bytes(&payload)?),
-            frame::CANCEL => calls.cancel(id),
-            frame::STOP => return Ok(()),
+            _ => server.handle(frame)?,
+        }
+        if !input.has_frame() || server.replies.len() >= BUFFER_SIZE {
+            server.flush();
+        }
+    }
+}
+
+impl Server<'_> {
+    fn handle(&mut self, Frame { kind, call: id, payload }: Frame) -> Result<(), BoxError> {
+        match kind {
+            frame::CALL | frame::STREAM => {
+                let (module, function, arguments) = frame::read_call(&payload)?;
+                let dispatcher = match module {
+                    Some(name) => self.modules.iter().find(|dispatcher| dispatcher.module() == name),
+                    None => self.modules.first(),
+                };
+                let Some(dispatcher) = dispatcher else {
+                    self.reply(id, Err(Raise::error(beamline_term::atom("undef"))));
+                    return Ok(());
+                };
+                let call = dispatcher.dispatch(function.as_str(), arguments);
+                let mut job = self.calls.prepare(id, call, kind == frame::STREAM);
+                match job.try_inline() {
+                    Some(outcome) => self.reply(id, outcome),
+                    None => self.calls.spawn(job, None, move |outcome| write_reply(id, outcome)),
+                }
+            }
+            frame::DEMAND => self.calls.add_demand(id, from_bytes(&payload)?),
+            frame::CANCEL => self.calls.cancel(id),
+            frame::CLOSE => self.calls.close_resource(id, from_bytes(&payload)?),
+            frame::RETURN | frame::RAISE => callbacks::finish(Frame { kind, call: id, payload }),
             _ => return Err(format!("cannot read a request: its kind {kind} is unknown").into()),
         }
-        if !input.has_frame() || replies.len() >= BUFFER_SIZE {
-            pipes::write(&replies);
-            replies.clear();
-            replies.shrink_to(2 * BUFFER_SIZE);
+        Ok(())
+    }
+
+    fn reply(&mut self, id: u64, outcome: Result<Vec<u8>, Raise>) {
+        let (kind, term) = frame::reply(outcome);
+        if term.len() <= frame::MAX_SMALL_SIZE {
+            frame::append(&mut self.replies, kind, id, &term);
+        } else {
+            write_last(kind, id, term);
         }
+    }
+
+    fn flush(&mut self) {
+        pipes::write(&self.replies);
+        self.replies.clear();
     }
 }
 
 /// Ends a call that ran in a task. A cancelled call also gets a reply, so that the VM can detect a stuck program.
 fn write_reply(id: u64, outcome: Option<Result<Vec<u8>, Raise>>) {
-    let mut reply = Vec::new();
-    append_reply(&mut reply, id, outcome.unwrap_or_else(|| Err(Raise::exit("cancelled"))));
-    pipes::write(&reply);
+    let (kind, term) = frame::reply(outcome.unwrap_or_else(|| Err(Raise::exit("cancelled"))));
+    write_last(kind, id, term);
 }
 
-fn append_reply(out: &mut Vec<u8>, id: u64, outcome: Result<Vec<u8>, Raise>) {
-    let (kind, term) = frame::reply(outcome);
-    frame::append(out, kind, id, &term);
+/// Writes a call's last frame. A large one takes milliseconds, which neither the reader nor a worker can spare.
+fn write_last(kind: u8, id: u64, term: Vec<u8>) {
+    if term.len() <= frame::MAX_SMALL_SIZE {
+        pipes::write_frame(kind, id, &term);
+    } else {
+        tokio::task::spawn_blocking(move || pipes::write_frame(kind, id, &term));
+    }
 }

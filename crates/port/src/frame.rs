@@ -3,10 +3,23 @@
 use std::io::{self, Read};
 
 pub(crate) use beamline_service::internal::frame::*;
-use bytes::Buf;
+use beamline_term::codec::Decoder;
+use beamline_term::{Atom, DecodeError};
+use bytes::{Buf, Bytes};
 
-/// Separates the frames from anything that the program printed earlier. The last byte is the protocol version.
+/// The version that both ends name in `START` and `READY`. Version 1 has no parts, resources, callbacks or second module.
+pub(crate) const PROTOCOL: u32 = 2;
+
+/// Separates the frames from anything that the program printed earlier. The last byte is the oldest version that it speaks.
 pub(crate) const GREETING: &[u8] = b"\0beamline\0\x01";
+
+/// Reads `{Function, Arguments}` or `{Module, Function, Arguments}`. The arguments stay encoded.
+pub(crate) fn read_call(term: &Bytes) -> Result<(Option<Atom>, Atom, Bytes), DecodeError> {
+    let mut decoder = Decoder::new(term);
+    decoder.version()?;
+    let module = if decoder.tuple_header()? == 3 { Some(decoder.atom()?) } else { None };
+    Ok((module, decoder.atom()?, decoder.rest()))
+}
 
 pub(crate) fn read(input: &mut impl Read) -> io::Result<Frame> {
     let mut header = [0; HEADER_SIZE];

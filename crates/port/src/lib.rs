@@ -14,29 +14,33 @@
 
 #![cfg(unix)]
 
+mod callbacks;
 mod calls;
 mod frame;
+mod join;
 mod logger;
 mod pipes;
 mod startup;
 
 use std::error::Error;
 
-use beamline_node::{ErrorChain, Module, Node, Raise};
+use beamline_node::{ErrorChain, FunctionName, Module, Node, Raise};
 use beamline_term::Pid;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 #[doc(inline)]
 pub use beamline_node::dispatcher::is_cancelled;
 #[doc(inline)]
-pub use beamline_service::Sink;
+pub use beamline_service::{Resource, Sink};
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
 /// Serves `module` to the Elixir application that started this program, and exits when that application stops it.
 ///
 /// Call it first in a plain `main`. It starts a Tokio runtime, redirects standard output to standard error, and sends
-/// `tracing` events to `Logger` unless you have set a global subscriber.
+/// `tracing` events to `Logger` unless you have set a global subscriber. The program ignores SIGTERM, SIGINT and SIGHUP,
+/// because the VM may still need it while it shuts down.
 ///
 /// `mix compile` also runs the program, to generate the Elixir module. Put any setup in [`serve_with`].
 pub fn serve(module: Module) -> ! {
@@ -47,7 +51,15 @@ pub fn serve(module: Module) -> ! {
 ///
 /// `init` receives the program's node if the child spec has the option `:node`.
 pub fn serve_with(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxError>) -> ! {
-    let Err(error) = startup::run(module, init) else { std::process::exit(0) };
+    serve_all([module], init)
+}
+
+/// Like [`serve_with`], for several modules. `mix compile` generates an Elixir module for each.
+pub fn serve_all(
+    modules: impl IntoIterator<Item = Module>,
+    init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxError>,
+) -> ! {
+    let Err(error) = startup::run(modules.into_iter().collect(), init) else { std::process::exit(0) };
     let message = ErrorChain(&*error).to_string();
     if pipes::send(frame::FAILED, 0, &message).is_err() {
         eprintln!("error: {message}");
@@ -63,4 +75,28 @@ pub fn serve_with(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result
 /// Fails if the message cannot be encoded or exceeds 512 MiB, or if the program serves no module.
 pub fn send(to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Raise> {
     beamline_service::send(to, message)
+}
+
+/// Calls an Elixir function that the child spec lists under `:callbacks`. Pass the arguments as a tuple.
+///
+/// ```
+/// # async fn example() -> Result<(), beamline::node::Raise> {
+/// // {Beamline, name: Pricing, crate: "native/pricing", callbacks: [&Shop.Stock.left/1]}
+/// let left: u64 = beamline::port::call(("Elixir.Shop.Stock", "left"), ("tea",)).await?;
+/// # Ok(())
+/// # }
+/// ```
+///
+/// The function runs in a new process, which is killed if you drop the future. There is no timeout of its own. In a function
+/// that is exported with `Module::blocking`, wait with `tokio::runtime::Handle::current().block_on(..)`.
+///
+/// # Errors
+/// Fails with the function's exception, which `?` passes on to your own caller. It also fails if the function is not allowed,
+/// if 10 000 calls are running, if the reply is not a `T`, or if you await it in the `init` of [`serve_with`].
+pub fn call<T: DeserializeOwned>(
+    function: impl Into<FunctionName>,
+    arguments: impl Serialize,
+) -> impl Future<Output = Result<T, Raise>> + Send {
+    let request = callbacks::request(&function.into(), &arguments);
+    async { callbacks::call(request?).await }
 }

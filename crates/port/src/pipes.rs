@@ -1,15 +1,15 @@
 //! The pipes to the VM. The program exits as soon as either of them closes, whatever its other threads are doing.
 
 use std::fs::File;
-use std::io::{self, BufReader, ErrorKind, Write};
+use std::io::{self, BufReader, ErrorKind, IoSlice, Write};
 use std::os::fd::AsFd;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 use std::{process, thread};
 
 use beamline_node::Raise;
-use beamline_service::internal::{Messenger, Output, add_messenger};
+use beamline_service::internal::{Messenger, Output, add_messenger, lock};
 use beamline_term::Pid;
 use beamline_term::codec::encode;
 use serde::Serialize;
@@ -20,8 +20,17 @@ use crate::frame::{self, Frame};
 pub(crate) const BUFFER_SIZE: usize = 64 << 10;
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How often and how long a large frame pauses for small ones before each of its parts.
+const MAX_YIELDS: usize = 4;
+const YIELD_TIME: Duration = Duration::from_micros(20);
+
 static OUTPUT: OnceLock<Mutex<File>> = OnceLock::new();
 static MESSENGER: LazyLock<Arc<Pipe>> = LazyLock::new(|| Arc::new(Pipe));
+/// Whether the VM speaks [`frame::PROTOCOL`].
+static IS_CURRENT: AtomicBool = AtomicBool::new(false);
+/// The number of threads that wait to write small frames.
+static SMALL_WRITERS: AtomicUsize = AtomicUsize::new(0);
+static LAST_TRANSFER: AtomicU64 = AtomicU64::new(0);
 static IS_READING: AtomicBool = AtomicBool::new(false);
 
 /// The pipe from the VM.
@@ -67,12 +76,53 @@ fn watch() {
     }
 }
 
+pub(crate) fn set_protocol(version: u32) {
+    IS_CURRENT.store(version >= frame::PROTOCOL, Ordering::Relaxed);
+}
+
+pub(crate) fn is_current() -> bool {
+    IS_CURRENT.load(Ordering::Relaxed)
+}
+
 /// Writes whole frames. This blocks only briefly, because the VM reads a port without waiting for its owner.
 pub(crate) fn write(frames: &[u8]) {
-    if let Some(output) = OUTPUT.get()
-        && output.lock().unwrap_or_else(PoisonError::into_inner).write_all(frames).is_err()
-    {
-        process::exit(0);
+    if !frames.is_empty() {
+        SMALL_WRITERS.fetch_add(1, Ordering::Relaxed);
+        write_slices(&mut [IoSlice::new(frames)]);
+        SMALL_WRITERS.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Writes one frame, whose term has no version byte. A large one goes in parts, and lets small ones pass in between.
+pub(crate) fn write_frame(kind: u8, call: u64, term: &[u8]) {
+    let mut start = Vec::new();
+    if term.len() <= frame::MAX_SMALL_SIZE || !is_current() {
+        frame::append(&mut start, kind, call, term);
+        return write(&start);
+    }
+    frame::append_header(&mut start, kind, call, 1 + term.len());
+    encode::version(&mut start);
+    let transfer = LAST_TRANSFER.fetch_add(1, Ordering::Relaxed);
+    for part in term.chunks(frame::PART_SIZE) {
+        let mut header = Vec::new();
+        frame::append_header(&mut header, frame::PART, transfer, start.len() + part.len());
+        header.append(&mut start);
+        // The lock is not fair, so this thread would get it again at once. The limit keeps this frame from starving.
+        for _ in (0..MAX_YIELDS).take_while(|_| SMALL_WRITERS.load(Ordering::Relaxed) > 0) {
+            thread::sleep(YIELD_TIME);
+        }
+        write_slices(&mut [IoSlice::new(&header), IoSlice::new(part)]);
+    }
+}
+
+fn write_slices(mut slices: &mut [IoSlice<'_>]) {
+    let Some(mut output) = OUTPUT.get().map(lock) else { return };
+    while !slices.is_empty() {
+        match output.write_vectored(slices) {
+            Ok(written) => IoSlice::advance_slices(&mut slices, written),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(_) => process::exit(0),
+        }
     }
 }
 
@@ -92,9 +142,7 @@ pub(crate) struct Pipe;
 
 impl Output for Pipe {
     fn send(&self, kind: u8, call: u64, term: Vec<u8>) -> Result<(), Raise> {
-        let mut out = Vec::new();
-        frame::append(&mut out, kind, call, &term);
-        write(&out);
+        write_frame(kind, call, &term);
         Ok(())
     }
 

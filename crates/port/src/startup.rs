@@ -1,4 +1,4 @@
-//! The program's two modes: writing its Elixir module for `mix compile`, and serving a VM.
+//! The program's two modes: writing its Elixir modules for `mix compile`, and serving a VM.
 
 use std::mem::ManuallyDrop;
 use std::path::Path;
@@ -6,93 +6,106 @@ use std::path::Path;
 use beamline_bindings::docs::Docs;
 use beamline_bindings::{Interface, elixir};
 use beamline_node::dispatcher::Dispatcher;
-use beamline_node::internal::{parse_visibility, visibility_from_env};
-use beamline_node::{Epmd, ErlFlags, Module, Node};
+use beamline_node::{Module, Node};
 use beamline_service::Services;
+use beamline_service::internal::Holder;
 use beamline_term::serde::from_bytes;
-use beamline_term::{Atom, atom};
-use serde::Deserialize;
+use beamline_term::{Atom, Pid, atom};
+use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
+use tokio::signal::unix::{SignalKind, signal};
 
+use crate::join::{NodeSettings, join};
 use crate::logger::Logger;
-use crate::{BoxError, calls, frame, pipes};
+use crate::{BoxError, callbacks, calls, frame, pipes};
 
 /// The first frame from the VM. Unlike arguments and variables, it is hidden from `ps` and from child processes.
 #[derive(Deserialize)]
 struct Settings {
+    /// One of the program's modules.
     name: Atom,
     log_level: String,
     node: Option<NodeSettings>,
+    /// Version 1 has neither of these.
+    protocol: Option<u32>,
+    server: Option<Pid>,
 }
 
-#[derive(Deserialize)]
-struct NodeSettings {
-    /// The VM uses the second key if it sets a visibility, so that a program that would ignore that does not start.
-    #[serde(alias = "node")]
-    name: String,
-    visibility: Option<String>,
-    cookie: String,
-    parent: String,
-    flags: String,
+#[derive(Serialize)]
+struct Ready {
+    protocol: u32,
+    modules: Vec<Atom>,
 }
 
 pub(crate) fn run(
-    module: Module,
+    modules: Vec<Module>,
     init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxError>,
 ) -> Result<(), BoxError> {
     match &std::env::args_os().skip(1).collect::<Vec<_>>()[..] {
-        [mode] if mode == "--beamline-port" => serve(module, init),
-        [mode, file] if mode == "--beamline-bindings" => write_bindings(&Dispatcher::new(module), file.as_ref()),
+        [mode] if mode == "--beamline-port" => serve(modules, init),
+        [mode, file] if mode == "--beamline-bindings" => write_bindings(&dispatchers(&modules)?, file.as_ref()),
         _ => Err("cannot run without Elixir; add {Beamline, name: .., crate: ..} to a supervisor".into()),
     }
 }
 
-fn write_bindings(dispatcher: &Dispatcher, file: &Path) -> Result<(), BoxError> {
-    let docs = dispatcher.docs().and_then(|docs| Docs::parse(&(atom("ok"), docs).into()));
-    let interface = Interface::from_docs(dispatcher.module(), docs.ok_or("cannot describe the module")?);
-    Ok(std::fs::write(file, elixir::port_module(&interface))?)
+fn dispatchers(modules: &[Module]) -> Result<Vec<Dispatcher>, BoxError> {
+    let mut dispatchers: Vec<Dispatcher> = Vec::new();
+    for dispatcher in modules.iter().cloned().map(Dispatcher::new) {
+        if dispatchers.iter().any(|other| other.module() == dispatcher.module()) {
+            return Err(format!("the program has two modules named {:?}", dispatcher.module()).into());
+        }
+        dispatchers.push(dispatcher);
+    }
+    if dispatchers.is_empty() { Err("the program has no module".into()) } else { Ok(dispatchers) }
 }
 
-fn serve(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxError>) -> Result<(), BoxError> {
+fn write_bindings(dispatchers: &[Dispatcher], file: &Path) -> Result<(), BoxError> {
+    let mut sources = Vec::new();
+    for dispatcher in dispatchers {
+        let docs = dispatcher.docs().and_then(|docs| Docs::parse(&(atom("ok"), docs).into()));
+        let interface = Interface::from_docs(dispatcher.module(), docs.ok_or("cannot describe the module")?);
+        sources.push(elixir::port_module(&interface));
+    }
+    Ok(std::fs::write(file, sources.join("\n"))?)
+}
+
+fn serve(modules: Vec<Module>, init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxError>) -> Result<(), BoxError> {
     let mut input = pipes::open()?;
     let first = input.read()?;
     // The decoder's error is left out, because it could quote the cookie.
-    let (frame::START, Ok(Settings { name, log_level, node })) = (first.kind, from_bytes(&first.payload)) else {
+    let (frame::START, Ok(settings)) = (first.kind, from_bytes::<Settings>(&first.payload)) else {
         return Err("cannot read the settings; use the same Beamline version in mix.exs and Cargo.toml".into());
     };
-    let dispatcher = Dispatcher::new(module.clone());
-    if name != dispatcher.module() {
-        return Err(format!("the program exports {:?}; use that as the child's :name", dispatcher.module()).into());
-    }
+    pipes::set_protocol(settings.protocol.unwrap_or(1));
+    let mut dispatchers = dispatchers(&modules)?;
+    let names: Vec<Atom> = dispatchers.iter().map(Dispatcher::module).collect();
+    let Some(position) = names.iter().position(|name| *name == settings.name) else {
+        let advice = "use that as the child's :name, or as its :module if it has another name";
+        return Err(format!("the program exports {:?}; {advice}", names[0]).into());
+    };
+    dispatchers.swap(0, position);
     // This fails if the program has chosen another subscriber.
-    let _ = tracing::subscriber::set_global_default(Logger(log_level.parse()?));
+    let _ = tracing::subscriber::set_global_default(Logger(settings.log_level.parse()?));
 
     // Dropping the runtime would wait for functions that may never return.
     let runtime = ManuallyDrop::new(Runtime::new()?);
     let _context = runtime.enter();
-    let node = node.map(|settings| runtime.block_on(join(settings, module.clone()))).transpose()?;
-    runtime.block_on(init(node.clone()))?;
-    if let Some(node) = &node {
-        runtime.block_on(node.serve(module))?;
+    // systemd signals every process of a service at once. A handler stays installed, and child processes do not inherit it.
+    for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
+        drop(signal(kind)?);
     }
-    pipes::send(frame::READY, 0, &()).map_err(|raise| raise.reason.to_string())?;
-    calls::serve(&mut input, &dispatcher)?;
+    let node = settings.node.map(|settings| runtime.block_on(join(settings, &modules))).transpose()?;
+    runtime.block_on(callbacks::IN_INIT.scope((), init(node.clone())))?;
+    if let Some(node) = &node {
+        for module in modules {
+            runtime.block_on(node.serve(module))?;
+        }
+    }
+    let ready = Ready { protocol: frame::PROTOCOL, modules: names };
+    pipes::send(frame::READY, 0, &ready).map_err(|raise| raise.reason.to_string())?;
+    calls::serve(&mut input, &dispatchers, settings.server.map(|server| Holder::new(server, None)))?;
     if let Some(node) = node {
         runtime.block_on(node.stop());
     }
     Ok(())
-}
-
-async fn join(settings: NodeSettings, module: Module) -> Result<Node, BoxError> {
-    let NodeSettings { name, visibility, cookie, parent, flags } = settings;
-    let visibility = match visibility {
-        Some(name) => Some(parse_visibility(&name).ok_or_else(|| format!("unknown visibility {name}"))?),
-        None => None,
-    };
-    let mut flags: ErlFlags = flags.parse()?;
-    flags.visibility = if visibility.is_some() || flags.hidden { visibility } else { visibility_from_env()? };
-    let builder = Node::builder(name).cookie(cookie.as_str()).epmd(Epmd::from_env()).erl_flags(flags);
-    let node = builder.module(module).start().await?;
-    node.connect(&parent.parse()?).await?;
-    Ok(node)
 }

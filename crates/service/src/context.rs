@@ -7,6 +7,7 @@ use beamline_node::internal::hosting::CALL_CONTEXT;
 use beamline_term::{Pid, serde};
 use tokio::sync::Semaphore;
 
+use crate::resource::Holder;
 use crate::{frame, lock};
 
 /// The way from running functions to their callers: the pipe of a port, or the channel of a session.
@@ -34,10 +35,17 @@ pub fn add_messenger(messenger: Weak<dyn Messenger>) {
     messengers.push(messenger);
 }
 
+/// The other end of a port or a session.
+pub(crate) struct Caller {
+    pub(crate) output: Arc<dyn Output>,
+    /// `None` if it cannot receive resources.
+    pub(crate) holder: Option<Holder>,
+}
+
 /// A call that a port or a replica is running.
 pub(crate) struct CallContext {
     pub(crate) id: u64,
-    pub(crate) output: Arc<dyn Output>,
+    pub(crate) caller: Arc<Caller>,
     /// The number of items that the call may still send, if it is a stream.
     pub(crate) demand: Option<Semaphore>,
 }
@@ -49,7 +57,7 @@ impl CallContext {
     }
 
     pub(crate) fn send(&self, kind: u8, value: &(impl ::serde::Serialize + ?Sized)) -> Result<(), Raise> {
-        self.output.send(kind, self.id, encode(value)?)
+        self.caller.output.send(kind, self.id, encode(value)?)
     }
 }
 
@@ -62,7 +70,7 @@ impl CallContext {
 /// Fails if the message cannot be encoded or exceeds 512 MiB, or if the recipient is out of reach. In a service, it also
 /// fails while 512 MiB are queued for the caller.
 pub fn send(to: &Pid, message: &(impl ::serde::Serialize + ?Sized)) -> Result<(), Raise> {
-    if let Some(call) = CallContext::current().filter(|call| call.output.is_open()) {
+    if let Some(call) = CallContext::current().filter(|call| call.caller.output.is_open()) {
         return call.send(frame::MESSAGE, &(to, message));
     }
     let message = encode(message)?;

@@ -51,6 +51,19 @@ pub const PROBE: u8 = 14;
 pub const REFUSED: u8 = 15;
 /// Not a term, but the next bytes of a call's large frames.
 pub const PART: u8 = 16;
+/// The id of a resource that the call is about to return.
+pub const RESOURCE: u8 = 17;
+/// The id of a resource to close. It is answered like a call.
+pub const CLOSE: u8 = 18;
+/// `{Module, Function, Arguments}`: a port calls Elixir. The VM answers with [`RETURN`] or [`RAISE`].
+pub const CALLBACK: u8 = 19;
+/// A port has read one [`PART`].
+pub const TAKEN: u8 = 20;
+
+/// A larger frame is sent in parts.
+pub const MAX_SMALL_SIZE: usize = 32 << 10;
+/// The size of a part. It is below the size from which a node sends a message in fragments.
+pub const PART_SIZE: usize = 64 << 10;
 
 /// A received frame.
 #[derive(Debug, PartialEq)]
@@ -86,7 +99,8 @@ pub fn is_complete(buffer: &[u8]) -> bool {
     payload_size(buffer).is_some_and(|size| buffer.len() - HEADER_SIZE >= size)
 }
 
-pub(crate) fn append_header(out: &mut Vec<u8>, kind: u8, call: u64, size: usize) {
+/// Appends the fields that precede a payload of this size.
+pub fn append_header(out: &mut Vec<u8>, kind: u8, call: u64, size: usize) {
     out.put_u32(size as u32);
     out.put_u8(kind);
     out.put_u64(call);

@@ -27,7 +27,7 @@
 // | --- | --- |
 // | `client` | finding, choosing and calling replicas |
 // | `replica` | accepting clients and serving their calls |
-// | `running`, `sink`, `context` | running calls, for a replica and for the Mix package's port |
+// | `running`, `sink`, `resource`, `context` | running calls, for a replica and for the Mix package's port |
 // | `channel` | batches of frames between two processes |
 // | `frame` | the frames themselves |
 
@@ -36,6 +36,7 @@ mod client;
 mod context;
 mod frame;
 mod replica;
+mod resource;
 mod running;
 mod sink;
 mod status;
@@ -46,6 +47,7 @@ use beamline_node::{Module, Node, PgError};
 pub use client::{Call, CallStream, Client, ErrorKind, ServiceError};
 pub use context::send;
 use internal::lock;
+pub use resource::Resource;
 pub use sink::Sink;
 
 /// Items for Beamline's other crates. They are not part of the API, and can change in any release.
@@ -53,8 +55,9 @@ pub use sink::Sink;
 pub mod internal {
     use std::sync::{Mutex, MutexGuard, PoisonError};
 
-    pub use crate::channel::{Channel, Endpoint, Outbox, ProtocolError, listen};
+    pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, ProtocolError, listen};
     pub use crate::context::{Messenger, Output, add_messenger};
+    pub use crate::resource::Holder;
     pub use crate::running::{Job, RunningCalls};
     pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, empty_if_missing, replicas_on};
 

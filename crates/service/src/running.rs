@@ -7,14 +7,16 @@ use std::time::Duration;
 use beamline_node::Raise;
 use beamline_node::dispatcher::DispatchedCall;
 use beamline_node::internal::hosting::CALL_CONTEXT;
+use beamline_term::atom;
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::context::{CallContext, Output};
-use crate::{HashMap, lock};
+use crate::context::{CallContext, Caller, Output};
+use crate::resource::Holder;
+use crate::{HashMap, frame, lock};
 
-/// The calls from one caller that run in tasks. Dropping this cancels them.
+/// The calls from one caller that run in tasks. Dropping this cancels them, and closes the caller's resources.
 pub struct RunningCalls {
-    output: Arc<dyn Output>,
+    caller: Arc<Caller>,
     table: Arc<Mutex<HashMap<u64, RunningCall>>>,
 }
 
@@ -49,15 +51,15 @@ impl Job {
 }
 
 impl RunningCalls {
-    /// Creates the table. Items and messages go to `output`.
-    pub fn new(output: Arc<dyn Output>) -> RunningCalls {
-        RunningCalls { output, table: Arc::default() }
+    /// Creates the table. Items and messages go to `output`, and resources to `holder`.
+    pub fn new(output: Arc<dyn Output>, holder: Option<Holder>) -> RunningCalls {
+        RunningCalls { caller: Arc::new(Caller { output, holder }), table: Arc::default() }
     }
 
     /// Gives a call its context. A stream starts without demand.
     pub fn prepare(&self, id: u64, call: DispatchedCall, is_stream: bool) -> Job {
         let demand = is_stream.then(|| Semaphore::new(0));
-        Job { call, context: Arc::new(CallContext { id, output: Arc::clone(&self.output), demand }) }
+        Job { call, context: Arc::new(CallContext { id, caller: Arc::clone(&self.caller), demand }) }
     }
 
     /// Runs a job in a task. `finish` receives its outcome, or `None` if it was cancelled or timed out.
@@ -95,6 +97,14 @@ impl RunningCalls {
         lock(&self.table).remove(&id);
     }
 
+    /// Closes a resource, and replies to the call `id` once its value has been dropped.
+    pub fn close_resource(&self, id: u64, resource: u64) {
+        let output = Arc::clone(&self.caller.output);
+        if let Some(holder) = &self.caller.holder {
+            holder.close(resource, move || drop(output.send(frame::RETURN, id, frame::encoded(&atom("ok").into()))));
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         lock(&self.table).is_empty()
     }
@@ -103,6 +113,9 @@ impl RunningCalls {
 impl Drop for RunningCalls {
     fn drop(&mut self) {
         lock(&self.table).clear();
+        if let Some(holder) = &self.caller.holder {
+            holder.close_all();
+        }
     }
 }
 

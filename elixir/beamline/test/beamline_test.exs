@@ -33,22 +33,111 @@ defmodule BeamlineTest do
     assert %{beamline: Fixture, sku: "tea", left: 2, rust_time: "noon", target: "port_fixture"} = metadata
   end
 
-  test "a crash fails every waiting caller, and the supervisor restarts the program", %{me: me, server: server} do
+  test "a crash fails every waiting caller, and the child restarts the program", %{me: me, server: server} do
     callers = for _ <- 1..1000, do: Task.async(fn -> catch_exit(call(:wait, [me], timeout: :infinity)) end)
     for _ <- callers, do: assert_receive(:started)
     signal(call(:os_pid), 9)
     assert Enum.uniq(Task.await_many(callers, 30_000)) == [{{:program_exited, 137}, {Fixture, :wait, 1}}]
-    wait_until(fn -> Process.whereis(Fixture) not in [nil, server] end)
     assert call(:echo, [1]) == 1
+    assert Process.whereis(Fixture) == server
+  end
+
+  test "quick crashes do not reach the supervisor", %{server: server} do
+    for _ <- 1..5 do
+      wait_until(&running?/0)
+      assert catch_exit(call(:abort)) == {{:program_exited, 134}, {Fixture, :abort, 0}}
+    end
+
+    assert catch_exit(call(:echo, [1])) == {{:program_down, {:program_exited, 134}}, {Fixture, :echo, 1}}
+    wait_until(&running?/0)
+    assert Process.whereis(Fixture) == server
+  end
+
+  @tag :tmp_dir
+  test "keeps trying to restart a program that cannot start", %{tmp_dir: folder} do
+    file = Path.join(folder, "error")
+    stop_supervised!(Fixture)
+    start_supervised!(spec(env: [{"INIT_ERROR_FILE", file}]))
+    File.write!(file, "no database")
+    catch_exit(call(:abort))
+    assert {{:program_down, {:program_failed, "no database"}}, _} = catch_exit(call(:echo, [1]))
+    File.rm!(file)
+    wait_until(&running?/0)
+  end
+
+  defp running? do
+    call(:echo, [true])
+  catch
+    :exit, {{:program_down, _}, _} -> false
+  end
+
+  @tag options: [restart_program: false]
+  test "can leave the restart to its supervisor", %{server: server} do
+    ref = Process.monitor(server)
+    catch_exit(call(:abort))
+    assert_receive {:DOWN, ^ref, _, _, {:program_exited, 134}}
+  end
+
+  test "a resource from before a restart is refused", %{me: me} do
+    counter = call(:open, [me])
+    catch_exit(call(:abort))
+    call(:open, [me])
+    assert_raise ArgumentError, ~r/program has restarted/, fn -> call(:add, [counter]) end
+    stop_supervised!(Fixture)
+    start_supervised!(spec([]))
+    assert_raise ArgumentError, ~r/resource is gone/, fn -> call(:add, [counter]) end
+  end
+
+  test "the program ignores the signals that stop a whole process group" do
+    os_pid = call(:os_pid)
+
+    for name <- ~w(TERM INT HUP) do
+      assert signal(os_pid, name)
+      assert call(:os_pid) == os_pid
+    end
+  end
+
+  test "a small call overtakes a large one that started earlier", %{me: me, server: server} do
+    os_pid = call(:os_pid)
+    signal(os_pid, "STOP")
+
+    for {term, count} <- [{:binary.copy("x", 50_000_000), 1}, {"x", 2}] do
+      spawn_link(fn -> send(me, {:echoed, byte_size(call(:echo, [term]))}) end)
+      wait_until(fn -> map_size(:sys.get_state(server).pending) == count end)
+    end
+
+    # The frozen program has been sent the start of the large call, and then the small one.
+    assert {:queue_size, queued} = :erlang.port_info(:sys.get_state(server).port, :queue_size)
+    signal(os_pid, "CONT")
+    assert queued < 300_000
+    assert_receive {:echoed, first}
+    assert first == 1
+    assert_receive {:echoed, 50_000_000}
+  end
+
+  @tag :tmp_dir
+  test "restarts a program whose file has changed", %{tmp_dir: folder} do
+    program = Path.join(folder, "program")
+    File.cp!(fixture(), program)
+    stop_supervised!(Fixture)
+    start_supervised!(spec(program: program))
+    os_pid = call(:os_pid)
+    Beamline.Server.reload_all()
+    assert call(:os_pid) == os_pid
+
+    File.cp!(fixture(), program <> ".new")
+    File.rename!(program <> ".new", program)
+    Beamline.Server.reload_all()
+    assert call(:os_pid) != os_pid
   end
 
   @tag options: [cancel_timeout: 50]
-  test "kills a program that ignores a cancellation", %{server: server} do
-    {os_pid, ref} = {call(:os_pid), Process.monitor(server)}
+  test "kills a program that ignores a cancellation" do
+    os_pid = call(:os_pid)
     signal(os_pid, "STOP")
     assert {:timeout, _} = catch_exit(call(:echo, [:binary.copy("x", 1_000_000)], timeout: 10))
-    assert_receive {:DOWN, ^ref, _, _, :program_stuck}
     wait_until(fn -> not signal(os_pid, 0) end)
+    assert call(:os_pid) != os_pid
   end
 
   test "the program stops with its supervisor" do
@@ -74,6 +163,7 @@ defmodule BeamlineTest do
           {[name: Other], "exports Fixture"},
           {[program: "/missing"], "does not exist"},
           {[program: System.find_executable("false")], "it exited"},
+          {[env: [{"INIT_CALLS", "1"}]], "cannot call Elixir from the program's `init`"},
           {[node: :rust], "needs a distributed VM"}
         ] do
       assert {:error, {{:program_failed, message}, _child}} = start_supervised(spec(options))
@@ -95,10 +185,34 @@ defmodule BeamlineTest do
     assert :erpc.call(:"rust@127.0.0.1", Fixture, :divide, [6, 3]) == 2
     Beamline.Scope.ensure_started()
     wait_until(fn -> Enum.map(:pg.get_members(:beamline_services, Fixture), &node/1) == [:"rust@127.0.0.1"] end)
-    server = Process.whereis(Fixture)
-    signal(call(:os_pid), 9)
-    wait_until(fn -> Process.whereis(Fixture) not in [nil, server] end)
+    catch_exit(call(:abort))
     assert call(:os_pid) == :erpc.call(:"rust@127.0.0.1", Fixture, :os_pid, [])
+  end
+
+  @tag :cluster
+  test "takes another node name if its own is taken" do
+    start_node(:"parent@127.0.0.1")
+    start_supervised!(spec(name: :first, module: Fixture, node: :rust))
+    start_supervised!(spec(name: :second, module: Fixture, node: :rust))
+    wait_until(fn -> Enum.sort(Node.list()) == [:"rust@127.0.0.1", :"rust_parent@127.0.0.1"] end)
+  end
+
+  @tag :cluster
+  test "joins a VM that has no epmd" do
+    {:ok, listener} = :gen_tcp.listen(0, ip: {127, 0, 0, 1})
+    {:ok, port} = :inet.port(listener)
+    :gen_tcp.close(listener)
+
+    code = """
+    {:ok, _} = Beamline.start_link(name: Fixture, program: #{inspect(fixture())}, node: :rust)
+    [node] = Node.list(:hidden)
+    IO.inspect({node, :erpc.call(node, Fixture, :divide, [6, 3])})
+    """
+
+    flags = "-start_epmd false -erl_epmd_port #{port}"
+    arguments = ["--name", "alone@127.0.0.1", "--erl", flags, "-pa", Application.app_dir(:beamline, "ebin"), "-e", code]
+    {output, _} = System.cmd("elixir", arguments, env: [{"ERL_EPMD_PORT", "1"}], stderr_to_stdout: true)
+    assert output =~ ~s({:"rust_alone@127.0.0.1", 2})
   end
 
   @tag :cluster

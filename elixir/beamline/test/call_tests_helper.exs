@@ -66,6 +66,34 @@ defmodule Beamline.CallTests do
         refute_received {_ref, :item, _term}
       end
 
+      test "a resource keeps its value, for any process, until it is closed", %{me: me} do
+        counter = call(:open, [me])
+        assert call(:add, [counter]) == 1
+        assert Task.await(Task.async(fn -> call(:add, [counter]) end), :infinity) == 2
+        assert call(:add, [call(:open, [me])]) == 1
+        assert call(:same, [counter]) == counter
+        assert call(:add_all, [[counter, counter]], to: counter) == 2
+        refute_received :stopped
+
+        assert Beamline.Resource.close(counter) == :ok
+        assert_receive :stopped
+        assert_raise ArgumentError, ~r/resource was closed/, fn -> call(:add, [counter]) end
+        assert Beamline.Resource.close(counter) == :ok
+      end
+
+      test "a resource is dropped when its owner exits", %{me: me} do
+        counter = Task.await(Task.async(fn -> call(:open, [me]) end), :infinity)
+        assert_receive :stopped
+        assert_raise ArgumentError, ~r/owner has exited/, fn -> call(:add, [counter]) end
+      end
+
+      test "a resource of another type, or a made-up one, is refused", %{me: me} do
+        assert_raise ArgumentError, ~r/is not a .*Counter/, fn -> call(:add, [call(:open_text)]) end
+        counter = call(:open, [me])
+        assert_raise ArgumentError, ~r/resource/, fn -> call(:add, [%{counter | id: counter.id + 1}]) end
+        assert_raise ArgumentError, fn -> call(:add, [counter.id]) end
+      end
+
       test "a call beyond the function's limit exits without running", %{me: me} do
         caller = spawn(fn -> call(:wait_alone, [me]) end)
         assert_receive :started

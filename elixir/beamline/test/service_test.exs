@@ -118,6 +118,21 @@ defmodule Beamline.ServiceTest do
     assert {:overloaded, _} = catch_exit(call(:wait_alone, [me], key: key))
   end
 
+  test "a call with a resource goes to the replica that has it", %{first: first, me: me} do
+    start_replica()
+    counter = call(:open, [me], key: key_of(first))
+    assert Enum.map(1..20, fn _ -> call(:add, [counter]) end) == Enum.to_list(1..20)
+    assert Enum.uniq(for _ <- 1..20, do: call(:os_pid, [], to: counter)) == [first.os_pid]
+
+    signal(first.os_pid, 9)
+    wait_until(fn -> first.node not in Service.replicas(Fixture) end)
+    assert_raise ArgumentError, ~r/resource is gone/, fn -> call(:add, [counter]) end
+  end
+
+  test "a caller without the package cannot receive a resource", %{first: first} do
+    assert inspect(catch_error(:erpc.call(first.node, Fixture, :open_text, []))) =~ "Mix package"
+  end
+
   test "a program without the package finds a replica with pg and calls it with erpc" do
     [replica] = :pg.get_members(:beamline_services, Fixture)
     assert :erpc.call(node(replica), Fixture, :divide, [6, 3]) == 2

@@ -28,4 +28,4 @@ defmodule Beamline.TestHelper do
 end
 
 Code.require_file("call_tests_helper.exs", __DIR__)
-ExUnit.start(assert_receive_timeout: 30_000, capture_log: true, exclude: [:cargo, :cluster])
+ExUnit.start(assert_receive_timeout: 30_000, capture_log: true, exclude: [:cargo, :cluster, :example, :old_program])

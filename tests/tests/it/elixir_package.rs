@@ -28,8 +28,12 @@ fn mix(otp: Otp) -> (TempDir, Command) {
 }
 
 fn run_tests(otp: Otp, filters: &[&str]) {
+    run_tests_with(otp, filters, &[]);
+}
+
+fn run_tests_with(otp: Otp, filters: &[&str], variables: &[(&str, &Path)]) {
     let ((_copy, mut mix), epmd) = (mix(otp), Epmd::beamline());
-    mix.args(["do", "compile", "--warnings-as-errors", "+", "test"]).args(filters);
+    mix.args(["do", "compile", "--warnings-as-errors", "+", "test"]).args(filters).envs(variables.iter().copied());
     mix.env("ERL_EPMD_PORT", epmd.port().to_string()).env("ELIXIR_ERL_OPTIONS", "-setcookie secret");
     let output = mix.output().expect("mix should run");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
@@ -43,6 +47,36 @@ fn package_tests_pass(otp: Otp) {
 
 fn long_release_contains_program(otp: Otp) {
     run_tests(otp, &["--only=release"]);
+}
+
+fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package is in the repository")
+}
+
+#[test]
+fn long_example_with_tantivy_runs_in_a_release() {
+    Otp::Host.run("long_example_with_tantivy_runs_in_a_release", example_with_tantivy_runs_in_a_release);
+}
+
+fn example_with_tantivy_runs_in_a_release(otp: Otp) {
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("articles");
+    let variables = [("BEAMLINE_REPOSITORY", repository()), ("CARGO_TARGET_DIR", &target)];
+    run_tests_with(otp, &["--only=example"], &variables);
+}
+
+#[test]
+fn long_program_built_at_621c334_works() {
+    Otp::Host.run("long_program_built_at_621c334_works", program_built_at_621c334_works);
+}
+
+fn program_built_at_621c334_works(otp: Otp) {
+    let old = Path::new(env!("CARGO_TARGET_TMPDIR")).join("621c334");
+    let script = r#"mkdir -p "$0" && git archive 621c334 | tar -x -C "$0" && cd "$0" &&
+        cargo build --quiet --target-dir target --package beamline-port --example port_fixture"#;
+    let status = Command::new("sh").args(["-c", script]).arg(&old).current_dir(repository()).status();
+    assert!(status.expect("sh should run").success(), "the old program should build");
+    let program = old.join("target/debug/examples/port_fixture");
+    run_tests_with(otp, &["--only=old_program"], &[("BEAMLINE_OLD_FIXTURE", &program)]);
 }
 
 fn program_exits_when_vm_is_killed(otp: Otp) {

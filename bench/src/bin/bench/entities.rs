@@ -13,7 +13,8 @@ use crate::table::{Bound, Table, Targets, format_optional, rate};
 use crate::{Error, Options};
 
 const ENTITY: &str = "Beamline entity";
-const ROWS: [Row; 2] = [Row::new(ENTITY, Program::Beamline, "entity"), Row::new(SERVER, Program::Beamline, "gen_server")];
+const ROWS: [Row; 2] =
+    [Row::new(ENTITY, Program::Beamline, "entity"), Row::new(SERVER, Program::Beamline, "gen_server")];
 
 pub fn entities(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     for (cpu_label, cores) in cpu_sets() {

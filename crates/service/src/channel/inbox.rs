@@ -10,14 +10,14 @@ use crate::frame::{self, Frame, HEADER_SIZE, MAX_TERM_SIZE};
 const HEADER_ALLOWANCE: usize = 64 << 10;
 
 /// The incomplete frames of one end of a channel, by call.
-pub(super) struct Inbox {
+pub struct Inbox {
     transfers: HashMap<u64, BytesMut>,
     max_size: usize,
 }
 
 impl Inbox {
     /// Creates an inbox for terms up to the node's limit for a message.
-    pub(super) fn new(max_message: usize) -> Inbox {
+    pub fn new(max_message: usize) -> Inbox {
         Inbox { transfers: HashMap::default(), max_size: max_message.min(MAX_TERM_SIZE) + HEADER_ALLOWANCE }
     }
 
@@ -38,7 +38,8 @@ impl Inbox {
         Ok(())
     }
 
-    fn read_part(
+    /// Passes on each frame that a `PART` completes.
+    pub fn read_part(
         &mut self,
         part: &Frame,
         handle: &mut impl FnMut(Frame) -> Result<(), ProtocolError>,

@@ -17,7 +17,7 @@ use beamline_term::{Atom, Pid, atom, serde};
 use bytes::Bytes;
 use tracing::warn;
 
-use self::inbox::Inbox;
+pub use self::inbox::Inbox;
 pub use self::listener::listen;
 pub use self::outbox::Outbox;
 use crate::frame::{Frame, encoded};

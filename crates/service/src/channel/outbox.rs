@@ -12,13 +12,8 @@ use beamline_node::internal::hosting::DrainGuard;
 use bytes::Bytes;
 
 use super::MAX_TRANSFERS;
-use crate::frame::{self, HEADER_SIZE, TERM_VERSION};
+use crate::frame::{self, HEADER_SIZE, MAX_SMALL_SIZE, PART_SIZE, TERM_VERSION};
 use crate::lock;
-
-/// A larger frame is sent in parts, and a larger batch takes no more frames.
-const MAX_SMALL_SIZE: usize = 32 << 10;
-/// The size of a part. It is below the size from which a node sends a message in fragments.
-const PART_SIZE: usize = 64 << 10;
 
 /// The queue of one end of a channel. Any thread can add to it without waiting.
 pub struct Outbox {

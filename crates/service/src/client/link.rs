@@ -279,6 +279,11 @@ impl Endpoint for Link {
             drop(state);
             return self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"));
         }
+        if kind == frame::RESOURCE {
+            // No Rust process could own it, so the value would stay until this link closes.
+            self.outbox.push(frame::CLOSE, 0, &[], payload);
+            return Ok(());
+        }
         // A call that is not in the table was cancelled.
         let Some(pending) = state.calls.get_mut(&call) else { return Ok(()) };
         let event = match kind {

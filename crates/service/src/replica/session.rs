@@ -15,6 +15,7 @@ use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
 use crate::context::Output;
 use crate::frame::{self, CallHeader, Frame};
 use crate::lock;
+use crate::resource::Holder;
 use crate::running::RunningCalls;
 
 /// While this much is queued for the client, functions cannot send messages, which have no other flow control.
@@ -34,7 +35,8 @@ impl Session {
     pub(super) fn new(replica: Arc<Replica>, client: Pid) -> Session {
         replica.clients.fetch_add(1, Ordering::Relaxed);
         let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
-        let calls = RunningCalls::new(Arc::clone(&outbox) as _);
+        let holder = Holder::new(client.clone(), Some(replica.node.name().to_atom()));
+        let calls = RunningCalls::new(Arc::clone(&outbox) as _, Some(holder));
         Session { replica, client, outbox, calls, announced: Mutex::default() }
     }
 
@@ -126,6 +128,10 @@ impl Endpoint for Session {
             frame::DEMAND => {
                 let items = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid demand"))?;
                 self.calls.add_demand(frame.call, items);
+            }
+            frame::CLOSE => {
+                let resource = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid resource"))?;
+                self.calls.close_resource(frame.call, resource);
             }
             frame::CANCEL => self.calls.cancel(frame.call),
             frame::PROBE => self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil())),

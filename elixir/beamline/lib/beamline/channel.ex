@@ -3,17 +3,16 @@ defmodule Beamline.Channel do
   # One end of the channel between a client and a replica, as in `crates/service/src/channel`. Small frames share a
   # message, and large ones take turns in parts. Sending never suspends the owner, even if the other node is frozen.
 
-  alias Beamline.Frame
+  alias Beamline.{Frame, Transfers}
 
   @version 1
   @max_small_size 32 * 1024
-  @part_size 64 * 1024
   @max_transfers 8
   # The owner sends when its mailbox is empty, or after this many messages.
   @max_events 128
   @max_delay 100
 
-  # `unsent` holds finished messages, and `transfers` holds `{id, binaries}`. `delay` is above zero while the connection
+  # `unsent` holds finished messages, and `transfers` the large frames. `delay` is above zero while the connection
   # is busy. `incoming` has the incomplete frames of the other end.
   defstruct [:peer, :token, batch: [], size: 0, events: 0, unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}]
 
@@ -26,19 +25,13 @@ defmodule Beamline.Channel do
   @doc "Adds the frames of one call. They stay behind its earlier frames."
   @spec push(t(), non_neg_integer(), iodata()) :: t()
   def push(channel, id, frames) do
-    size = IO.iodata_length(frames)
-
-    case List.keyfind(channel.transfers, id, 0) do
-      nil when size <= @max_small_size ->
+    case Transfers.push(channel.transfers, id, frames) do
+      {:small, size} ->
         channel = %{channel | batch: [channel.batch | frames], size: channel.size + size}
         if channel.size >= @max_small_size, do: close_batch(channel), else: channel
 
-      nil ->
-        %{channel | transfers: channel.transfers ++ [{id, :erlang.iolist_to_iovec(frames)}]}
-
-      {^id, binaries} ->
-        transfer = {id, binaries ++ :erlang.iolist_to_iovec(frames)}
-        %{channel | transfers: List.keyreplace(channel.transfers, id, 0, transfer)}
+      {:large, transfers} ->
+        %{channel | transfers: transfers}
     end
   end
 
@@ -81,19 +74,9 @@ defmodule Beamline.Channel do
 
   defp take_part(%{transfers: []} = channel), do: channel
 
-  defp take_part(%{transfers: [{id, binaries} | others]} = channel) do
-    {part, rest} = take_bytes(binaries, @part_size, [])
-    transfers = if rest == [], do: others, else: List.insert_at(others, @max_transfers - 1, {id, rest})
-    enqueue(%{channel | transfers: transfers}, Frame.wrap(:part, id, part))
-  end
-
-  defp take_bytes([], _size, taken), do: {taken, []}
-
-  defp take_bytes([binary | rest], size, taken) when byte_size(binary) <= size,
-    do: take_bytes(rest, size - byte_size(binary), [taken, binary])
-
-  defp take_bytes([binary | rest], size, taken) do
-    {[taken, binary_part(binary, 0, size)], [binary_part(binary, size, byte_size(binary) - size) | rest]}
+  defp take_part(channel) do
+    {part, transfers} = Transfers.take_part(channel.transfers)
+    enqueue(%{channel | transfers: transfers}, part)
   end
 
   @doc "Returns the frames that a message contains or completes. Raises if the other end breaks the protocol."

@@ -2,17 +2,20 @@ defmodule Beamline.Config do
   @moduledoc false
   # What a caller needs to know about a name. Reading it copies nothing and asks no process.
 
-  # `service` is `nil` for a program. The flags say whether the application has `:telemetry` and OpenTelemetry.
-  defstruct timeout: 5000, service: nil, telemetry?: false, traces?: false
+  # A service has `service`. A program has its `name`, the `module` that its child names, all its `modules`, and perhaps a
+  # `pool`. The flags say whether the application has `:telemetry` and OpenTelemetry.
+  defstruct [:service, :name, :module, :pool, modules: [], timeout: 5000, telemetry?: false, traces?: false]
 
   @type t :: %__MODULE__{}
 
-  @spec get(atom()) :: t()
+  @spec get(term()) :: t()
   def get(name), do: :persistent_term.get({__MODULE__, name}, %__MODULE__{})
 
-  @spec put(atom(), timeout(), map() | nil) :: :ok
-  def put(name, timeout, service),
-    do: :persistent_term.put({__MODULE__, name}, %{detect() | timeout: timeout, service: service})
+  @spec put(term(), keyword()) :: :ok
+  def put(name, fields), do: :persistent_term.put({__MODULE__, name}, struct!(detect(), fields))
+
+  @spec delete(term()) :: boolean()
+  def delete(name), do: :persistent_term.erase({__MODULE__, name})
 
   @doc "Returns the defaults, with the flags set."
   @spec detect() :: t()

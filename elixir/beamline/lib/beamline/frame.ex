@@ -7,7 +7,8 @@ defmodule Beamline.Frame do
   @max_term_size 512 * 1024 * 1024
   # A call to a service has a header before its term.
   @max_payload_size @max_term_size + 64 * 1024
-  @kinds ~w(start call stream demand cancel stop ready failed return raise item message log probe refused part)a
+  @kinds ~w(start call stream demand cancel stop ready failed return raise item message log probe refused part
+            resource close callback taken)a
 
   @typedoc "The chunks of an incomplete frame, and the number of bytes that are needed before parsing can continue."
   @type buffer :: {iodata(), non_neg_integer()}
@@ -19,12 +20,30 @@ defmodule Beamline.Frame do
   def encode(kind, id, value), do: wrap(kind, id, term(value))
 
   @doc "Encodes a term for a frame."
-  @spec term(term()) :: binary()
+  @spec term(term()) :: iodata()
   def term(value) do
-    term = :erlang.term_to_binary(value)
-    if byte_size(term) > @max_term_size, do: raise(ArgumentError, "cannot send the term: it exceeds 512 MiB")
+    # Unlike `term_to_binary`, this does not copy large binaries.
+    term = :erlang.term_to_iovec(value)
+    if IO.iodata_length(term) > @max_term_size, do: raise(ArgumentError, "cannot send the term: it exceeds 512 MiB")
     term
   end
+
+  @doc "Decodes the term of a frame, which may have arrived in parts."
+  @spec value(iodata()) :: term()
+  def value(term) when is_binary(term), do: :erlang.binary_to_term(term)
+
+  def value(parts) do
+    # Decoding would copy a large binary once more.
+    case IO.iodata_to_binary(parts) do
+      <<131, 109, size::32, binary::binary-size(size)>> -> binary
+      <<131, 104, 2, 119, 2, "ok", 109, size::32, binary::binary-size(size)>> -> {:ok, binary}
+      term -> :erlang.binary_to_term(term)
+    end
+  end
+
+  @doc "Returns the kind, id and size of the frame that these bytes start, and the bytes after its header."
+  @spec header(binary()) :: {atom(), non_neg_integer(), non_neg_integer(), binary()}
+  def header(<<size::32, code, id::64, rest::binary>>), do: {kind(code), id, size, rest}
 
   @doc "Returns a frame with this payload."
   @spec wrap(atom(), non_neg_integer(), iodata()) :: iodata()

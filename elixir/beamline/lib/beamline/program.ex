@@ -1,32 +1,66 @@
 defmodule Beamline.Program do
   @moduledoc false
-  # Starts and stops the OS process. Failures are thrown as `{:stop, reason}`, which `Beamline.Server` returns.
+  # Starts and stops the OS process. Failures are thrown as `{:stop, reason}`, which `Beamline.Server` handles.
 
-  alias Beamline.Frame
+  alias Beamline.{Frame, NodeSettings}
 
+  # The greeting ends in the oldest version that a program speaks. Both ends name their newest in `:start` and `:ready`.
   @greeting "\0beamline\0"
   @version 1
+  @protocol 2
   @max_early_output 64 * 1024
   @stop_timeout 1000
+  # Logger's handlers expect particular types under these keys.
+  @reserved_metadata ~w(time pid gl mfa file line module function application domain report_cb crash_reason
+                        initial_call registered_name ansi_color erl_level)a
 
-  @doc "Starts the program and sends its settings."
-  def open(options) do
-    {path, settings} = {path(options), %{name: options.name, log_level: log_level(), node: node_settings(options)}}
-    File.regular?(path) || fail("#{path} does not exist; add :beamline to :compilers in mix.exs, or check :program")
-    env = for {name, value} <- options.env, do: {to_charlist(name), to_charlist(value)}
+  @doc "Starts the program and sends its settings. Returns the port, the timer for the start, and the first frames."
+  @spec start(map()) :: {port(), reference() | nil, binary()}
+  def start(options) do
+    path = path(options)
+    File.regular?(path) || fail("#{path} does not exist; " <> advice(options))
+    node = with {:error, reason} <- NodeSettings.read(options), do: fail(reason)
+    settings = %{name: options.module, log_level: log_level(), node: node, protocol: @protocol, server: self()}
+    port = open(path, options.env)
+    write(port, Frame.encode(:start, 0, settings))
+    timer = if options.start_timeout != :infinity, do: :erlang.start_timer(options.start_timeout, self(), :start)
 
+    try do
+      {port, timer, await_greeting(port, timer, "")}
+    catch
+      {:stop, reason} ->
+        stop(port)
+        throw({:stop, reason})
+    end
+  end
+
+  defp advice(%{program: _path}), do: "check :program"
+
+  defp advice(%{crate: crate}),
+    do: "the build must have #{crate} (in a Dockerfile: COPY native native), and :beamline in :compilers"
+
+  defp open(path, env) do
+    env = for {name, value} <- env, do: {to_charlist(name), to_charlist(value)}
     # A busy port would suspend its owner, which could then neither forward replies nor kill a stuck program.
     flags = [:binary, :exit_status, args: ["--beamline-port"], env: env, busy_limits_port: :disabled]
-    port = Port.open({:spawn_executable, path}, flags)
-    write(port, Frame.encode(:start, 0, settings))
-    port
+    Port.open({:spawn_executable, path}, flags)
+  rescue
+    error in [ErlangError, SystemLimitError] -> fail("#{path}: #{Exception.message(error)}")
+  end
+
+  @doc "Returns a value that changes when the program's file is replaced."
+  @spec version(map()) :: term()
+  def version(options) do
+    with {:ok, stat} <- File.stat(path(options)), do: {stat.inode, stat.mtime, stat.size}
+  catch
+    {:stop, _reason} -> nil
   end
 
   @doc "Writes frames. Unlike `Port.command/2`, this does not raise if the program has just exited."
+  @spec write(port(), iodata()) :: term()
   def write(port, frames), do: send(port, {self(), {:command, frames}})
 
-  @doc "Waits for the greeting, and returns the bytes after it."
-  def await_greeting(port, timer, output \\ "") do
+  defp await_greeting(port, timer, output) do
     case :binary.split(output, @greeting) do
       [printed, <<@version, rest::binary>>] ->
         IO.write(:stderr, if(String.valid?(printed), do: printed, else: inspect(printed)))
@@ -43,17 +77,23 @@ defmodule Beamline.Program do
     end
   end
 
-  @doc "Waits for output from a program that is starting."
+  @doc "Waits for output from a program that is starting. The exit of the caller's supervisor ends the wait."
+  @spec read(port(), reference() | nil) :: binary()
   def read(port, timer) do
+    [parent | _] = Process.get(:"$ancestors")
+    parent = GenServer.whereis(parent)
+
     receive do
       {^port, {:data, chunk}} -> chunk
       {^port, {:exit_status, status}} -> fail("it exited with status #{status}")
       {:EXIT, ^port, reason} -> fail("it exited (#{inspect(reason)})")
+      {:EXIT, ^parent, reason} -> throw({:stop, {:parent, reason}})
       {:timeout, ^timer, :start} -> fail("it was not ready in time; raise :start_timeout if it needs longer")
     end
   end
 
   @doc "Stops the program and waits for it, so that its successor can take over its files, ports and node name."
+  @spec stop(port()) :: term()
   def stop(port) do
     ref = Port.monitor(port)
     write(port, Frame.encode(:stop, 0, nil))
@@ -72,12 +112,23 @@ defmodule Beamline.Program do
     end
   end
 
+  @doc "Logs a `tracing` event of the program with this name."
+  @spec log(term(), tuple()) :: :ok
+  def log(name, {level, {file, line}, fields}) do
+    {message, fields} = Keyword.pop(fields, :message, "")
+    fields = for {key, value} <- fields, do: {if(key in @reserved_metadata, do: :"rust_#{key}", else: key), value}
+    Logger.bare_log(level, "#{message}", [beamline: name, file: to_charlist(file), line: line] ++ fields)
+  end
+
   defp path(%{program: program}), do: Path.expand(program)
 
-  defp path(%{crate: crate, name: name}) do
-    case Application.get_application(name) do
+  defp path(%{crate: crate, module: module}) do
+    case Application.get_application(module) do
       nil ->
-        fail("no application has the module #{inspect(name)}; add :beamline to :compilers in mix.exs, or check :name")
+        fail(
+          "no loaded application has the module #{inspect(module)}; check :name and :module, " <>
+            "add :beamline to :compilers in mix.exs, or call Application.load/1 first under `eval`"
+        )
 
       app ->
         Application.app_dir(app, ["priv", "beamline", Path.basename(crate)])
@@ -93,32 +144,6 @@ defmodule Beamline.Program do
       :info -> "info"
       level when level in [:notice, :warning, :warn] -> "warn"
       _ -> "error"
-    end
-  end
-
-  defp node_settings(%{node: [{_, _} | _] = node} = options) do
-    {name, settings} = Map.pop!(node_settings(%{options | node: node[:name]}), :name)
-
-    # Older programs ignore unknown keys. Without `:name`, they refuse to start instead of joining as visible nodes.
-    case node[:visibility] do
-      nil -> Map.put(settings, :name, name)
-      visibility -> Map.merge(settings, %{node: name, visibility: String.replace("#{visibility}", "_", "-")})
-    end
-  end
-
-  defp node_settings(%{node: name, erl_flags: flags}) when name != nil do
-    Node.alive?() || fail("the option :node needs a distributed VM; start it with --name or --sname")
-    [_, host] = String.split("#{node()}", "@")
-    name = if "#{name}" =~ "@", do: "#{name}", else: "#{name}@#{host}"
-    %{name: name, cookie: "#{Node.get_cookie()}", parent: "#{node()}", flags: "#{flags} #{transport_flags()}"}
-  end
-
-  defp node_settings(_options), do: nil
-
-  # The child of a VM that requires TLS must not accept its cookie on an unencrypted port.
-  defp transport_flags do
-    for flag <- [:proto_dist, :ssl_dist_optfile], {:ok, [[value] | _]} <- [:init.get_argument(flag)], into: "" do
-      ~s( -#{flag} "#{value}")
     end
   end
 

@@ -35,8 +35,8 @@ defmodule Beamline.Reply do
 
   @doc "Returns the value in an event, or raises or exits with its failure."
   @spec value(event(), handle(), mfa()) :: {:return | :item, term()}
-  def value({kind, term}, _handle, _location) when kind in [:return, :item], do: {kind, :erlang.binary_to_term(term)}
-  def value({:raise, term}, _handle, location), do: fail(:erlang.binary_to_term(term), location)
+  def value({kind, term}, _handle, _location) when kind in [:return, :item], do: {kind, Beamline.Frame.value(term)}
+  def value({:raise, term}, _handle, location), do: fail(Beamline.Frame.value(term), location)
   def value({:down, reason}, _handle, location), do: exit({reason, location})
   def value({:lost, {node, _idempotent}}, _handle, location), do: exit({{:replica_down, node}, location})
 

@@ -1,128 +1,271 @@
 defmodule Beamline.Server do
   @moduledoc false
-  # Owns the port. Callers encode and decode their own terms, so this process only moves bytes. It collects requests
-  # until its mailbox is empty, and sends them in one write.
+  # Owns the port, and restarts its program. Callers encode and decode their own terms, so this process only moves bytes. It
+  # collects requests until its mailbox is empty, and sends them in one write.
 
   use GenServer
 
-  alias Beamline.{Config, Frame, Program}
+  require Logger
+
+  alias Beamline.{Callbacks, Config, Frame, Owners, Pipe, Pool, Program}
 
   @max_batch 128
   # Checking the pending calls at this interval is much cheaper than monitoring every caller.
   @sweep_interval 100
-  # Logger's handlers expect particular types under these keys.
-  @reserved_metadata ~w(time pid gl mfa file line module function application domain report_cb crash_reason
-                        initial_call registered_name ansi_color erl_level)a
+  # The pause before the second restart in a row. It doubles, and is forgotten once a program has run for `@stable_time`.
+  @first_backoff 100
+  @stable_time 10_000
 
   # `pending` maps a call's id to `{caller, alias}`, or to `{:cancelled, time}` until the program confirms that it ended.
-  @derive {Inspect, only: [:name, :port]}
-  defstruct [:name, :port, :cancel_timeout, :buffer, pending: %{}, batch: [], batched: 0, ready: false, sweeping: false]
+  # While no program runs, `pipe` is `nil` and `failure` says why.
+  @derive {Inspect, only: [:port, :failure]}
+  defstruct [:options, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
+              [pending: %{}, owners: %{}, backoff: 0, sweeping: false]
+
+  @doc "Restarts every program in this VM whose file has changed, and waits for that."
+  @spec reload_all() :: :ok
+  def reload_all do
+    for pid <- Process.list(), :proc_lib.translate_initial_call(pid) == {__MODULE__, :init, 1} do
+      try do
+        GenServer.call(pid, :reload, :infinity)
+      catch
+        :exit, _stopped -> :ok
+      end
+    end
+
+    :ok
+  end
 
   @impl true
-  def init(%{name: name} = options) do
+  def init(options) do
     Process.flag(:trap_exit, true)
-    Config.put(name, options.timeout, nil)
-    port = Program.open(options)
-    state = %__MODULE__{name: name, port: port, cancel_timeout: options.cancel_timeout, buffer: Frame.empty_buffer()}
-    timer = if options.start_timeout != :infinity, do: :erlang.start_timer(options.start_timeout, self(), :start)
+    with {pool, index} <- options.member, do: Pool.join(pool, index)
+    # Callers that arrive during the start wait in the mailbox.
+    if options.member == nil, do: publish(options, [options.module])
 
-    try do
-      {:ok, state |> handle_data(Program.await_greeting(port, timer)) |> await_ready(timer)}
-    catch
-      {:stop, reason} ->
-        Program.stop(port)
-        {:stop, reason}
+    case start(%__MODULE__{options: options, callbacks: options.callbacks}) do
+      {:ok, state} -> {:ok, state, 0}
+      {:error, {:parent, reason}, _state} -> {:stop, reason}
+      {:error, reason, _state} -> {:stop, reason}
     end
   end
 
-  defp await_ready(%{ready: true} = state, _timer), do: state
-  defp await_ready(state, timer), do: state |> handle_data(Program.read(state.port, timer)) |> await_ready(timer)
-
   @impl true
-  def handle_info({:request, id, caller, frames}, state) do
-    %{state | pending: Map.put(state.pending, id, caller)} |> schedule_sweep() |> enqueue(frames) |> continue()
+  def handle_call(:reload, from, state) do
+    result = if Program.version(state.options) == state.version, do: continue(state), else: reload(state)
+    GenServer.reply(from, :ok)
+    result
   end
 
-  def handle_info({port, {:data, chunk}}, %{port: port} = state),
-    do: state |> flush() |> handle_data(chunk) |> continue()
+  @impl true
+  def handle_info({:request, _id, {_caller, ref}, _frames}, %{pipe: nil} = state) do
+    send(ref, {ref, :down, {:program_down, state.failure}})
+    {:noreply, state}
+  end
 
-  def handle_info({:write, _id, frames}, state), do: state |> enqueue(frames) |> continue()
+  def handle_info({:request, id, caller, {:close, resource}}, state) do
+    {frames, owners} = Owners.close(state.owners, resource, id)
+    handle_info({:request, id, caller, frames}, %{state | owners: owners})
+  end
+
+  def handle_info({:request, id, caller, frames}, state) do
+    %{state | pending: Map.put(state.pending, id, caller)} |> schedule_sweep() |> push(id, frames) |> continue()
+  end
+
+  def handle_info({port, {:data, chunk}}, %{port: port} = state) do
+    {frames, pipe} = state.pipe |> Pipe.flush() |> Pipe.read(chunk)
+    frames |> List.foldl(%{state | pipe: pipe}, &handle_frame/2) |> continue()
+  catch
+    {:stop, reason} -> crashed(state, reason)
+  end
+
+  def handle_info({:timeout, timer, :restart}, %{restart_timer: timer} = state), do: restart(state)
+  def handle_info(:sweep, %{pipe: nil} = state), do: {:noreply, %{state | sweeping: false}}
+  def handle_info(_stale, %{pipe: nil} = state), do: {:noreply, state}
+
+  def handle_info({:write, id, frames}, state), do: state |> push(id, frames) |> continue()
   def handle_info({:cancel, id}, state), do: id |> cancel(state) |> continue()
+  def handle_info({:abandon, id}, state), do: state.owners |> Owners.abandon(id) |> put_owners(state) |> continue()
   def handle_info(:timeout, state), do: {:noreply, flush(state)}
 
+  def handle_info({{:owner_down, resource}, _ref, _, _, _}, state),
+    do: state.owners |> Owners.close(resource, 0) |> put_owners(state) |> continue()
+
   def handle_info(:sweep, state) do
-    if Enum.any?(state.pending, &stuck?(&1, state.cancel_timeout)) do
-      {:stop, :program_stuck, state}
+    state = %{state | sweeping: false}
+
+    if Enum.any?(state.pending, &stuck?(&1, state.options.cancel_timeout)) do
+      crashed(state, :program_stuck)
     else
-      abandoned = for {id, {caller, _ref}} <- state.pending, is_pid(caller), not Process.alive?(caller), do: id
-      abandoned |> Enum.reduce(%{state | sweeping: false}, &cancel/2) |> schedule_sweep() |> continue()
+      abandoned = for {id, {caller, _ref}} <- state.pending, gone?(caller), do: id
+      abandoned |> Enum.reduce(state, &cancel/2) |> schedule_sweep() |> continue()
     end
   end
 
-  def handle_info({port, {:exit_status, status}}, %{port: port} = state), do: {:stop, {:program_exited, status}, state}
-  def handle_info({:EXIT, port, reason}, %{port: port} = state), do: {:stop, {:program_exited, reason}, state}
+  def handle_info({port, {:exit_status, status}}, %{port: port} = state), do: crashed(state, {:program_exited, status})
+  def handle_info({:EXIT, port, reason}, %{port: port} = state), do: crashed(state, {:program_exited, reason})
+  def handle_info({:called_back, pid, frame}, state), do: answer_callback(state, pid, fn _id -> frame end)
+
+  def handle_info({:EXIT, pid, reason}, state),
+    do: answer_callback(state, pid, &Frame.encode(:raise, &1, {:exit, reason}))
+
   def handle_info(_other, state), do: continue(state)
 
   @impl true
-  def terminate(_reason, state), do: Program.stop(state.port)
+  def terminate(reason, %{options: options} = state) do
+    Callbacks.cancel_all(state.callbacks)
+    if state.port, do: Program.stop(state.port)
+    # The names of tenants and tests come and go. A pool's members only all stop with their supervisor.
+    if options.name != options.module and (options.member == nil or reason == :shutdown),
+      do: Config.delete(options.name)
+  end
 
-  defp continue(%{batched: 0} = state), do: {:noreply, state}
-  defp continue(%{batched: count} = state) when count >= @max_batch, do: {:noreply, flush(state)}
+  ## Starting and restarting
+
+  defp start(%{options: options} = state) do
+    state = %{state | version: Program.version(options), started_at: now()}
+    {port, timer, output} = Program.start(options)
+
+    try do
+      {ready, state} = await_ready(%{state | port: port, pipe: Pipe.new(port), failure: nil}, output, timer)
+      if timer, do: :erlang.cancel_timer(timer)
+      # A program that only knows version 1 describes nothing.
+      publish(options, ready[:modules] || [options.module])
+      {:ok, put_load(put_in(state.pipe.parts?, ready != nil))}
+    catch
+      {:stop, reason} ->
+        Program.stop(port)
+        {:error, reason, state}
+    end
+  catch
+    {:stop, reason} -> {:error, reason, %{state | started_at: now()}}
+  end
+
+  defp await_ready(state, chunk, timer) do
+    {frames, pipe} = Pipe.read(state.pipe, chunk)
+    state = List.foldl(frames, %{state | pipe: pipe}, &handle_frame/2)
+
+    case List.keyfind(frames, :ready, 0) do
+      {:ready, _id, term} -> {Frame.value(term), state}
+      nil -> await_ready(state, Program.read(state.port, timer), timer)
+    end
+  end
+
+  defp publish(%{name: name, module: module} = options, modules) do
+    pool = with {pool, _index} <- options.member, do: pool
+    fields = [name: name, module: module, modules: modules, pool: pool, timeout: options.timeout]
+    # An instance with a name of its own only gets the calls that ask for it.
+    for name <- if(name == module, do: modules, else: [name]), do: Config.put(name, fields)
+  end
+
+  defp crashed(%{options: %{restart_program: false}} = state, reason), do: {:stop, reason, state}
+  defp crashed(state, reason), do: state |> stop_program(reason) |> back_off(reason)
+
+  defp stop_program(state, reason) do
+    state = put_load(%{state | pipe: nil, failure: reason})
+    for {_id, {caller, ref}} <- state.pending, is_pid(caller), do: send(ref, {ref, :down, reason})
+    if state.port, do: Program.stop(state.port)
+    callbacks = Callbacks.cancel_all(state.callbacks)
+    %{state | port: nil, pending: %{}, owners: Owners.clear(state.owners), callbacks: callbacks}
+  end
+
+  defp back_off(state, reason) do
+    failed_start? = match?({:program_failed, _}, reason)
+    delay = if now() - state.started_at >= @stable_time and not failed_start?, do: 0, else: state.backoff
+    Logger.error("the program of #{inspect(state.options.name)} #{describe(reason)}; restarting it in #{delay} ms")
+    backoff = min(max(2 * delay, @first_backoff), state.options.max_backoff)
+    state = %{state | backoff: backoff, failure: reason}
+    # Callers wait for an immediate restart. After a failed start, the mailbox must get its turn.
+    if delay == 0 and not failed_start?, do: restart(state), else: restart_in(state, delay)
+  end
+
+  defp restart_in(state, delay), do: {:noreply, %{state | restart_timer: :erlang.start_timer(delay, self(), :restart)}}
+
+  defp restart(state) do
+    case start(%{state | restart_timer: nil}) do
+      {:ok, state} -> continue(state)
+      {:error, {:parent, reason}, state} -> {:stop, reason, state}
+      {:error, reason, state} -> back_off(state, reason)
+    end
+  end
+
+  defp reload(state) do
+    Logger.info("restarting the program of #{inspect(state.options.name)}, because it has changed")
+    restart(%{stop_program(state, :program_replaced) | backoff: 0})
+  end
+
+  defp describe({:program_exited, status}) when is_integer(status), do: "exited with status #{status}"
+  defp describe({:program_exited, reason}), do: "exited (#{inspect(reason)})"
+  defp describe({:program_failed, message}), do: "failed: #{message}"
+  defp describe(:program_stuck), do: "did not stop a cancelled call in time"
+
+  ## Frames
+
+  defp continue(%{pipe: nil} = state), do: {:noreply, state}
+  defp continue(%{pipe: %{batched: 0}} = state), do: {:noreply, put_load(state)}
+  defp continue(%{pipe: %{batched: count}} = state) when count >= @max_batch, do: {:noreply, flush(state)}
   defp continue(state), do: {:noreply, state, 0}
 
-  defp enqueue(state, frames), do: %{state | batch: [state.batch | frames], batched: state.batched + 1}
+  defp push(state, _id, []), do: state
+  defp push(state, id, frames), do: %{state | pipe: Pipe.push(state.pipe, id, frames)}
+  defp flush(state), do: put_load(%{state | pipe: Pipe.flush(state.pipe)})
+  defp put_owners({frames, owners}, state), do: push(%{state | owners: owners}, 0, frames)
 
-  defp flush(%{batched: 0} = state), do: state
+  defp put_load(%{options: %{member: nil}} = state), do: state
 
-  defp flush(state) do
-    Program.write(state.port, state.batch)
-    %{state | batch: [], batched: 0}
+  defp put_load(%{options: %{member: {pool, index}}} = state) do
+    Pool.put_load(pool, index, if(state.pipe, do: map_size(state.pending), else: :down))
+    state
   end
-
-  defp handle_data(state, chunk) do
-    {frames, buffer} = Frame.decode(state.buffer, chunk)
-    handle_frames(frames, %{state | buffer: buffer})
-  end
-
-  defp handle_frames([], state), do: state
-  defp handle_frames([frame | frames], state), do: handle_frames(frames, handle_frame(frame, state))
 
   defp handle_frame({kind, id, term}, state) when kind in [:return, :raise, :item] do
     with %{^id => {caller, ref}} when is_pid(caller) <- state.pending, do: send(ref, {ref, kind, term})
     if kind == :item, do: state, else: %{state | pending: Map.delete(state.pending, id)}
   end
 
+  defp handle_frame({:resource, id, term}, state) do
+    caller = with {caller, _ref} <- state.pending[id], do: caller
+    state.owners |> Owners.add(id, term, caller) |> put_owners(state)
+  end
+
   defp handle_frame({:message, _id, term}, state) do
-    {pid, message} = :erlang.binary_to_term(term)
+    {pid, message} = Frame.value(term)
     send(pid, message)
     state
   end
 
+  defp handle_frame({:callback, id, term}, state) do
+    {frames, callbacks} = Callbacks.start(state.callbacks, id, term)
+    push(%{state | callbacks: callbacks}, id, frames)
+  end
+
   defp handle_frame({:log, _id, term}, state) do
-    {level, {file, line}, fields} = :erlang.binary_to_term(term)
-    {message, fields} = Keyword.pop(fields, :message, "")
-    fields = for {key, value} <- fields, do: {if(key in @reserved_metadata, do: :"rust_#{key}", else: key), value}
-    Logger.bare_log(level, "#{message}", [beamline: state.name, file: to_charlist(file), line: line] ++ fields)
+    Program.log(state.options.name, Frame.value(term))
     state
   end
 
-  defp handle_frame({:probe, _id, _term}, state), do: state
-  defp handle_frame({:ready, _id, _term}, state), do: %{state | ready: true}
+  defp handle_frame({:cancel, id, _term}, state), do: %{state | callbacks: Callbacks.cancel(state.callbacks, id)}
+  defp handle_frame({:failed, _id, term}, _state), do: throw({:stop, {:program_failed, Frame.value(term)}})
+  defp handle_frame(_probe_or_unknown, state), do: state
 
-  defp handle_frame({:failed, _id, term}, state) do
-    reason = {:program_failed, :erlang.binary_to_term(term)}
-    if state.ready, do: exit(reason), else: throw({:stop, reason})
+  defp answer_callback(state, pid, reply) do
+    {id, callbacks} = Callbacks.finish(state.callbacks, pid)
+    continue(if id, do: push(%{state | callbacks: callbacks}, id, reply.(id)), else: state)
   end
 
   defp cancel(id, state) do
     case state.pending do
       %{^id => {caller, _ref}} when is_pid(caller) ->
-        enqueue(put_in(state.pending[id], {:cancelled, now()}), Frame.encode(:cancel, id, nil))
+        push(put_in(state.pending[id], {:cancelled, now()}), id, Frame.encode(:cancel, id, nil))
 
       _ ->
         state
     end
   end
+
+  # A process on another node can call with a resource that it was sent.
+  defp gone?(caller) when is_pid(caller) and node(caller) == node(), do: not Process.alive?(caller)
+  defp gone?(caller), do: is_pid(caller) and node(caller) not in Node.list(:connected)
 
   defp stuck?({_id, {:cancelled, time}}, limit), do: limit != :infinity and now() - time > limit
   defp stuck?(_call, _limit), do: false

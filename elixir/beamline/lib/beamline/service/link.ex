@@ -10,7 +10,7 @@ defmodule Beamline.Service.Link do
 
   require Logger
 
-  alias Beamline.{Channel, Frame}
+  alias Beamline.{Channel, Frame, Owners}
   alias Beamline.Service.Choice
 
   @tick 100
@@ -21,7 +21,7 @@ defmodule Beamline.Service.Link do
   # `:streaming` after the first item.
   @derive {Inspect, only: [:replica, :status]}
   defstruct [:pool, :replica, :load, :channel, status: :opening, pending: %{}, idempotent: []] ++
-              [silent_ticks: 0, samples: {0, 0, 0}]
+              [owners: %{}, silent_ticks: 0, samples: {0, 0, 0}]
 
   @doc "Sends no more calls to the replica. The link exits when its calls have ended."
   @spec retire(pid()) :: term()
@@ -43,6 +43,12 @@ defmodule Beamline.Service.Link do
   end
 
   @impl true
+  def handle_info({:request, id, {caller, ref}, {:close, resource}}, state) do
+    {frames, owners} = Owners.close(state.owners, resource, id)
+    pending = Map.put(state.pending, id, {caller, ref, :stream})
+    %{state | owners: owners, pending: pending} |> push(id, frames) |> Channel.continue()
+  end
+
   def handle_info({:request, id, {caller, ref}, {phase, frames}}, %{status: :ready} = state) do
     pending = Map.put(state.pending, id, {caller, ref, phase})
     Channel.continue(%{state | pending: pending, channel: Channel.push(state.channel, id, frames)})
@@ -66,6 +72,12 @@ defmodule Beamline.Service.Link do
   def handle_info({:cancel, id}, state), do: id |> cancel(state) |> Channel.continue()
   def handle_info(:retire, state), do: state |> put_status(:retiring) |> Channel.continue()
 
+  def handle_info({:abandon, id}, state),
+    do: state.owners |> Owners.abandon(id) |> put_owners(state) |> Channel.continue()
+
+  def handle_info({{:owner_down, resource}, _ref, _, _, _}, state),
+    do: state.owners |> Owners.close(resource, 0) |> put_owners(state) |> Channel.continue()
+
   def handle_info({:beamline_session, 1, session, token}, %{channel: %{peer: nil}} = state) do
     Process.monitor(session)
     Channel.continue(%{state | channel: %{state.channel | peer: session, token: token}})
@@ -79,7 +91,9 @@ defmodule Beamline.Service.Link do
   def handle_info(:tick, state) do
     Process.send_after(self(), :tick, @tick)
     # Checking the callers here is much cheaper than monitoring each of them.
-    abandoned = for {id, {caller, _ref, _phase}} <- state.pending, not Process.alive?(caller), do: id
+    abandoned =
+      for {id, {caller, _ref, _phase}} <- state.pending, node(caller) == node(), not Process.alive?(caller), do: id
+
     state = abandoned |> Enum.reduce(state, &cancel/2) |> count_silence()
     # This corrects the count if a caller was killed just after it had chosen this link.
     Choice.put_calls(state.load, map_size(state.pending))
@@ -123,6 +137,11 @@ defmodule Beamline.Service.Link do
     end
   end
 
+  defp handle_frame({:resource, id, term}, state, _now) do
+    caller = with {caller, _ref, _phase} <- state.pending[id], do: caller
+    state.owners |> Owners.add(id, term, caller) |> put_owners(state)
+  end
+
   defp handle_frame({:message, _id, term}, state, _now) do
     {pid, message} = :erlang.binary_to_term(term)
     send(pid, message)
@@ -135,6 +154,8 @@ defmodule Beamline.Service.Link do
   defp handle_frame(_probe_or_unknown, state, _now), do: state
 
   defp push(state, id, frames), do: %{state | channel: Channel.push(state.channel, id, frames)}
+
+  defp put_owners({frames, owners}, state), do: push(%{state | owners: owners}, 0, frames)
 
   defp cancel(id, state) do
     case Map.pop(state.pending, id) do

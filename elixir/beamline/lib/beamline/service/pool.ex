@@ -57,7 +57,7 @@ defmodule Beamline.Service.Pool do
     :atomics.put(budget, 1, @max_budget)
     # `links` maps each member to its link. A link that is retiring is in neither that map nor the table.
     state = publish(%{name: name, table: table, scope: nil, links: %{}, version: 0, waiting: []})
-    Config.put(name, timeout, %{pool: self(), table: table, budget: budget})
+    Config.put(name, timeout: timeout, service: %{pool: self(), table: table, budget: budget})
     {:ok, tick(state)}
   end
 

@@ -3,16 +3,20 @@ defmodule Mix.Beamline.Cargo do
   # Runs Cargo, which also decides whether anything changed. Elixir 1.14 cannot parse JSON, so the diagnostics come from
   # the rendered messages.
 
-  @doc "Returns `{:ok, executable, diagnostics}` or `{:error, diagnostics}`."
-  def build(crate, profile) do
+  @doc "Builds a crate, for the given target or else Cargo's default."
+  @spec build(Path.t(), String.t(), String.t() | nil) :: {:ok, Path.t(), list()} | {:error, list()}
+  def build(crate, profile, target \\ nil) do
     manifest = Path.expand("Cargo.toml", crate)
-    File.exists?(manifest) || Mix.raise("cannot build #{crate}: it has no Cargo.toml; check :crates in mix.exs")
+
+    File.exists?(manifest) ||
+      Mix.raise("cannot build #{crate}: it has no Cargo.toml; copy it into the build, or check :crates in mix.exs")
 
     cargo =
       System.find_executable("cargo") ||
         Mix.raise("cannot build #{crate}: cargo is not on the PATH; install Rust, or set :prebuilt in mix.exs")
 
     arguments = ~w(build --profile #{profile} --color never --message-format json-render-diagnostics)
+    arguments = if target, do: arguments ++ ["--target", target], else: arguments
     flags = [:binary, :exit_status, :stderr_to_stdout, args: arguments, cd: crate, line: 4096]
     {status, lines} = collect(Port.open({:spawn_executable, cargo}, flags), "", [])
     {artifacts, messages} = Enum.split_with(lines, &json?/1)
@@ -23,6 +27,17 @@ defmodule Mix.Beamline.Cargo do
       status == 0 -> {:ok, executable(artifacts, crate), diagnostics}
       Enum.any?(diagnostics, &(&1.severity == :error)) -> {:error, diagnostics}
       true -> {:error, [diagnostic(:error, manifest, 0, output) | diagnostics]}
+    end
+  end
+
+  @doc "Returns the target of this machine."
+  @spec host(Path.t()) :: String.t()
+  def host(crate) do
+    {output, _status} = System.cmd("cargo", ["-vV"], cd: crate)
+
+    case Regex.run(~r/^host: (\S+)/m, output) do
+      [_, host] -> host
+      nil -> Mix.raise("cannot find this machine's target in the output of cargo -vV")
     end
   end
 

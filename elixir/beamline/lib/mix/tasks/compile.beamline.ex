@@ -1,7 +1,8 @@
 defmodule Mix.Tasks.Compile.Beamline do
   @shortdoc "Builds Rust programs and generates their modules"
   @moduledoc """
-  Builds each crate into `priv/beamline/NAME`, and writes its module to `lib/beamline/NAME.ex`.
+  Builds each crate into `priv/beamline/NAME`, and writes its modules to `lib/beamline/NAME.ex`. A program that
+  runs in this VM is restarted if it has changed.
 
       compilers: [:beamline] ++ Mix.compilers(),
       beamline: [crates: ["native/pricing"]]
@@ -10,25 +11,30 @@ defmodule Mix.Tasks.Compile.Beamline do
 
     * `:crates` - the crates' directories. Defaults to those in `native/` that depend on `beamline`.
     * `:profile` - the Cargo profile. Defaults to `"release"`.
+    * `:target` - the Rust target to build for. Defaults to Cargo's own choice, which follows `CARGO_BUILD_TARGET`.
+    * `:platform` - the key to look up in `:prebuilt`. Defaults to this machine's, such as `"linux-x86_64"`.
     * `:prebuilt` - programs to use instead of building, as `[name: %{platform => {file_or_url, sha256}}]`.
     * `:cacertfile` - the CA certificates for downloads. Defaults to those of the OS.
   """
 
   use Mix.Task.Compiler
 
-  alias Mix.Beamline.{Cargo, Prebuilt}
+  alias Mix.Beamline.{Cargo, Missing, Prebuilt}
 
   @recursive true
 
   @impl true
   def run(arguments) do
     config = config()
+    Missing.check!(names(config))
 
     {statuses, diagnostics} =
       config |> names() |> Enum.map(&compile(&1, config, "--force" in arguments)) |> Enum.unzip()
 
     # Mix only links `priv` into the build if it exists, and this may have created it.
     if :ok in statuses, do: Mix.Project.build_structure()
+    # Another VM, such as an editor's, may have built the program, so this also runs if nothing was built now.
+    Beamline.Server.reload_all()
     {Enum.find([:error, :ok], :noop, &(&1 in statuses)), Enum.concat(diagnostics)}
   end
 
@@ -37,6 +43,7 @@ defmodule Mix.Tasks.Compile.Beamline do
 
   defp config do
     defaults = [crates: default_crates(), profile: "release", prebuilt: [], cacertfile: nil]
+    defaults = [target: nil, platform: Prebuilt.platform()] ++ defaults
     config = Map.new(Keyword.validate!(Mix.Project.config()[:beamline] || [], defaults))
     prebuilt = Map.new(config.prebuilt, fn {name, sources} -> {"#{name}", sources} end)
     %{config | crates: Map.new(config.crates, &{Path.basename(&1), &1}), prebuilt: prebuilt}
@@ -52,25 +59,32 @@ defmodule Mix.Tasks.Compile.Beamline do
 
   defp compile(name, config, force?) do
     cond do
-      source = config.prebuilt[name][Prebuilt.platform()] ->
-        {install(name, Prebuilt.fetch(source, program_path(name), config.cacertfile), force?), []}
+      source = config.prebuilt[name][config.platform] ->
+        {install(name, Prebuilt.fetch(source, program_path(name), config.cacertfile), config, force?), []}
 
       crate = config.crates[name] ->
-        with {:ok, executable, diagnostics} <- Cargo.build(crate, config.profile) do
-          {install(name, File.read!(executable), force?), diagnostics}
+        with {:ok, executable, diagnostics} <- Cargo.build(crate, config.profile, config.target) do
+          {install(name, File.read!(executable), config, force?), diagnostics}
         end
 
       true ->
-        Mix.raise("cannot find #{name} for #{Prebuilt.platform()}; add that platform to :prebuilt in mix.exs")
+        Mix.raise("cannot find #{name} for #{config.platform}; add that platform to :prebuilt in mix.exs")
     end
   end
 
-  defp install(name, contents, force?) do
-    {program, module} = {program_path(name), "lib/beamline/#{name}.ex"}
+  defp install(name, contents, config, force?) do
+    program = program_path(name)
+    module = module_path(name)
 
     if force? or File.read(program) != {:ok, contents} or not File.exists?(module) do
       Enum.each([program, module], &File.mkdir_p!(Path.dirname(&1)))
-      replace(program, contents, module)
+
+      # A running program cannot be overwritten, but it can be replaced. That happens last, so that a failure is retried.
+      stage(name, contents, fn staged ->
+        write_module(name, staged, config)
+        File.rename!(staged, program)
+      end)
+
       Mix.shell().info("Generated #{program} and #{module}")
       :ok
     else
@@ -78,29 +92,72 @@ defmodule Mix.Tasks.Compile.Beamline do
     end
   end
 
-  # A running program cannot be overwritten, but it can be replaced. That happens last, so that a failure is retried.
-  defp replace(program, contents, module) do
-    staged = Path.expand("#{program}.#{System.pid()}")
+  defp stage(name, contents, work) do
+    staged = Path.expand("#{program_path(name)}.#{System.pid()}-#{System.unique_integer([:positive])}")
 
     try do
       File.write!(staged, contents)
       File.chmod!(staged, 0o755)
-      File.rm(module)
-      {_output, status} = System.cmd(staged, ["--beamline-bindings", Path.expand(module)])
-
-      if status != 0 or not File.exists?(module) do
-        Mix.raise(
-          "cannot generate #{module}: the program exited with status #{status}; " <>
-            "check that it runs on this platform and calls beamline::port::serve"
-        )
-      end
-
-      File.write!(module, Code.format_file!(module))
-      File.rename!(staged, program)
+      work.(staged)
     after
       File.rm(staged)
     end
   end
 
+  # A program for another platform cannot run here, so the same program for this one describes its modules.
+  defp write_module(name, staged, config) do
+    module = module_path(name)
+
+    with {:error, status} <- describe(staged, module) do
+      contents = File.read!(staged)
+      for_host = for_host(name, config)
+
+      cond do
+        for_host not in [nil, contents] and stage(name, for_host, &describe(&1, module)) == :ok ->
+          :ok
+
+        for_host == nil and config.platform != Prebuilt.platform() and File.exists?(module) ->
+          Mix.shell().info("Keeping #{module}, because the program for #{config.platform} cannot run here")
+
+        true ->
+          Mix.raise(
+            "cannot generate #{module}: the program exited with status #{status}; check that it calls " <>
+              "beamline::port::serve, and that it can also be built or fetched for this platform"
+          )
+      end
+    end
+  end
+
+  defp for_host(name, config) do
+    cond do
+      source = config.prebuilt[name][Prebuilt.platform()] ->
+        Prebuilt.fetch(source, program_path(name), config.cacertfile)
+
+      crate = config.crates[name] ->
+        Mix.shell().info("Building #{crate} for this machine too, to generate its modules")
+
+        with {:ok, executable, _} <- Cargo.build(crate, "dev", Cargo.host(crate)),
+             do: File.read!(executable),
+             else: (_ -> nil)
+
+      true ->
+        nil
+    end
+  end
+
+  defp describe(program, module) do
+    source = program <> ".ex"
+    {_output, status} = System.cmd(program, ["--beamline-bindings", source])
+
+    try do
+      if status == 0 and File.exists?(source),
+        do: File.write!(module, Code.format_file!(source)),
+        else: {:error, status}
+    after
+      File.rm(source)
+    end
+  end
+
   defp program_path(name), do: "priv/beamline/#{name}"
+  defp module_path(name), do: "lib/beamline/#{name}.ex"
 end

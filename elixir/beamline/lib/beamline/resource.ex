@@ -1,0 +1,41 @@
+defmodule Beamline.Resource do
+  @moduledoc """
+  A handle to a value that stays in a Rust program, such as a search index or a model.
+
+      index = Search.open("tmp/index")
+      Search.find(index, "tea")
+      Beamline.Resource.close(index)
+
+  The process that received the handle owns it, and any process can use it. The value is dropped when the owner exits or
+  the handle is closed. It is also gone when its program restarts, or its replica stops or disconnects. A call with such a
+  handle raises an `ArgumentError`.
+
+  A call goes to the instance or replica that has the value, if the handle is one of its arguments. If the handle is inside a
+  list or a map, pass it as the option `:to` of `Beamline.call/4`.
+  """
+
+  alias Beamline.Reply
+
+  @derive {Inspect, only: [:id]}
+  defstruct [:holder, :node, :id]
+
+  @type t :: %__MODULE__{}
+
+  @doc """
+  Closes a handle, and returns once its value has been dropped, unless a running call still uses it. Closing it again does
+  nothing. It exits if that takes longer than `timeout`.
+  """
+  @spec close(t(), timeout()) :: :ok
+  def close(%__MODULE__{holder: holder, id: resource}, timeout \\ 5000) do
+    case Reply.request(holder, call_id(holder), {:close, resource}, timeout) do
+      {handle, {:timeout, nil} = event} -> Reply.value(event, handle, {__MODULE__, :close, 2})
+      _closed_or_gone -> :ok
+    end
+  end
+
+  @doc false
+  # The ids of a holder's calls come from its own VM, and are positive. One from another VM must not collide with them.
+  @spec call_id(pid()) :: pos_integer()
+  def call_id(holder) when node(holder) == node(), do: System.unique_integer([:positive])
+  def call_id(_holder), do: 2 ** 63 + :erlang.phash2(make_ref(), 2 ** 31) * 2 ** 32 + :erlang.phash2(self(), 2 ** 32)
+end

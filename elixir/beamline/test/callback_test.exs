@@ -1,0 +1,53 @@
+defmodule Beamline.CallbackTest do
+  use ExUnit.Case
+
+  import Beamline.TestHelper
+
+  setup do
+    callbacks = [&String.upcase/1, &Function.identity/1, {:erlang, :exit, 1}, &__MODULE__.half/1, &__MODULE__.wait/1]
+    start_supervised!({Beamline, name: Fixture, program: fixture(), timeout: 30_000, callbacks: callbacks})
+    :ok
+  end
+
+  def half(number), do: Beamline.call(Fixture, :divide, [number, 2])
+
+  def wait(observer) do
+    send(observer, {:waiting, self()})
+    Process.sleep(:infinity)
+  end
+
+  defp call_back(module, function, argument), do: Beamline.call(Fixture, :call_back, [module, function, argument])
+
+  test "Rust calls an allowed function, which can call Rust again" do
+    assert call_back(String, :upcase, "tea") == "TEA"
+    assert call_back(__MODULE__, :half, 6) == 3
+    large = :binary.copy("0123456", 1_000_000)
+    assert call_back(Function, :identity, large) == large
+  end
+
+  test "any other function is refused" do
+    assert_raise RuntimeError, ~r/may not call String.downcase\/1/, fn -> call_back(String, :downcase, "TEA") end
+  end
+
+  test "a failure reaches Rust, and only fails its call" do
+    assert_raise FunctionClauseError, fn -> call_back(String, :upcase, 1) end
+    assert catch_exit(call_back(:erlang, :exit, :why)) == :why
+    me = self()
+    caller = Task.async(fn -> catch_exit(call_back(__MODULE__, :wait, me)) end)
+    assert_receive {:waiting, callback}
+    Process.exit(callback, :kill)
+    assert Task.await(caller, :infinity) == :killed
+  end
+
+  test "the function stops when its call is cancelled, or the program crashes" do
+    me = self()
+
+    for stop <- [&Process.exit(&1, :kill), fn _ -> catch_exit(Beamline.call(Fixture, :abort, [])) end] do
+      caller = spawn(fn -> call_back(__MODULE__, :wait, me) end)
+      assert_receive {:waiting, callback}
+      ref = Process.monitor(callback)
+      stop.(caller)
+      assert_receive {:DOWN, ^ref, _, _, :killed}
+    end
+  end
+end

@@ -1,0 +1,69 @@
+defmodule Beamline.InstanceTest do
+  use ExUnit.Case
+
+  import Beamline.TestHelper
+
+  defp start(options), do: start_supervised!({Beamline, [program: fixture(), timeout: 30_000] ++ options})
+  defp os_pid(options \\ []), do: Beamline.call(Fixture, :os_pid, [], options)
+
+  test "one program serves several modules, whichever the child names" do
+    start(name: Fixture.Second)
+    assert Beamline.call(Fixture.Second, :name, []) == :second
+    assert Beamline.call(Fixture, :divide, [6, 3]) == 2
+    assert_raise UndefinedFunctionError, fn -> Beamline.call(Fixture.Second, :divide, [6, 3]) end
+  end
+
+  test "an instance only gets the calls that ask for it" do
+    start_supervised!({Registry, keys: :unique, name: Tenants})
+    tenant = {:via, Registry, {Tenants, "b"}}
+    for name <- [Fixture, :a, tenant], do: start(name: name, module: Fixture)
+    [own, a, b] = [os_pid(), os_pid(to: :a), os_pid(to: tenant)]
+    assert own != a and a != b and b != own
+
+    Beamline.with_instance(:a, fn ->
+      assert os_pid() == a
+      assert Beamline.with_instance(tenant, &os_pid/0) == b
+      assert Beamline.call(Fixture.Second, :name, []) == :second
+      assert Task.await(Task.async(&os_pid/0), :infinity) == own
+    end)
+
+    assert os_pid() == own
+    counter = Beamline.call(Fixture, :open, [self()], to: :a)
+    assert Beamline.call(Fixture, :add, [counter]) == 1
+
+    stop_supervised!(:a)
+    assert {:noproc, _} = catch_exit(os_pid(to: :a))
+    assert {:noproc, _} = catch_exit(Beamline.with_instance(:a, &os_pid/0))
+  end
+
+  test "a crash in a pool only fails the calls of one program" do
+    start(name: Fixture, pool_size: 3)
+    keys = Enum.uniq_by(1..100, &os_pid(key: &1))
+    assert length(keys) == 3
+    me = self()
+    callers = for key <- keys, do: spawn_monitor(fn -> Beamline.call(Fixture, :wait, [me], key: key) end)
+    for _ <- keys, do: assert_receive(:started)
+    counter = Beamline.call(Fixture, :open, [me], key: List.last(keys))
+
+    signal(os_pid(key: hd(keys)), 9)
+    [{_, failed} | others] = callers
+    assert_receive {:DOWN, ^failed, _, _, {{:program_exited, 137}, _}}
+    assert Enum.map(1..10, fn _ -> Beamline.call(Fixture, :add, [counter]) end) == Enum.to_list(1..10)
+    assert Enum.all?(others, fn {pid, _} -> Process.alive?(pid) end)
+  end
+
+  test "a pool spreads its calls" do
+    start(name: Fixture, pool_size: 2)
+    assert [_, _] = Stream.repeatedly(&os_pid/0) |> Stream.uniq() |> Enum.take(2)
+  end
+
+  test "refuses invalid options" do
+    for {options, message} <- [
+          {[name: {:global, :a}], ~r/needs the option :module/},
+          {[name: Fixture, pool_size: 0], ~r/:pool_size must be/},
+          {[name: Fixture, callbacks: [fn -> :ok end]], ~r/named functions/}
+        ] do
+      assert_raise ArgumentError, message, fn -> Beamline.start_link(options) end
+    end
+  end
+end
