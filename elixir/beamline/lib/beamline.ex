@@ -149,7 +149,9 @@ defmodule Beamline do
     term = Frame.term(if short?, do: {function, arguments}, else: {name, function, arguments})
     short? or resource? or name in config.modules or exit({:noproc, location})
 
-    case Reply.request(server, id, [Frame.wrap(kind, id, term) | demand], timeout) do
+    frame = Frame.wrap(kind, id, term)
+
+    case Reply.request(server, id, if(demand == [], do: frame, else: [frame, demand]), timeout) do
       {_handle, {:down, reason}} when resource? and (reason == :noproc or elem(reason, 0) == :program_down) ->
         Route.gone!()
 

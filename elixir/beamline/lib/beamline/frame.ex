@@ -7,6 +7,8 @@ defmodule Beamline.Frame do
   @max_term_size 512 * 1024 * 1024
   # A call to a service has a header before its term.
   @max_payload_size @max_term_size + 64 * 1024
+  # A small frame is cheaper to send and to write as one binary.
+  @max_copied_size 1024
   @kinds ~w(start call stream demand cancel stop ready failed return raise item message log probe refused part
             resource close callback taken)a
 
@@ -22,7 +24,11 @@ defmodule Beamline.Frame do
   @doc "Encodes a term for a frame."
   @spec term(term()) :: iodata()
   def term(value) do
-    # Unlike `term_to_binary`, this does not copy large binaries.
+    if :erlang.external_size(value) <= @max_copied_size, do: :erlang.term_to_binary(value), else: large_term(value)
+  end
+
+  # Unlike `term_to_binary`, this does not copy large binaries, but it takes longer to start.
+  defp large_term(value) do
     term = :erlang.term_to_iovec(value)
     if IO.iodata_length(term) > @max_term_size, do: raise(ArgumentError, "cannot send the term: it exceeds 512 MiB")
     term
@@ -47,6 +53,9 @@ defmodule Beamline.Frame do
 
   @doc "Returns a frame with this payload."
   @spec wrap(atom(), non_neg_integer(), iodata()) :: iodata()
+  def wrap(kind, id, payload) when byte_size(payload) <= @max_copied_size,
+    do: <<byte_size(payload)::32, code(kind), id::64, payload::binary>>
+
   def wrap(kind, id, payload), do: [<<IO.iodata_length(payload)::32, code(kind), id::64>>, payload]
 
   @doc "Returns the frames that `chunk` completes. Their terms stay encoded."

@@ -6,6 +6,7 @@ defmodule Beamline.Pipe do
   alias Beamline.{Frame, Program, Transfers}
 
   @window 3
+  @surely_small 4096
 
   # `parts?` says whether the program can read parts. `incoming` has `{kind, id, missing, parts}` for each of its transfers.
   defstruct [:port, buffer: Frame.empty_buffer(), parts?: false, batch: [], batched: 0] ++
@@ -18,6 +19,9 @@ defmodule Beamline.Pipe do
 
   @doc "Adds the frames of one call. They stay behind its earlier frames."
   @spec push(t(), non_neg_integer(), iodata()) :: t()
+  def push(%{transfers: [], batch: batch, batched: count} = pipe, _id, frame) when byte_size(frame) <= @surely_small,
+    do: %{pipe | batch: [batch | frame], batched: count + 1}
+
   def push(pipe, id, frames) do
     case pipe.parts? && Transfers.push(pipe.transfers, id, frames) do
       {:large, transfers} -> write_parts(%{pipe | transfers: transfers})
@@ -37,7 +41,8 @@ defmodule Beamline.Pipe do
   @spec read(t(), binary()) :: {[{atom(), non_neg_integer(), iodata()}], t()}
   def read(pipe, chunk) do
     {frames, buffer} = Frame.decode(pipe.buffer, chunk)
-    join(frames, [], %{pipe | buffer: buffer})
+    pipe = %{pipe | buffer: buffer}
+    if List.keymember?(frames, :part, 0) or pipe.credit < @window, do: join(frames, [], pipe), else: {frames, pipe}
   end
 
   defp join([], whole, pipe), do: {:lists.reverse(whole), pipe}

@@ -19,7 +19,7 @@ defmodule Beamline.Server do
   # `pending` maps a call's id to `{caller, alias}`, or to `{:cancelled, time}` until the program confirms that it ended.
   # While no program runs, `pipe` is `nil` and `failure` says why.
   @derive {Inspect, only: [:port, :failure]}
-  defstruct [:options, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
+  defstruct [:options, :modules, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
               [pending: %{}, owners: %{}, backoff: 0, sweeping: false]
 
   @doc "Restarts every program in this VM whose file has changed, and waits for that."
@@ -68,13 +68,15 @@ defmodule Beamline.Server do
     handle_info({:request, id, caller, frames}, %{state | owners: owners})
   end
 
-  def handle_info({:request, id, caller, frames}, state) do
-    %{state | pending: Map.put(state.pending, id, caller)} |> schedule_sweep() |> push(id, frames) |> continue()
+  def handle_info({:request, id, caller, frames}, %{pending: pending, pipe: pipe} = state) do
+    %{state | pending: Map.put(pending, id, caller), pipe: Pipe.push(pipe, id, frames)}
+    |> schedule_sweep()
+    |> continue()
   end
 
   def handle_info({port, {:data, chunk}}, %{port: port} = state) do
     {frames, pipe} = state.pipe |> Pipe.flush() |> Pipe.read(chunk)
-    frames |> List.foldl(%{state | pipe: pipe}, &handle_frame/2) |> continue()
+    frames |> handle_frames(state.pending, %{state | pipe: pipe}) |> continue()
   catch
     {:stop, reason} -> crashed(state, reason)
   end
@@ -130,8 +132,9 @@ defmodule Beamline.Server do
       {ready, state} = await_ready(%{state | port: port, pipe: Pipe.new(port), failure: nil}, output, timer)
       if timer, do: :erlang.cancel_timer(timer)
       # A program that only knows version 1 describes nothing.
-      publish(options, ready[:modules] || [options.module])
-      {:ok, put_load(put_in(state.pipe.parts?, ready != nil))}
+      modules = ready[:modules] || [options.module]
+      if modules != state.modules, do: publish(options, modules)
+      {:ok, put_load(%{state | modules: modules, pipe: %{state.pipe | parts?: ready != nil}})}
     catch
       {:stop, reason} ->
         Program.stop(port)
@@ -143,7 +146,7 @@ defmodule Beamline.Server do
 
   defp await_ready(state, chunk, timer) do
     {frames, pipe} = Pipe.read(state.pipe, chunk)
-    state = List.foldl(frames, %{state | pipe: pipe}, &handle_frame/2)
+    state = handle_frames(frames, state.pending, %{state | pipe: pipe})
 
     case List.keyfind(frames, :ready, 0) do
       {:ready, _id, term} -> {Frame.value(term), state}
@@ -218,10 +221,16 @@ defmodule Beamline.Server do
     state
   end
 
-  defp handle_frame({kind, id, term}, state) when kind in [:return, :raise, :item] do
-    with %{^id => {caller, ref}} when is_pid(caller) <- state.pending, do: send(ref, {ref, kind, term})
-    if kind == :item, do: state, else: %{state | pending: Map.delete(state.pending, id)}
+  # Most frames are replies, which only change `pending`.
+  defp handle_frames([{kind, id, term} | frames], pending, state) when kind in [:return, :raise, :item] do
+    with %{^id => {caller, ref}} when is_pid(caller) <- pending, do: send(ref, {ref, kind, term})
+    handle_frames(frames, if(kind == :item, do: pending, else: Map.delete(pending, id)), state)
   end
+
+  defp handle_frames([frame | frames], pending, state),
+    do: handle_frames(frames, pending, handle_frame(frame, %{state | pending: pending}))
+
+  defp handle_frames([], pending, state), do: %{state | pending: pending}
 
   defp handle_frame({:resource, id, term}, state) do
     caller = with {caller, _ref} <- state.pending[id], do: caller
