@@ -69,9 +69,10 @@ defmodule Beamline.Server do
   end
 
   def handle_info({:request, id, caller, frames}, %{pending: pending, pipe: pipe} = state) do
-    %{state | pending: Map.put(pending, id, caller), pipe: Pipe.push(pipe, id, frames)}
-    |> schedule_sweep()
-    |> continue()
+    pipe = Pipe.push(pipe, id, frames)
+    # A lone caller has nobody to share a write with.
+    pipe = if map_size(pending) == 0 and alone?(), do: Pipe.flush(pipe), else: pipe
+    %{state | pending: Map.put(pending, id, caller), pipe: pipe} |> schedule_sweep() |> continue()
   end
 
   def handle_info({port, {:data, chunk}}, %{port: port} = state) do
@@ -208,6 +209,8 @@ defmodule Beamline.Server do
   defp continue(%{pipe: %{batched: 0}} = state), do: {:noreply, put_load(state)}
   defp continue(%{pipe: %{batched: count}} = state) when count >= @max_batch, do: {:noreply, flush(state)}
   defp continue(state), do: {:noreply, state, 0}
+
+  defp alone?, do: Process.info(self(), :message_queue_len) == {:message_queue_len, 0}
 
   defp push(state, _id, []), do: state
   defp push(state, id, frames), do: %{state | pipe: Pipe.push(state.pipe, id, frames)}
