@@ -58,6 +58,8 @@ pub(crate) struct NodeContainer {
     /// The lowest and the highest distribution port, if they are fixed.
     pub(crate) listen_ports: Option<Located<(u16, u16)>>,
     pub(crate) ports: Vec<u16>,
+    /// The value of `inet_dist_use_interface`.
+    pub(crate) interface: Option<Located<String>>,
     pub(crate) has_config: bool,
     /// The names that `dns_cluster` looks up.
     pub(crate) dns_query: Option<Located<String>>,
@@ -110,6 +112,7 @@ impl NodeContainer {
             release: command.release(),
             listen_ports: command.listen_ports(),
             ports: ports.filter_map(|port| port.parse().ok()).collect(),
+            interface: command.flag(&["inet_dist_use_interface"]),
             has_config: variable("BEAMLINE_CONFIG").is_some()
                 || (evidence == Evidence::Name && command.flag(&["--config"]).is_some()),
             dns_query,

@@ -54,6 +54,8 @@ pub(crate) enum Code {
     Cookie,
     /// The strategy's selector does not match the nodes' pods or endpoints.
     StrategySelectsNone,
+    /// The node or its epmd only accepts connections from its own pod.
+    Loopback,
 }
 
 impl Code {
@@ -78,6 +80,7 @@ impl Code {
             Self::Strategy => "K17",
             Self::Cookie => "K18",
             Self::StrategySelectsNone => "K19",
+            Self::Loopback => "K20",
         }
     }
 
@@ -162,6 +165,8 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// Describes what was checked and what was not.
     pub notes: Vec<String>,
+    /// Whether every node's name and discovery could be checked.
+    pub is_complete: bool,
 }
 
 impl Report {

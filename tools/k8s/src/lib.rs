@@ -15,6 +15,7 @@ mod resource;
 mod source;
 mod variables;
 mod yaml;
+mod yaml_limits;
 
 use std::path::Path;
 

@@ -1,5 +1,6 @@
 //! Parses manifests into YAML trees that record the line number of every value.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::path::Path;
 use std::rc::Rc;
@@ -8,6 +9,7 @@ use saphyr::{MarkedYamlOwned, ScalarOwned, ScanError, YamlDataOwned, YamlLoader}
 use saphyr_parser::Parser;
 
 use super::source::{Source, has_extension, list_folder};
+use super::yaml_limits;
 
 pub(crate) const EXTENSIONS: &[&str] = &["yaml", "yml"];
 
@@ -149,6 +151,7 @@ fn parse(Source { name, text, .. }: &Source) -> Result<Vec<Yaml>, String> {
 }
 
 fn load(text: &str) -> Result<Vec<MarkedYamlOwned>, ScanError> {
+    yaml_limits::check(text)?;
     let mut loader = YamlLoader::default();
     // YAML forbids duplicate keys, but kubectl uses the last one.
     loader.allow_duplicate_keys(true);
@@ -192,8 +195,9 @@ fn merge(mut entries: Vec<(String, Yaml)>) -> Vec<(String, Yaml)> {
         return entries;
     };
     let (_, merged) = entries.remove(at);
+    let mut keys: HashSet<String> = entries.iter().map(|(key, _)| key.clone()).collect();
     for (key, value) in merged.entries().chain(merged.list().iter().flat_map(Yaml::entries)) {
-        if entries.iter().all(|(existing, _)| existing != key) {
+        if keys.insert(key.to_owned()) {
             entries.push((key.to_owned(), value.clone()));
         }
     }

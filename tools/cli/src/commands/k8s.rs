@@ -30,7 +30,7 @@ pub(super) struct K8sCheckArguments {
 
 pub(super) fn run(K8sCommand::Check(arguments): &K8sCommand) -> Result<Exit, CliError> {
     let report = beamline_k8s::report(&arguments.folder, arguments.config.as_deref());
-    let Report { findings, notes } = report.map_err(|message| CliError::new(Exit::Config, message))?;
+    let Report { findings, notes, is_complete } = report.map_err(|message| CliError::new(Exit::Config, message))?;
     for note in &notes {
         eprintln!("{}", escape_controls(note));
     }
@@ -38,7 +38,8 @@ pub(super) fn run(K8sCommand::Check(arguments): &K8sCommand) -> Result<Exit, Cli
         print(&finding.to_string());
     }
     if findings.is_empty() {
-        eprintln!("{}: no problems found", arguments.folder.display());
+        let verdict = if is_complete { "no problems found" } else { "no findings, but some settings were not checked" };
+        eprintln!("{}: {verdict}", arguments.folder.display());
         return Ok(Exit::Ok);
     }
     let errors = findings.iter().filter(|finding| finding.is_error()).count();

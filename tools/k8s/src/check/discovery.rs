@@ -30,6 +30,7 @@ impl NodeCheck<'_> {
             self.topology = Some(topology.clone());
             self.discovered = attempt.discovered;
             self.findings.extend(attempt.findings);
+            self.unchecked.extend(attempt.unchecked);
         }
     }
 
@@ -133,18 +134,41 @@ impl NodeCheck<'_> {
 
     fn service_lookup(&mut self, topology: &Topology, mode: &str) {
         self.generated_name(topology, Some(mode));
+        let namespace = &self.workload.namespace;
         if let Some(target) = topology.target()
-            && let Some((name, namespace)) = parse_service(&target.value, &self.workload.namespace)
+            && let Some((name, namespace)) = self.service_name(&target.value, namespace, &target.location)
             && let Some(service) = self.own_service(name, namespace, &target.location)
         {
             self.discovered.push(service.selector.value.clone());
         }
     }
 
+    /// Returns the service and the namespace in a DNS name. Any other name is reported as wrong or as not checked.
+    fn service_name<'n>(
+        &mut self,
+        query: &'n str,
+        namespace: &'n str,
+        location: &Location,
+    ) -> Option<(&'n str, &'n str)> {
+        let service = parse_service(query, namespace);
+        let is_in_cluster = query.trim_end_matches('.').ends_with(".cluster.local");
+        if query.contains([':', '/', ' ']) {
+            let text = format!("{query:?} is not a DNS name");
+            self.report(Code::NoHeadlessService, location, text, "use only the name, without a scheme or a port");
+            return None;
+        } else if service.is_none() && is_in_cluster && !query.contains(".svc.") && !query.contains(".pod.") {
+            let text = format!("Kubernetes has no DNS records for {query:?}");
+            self.report(Code::NoHeadlessService, location, text, "use SERVICE.NAMESPACE.svc.cluster.local");
+        } else if service.is_none() {
+            self.unchecked.push(format!("the DNS name {query}"));
+        }
+        service
+    }
+
     /// Checks a name that `dns_cluster` looks up. It can belong to another application, which this node joins.
     fn dns_query(&mut self, topology: &Topology, query: &str, location: &Location) {
         let NodeCheck { manifests, workload, .. } = *self;
-        let Some((name, namespace)) = parse_service(query, &workload.namespace) else {
+        let Some((name, namespace)) = self.service_name(query, &workload.namespace, location) else {
             return;
         };
         // `shop.internal` looks like SERVICE.NAMESPACE, but need not be a service.

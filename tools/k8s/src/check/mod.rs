@@ -33,11 +33,22 @@ struct NodeCheck<'m> {
     /// The selectors of the pods that discovery returns.
     discovered: Vec<Labels>,
     findings: Vec<Finding>,
+    /// The settings that were found, but not understood.
+    unchecked: Vec<String>,
 }
 
 impl<'m> NodeCheck<'m> {
     fn new(manifests: &'m Manifests<'m>, workload: &'m Workload, node: &'m NodeContainer) -> Self {
-        Self { manifests, workload, node, topology: None, is_assumed: false, discovered: vec![], findings: vec![] }
+        Self {
+            manifests,
+            workload,
+            node,
+            topology: None,
+            is_assumed: false,
+            discovered: vec![],
+            findings: vec![],
+            unchecked: vec![],
+        }
     }
 
     fn report(&mut self, code: Code, location: &Location, text: String, fix: impl Into<String>) {
@@ -74,8 +85,11 @@ pub(super) fn all(manifests: &Manifests<'_>, project: &Project) -> Report {
         let topologies = check.topologies(project);
         check.discovery(&topologies);
         check.name();
+        check.long_names(project);
+        check.loopback();
     }
-    let mut report = Report { notes: checks.iter().map(NodeCheck::summary).collect(), findings: Vec::new() };
+    let notes = checks.iter().map(NodeCheck::summary).collect();
+    let mut report = Report { notes, findings: Vec::new(), is_complete: checks.iter().all(NodeCheck::is_complete) };
 
     // If the project's topology works for one workload, another one may be a client or a different application.
     let working: BTreeSet<_> =

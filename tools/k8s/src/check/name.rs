@@ -4,6 +4,7 @@ use super::NodeCheck;
 use crate::container::NameSource;
 use crate::discovery::Topology;
 use crate::finding::{Code, Finding};
+use crate::project::Project;
 use crate::resource::Workload;
 use crate::variables::{POD_IP, POD_NAME, manifest_syntax, split_name};
 use crate::yaml::Location;
@@ -47,6 +48,27 @@ impl NodeCheck<'_> {
                 check.pod_host(host);
             }
         });
+    }
+
+    /// Checks that a release with a dot in its host uses long names. Its default is `sname`, with which it does not start.
+    pub(super) fn long_names(&mut self, project: &Project) {
+        let node = self.node;
+        let is_release = matches!(node.name_source, NameSource::Variable("RELEASE_NODE") | NameSource::EnvScript);
+        let is_long = node.host().is_some_and(|host| host.replace(POD_NAME, "").contains('.'));
+        if !is_release || !is_long || node.variables.get("RELEASE_DISTRIBUTION").is_some() {
+            return;
+        }
+        match project.release.sets("RELEASE_DISTRIBUTION") {
+            Some(true) => {}
+            Some(false) if !node.variables.is_incomplete => {
+                let text =
+                    format!("{} has a long node name, but a release uses short names by default", self.workload.name);
+                let finding = Finding::new(Code::Mode, node.name_location(), text, "RELEASE_DISTRIBUTION=name");
+                // The image can set the variable.
+                self.findings.push(finding.warning_if(true));
+            }
+            _ => self.unchecked.push("RELEASE_DISTRIBUTION".to_owned()),
+        }
     }
 
     /// Reports a variable in the host that is not expanded.

@@ -1,5 +1,7 @@
 //! Checks a node container's ports and its choice of strategy.
 
+use std::net::IpAddr;
+
 use super::NodeCheck;
 use crate::container::{Evidence, NameSource};
 use crate::discovery::{Strategy, Topology};
@@ -24,6 +26,30 @@ impl NodeCheck<'_> {
                 format!("{name} listens on a random port, so port forwarding and network policies cannot target it");
             let fix = "--erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'";
             self.report(Code::PortNotFixed, &node.location, text, fix);
+        }
+    }
+
+    /// Reports settings with which only the node's own pod can connect to it.
+    pub(super) fn loopback(&mut self) {
+        let (name, node) = (&self.workload.name, self.node);
+        let is_loopback = |address: &str| address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
+        if let Some(Located { value, location }) = node.variables.get("ERL_EPMD_ADDRESS")
+            && !value.trim().is_empty()
+            && value.split([',', ' ']).filter(|address| !address.is_empty()).all(is_loopback)
+        {
+            // Nodes with a fixed port may not use epmd at all.
+            self.with_certainty(self.topology.is_some() && node.listen_ports.is_none(), |check| {
+                let text = format!("the epmd of {name} only listens on loopback, so other pods cannot find its node");
+                check.report(Code::Loopback, location, text, "remove ERL_EPMD_ADDRESS, or add $(POD_IP) to it");
+            });
+        }
+        if let Some(Located { value, location }) = &node.interface
+            && (value.starts_with("{127,") || value == "{0,0,0,0,0,0,0,1}" || value == "loopback")
+        {
+            self.with_certainty(self.topology.is_some(), |check| {
+                let text = format!("{name} only listens on loopback, so other pods cannot connect to it");
+                check.report(Code::Loopback, location, text, "remove inet_dist_use_interface");
+            });
         }
     }
 
@@ -84,6 +110,13 @@ impl NodeCheck<'_> {
             }
             Some(topology) => format!("discovery from {}", topology.location),
         };
-        format!("{} {}: {name}, {discovery}", self.workload.kind, self.workload.name)
+        let unchecked: String = self.unchecked.iter().map(|setting| format!(", {setting} not checked")).collect();
+        format!("{} {}: {name}, {discovery}{unchecked}", self.workload.kind, self.workload.name)
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        let is_known = |topology: &Topology| !topology.strategy.uses_resources() || topology.target().is_some();
+        let has_name = self.node.base().is_some() && self.node.host().is_some();
+        has_name && self.topology.as_ref().is_some_and(is_known) && self.unchecked.is_empty()
     }
 }

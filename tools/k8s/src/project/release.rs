@@ -23,6 +23,16 @@ impl Release {
         }
     }
 
+    /// Returns whether `env.sh` sets a variable, or `None` if the project was not found.
+    pub(crate) fn sets(&self, variable: &str) -> Option<bool> {
+        let assignment = format!("{variable}=");
+        let is_set = |line: &str| line.split('#').next().is_some_and(|code| code.contains(&assignment));
+        match &self.env_script {
+            Some(script) => Some(script.text.lines().any(is_set)),
+            None => self.name.as_ref().map(|_| false),
+        }
+    }
+
     /// Sets the node's name, if the release's files determine it, and adds the variables that `env.sh` sets.
     pub(crate) fn name_node(&self, node: &mut NodeContainer) {
         let release = node.release.as_deref().or(self.name.as_deref()).unwrap_or(UNKNOWN);

@@ -54,6 +54,7 @@ end
 "#;
 
 const EXPORT: &str = "export RELEASE_NODE=\"<%= @release.name %>@${POD_IP}\"";
+const LONG_NAMES: &str = "export RELEASE_DISTRIBUTION=name";
 const SUBJECT: &str = "kind: Group, name: 'system:serviceaccounts:default'";
 const QUERY: Edit = ("# variable", "- {name: DNS_CLUSTER_QUERY, value: shop-nodes.default.svc.cluster.local}");
 
@@ -66,7 +67,7 @@ fn project(edits: &[Edit]) -> tempfile::TempDir {
         ("k8s/kustomization.yaml", "resources: [shop.yaml]\n# transformer"),
         ("config/runtime.exs", CONFIG),
         ("mix.exs", "defmodule Shop.MixProject do\n  def project, do: [app: :shop]\nend"),
-        ("rel/env.sh.eex", EXPORT),
+        ("rel/env.sh.eex", &format!("{LONG_NAMES}\n{EXPORT}")),
         ("rel/vm.args.eex", "# flag"),
     ];
     let mut files = files.map(|(path, text)| (path, text.to_owned()));
@@ -156,7 +157,7 @@ fn follows_variables_in_node_names() {
     expect(&[(EXPORT, branches)], "K07");
     expect(&[("name: POD_IP", "name: ADDRESS")], "k06");
     expect(&[("env:", "env:\n            - {name: RELEASE_NODE, value: shop@$(POD_IP)}")], "K06");
-    expect(&[("# variable", "- {name: RELEASE_DISTRIBUTION, value: sname}")], "K08");
+    expect(&[(LONG_NAMES, ""), ("# variable", "- {name: RELEASE_DISTRIBUTION, value: sname}")], "K08");
 }
 
 #[test]
@@ -227,4 +228,33 @@ fn reads_single_files_in_windows_encodings() {
 fn last_duplicate_key_wins() {
     expect(&[("verbs: [list]", "verbs: [get], verbs: [list]")], "");
     expect(&[("verbs: [list]", "verbs: [list], verbs: [get]")], "K10");
+}
+
+#[test]
+fn address_as_host_needs_long_names() {
+    let name = ("# variable", "- {name: RELEASE_NODE, value: 'shop@$(POD_IP)'}\n            # variable");
+    expect(&[(LONG_NAMES, "")], "k08");
+    expect(&[(LONG_NAMES, "# export RELEASE_DISTRIBUTION=name"), name], "k08");
+    expect(&[name], "");
+    expect(&[(LONG_NAMES, ""), name, ("# variable", "- {name: RELEASE_DISTRIBUTION, value: name}")], "");
+    expect(&[(LONG_NAMES, ""), (EXPORT, ""), ("# flag", "-name shop@${POD_IP}")], "");
+}
+
+#[test]
+fn query_must_be_a_name_that_kubernetes_has() {
+    let with_query = |query: &'static str| [(CONFIG, ""), QUERY, ("shop-nodes.default.svc.cluster.local", query)];
+    expect(&with_query("shop-nodes.default.cluster.local"), "K04");
+    expect(&with_query("shop-nodes.default.svc.cluster.local:4369"), "K04");
+    expect(&with_query("http://shop-nodes"), "K04");
+    expect(&with_query("shop-nodes.default.svc.cluster.local."), "");
+    expect(&with_query("nodes.example.com"), "");
+    let note = run(&with_query("nodes.example.com")).notes.remove(0);
+    assert!(note.contains("nodes.example.com not checked"), "{note}");
+}
+
+#[test]
+fn node_must_listen_beyond_loopback() {
+    expect(&[("# variable", "- {name: ERL_EPMD_ADDRESS, value: '127.0.0.1, ::1'}")], "K20");
+    expect(&[("# variable", "- {name: ERL_EPMD_ADDRESS, value: '127.0.0.1,$(POD_IP)'}")], "");
+    expect(&[("# variable", "- {name: ERL_AFLAGS, value: '-kernel inet_dist_use_interface {127,0,0,1}'}")], "K20");
 }

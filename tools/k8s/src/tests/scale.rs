@@ -45,3 +45,23 @@ fn label_comparisons_grow_linearly() {
         }
     }
 }
+
+#[test]
+fn refuses_yaml_that_is_too_deep_or_expands_too_much() {
+    let aliases = format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a, ".repeat(1000));
+    let doubling: String = (1..19).map(|n| format!("a{n}: &a{n} [*a{0}, *a{0}]\n", n - 1)).collect();
+    let chain: String = (1..200).map(|n| format!("a{n}: &a{n} [*a{}]\n", n - 1)).collect();
+    let anchors = format!("a: {}{}{}", "&a [".repeat(90), "x".repeat(1_000_000), "]".repeat(90));
+    for (text, expected) in [
+        (aliases, "expand to more than 64 MiB"),
+        (format!("a0: &a0 x\n{doubling}"), "expand to more than 64 MiB"),
+        (anchors, "expand to more than 64 MiB"),
+        (format!("a0: &a0 x\n{chain}"), "nested more than 100 levels"),
+        ("- ".repeat(20_000), "nested more than 100 levels"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("all.yaml"), text).unwrap();
+        let error = findings(folder.path(), None).unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}

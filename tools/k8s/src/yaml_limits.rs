@@ -1,0 +1,61 @@
+//! Refuses YAML whose tree would exhaust the stack or the memory, before that tree is built.
+
+use std::collections::HashMap;
+
+use saphyr::ScanError;
+use saphyr_parser::{Event, Parser};
+
+const MAX_DEPTH: usize = 100;
+/// The limit for the copies that anchors and aliases cause.
+const MAX_COPIED_MIB: usize = 64;
+/// About what a value takes in memory, without its text.
+const VALUE_BYTES: usize = 128;
+
+/// The size of a value, with its aliases expanded.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    bytes: usize,
+    depth: usize,
+}
+
+/// Reads the text as a stream of events, which needs no recursion.
+pub(crate) fn check(text: &str) -> Result<(), ScanError> {
+    // The collections that have not ended, with their anchors. An anchor of 0 is none.
+    let mut open: Vec<(usize, Size)> = Vec::new();
+    let mut anchors: HashMap<usize, Size> = HashMap::new();
+    let mut copied = 0;
+    for event in Parser::new_from_iter(text.chars()) {
+        let (event, span) = event?;
+        let (anchor, size) = match event {
+            Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) if open.len() < MAX_DEPTH => {
+                open.push((anchor, Size { bytes: VALUE_BYTES, depth: 1 }));
+                continue;
+            }
+            Event::SequenceStart(..) | Event::MappingStart(..) => (0, Size { bytes: 0, depth: 1 }),
+            Event::SequenceEnd | Event::MappingEnd => open.pop().unwrap_or_default(),
+            Event::Scalar(text, _, anchor, _) => (anchor, Size { bytes: VALUE_BYTES + text.len(), depth: 0 }),
+            Event::Alias(anchor) => {
+                let size = anchors.get(&anchor).copied().unwrap_or_default();
+                copied += size.bytes;
+                (0, size)
+            }
+            _ => continue,
+        };
+        if anchor != 0 {
+            anchors.insert(anchor, size);
+            copied += size.bytes;
+        }
+        if open.len() + size.depth > MAX_DEPTH {
+            return Err(ScanError::new(span.start, format!("it is nested more than {MAX_DEPTH} levels deep")));
+        }
+        if copied > MAX_COPIED_MIB << 20 {
+            let problem = format!("its anchors and aliases expand to more than {MAX_COPIED_MIB} MiB");
+            return Err(ScanError::new(span.start, problem));
+        }
+        if let Some((_, parent)) = open.last_mut() {
+            parent.bytes += size.bytes;
+            parent.depth = parent.depth.max(size.depth + 1);
+        }
+    }
+    Ok(())
+}
