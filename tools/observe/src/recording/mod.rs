@@ -38,6 +38,13 @@ pub enum RecordingError {
     /// This file has an unsupported format version.
     #[error("cannot replay {}: it has format version {}, not {VERSION}; upgrade Beamline", .0.display(), .1)]
     Version(PathBuf, u32),
+    /// The recording in this directory has this many bytes, which is more than the size limit.
+    #[error(
+        "cannot record to {}: its recording of {} MiB would lose frames; raise the limit, or choose a different directory",
+        .0.display(),
+        .1.div_ceil(1 << 20)
+    )]
+    TooLarge(PathBuf, u64),
 }
 
 fn file_name(number: u64) -> String {

@@ -39,20 +39,24 @@ impl Recording {
     /// Reads through a recording once to index it. This blocks.
     pub fn open(directory: &Path) -> Result<Recording, RecordingError> {
         let mut recording = Recording { files: Vec::new(), index: Vec::new(), events: Vec::new(), damaged_lines: 0 };
+        let mut other_version = None;
         for (_, path) in files(directory).map_err(|error| RecordingError::Read(directory.to_owned(), error))? {
-            recording.add_file(path)?;
+            other_version = recording.add_file(path)?.or(other_version);
         }
         if recording.index.is_empty() {
-            return Err(RecordingError::Empty(directory.to_owned()));
+            return Err(other_version.unwrap_or_else(|| RecordingError::Empty(directory.to_owned())));
         }
         recording.index.sort_by_key(|position| position.at_ms);
         Ok(recording)
     }
 
-    fn add_file(&mut self, path: PathBuf) -> Result<(), RecordingError> {
+    /// One line with another version counts as damaged, and is returned. Several in a file without frames are an error.
+    fn add_file(&mut self, path: PathBuf) -> Result<Option<RecordingError>, RecordingError> {
         let failed = |error| RecordingError::Read(path.clone(), error);
         let mut reader = BufReader::new(File::open(&path).map_err(failed)?);
         let mut offset = 0;
+        let frames_before = self.index.len();
+        let mut other_versions = Vec::new();
         loop {
             let line = read_line(&mut reader).map_err(failed)?;
             match parse::<Frame>(&line) {
@@ -61,17 +65,19 @@ impl Recording {
                     self.events.extend(frame.events);
                 }
                 _ if line.is_empty() => break,
-                _ => match parse(&line) {
-                    Ok(Versioned { version }) if version != VERSION => {
-                        return Err(RecordingError::Version(path, version));
-                    }
-                    _ => self.damaged_lines += usize::from(!line.trim_ascii().is_empty()),
-                },
+                _ => {
+                    let version = parse::<Versioned>(&line).ok().map(|line| line.version);
+                    other_versions.extend(version.filter(|version| *version != VERSION));
+                    self.damaged_lines += usize::from(!line.trim_ascii().is_empty());
+                }
             }
             offset += line.len() as u64;
         }
-        self.files.push(path);
-        Ok(())
+        self.files.push(path.clone());
+        match other_versions[..] {
+            [version, _, ..] if self.index.len() == frames_before => Err(RecordingError::Version(path, version)),
+            _ => Ok(other_versions.first().map(|version| RecordingError::Version(path, *version))),
+        }
     }
 
     /// Returns the Unix time of each frame in milliseconds, oldest first.

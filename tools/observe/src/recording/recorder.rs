@@ -10,6 +10,8 @@ use crate::Sampler;
 
 /// The size limit is divided between this many files.
 const FILES: u64 = 16;
+/// The size of the first files. They grow with the recording, so that there is a small one to delete if the disk fills early.
+const FIRST_FILE_BYTES: u64 = 256 << 10;
 
 /// The writer of a recording. It has exclusive use of its directory until it is dropped.
 #[derive(Debug)]
@@ -17,21 +19,27 @@ pub struct Recorder {
     directory: PathBuf,
     max_bytes: u64,
     /// The open file and the bytes that still fit into it.
-    current: Option<(File, u64)>,
+    pub(super) current: Option<(File, u64)>,
     /// The operating system releases the lock even after `kill -9`.
     _lock: File,
 }
 
 impl Recorder {
     /// Creates `directory` if needed, and continues the recording in it. The files never exceed `max_bytes` in total.
+    /// This fails if they already do, instead of deleting them.
     pub fn open(directory: &Path, max_bytes: u64) -> Result<Recorder, RecordingError> {
         let failed = |error| RecordingError::Write(directory.to_owned(), error);
         fs::create_dir_all(directory).map_err(failed)?;
         let lock = File::options().create(true).append(true).open(directory.join("beamline.lock")).map_err(failed)?;
         match lock.try_lock() {
-            Ok(()) => Ok(Recorder { directory: directory.to_owned(), max_bytes, current: None, _lock: lock }),
-            Err(TryLockError::WouldBlock) => Err(RecordingError::InUse(directory.to_owned())),
-            Err(TryLockError::Error(error)) => Err(failed(error)),
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => return Err(RecordingError::InUse(directory.to_owned())),
+            Err(TryLockError::Error(error)) => return Err(failed(error)),
+        }
+        let recorder = Recorder { directory: directory.to_owned(), max_bytes, current: None, _lock: lock };
+        match recorder.size().map_err(failed)? {
+            size if size > max_bytes => Err(RecordingError::TooLarge(recorder.directory, size)),
+            _ => Ok(recorder),
         }
     }
 
@@ -66,17 +74,42 @@ impl Recorder {
         if length > self.max_bytes {
             return Err(io::Error::other(format!("one frame takes {length} bytes, which exceeds the size limit")));
         }
+        loop {
+            match self.write(&line) {
+                Err(error) if is_disk_full(&error) && self.delete_oldest()? => {}
+                result => return result,
+            }
+        }
+    }
+
+    fn write(&mut self, line: &[u8]) -> io::Result<()> {
+        let length = line.len() as u64;
         let (mut file, room) = match self.current.take() {
             Some((file, room)) if room >= length => (file, room),
             _ => {
-                let room = length.max(self.max_bytes / FILES);
+                let room = length.max((self.size()? / FILES).max(FIRST_FILE_BYTES).min(self.max_bytes / FILES));
                 (self.start_file(room)?, room)
             }
         };
-        file.write_all(&line)?;
-        file.sync_data()?;
+        let before = file.metadata()?.len();
+        // A torn line would take up the space that the next attempt needs.
+        file.write_all(line).and_then(|()| file.sync_data()).inspect_err(|_| drop(file.set_len(before)))?;
         self.current = Some((file, room - length));
         Ok(())
+    }
+
+    fn size(&self) -> io::Result<u64> {
+        files(&self.directory)?.iter().map(|(_, path)| Ok(fs::metadata(path)?.len())).sum()
+    }
+
+    /// Deletes the oldest file and returns `true`, unless only the newest two are left.
+    fn delete_oldest(&self) -> io::Result<bool> {
+        let mut files = files(&self.directory)?;
+        files.retain(|(_, path)| fs::metadata(path).is_ok_and(|metadata| metadata.len() > 0));
+        match files.as_slice() {
+            [(_, oldest), _, _, ..] => fs::remove_file(oldest).map(|()| true),
+            _ => Ok(false),
+        }
     }
 
     /// Deletes the oldest files until `room` more bytes fit, and creates the next file.
@@ -94,4 +127,8 @@ impl Recorder {
         let number = files.last().map_or(1, |(number, _)| number.saturating_add(1));
         File::create_new(self.directory.join(file_name(number)))
     }
+}
+
+fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
