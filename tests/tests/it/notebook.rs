@@ -221,7 +221,7 @@ impl Drop for KillOnDrop {
 #[test]
 fn saves_edits_on_shutdown() {
     let epmd = Epmd::beamline();
-    for signal in ["INT", "TERM"] {
+    for signal in ["INT", "TERM", "HUP"] {
         let file = notebook("# Old\n");
         let site = Site::start(epmd.port(), &["notebook", file.to_str().expect("a UTF-8 path")]);
         assert_eq!(site.post("/notebooks/edit/test.livemd", &format!("do=rename&text={signal}")), 303);

@@ -106,6 +106,14 @@ fn routes_library_calls(otp: Otp) {
         ("spawn(Panel, :wipe, [Kino.Frame.new()])", "Kino.Frame.clear("),
         ("Vl.new() |> Vl.data_from_values(x: Stream.map(1..2, & &1 * 2))", "[x: [2, 4]]"),
         ("Kino.DataTable.new([[day: ~D[2020-01-02]]])", r#"[day: "2020-01-02"]"#),
+        (
+            r#"Kino.DataTable.new([[a: 12, b: 2]], formatter: fn :a, n -> {:ok, "*#{n - 10}"}; _, _ -> :default end)"#,
+            r#"[a: "*2", b: 2]"#,
+        ),
+        (
+            r#"Kino.DataTable.new([a: [1]], formatter: fn :__header__, _ -> {:ok, "A"}; _, n -> {:ok, inspect(-n)} end)"#,
+            r#"[a: ["-1"]], [labels: [a: "A"]]"#,
+        ),
         ("t = :ets.new(:t, []); :ets.insert(t, {1, 2}); Kino.ETS.new(t)", r#"["{1, 2}"]"#),
         ("1 |> Kernel.+(2) |> dbg(syntax_colors: [])", "Kernel.+(2)"),
         ("Kino.animate(1..3, 0, &{:cont, &1 + &2, &1 + &2})", r#"text: "6""#),

@@ -6,6 +6,9 @@ use miette::{GraphicalReportHandler, GraphicalTheme, LabeledSpan, MietteDiagnost
 
 use crate::prompt::Outcome;
 
+/// Input with a longer line is not quoted. It would be unreadable, and miette panics from column 65 536.
+const MAX_EXCERPT_LINE: usize = 1000;
+
 /// Converts an evaluation error into an outcome with a message and a line number.
 ///
 /// `offset` is the byte offset of the expression that was running.
@@ -40,6 +43,9 @@ fn annotate(name: &str, message: &str, help: &str, span: Span, text: &str) -> St
     let line = before.matches('\n').count() + 1;
     let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
     let head = format!("** ({name}) line {line}, column {column}: {message}");
+    if text.lines().any(|line| line.len() > MAX_EXCERPT_LINE) {
+        return head;
+    }
     let label = LabeledSpan::new(
         Some("here".into()),
         span.start.min(text.len()),
@@ -66,6 +72,13 @@ fn annotate(name: &str, message: &str, help: &str, span: Span, text: &str) -> St
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn very_long_line_only_gets_its_position() {
+        let text = format!("\"{}\" + )", "a".repeat(70_000));
+        let message = format_syntax_error(&beamline_elixir::parse(&text).unwrap_err(), &text);
+        assert_eq!(message, "** (SyntaxError) line 1, column 70006: unexpected `)`");
+    }
 
     #[test]
     fn marks_error_location() {

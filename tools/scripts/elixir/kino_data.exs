@@ -58,6 +58,39 @@ format_table = fn
   columns -> map_values.(columns, &map_shown_rows.(&1, format_field))
 end
 
+map_fields = fn
+  %{} = map, function -> :maps.map(function, map)
+  [{_, _} | _] = pairs, function -> Enum.map(pairs, &with({key, value} <- &1, do: {key, function.(key, value)}))
+  other, _ -> other
+end
+
+# Applies a table's `:formatter` to the cells that are shown. Its headers become the option `:labels`.
+apply_formatter = fn data, formatter, options ->
+  shown? = fn key -> key not in [:__struct__, :__meta__] and (options[:keys] == nil or key in options[:keys]) end
+
+  format = fn key, value ->
+    case if(shown?.(key), do: formatter.(key, value), else: :default) do
+      {:ok, text} -> text
+      :default -> value
+    end
+  end
+
+  {rows, data} =
+    case data do
+      [row | _] when not is_tuple(row) ->
+        {Enum.take(data, max_table_rows), map_shown_rows.(data, &map_fields.(&1, format))}
+
+      columns ->
+        {[columns], map_fields.(columns, fn key, values -> map_shown_rows.(values, &format.(key, &1)) end)}
+    end
+
+  keys =
+    for row <- rows, {key, _} <- if(is_map(row), do: Map.to_list(row), else: row), shown?.(key), uniq: true, do: key
+
+  labels = for key <- keys, {:ok, label} <- [formatter.(:__header__, key)], do: {key, label}
+  {data, options ++ [labels: labels]}
+end
+
 define.(Kino, :render, fn value ->
   request.(Kino, :render, [to_widget.(value)])
   value
@@ -85,7 +118,13 @@ end
 define.(VegaLite, :datasets_from_values, &request.(VegaLite, :datasets_from_values, [&1, map_values.(&2, tabular)]))
 define.(Kino.Layout, :tabs, &request.(Kino.Layout, :tabs, [map_values.(Enum.to_list(&1), to_widget)]))
 define_with_options.(Kino.Layout, :grid, &request.(Kino.Layout, :grid, [Enum.map(to_list.(&1), to_widget), &2]))
-define_with_options.(Kino.DataTable, :new, &request.(Kino.DataTable, :new, [format_table.(tabular.(&1)), &2]))
+
+define_with_options.(Kino.DataTable, :new, fn data, options ->
+  {formatter, options} = if is_list(options), do: Keyword.pop(options, :formatter), else: {nil, options}
+  data = tabular.(data)
+  {data, options} = if formatter, do: apply_formatter.(data, formatter, options), else: {data, options}
+  request.(Kino.DataTable, :new, [format_table.(data), options])
+end)
 
 define.(Kino.Shorts, :tabs, &call.(Kino.Layout, :tabs, [&1]))
 define_with_options.(Kino.Shorts, :grid, &call.(Kino.Layout, :grid, [&1, &2]))

@@ -25,7 +25,14 @@ pub(super) async fn run(NodeArguments { flags, topologies }: NodeArguments) -> R
     let node = flags.builder()?.observer(true).start().await?;
     node.export(beamline_logs::module(&node));
     let mut events = node.events();
-    let cluster = Cluster::builder(&node, topologies).start().await.map_err(CliError::config)?;
+    let cluster = match Cluster::builder(&node, topologies).start().await {
+        Ok(cluster) => cluster,
+        Err(error) => {
+            // Dropping the node would log advice that is meant for programmers.
+            node.stop().await;
+            return Err(CliError::config(error));
+        }
+    };
     match node.port() {
         Some(port) => eprintln!("{} is up on port {port}; press Ctrl-C to stop", node.name()),
         None => eprintln!("{} is up (not listening); press Ctrl-C to stop", node.name()),

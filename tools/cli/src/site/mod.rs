@@ -1,6 +1,7 @@
 //! The web server setup shared by `beamline dashboard` and `beamline notebook`: listener, authentication and shutdown.
 
 mod arguments;
+mod hangup;
 mod secrets;
 
 use std::io;
@@ -104,7 +105,15 @@ impl<'a> SiteServer<'a> {
         if arguments.open {
             open(&web.single_use_url(&origin));
         }
-        web.serve_until(listener, shutdown_signal()).await.map(|()| Exit::Ok).map_err(|error| match error {
+        let signal = shutdown_signal();
+        let hangup = hangup::hangup();
+        let stop = async {
+            tokio::select! {
+                () = signal => {}
+                () = hangup => {}
+            }
+        };
+        web.serve_until(listener, stop).await.map(|()| Exit::Ok).map_err(|error| match error {
             ServeError::Unsaved(_) => CliError::new(Exit::Unsaved, error.to_string()),
             error => CliError::config(error),
         })

@@ -2,7 +2,7 @@
 
 use beamline_term::{Term, term};
 
-use crate::error::{Result, expected};
+use crate::error::{CallError, Result, expected};
 use crate::secrets::Secrets;
 use crate::terms::{Options, elements, field, label, pairs, struct_name, summary};
 use crate::widget::Table;
@@ -18,6 +18,10 @@ struct Columns {
 
 /// Implements `Kino.DataTable.new/2`.
 pub(crate) fn new(data: &Term, options: &Options) -> Result<Term> {
+    // An Elixir node applies the function itself, and passes its headers as `labels`.
+    if options.get("formatter").is_some() {
+        return Err(CallError::Argument("the option :formatter only works on an Elixir node".to_owned()));
+    }
     let keys =
         options.get("keys").map(|keys| elements(keys, MAX_COLUMNS).ok_or_else(|| expected("a list of keys", keys)));
     let keys = keys.transpose()?.map(|(keys, _)| keys);
@@ -32,7 +36,9 @@ pub(crate) fn new(data: &Term, options: &Options) -> Result<Term> {
     let height = series.iter().map(|(_, cells)| cells.len()).max().unwrap_or(0);
     let row = |at: usize| Term::list(series.iter().map(|(_, cells)| cells.get(at).map_or("", String::as_str).into()));
     let rows = Term::list((0..height).map(row));
-    let columns = Term::list(series.iter().map(|(key, _)| label(key).into()));
+    let labels = options.get("labels").and_then(pairs).unwrap_or_default();
+    let header = |key: &Term| label(labels.iter().find(|(labelled, _)| labelled == key).map_or(key, |(_, text)| text));
+    let columns = Term::list(series.iter().map(|(key, _)| header(key).into()));
     let name = options.get("name").map_or(Term::atom("nil"), |name| label(name).into());
     Ok(term!(%Kino.DataTable{name: name, columns: columns, rows: rows, total_rows: total_rows}))
 }

@@ -44,7 +44,7 @@ pub const MEMORY: Column<Member> = Header::number("memory", "Memory")
 
 /// Runnable processes waiting for a scheduler.
 pub const RUN_QUEUE: Column<Member> = Header::number("run_queue", "Run queue")
-    .short("Queue")
+    .short("Run Q")
     .sortable()
     .help("Runnable processes waiting for a scheduler.")
     .value(|member| metrics(member)?.run_queue.map(Value::Count));

@@ -11,6 +11,7 @@ fn converts_values_to_widgets() {
     for (name, arguments, text) in [
         ("Kino.DataTable.new", term!([[%{a: 1, b: "x", c: 0}, [a: :y]], [keys: [:b, :z, :a]]]), "b | a\nx | 1\n | :y"),
         ("Kino.DataTable.new", term!([[n: %Range{first: 1, last: 3, step: 2}], [name: "Odd"]]), "Odd\nn\n1\n3"),
+        ("Kino.DataTable.new", term!([[%{a: 1, b: 2}], [labels: [a: "First"]]]), "First | b\n1 | 2"),
         ("Kino.Shorts.data_table", term!([[%User{id: 1, __meta__: 2}]]), "id\n1"),
         ("Kino.Tree.new", term!([%{"k" => [a: {1}]}]), "%{…} (1)\n  \"k\" => […] (1)\n    a: {…} (1)\n      1"),
         ("Kino.Layout.tabs", term!([[One: 1, Two: "b"]]), "One:\n1\nTwo:\n\"b\""),

@@ -21,6 +21,7 @@ mod source_edit;
 #[cfg(test)]
 mod tests;
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 use axum::Router;
@@ -121,6 +122,9 @@ fn file_problem(error: FileError) -> Problem {
         FileError::InvalidName { .. } | FileError::AlreadyExists { .. } => "choose another name",
         FileError::TooLarge { .. } | FileError::NotUtf8 { .. } => "open the file in another program",
         FileError::TooManyOpen { .. } => "close another notebook first",
+        FileError::Io { source, .. } if matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
+            "free some space on the disk"
+        }
         _ => "check the permissions of the file and its folder",
     };
     Problem::Conflict { message, advice: advice.to_owned() }
