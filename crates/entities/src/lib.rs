@@ -1,6 +1,6 @@
 //! One process per key, started on first use and reachable by its id from any node.
 //!
-//! An *entity* is a [`GenServer`](beamline_node::GenServer) for one room, cart or device. The nodes that *host* its kind
+//! An *entity* is a [`GenServer`] for one room, cart or device. The nodes that *host* its kind
 //! share the ids between them, in *shards*. When a host joins or drains, shards move, and calls wait for them.
 //!
 //! ```
