@@ -24,7 +24,8 @@ mod more_seeds {
 
 #[test]
 fn entities_pass_with_fixed_seeds() -> Result<(), String> {
-    (1..=8).try_for_each(|seed| simulate(&format!("{seed} --entities")).map(drop))
+    // In seed 4414, an outdated announcement leads a route back to an earlier owner, which then refuses an old call.
+    (1..=8).chain([4414]).try_for_each(|seed| simulate(&format!("{seed} --entities")).map(drop))
 }
 
 #[test]

@@ -60,6 +60,8 @@ struct Route {
     announced: Option<Owner>,
     /// The owner that the last request was sent to.
     used: Option<Owner>,
+    /// The first request since `used` last changed. An outdated announcement can lead a route back to an earlier owner.
+    first_sent: u64,
     phase: Phase,
     waiting: BTreeSet<u64>,
 }
@@ -207,7 +209,9 @@ impl Routes {
         let node = host.node.clone();
         match refusal {
             _ if owner.link != link => {}
-            Refusal::Moved if request.kind != frame::FETCH && route.used == Some(owner) => {
+            Refusal::Moved
+                if request.kind != frame::FETCH && route.used == Some(owner) && number >= route.first_sent =>
+            {
                 route.announced = route.announced.filter(|announced| *announced != owner);
                 request.progress = Progress::Waiting;
                 self.enqueue(number);
@@ -316,7 +320,9 @@ impl Routes {
         }
         let (Some(owner), Some(host)) = (route.announced, responding(route.announced)) else { return };
         route.phase = Phase::Open;
-        route.used = Some(owner);
+        if route.used.replace(owner) != Some(owner) {
+            route.first_sent = route.waiting.first().copied().unwrap_or_default();
+        }
         for number in std::mem::take(&mut route.waiting) {
             if let Some(request) = self.requests.get_mut(&number) {
                 self.waiting.remove(request);
