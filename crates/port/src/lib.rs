@@ -87,7 +87,7 @@ pub fn send(to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Raise> 
 /// # }
 /// ```
 ///
-/// The function runs in a new process, which is killed if you drop the future. There is no timeout of its own. In a function
+/// The function runs in a new process, which is killed if you drop the future. The call has no timeout. In a function
 /// that is exported with `Module::blocking`, wait with `tokio::runtime::Handle::current().block_on(..)`.
 ///
 /// # Errors

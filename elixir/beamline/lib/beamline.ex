@@ -36,7 +36,7 @@ defmodule Beamline do
 
     * `:name` - a module that the program exports. The child is registered under this name, and gets the calls to all of the
       program's modules. With `:module`, it can be any `GenServer` name. Required.
-    * `:module` - a module that the program exports, for an instance with a name of its own. See `with_instance/2`.
+    * `:module` - a module that the program exports, for a named instance. See `with_instance/2`.
     * `:crate` - the crate's directory. Its last segment names the program in `priv/beamline`.
     * `:program` - the path of an executable, instead of `:crate`.
     * `:env` - environment variables, as pairs of strings.

@@ -28,7 +28,7 @@ defmodule Beamline.OldProgramTest do
     assert Beamline.call(Fixture, :divide, [6, 3]) == 2
   end
 
-  test "it can be a pool with a name of its own, and join the cluster" do
+  test "it can be a named pool, and join the cluster" do
     start_node(:"parent@127.0.0.1")
     start(name: :old, module: Fixture, pool_size: 2, node: :rust)
     assert Beamline.call(Fixture, :divide, [6, 3], to: :old) == 2

@@ -13,7 +13,7 @@ for_each_otp!(; long: package_tests_pass, program_exits_when_vm_is_killed, long_
 fn mix(otp: Otp) -> (TempDir, Command) {
     let root = otp.chroot().unwrap_or(Path::new("/"));
     let copy = tempfile::tempdir_in(root.join("tmp")).expect("a temporary directory");
-    let package = Path::new(env!("CARGO_MANIFEST_DIR")).join("../elixir/beamline");
+    let package = repository().join("elixir/beamline");
     let mut cp = Command::new("cp");
     cp.current_dir(package).args(["-R", "mix.exs", "lib", "templates", "test"]).arg(path("examples/port_fixture"));
     assert!(cp.arg(copy.path()).status().expect("cp should run").success());

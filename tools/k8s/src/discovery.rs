@@ -130,6 +130,11 @@ impl Topology {
         self.option(key).map(|base| base.value.as_str())
     }
 
+    /// Returns whether the strategy looks up a selector or a DNS name that the files do not determine.
+    pub(crate) fn has_unknown_target(&self) -> bool {
+        self.strategy.uses_resources() && self.target().is_none()
+    }
+
     /// Returns the selector or the DNS name that the strategy looks up.
     pub(crate) fn target(&self) -> Option<&Located<String>> {
         self.option(match self.strategy {

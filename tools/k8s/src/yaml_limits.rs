@@ -20,7 +20,7 @@ struct Size {
 
 /// Reads the text as a stream of events, which needs no recursion.
 pub(crate) fn check(text: &str) -> Result<(), ScanError> {
-    // The collections that have not ended, with their anchors. An anchor of 0 is none.
+    // The open collections and their anchor ids. The id is 0 if a collection has no anchor.
     let mut open: Vec<(usize, Size)> = Vec::new();
     let mut anchors: HashMap<usize, Size> = HashMap::new();
     let mut copied = 0;

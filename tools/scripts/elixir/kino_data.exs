@@ -27,11 +27,13 @@ to_list = fn value ->
   end
 end
 
-map_values = fn
-  %{} = map, function -> :maps.map(fn _, value -> function.(value) end, map)
-  [{_, _} | _] = pairs, function -> Enum.map(pairs, &with({key, value} <- &1, do: {key, function.(value)}))
+map_fields = fn
+  %{} = map, function -> :maps.map(function, map)
+  [{_, _} | _] = pairs, function -> Enum.map(pairs, &with({key, value} <- &1, do: {key, function.(key, value)}))
   other, _ -> other
 end
+
+map_values = fn data, function -> map_fields.(data, fn _key, value -> function.(value) end) end
 
 # Tabular data is an enumerable of rows, or has an enumerable for each column.
 tabular = fn data ->
@@ -56,12 +58,6 @@ end
 format_table = fn
   [row | _] = rows when not is_tuple(row) -> map_shown_rows.(rows, &map_values.(&1, format_field))
   columns -> map_values.(columns, &map_shown_rows.(&1, format_field))
-end
-
-map_fields = fn
-  %{} = map, function -> :maps.map(function, map)
-  [{_, _} | _] = pairs, function -> Enum.map(pairs, &with({key, value} <- &1, do: {key, function.(key, value)}))
-  other, _ -> other
 end
 
 # Applies a table's `:formatter` to the cells that are shown. Its headers become the option `:labels`.

@@ -69,7 +69,7 @@ impl<P> Entity<P> {
         EntityCall::new(&self.router, &self.id, frame::CAST, &message, |_| Ok(()))
     }
 
-    /// Returns the node that runs this entity's shard, as far as this node knows. There is none while the shard moves.
+    /// Returns the last known owner of this entity's shard, or `None` while the shard is moving.
     pub fn owner(&self) -> Option<NodeName> {
         self.router.locate(&self.id).node?.parse().ok()
     }

@@ -1,4 +1,4 @@
-//! One node's way to the hosts of a kind. Its task opens the links, notices silent hosts, and enforces timeouts.
+//! Routes one node's requests to the hosts of a kind. Its task opens the links, notices silent hosts, and enforces timeouts.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -171,7 +171,7 @@ impl Router {
     }
 }
 
-/// News about hosts.
+/// Changes in the state of hosts.
 impl Router {
     pub(super) fn announced(&self, link: LinkId, announcement: Announcement) -> Result<(), ProtocolError> {
         let mut routes = self.routes();

@@ -149,7 +149,7 @@ impl Routes {
         Ok(number)
     }
 
-    /// Sends a request to one host, whoever owns the shard.
+    /// Sends a request to a specific host, even if another host owns the shard.
     pub(super) fn start_on(&mut self, link: LinkId, shard: Shard, token: Token, mut request: Request) -> Option<u64> {
         self.last_number += 1;
         send(self.hosts.get(&link)?, shard, Owner { link, token }, self.last_number, &mut request);

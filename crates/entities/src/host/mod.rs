@@ -44,7 +44,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause before a failed fetch is repeated.
 const FETCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// The number of exits that the host handles between two looks at its other inputs.
+/// The number of exits that the host handles before it checks its other inputs.
 const EXIT_BATCH: usize = 1024;
 
 struct Settings {

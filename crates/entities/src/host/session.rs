@@ -18,7 +18,7 @@ use crate::protocol::Shard;
 /// The longest text in a refusal, in bytes. An exit reason can hold an entity's whole state.
 const MAX_TEXT_SIZE: usize = 2000;
 
-/// The way back to a router.
+/// A connected router, with the queue for its replies.
 pub(super) struct Client {
     /// The router's link process.
     pid: Pid,

@@ -62,7 +62,7 @@ pub trait LeaseStore: Send + Sync + 'static {
     /// The error of a failed request. It is logged, so it must not show a password.
     type Error: Into<Box<dyn Error + Send + Sync>>;
 
-    /// Returns the current text with this name, or `None` if there is none.
+    /// Returns the text that is stored under this name, or `None` if the name is not found.
     fn read(&self, name: &str) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
     /// Stores `new` if the current text is `old`, in one atomic step, and returns whether it did. `None` stands for no

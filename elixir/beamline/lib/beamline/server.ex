@@ -158,7 +158,7 @@ defmodule Beamline.Server do
   defp publish(%{name: name, module: module} = options, modules) do
     pool = with {pool, _index} <- options.member, do: pool
     fields = [name: name, module: module, modules: modules, pool: pool, timeout: options.timeout]
-    # An instance with a name of its own only gets the calls that ask for it.
+    # A named instance only gets the calls that ask for it.
     for name <- if(name == module, do: modules, else: [name]), do: Config.put(name, fields)
   end
 

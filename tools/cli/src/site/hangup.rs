@@ -23,7 +23,7 @@ pub(super) async fn hangup() {
     pending().await
 }
 
-/// Linux has a mask of the ignored signals, whose lowest bit is SIGHUP. Elsewhere, `nohup` shows in the redirected output.
+/// Linux has a mask of the ignored signals, whose lowest bit is SIGHUP. Elsewhere, redirected output suggests `nohup`.
 #[cfg(unix)]
 fn is_ignored() -> bool {
     use std::io::IsTerminal;

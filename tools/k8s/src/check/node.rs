@@ -31,7 +31,8 @@ impl NodeCheck<'_> {
 
     /// Reports settings with which only the node's own pod can connect to it.
     pub(super) fn loopback(&mut self) {
-        let (name, node) = (&self.workload.name, self.node);
+        let name = &self.workload.name;
+        let node = self.node;
         let is_loopback = |address: &str| address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
         if let Some(Located { value, location }) = node.variables.get("ERL_EPMD_ADDRESS")
             && !value.trim().is_empty()
@@ -105,7 +106,7 @@ impl NodeCheck<'_> {
         };
         let discovery = match &self.topology {
             None => "discovery not checked; pass its configuration with --config".to_owned(),
-            Some(topology) if topology.strategy.uses_resources() && topology.target().is_none() => {
+            Some(topology) if topology.has_unknown_target() => {
                 format!("discovery only partly checked, because {} uses run-time values", topology.location)
             }
             Some(topology) => format!("discovery from {}", topology.location),
@@ -115,8 +116,8 @@ impl NodeCheck<'_> {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        let is_known = |topology: &Topology| !topology.strategy.uses_resources() || topology.target().is_some();
         let has_name = self.node.base().is_some() && self.node.host().is_some();
-        has_name && self.topology.as_ref().is_some_and(is_known) && self.unchecked.is_empty()
+        let has_discovery = self.topology.as_ref().is_some_and(|topology| !topology.has_unknown_target());
+        has_name && has_discovery && self.unchecked.is_empty()
     }
 }

@@ -27,7 +27,7 @@ enum ReplyRoute {
     Hosted(Arc<dyn ReplyTo>),
 }
 
-/// The way back for a call that did not come as a message. Only its first answer counts.
+/// The reply handle of a call that did not arrive as a message. Only its first answer counts.
 pub trait ReplyTo: Send + Sync + 'static {
     /// Returns a process on the calling node.
     fn caller(&self) -> &Pid;

@@ -64,7 +64,7 @@ pub enum Work {
         request: Bytes,
         /// The caller's trace context.
         trace: Option<Bytes>,
-        /// The way back.
+        /// The handle for the reply.
         reply_to: Arc<dyn ReplyTo>,
     },
     /// A cast.
