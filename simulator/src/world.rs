@@ -204,10 +204,15 @@ impl World {
     pub(crate) fn shut_down(mut self) -> Result<(), Violation> {
         self.programs.values_mut().for_each(|program| program.app = Arc::default());
         self.run_for(Duration::from_secs(2))?;
-        let (tasks, connections) = (self.task_counts(), self.network.open_connections());
-        if connections > 0 || tasks.iter().any(|count| *count > 0) {
-            return Err(format!("{connections} connections and {tasks:?} tasks are left after the nodes were dropped"));
+        let tasks = self.task_counts();
+        if tasks.iter().any(|count| *count > 0) {
+            return Err(format!("{tasks:?} tasks are left after the nodes were dropped"));
         }
+        // If a client lost power before it sent its request, only the epmd's timeout closes that connection.
+        self.run_until(epmd::REQUEST_TIMEOUT, |world| match world.network.open_connections() {
+            0 => Ok(()),
+            count => Err(format!("{count} connections are left after the nodes were dropped")),
+        })?;
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use tokio::time::{Duration, timeout};
 use super::Interface;
 use crate::lock;
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) async fn run(interface: Interface) {
     let mut listener = interface.bind(DEFAULT_PORT);
