@@ -511,6 +511,17 @@ fn passes_healthy_mixed_cluster(otp: Otp) {
 for_each_otp!(; long: passes_healthy_mixed_cluster);
 
 #[test]
+fn frozen_local_node_is_no_matter_of_host_names() {
+    let epmd = Epmd::beamline();
+    let name = unique("app_b");
+    let app = app_b(&name, &epmd, &[]);
+    app.signal("STOP");
+    let report = diagnose(epmd.port(), name.split('@').next().expect("a name"), &[]);
+    assert_finds(&report, "BL507", &name);
+    assert!(!report.printed.contains("/etc/hosts"), "{}", report.printed);
+}
+
+#[test]
 fn reports_incomplete_mesh() {
     let epmd = Epmd::beamline();
     let names = [unique("app_b"), unique("app_b"), unique("app_b")];

@@ -46,6 +46,7 @@ fn mix_install_leaves_an_attached_node_unchanged(otp: Otp) {
     }
     let traces = "{Application.spec(:eex), Application.spec(:mix), Application.get_env(:eex, :trim)}";
     assert_eq!(beam.eval(traces), "{nil, nil, nil}");
+    assert_eq!(beam.eval("List.keymember?(Application.started_applications(), :iex, 0)"), "false");
 }
 
 fn ctrl_c_cancels_cells_and_prints_the_report(otp: Otp) {
@@ -159,4 +160,14 @@ fn every_report_format_includes_widgets() {
         let report = String::from_utf8_lossy(&output.stdout);
         assert!(output.status.success() && report.contains("early") && report.contains("12321"), "{output:?}");
     }
+}
+
+#[test]
+fn html_report_has_no_control_characters() {
+    let epmd = Epmd::beamline();
+    let file = with_cells(&[r#"Kino.Layout.tabs([{"tab\e[2J", Kino.DataTable.new([%{"a\a" => "cell\e[2J"}])}])"#]);
+    let output = run(epmd.port(), &file, &["-o", "html"]);
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(report.contains(r"<strong>tab\e[2J<"), "{output:?}");
+    assert!(!report.contains(|character: char| character.is_control() && !character.is_whitespace()));
 }

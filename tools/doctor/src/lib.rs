@@ -35,6 +35,12 @@ pub mod render;
 pub mod report;
 mod selection;
 
+/// For Beamline's own programs. Nothing in here is promised to stay.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::local::is_frozen;
+}
+
 pub use check::Check;
 pub use code::{Code, Severity};
 pub use deprecated::*;

@@ -61,7 +61,19 @@ pub async fn find_local_node_with_tls(
     peer_port: Option<u16>,
     tls: Option<&Tls>,
 ) -> Option<NodeName> {
-    let guess: NodeName = format!("{name}@{}", Ipv4Addr::LOCALHOST).parse().ok()?;
+    let (guess, port) = locate(name, epmd_port, peer_port).await?;
+    full_name(&guess, port, tls).await.filter(|found| found.alive() == name)
+}
+
+/// Returns whether the local node whose name before the `@` is `name` accepts connections, but does not reply.
+pub async fn is_frozen(name: &str, epmd_port: u16, peer_port: Option<u16>, tls: Option<&Tls>) -> bool {
+    let Some((guess, port)) = locate(name, epmd_port, peer_port).await else { return false };
+    matches!(probe(&guess, port, tls).await, Err(ProbeError::Failed(Cause::TimedOut { .. })))
+}
+
+/// Returns a guess at a local node's full name, and its port.
+async fn locate(name: &str, epmd_port: u16, peer_port: Option<u16>) -> Option<(NodeName, u16)> {
+    let guess = format!("{name}@{}", Ipv4Addr::LOCALHOST).parse().ok()?;
     let port = match peer_port {
         Some(port) => port,
         None => {
@@ -69,19 +81,23 @@ pub async fn find_local_node_with_tls(
             epmd.deadline(STEP_TIMEOUT).lookup(&Name::new(name).ok()?).await.ok()?.port
         }
     };
-    full_name(&guess, port, tls).await.filter(|found| found.alive() == name)
+    Some((guess, port))
 }
 
 /// Reads the name of the node on a loopback port. A node sends its name before it checks the cookie.
 async fn full_name(guess: &NodeName, port: u16, tls: Option<&Tls>) -> Option<NodeName> {
-    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    // The host is not known yet. The connection that follows checks it.
-    let tls = tls.cloned().map(Tls::without_host_check);
-    let probe = Probe::new(guess, address, STEP_TIMEOUT).tls(tls.as_ref());
-    match connect::probe(probe, guess, &mut ToolName::reserve(connect::TOOL), Cookie::from("")).await {
-        Ok(_) => Some(guess.clone()),
+    match probe(guess, port, tls).await {
+        Ok(()) => Some(guess.clone()),
         Err(ProbeError::Failed(Cause::OtherName { found })) => found.parse().ok(),
         Err(ProbeError::Failed(Cause::NameKind { found })) => Some(found),
         Err(_) => None,
     }
+}
+
+async fn probe(guess: &NodeName, port: u16, tls: Option<&Tls>) -> Result<(), ProbeError> {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    // The host is not known yet. The connection that follows checks it.
+    let tls = tls.cloned().map(Tls::without_host_check);
+    let probe = Probe::new(guess, address, STEP_TIMEOUT).tls(tls.as_ref());
+    connect::probe(probe, guess, &mut ToolName::reserve(connect::TOOL), Cookie::from("")).await.map(drop)
 }

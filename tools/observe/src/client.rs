@@ -70,6 +70,19 @@ impl<'a> NodeClient<'a> {
         parsed.map_err(|error| QueryError::of(self.peer, "erl_scan:string", error))
     }
 
+    /// Returns the script in `slot`, and parses it first if that is empty.
+    pub(crate) async fn parse_once<'s>(
+        &self,
+        slot: &'s mut Option<Script>,
+        source: fn() -> Source,
+    ) -> Result<&'s Script, QueryError> {
+        let script = match slot.take() {
+            Some(script) => script,
+            None => self.parse(&source()).await?,
+        };
+        Ok(slot.insert(script))
+    }
+
     /// Returns the value of a script. Its process is killed if the call times out or is dropped.
     pub(crate) async fn evaluate(
         &self,

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::checks::RecentFindings;
+use super::checks::Inspectors;
 use super::diagnosis::DoctorRunner;
 use super::error::QueryError;
 use super::event::Event;
@@ -40,16 +40,17 @@ const FIRST_SAMPLE_WAIT: Duration = Duration::from_millis(1500);
 /// Cloning is cheap. Polling stops when the last clone is dropped.
 #[derive(Clone)]
 pub struct Sampler {
-    handle: Arc<Handle>,
+    shared: Arc<Shared>,
+    /// `None` in the sampler's own tasks, which must not keep it running.
+    _stop_guard: Option<Arc<StopGuard>>,
 }
 
-struct Handle {
-    shared: Arc<Shared>,
-    started: Once,
-}
+/// Stops the sampler's tasks when it is dropped.
+struct StopGuard(Arc<Shared>);
 
 struct Shared {
     node: Node,
+    started: Once,
     state: Mutex<State>,
     pollers: Mutex<HashMap<NodeName, AbortHandle>>,
     event_task: Mutex<Option<AbortHandle>>,
@@ -60,7 +61,7 @@ struct Shared {
     snapshots: SnapshotStore,
     reduction_history: ReductionHistory,
     last_scans: LastScans,
-    recent_findings: RecentFindings,
+    inspectors: Inspectors,
     doctor: Option<DoctorRunner>,
 }
 
@@ -81,10 +82,11 @@ pub struct Cluster {
     pub at: Instant,
 }
 
-impl Drop for Handle {
+impl Drop for StopGuard {
     fn drop(&mut self) {
-        lock(&self.shared.pollers).drain().for_each(|(_, poller)| poller.abort());
-        if let Some(event_task) = lock(&self.shared.event_task).take() {
+        self.0.inspectors.stop();
+        lock(&self.0.pollers).drain().for_each(|(_, poller)| poller.abort());
+        if let Some(event_task) = lock(&self.0.event_task).take() {
             event_task.abort();
         }
     }
@@ -104,6 +106,7 @@ impl Sampler {
         let roots = targets.into_iter().chain(is_member.then(|| node.name().clone()));
         let shared = Shared {
             node: node.clone(),
+            started: Once::new(),
             state: Mutex::new(State::new(roots)),
             pollers: Mutex::default(),
             event_task: Mutex::default(),
@@ -114,18 +117,19 @@ impl Sampler {
             snapshots: SnapshotStore::default(),
             reduction_history: ReductionHistory::default(),
             last_scans: LastScans::default(),
-            recent_findings: RecentFindings::default(),
+            inspectors: Inspectors::default(),
             doctor: doctor.map(DoctorRunner::new),
         };
-        let sampler = Sampler { handle: Arc::new(Handle { shared: Arc::new(shared), started: Once::new() }) };
+        let shared = Arc::new(shared);
+        let sampler = Sampler { _stop_guard: Some(Arc::new(StopGuard(Arc::clone(&shared)))), shared };
         sampler.start();
         sampler
     }
 
     fn start(&self) {
         let Ok(runtime) = Runtime::try_current() else { return };
-        self.handle.started.call_once(|| {
-            let shared = &self.handle.shared;
+        self.shared.started.call_once(|| {
+            let shared = &self.shared;
             let roots: Vec<NodeName> = lock(&shared.state).roots().cloned().collect();
             *lock(&shared.event_task) = Some(runtime.spawn(follow_events(Arc::clone(shared))).abort_handle());
             shared.apply(Effects { start: roots, ..Effects::default() });
@@ -133,7 +137,12 @@ impl Sampler {
     }
 
     fn shared(&self) -> &Arc<Shared> {
-        &self.handle.shared
+        &self.shared
+    }
+
+    /// Returns a handle that does not keep the sampler running.
+    pub(crate) fn for_own_task(&self) -> Sampler {
+        Sampler { shared: Arc::clone(&self.shared), _stop_guard: None }
     }
 
     /// Returns the local node.
@@ -146,7 +155,7 @@ impl Sampler {
         self.record_viewer(None);
     }
 
-    fn record_viewer(&self, node: Option<&NodeName>) {
+    pub(crate) fn record_viewer(&self, node: Option<&NodeName>) {
         self.start();
         let shared = self.shared();
         if lock(&shared.viewers).record(node, Instant::now()) {
@@ -213,7 +222,7 @@ impl Sampler {
     /// Returns the state of one member, and raises its polling rate. Nodes outside the cluster are never queried.
     pub async fn member(&self, name: &NodeName) -> Result<Member, QueryError> {
         self.wait_for_first_sample().await;
-        let found = || lock(&self.shared().state).member(name).cloned();
+        let found = || self.peek_member(name);
         // An unknown node may have just joined, so speed up all nodes to find it.
         self.record_viewer(found().map(|_| name));
         let mut changes = self.shared().changes.subscribe();
@@ -226,6 +235,10 @@ impl Sampler {
         };
         let _ = timeout(FIRST_SAMPLE_WAIT, first).await;
         found().ok_or_else(|| QueryError::Absent { what: format!("{name} is not a member of this cluster.") })
+    }
+
+    pub(crate) fn peek_member(&self, name: &NodeName) -> Option<Member> {
+        lock(&self.shared().state).member(name).cloned()
     }
 
     /// Returns the creation of a node, if known.
@@ -292,8 +305,8 @@ impl Sampler {
         &self.shared().last_scans
     }
 
-    pub(crate) fn recent_findings(&self) -> &RecentFindings {
-        &self.shared().recent_findings
+    pub(crate) fn inspectors(&self) -> &Inspectors {
+        &self.shared().inspectors
     }
 
     /// Returns the doctor, if the sampler was created with doctor options.

@@ -1,6 +1,6 @@
 //! Formats numbers with their units, and classifies resource usage.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Formats a size, such as `3.2 MiB`.
 pub fn bytes(bytes: u64) -> String {
@@ -47,6 +47,10 @@ pub fn duration(time: Duration) -> String {
 /// Converts a duration to whole milliseconds, for JSON output.
 pub fn milliseconds(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+pub(crate) fn unix_ms(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).map(milliseconds).unwrap_or_default()
 }
 
 /// Formats a short duration, such as `14 ms` or `1.2 s`.

@@ -3,8 +3,9 @@
 %{shorten: shorten} = format
 forget = if notebook, do: notebook.forget, else: fn _contexts -> :ok end
 
-# `IEx.configure/1` and `break!` need the IEx application, which `iex --remsh` also starts.
-Application.ensure_all_started(:iex)
+# `IEx.configure/1` and `break!` need the IEx application, which `iex --remsh` also starts. It cannot be stopped later,
+# because another shell may use it by then. A notebook only needs its settings.
+if notebook, do: Application.load(:iex), else: Application.ensure_all_started(:iex)
 Process.flag(:trap_exit, true)
 
 # A normal exit of the owner was ignored until now. Linking again reports it.

@@ -50,6 +50,21 @@ pub fn links() -> Source {
     Source(source!("links").to_owned())
 }
 
+/// Reads the recent restarts of supervisors. Variable: `Pids`.
+pub fn restarts() -> Source {
+    Source(source!("restarts").to_owned())
+}
+
+/// Finds the processes that refer to the most binary memory. Variables: `First`, `Count`.
+pub fn binaries() -> Source {
+    Source(source!("binaries").to_owned())
+}
+
+/// Finds the connected peers that do not answer. Variable: `Peers`.
+pub fn silence() -> Source {
+    Source(source!("silence").to_owned())
+}
+
 /// Reads and truncates a process's state, messages or dictionary, for `--reveal`.
 pub fn reveal() -> Source {
     let read = format!("({})({INSPECT}, {})", source!("reveal"), source!("measure"));

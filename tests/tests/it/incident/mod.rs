@@ -1,5 +1,6 @@
 //! Uses the monitoring tools on a cluster in trouble: one node leaks, one has a long queue, and one is killed.
 
+mod checks;
 mod pages;
 mod probes;
 
@@ -114,7 +115,11 @@ fn finds_and_replays_all_three_problems(otp: Otp) {
     }
 
     let replay = Site::start(port, &["dashboard", "--replay", path]);
-    let last = replay.json("/").1;
+    let incident = replay.json("/").1;
+    assert_eq!(incident["losses"][0]["node"], doomed.name(), "{incident}");
+    assert_eq!(incident["frame"]["nodes"][0]["node"], doomed.name());
+    assert_eq!(incident["frame"]["processes"][0]["node"], doomed.name());
+    let last = replay.json(&format!("/?at={}", incident["last_ms"])).1;
     for (node, text) in [(&*leaking, "leaker grows by"), (backlogged, "100 000 messages"), (doomed, "is down")] {
         assert_found(array(&last["frame"]["findings"]), node, text);
     }

@@ -34,11 +34,18 @@ fn long_pages_fit_a_phone_and_outlive_their_node() {
         let mail =
             format!("/n/{}/processes?sort=queue&q=e", incident.backlogged.name().split('@').next().expect("a name"));
         let ets = format!("/n/{doomed}/ets");
-        for (name, page) in
-            [("top", "/top"), ("names", "/names"), ("ets", &ets), ("cluster", "/"), ("processes", &mail)]
-        {
+        let charts = format!("/n/{}/charts", incident.leaking.name());
+        let pages = [("top", "/top"), ("names", "/names"), ("ets", &ets), ("cluster", "/"), ("processes", &mail)];
+        for (name, page) in pages.into_iter().chain([("charts", &*charts)]) {
             chrome.open(&site.at(page));
             assert_fits(&chrome, name);
+        }
+
+        let smallest_label = "return Math.min(...[...document.querySelectorAll('svg.chart text')]
+            .map(it => it.getBoundingClientRect().height))";
+        for width in [390, 1280] {
+            chrome.resize(width, 1300);
+            assert!(chrome.script(smallest_label).as_f64() >= Some(13.0), "at {width} px");
         }
 
         chrome.open(&site.at(&mail));

@@ -29,6 +29,8 @@ fn check_logs(shop: &mut Shop) {
     raw.expect(SECRET);
     shop.beam.eval(r#":logger.info(~c"format ~p", [Secrets.all()])"#);
     logs.expect(&format!("format {REDACTED}"));
+    shop.beam.eval(r#":logger.info(~c"text ~p", [<<195, 188>>])"#);
+    logs.expect("text \"ü\"");
     shop.beam.eval(r#":logger.info("metadata", %{account: %Account{}}); :logger.info(["chardata", %Account{}])"#);
     logs.expect("metadata");
     logs.expect("(cannot format this event)");

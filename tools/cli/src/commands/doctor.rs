@@ -4,6 +4,7 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use beamline_cluster::Topologies;
+use beamline_doctor::internal::is_frozen;
 use beamline_doctor::render::{self, TextStyle};
 use beamline_doctor::{Code, Examination, Options, Selection, Summary};
 use beamline_flags::{TopologyFlags, short_host};
@@ -173,7 +174,16 @@ async fn examine(
     names: &[String],
     ports: &PortArguments,
 ) -> Result<Vec<Examination>, TargetError> {
-    let nodes = resolve_targets(names, ports, "doctor").await?;
+    let mut full_names = names.to_vec();
+    for name in full_names.iter_mut().filter(|name| !name.contains('@')) {
+        // A frozen node cannot say what its host is. Assuming this machine's name would lead to findings about that name.
+        let tls = ports.tls().unwrap_or_default();
+        if is_frozen(name, ports.epmd_port.unwrap_or(DEFAULT_PORT), ports.fixed_port(), tls.as_ref()).await {
+            let is_short = options.own.as_ref().is_some_and(|own| !own.is_long());
+            name.push_str(if is_short { "@localhost" } else { "@127.0.0.1" });
+        }
+    }
+    let nodes = resolve_targets(&full_names, ports, "doctor").await?;
     // Local nodes may belong to different clusters.
     options.together = if names.iter().all(String::is_empty) { Vec::new() } else { nodes.clone() };
     let doctor = beamline_doctor::Doctor::new(options.clone());

@@ -14,7 +14,8 @@ The observer opens on the first node. Press ? to see the key bindings.
 
 Cost: about ten small calls per node and second, plus the queries of the current
 view. The top and checks views scan every process on every node. Scans take at
-most a fifth of the time, and no code is loaded into the nodes.
+most a fifth of the time, and no code is loaded into the nodes. --once checks
+measures for 8 to 32 seconds.
 
 Examples:
   beamline observer app_a@127.0.0.1               Monitor app_a's cluster

@@ -20,6 +20,7 @@ use std::pin::Pin;
 use std::time::{Duration, Instant, SystemTime};
 
 use beamline_node::{Node, NodeName};
+use beamline_observe::checks::Report;
 use beamline_observe::error::QueryError;
 use beamline_observe::process::parse;
 use beamline_observe::top::warm_up;
@@ -134,15 +135,14 @@ impl Observer {
     }
 
     /// Loads the view once and returns it as text. Cluster-wide views wait until every node has been polled. The
-    /// top processes and the checks also measure growth, which takes about 5 seconds.
+    /// top processes also measure for about 5 seconds, and the checks for 8 to 32.
     pub async fn once(&self, format: ViewFormat) -> Result<String, QueryError> {
         if matches!(self.page, Page::Top | Page::View(View::Nodes | View::Events | View::Checks)) {
             self.sampler.settled().await;
         }
         match self.page {
             Page::Top => warm_up(&self.sampler, Duration::from_secs(7)).await,
-            // A check that misses a leak is worse than a slow one.
-            Page::View(View::Checks) => warm_up(&self.sampler, Duration::from_secs(40)).await,
+            Page::View(View::Checks) => drop(Report::measured(&self.sampler).await),
             _ => {}
         }
         let app = self.app();

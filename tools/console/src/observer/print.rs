@@ -5,7 +5,7 @@ use std::fmt::Write;
 use beamline_term::escape_controls;
 use serde_json::{Map, Value as Json, json};
 
-use super::page::Location;
+use super::page::{Location, Page, View};
 use super::sheet::{Row, Sheet, Value};
 use super::widths::{GAP, fit, widths};
 
@@ -27,6 +27,10 @@ pub(super) fn print<'a>(
 ) -> String {
     let rows: Vec<&Row> = rows.collect();
     match format {
+        // The verdict must not be left to an empty table.
+        ViewFormat::Table if location.page == Page::View(View::Checks) => {
+            format!("{}note: {}\n", table(sheet, &rows), sheet.summary)
+        }
         ViewFormat::Table => table(sheet, &rows),
         ViewFormat::Json => document(location, sheet, &rows),
     }

@@ -5,21 +5,23 @@
 //! which has no times and also lists shells and tools.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use beamline_node::NodeName;
 use beamline_term::{Term, atom};
-use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use super::{Finding, Report};
+use super::check::{Check, Evidence, Outcome, ROUND, Subject};
+use super::finding::{Finding, list};
+use super::inspector::Outcomes;
 use crate::client::{NodeClient, optional};
 use crate::error::QueryError;
+use crate::event::EventKind;
 use crate::history::SPAN;
 use crate::identity::Kind;
 use crate::metrics::MAX_PEERS;
 use crate::process::describe::map;
-use crate::state::Member;
+use crate::state::{Member, Reachability};
 use crate::terms::nodes;
 use crate::{Cluster, Sampler, unit};
 
@@ -28,6 +30,9 @@ const RETENTION: Duration = Duration::from_secs(3600);
 
 /// Every node receives every notification, so it is enough to ask the oldest few.
 const MAX_WITNESSES: usize = 3;
+
+/// A node that has restarted this often in the last 15 minutes is in a restart loop.
+const MIN_RESTARTS: usize = 3;
 
 /// The first word in the default node names of release scripts, remote shells and older versions of Beamline's commands.
 const TOOLS: &[&str] = &[
@@ -49,29 +54,89 @@ const TOOLS: &[&str] = &[
 ];
 
 /// What one node remembers about others.
-struct Traces {
-    /// The lost peers with the time since each loss, or `None` if the node keeps no such record.
-    losses: Option<Vec<(NodeName, Duration)>>,
+#[derive(Clone)]
+pub(super) struct Traces {
+    /// The lost peers with the time of each loss, or `None` if the node keeps no such record.
+    losses: Option<Vec<(NodeName, SystemTime)>>,
     known: Vec<NodeName>,
 }
 
-pub(super) async fn check(sampler: &Sampler, cluster: &Cluster, responding: &[&Member]) -> Report {
-    let mut witnesses = responding.to_vec();
-    witnesses.retain(|member| !member.is_hidden && member.identity.as_ref().is_some_and(|it| it.kind != Kind::Rust));
-    witnesses.sort_by_key(|member| std::cmp::Reverse(member.uptime()));
-    witnesses.truncate(MAX_WITNESSES);
-    let reads: Vec<_> = witnesses.iter().map(|member| read(NodeClient::new(sampler.node(), &member.name))).collect();
-    let traces: Vec<Traces> = join_all(reads).await.into_iter().flatten().collect();
+#[derive(Default)]
+pub(super) struct LostNodes;
 
-    let mut latest = BTreeMap::new();
-    for (node, age) in traces.iter().flat_map(|traces| traces.losses.iter().flatten()) {
-        let newest = latest.entry(node).or_insert(*age);
-        *newest = *age.min(newest);
+impl Check for LostNodes {
+    const TOPIC: &'static str = "lost nodes";
+
+    async fn run(&mut self, subject: &Subject<'_>) -> Result<Outcome, QueryError> {
+        let outcome = Outcome::new(Vec::new()).with_pause(3 * ROUND);
+        if subject.is_rust() {
+            return Ok(outcome);
+        }
+        let is_beam = |member: &Member| member.identity.as_ref().is_some_and(|identity| identity.kind != Kind::Rust);
+        let mut witnesses = subject.sampler.peek_cluster().await.members;
+        witnesses.retain(|member| member.reach == Reachability::Up && !member.is_hidden && is_beam(member));
+        witnesses.sort_by_key(|member| member.identity.as_ref().and_then(|identity| identity.started));
+        if witnesses.iter().take(MAX_WITNESSES).all(|member| member.name != *subject.name()) {
+            return Ok(outcome);
+        }
+        Ok(outcome.with_evidence(Evidence::Traces(read(subject.client()).await?)))
     }
-    let recent = latest.iter().filter(|(node, age)| **age < SPAN && !is_tool(node));
-    let mut findings: Vec<Finding> = recent.map(|(node, age)| loss(cluster, node, *age)).collect();
+}
+
+/// Returns a finding for each node that is gone or keeps restarting, and notes about those that are back.
+pub(super) fn report(
+    sampler: &Sampler,
+    cluster: &Cluster,
+    outcomes: &BTreeMap<NodeName, Outcomes>,
+) -> (Vec<Finding>, Vec<String>) {
+    let mut traces = Vec::new();
+    for outcome in outcomes.values().filter_map(|outcomes| outcomes.get(LostNodes::TOPIC)) {
+        if let Evidence::Traces(found) = &outcome.evidence {
+            traces.push(found);
+        }
+    }
+    // The time of each node's latest loss, and what is known about it.
+    let mut losses: BTreeMap<NodeName, (SystemTime, String)> = BTreeMap::new();
+    for (node, at) in traces.iter().flat_map(|traces| traces.losses.iter().flatten()) {
+        let what = format!("left the cluster {} ago; it crashed, was stopped or was cut off", ago(*at));
+        if losses.get(node).is_none_or(|(known, _)| known < at) {
+            losses.insert(node.clone(), (*at, what));
+        }
+    }
+    let mut restarts: BTreeMap<NodeName, usize> = BTreeMap::new();
+    for event in sampler.events(usize::MAX).0.into_iter().rev().filter(|event| age(event.at) < SPAN) {
+        if matches!(event.what, EventKind::NodeDown(_)) {
+            *restarts.entry(event.node.clone()).or_default() += 1;
+        }
+        if matches!(event.what, EventKind::NodeDown(_) | EventKind::Restarted) {
+            losses.insert(event.node, (event.at, format!("{} ago: {}", ago(event.at), event.what.text())));
+        }
+    }
+
+    let mut findings = Vec::new();
+    let mut ended = Vec::new();
+    for (node, (at, what)) in losses.iter().filter(|(node, (at, _))| age(*at) < SPAN && !is_tool(node)) {
+        let Some(member) = cluster.members.iter().find(|member| member.name == *node) else {
+            findings.push(Finding::for_doctor(node, "down", what.clone()).error_if(true).since(*at));
+            continue;
+        };
+        let uptime = member.identity.as_ref().and_then(|identity| identity.uptime(Instant::now()));
+        match restarts.get(node) {
+            Some(count) if *count >= MIN_RESTARTS => {
+                let what = format!("went down {count} times in 15 min, last {} ago", ago(*at));
+                findings.push(Finding::for_doctor(node, "down", what).error_if(true).since(*at));
+            }
+            _ if uptime.is_some_and(|uptime| uptime <= age(*at)) => {
+                ended.push(format!("{node} went down {} ago and has restarted", ago(*at)));
+            }
+            // While a link is broken, its finding says more.
+            _ if member.missing.is_empty() => ended.push(format!("{node} lost a connection {} ago", ago(*at))),
+            _ => {}
+        }
+    }
+    let mut notes = Vec::from_iter((!ended.is_empty()).then(|| format!("Ended: {}.", list(ended))));
     if traces.iter().filter(|traces| traces.losses.is_some()).count() >= 2 {
-        return Report { findings, notes: Vec::new() };
+        return (findings, notes);
     }
 
     let known: BTreeSet<&NodeName> = traces.iter().flat_map(|traces| &traces.known).collect();
@@ -79,25 +144,23 @@ pub(super) async fn check(sampler: &Sampler, cluster: &Cluster, responding: &[&M
         let is_present = node == sampler.node().name()
             || cluster.hidden.contains_key(node)
             || cluster.members.iter().any(|member| member.name == *node);
-        if !is_present && !is_tool(node) && !latest.contains_key(node) {
+        if !is_present && !is_tool(node) && !losses.contains_key(node) {
             let what = "is known to the cluster but not connected; it left at an unknown time, or never joined";
             findings.push(Finding::for_doctor(node, "down", what.to_owned()));
         }
     }
     let note = "Nodes that left before this command started may be missing, because fewer than two nodes keep a record \
                 of lost connections. Pass the nodes that you expect as arguments.";
-    Report { findings, notes: vec![note.to_owned()] }
+    notes.push(note.to_owned());
+    (findings, notes)
 }
 
-fn loss(cluster: &Cluster, node: &NodeName, age: Duration) -> Finding {
-    let member = cluster.members.iter().find(|member| member.name == *node);
-    let ago = unit::duration(age);
-    let what = match member.map(|member| member.identity.as_ref()?.uptime(Instant::now())) {
-        None => format!("left the cluster {ago} ago; it crashed, was stopped or was cut off"),
-        Some(Some(uptime)) if uptime <= age => format!("went down {ago} ago and has restarted"),
-        Some(_) => format!("lost a connection {ago} ago"),
-    };
-    Finding::for_doctor(node, "down", what).error_if(member.is_none())
+fn age(time: SystemTime) -> Duration {
+    time.elapsed().unwrap_or_default()
+}
+
+fn ago(time: SystemTime) -> String {
+    unit::duration(age(time))
 }
 
 fn is_tool(node: &NodeName) -> bool {
@@ -123,7 +186,8 @@ async fn read(client: NodeClient<'_>) -> Result<Traces, QueryError> {
     let Some((peers, timers)) = rows else { return Ok(Traces { losses: None, known }) };
     let remaining = map(&client, "erlang", "read_timer", &timers).await;
     let age = |remaining: &Term| RETENTION.checked_sub(Duration::from_millis(remaining.as_u64()?));
-    let losses = peers.into_iter().zip(&remaining).filter_map(|(peer, remaining)| Some((peer, age(remaining)?)));
+    let time = |remaining: &Term| SystemTime::now().checked_sub(age(remaining)?);
+    let losses = peers.into_iter().zip(&remaining).filter_map(|(peer, remaining)| Some((peer, time(remaining)?)));
     Ok(Traces { losses: (remaining.len() == timers.len()).then(|| losses.collect()), known })
 }
 

@@ -60,13 +60,24 @@ pub(crate) async fn improve_names(client: &NodeClient<'_>, mut names: Vec<(&Stri
 
 /// Calls `process_info/2` for all pids at once. Returns an empty list if that fails, as it does on a Rust node.
 pub(crate) async fn process_info(client: &NodeClient<'_>, pids: &[Term], items: &[&'static str]) -> Vec<Props> {
-    if pids.is_empty() {
+    let items = Term::list(items.iter().map(|item| Term::atom(item)));
+    let infos = zip_with(client, ("erlang", "process_info"), pids, items).await;
+    infos.iter().map(|info| Props::parse(info).unwrap_or_default()).collect()
+}
+
+/// Applies a function to each element and `argument` in one call. Returns an empty list if that fails.
+pub(crate) async fn zip_with(
+    client: &NodeClient<'_>,
+    (module, function): (&'static str, &'static str),
+    list: &[Term],
+    argument: Term,
+) -> Vec<Term> {
+    if list.is_empty() {
         return Vec::new();
     }
-    let info = Term::from(ExportFun { module: atom("erlang"), function: atom("process_info"), arity: 2 });
-    let items = Term::list(vec![Term::list(items.iter().map(|item| Term::atom(item))); pids.len()]);
-    let reply = client.call("lists", "zipwith", (info, Term::list(pids.to_vec()), items)).await;
-    elements(reply.ok()).iter().map(|info| Props::parse(info).unwrap_or_default()).collect()
+    let function = Term::from(ExportFun { module: atom(module), function: atom(function), arity: 2 });
+    let arguments = Term::list(vec![argument; list.len()]);
+    elements(client.call("lists", "zipwith", (function, Term::list(list.to_vec()), arguments)).await.ok())
 }
 
 /// Applies a function to each element in one call. Returns an empty list if that fails.

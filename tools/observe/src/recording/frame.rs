@@ -1,13 +1,14 @@
 //! The contents of a recording. These types define the file format, so their keys must not change.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::checks::{Finding, check};
+use crate::Sampler;
+use crate::checks::{Finding, Report};
 use crate::state::{Member, Reachability};
-use crate::top::{TopProcess, retain_leaders, top};
-use crate::{Sampler, unit};
+use crate::top::{TopProcess, retain_leaders};
+use crate::unit::unix_ms;
 
 /// The number of processes that are recorded per node and measure.
 const LEADERS: usize = 10;
@@ -69,17 +70,16 @@ pub struct RecordedEvent {
 impl Frame {
     /// Captures a frame with the events from `first_event` on. Also returns the number of the next event.
     pub(super) async fn capture(sampler: &Sampler, first_event: u64) -> (Frame, u64) {
-        let mut top = top(sampler).await;
-        // Taken after the scan, so that the last frame before a crash has the crashed node's processes.
+        // The checks scan the nodes in the background, so a large node does not delay the frame.
+        let findings = Report::current(sampler).await.findings;
         let at_ms = unix_ms(SystemTime::now());
         let cluster = sampler.cluster().await;
-        let findings = check(sampler, &top).await.findings;
-        top.processes.sort_by(|a, b| a.node.cmp(&b.node));
-        let processes = top.processes.chunk_by(|a, b| a.node == b.node).flat_map(|on_node| {
-            let mut leaders = on_node.to_vec();
+        let mut processes = Vec::new();
+        for member in cluster.members.iter().filter(|member| member.reach == Reachability::Up) {
+            let mut leaders = sampler.last_scans().processes(&member.name);
             retain_leaders(&mut leaders, LEADERS, TopProcess::measures);
-            leaders
-        });
+            processes.extend(leaders);
+        }
         let (events, next_event) = sampler.events(usize::MAX);
         let events = events.iter().rev().filter(|event| event.number >= first_event).map(|event| RecordedEvent {
             at_ms: unix_ms(event.at),
@@ -88,7 +88,7 @@ impl Frame {
             text: event.what.text(),
         });
         let nodes = cluster.members.iter().chain(&cluster.absent).map(RecordedNode::of).collect();
-        let (processes, events) = (processes.collect(), events.collect());
+        let events = events.collect();
         (Frame { version: super::VERSION, at_ms, nodes, processes, events, findings }, next_event)
     }
 }
@@ -109,8 +109,4 @@ impl RecordedNode {
             load: member.utilisation,
         }
     }
-}
-
-fn unix_ms(time: SystemTime) -> u64 {
-    time.duration_since(UNIX_EPOCH).map(unit::milliseconds).unwrap_or_default()
 }

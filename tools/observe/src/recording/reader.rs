@@ -27,6 +27,7 @@ struct Position {
     at_ms: u64,
     file: usize,
     offset: u64,
+    has_findings: bool,
 }
 
 /// The part of a frame that every format version has.
@@ -61,7 +62,8 @@ impl Recording {
             let line = read_line(&mut reader).map_err(failed)?;
             match parse::<Frame>(&line) {
                 Ok(frame) if frame.version == VERSION => {
-                    self.index.push(Position { at_ms: frame.at_ms, file: self.files.len(), offset });
+                    let has_findings = !frame.findings.is_empty();
+                    self.index.push(Position { at_ms: frame.at_ms, file: self.files.len(), offset, has_findings });
                     self.events.extend(frame.events);
                 }
                 _ if line.is_empty() => break,
@@ -83,6 +85,11 @@ impl Recording {
     /// Returns the Unix time of each frame in milliseconds, oldest first.
     pub fn times(&self) -> impl DoubleEndedIterator<Item = u64> {
         self.index.iter().map(|position| position.at_ms)
+    }
+
+    /// Returns the time of the last frame that has findings.
+    pub fn last_with_findings(&self) -> Option<u64> {
+        self.index.iter().rfind(|position| position.has_findings).map(|position| position.at_ms)
     }
 
     /// Returns the events of all frames, oldest first.

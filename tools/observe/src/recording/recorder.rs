@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::{Frame, RecordingError, file_name, files};
 use crate::Sampler;
+use crate::top::top;
 
 /// The size limit is divided between this many files.
 const FILES: u64 = 16;
@@ -49,6 +50,8 @@ impl Recorder {
     /// for the first failure in a row.
     pub async fn run(mut self, sampler: &Sampler, interval: Duration, on_error: impl Fn(RecordingError)) {
         sampler.settled().await;
+        // The first frame needs processes too.
+        top(sampler).await;
         let (mut first_event, mut is_failing) = (0, false);
         loop {
             let pause = tokio::time::sleep(interval);

@@ -48,7 +48,7 @@ pub(super) async fn poll_node(shared: Arc<Shared>, name: NodeName) {
         let cost = start.elapsed();
         let has_viewer = shared.has_viewer(&name);
         match &reading {
-            Ok(Reading { identity, .. }) if identity.has_observer && has_viewer => {
+            Ok(Reading { identity, .. }) if has_viewer && (identity.has_observer || identity.kind == Kind::Rust) => {
                 utilisation.start(&shared.node, &name, identity);
             }
             _ => utilisation = Utilisation::Off,

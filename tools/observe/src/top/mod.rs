@@ -1,7 +1,9 @@
 //! The top processes of the whole cluster, by memory, memory growth, queue length and reductions per second.
 //!
-//! `scan` picks the leading processes of one node, and `trend` separates growth from garbage collection.
+//! `scan` picks the leading processes of one node, `binaries` adds those that hold much outside their heap, and `trend`
+//! separates growth from garbage collection.
 
+mod binaries;
 mod scan;
 mod trend;
 
@@ -19,8 +21,9 @@ use crate::error::QueryError;
 use crate::query_cache::{Cached, MIN_TTL, ttl};
 use crate::sampler::lock;
 use crate::state::{Member, Reachability};
-use crate::{ObservedNode, Sampler};
+use crate::{ObservedNode, Sampler, unit};
 use scan::Scan;
+pub(crate) use trend::MIN_SAMPLES;
 
 const MAX_CONCURRENT_SCANS: usize = 16;
 
@@ -66,16 +69,51 @@ pub struct Top {
     pub took: Duration,
     /// The nodes that were not fully scanned, with the reason.
     pub incomplete: Vec<(NodeName, String)>,
+    /// The nodes with much binary memory that no listed process refers to, and the number of those bytes.
+    unexplained: Vec<(NodeName, u64)>,
+}
+
+impl Top {
+    /// Returns a sentence for each thing that the list may be missing.
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for (node, reason) in &self.incomplete {
+            notes.push(format!("{node} was not fully scanned: {reason}"));
+        }
+        for (node, bytes) in &self.unexplained {
+            notes.push(format!(
+                "{node} has {} of binaries that no listed process holds. Look at its ETS tables and persistent terms.",
+                unit::bytes(*bytes)
+            ));
+        }
+        notes
+    }
 }
 
 /// The latest scan of each node, which the next scan computes its rates from.
 #[derive(Default)]
 pub(crate) struct LastScans(Mutex<HashMap<NodeName, Arc<Scan>>>);
 
+impl LastScans {
+    pub(crate) fn get(&self, node: &NodeName) -> Option<Arc<Scan>> {
+        lock(&self.0).get(node).cloned()
+    }
+
+    fn insert(&self, node: &NodeName, scan: Arc<Scan>) {
+        let mut scans = lock(&self.0);
+        scans.retain(|_, scan| scan.is_recent());
+        scans.insert(node.clone(), scan);
+    }
+
+    /// Returns the latest leading processes of a node, without scanning it.
+    pub(crate) fn processes(&self, node: &NodeName) -> Vec<TopProcess> {
+        self.get(node).filter(|scan| scan.is_recent()).map(|scan| scan.processes.clone()).unwrap_or_default()
+    }
+}
+
 /// Scans all nodes. Rates are known from the second call on, and steady growth from the sixth.
 pub async fn top(sampler: &Sampler) -> Top {
     let cluster = sampler.cluster().await;
-    lock(&sampler.last_scans().0).retain(|_, scan| scan.at.elapsed() < 2 * trend::WINDOW);
     let members: Vec<Member> = cluster.members.into_iter().chain(cluster.absent).collect();
     let scans: Vec<_> = members.iter().map(|member| scan_member(sampler, member)).collect();
     let scans: Vec<_> = stream::iter(scans).buffered(MAX_CONCURRENT_SCANS).collect().await;
@@ -86,11 +124,8 @@ pub async fn top(sampler: &Sampler) -> Top {
                 top.processes.extend_from_slice(&scan.processes);
                 top.total += scan.total;
                 top.took = top.took.max(took);
-                if scan.skipped > 0 {
-                    let reason =
-                        format!("{} processes were skipped, because observer_backend is missing", scan.skipped);
-                    top.incomplete.push((member.name, reason));
-                }
+                top.incomplete.extend(scan.omission().map(|reason| (member.name.clone(), reason)));
+                top.unexplained.extend(scan.binaries.unexplained().map(|bytes| (member.name, bytes)));
             }
             Err(error) => top.incomplete.push((member.name, error.to_string())),
         }
@@ -105,7 +140,7 @@ pub async fn top(sampler: &Sampler) -> Top {
 /// rates are available.
 pub async fn warm_up(sampler: &Sampler, limit: Duration) {
     let start = Instant::now();
-    for scans in 1..trend::MIN_SAMPLES {
+    for scans in 1..MIN_SAMPLES {
         // Wait until the cached scans have expired.
         let pause = ttl(top(sampler).await.took) + MIN_TTL / 20;
         if scans > 1 && start.elapsed() + pause > limit {
@@ -115,24 +150,17 @@ pub async fn warm_up(sampler: &Sampler, limit: Duration) {
     }
 }
 
-/// Returns the nodes that have not been scanned often enough to detect steady growth.
-pub(crate) fn warming_up(sampler: &Sampler) -> Vec<NodeName> {
-    let mut names = sampler.names();
-    let scans = lock(&sampler.last_scans().0);
-    names.retain(|name| scans.get(name).is_some_and(|scan| scan.number < trend::MIN_SAMPLES));
-    names
-}
-
-async fn scan_member(sampler: &Sampler, member: &Member) -> Result<Cached<Arc<Scan>>, QueryError> {
+/// Scans a node, or returns the scan that another caller has just made.
+pub(crate) async fn scan_member(sampler: &Sampler, member: &Member) -> Result<Cached<Arc<Scan>>, QueryError> {
     // A hung node must not delay the results of the others.
     if let Reachability::Down { why, .. } = &member.reach {
         return Err(why.clone());
     }
     let observed = ObservedNode::of(sampler, &member.name).await?;
     let fetch = || async {
-        let previous = lock(&sampler.last_scans().0).get(&member.name).cloned();
+        let previous = sampler.last_scans().get(&member.name).filter(|scan| scan.is_recent());
         let scan = Arc::new(Scan::run(&observed.client(), observed.identity(), previous).await?);
-        lock(&sampler.last_scans().0).insert(member.name.clone(), Arc::clone(&scan));
+        sampler.last_scans().insert(&member.name, Arc::clone(&scan));
         Ok(scan)
     };
     observed.scan("top", fetch).await

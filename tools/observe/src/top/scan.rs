@@ -6,7 +6,8 @@ use std::sync::Arc;
 use beamline_term::{Pid, Term};
 use tokio::time::Instant;
 
-use super::trend::{Trend, per_second};
+use super::binaries::Binaries;
+use super::trend::{Trend, WINDOW, per_second};
 use super::{TopProcess, retain_leaders};
 use crate::client::NodeClient;
 use crate::error::QueryError;
@@ -24,6 +25,9 @@ const MAX_CANDIDATES: usize = 5000;
 /// The number of processes whose counters are kept for the next scan, which takes at most 13 MB.
 const MAX_COUNTERS: usize = 250_000;
 
+/// The reductions from which a BEAM process counts as active. Restarting a child takes more, and a query takes fewer.
+const ACTIVE_REDUCTIONS: u64 = 100;
+
 const GROWING_MIN_BYTES: u64 = 4 << 20;
 const GROWING_MIN_BYTES_PER_MINUTE: u64 = 1 << 20;
 
@@ -31,13 +35,16 @@ const GROWING_MIN_BYTES_PER_MINUTE: u64 = 1 << 20;
 const WORD_BYTES: u64 = 8;
 
 /// The leading processes of a node, and what the next scan needs to compute rates.
-pub(super) struct Scan {
-    pub(super) at: Instant,
+pub(crate) struct Scan {
+    pub(crate) at: Instant,
     /// The number of consecutive scans of this node, including this one.
-    pub(super) number: usize,
-    pub(super) processes: Vec<TopProcess>,
+    pub(crate) number: usize,
+    pub(crate) processes: Vec<TopProcess>,
+    /// The processes that have done some work since the previous scan, with their memory.
+    pub(crate) active: Vec<(Pid, u64)>,
     pub(super) total: usize,
-    pub(super) skipped: usize,
+    pub(super) binaries: Binaries,
+    skipped: usize,
     creation: u32,
     /// The memory and reductions of every process.
     counters: HashMap<(u32, u32), (u64, u64)>,
@@ -58,6 +65,9 @@ struct Scanner {
     scan: Scan,
     previous: Option<Arc<Scan>>,
     candidates: Vec<Candidate>,
+    /// The processes that were just found to hold large binaries.
+    holders: Vec<Pid>,
+    is_rust: bool,
 }
 
 struct Candidate {
@@ -77,7 +87,13 @@ impl Scan {
         previous: Option<Arc<Scan>>,
     ) -> Result<Scan, QueryError> {
         let previous = previous.filter(|previous| previous.creation == identity.creation);
-        let mut scanner = collect(client, identity, || Scanner::new(identity.creation, previous.clone())).await?;
+        let mut binaries = previous.as_ref().map(|previous| previous.binaries.clone()).unwrap_or_default();
+        let holders = if identity.kind == Kind::Rust { Vec::new() } else { binaries.search(client).await };
+        let mut scanner =
+            collect(client, identity, || Scanner::new(identity, previous.clone(), holders.clone())).await?;
+        // Measuring the leaders adds up their binaries again.
+        binaries.held = 0;
+        scanner.scan.binaries = binaries;
         scanner.keep_leaders();
         let mut leaders = std::mem::take(&mut scanner.candidates);
         leaders.retain(|leader| !leader.process.is_probe());
@@ -94,21 +110,33 @@ impl Scan {
         improve_names(client, names).await;
         Ok(scanner.scan)
     }
+
+    /// Returns why the scan did not cover all processes, if it did not.
+    pub(crate) fn omission(&self) -> Option<String> {
+        (self.skipped > 0).then(|| format!("{} processes were skipped, as observer_backend is missing", self.skipped))
+    }
+
+    /// Returns whether rates can still be computed from this scan.
+    pub(super) fn is_recent(&self) -> bool {
+        self.at.elapsed() < 2 * WINDOW
+    }
 }
 
 impl Scanner {
-    fn new(creation: u32, previous: Option<Arc<Scan>>) -> Scanner {
+    fn new(identity: &Identity, previous: Option<Arc<Scan>>, holders: Vec<Pid>) -> Scanner {
         let scan = Scan {
             at: Instant::now(),
             number: previous.as_ref().map_or(1, |previous| previous.number + 1),
             processes: Vec::new(),
+            active: Vec::new(),
             total: 0,
+            binaries: Binaries::default(),
             skipped: 0,
-            creation,
+            creation: identity.creation,
             counters: HashMap::new(),
             leaders: HashMap::new(),
         };
-        Scanner { scan, previous, candidates: Vec::new() }
+        Scanner { scan, previous, candidates: Vec::new(), holders, is_rust: identity.kind == Kind::Rust }
     }
 
     /// Also keeps the previous leaders, because their binaries and trends are not in the node's listing.
@@ -117,7 +145,8 @@ impl Scanner {
             let before = self.previous.as_ref().and_then(|previous| previous.leaders.get(&key(&process.pid)));
             let (had, grew) = before.map_or((0, 0), |before| (before.memory, before.growth));
             let reductions = reductions.unwrap_or(process.reductions);
-            [process.memory, growth.unwrap_or_default(), process.queue, reductions, had, grew]
+            let is_holder = u64::from(self.holders.contains(&process.pid));
+            [process.memory, growth.unwrap_or_default(), process.queue, reductions, had, grew, is_holder]
         });
     }
 
@@ -131,6 +160,7 @@ impl Scanner {
         let free =
             bytes(["heap_block_size", "old_heap_block_size"]).saturating_sub(bytes(["heap_size", "old_heap_size"]));
         let memory = info.number("memory").unwrap_or(process.memory).saturating_add(binaries);
+        self.scan.binaries.held = self.scan.binaries.held.saturating_add(binaries);
 
         let before = self.previous.as_ref().and_then(|previous| previous.leaders.get(&key(&process.pid)));
         let mut trends = before.map(|before| before.trends.clone()).unwrap_or_default();
@@ -164,12 +194,20 @@ impl Collector for Scanner {
         if self.scan.counters.len() < MAX_COUNTERS {
             self.scan.counters.insert(key, (process.memory, process.reductions));
         }
-        let rates = self.previous.as_ref().and_then(|previous| {
-            let ((memory, reductions), time) = (previous.counters.get(&key)?, self.scan.at - previous.at);
-            let growth = per_second(process.memory.saturating_sub(*memory).saturating_mul(60), time);
-            Some((growth, per_second(process.reductions.saturating_sub(*reductions), time)))
-        });
-        let (growth, reductions) = rates.unzip();
+        let mut growth = None;
+        let mut reductions = None;
+        if let Some(previous) = &self.previous
+            && let Some((memory, earlier_reductions)) = previous.counters.get(&key)
+        {
+            let time = self.scan.at - previous.at;
+            let work = process.reductions.saturating_sub(*earlier_reductions);
+            growth = Some(per_second(process.memory.saturating_sub(*memory).saturating_mul(60), time));
+            reductions = Some(per_second(work, time));
+            // A Rust process counts messages instead of reductions.
+            if work >= if self.is_rust { 1 } else { ACTIVE_REDUCTIONS } {
+                self.scan.active.push((process.pid.clone(), process.memory));
+            }
+        }
         process.detach();
         self.candidates.push(Candidate { process, growth, reductions });
         if self.candidates.len() >= MAX_CANDIDATES {

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 pub(super) const WINDOW: Duration = Duration::from_secs(60);
 
 /// The number of samples that it takes to call growth steady.
-pub(super) const MIN_SAMPLES: usize = 6;
+pub(crate) const MIN_SAMPLES: usize = 6;
 
 /// A smaller rise counts as none. Even idle processes produce this much garbage.
 const NOISE_BYTES: u64 = 32 << 10;

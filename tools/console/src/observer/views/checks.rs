@@ -1,12 +1,9 @@
-//! The problems of every node, now and in the last 15 minutes, with suggested next steps.
+//! The current problems of every node, with suggested next steps.
 
-use beamline_observe::Sampler;
-use beamline_observe::checks::{Finding, Report, check};
+use beamline_observe::checks::{Finding, Report};
 use beamline_observe::columns::Header;
-use beamline_observe::top::top;
 
 use super::super::sheet::{Cell, Row, Sheet, Target, Tone};
-use super::total;
 
 const COLUMNS: &[Header] = &[
     Header::text("weight", "Severity"),
@@ -15,15 +12,9 @@ const COLUMNS: &[Header] = &[
     Header::text("try", "Next step"),
 ];
 
-pub(super) async fn checks(sampler: &Sampler) -> Sheet {
-    let top = top(sampler).await;
-    let Report { findings, notes, .. } = check(sampler, &top).await;
-    let summary = match findings.len() {
-        0 => "no problems found".to_owned(),
-        count => total(count, "finding", "findings"),
-    };
+pub(super) fn sheet(Report { findings, notes, summary, .. }: Report) -> Sheet {
     let rows = findings.into_iter().map(row).collect();
-    Sheet { columns: COLUMNS.to_vec(), rows, summary, notes, took: Some(top.took), ..Sheet::default() }
+    Sheet { columns: COLUMNS.to_vec(), rows, summary, notes, ..Sheet::default() }
 }
 
 fn row(finding: Finding) -> Row {

@@ -12,6 +12,7 @@ mod tables;
 pub(super) mod top;
 
 use beamline_node::NodeName;
+use beamline_observe::checks::Report;
 use beamline_observe::columns::Column;
 use beamline_observe::error::QueryError;
 use beamline_observe::state::Reachability;
@@ -63,7 +64,7 @@ pub(crate) async fn load(sampler: &Sampler, location: &Location, options: &LoadO
         Page::View(View::Nodes) | Page::NodePicker => Ok(cluster::nodes(&sampler.cluster().await)),
         Page::View(View::Events) => Ok(cluster::events(sampler)),
         Page::View(View::Load) => load::load(sampler, node).await,
-        Page::View(View::Checks) => Ok(checks::checks(sampler).await),
+        Page::View(View::Checks) => Ok(checks::sheet(Report::current(sampler).await)),
         Page::Top => Ok(top::top(sampler).await),
         Page::Help => Ok(help::sheet()),
         Page::View(View::Processes) => processes::processes(sampler, &observe(sampler, node).await?, options).await,

@@ -19,7 +19,6 @@ pub(crate) fn order(key: Option<&str>) -> Order {
 
 pub(super) async fn top(sampler: &Sampler) -> Sheet {
     let top = source::top(sampler).await;
-    let incomplete = top.incomplete.iter().map(|(node, reason)| format!("{node} was not fully scanned: {reason}"));
     let growing = top.processes.iter().filter(|process| process.is_growing).take(MAX_GROWING);
     let growing =
         growing.map(|TopProcess { name, pid, node, .. }| format!("{name} {pid} on {node} is growing steadily."));
@@ -27,7 +26,7 @@ pub(super) async fn top(sampler: &Sampler) -> Sheet {
         columns: headers(ALL),
         rows: top.processes.iter().map(row).collect(),
         summary: format!("{} scanned", total(top.total, "process", "processes")),
-        notes: incomplete.chain(growing).collect(),
+        notes: top.notes().into_iter().chain(growing).collect(),
         took: Some(top.took),
         ..Sheet::default()
     }

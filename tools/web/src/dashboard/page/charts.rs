@@ -4,11 +4,11 @@ use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::super::view::chart::{Line, Unit, chart};
+use super::super::view::chart::{Line, Unit, chart, span_for};
 use super::super::view::unit;
 use super::lookup::{NodeParam, find_member};
 use crate::site::{Page, Problem, Site};
-use beamline_observe::history::{History, Point, SPAN, Series};
+use beamline_observe::history::{History, Point, Series};
 
 /// `/n/{node}/charts`
 pub(super) struct Charts;
@@ -90,16 +90,16 @@ impl Page for Charts {
     }
 
     fn body(_site: &Site, _params: &Params, view: &View) -> Markup {
-        let span = SPAN.as_secs_f32();
+        let span = span_for(view.age_ms.first().map_or(0.0, |age| *age as f32 / 1000.0));
         let draw = |id: &str, title: &str, unit: Unit, lines: &[(&'static str, Series)]| {
             let lines: Vec<Line> = lines.iter().map(|(name, series)| view.line(name, *series)).collect();
             chart(id, title, unit, span, &lines)
         };
         html! {
             h1 { "Charts for " (view.node) }
-            div.columns {
-                (draw("memory", "Memory", Unit::Bytes, &[
-                    ("total", Series::MemoryTotal),
+            div.charts {
+                (draw("memory", "Memory", Unit::Bytes, &[("total", Series::MemoryTotal)]))
+                (draw("categories", "Memory by category", Unit::Bytes, &[
                     ("processes", Series::MemoryProcesses),
                     ("binaries", Series::MemoryBinary),
                     ("code", Series::MemoryCode),

@@ -1,4 +1,4 @@
-//! The cluster overview: statistics for every node, and the connections between nodes.
+//! The cluster overview: its problems, statistics for every node, and the connections between nodes.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::super::view::link::{self, PageUrl};
 use super::super::view::table::{Direction, Sorting, cell, filters, matches_search};
 use super::super::view::unit;
+use super::checks::Checks;
 use super::{mesh, snapshot};
 use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::columns::{Column, nodes};
@@ -64,6 +65,9 @@ pub(crate) struct View {
     pub(crate) unread: usize,
     /// The indexes into `nodes` that match the search, in the requested order.
     pub(crate) shown: Vec<usize>,
+    /// `None` in a snapshot, which would not stay open long enough for the checks to measure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) checks: Option<Checks>,
 }
 
 /// A row of the node table.
@@ -182,6 +186,7 @@ impl View {
                 .collect(),
             unread: cluster.unread,
             shown: (0..cluster.members.len()).collect(),
+            checks: None,
         }
     }
 }
@@ -231,7 +236,8 @@ impl Page for Cluster {
     const PATH: &'static str = "/";
 
     async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
-        Ok(View::load(site.sampler()).await.filter_and_sort(params))
+        let (view, checks) = tokio::join!(View::load(site.sampler()), Checks::load(site.sampler()));
+        Ok(View { checks: Some(checks), ..view.filter_and_sort(params) })
     }
 
     fn title(_params: &Params, view: &View) -> String {
@@ -246,8 +252,7 @@ impl Page for Cluster {
         html! {
             h1 { "Cluster" }
             (summary(view))
-            (absent(site, view))
-            (mesh::missing_banner(site, &view.missing))
+            @if let Some(checks) = &view.checks { (checks.section(site)) }
             (table(site, params, view))
             (mesh::section(site, view))
             (hidden(view))
@@ -280,19 +285,6 @@ fn summary(view: &View) -> Markup {
         }
         @if view.unread > 0 {
             p.hint { (plural(view.unread, "more node is", "more nodes are")) " not shown. The dashboard monitors at most " (MAX_MEMBERS) "." }
-        }
-    }
-}
-
-fn absent(site: &Site, view: &View) -> Markup {
-    html! {
-        @for target in &view.absent {
-            section.problem role="alert" id={ "absent-" (target.node) } {
-                p {
-                    strong { (target.node) } " is down: " (target.reason.as_deref().unwrap_or("no reply yet")) ". "
-                    a href=(PageUrl::new(site, "/doctor").set("node", &target.node).href()) { "Diagnose" }
-                }
-            }
         }
     }
 }

@@ -12,6 +12,7 @@ pub(super) fn section(site: &Site, view: &View) -> Markup {
     html! {
         section aria-label="Connections" {
             h2 { "Connections" }
+            (missing_banner(site, &view.missing))
             div.columns {
                 div.panel { (diagram(site, &diagram_nodes(view), &view.links)) (diagram_caption(view)) }
                 (matrix(view))

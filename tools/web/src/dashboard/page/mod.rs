@@ -2,12 +2,14 @@
 
 mod applications;
 mod charts;
+mod checks;
 mod cluster;
 mod distribution;
 mod doctor;
 mod events;
 mod functions;
 mod home;
+mod incident;
 mod lookup;
 mod memory;
 mod mesh;

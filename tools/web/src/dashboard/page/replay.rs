@@ -9,10 +9,12 @@ use beamline_observe::recording::{Frame, RecordedEvent, RecordedNode, Recording,
 use maud::{Markup, html};
 use serde::Serialize;
 
-use super::super::view::chart::{Line, Unit, chart};
+use super::super::view::chart::{Line, Unit, chart, span_for};
+use super::super::view::findings;
 use super::super::view::link::PageUrl;
 use super::super::view::table::{cell, head};
 use super::super::view::unit;
+use super::incident::{last_incident, losses_after};
 use super::top::{Params, table};
 use crate::site::{Page, Problem, Refresh, Site, plural};
 
@@ -20,6 +22,8 @@ const MINUTE_MS: u64 = 60_000;
 const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 const CHART_SPAN_MS: u64 = 3 * MINUTE_MS;
 const MAX_LINES: usize = 5;
+/// The number of a lost node's processes that come first, unless the viewer has chosen an order.
+const MAX_PINNED: usize = 3;
 const MAX_EVENTS: usize = 20;
 
 const NODES: &[Column<RecordedNode>] = &[
@@ -45,6 +49,8 @@ pub(crate) struct View {
     damaged_lines: usize,
     /// The search, sort order and row limit are already applied to its processes.
     frame: Frame,
+    /// The nodes of the frame that were lost shortly after it. They come first in the findings and the charts.
+    losses: Vec<RecordedEvent>,
     /// The events closest to the frame, newest first.
     events: Vec<RecordedEvent>,
     #[serde(skip)]
@@ -54,12 +60,16 @@ pub(crate) struct View {
 }
 
 impl View {
-    fn read(recording: &Recording, params: &Params, at_ms: u64) -> Result<View, RecordingError> {
-        let mut frame = recording.frame_at(at_ms)?;
+    fn read(recording: &Recording, params: &Params, at_ms: Option<u64>) -> Result<View, RecordingError> {
+        let mut frame = recording.frame_at(at_ms.unwrap_or_else(|| last_incident(recording)))?;
         let now = frame.at_ms;
+        let mut losses = losses_after(recording, now);
+        losses.retain(|loss| frame.nodes.iter().any(|node| node.node == loss.node && node.is_up));
+        let survives = |node: &str| losses.iter().all(|loss| loss.node != node);
+        frame.findings.sort_by_key(|finding| survives(&finding.node));
+        frame.nodes.sort_by_key(|node| (survives(&node.node), Reverse(node.memory)));
         frame.processes.sort_by_key(|process| Reverse(process.memory));
-        params.select(&mut frame.processes);
-        frame.nodes.sort_by_key(|node| Reverse(node.memory));
+        params.select_with_first(&mut frame.processes, MAX_PINNED, |process| !survives(&process.node));
 
         let line = |name: String| Line { name, points: Vec::new() };
         let processes = frame.processes.iter().take(MAX_LINES);
@@ -92,6 +102,7 @@ impl View {
             next_ms: recording.times().find(|time| *time > now),
             damaged_lines: recording.damaged_lines(),
             frame,
+            losses,
             events: events.into_iter().cloned().collect(),
             process_memory,
             node_memory,
@@ -106,10 +117,11 @@ impl Page for Replay {
 
     async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
         let recording = site.recording().cloned().ok_or_else(|| Problem::not_found("No recording is open."))?;
-        let at_ms =
-            parse_time(params.at.trim(), recording.times().next_back().unwrap_or_default()).ok_or_else(|| {
-                Problem::bad_request("`at` must be a UTC time such as 03:12, or Unix time in milliseconds")
-            })?;
+        let invalid = || Problem::bad_request("`at` must be a UTC time such as 03:12, or Unix time in milliseconds");
+        let at_ms = match params.at.trim() {
+            "" => None,
+            at => Some(parse_time(at, recording.times().next_back().unwrap_or_default()).ok_or_else(invalid)?),
+        };
         let params = params.clone();
         let failed = |error: &dyn std::error::Error| Problem::not_found(ErrorChain(error).to_string());
         let read = tokio::task::spawn_blocking(move || View::read(&recording, &params, at_ms));
@@ -127,7 +139,7 @@ impl Page for Replay {
     fn body(site: &Site, params: &Params, view: &View) -> Markup {
         let (url, frame) = (params.url(site, Self::PATH), &view.frame);
         let age = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(Duration::from_millis(frame.at_ms));
-        let span = (CHART_SPAN_MS / 1000) as f32;
+        let span = span_for(CHART_SPAN_MS.min(frame.at_ms.saturating_sub(view.first_ms)) as f32 / 1000.0);
         html! {
             h1 { (Self::title(params, view)) }
             p.hint {
@@ -137,8 +149,9 @@ impl Page for Replay {
                 @if view.damaged_lines > 0 { " Skipped " (plural(view.damaged_lines, "damaged line", "damaged lines")) "." }
             }
             (controls(&url, view))
-            div.columns { (findings(frame)) (events(&url, &view.events)) }
-            div.columns {
+            (losses(view))
+            div.columns { (findings(site, frame)) (events(&url, &view.events)) }
+            div.charts {
                 (chart("process-memory", "Memory of the top processes", Unit::Bytes, span, &view.process_memory))
                 (chart("node-memory", "Memory of the largest nodes", Unit::Bytes, span, &view.node_memory))
             }
@@ -170,27 +183,38 @@ fn controls(url: &PageUrl, view: &View) -> Markup {
         ("+1 min", now.saturating_add(MINUTE_MS).max(next)),
         ("Last", view.last_ms),
     ];
+    let incident = url.clone().set("at", "").href();
     html! {
         form.filters method="get" action=(url.path()) {
             (url.fields(&["at"]))
             @for (label, at_ms) in steps { a.button href=(href_at(url, at_ms)) { (label) } }
+            a.button href=(incident) { "Last incident" }
             label { "Time (UTC)" input name="at" size="8" value=(clock(now)); }
             button type="submit" { "Go" }
         }
     }
 }
 
-fn findings(frame: &Frame) -> Markup {
+fn losses(view: &View) -> Markup {
+    html! {
+        @if !view.losses.is_empty() {
+            section.problem #losses {
+                @for loss in view.losses.iter().take(MAX_LINES) {
+                    @let delay = Duration::from_millis(loss.at_ms.saturating_sub(view.frame.at_ms));
+                    p { strong { (loss.node) } " was lost " (unit::short(delay)) " after this moment. " (loss.text) }
+                }
+                @if view.losses.len() > MAX_LINES { p { "So were " (view.losses.len() - MAX_LINES) " more nodes." } }
+            }
+        }
+    }
+}
+
+fn findings(site: &Site, frame: &Frame) -> Markup {
     html! {
         section.panel #findings {
             h2 { "Findings" }
-            @if frame.findings.is_empty() { p.quiet { "No problems were found at this time." } }
-            @for finding in &frame.findings {
-                p {
-                    @if finding.is_error { span.chip data-state="bad" { "error" } } @else { span.chip data-state="warn" { "warning" } }
-                    " " strong { (finding.node) } " " (finding.what)
-                }
-            }
+            @if frame.findings.is_empty() { p.quiet { "The checks had no findings at this time." } }
+            (findings::list(site, &frame.findings, frame.at_ms))
         }
     }
 }
@@ -214,9 +238,6 @@ fn clock(at_ms: u64) -> String {
 
 /// Parses Unix milliseconds or `HH:MM[:SS]`. A time of day means the last such second that starts by `last_ms`.
 fn parse_time(text: &str, last_ms: u64) -> Option<u64> {
-    if text.is_empty() {
-        return Some(last_ms);
-    }
     let seconds = match *text.split(':').map(|part| part.parse().ok()).collect::<Option<Vec<u64>>>()? {
         [unix_ms] => return Some(unix_ms),
         [hours @ 0..24, minutes @ 0..60] => hours * 3600 + minutes * 60,

@@ -73,6 +73,7 @@ fn view(one: &str, other: &str) -> View {
         hidden: vec![HiddenNode { node: other.to_owned(), seen_by: 2 }],
         unread: 0,
         shown: vec![0, 1],
+        checks: None,
     }
 }
 

@@ -37,17 +37,33 @@ impl Params {
     }
 
     /// Applies the search, the sort order and the row limit.
-    pub(super) fn select(&self, rows: &mut Vec<TopProcess>) {
+    fn select(&self, rows: &mut Vec<TopProcess>) {
+        self.select_with_first(rows, 0, |_| false);
+    }
+
+    /// Like `select`, but puts the best `count` rows that match first, unless the viewer has chosen an order.
+    pub(super) fn select_with_first(
+        &self,
+        rows: &mut Vec<TopProcess>,
+        count: usize,
+        matches: impl Fn(&TopProcess) -> bool,
+    ) {
         let search = self.q.trim();
         rows.retain(|row| {
             [&row.node, &row.name, &row.pid, &row.current].iter().any(|text| matches_search(text, search))
         });
         self.sorting().order(rows);
+        if self.sort.is_none() {
+            let first: Vec<_> = rows.extract_if(.., |row| matches(row)).take(count).collect();
+            rows.splice(..0, first);
+        }
         rows.truncate(limit(self.limit));
     }
 
     pub(super) fn url(&self, site: &Site, path: &str) -> PageUrl {
-        let url = self.sorting().add_to(PageUrl::new(site, path)).set("q", &self.q).set("at", &self.at);
+        let url = PageUrl::new(site, path);
+        let url = if self.sort.is_some() || self.dir.is_some() { self.sorting().add_to(url) } else { url };
+        let url = url.set("q", &self.q).set("at", &self.at);
         url.set_optional("limit", self.limit.as_ref()).set_optional("refresh", self.refresh.as_ref())
     }
 }
@@ -71,7 +87,7 @@ impl Page for Top {
     async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
         let mut top = top(site.sampler()).await;
         params.select(&mut top.processes);
-        let notes = top.incomplete.iter().map(|(node, why)| format!("{node} was not fully scanned: {why}")).collect();
+        let notes = top.notes();
         Ok(View { rows: top.processes, total: top.total, took_ms: unit::milliseconds(top.took), notes })
     }
 

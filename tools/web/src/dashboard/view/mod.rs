@@ -3,6 +3,7 @@
 //! These modules never query a node. All text that comes from peers is escaped by maud.
 
 pub(crate) mod chart;
+pub(crate) mod findings;
 pub(crate) mod link;
 pub(crate) mod mesh;
 pub(crate) mod table;

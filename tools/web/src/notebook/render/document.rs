@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::SystemTime;
 
+use beamline_console::printable;
 use beamline_livemd::{Cell, Id, Notebook};
 use beamline_notebook_engine::{CellState, CellStatus, Outcome, Output, cell_id};
 use jiff::Timestamp;
@@ -48,7 +49,8 @@ impl Document<'_> {
             }
             "\n"
         };
-        document.into_string()
+        // Any text can have control characters, and people also read reports in a terminal.
+        printable(&document.into_string())
     }
 
     fn header(&self) -> Markup {

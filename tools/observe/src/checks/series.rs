@@ -1,0 +1,106 @@
+//! Decides whether a node-wide counter is leaking. Load makes counters rise and fall, so only their low points count.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A counter must rise for this long.
+pub(super) const WINDOW: Duration = Duration::from_secs(24);
+
+/// The low point must rise from each of this many parts of the window to the next.
+const PARTS: usize = 4;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Flat,
+    /// The counter has risen, but has not been measured for a whole window.
+    Suspect,
+    /// The counter has risen all through the window, by this much per minute.
+    Rising(u64),
+}
+
+/// The recent samples of one counter, oldest first.
+#[derive(Default)]
+pub(super) struct Series {
+    samples: VecDeque<(Instant, u64)>,
+    is_rising: bool,
+}
+
+impl Series {
+    /// Adds a sample, and judges the counter. A rise below `limit` per minute is ignored.
+    pub(super) fn add(&mut self, at: Instant, value: u64, limit: u64) -> Verdict {
+        if self.samples.back().is_none_or(|(last, _)| *last < at) {
+            self.samples.push_back((at, value));
+        }
+        while self.samples.len() > 2 * PARTS && at - self.samples[1].0 >= WINDOW {
+            self.samples.pop_front();
+        }
+        let samples: &[_] = self.samples.make_contiguous();
+        if samples.len() < PARTS {
+            return Verdict::Suspect;
+        }
+        let part = |index: usize| &samples[index * samples.len() / PARTS..(index + 1) * samples.len() / PARTS];
+        let rate = |from: usize, to: usize| per_minute(part(from), part(to));
+        let overall = rate(0, PARTS - 1);
+        let is_measured = at - samples[0].0 >= WINDOW;
+        let is_clear_of_noise = part(0).iter().all(|(_, value)| *value < low(part(PARTS - 1)));
+        let is_steady = is_clear_of_noise && (1..PARTS).all(|index| rate(index - 1, index) >= limit / 2);
+        // A leak that pauses for a moment has not ended.
+        let continues = self.is_rising && rate(1, PARTS - 1) >= limit / 2;
+        self.is_rising = is_measured && overall >= limit && (is_steady || continues);
+        match (self.is_rising, is_measured) {
+            (true, _) => Verdict::Rising(overall),
+            (false, false) if rate(1, PARTS - 1) >= limit => Verdict::Suspect,
+            (false, _) => Verdict::Flat,
+        }
+    }
+}
+
+fn low(samples: &[(Instant, u64)]) -> u64 {
+    samples.iter().map(|(_, value)| *value).min().unwrap_or_default()
+}
+
+fn per_minute(older: &[(Instant, u64)], newer: &[(Instant, u64)]) -> u64 {
+    let seconds = (newer[0].0 - older[0].0).as_secs_f64();
+    (low(newer).saturating_sub(low(older)) as f64 * 60.0 / seconds) as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Takes one value per second, and returns the verdict after each.
+    fn verdicts(seconds: u64, value: impl Fn(u64) -> u64) -> Vec<Verdict> {
+        let start = Instant::now();
+        let mut series = Series::default();
+        (0..seconds).map(|second| series.add(start + Duration::from_secs(second), value(second), 60)).collect()
+    }
+
+    fn first_rise(verdicts: &[Verdict]) -> Option<usize> {
+        verdicts.iter().position(|verdict| matches!(verdict, Verdict::Rising(_)))
+    }
+
+    #[test]
+    fn leak_is_found_after_one_window_and_dropped_when_it_ends() {
+        let verdicts = verdicts(90, |second| 10 * second.min(60));
+        assert_eq!(verdicts[8], Verdict::Suspect);
+        assert_eq!(verdicts[24], Verdict::Rising(600));
+        assert_eq!(verdicts[80], Verdict::Flat);
+    }
+
+    #[test]
+    fn leak_is_found_in_bursts_under_noise_and_when_it_starts_late() {
+        assert_eq!(first_rise(&verdicts(60, |second| second / 5 * 50)), Some(24));
+        assert_eq!(first_rise(&verdicts(60, |second| 10 * second + second % 3 * 40)), Some(24));
+        assert!(matches!(first_rise(&verdicts(200, |second| 10 * second.saturating_sub(100))), Some(115..=124)));
+    }
+
+    #[test]
+    fn jump_sawtooth_warm_up_and_slow_drift_are_no_leak() {
+        assert_eq!(first_rise(&verdicts(99, |second| if second > 12 { 9000 } else { 0 } + second / 9)), None);
+        assert_eq!(first_rise(&verdicts(99, |second| second % 15 * 100)), None);
+        assert_eq!(first_rise(&verdicts(99, |second| second.min(10) * 100)), None);
+        assert_eq!(first_rise(&verdicts(99, |second| second / 2)), None);
+    }
+}

@@ -1,0 +1,54 @@
+//! The list of findings, for the cluster page and for a replay.
+
+use std::time::Duration;
+
+use beamline_observe::checks::Finding;
+use maud::{Markup, html};
+
+use super::link::{self, PageUrl};
+use super::unit;
+use crate::site::Site;
+
+/// Further findings are folded away, so that they do not push the rest of the page out of sight.
+const MAX_OPEN: usize = 8;
+
+/// Renders findings with their age at `now_ms`. Recorded nodes have no pages to link to.
+pub(crate) fn list(site: &Site, findings: &[Finding], now_ms: u64) -> Markup {
+    let (first, rest) = findings.split_at(findings.len().min(MAX_OPEN));
+    let items = |findings: &[Finding]| html! { ul.findings { @for it in findings { (item(site, it, now_ms)) } } };
+    html! {
+        @if !first.is_empty() { (items(first)) }
+        @if !rest.is_empty() { details #more-findings { summary { (rest.len()) " more" } (items(rest)) } }
+    }
+}
+
+fn item(site: &Site, finding: &Finding, now_ms: u64) -> Markup {
+    let is_live = site.recording().is_none();
+    let (state, severity) = if finding.is_error { ("bad", "error") } else { ("warn", "warning") };
+    let age = finding.since_ms.map(|since| Duration::from_millis(now_ms.saturating_sub(since)));
+    html! {
+        li {
+            span.chip data-state=(state) { (severity) }
+            div {
+                strong { (finding.node) } " " (finding.what)
+                div.hint {
+                    @if let Some(age) = age { "For " (unit::duration(age)) ". " }
+                    @if is_live { (next_step(site, finding)) }
+                }
+            }
+        }
+    }
+}
+
+fn next_step(site: &Site, finding: &Finding) -> Markup {
+    let mut nodes = finding.advice.strip_prefix("beamline doctor ").unwrap_or_default().split_whitespace();
+    html! {
+        @if let Some(node) = nodes.next() {
+            a href=(PageUrl::new(site, "/doctor").set("node", node).set_optional("peer", nodes.next().as_ref()).href()) { "Diagnose" }
+        } @else {
+            @if let Some(pid) = &finding.pid { "Open " (link::process(site, &finding.node, pid, pid)) ". " }
+            "Next step: "
+            @if finding.advice.starts_with("beamline ") { code { (finding.advice) } } @else { (finding.advice) "." }
+        }
+    }
+}
