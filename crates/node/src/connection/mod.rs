@@ -17,6 +17,7 @@ pub(crate) mod handshake;
 mod hints;
 mod incarnations;
 mod own_name;
+mod pace;
 #[cfg(test)]
 mod protocol_tests;
 mod quarantine;

@@ -13,8 +13,10 @@ use std::task::{Context, Poll, Waker};
 
 use beamline_proto::flags::Flags;
 use tokio::io::AsyncWrite;
+use tokio::time::Instant;
 
 use super::budget::SendBudget;
+use super::pace::Pace;
 use super::queue::{Batch, Cost, Queue};
 
 /// The maximum number of slices per vectored write.
@@ -80,6 +82,7 @@ pub(super) struct SendState {
     load: Load,
     /// The number of consecutive reads that held a single frame.
     single_reads: u8,
+    pace: Pace,
     /// The number of tasks that are about to queue more and will then trigger the write: the reader during a batch, and
     /// senders of several related signals.
     corked: usize,
@@ -142,6 +145,7 @@ impl SendState {
             writer: Writer::Idle,
             load: Load::Light,
             single_reads: 0,
+            pace: Pace::default(),
             corked: 0,
             closed: false,
             wrote: false,
@@ -173,7 +177,7 @@ impl SendState {
     pub(super) fn take(&mut self) -> Option<Box<Sink>> {
         self.writer = Writer::Idle;
         let mut sink = self.sink.take()?;
-        self.queue.take(&mut sink.batch);
+        self.load_batch(&mut sink.batch);
         if sink.batch.is_empty() && !sink.needs_flush {
             self.sink = Some(sink);
             return None;
@@ -191,9 +195,16 @@ impl SendState {
     /// Loads the next batch into `sink`. Returns `false` if there is nothing to write.
     pub(super) fn refill(&mut self, sink: &mut Sink) -> bool {
         self.queue.reuse(&mut sink.batch);
-        self.queue.take(&mut sink.batch);
+        self.load_batch(&mut sink.batch);
         self.wrote |= sink.batch.counts.has_signals();
         !sink.batch.is_empty()
+    }
+
+    fn load_batch(&mut self, batch: &mut Batch) {
+        if self.queue.has_large() && self.pace.is_fast(Instant::now()) {
+            self.queue.merge_next();
+        }
+        self.pace.add(self.queue.take(batch));
     }
 
     /// Puts the socket back. Returns whether the writer task must be woken.

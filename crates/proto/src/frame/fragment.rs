@@ -56,6 +56,14 @@ impl Fragments {
         })
     }
 
+    /// Sends the whole message as one fragment, unless some of it has been sent.
+    #[doc(hidden)]
+    pub fn merge(&mut self) {
+        if !self.control.is_empty() {
+            self.number = 1;
+        }
+    }
+
     /// Returns the number of payload bytes that remain to be sent.
     pub fn left(&self) -> usize {
         self.payload.len()
@@ -72,7 +80,7 @@ impl Fragments {
         if self.is_done() {
             return None;
         }
-        let part = self.payload.split_to(FRAGMENT_SIZE);
+        let part = self.payload.split_to(if self.number == 1 { self.left() } else { FRAGMENT_SIZE });
         let is_first = !self.control.is_empty();
         let head = if is_first { FIRST_HEADER_LEN + self.control.len() } else { CONTINUATION_HEADER_LEN };
         // A control message is a few kilobytes at most.

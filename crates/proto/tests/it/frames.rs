@@ -99,6 +99,24 @@ fn fragments_are_encoded_like_otp() {
 }
 
 #[test]
+fn message_merges_into_one_fragment_unless_it_has_begun() {
+    let payload = payload(3 * FRAGMENT_SIZE, 0);
+    for (sent, expected) in [(0, 1), (1, 4)] {
+        let mut fragments = Fragments::new(Flags::OFFERED, 1, &control(1), &payload.clone().into()).unwrap();
+        let mut stream = Vec::new();
+        for _ in 0..sent {
+            fragments.next(&mut stream).unwrap().write(&mut stream);
+        }
+        fragments.merge();
+        let rest = encode_fragments(fragments);
+        assert_eq!(sent + rest.len(), expected);
+        stream.extend(rest.concat());
+        let read = messages(read_all(&mut new_reader(Flags::OFFERED), &stream, &[5000]).unwrap());
+        assert_eq!(read[0].payload, payload);
+    }
+}
+
+#[test]
 fn shared_and_contiguous_payloads_fragment_identically() {
     let shared = |size: usize| Term::from(Bytes::from(vec![size as u8; size]));
     for sizes in

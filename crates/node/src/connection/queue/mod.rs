@@ -26,6 +26,8 @@ const CHUNK_SIZE: usize = 64 << 10;
 pub(super) const ZERO_COPY_THRESHOLD: usize = 8 << 10;
 /// The bytes of large messages to write before small messages get another turn.
 const FRAGMENT_BYTES_PER_BATCH: usize = 256 << 10;
+/// The largest message that a fast connection sends in one piece.
+const MAX_MERGED_SIZE: usize = 2 << 20;
 /// The number of empty buffers kept for reuse.
 const MAX_SPARE_BUFFERS: usize = 4;
 
@@ -250,8 +252,19 @@ impl Queue {
         Chunk { data, cost: std::mem::take(&mut self.tail_cost) }
     }
 
-    /// Moves all small messages and a limited amount of fragments into `batch`.
-    pub(super) fn take(&mut self, batch: &mut Batch) {
+    pub(super) fn has_large(&self) -> bool {
+        !self.large.is_empty()
+    }
+
+    /// Makes the next large message go out in one piece, unless it is too large for that.
+    pub(super) fn merge_next(&mut self) {
+        if let Some(next) = self.large.front_mut().filter(|next| next.fragments.left() <= MAX_MERGED_SIZE) {
+            next.fragments.merge();
+        }
+    }
+
+    /// Moves all small messages and a limited amount of fragments into `batch`. Returns the size of those fragments.
+    pub(super) fn take(&mut self, batch: &mut Batch) -> usize {
         batch.counts.messages += std::mem::take(&mut self.messages);
         batch.counts.ticks += std::mem::take(&mut self.ticks);
         if !self.full.is_empty() {
@@ -291,6 +304,7 @@ impl Queue {
                 }
             }
         }
+        size
     }
 
     /// Keeps the batch's empty buffers for reuse.
