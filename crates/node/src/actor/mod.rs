@@ -10,11 +10,13 @@ pub(crate) mod typed_request;
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
 use beamline_proto::NodeName;
+use beamline_proto::frame::Payload;
+use beamline_term::codec::Rope;
 use beamline_term::codec::encode;
 use beamline_term::{Pid, Reference, Term};
 use serde::Serialize;
@@ -75,6 +77,9 @@ pub struct Process {
     receives: u8,
     /// The parent, if it spawned this process with a link.
     parent: Option<Pid>,
+    /// The local process that got the last message. Most processes send to the same one again, and in a large table
+    /// each lookup misses the CPU's cache.
+    last_recipient: Mutex<Option<Arc<ProcessState>>>,
 }
 
 impl std::fmt::Debug for Process {
@@ -92,6 +97,7 @@ impl Process {
             taken: PrivateQueue::default(),
             receives: 0,
             parent: None,
+            last_recipient: Mutex::default(),
         }
     }
 
@@ -238,7 +244,23 @@ impl Process {
     /// # Errors
     /// Fails if the message cannot be encoded or the recipient's node cannot be reached.
     pub async fn send(&self, to: impl Into<Destination>, message: &(impl Serialize + ?Sized)) -> Result<(), SendError> {
-        self.processes().send_from(&self.state, to.into(), connection::payload(message)?).await
+        let to = to.into();
+        let message = connection::payload(message)?;
+        match &to {
+            Destination::Pid(pid) if self.context().is_local(pid.node()) => self.send_locally(pid, message),
+            _ => self.processes().send_from(&self.state, to, message).await?,
+        }
+        Ok(())
+    }
+
+    fn send_locally(&self, pid: &Pid, message: Rope) {
+        let mut recipient = self.last_recipient.lock().unwrap_or_else(PoisonError::into_inner);
+        if recipient.as_ref().is_none_or(|recipient| recipient.pid != *pid) {
+            *recipient = self.processes().get(pid);
+        }
+        if let Some(recipient) = &*recipient {
+            recipient.deliver(Message::new(Payload::from(message).into_bytes()));
+        }
     }
 
     /// Calls a function on a node, like [`Node::call`](crate::Node::call).
