@@ -82,9 +82,11 @@ impl Frame {
         if !is_complete(buffer) {
             return None;
         }
-        let size = buffer.get_u32() as usize;
-        let kind = buffer.get_u8();
-        let call = buffer.get_u64();
+        let mut header = &buffer[..HEADER_SIZE];
+        let size = header.get_u32() as usize;
+        let kind = header.get_u8();
+        let call = header.get_u64();
+        buffer.advance(HEADER_SIZE);
         Some(Frame { kind, call, payload: buffer.split_to(size) })
     }
 }
@@ -101,9 +103,10 @@ pub fn is_complete(buffer: &[u8]) -> bool {
 
 /// Appends the fields that precede a payload of this size.
 pub fn append_header(out: &mut Vec<u8>, kind: u8, call: u64, size: usize) {
-    out.put_u32(size as u32);
-    out.put_u8(kind);
-    out.put_u64(call);
+    let mut header = [kind; HEADER_SIZE];
+    header[..4].copy_from_slice(&(size as u32).to_be_bytes());
+    header[5..].copy_from_slice(&call.to_be_bytes());
+    out.extend_from_slice(&header);
 }
 
 /// Fails with `system_limit` if a term is too large for a frame. `term` has no version byte.
@@ -120,12 +123,14 @@ pub fn append(out: &mut Vec<u8>, kind: u8, call: u64, term: &[u8]) {
 }
 
 /// Reads `{Function, Arguments}`. The arguments stay encoded.
-pub fn read_request(term: &Bytes) -> Result<(Atom, Bytes), DecodeError> {
-    let mut decoder = Decoder::new(term);
+pub fn read_request(mut term: Bytes) -> Result<(Atom, Bytes), DecodeError> {
+    let mut decoder = Decoder::new(&term);
     decoder.version()?;
     decoder.tuple_header()?;
     let function = decoder.atom()?;
-    Ok((function, decoder.rest()))
+    let position = decoder.position();
+    term.advance(position);
+    Ok((function, term))
 }
 
 /// Returns the kind and the term of a call's last frame.
@@ -167,20 +172,22 @@ pub(crate) struct CallHeader {
 }
 
 impl CallHeader {
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    /// Passes on everything that precedes a call's arguments, in pieces that need no allocation.
+    pub(crate) fn with_pieces<T>(&self, function: &str, push: impl FnOnce(&[&[u8]]) -> T) -> T {
         // Round up, so that the replica never gives up before the caller.
         let milliseconds = self.timeout.and_then(|timeout| u32::try_from(timeout.as_millis() + 1).ok());
-        let mut out = Vec::with_capacity(8);
-        out.put_u32(milliseconds.unwrap_or(0));
+        let [a, b, c, d] = milliseconds.unwrap_or(0).to_be_bytes();
+        let [high, low] = (function.len() as u16).to_be_bytes();
+        let long = [tag::VERSION, tag::SMALL_TUPLE, 2, tag::ATOM_UTF8, high, low];
+        let short = [tag::VERSION, tag::SMALL_TUPLE, 2, tag::SMALL_ATOM_UTF8, low];
+        let start: &[u8] = if high == 0 { &short } else { &long };
         match self.trace.as_ref().filter(|trace| trace.len() < MAX_TRACE_SIZE) {
             Some(trace) => {
-                out.put_u16(1 + trace.len() as u16);
-                out.put_slice(TERM_VERSION);
-                out.put_slice(trace);
+                let [high, low] = (1 + trace.len() as u16).to_be_bytes();
+                push(&[&[a, b, c, d, high, low, tag::VERSION], trace, start, function.as_bytes()])
             }
-            None => out.put_u16(0),
+            None => push(&[&[a, b, c, d, 0, 0], start, function.as_bytes()]),
         }
-        out
     }
 
     /// Removes the header from a payload.
@@ -213,27 +220,29 @@ mod tests {
         }
 
         #[test]
-        fn header_round_trips(milliseconds: Option<u16>, trace: Option<Vec<u8>>) {
+        fn header_round_trips(milliseconds: Option<u16>, trace: Option<Vec<u8>>, length in 0..=255_usize) {
             let timeout = milliseconds.map(|milliseconds| Duration::from_millis(milliseconds.into()));
             let trace = trace.map(Bytes::from);
-            let mut payload = Bytes::from(CallHeader { timeout, trace: trace.clone() }.encode());
+            let function = "é".repeat(length);
+            let header = CallHeader { timeout, trace: trace.clone() };
+            let mut payload = Bytes::from(header.with_pieces(&function, |pieces| pieces.concat()));
             let timeout = timeout.map(|timeout| timeout + Duration::from_millis(1));
             assert_eq!(CallHeader::split(&mut payload), Some(CallHeader { timeout, trace }));
-            assert!(payload.is_empty());
+            assert_eq!(read_request(payload).unwrap(), (Atom::new(&function).unwrap(), Bytes::new()));
         }
 
         #[test]
         fn arbitrary_calls_do_not_panic(payload: Vec<u8>) {
             let mut payload = Bytes::from(payload);
             let _ = CallHeader::split(&mut payload);
-            let _ = read_request(&payload);
+            let _ = read_request(payload);
         }
     }
 
     #[test]
     fn endless_timeout_and_large_trace_are_left_out() {
         let header = CallHeader { timeout: Some(Duration::MAX), trace: Some(vec![0; MAX_TRACE_SIZE].into()) };
-        assert_eq!(header.encode(), [0; 6]);
+        assert_eq!(header.with_pieces("f", |pieces| pieces[0].to_vec()), [0; 6]);
     }
 
     #[test]

@@ -26,6 +26,9 @@ pub struct Job {
     context: Arc<CallContext>,
 }
 
+/// What a job that ran inline leaves for the next one, which saves an allocation.
+pub(crate) struct FinishedJob(Arc<CallContext>);
+
 /// A call that runs in a task. Dropping this cancels it.
 struct RunningCall {
     context: Arc<CallContext>,
@@ -48,6 +51,10 @@ impl Job {
         }
         CALL_CONTEXT.sync_scope(Some(Arc::clone(&self.context) as _), || self.call.try_inline())
     }
+
+    pub(crate) fn finish(self) -> FinishedJob {
+        FinishedJob(self.context)
+    }
 }
 
 impl RunningCalls {
@@ -60,6 +67,23 @@ impl RunningCalls {
     pub fn prepare(&self, id: u64, call: DispatchedCall, is_stream: bool) -> Job {
         let demand = is_stream.then(|| Semaphore::new(0));
         Job { call, context: Arc::new(CallContext { id, caller: Arc::clone(&self.caller), demand }) }
+    }
+
+    /// Like [`Self::prepare`], but reuses the context of an earlier job, unless its function has kept that.
+    pub(crate) fn prepare_after(
+        &self,
+        earlier: Option<FinishedJob>,
+        id: u64,
+        call: DispatchedCall,
+        is_stream: bool,
+    ) -> Job {
+        if let Some(FinishedJob(mut context)) = earlier.filter(|_| !is_stream)
+            && let Some(unshared) = Arc::get_mut(&mut context)
+        {
+            unshared.id = id;
+            return Job { call, context };
+        }
+        self.prepare(id, call, is_stream)
     }
 
     /// Runs a job in a task. `finish` receives its outcome, or `None` if it was cancelled or timed out.

@@ -1,6 +1,7 @@
 //! The process that exchanges frames with one host.
 
 use std::sync::Arc;
+use std::task::Waker;
 
 use beamline_node::internal::hosting;
 use beamline_node::{NodeName, Process};
@@ -43,12 +44,9 @@ impl Link {
     }
 }
 
-impl Endpoint for Link {
-    fn outbox(&self) -> &Outbox {
-        &self.outbox
-    }
-
-    fn handle(&self, Frame { kind, call: lane, mut payload }: Frame) -> Result<(), ProtocolError> {
+impl Link {
+    /// Passes frames to the routes, and collects the wakers of the calls that they end.
+    fn apply(&self, frames: impl Iterator<Item = Frame>, wakers: &mut Vec<Waker>) -> Result<(), ProtocolError> {
         let mut routes = self.router.routes();
         let Some(host) = routes.hosts.get_mut(&self.id) else { return Ok(()) };
         host.silent_ticks = 0;
@@ -56,29 +54,42 @@ impl Endpoint for Link {
             self.router.set_silent(host, false);
             routes.update();
         }
-        match kind {
-            frame::RETURN => {
-                let waker = routes.returned(self.id, frame::split_number(&mut payload)?, payload);
-                drop(routes);
-                if let Some(waker) = waker {
-                    waker.wake();
+        for Frame { kind, call: lane, mut payload } in frames {
+            match kind {
+                frame::RETURN => wakers.extend(routes.returned(self.id, frame::split_number(&mut payload)?, payload)),
+                frame::FAIL => {
+                    let number = frame::split_number(&mut payload)?;
+                    let refusal = Refusal::from_code(payload.try_get_u8().unwrap_or_default());
+                    let text = escape_controls(&String::from_utf8_lossy(&payload)).to_string();
+                    routes.refused(self.id, number, refusal, text);
                 }
+                frame::FLUSH => routes.flushed(self.id, lane),
+                frame::ANNOUNCE => {
+                    drop(routes);
+                    let announcement = from_bytes(&payload).ok().filter(Announcement::is_valid);
+                    self.router.announced(self.id, announcement.ok_or(ProtocolError("an invalid announcement"))?)?;
+                    routes = self.router.routes();
+                }
+                _ => {}
             }
-            frame::FAIL => {
-                let number = frame::split_number(&mut payload)?;
-                let refusal = Refusal::from_code(payload.try_get_u8().unwrap_or_default());
-                let text = escape_controls(&String::from_utf8_lossy(&payload)).to_string();
-                routes.refused(self.id, number, refusal, text);
-            }
-            frame::FLUSH => routes.flushed(self.id, lane),
-            frame::ANNOUNCE => {
-                drop(routes);
-                let announcement = from_bytes(&payload).ok().filter(Announcement::is_valid);
-                self.router.announced(self.id, announcement.ok_or(ProtocolError("an invalid announcement"))?)?;
-            }
-            _ => {}
         }
         Ok(())
+    }
+}
+
+impl Endpoint for Link {
+    fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    fn handle(&self, frames: impl Iterator<Item = Frame>) -> Result<(), ProtocolError> {
+        let mut wakers = Vec::with_capacity(frames.size_hint().0);
+        let handled = self.apply(frames, &mut wakers);
+        // A caller that woke earlier would only wait for the lock.
+        for waker in wakers {
+            waker.wake();
+        }
+        handled
     }
 
     fn is_busy(&self) -> bool {

@@ -77,14 +77,16 @@ impl Endpoint for Session {
         &self.client.outbox
     }
 
-    fn handle(&self, Frame { kind, call: lane, payload }: Frame) -> Result<(), ProtocolError> {
+    fn handle(&self, frames: impl Iterator<Item = Frame>) -> Result<(), ProtocolError> {
         if self.client.outbox.size() > hosting::max_backlog(&self.host.node) {
             return Err(ProtocolError("requests without reading the replies"));
         }
-        match kind {
-            frame::CALL | frame::CAST | frame::FETCH => self.take_request(kind, lane, payload)?,
-            frame::FLUSH | frame::PROBE => self.client.outbox.push_slice(kind, lane, &[], &[]),
-            _ => {}
+        for Frame { kind, call: lane, payload } in frames {
+            match kind {
+                frame::CALL | frame::CAST | frame::FETCH => self.take_request(kind, lane, payload)?,
+                frame::FLUSH | frame::PROBE => self.client.outbox.push_slice(kind, lane, &[], &[]),
+                _ => {}
+            }
         }
         Ok(())
     }

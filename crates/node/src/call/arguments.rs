@@ -32,8 +32,8 @@ pub fn argument_list(arguments: &impl Serialize) -> Result<Vec<u8>, Error> {
     }
 }
 
-/// Returns the length of a list from [`argument_list`].
-pub(super) fn arity(list: &[u8]) -> usize {
+/// Returns the length of an encoded list, or 0 if it is not a list.
+pub fn arity(list: &[u8]) -> usize {
     match *list {
         [tag::LIST, a, b, c, d, ..] => u32::from_be_bytes([a, b, c, d]) as usize,
         [tag::STRING, high, low, ..] => u16::from_be_bytes([high, low]).into(),

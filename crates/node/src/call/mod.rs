@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use beamline_proto::control::Caller;
 
-pub use self::arguments::argument_list;
+pub use self::arguments::{argument_list, arity};
 pub use self::future::Call;
 pub(crate) use self::refuse::refuse_server_call;
 use self::running::RunningCalls;

@@ -11,8 +11,8 @@ pub use crate::actor::gen_server::ReplyTo;
 pub use crate::actor::gen_server::hosted::{Feed, Work};
 use crate::actor::gen_server::{GenServer, hosted};
 use crate::actor::{Process, spawn_process};
-pub use crate::call::argument_list;
 use crate::call::{CallPermit, InFlightCall};
+pub use crate::call::{argument_list, arity};
 use crate::config::Limits;
 use crate::destination::Destination;
 use crate::functions::dispatcher::DispatchedCall;
@@ -129,11 +129,6 @@ pub fn exports(node: &Node, module: &'static str) -> Vec<(Atom, usize)> {
 /// Returns whether an exported function is marked as safe to repeat.
 pub fn is_idempotent(node: &Node, module: &str, function: &str, arity: usize) -> bool {
     node.calls().functions().is_idempotent(module, function, arity)
-}
-
-/// Returns the length of an encoded list, or 0 if it is not a list.
-pub fn arity(arguments: &Bytes) -> usize {
-    apply::length(arguments).unwrap_or(0)
 }
 
 /// Prepares a call from the node `caller`, without running it. `trace` is an encoded carrier.

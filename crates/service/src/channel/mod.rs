@@ -20,13 +20,19 @@ use tracing::warn;
 pub use self::inbox::Inbox;
 pub use self::listener::listen;
 pub use self::outbox::Outbox;
-use crate::frame::{Frame, encoded};
+use crate::frame::{Frame, MAX_SMALL_SIZE, encoded};
 
 /// The newest version of the protocol that this crate speaks. A replica answers with the lower of both ends' versions.
 const VERSION: u64 = 1;
 
 /// The number of calls whose large frames can be in transit at once.
 const MAX_TRANSFERS: usize = 8;
+
+/// The number of frames that an endpoint handles at a time.
+const MAX_FRAMES: usize = 256;
+
+/// How often the writer yields before it sends. Tokio resumes a task after at most 61 others, so once is often too few.
+const MAX_YIELDS: usize = 3;
 
 /// A description of what the other end did wrong. It closes the channel.
 #[derive(Debug, PartialEq)]
@@ -37,8 +43,8 @@ pub trait Endpoint: Sync {
     /// Returns the frames that this end sends.
     fn outbox(&self) -> &Outbox;
 
-    /// Handles a frame. It ignores unknown kinds, so that later releases can add some.
-    fn handle(&self, frame: Frame) -> Result<(), ProtocolError>;
+    /// Handles frames that arrived together. It ignores unknown kinds, so that later releases can add some.
+    fn handle(&self, frames: impl Iterator<Item = Frame>) -> Result<(), ProtocolError>;
 
     /// Returns whether other calls are in progress, whose frames could share the next message.
     fn is_busy(&self) -> bool;
@@ -97,6 +103,7 @@ impl Channel {
         let Channel { mut me, peer, token } = self;
         let mut inbox = Inbox::new(hosting::limits(node).max_message);
         let mut writer = pin!(write(Sender::new(&me), &peer, token, endpoint));
+        let mut frames = Vec::new();
         loop {
             let message = tokio::select! {
                 biased;
@@ -108,7 +115,11 @@ impl Channel {
                 Some(batch) => {
                     // The next iteration polls the writer anyway, and a task that wakes itself also wakes a thread.
                     endpoint.outbox().forget_waker();
-                    if let Err(ProtocolError(what)) = inbox.read(batch, |frame| endpoint.handle(frame)) {
+                    let read = inbox.read(batch, |frame| {
+                        frames.push(frame);
+                        if frames.len() < MAX_FRAMES { Ok(()) } else { endpoint.handle(frames.drain(..)) }
+                    });
+                    if let Err(ProtocolError(what)) = read.and_then(|()| endpoint.handle(frames.drain(..))) {
                         return warn!(?peer, "closing a service channel, because the other end sent {what}");
                     }
                 }
@@ -124,8 +135,7 @@ async fn write(sender: Sender, peer: &Pid, token: u64, endpoint: &impl Endpoint)
     loop {
         endpoint.outbox().wait_for_frames().await;
         if endpoint.is_busy() {
-            // Let the tasks that are ready add their frames. This waits for no timer and no packet.
-            tokio::task::yield_now().await;
+            gather(endpoint.outbox()).await;
         }
         for batch in endpoint.outbox().take() {
             let mut message = Vec::with_capacity(24 + batch.len());
@@ -136,6 +146,18 @@ async fn write(sender: Sender, peer: &Pid, token: u64, endpoint: &impl Endpoint)
                 return;
             }
         }
+    }
+}
+
+/// Lets the tasks that are ready add their frames, for as long as some do. This waits for no timer and no packet.
+async fn gather(outbox: &Outbox) {
+    let mut size = 0;
+    for _ in 0..MAX_YIELDS {
+        let before = std::mem::replace(&mut size, outbox.size());
+        if size == before || size >= MAX_SMALL_SIZE {
+            return;
+        }
+        tokio::task::yield_now().await;
     }
 }
 

@@ -54,19 +54,26 @@ impl Outbox {
 
     /// Adds a frame whose payload is a copy of `head` and `body`.
     pub fn push_slice(&self, kind: u8, call: u64, head: &[u8], body: &[u8]) {
+        self.push_pieces(kind, call, &[head], body);
+    }
+
+    /// Like [`Self::push_slice`], with a head in several pieces.
+    pub(crate) fn push_pieces(&self, kind: u8, call: u64, head: &[&[u8]], body: &[u8]) {
         self.push_with(kind, call, head, body, Bytes::copy_from_slice);
     }
 
     /// Adds a frame whose payload is `head` and then `body`. A closed outbox drops it.
     pub(crate) fn push(&self, kind: u8, call: u64, head: &[u8], body: impl AsRef<[u8]> + Into<Bytes>) {
-        self.push_with(kind, call, head, body, Into::into);
+        self.push_with(kind, call, &[head], body, Into::into);
     }
 
-    fn push_with<B: AsRef<[u8]>>(&self, kind: u8, call: u64, head: &[u8], body: B, keep: impl FnOnce(B) -> Bytes) {
-        let size = head.len() + body.as_ref().len();
+    fn push_with<B: AsRef<[u8]>>(&self, kind: u8, call: u64, head: &[&[u8]], body: B, keep: impl FnOnce(B) -> Bytes) {
+        let size = head.iter().map(|piece| piece.len()).sum::<usize>() + body.as_ref().len();
         let start = |out: &mut Vec<u8>| {
             frame::append_header(out, kind, call, size);
-            out.extend_from_slice(head);
+            for piece in head {
+                out.extend_from_slice(piece);
+            }
         };
         let mut state = lock(&self.state);
         if state.is_closed {
@@ -158,7 +165,7 @@ impl State {
 
     fn open_batch(&mut self) -> &mut Vec<u8> {
         if self.batches.last().is_none_or(|batch| batch.len() >= MAX_SMALL_SIZE) {
-            self.batches.push(Vec::with_capacity(256));
+            self.batches.push(Vec::with_capacity(1000));
         }
         let last = self.batches.len() - 1;
         &mut self.batches[last]

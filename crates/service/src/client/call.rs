@@ -1,4 +1,7 @@
 //! The future of a call to a service.
+//!
+//! Most calls get their result from the first replica, and quickly. They need no timer and no boxed future. Any other
+//! call continues in one that has all the rules of `request`.
 
 use std::fmt::{self, Display};
 use std::pin::Pin;
@@ -13,8 +16,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::error::ServiceError;
-use super::link::Link;
+use super::link::{Attempt, Event, Link};
 use super::request::{Request, Target};
+
+/// A call with a shorter timeout starts its timer at once. Any other waits for its link's next tick, which is far sooner.
+const MIN_LAZY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A future for the result of a call to a service. The request is sent when you `.await` it, and dropping the future
 /// cancels the work on the replica.
@@ -23,6 +29,8 @@ pub struct Call<T>(State<T>);
 
 enum State<T> {
     New(Result<Request, ServiceError>),
+    /// The first replica has the call, and its link has not ticked since.
+    Sent(Request, Attempt, Instant),
     Running(Pin<Box<dyn Future<Output = Result<T, ServiceError>> + Send>>),
     Done,
 }
@@ -77,7 +85,11 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
             let node = link.node.clone();
             let mut request = request.clone();
             request.target = Target::Only(link);
-            calls.spawn(async move { (node, run(request).await) });
+            calls.spawn(async move {
+                let started = Instant::now();
+                let first = request.start(started);
+                (node, run(request, first, started).await)
+            });
         }
         let mut results = calls.join_all().await;
         results.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -97,9 +109,12 @@ async fn wait_for_links(request: &Request) -> Result<Vec<Arc<Link>>, ServiceErro
     }
 }
 
-async fn run<T: DeserializeOwned>(request: Request) -> Result<T, ServiceError> {
-    let started = Instant::now();
-    let result = request.send(started).await.and_then(|(attempt, event)| request.value(&attempt.link, event));
+async fn run<T: DeserializeOwned>(
+    request: Request,
+    first: Option<Attempt>,
+    started: Instant,
+) -> Result<T, ServiceError> {
+    let result = request.finish(first, started).await.and_then(|(attempt, event)| request.value(&attempt.link, event));
     request.record(result.is_ok(), started);
     result
 }
@@ -108,17 +123,36 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
     type Output = Result<T, ServiceError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        if let State::Running(call) = &mut self.0 {
-            let result = ready!(call.as_mut().poll(context));
-            self.0 = State::Done;
-            return Poll::Ready(result);
+        loop {
+            let result = match &mut self.0 {
+                State::Sent(request, attempt, started) => ready!(attempt.poll_result(context)).map(|term| {
+                    let result = request.value(&attempt.link, Event::Returned(term));
+                    request.record(result.is_ok(), *started);
+                    result
+                }),
+                State::Running(call) => Some(ready!(call.as_mut().poll(context))),
+                State::New(_) | State::Done => None,
+            };
+            if let Some(result) = result {
+                self.0 = State::Done;
+                return Poll::Ready(result);
+            }
+            self.0 = match std::mem::replace(&mut self.0, State::Done) {
+                State::New(request) => start(request?),
+                State::Sent(request, attempt, started) => {
+                    State::Running(Box::pin(run(request, Some(attempt), started)))
+                }
+                State::Running(_) | State::Done => unreachable!("`Call` polled after completion"),
+            };
         }
-        let State::New(request) = std::mem::replace(&mut self.0, State::Done) else {
-            unreachable!("`Call` polled after completion")
-        };
-        let mut request = request?;
-        request.trace = hosting::current_trace();
-        self.0 = State::Running(Box::pin(run(request)));
-        self.poll(context)
+    }
+}
+
+fn start<T: DeserializeOwned + Send + 'static>(mut request: Request) -> State<T> {
+    request.trace = hosting::current_trace();
+    let started = Instant::now();
+    match request.start(started) {
+        Some(attempt) if request.timeout >= MIN_LAZY_TIMEOUT => State::Sent(request, attempt, started),
+        first => State::Running(Box::pin(run(request, first, started))),
     }
 }

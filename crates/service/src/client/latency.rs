@@ -12,14 +12,13 @@ const MAX_MEMORY: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(super) struct Latency {
     samples: [Duration; 3],
-    expires: Option<Instant>,
+    recorded_at: Option<Instant>,
 }
 
 impl Latency {
     pub(super) fn record(&mut self, duration: Duration, now: Instant) {
-        self.samples.rotate_right(1);
-        self.samples[0] = duration;
-        self.expires = Some(now + (10 * self.shortest()).clamp(MIN_MEMORY, MAX_MEMORY));
+        self.samples = [duration, self.samples[0], self.samples[1]];
+        self.recorded_at = Some(now);
     }
 
     /// Records a call that was cancelled. It would have taken longer, so it can only raise the estimate.
@@ -31,7 +30,9 @@ impl Latency {
 
     /// Returns the estimate, or zero if there is no recent one.
     pub(super) fn estimate(&self, now: Instant) -> Duration {
-        if self.expires.is_some_and(|expires| now < expires) { self.shortest() } else { Duration::ZERO }
+        let shortest = self.shortest();
+        let memory = (10 * shortest).clamp(MIN_MEMORY, MAX_MEMORY);
+        if self.recorded_at.is_some_and(|at| now < at + memory) { shortest } else { Duration::ZERO }
     }
 
     fn shortest(&self) -> Duration {

@@ -1,10 +1,11 @@
 //! A client's channel to one replica, with the calls that wait on it and the replica's health.
 
 use std::collections::VecDeque;
+use std::collections::hash_map::Entry;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use beamline_node::internal::hosting;
@@ -69,6 +70,12 @@ struct State {
     status: Status,
     silent_ticks: u32,
     last_id: u64,
+    /// The id of the last call that started before the latest tick.
+    last_overdue_id: u64,
+    /// When the latest call that is not a stream started.
+    called_at: Option<Instant>,
+    /// When the latest frames arrived. Reading the clock once serves all the calls that they end.
+    heard_at: Instant,
     calls: HashMap<u64, PendingCall>,
     latency: Latency,
     idempotent: Vec<(Atom, usize)>,
@@ -76,7 +83,10 @@ struct State {
 
 #[derive(Default)]
 struct PendingCall {
+    /// The items, and warnings that the replica is frozen.
     events: VecDeque<Event>,
+    /// The last event. Most calls have no other, and so never allocate the queue.
+    ending: Option<Event>,
     waker: Option<Waker>,
     /// The number of items that the replica may still send.
     demand: usize,
@@ -96,7 +106,10 @@ impl PendingCall {
             return None;
         }
         self.has_ended = !matches!(event, Event::Item(_) | Event::Frozen);
-        self.events.push_back(event);
+        match self.has_ended {
+            true => self.ending = Some(event),
+            false => self.events.push_back(event),
+        }
         self.waker.take()
     }
 }
@@ -104,10 +117,22 @@ impl PendingCall {
 impl State {
     /// Adds an event to every call, in the order in which they started.
     fn notify_all(&mut self, event: fn() -> Event) {
-        let mut calls: Vec<_> = self.calls.iter_mut().collect();
+        self.wake_after(0, |call| call.add(event()));
+    }
+
+    /// Wakes the calls that have no timer yet, so that they start one.
+    fn wake_overdue(&mut self) {
+        let previous = std::mem::replace(&mut self.last_overdue_id, self.last_id);
+        if previous < self.last_id {
+            self.wake_after(previous, |call| call.waker.take());
+        }
+    }
+
+    fn wake_after(&mut self, id: u64, waker: impl Fn(&mut PendingCall) -> Option<Waker>) {
+        let mut calls: Vec<_> = self.calls.iter_mut().filter(|(other, _)| **other > id).collect();
         calls.sort_by_key(|(id, _)| **id);
         for (_, call) in calls {
-            if let Some(waker) = call.add(event()) {
+            if let Some(waker) = waker(call) {
                 waker.wake();
             }
         }
@@ -135,6 +160,9 @@ impl Link {
             status: Status::Opening,
             silent_ticks: 0,
             last_id: 0,
+            last_overdue_id: 0,
+            called_at: None,
+            heard_at: Instant::now(),
             calls: HashMap::default(),
             latency: Latency::default(),
             idempotent: Vec::new(),
@@ -166,8 +194,9 @@ impl Link {
         };
         tokio::select! {
             biased;
-            () = exchange => {}
+            // Timeouts depend on the ticks, so a flood of frames must not starve them.
             () = ticks => {}
+            () = exchange => {}
         }
     }
 
@@ -177,6 +206,7 @@ impl Link {
         if state.status == Status::Retiring && state.calls.is_empty() {
             return false;
         }
+        state.wake_overdue();
         state.silent_ticks = state.silent_ticks.saturating_add(1);
         if state.silent_ticks == PROBE_TICKS {
             self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil()));
@@ -233,7 +263,7 @@ impl Link {
     }
 
     /// Sends a `CALL` or `STREAM` frame. Returns `None`, without sending, if the link is not ready.
-    pub(super) fn start(self: Arc<Self>, kind: u8, header: &[u8], request: Bytes, now: Instant) -> Option<Attempt> {
+    pub(super) fn start(self: Arc<Self>, kind: u8, head: &[&[u8]], arguments: &[u8], now: Instant) -> Option<Attempt> {
         let mut state = lock(&self.state);
         if state.status != Status::Ready {
             return None;
@@ -241,9 +271,52 @@ impl Link {
         state.last_id += 1;
         let id = state.last_id;
         state.calls.insert(id, PendingCall::default());
+        let measured_from = (kind == frame::CALL).then_some(now);
+        state.called_at = measured_from.or(state.called_at);
         drop(state);
-        self.outbox.push(kind, id, header, request);
-        Some(Attempt { link: self, id, measured_from: (kind == frame::CALL).then_some(now) })
+        self.outbox.push_pieces(kind, id, head, arguments);
+        Some(Attempt { link: self, id, is_registered: true, measured_from })
+    }
+}
+
+/// The frames from the replica.
+impl Link {
+    /// Returns the waker of the call that the frame belongs to.
+    fn handle_frame(
+        &self,
+        state: &mut State,
+        Frame { kind, call, payload }: Frame,
+    ) -> Result<Option<Waker>, ProtocolError> {
+        let event = match kind {
+            frame::RETURN => Event::Returned(payload),
+            frame::RAISE => Event::Raised(payload),
+            frame::REFUSED => Event::Refused(payload),
+            frame::ITEM => Event::Item(payload),
+            _ => return self.handle_notice(state, kind, payload).map(|()| None),
+        };
+        // A call that is not in the table was cancelled.
+        let Some(pending) = state.calls.get_mut(&call) else { return Ok(None) };
+        if kind == frame::ITEM {
+            pending.demand = pending.demand.checked_sub(1).ok_or(ProtocolError("an item without demand"))?;
+        }
+        Ok(pending.add(event))
+    }
+
+    fn handle_notice(&self, state: &mut State, kind: u8, payload: Bytes) -> Result<(), ProtocolError> {
+        match kind {
+            frame::READY => {
+                let description: Description =
+                    from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
+                state.idempotent = description.idempotent;
+            }
+            frame::MESSAGE => {
+                self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"))?
+            }
+            // No Rust process could own it, so the value would stay until this link closes.
+            frame::RESOURCE => self.outbox.push(frame::CLOSE, 0, &[], payload),
+            _ => {}
+        }
+        Ok(())
     }
 
     fn deliver_message(&self, term: &Bytes) -> Result<(), DecodeError> {
@@ -262,46 +335,25 @@ impl Endpoint for Link {
         &self.outbox
     }
 
-    fn handle(&self, Frame { kind, call, payload }: Frame) -> Result<(), ProtocolError> {
+    fn handle(&self, mut frames: impl Iterator<Item = Frame>) -> Result<(), ProtocolError> {
+        let mut wakers = Vec::with_capacity(frames.size_hint().0);
         let mut state = lock(&self.state);
         state.silent_ticks = 0;
-        if kind == frame::READY {
-            let description: Description = from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
-            state.idempotent = description.idempotent;
-        }
+        state.heard_at = Instant::now();
+        let handled =
+            frames.try_for_each(|frame| self.handle_frame(&mut state, frame).map(|waker| wakers.extend(waker)));
         if state.status == Status::Frozen {
             info!(peer = %self.node, "a silent replica responds again");
         }
-        if matches!(state.status, Status::Opening | Status::Frozen) {
+        if handled.is_ok() && matches!(state.status, Status::Opening | Status::Frozen) {
             self.set_status(&mut state, Status::Ready);
         }
-        if kind == frame::MESSAGE {
-            drop(state);
-            return self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"));
-        }
-        if kind == frame::RESOURCE {
-            // No Rust process could own it, so the value would stay until this link closes.
-            self.outbox.push(frame::CLOSE, 0, &[], payload);
-            return Ok(());
-        }
-        // A call that is not in the table was cancelled.
-        let Some(pending) = state.calls.get_mut(&call) else { return Ok(()) };
-        let event = match kind {
-            frame::RETURN => Event::Returned(payload),
-            frame::RAISE => Event::Raised(payload),
-            frame::REFUSED => Event::Refused(payload),
-            frame::ITEM => {
-                pending.demand = pending.demand.checked_sub(1).ok_or(ProtocolError("an item without demand"))?;
-                Event::Item(payload)
-            }
-            _ => return Ok(()),
-        };
-        let waker = pending.add(event);
+        // A caller that woke earlier would only wait for the lock.
         drop(state);
-        if let Some(waker) = waker {
+        for waker in wakers {
             waker.wake();
         }
-        Ok(())
+        handled
     }
 
     fn is_busy(&self) -> bool {
@@ -313,17 +365,38 @@ impl Endpoint for Link {
 pub(super) struct Attempt {
     pub(super) link: Arc<Link>,
     id: u64,
+    /// Whether the link still has an entry for the call.
+    is_registered: bool,
     /// When the call started, if its duration says something about the replica.
     measured_from: Option<Instant>,
 }
 
 impl Attempt {
+    /// Waits for the call's result, but only until the link's next tick. Returns `None` then, or on any other event,
+    /// which [`Self::next`] can still read.
+    pub(super) fn poll_result(&mut self, context: &Context<'_>) -> Poll<Option<Bytes>> {
+        let State { calls, latency, heard_at, last_overdue_id, .. } = &mut *lock(&self.link.state);
+        let Entry::Occupied(mut entry) = calls.entry(self.id) else { return Poll::Ready(None) };
+        let call = entry.get_mut();
+        if let Some(Event::Returned(term)) = call.ending.take_if(|event| matches!(event, Event::Returned(_))) {
+            entry.remove();
+            self.is_registered = false;
+            latency.record(self.measured_from.map_or(Duration::ZERO, |started| *heard_at - started), *heard_at);
+            return Poll::Ready(Some(term));
+        }
+        if call.has_ended || !call.events.is_empty() || self.id <= *last_overdue_id {
+            return Poll::Ready(None);
+        }
+        call.waker = Some(context.waker().clone());
+        Poll::Pending
+    }
+
     /// Waits for the next event. No more events arrive after the call has ended.
     pub(super) async fn next(&mut self) -> Event {
         let event = poll_fn(|context| {
             let mut state = lock(&self.link.state);
             let Some(call) = state.calls.get_mut(&self.id) else { return Poll::Ready(Event::Lost) };
-            if let Some(event) = call.events.pop_front() {
+            if let Some(event) = call.events.pop_front().or_else(|| call.ending.take()) {
                 return Poll::Ready(event);
             }
             call.waker = Some(context.waker().clone());
@@ -334,6 +407,12 @@ impl Attempt {
             self.measured_from = None;
         }
         event
+    }
+
+    /// Returns whether plain calls have used the link lately.
+    pub(super) fn shares_link(&self) -> bool {
+        let state = lock(&self.link.state);
+        state.called_at.is_some_and(|at| state.heard_at - at < TICK)
     }
 
     /// Lets the replica send more items.
@@ -347,6 +426,9 @@ impl Attempt {
 
 impl Drop for Attempt {
     fn drop(&mut self) {
+        if !self.is_registered {
+            return;
+        }
         let mut state = lock(&self.link.state);
         let has_ended = state.calls.remove(&self.id).is_none_or(|call| call.has_ended);
         if let Some(started) = self.measured_from {

@@ -21,11 +21,14 @@ use super::telemetry::RetryReason;
 use crate::frame::{self, CallHeader};
 use crate::sink::Placeholder;
 
-/// A stream asks for this many items at a time, and stays at most two batches ahead of its reader.
-pub(super) const DEMAND_BATCH: u8 = 16;
+/// A stream stays at most this many items ahead of its reader.
+pub(super) const MAX_DEMAND: u8 = 32;
 
 /// How often an idempotent call is repeated. A call that crashes its replica must not take all of them down.
 const MAX_REPEATS: u8 = 2;
+
+/// The room for the function's name in a frame.
+const MAX_NAME_SIZE: usize = 1024;
 
 /// The replicas that a call may go to.
 #[derive(Clone)]
@@ -41,8 +44,8 @@ pub(super) struct Request {
     function: &'static str,
     arity: usize,
     is_stream: bool,
-    /// `{Function, Arguments}`, with its version byte.
-    term: Bytes,
+    /// The encoded list.
+    arguments: Vec<u8>,
     pub(super) timeout: Duration,
     pub(super) target: Target,
     pub(super) trace: Option<Bytes>,
@@ -72,30 +75,37 @@ impl Request {
         if is_stream {
             list = list.and_then(append_sink);
         }
-        let list = Bytes::from(list.map_err(|source| Failure::Arguments { function: name(), source })?);
-        let mut term = Vec::with_capacity(8 + function.len() + list.len());
-        encode::version(&mut term);
-        encode::tuple_header(&mut term, 2);
-        encode::atom(&mut term, &atom(function));
-        term.put_slice(&list);
-        frame::check_size(&term).map_err(|_| Failure::TooLarge { function: name() })?;
+        let list = list.map_err(|source| Failure::Arguments { function: name(), source })?;
+        if MAX_NAME_SIZE + list.len() >= frame::MAX_TERM_SIZE {
+            return Err(Failure::TooLarge { function: name() }.into());
+        }
         Ok(Request {
             pool: Arc::clone(pool),
             function,
             arity: hosting::arity(&list),
             is_stream,
-            term: term.into(),
+            arguments: list,
             timeout: hosting::limits(&pool.node).call_timeout,
             target: Target::Any,
             trace: None,
         })
     }
 
-    /// Sends the call until a replica runs it, and returns that replica's first reply.
-    pub(super) async fn send(&self, started: Instant) -> Result<(Attempt, Event), ServiceError> {
+    /// Sends the call to its first replica, if one is ready. Continue with [`Self::finish`].
+    pub(super) fn start(&self, started: Instant) -> Option<Attempt> {
         self.pool.earn_retries();
+        self.try_start(&[], self.timeout, started)
+    }
+
+    /// Sends the call until a replica runs it, and returns that replica's first reply.
+    pub(super) async fn finish(
+        &self,
+        first: Option<Attempt>,
+        started: Instant,
+    ) -> Result<(Attempt, Event), ServiceError> {
         let mut history = History::default();
-        match timeout(self.timeout, self.try_replicas(&mut history, started)).await {
+        let remaining = self.timeout.saturating_sub(started.elapsed());
+        match timeout(remaining, self.try_replicas(first, &mut history, started)).await {
             Ok(result) => result,
             Err(_) => Err(match (history.may_have_run, history.refusal) {
                 (Some(link), _) => self.timed_out(&link),
@@ -105,9 +115,17 @@ impl Request {
         }
     }
 
-    async fn try_replicas(&self, history: &mut History, started: Instant) -> Result<(Attempt, Event), ServiceError> {
+    async fn try_replicas(
+        &self,
+        mut first: Option<Attempt>,
+        history: &mut History,
+        started: Instant,
+    ) -> Result<(Attempt, Event), ServiceError> {
         loop {
-            let mut attempt = self.start_attempt(history, started).await?;
+            let mut attempt = match first.take() {
+                Some(attempt) => attempt,
+                None => self.start_attempt(history, started).await?,
+            };
             let earlier = history.may_have_run.replace(Arc::clone(&attempt.link));
             loop {
                 match attempt.next().await {
@@ -134,17 +152,8 @@ impl Request {
         let mut changes = None;
         loop {
             let now = Instant::now();
-            if let Some(link) = self.choose(history, now) {
-                // A stream's timeout applies to each item, so the replica has no deadline for it.
-                let timeout = (!self.is_stream).then(|| self.timeout.saturating_sub(now - started));
-                let header = CallHeader { timeout, trace: self.trace.clone() }.encode();
-                let kind = if self.is_stream { frame::STREAM } else { frame::CALL };
-                if let Some(attempt) = link.start(kind, &header, self.term.clone(), now) {
-                    if self.is_stream {
-                        attempt.add_demand(2 * DEMAND_BATCH);
-                    }
-                    return Ok(attempt);
-                }
+            if let Some(attempt) = self.try_start(&history.tried, self.timeout.saturating_sub(now - started), now) {
+                return Ok(attempt);
             }
             self.check_worth_waiting(history)?;
             match &mut changes {
@@ -155,16 +164,28 @@ impl Request {
         }
     }
 
-    fn choose(&self, history: &History, now: Instant) -> Option<Arc<Link>> {
+    fn try_start(&self, tried: &[Arc<Link>], remaining: Duration, now: Instant) -> Option<Attempt> {
+        let link = self.choose(tried, now)?;
+        // A stream's timeout applies to each item, so the replica has no deadline for it.
+        let header = CallHeader { timeout: (!self.is_stream).then_some(remaining), trace: self.trace.clone() };
+        let kind = if self.is_stream { frame::STREAM } else { frame::CALL };
+        let attempt = header.with_pieces(self.function, |head| link.start(kind, head, &self.arguments, now))?;
+        if self.is_stream {
+            attempt.add_demand(MAX_DEMAND);
+        }
+        Some(attempt)
+    }
+
+    fn choose(&self, tried: &[Arc<Link>], now: Instant) -> Option<Arc<Link>> {
         let links = self.pool.links();
-        let untried = links.iter().filter(|link| !history.has_tried(link));
+        let untried = links.iter().filter(|link| !contains(tried, link));
         let link = match &self.target {
             Target::Any => choice::less_busy(untried.filter(|link| link.is_ready()), |link| link.load(now)),
             // Wait for a link that is opening, or the key would go to whichever replica answers first.
             Target::Key(key) => {
                 untried.filter(|link| link.is_expected()).max_by_key(|link| choice::rank(key, link.node.as_str()))
             }
-            Target::Only(link) => Some(link).filter(|link| !history.has_tried(link)),
+            Target::Only(link) => Some(link).filter(|link| !contains(tried, link)),
         };
         link.cloned()
     }
@@ -298,13 +319,16 @@ fn read_result<T: DeserializeOwned>(term: &Bytes) -> Result<T, serde::Error> {
 
 impl History {
     fn has_tried(&self, link: &Arc<Link>) -> bool {
-        self.tried.iter().any(|tried| Arc::ptr_eq(tried, link))
+        contains(&self.tried, link)
     }
+}
+
+fn contains(links: &[Arc<Link>], link: &Arc<Link>) -> bool {
+    links.iter().any(|other| Arc::ptr_eq(other, link))
 }
 
 /// Adds the placeholder of a sink to the end of an encoded list.
 fn append_sink(list: Vec<u8>) -> Result<Vec<u8>, serde::Error> {
-    let list = Bytes::from(list);
     let mut out = Vec::with_capacity(list.len() + 32);
     encode::list_header(&mut out, hosting::arity(&list) + 1);
     match &*list {

@@ -13,7 +13,11 @@ use tokio::time::{Instant, timeout};
 
 use super::error::ServiceError;
 use super::link::{Attempt, Event};
-use super::request::{DEMAND_BATCH, Request, Target};
+use super::request::{MAX_DEMAND, Request, Target};
+
+/// While calls share its link, a stream asks for no more than this many bytes, or two items. A reply waits behind all the
+/// items that are in transit.
+const SHARED_WINDOW: usize = 256 << 10;
 
 /// The items of a streaming function. See [`Client::stream`](super::Client::stream).
 ///
@@ -36,8 +40,8 @@ struct Reader {
     request: Request,
     attempt: Attempt,
     started: Instant,
-    /// The number of items that were read since the last demand.
-    items: u8,
+    /// The number of items that were asked for, but not read yet.
+    ahead: u8,
 }
 
 impl<T> fmt::Debug for CallStream<T> {
@@ -92,8 +96,8 @@ impl<T: DeserializeOwned + Send + 'static> Stream for CallStream<T> {
 async fn open<T: DeserializeOwned>(mut request: Request) -> Step<T> {
     let started = Instant::now();
     request.trace = hosting::current_trace();
-    match request.send(started).await {
-        Ok((attempt, event)) => Box::new(Reader { request, attempt, started, items: 0 }).handle(event),
+    match request.finish(request.start(started), started).await {
+        Ok((attempt, event)) => Box::new(Reader { request, attempt, started, ahead: MAX_DEMAND }).handle(event),
         Err(error) => {
             request.record(false, started);
             (Some(Err(error)), None)
@@ -122,16 +126,24 @@ impl Reader {
         if matches!(event, Event::Returned(_)) {
             return self.end(None);
         }
+        let size = if let Event::Item(term) = &event { term.len() } else { 0 };
         let item = match self.request.value(&self.attempt.link, event) {
             Ok(item) => item,
             Err(error) => return self.end(Some(error)),
         };
-        self.items += 1;
-        if self.items == DEMAND_BATCH {
-            self.items = 0;
-            self.attempt.add_demand(DEMAND_BATCH);
-        }
+        self.ask_for_more(size);
         (Some(Ok(item)), Some(self))
+    }
+
+    /// Renews the demand once half of it is used. `size` is that of the item that was just read.
+    fn ask_for_more(&mut self, size: usize) {
+        self.ahead = self.ahead.saturating_sub(1);
+        let fitting = (SHARED_WINDOW / size.max(1)).clamp(2, MAX_DEMAND.into()) as u8;
+        let window = if fitting < MAX_DEMAND && self.attempt.shares_link() { fitting } else { MAX_DEMAND };
+        if self.ahead <= window / 2 {
+            self.attempt.add_demand(window - self.ahead);
+            self.ahead = window;
+        }
     }
 
     fn end<T>(&self, error: Option<ServiceError>) -> Step<T> {

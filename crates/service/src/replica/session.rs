@@ -6,17 +6,17 @@ use std::sync::{Arc, Mutex};
 use beamline_node::internal::hosting::{self, DrainGuard, Refusal};
 use beamline_node::{Process, Raise};
 use beamline_term::serde::from_bytes;
-use beamline_term::{Pid, Term, atom};
+use beamline_term::{Atom, Pid, Term, atom};
 use tokio::time::Instant;
 
-use super::statistics::Ending;
+use super::statistics::{Ending, FunctionStatistics};
 use super::{Exports, Replica};
 use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
 use crate::context::Output;
 use crate::frame::{self, CallHeader, Frame};
 use crate::lock;
 use crate::resource::Holder;
-use crate::running::RunningCalls;
+use crate::running::{FinishedJob, RunningCalls};
 
 /// While this much is queued for the client, functions cannot send messages, which have no other flow control.
 const MAX_MESSAGE_BACKLOG: usize = 512 << 20;
@@ -29,6 +29,16 @@ pub(super) struct Session {
     calls: RunningCalls,
     /// The exports that the client knows.
     announced: Mutex<Arc<Exports>>,
+}
+
+/// What the calls that arrive together have in common.
+struct Batch<'a> {
+    arrived: Instant,
+    exports: &'a Exports,
+    undefined: &'a Arc<FunctionStatistics>,
+    /// The name and arity in the previous call, which the next one often repeats.
+    last_function: Option<((Atom, usize), &'a Arc<FunctionStatistics>)>,
+    finished: Option<FinishedJob>,
 }
 
 impl Session {
@@ -55,18 +65,23 @@ impl Session {
         }
     }
 
-    fn start_call(&self, Frame { kind, call: id, mut payload }: Frame) -> Result<(), ProtocolError> {
+    fn start_call(
+        &self,
+        Frame { kind, call: id, mut payload }: Frame,
+        batch: &mut Batch<'_>,
+    ) -> Result<(), ProtocolError> {
         let Replica { node, name: module, .. } = &*self.replica;
+        let size = payload.len();
         let header = CallHeader::split(&mut payload).ok_or(ProtocolError("a call without a header"))?;
-        let (function, arguments) = frame::read_request(&payload).map_err(|_| ProtocolError("an invalid call"))?;
-        let started = Instant::now();
-        let exports = self.replica.exports.load();
-        self.announce(&exports);
+        let (function, arguments) = frame::read_request(payload).map_err(|_| ProtocolError("an invalid call"))?;
+        let started = batch.arrived;
         let key = (function, hosting::arity(&arguments));
-        let statistics = exports.functions.get(&key).unwrap_or(&self.replica.undefined);
+        let statistics = match &batch.last_function {
+            Some((last, statistics)) if *last == key => *statistics,
+            _ => batch.exports.functions.get(&key).unwrap_or(batch.undefined),
+        };
+        let (key, _) = batch.last_function.insert((key, statistics));
 
-        // Take the guard first, so that a drain either waits for this call or has already refused it.
-        let drain_guard = DrainGuard::new(node);
         if let Some(reason) = hosting::node_refusal(node) {
             let why = if reason == "draining" { reason } else { "overloaded" };
             statistics.record(refuse(&self.outbox, id, why, Raise::error(atom(reason))), started);
@@ -74,12 +89,13 @@ impl Session {
         }
         let is_stream = kind == frame::STREAM;
         let call = hosting::dispatch(node, self.client.node(), (module, key.0.as_str()), arguments, header.trace);
-        let mut job = self.calls.prepare(id, call, is_stream);
+        let mut job = self.calls.prepare_after(batch.finished.take(), id, call, is_stream);
         if let Some(outcome) = job.try_inline() {
+            batch.finished = Some(job.finish());
             statistics.record(reply(&self.outbox, id, outcome), started);
             return Ok(());
         }
-        let guards = (drain_guard, hosting::count_call(node, payload.len()));
+        let guards = (DrainGuard::new(node), hosting::count_call(node, size));
         let running = statistics.start();
         let outbox = Arc::clone(&self.outbox);
         self.calls.spawn(job, header.timeout, move |outcome| {
@@ -119,23 +135,32 @@ impl Endpoint for Session {
         &self.outbox
     }
 
-    fn handle(&self, frame: Frame) -> Result<(), ProtocolError> {
-        if self.outbox.size() > hosting::max_backlog(&self.replica.node) {
+    fn handle(&self, frames: impl Iterator<Item = Frame>) -> Result<(), ProtocolError> {
+        let Replica { node, exports, undefined, .. } = &*self.replica;
+        if self.outbox.size() > hosting::max_backlog(node) {
             return Err(ProtocolError("requests without reading the replies"));
         }
-        match frame.kind {
-            frame::CALL | frame::STREAM => self.start_call(frame)?,
-            frame::DEMAND => {
-                let items = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid demand"))?;
-                self.calls.add_demand(frame.call, items);
+        let exports = exports.load();
+        self.announce(&exports);
+        let mut batch =
+            Batch { arrived: Instant::now(), exports: &exports, undefined, last_function: None, finished: None };
+        // Take the guard first, so that a drain either waits for a call or has already refused it.
+        let _drain_guard = DrainGuard::new(node);
+        for frame in frames {
+            match frame.kind {
+                frame::CALL | frame::STREAM => self.start_call(frame, &mut batch)?,
+                frame::DEMAND => {
+                    let items = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid demand"))?;
+                    self.calls.add_demand(frame.call, items);
+                }
+                frame::CLOSE => {
+                    let resource = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid resource"))?;
+                    self.calls.close_resource(frame.call, resource);
+                }
+                frame::CANCEL => self.calls.cancel(frame.call),
+                frame::PROBE => self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil())),
+                _ => {}
             }
-            frame::CLOSE => {
-                let resource = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid resource"))?;
-                self.calls.close_resource(frame.call, resource);
-            }
-            frame::CANCEL => self.calls.cancel(frame.call),
-            frame::PROBE => self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil())),
-            _ => {}
         }
         Ok(())
     }

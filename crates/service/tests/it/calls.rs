@@ -186,3 +186,16 @@ async fn killed_replica_process_comes_back() -> beamline::Result<()> {
     assert_eq!(cluster.client.call::<u8>("sleep", 0).await?, 1);
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn timeout_is_exact_whenever_the_link_ticks() {
+    let cluster = Cluster::start().await;
+    let _replica = cluster.add(1).await;
+    for millis in [1, 70, 499, 500, 501, 1234] {
+        let limit = Duration::from_millis(millis);
+        let started = tokio::time::Instant::now();
+        let error = cluster.client.call::<u8>("sleep", 60_000).timeout(limit).await.expect_err("it times out");
+        assert_eq!(error.kind(), ErrorKind::Timeout);
+        assert_eq!(started.elapsed(), limit);
+    }
+}

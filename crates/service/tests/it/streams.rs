@@ -1,5 +1,8 @@
 //! Streams, their backpressure, and how they end.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use beamline::prelude::*;
 use beamline::service::{ErrorKind, Sink};
 use tokio::time::sleep;
@@ -54,6 +57,37 @@ async fn drain_waits_for_a_stream_up_to_its_limit() -> beamline::Result<()> {
         }
         assert_eq!(last, if finishes { Ok(99) } else { Err(ErrorKind::ReplicaDown) });
         assert_eq!(drain.await?, finishes);
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_items_stay_close_to_their_reader_only_next_to_calls() -> beamline::Result<()> {
+    let cluster = Cluster::start().await;
+    let sent = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&sent);
+    let flood = move |sink: Sink| {
+        let counter = Arc::clone(&counter);
+        async move {
+            while sink.send("x".repeat(60_000)).await.is_ok() {
+                counter.fetch_add(1, Ordering::SeqCst);
+            }
+            Ok(())
+        }
+    };
+    let _replica = cluster.add_with(1, 1, |module| module.function("flood", flood)).await;
+    for (has_calls, expected) in [(false, 17..=32), (true, 1..=4)] {
+        sent.store(0, Ordering::SeqCst);
+        let mut items = cluster.client.stream::<String>("flood", ());
+        for _ in 0..100 {
+            if has_calls {
+                cluster.client.call::<u8>("echo", 1).await?;
+            }
+            items.next().await.transpose()?;
+        }
+        sleep(SECOND).await;
+        let ahead = get(&sent) - 100;
+        assert!(expected.contains(&ahead), "{ahead}");
     }
     Ok(())
 }

@@ -11,10 +11,13 @@ defmodule Beamline.Channel do
   # The owner sends when its mailbox is empty, or after this many messages.
   @max_events 128
   @max_delay 100
+  # How often the owner lets other processes add to a batch before it sends that.
+  @max_yields 2
 
   # `unsent` holds finished messages, and `transfers` the large frames. `delay` is above zero while the connection
   # is busy. `incoming` has the incomplete frames of the other end.
-  defstruct [:peer, :token, batch: [], size: 0, events: 0, unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}]
+  defstruct [:peer, :token, batch: [], size: 0, events: 0, yields: 0] ++
+              [unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}]
 
   @type t :: %__MODULE__{}
 
@@ -24,6 +27,9 @@ defmodule Beamline.Channel do
 
   @doc "Adds the frames of one call. They stay behind its earlier frames."
   @spec push(t(), non_neg_integer(), iodata()) :: t()
+  def push(%{transfers: [], size: size} = channel, _id, frame) when size + byte_size(frame) < @max_small_size,
+    do: %{channel | batch: [channel.batch | frame], size: size + byte_size(frame)}
+
   def push(channel, id, frames) do
     case Transfers.push(channel.transfers, id, frames) do
       {:small, size} ->
@@ -35,7 +41,7 @@ defmodule Beamline.Channel do
     end
   end
 
-  @doc "Returns the result of a `GenServer` callback for a state with a `:channel`. On `:timeout`, call `flush/1`."
+  @doc "Returns the result of a `GenServer` callback for a state with a `:channel`. On `:timeout`, call `flush_soon/2`."
   @spec continue(state) :: {:noreply, state, timeout()} when state: %{:channel => t(), optional(atom()) => term()}
   def continue(%{channel: channel} = state) do
     cond do
@@ -47,12 +53,24 @@ defmodule Beamline.Channel do
 
   defp idle?(channel), do: channel.size == 0 and channel.transfers == [] and :queue.is_empty(channel.unsent)
 
+  @doc """
+  Flushes, or first lets the processes that are ready run, if other calls are in progress. Their frames can then share
+  the message. This waits for no timer.
+  """
+  @spec flush_soon(t(), boolean()) :: t()
+  def flush_soon(%{yields: yields, size: size} = channel, true = _busy?) when yields < @max_yields and size > 0 do
+    :erlang.yield()
+    %{channel | yields: yields + 1}
+  end
+
+  def flush_soon(channel, _busy?), do: flush(channel)
+
   @doc "Sends all small frames and one part, as far as the connection takes them."
   @spec flush(t()) :: t()
   def flush(%{peer: nil} = channel), do: channel
 
   def flush(channel) do
-    channel = %{channel | events: 0} |> close_batch() |> send_unsent()
+    channel = %{channel | events: 0, yields: 0} |> close_batch() |> send_unsent()
     if channel.delay == 0, do: channel |> take_part() |> send_unsent(), else: channel
   end
 

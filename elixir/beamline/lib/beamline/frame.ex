@@ -58,6 +58,13 @@ defmodule Beamline.Frame do
 
   def wrap(kind, id, payload), do: [<<IO.iodata_length(payload)::32, code(kind), id::64>>, payload]
 
+  @doc "Returns a call to a service, which has a time limit and a trace context before its term."
+  @spec call(:call | :stream, non_neg_integer(), non_neg_integer(), binary(), iodata()) :: iodata()
+  def call(kind, id, limit, "", term) when byte_size(term) <= @max_copied_size,
+    do: <<6 + byte_size(term)::32, code(kind), id::64, limit::32, 0::16, term::binary>>
+
+  def call(kind, id, limit, carrier, term), do: wrap(kind, id, [<<limit::32, byte_size(carrier)::16>>, carrier, term])
+
   @doc "Returns the frames that `chunk` completes. Their terms stay encoded."
   @spec decode(buffer(), binary()) :: {[{atom(), non_neg_integer(), binary()}], buffer()}
   def decode({"", _missing}, chunk), do: split(chunk, [])

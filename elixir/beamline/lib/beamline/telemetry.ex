@@ -47,10 +47,10 @@ defmodule Beamline.Telemetry do
   end
 
   @doc "Makes this process continue the carrier's trace. An invalid carrier never fails a call."
-  @spec continue_trace(boolean(), binary()) :: term()
-  def continue_trace(traces?, carrier) when not traces? or carrier == "", do: :ok
+  @spec continue_trace(binary()) :: term()
+  def continue_trace(""), do: :ok
 
-  def continue_trace(true, carrier) do
+  def continue_trace(carrier) do
     context =
       apply(:otel_propagator_text_map, :extract_to, [apply(:otel_ctx, :new, []), :erlang.binary_to_term(carrier)])
 

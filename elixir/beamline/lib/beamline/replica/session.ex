@@ -11,6 +11,8 @@ defmodule Beamline.Replica.Session do
   @max_calls 10_000
   # How often deadlines are checked. They only matter if the client cannot cancel its calls.
   @sweep_interval 100
+  # The number of waiting results that the session takes without returning to its loop.
+  @max_results 64
 
   # `calls` maps an id to its worker, deadline and statistics. A stream also has its demand, and the item that waits.
   @derive {Inspect, only: [:client]}
@@ -43,11 +45,17 @@ defmodule Beamline.Replica.Session do
   @impl true
   def handle_info({token, batch}, %{channel: %{token: token}} = state) when is_binary(batch) do
     {frames, channel} = Channel.read(Channel.flush(state.channel), batch)
-    frames |> List.foldl(%{state | channel: channel}, &handle_frame/2) |> schedule_sweep() |> Channel.continue()
+    now = now()
+    state = List.foldl(frames, %{state | channel: channel}, &handle_frame(&1, &2, now))
+    state |> schedule_sweep() |> Channel.continue()
   end
 
-  def handle_info({:done, id, ending, frame}, state), do: state |> finish(id, ending, frame) |> Channel.continue()
-  def handle_info(:timeout, state), do: Channel.continue(%{state | channel: Channel.flush(state.channel)})
+  def handle_info({:done, id, ending, frame}, state),
+    do: state |> finish(id, ending, frame) |> take_results(@max_results) |> Channel.continue()
+
+  def handle_info(:timeout, state),
+    do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, state.calls != %{})})
+
   def handle_info({:EXIT, _worker, :normal}, state), do: Channel.continue(state)
 
   # A process that was linked to the worker has crashed.
@@ -70,7 +78,7 @@ defmodule Beamline.Replica.Session do
   @impl true
   def terminate(_reason, state), do: Enum.reduce(Map.keys(state.calls), state, &cancel/2)
 
-  defp handle_frame({kind, id, payload}, state) when kind in [:call, :stream] do
+  defp handle_frame({kind, id, payload}, state, now) when kind in [:call, :stream] do
     <<timeout::32, size::16, carrier::binary-size(size), term::binary>> = payload
     {name, arity} = signature(term)
     arity = if kind == :stream, do: arity - 1, else: arity
@@ -84,18 +92,29 @@ defmodule Beamline.Replica.Session do
         refuse(state, id, function.statistics, Worker.refusal(id, :overloaded, :system_limit, []))
 
       function ->
-        %{module: module, config: config} = state.exports
-        call = %{session: self(), id: id, kind: kind, module: module, function: function, config: config}
-        start(state, Map.merge(call, %{carrier: carrier, term: term}), timeout)
+        # The worker gets a copy of this, so it has nothing that the worker does not need.
+        call = %{
+          session: self(),
+          id: id,
+          kind: kind,
+          module: state.exports.module,
+          name: function.name,
+          limiter: function.limiter,
+          telemetry?: state.exports.config.telemetry?,
+          carrier: if(state.exports.config.traces?, do: carrier, else: ""),
+          term: term
+        }
+
+        start(state, call, function.statistics, if(timeout > 0, do: now + timeout))
     end
   end
 
-  defp handle_frame({:demand, id, term}, state),
+  defp handle_frame({:demand, id, term}, state, _now),
     do: update_stream(state, id, &%{&1 | demand: &1.demand + :erlang.binary_to_term(term)})
 
-  defp handle_frame({:cancel, id, _term}, state), do: cancel(id, state)
-  defp handle_frame({:probe, _id, _term}, state), do: push(state, 0, Frame.encode(:probe, 0, nil))
-  defp handle_frame(_unknown, state), do: state
+  defp handle_frame({:cancel, id, _term}, state, _now), do: cancel(id, state)
+  defp handle_frame({:probe, _id, _term}, state, _now), do: push(state, 0, Frame.encode(:probe, 0, nil))
+  defp handle_frame(_unknown, state, _now), do: state
 
   # Reads the name and the arity in `{function, arguments}`, without decoding the arguments.
   defp signature(<<131, 104, 2, 119, size, name::binary-size(size), list::binary>>), do: {name, arity(list)}
@@ -108,10 +127,9 @@ defmodule Beamline.Replica.Session do
   defp arity(<<107, length::16, _::binary>>), do: length
   defp arity(<<108, length::32, _::binary>>), do: length
 
-  defp start(state, %{function: %{statistics: statistics}} = call, timeout) do
+  defp start(state, call, statistics, deadline) do
     Statistics.start(statistics)
     worker = spawn_link(Worker, :run, [call])
-    deadline = if timeout > 0, do: now() + timeout
     entry = %{worker: worker, kind: call.kind, deadline: deadline, statistics: statistics, demand: 0, item: nil}
     %{state | calls: Map.put(state.calls, call.id, entry)}
   end
@@ -136,14 +154,25 @@ defmodule Beamline.Replica.Session do
 
   defp update_stream(state, _id, _update), do: state
 
+  defp take_results(state, 0), do: state
+
+  defp take_results(state, left) do
+    receive do
+      {:done, id, ending, frame} -> state |> finish(id, ending, frame) |> take_results(left - 1)
+      {:EXIT, _worker, :normal} -> take_results(state, left)
+    after
+      0 -> state
+    end
+  end
+
   defp finish(state, id, ending, frame) do
-    case Map.pop(state.calls, id) do
-      {nil, _calls} ->
+    case :maps.take(id, state.calls) do
+      :error ->
         state
 
       {call, calls} ->
         Statistics.finish(call.statistics, ending)
-        push(%{state | calls: calls}, id, frame)
+        %{state | calls: calls, channel: Channel.push(state.channel, id, frame)}
     end
   end
 

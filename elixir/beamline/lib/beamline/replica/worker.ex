@@ -7,13 +7,13 @@ defmodule Beamline.Replica.Worker do
 
   @doc "Runs the call, and sends its last frame to the session."
   @spec run(map()) :: term()
-  def run(%{config: config, function: function} = call) do
-    Telemetry.continue_trace(config.traces?, call.carrier)
+  def run(call) do
+    Telemetry.continue_trace(call.carrier)
     {_name, arguments} = :erlang.binary_to_term(call.term)
     arguments = if call.kind == :stream, do: Enum.drop(arguments, -1), else: arguments
 
     {ending, frame} =
-      with :overloaded <- Limiter.run(function.limiter, function.name, fn -> outcome(call, arguments) end) do
+      with :overloaded <- Limiter.run(call.limiter, call.name, fn -> outcome(call, arguments) end) do
         {:refused, refusal(call.id, :overloaded, :overloaded, [])}
       end
 
@@ -24,10 +24,10 @@ defmodule Beamline.Replica.Worker do
   @spec refusal(non_neg_integer(), atom(), term(), list()) :: iodata()
   def refusal(id, why, reason, stack), do: Frame.encode(:refused, id, {why, {:error, reason, stack}})
 
-  defp outcome(%{module: module, function: %{name: name}} = call, arguments) do
+  defp outcome(%{module: module, name: name} = call, arguments) do
     location = {module, name, length(arguments)}
     work = fn -> deliver(call, apply(module, name, arguments)) end
-    {:ok, Frame.encode(:return, call.id, Telemetry.span(call.config.telemetry?, :serve, location, work))}
+    {:ok, Frame.encode(:return, call.id, Telemetry.span(call.telemetry?, :serve, location, work))}
   catch
     class, reason ->
       if {class, reason} == {:error, :function_clause} and

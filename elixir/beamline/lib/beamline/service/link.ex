@@ -16,6 +16,8 @@ defmodule Beamline.Service.Link do
   @tick 100
   @probe_ticks 5
   @frozen_ticks 15
+  # The number of waiting requests that the link takes without returning to its loop.
+  @max_requests 64
 
   # `pending` maps a call's id to `{caller, alias, phase}`. The phase is the start time of a plain call, `:stream`, or
   # `:streaming` after the first item.
@@ -51,7 +53,8 @@ defmodule Beamline.Service.Link do
 
   def handle_info({:request, id, {caller, ref}, {phase, frames}}, %{status: :ready} = state) do
     pending = Map.put(state.pending, id, {caller, ref, phase})
-    Channel.continue(%{state | pending: pending, channel: Channel.push(state.channel, id, frames)})
+    {pending, channel} = take_requests(pending, Channel.push(state.channel, id, frames), @max_requests)
+    Channel.continue(%{state | pending: pending, channel: channel})
   end
 
   def handle_info({:request, _id, {_caller, ref}, _request}, state) do
@@ -64,10 +67,12 @@ defmodule Beamline.Service.Link do
     {frames, channel} = Channel.read(Channel.flush(state.channel), batch)
     now = System.monotonic_time(:microsecond)
     state = wake(%{state | channel: channel, silent_ticks: 0})
-    frames |> List.foldl(state, &handle_frame(&1, &2, now)) |> Channel.continue()
+    frames |> handle_frames(state, state.pending, [], now) |> Channel.continue()
   end
 
-  def handle_info(:timeout, state), do: Channel.continue(%{state | channel: Channel.flush(state.channel)})
+  def handle_info(:timeout, state),
+    do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, map_size(state.pending) > 1)})
+
   def handle_info({:write, id, frames}, state), do: state |> push(id, frames) |> Channel.continue()
   def handle_info({:cancel, id}, state), do: id |> cancel(state) |> Channel.continue()
   def handle_info(:retire, state), do: state |> put_status(:retiring) |> Channel.continue()
@@ -112,21 +117,52 @@ defmodule Beamline.Service.Link do
     for {_id, {_caller, ref, _phase}} <- state.pending, do: send(ref, {ref, :lost, lost})
   end
 
-  defp handle_frame({kind, id, term}, state, now) when kind in [:return, :raise, :refused] do
-    case Map.pop(state.pending, id) do
-      {nil, _pending} ->
-        state
+  defp take_requests(pending, channel, 0), do: {pending, channel}
 
-      {{_caller, ref, phase}, pending} ->
-        Choice.add_calls(state.load, -1)
-        measured? = is_integer(phase) and kind != :refused
-        samples = if measured?, do: Choice.record(state.load, state.samples, now - phase, now), else: state.samples
-        send(ref, {ref, kind, term})
-        %{state | pending: pending, samples: samples}
+  defp take_requests(pending, channel, left) do
+    receive do
+      {:request, id, {caller, ref}, {phase, frames}} when phase != :close ->
+        take_requests(Map.put(pending, id, {caller, ref, phase}), Channel.push(channel, id, frames), left - 1)
+    after
+      0 -> {pending, channel}
     end
   end
 
-  defp handle_frame({:item, id, term}, state, _now) do
+  # Most frames end a call. `ended` collects their replies, latest first, so that the state changes once for all of them.
+  defp handle_frames([{kind, id, term} | frames], state, pending, ended, now)
+       when kind in [:return, :raise, :refused] do
+    case :maps.take(id, pending) do
+      {{_caller, ref, phase}, pending} ->
+        handle_frames(frames, state, pending, [{phase, {ref, kind, term}} | ended], now)
+
+      :error ->
+        handle_frames(frames, state, pending, ended, now)
+    end
+  end
+
+  defp handle_frames(frames, state, pending, [_ | _] = ended, now) do
+    Choice.add_calls(state.load, -length(ended))
+    samples = record_latest(ended, tuple_size(state.samples), state, now)
+    for {_phase, reply} <- :lists.reverse(ended), do: send(elem(reply, 0), reply)
+    handle_frames(frames, %{state | pending: pending, samples: samples}, pending, [], now)
+  end
+
+  defp handle_frames([frame | frames], state, _pending, [], now) do
+    state = handle_frame(frame, state)
+    handle_frames(frames, state, state.pending, [], now)
+  end
+
+  defp handle_frames([], state, _pending, [], _now), do: state
+
+  # Earlier durations would drop out of the samples at once.
+  defp record_latest([{started, {_ref, kind, _term}} | ended], left, state, now)
+       when left > 0 and is_integer(started) and kind != :refused,
+       do: Choice.record(state.load, record_latest(ended, left - 1, state, now), now - started, now)
+
+  defp record_latest([_unmeasured | ended], left, state, now) when left > 0, do: record_latest(ended, left, state, now)
+  defp record_latest(_ended, _left, state, _now), do: state.samples
+
+  defp handle_frame({:item, id, term}, state) do
     case state.pending do
       %{^id => {caller, ref, phase}} when is_atom(phase) ->
         send(ref, {ref, :item, term})
@@ -137,21 +173,21 @@ defmodule Beamline.Service.Link do
     end
   end
 
-  defp handle_frame({:resource, id, term}, state, _now) do
+  defp handle_frame({:resource, id, term}, state) do
     caller = with {caller, _ref, _phase} <- state.pending[id], do: caller
     state.owners |> Owners.add(id, term, caller) |> put_owners(state)
   end
 
-  defp handle_frame({:message, _id, term}, state, _now) do
+  defp handle_frame({:message, _id, term}, state) do
     {pid, message} = :erlang.binary_to_term(term)
     send(pid, message)
     state
   end
 
-  defp handle_frame({:ready, _id, term}, state, _now),
+  defp handle_frame({:ready, _id, term}, state),
     do: %{state | idempotent: :erlang.binary_to_term(term).idempotent}
 
-  defp handle_frame(_probe_or_unknown, state, _now), do: state
+  defp handle_frame(_probe_or_unknown, state), do: state
 
   defp push(state, id, frames), do: %{state | channel: Channel.push(state.channel, id, frames)}
 

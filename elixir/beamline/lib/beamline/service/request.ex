@@ -46,6 +46,8 @@ defmodule Beamline.Service.Request do
     end
   end
 
+  defp choose(%{target: :any, tried: []}, [%{status: :ready} = link], _now), do: link
+
   defp choose(%{target: :any, tried: tried}, links, now),
     do: Choice.less_busy(for(%{status: :ready} = link <- links, link.pid not in tried, do: link), now)
 
@@ -72,8 +74,8 @@ defmodule Beamline.Service.Request do
     timeout = remaining(request, now)
     # A stream's timeout applies to each item, so the replica has no deadline for it.
     limit = if request.kind == :call and timeout < @max_milliseconds, do: timeout + 1, else: 0
-    header = <<limit::32, byte_size(request.carrier)::16>>
-    frames = [Frame.wrap(request.kind, request.id, [header, request.carrier, request.term]) | request.demand]
+    frame = Frame.call(request.kind, request.id, limit, request.carrier, request.term)
+    frames = if request.demand == [], do: frame, else: [frame, request.demand]
     phase = if request.kind == :call, do: now, else: :stream
     Choice.add_calls(link.load, 1)
     {handle, event} = Reply.request(link.pid, request.id, {phase, frames}, timeout)
