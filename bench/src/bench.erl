@@ -2,7 +2,7 @@
 %% the other.
 -module(bench).
 -behaviour(gen_server).
--export([main/1, echo/1, serve/0]).
+-export([main/1, echo/1, echo_users/1, serve/0]).
 -export([init/1, handle_call/3, handle_cast/2]).
 
 main([Role | Arguments]) ->
@@ -138,17 +138,31 @@ call(rpc, Node) -> fun() -> 42 = rpc:call(Node, bench, echo, [42]) end;
 call(erpc, Node) -> fun() -> 42 = erpc:call(Node, bench, echo, [42]) end;
 call(gen_server, Node) -> fun() -> 42 = gen_server:call({server, Node}, 42) end;
 call(send, Node) -> fun() -> {echo, Node} ! {self(), 42}, receive 42 -> ok end end;
-call(service, Node) ->
+call(erpc_users, Node) ->
+    Users = users(),
+    fun() -> [_ | _] = erpc:call(Node, bench, echo_users, [Users]) end;
+call(service, Node) -> with_service(Node, fun() -> 42 = 'Elixir.Beamline':call(bench, echo, [42]) end);
+call(service_users, Node) ->
+    Users = users(),
+    with_service(Node, fun() -> [_ | _] = 'Elixir.Beamline':call(bench, echo_users, [Users]) end);
+call(_, _) -> none.
+
+with_service(Node, Call) ->
     case load_package() of
         true ->
             true = erpc:call(Node, bench, serve, []),
             'Elixir.Beamline.Service':start_link([{name, bench}]),
-            Call = fun() -> 42 = 'Elixir.Beamline':call(bench, echo, [42]) end,
             Call(),
             Call;
         false -> none
-    end;
-call(_, _) -> none.
+    end.
+
+%% The same as in user.rs.
+users() ->
+    [#{id => Id, name => <<"Ada Lovelace">>, email => <<"user", (integer_to_binary(Id))/binary, "@example.com">>,
+       age => 36, score => 1.5, balance => 120000, active => true, admin => false,
+       team_id => if Id rem 2 =:= 0 -> Id; true -> nil end, inserted_at => 1700000000}
+     || Id <- lists:seq(0, 19)].
 
 %% Only the service rows load Elixir, so that it changes no other measurement.
 load_package() ->
@@ -160,7 +174,8 @@ load_package() ->
 
 %% Makes this node a replica, unless it is one. The replica's parent must outlive the call.
 serve() ->
-    Start = fun() -> 'Elixir.Beamline.Replica':start_link([{module, bench}, {functions, [{echo, 1}]}]), idle() end,
+    Functions = [{echo, 1}, {echo_users, 1}],
+    Start = fun() -> 'Elixir.Beamline.Replica':start_link([{module, bench}, {functions, Functions}]), idle() end,
     load_package() andalso ('Elixir.Beamline.Replica':list() =/= [] orelse is_pid(spawn(Start))).
 
 calls(Call, Callers, Limit) ->
@@ -226,6 +241,8 @@ connect(Node, Pause) ->
 now_ns() -> erlang:monotonic_time(nanosecond).
 
 echo(Value) -> Value.
+
+echo_users(Users) -> Users.
 
 echo_loop() ->
     receive {From, Value} -> From ! Value end,

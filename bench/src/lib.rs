@@ -18,3 +18,4 @@ pub mod asynchronous;
 pub mod protocol;
 
 pub use protocol::{Command, Error, Limit, Report, Role};
+pub mod user;

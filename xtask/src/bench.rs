@@ -7,7 +7,8 @@ use crate::run::{cargo, succeeds};
 const MANIFEST: &str = "bench/Cargo.toml";
 
 /// The driver's suites. If no suite is named, all of them run, followed by the term benchmarks.
-const SUITES: [&str; 14] = [
+const SUITES: [&str; 15] = [
+    "services",
     "calls",
     "mixed",
     "oneway",

@@ -6,11 +6,11 @@ use crate::rounds::{Measurements, Pairs, Row, Sample};
 use crate::table::{Bound, Table, Targets, format_optional, rate};
 use crate::{Error, Options, machine};
 
-const BASELINE: &str = "tokio, multiplexed";
-const BEAMLINE: &str = "Beamline `call`";
+pub const BASELINE: &str = "tokio, multiplexed";
+pub const BEAMLINE: &str = "Beamline `call`";
 pub const SERVER: &str = "Beamline `call_server`";
 const SEND: &str = "Beamline `send` echo";
-const OTP: &str = "OTP `erpc`";
+pub const OTP: &str = "OTP `erpc`";
 const RUST_TO_OTP: &str = "Beamline `call` to OTP";
 
 const ROWS: [Row; 13] = [
@@ -31,10 +31,7 @@ const ROWS: [Row; 13] = [
 
 const ERL_RPC: Row = Row::to("erl_rpc to OTP, as published: stalls", Program::ErlRpc, Program::Otp, "erpc");
 
-const MIXED: [Row; 12] = [
-    Row::new("service, Rust to Rust", Program::Beamline, "service"),
-    Row::to("service, Rust to Elixir", Program::Beamline, Program::Otp, "service"),
-    Row::to("service, Elixir to Rust", Program::Otp, Program::Beamline, "service"),
+const MIXED: [Row; 9] = [
     Row::new(BEAMLINE, Program::Beamline, "erpc"),
     Row::to(RUST_TO_OTP, Program::Beamline, Program::Otp, "erpc"),
     Row::to("Beamline `call_server` to OTP", Program::Beamline, Program::Otp, "gen_server"),

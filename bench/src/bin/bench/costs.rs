@@ -8,8 +8,10 @@ use crate::table::{Table, format_number};
 const CALLS: u32 = 12_800;
 
 /// Under Valgrind, no function is quick enough to run inline.
-const ROWS: [(&str, Program, &str); 4] = [
+const ROWS: [(&str, Program, &str); 6] = [
     ("tokio, multiplexed", Program::Tokio, "echo"),
+    ("a service", Program::Beamline, "service"),
+    ("a service, 20 structs", Program::Beamline, "service_users"),
     ("`call`, in a separate task", Program::Beamline, "erpc"),
     ("`call_server`", Program::Beamline, "gen_server"),
     ("`send` echo", Program::Beamline, "send"),

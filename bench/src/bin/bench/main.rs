@@ -17,6 +17,7 @@ mod processes;
 mod pubsub;
 mod results;
 mod rounds;
+mod services;
 mod structs;
 mod table;
 mod tls;
@@ -31,6 +32,7 @@ const USAGE: &str = "\
 Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
 
   calls     Call latency and throughput, compared with every rival
+  services  Calls to services in Rust and Elixir, and latency next to a stream
   mixed     Calls from Rust to OTP and from OTP to Rust
   oneway    One-way messages to a remote process
   tls       Calls and large messages over TLS, compared with OTP over TLS
@@ -53,7 +55,8 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   --quick      Run a smoke test: 2 short rounds with fewer sizes and callers";
 
 /// The suites, in the order of their sections in the results.
-const SUITES: [&str; 14] = [
+const SUITES: [&str; 15] = [
+    "services",
     "calls",
     "costs",
     "mixed",
@@ -143,6 +146,7 @@ fn run(suites: &[&'static str], options: &Options) -> Result<(), Error> {
     for suite in suites {
         let mut section = results::ResultsSection::new(suite, options, &testbed);
         match *suite {
+            "services" => services::services(&testbed, options, &mut section)?,
             "calls" => calls::calls(&testbed, options, &mut section)?,
             "mixed" => calls::mixed(&testbed, options, &mut section)?,
             "oneway" => one_way::one_way(&testbed, options, &mut section)?,

@@ -90,8 +90,9 @@ impl Testbed {
         }
         for network in [Network::Loopback, Network::QuickAck] {
             if testbed.beam.is_some() && testbed.has_network(network) {
-                let mut command = testbed.command("epmd", None, network);
-                command.args(["-port", &testbed.epmd_port.to_string()]);
+                // A daemon has its own session. In ours, Linux would give epmd no more CPU time than each of 200 nodes.
+                let mut command = testbed.command("setpriv", None, network);
+                command.args(["--pdeathsig", "KILL", "setsid", "epmd", "-port", &testbed.epmd_port.to_string()]);
                 testbed.epmds.push(Peer::start(command)?);
             }
         }

@@ -9,11 +9,12 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::hint::black_box;
 
+use beamline_bench::user::{User, user};
 use beamline_term::serde::{from_bytes, to_bytes};
 use beamline_term::{Atom, Term};
 use bytes::Bytes;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::results::ResultsSection;
 use crate::rounds::median;
@@ -21,36 +22,6 @@ use crate::table::{Bound, Table, Targets, format_optional};
 use crate::{Error, Options};
 use otp::Otp;
 use timing::measure;
-
-/// A row as an Ecto schema would have it.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct User {
-    id: i64,
-    name: String,
-    email: String,
-    age: u8,
-    score: f64,
-    balance: i64,
-    active: bool,
-    admin: bool,
-    team_id: Option<i64>,
-    inserted_at: i64,
-}
-
-fn user(id: i64) -> User {
-    User {
-        id,
-        name: "Ada Lovelace".to_owned(),
-        email: format!("user{id}@example.com"),
-        age: 36,
-        score: 1.5,
-        balance: 120_000,
-        active: true,
-        admin: false,
-        team_id: (id % 2 == 0).then_some(id),
-        inserted_at: 1_700_000_000,
-    }
-}
 
 /// Returns the fields in the order that OTP 25 encodes them, which is not the struct's.
 fn sorted(user: &User) -> Result<BTreeMap<Atom, Term>, Error> {

@@ -8,6 +8,7 @@ mod allocations;
 mod entities;
 mod processes;
 mod pubsub;
+mod services;
 
 use std::collections::VecDeque;
 use std::process::ExitCode;
@@ -45,7 +46,7 @@ fn builder(role: &str) -> NodeBuilder {
 }
 
 async fn serve() -> Result<(String, Node), Error> {
-    let module = Module::new("bench").function("echo", |value: i64| async move { Ok(value) });
+    let module = services::module();
     let node = builder("server").module(module.clone()).start().await?;
     // Only the service rows start a replica, so that it changes no other measurement.
     let handle = node.weak();
@@ -142,18 +143,7 @@ async fn calls(node: &Node, peer: &NodeName, kind: &str, callers: usize, limit: 
             };
             asynchronous::calls(callers, limit, call).await
         }
-        "service" => {
-            if !node.call::<bool>(&peer, ("bench", "serve"), ()).await? {
-                return Err("the server cannot start a replica".into());
-            }
-            let service = node.service("bench");
-            let call = move || {
-                let call = service.call::<i64>("echo", (42,));
-                async move { check_reply(call.await?) }
-            };
-            call().await?;
-            asynchronous::calls(callers, limit, call).await
-        }
+        _ if kind.starts_with("service") => services::calls(&node, &peer, kind, callers, limit).await,
         "entity" => {
             node.call::<bool>(&peer, ("bench", "host"), ()).await?;
             let entities = node.entity_client::<i64>(entities::KIND)?;
