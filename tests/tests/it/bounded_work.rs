@@ -50,8 +50,9 @@ const ENDLESS_SCANS: &str = "
 fn start_dashboard(beam: &Beam, epmd: &Epmd) -> Site {
     let site = Site::start(epmd.port(), &["dashboard", beam.name(), "--cookie", "c"]);
     wait_until("the node is up", DEADLINE, || {
-        let (_, cluster) = site.json("/");
-        if cluster["nodes"][0]["state"] == "up" { Ok(()) } else { Err(cluster.to_string()) }
+        // The first page would start the checks, whose scans take turns with those under test.
+        let (_, node) = site.json(&format!("/n/{}", beam.name()));
+        if node["state"] == "up" { Ok(()) } else { Err(node.to_string()) }
     });
     site
 }

@@ -2,9 +2,10 @@
 
 use std::net::TcpListener;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
-use whole_clusters::{DEADLINE, Epmd, HOST, Program, Site, free_port, unique, wait_until};
+use whole_clusters::{DEADLINE, Epmd, HOST, Program, Site, free_port, path, unique, wait_until};
 
 /// Runs `beamline` and returns its exit code and combined output.
 fn beamline(epmd_port: u16, arguments: &[&str]) -> (i32, String) {
@@ -30,6 +31,20 @@ fn exit_codes_identify_the_failure() {
         assert_eq!(actual, code, "{arguments:?}: {printed}");
         assert!(printed.contains(words), "{arguments:?}: {printed}");
     }
+}
+
+#[test]
+fn node_with_a_bad_setting_prints_only_the_cause() {
+    let epmd = Epmd::beamline();
+    let mut command = Command::new(path("beamline"));
+    command.args(["node", "--name", &unique("a"), "--cookie", "c", "--epmd-port", &epmd.port().to_string()]);
+    // Unlike a file, the environment is only checked after the node has started.
+    command.env_clear().env("LIBCLUSTER_STRATEGY", "postgres").env("DATABASE_URL", "nonsense");
+    let output = command.output().expect("the program should start");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(78), "{printed}");
+    assert!(printed.contains("cannot start the strategy"), "{printed}");
+    assert_eq!(printed.lines().count(), 1, "{printed}");
 }
 
 /// Creates a notebook whose only cell waits for input. Returns its temporary folder and its path.

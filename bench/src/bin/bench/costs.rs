@@ -7,7 +7,7 @@ use crate::table::{Table, format_number};
 
 const CALLS: u32 = 12_800;
 
-/// Under Valgrind, no function is quick enough to run inline.
+/// Under Valgrind, a plain `call` is not quick enough to run inline.
 const ROWS: [(&str, Program, &str); 6] = [
     ("tokio, multiplexed", Program::Tokio, "echo"),
     ("a service", Program::Beamline, "service"),
