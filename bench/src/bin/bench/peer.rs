@@ -93,6 +93,8 @@ impl Testbed {
                 // A daemon has its own session. In ours, Linux would give epmd no more CPU time than each of 200 nodes.
                 let mut command = testbed.command("setpriv", None, network);
                 command.args(["--pdeathsig", "KILL", "setsid", "epmd", "-port", &testbed.epmd_port.to_string()]);
+                // It logs every node that is killed.
+                command.stderr(Stdio::null());
                 testbed.epmds.push(Peer::start(command)?);
             }
         }
