@@ -73,8 +73,14 @@ fn assert_found(findings: &[Value], node: &Beam, text: &str) {
 
 fn wait_until_recorded(directory: &Path, text: &str) {
     wait_until(text, DEADLINE, || {
-        let frames = std::fs::read_to_string(directory.join("beamline-00000001.jsonl")).unwrap_or_default();
-        if frames.contains(text) && frames.ends_with('\n') { Ok(()) } else { Err("not recorded") }
+        // The first file is full after about 20 frames.
+        let files = std::fs::read_dir(directory).expect("the directory should be readable").flatten();
+        let mut contents = files.filter_map(|file| std::fs::read_to_string(file.path()).ok());
+        if contents.any(|frames| frames.contains(text) && frames.ends_with('\n')) {
+            Ok(())
+        } else {
+            Err("not recorded")
+        }
     });
 }
 
