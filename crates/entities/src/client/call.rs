@@ -12,6 +12,7 @@ use beamline_node::internal::hosting;
 use beamline_term::codec::Decoder;
 use beamline_term::serde;
 use bytes::Bytes;
+use tokio::task::coop::poll_proceed;
 use tokio::time::Instant;
 
 use super::router::Router;
@@ -33,9 +34,16 @@ pub struct EntityCall<T> {
 }
 
 enum State {
-    New { kind: u8, body: Vec<u8> },
-    Invalid(EntityError),
-    Sent { number: u64, started: Instant },
+    New {
+        kind: u8,
+        body: Vec<u8>,
+    },
+    /// The request cannot be sent.
+    Failed(EntityError),
+    Sent {
+        number: u64,
+        started: Instant,
+    },
     Done,
 }
 
@@ -47,7 +55,7 @@ impl<T> EntityCall<T> {
         request: &impl Serialize,
         read: fn(&Bytes) -> Result<T, serde::Error>,
     ) -> EntityCall<T> {
-        let state = encode(router, id, request).map_or_else(State::Invalid, |body| State::New { kind, body });
+        let state = encode(router, id, request).map_or_else(State::Failed, |body| State::New { kind, body });
         let timeout = hosting::limits(&router.node).call_timeout;
         EntityCall { router: Arc::clone(router), id: Arc::clone(id), timeout, state, read }
     }
@@ -96,9 +104,13 @@ impl<T> Future for EntityCall<T> {
             let outcome = ready!(self.router.routes().poll(number, context.waker()));
             return Poll::Ready(self.finish(outcome, started));
         }
+        if let State::Failed(_) = self.state {
+            // A loop that retries the call would otherwise never yield.
+            ready!(poll_proceed(context)).made_progress();
+        }
         let (kind, body) = match std::mem::replace(&mut self.state, State::Done) {
             State::New { kind, body } => (kind, body),
-            State::Invalid(error) => return Poll::Ready(Err(error)),
+            State::Failed(error) => return Poll::Ready(Err(error)),
             State::Sent { .. } | State::Done => panic!("`EntityCall` polled after completion"),
         };
         let started = Instant::now();
@@ -108,7 +120,11 @@ impl<T> Future for EntityCall<T> {
                 self.state = State::Sent { number, started };
                 Poll::Pending
             }
-            Err(failure) => Poll::Ready(self.finish(Err(failure), started)),
+            Err(failure) => {
+                self.router.durations[0].record(hosting::elapsed_since(started));
+                self.state = State::Failed(EntityError::new(self.router.kind, &self.id, failure, None));
+                self.poll(context)
+            }
         }
     }
 }

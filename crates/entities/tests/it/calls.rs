@@ -151,3 +151,16 @@ async fn invalid_settings_stop_the_start() {
     }
     assert_eq!(sums("sum").shards(4096).start().await.unwrap().get(1).call(Add(1)).await.unwrap(), 2);
 }
+
+#[tokio::test(start_paused = true)]
+async fn retry_loop_on_a_stopped_node_lets_other_tasks_run() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add(1).await;
+    cluster.drain(1).await;
+    tokio::time::sleep(SECOND).await;
+    let other = tokio::spawn(async {});
+    for _ in 0..1000 {
+        call(&lists, "a", Command::Push(2)).await.expect_err("stopped");
+    }
+    assert!(other.is_finished());
+}

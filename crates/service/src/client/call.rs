@@ -13,6 +13,7 @@ use beamline_node::NodeName;
 use beamline_node::internal::hosting;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 
 use super::error::ServiceError;
@@ -116,6 +117,10 @@ async fn run<T: DeserializeOwned>(
 ) -> Result<T, ServiceError> {
     let result = request.finish(first, started).await.and_then(|(attempt, event)| request.value(&attempt.link, event));
     request.record(result.is_ok(), started);
+    if result.is_err() {
+        // A call can fail without waiting, so a loop that retries it would otherwise never yield.
+        consume_budget().await;
+    }
     result
 }
 

@@ -199,3 +199,15 @@ async fn timeout_is_exact_whenever_the_link_ticks() {
         assert_eq!(started.elapsed(), limit);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn retry_loop_on_a_stopped_node_lets_other_tasks_run() {
+    let cluster = Cluster::start().await;
+    cluster.caller.stop().await;
+    sleep(SECOND).await;
+    let other = tokio::spawn(async {});
+    for _ in 0..1000 {
+        cluster.client.call::<u8>("sleep", 0).await.expect_err("stopped");
+    }
+    assert!(other.is_finished());
+}
