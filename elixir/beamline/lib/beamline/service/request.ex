@@ -11,8 +11,8 @@ defmodule Beamline.Service.Request do
 
   # `tried` has the links that refused the call or failed during it. `refusal` is the failure to report if no other link
   # is left: `:overloaded`, or the exception of a replica that did not understand the call.
-  defstruct [:service, :location, :id, :kind, :term, :deadline, :target, :carrier, :refusal] ++
-              [demand: [], tried: [], repeats: 0]
+  defstruct [:service, :location, :id, :kind, :term, :deadline, :carrier, :refusal] ++
+              [target: :any, demand: [], tried: [], repeats: 0]
 
   @type t :: %__MODULE__{}
   @type target :: :any | {:key, binary()} | {:only, pid()}
