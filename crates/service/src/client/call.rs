@@ -1,7 +1,7 @@
 //! The future of a call to a service.
 //!
-//! Most calls get their result from the first replica, and quickly. They need no timer and no boxed future. Any other
-//! call continues in one that has all the rules of `request`.
+//! Most calls get a quick result from the first replica, so they need no timer and no boxed future. A slow or failed
+//! call moves into a boxed future, which applies the retry rules in `request`.
 
 use std::fmt::{self, Display};
 use std::pin::Pin;
@@ -20,7 +20,7 @@ use super::error::ServiceError;
 use super::link::{Attempt, Event, Link};
 use super::request::{Request, Target};
 
-/// A call with a shorter timeout starts its timer at once. Any other waits for its link's next tick, which is far sooner.
+/// A call with at least this timeout only starts its timer at the link's next tick. A shorter one starts it at once.
 const MIN_LAZY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A future for the result of a call to a service. The request is sent when you `.await` it, and dropping the future
