@@ -74,8 +74,12 @@ impl<T> EntityCall<T> {
             Ok(reply) => (self.read)(&reply).map_err(|source| error(Failure::Decode, Some(source))),
             Err(failure) => Err(error(failure, None)),
         };
-        self.router.durations[usize::from(result.is_ok())].record(hosting::elapsed_since(started));
+        self.record(result.is_ok(), started);
         result
+    }
+
+    fn record(&self, is_ok: bool, started: Instant) {
+        self.router.durations[usize::from(is_ok)].record(hosting::elapsed_since(started));
     }
 }
 
@@ -121,7 +125,7 @@ impl<T> Future for EntityCall<T> {
                 Poll::Pending
             }
             Err(failure) => {
-                self.router.durations[0].record(hosting::elapsed_since(started));
+                self.record(false, started);
                 self.state = State::Failed(EntityError::new(self.router.kind, &self.id, failure, None));
                 self.poll(context)
             }
