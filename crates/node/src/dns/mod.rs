@@ -18,6 +18,7 @@ mod names;
 mod query;
 mod resolver;
 mod servers;
+mod system_settings;
 
 use std::{
     io,

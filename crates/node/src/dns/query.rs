@@ -11,13 +11,13 @@ use std::{
 use hickory_resolver::{
     config::ResolveHosts,
     proto::rr::{Name, RData, RecordType},
-    system_conf::parse_resolv_conf,
 };
 use tokio::time::timeout_at;
 
 use super::{
     Answer, Dns, DnsOptions, DnsReason, names,
     servers::{self, LookupState, NameServers},
+    system_settings::SystemSettings,
 };
 use crate::error_chain::ErrorChain;
 use crate::resolver::Family;
@@ -115,22 +115,15 @@ pub(super) struct DnsConfig {
 impl DnsConfig {
     pub(super) fn new(options: &DnsOptions, text: String) -> Result<DnsConfig> {
         let invalid = |text: String| DnsReason::Config { text };
-        // The default server is the local machine, see resolv.conf(5).
-        let has_no_server = !text.lines().any(|line| line.trim_start().starts_with("nameserver"));
-        let whole = if has_no_server { format!("{text}\nnameserver 127.0.0.1\n") } else { text.clone() };
-        let (file, mut settings) = parse_resolv_conf(whole)
-            .map_err(|error| invalid(format!("{}: {}", options.resolv_conf.display(), ErrorChain(&error))))?;
-        let search = match &options.search {
-            Some(domains) => domains
-                .iter()
-                .map(|domain| {
-                    Name::from_str_relaxed(domain).map_err(|_| invalid(format!("invalid search domain {domain:?}")))
-                })
-                .collect::<Result<_>>()?,
-            None => file.search().to_vec(),
+        let SystemSettings { servers, search, options: mut settings } = SystemSettings::parse(&text);
+        let source =
+            if options.search.is_some() { String::new() } else { format!("{}: ", options.resolv_conf.display()) };
+        let parse_domain = |domain: &String| {
+            Name::from_str_relaxed(domain).map_err(|_| invalid(format!("{source}invalid search domain {domain:?}")))
         };
+        let search = options.search.as_ref().unwrap_or(&search).iter().map(parse_domain).collect::<Result<_>>()?;
         let servers = match options.nameservers.as_slice() {
-            [] => file.name_servers().to_vec(),
+            [] => servers,
             given => given.iter().map(|address| servers::config(*address)).collect(),
         };
         let ndots = options.ndots.unwrap_or(settings.ndots);
