@@ -71,12 +71,13 @@ impl Postgres {
         self.run("pg_ctl", &["-D", "data", "-l", "log", "start"]);
     }
 
-    /// Runs statements as the administrator.
-    pub fn execute(&self, statements: &[&str]) {
+    /// Runs statements as the administrator, and returns their rows and command tags, one per line.
+    pub fn execute(&self, statements: &[&str]) -> String {
         let (folder, port) = (self.folder.to_string_lossy(), self.port.to_string());
-        let mut arguments = vec!["-X", "-v", "ON_ERROR_STOP=1", "-h", &folder, "-p", &port, "-U", "admin", "postgres"];
+        let mut arguments =
+            vec!["-XAt", "-v", "ON_ERROR_STOP=1", "-h", &folder, "-p", &port, "-U", "admin", "postgres"];
         arguments.extend(statements.iter().flat_map(|statement| ["-c", statement]));
-        self.run("psql", &arguments);
+        self.run("psql", &arguments)
     }
 
     /// Starts PgBouncer in this `pool_mode` for one account, and returns it with its port. Records a skip and returns
@@ -121,10 +122,11 @@ impl Postgres {
     }
 
     #[track_caller]
-    fn run(&self, program: &str, arguments: &[&str]) {
+    fn run(&self, program: &str, arguments: &[&str]) -> String {
         let output = self.command(program, arguments).output().expect("the program should start");
         let log = fs::read_to_string(self.folder.join("log")).unwrap_or_default();
         assert!(output.status.success(), "{output:?}\n{log}");
+        String::from_utf8_lossy(&output.stdout).into_owned()
     }
 }
 

@@ -21,6 +21,7 @@ mod elixir_package;
 mod environment;
 mod evaluator;
 mod everyday;
+mod fencing;
 mod foreign_nodes;
 mod funs;
 mod guest_names;
