@@ -22,7 +22,6 @@ mod program;
 mod proxy;
 mod site;
 mod terminal;
-mod wait;
 
 pub use beam::Beam;
 pub use chrome::Chrome;
@@ -34,14 +33,14 @@ pub use kube::KubeApiServer;
 pub use kubernetes::Kubernetes;
 pub use machine::run_on_machine;
 pub use network::Network;
-pub use otp::{Otp, elixir_libraries, skip};
+pub use otp::{Otp, elixir_libraries};
 pub use ports::{Epmd, free_port};
 pub use postgres::Postgres;
 pub use program::{Program, path};
 pub use proxy::Proxy;
 pub use site::{LivePage, Site};
 pub use terminal::Terminal;
-pub use wait::{DEADLINE, wait_until};
+pub use test_support::{DEADLINE, is_benchmark, skip, speed_target, wait_until};
 
 /// The host part of the node names in these tests.
 pub const HOST: &str = "127.0.0.1";

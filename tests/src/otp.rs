@@ -1,9 +1,9 @@
-//! Selects the Erlang installation for a test, and records skipped tests.
+//! Selects the Erlang installation for a test.
 
-use std::fs::OpenOptions;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+use crate::skip;
 
 /// An Erlang and Elixir installation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,16 +73,4 @@ pub fn elixir_libraries(test: &str, library: &str) -> Option<PathBuf> {
         skip(test, &format!("{library} (compiled, in the folder that BEAMLINE_ELIXIR_LIBS names)"));
     }
     folder
-}
-
-/// Records that a test could not run, on stderr and in the file named by `BEAMLINE_SKIP_LOG`. `cargo xtask test` builds
-/// its list of skipped tests from that file.
-pub fn skip(test: &str, needs: &str) {
-    let line = format!("skipped: {test}: needs {needs}\n");
-    eprint!("{line}");
-    let Some(path) = std::env::var_os("BEAMLINE_SKIP_LOG") else {
-        return;
-    };
-    let file = OpenOptions::new().create(true).append(true).open(path);
-    file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the skip log should be written");
 }

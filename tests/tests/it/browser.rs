@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use whole_clusters::chrome::{ENTER, ESCAPE, TAB};
-use whole_clusters::{Beam, Chrome, DEADLINE, Epmd, Otp, Program, Site, skip, unique, wait_until};
+use whole_clusters::{Beam, Chrome, DEADLINE, Epmd, Otp, Program, Site, skip, speed_target, unique, wait_until};
 
 /// Three Rust nodes and two Elixir nodes, fully connected.
 struct Cluster {
@@ -85,8 +85,7 @@ fn shows_cluster_and_removes_stopped_node() {
     gone.kill();
     let row = format!("#nodes-table [id=\"node-{name}\"]");
     let took = chrome.wait_until("the node that was killed is gone", || chrome.count(&row) == 0);
-    println!("the killed node left the page after {took:?}");
-    assert!(took < Duration::from_secs(2), "{took:?}");
+    speed_target("removing a killed node from the browser", took, Duration::from_secs(2));
     assert_eq!(chrome.script("return window.isTheSamePage"), true, "the page should not reload");
     chrome.wait_until("four nodes are fully connected", || chrome.count("#mesh .link") == 6);
     assert_eq!(chrome.console_errors(), Vec::<String>::new());

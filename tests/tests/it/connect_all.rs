@@ -7,7 +7,7 @@ use beamline::node::{Epmd as EpmdConfig, NodeBuilder};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, speed_target, unique};
 
 const COOKIE: &str = "secret";
 /// The time limit for `global`. Two BEAM nodes can take up to three seconds to synchronise.
@@ -30,7 +30,7 @@ fn assert_global_works(beam: &mut Beam, name: &str) {
     assert_eq!(beam.eval(lock), "true");
     assert_eq!(beam.eval(":global.del_lock(lock, nodes)"), "true");
     assert_eq!(beam.eval(":global.trans({:job, self()}, fn -> :done end)"), ":done");
-    assert!(started.elapsed() < SYNC_LIMIT, "{:?}", started.elapsed());
+    speed_target("global next to a node without connect_all", started.elapsed(), SYNC_LIMIT);
 }
 
 fn node_without_connect_all_does_not_block_global(otp: Otp) {
@@ -47,7 +47,7 @@ fn node_without_connect_all_does_not_block_global(otp: Otp) {
     assert_eq!(beams[0].eval(&format!(":{:?} in Node.list()", standalone.name().as_str())), "true");
     assert_global_works(&mut beams[0], "first");
     assert_global_works(&mut beams[1], "second");
-    let sync = async { timeout(SYNC_LIMIT, regular.global().sync()).await };
+    let sync = async { timeout(DEADLINE, regular.global().sync()).await };
     runtime.block_on(sync).expect("the other Rust node should sync");
     // A node that joins later is not blocked either.
     beams.push(Beam::start(otp, &unique("e"), epmd.port(), COOKIE));
@@ -63,9 +63,9 @@ fn node_without_connect_all_does_not_block_global(otp: Otp) {
     assert_eq!(standalone.list().len(), 3);
     let pid = standalone.spawn(|mut me| async move { while me.receive().await.is_some() {} });
     let global = standalone.global();
-    runtime.block_on(async { timeout(SYNC_LIMIT, global.sync()).await }).expect("sync should not block");
+    runtime.block_on(async { timeout(DEADLINE, global.sync()).await }).expect("sync should not block");
     runtime
-        .block_on(async { timeout(SYNC_LIMIT, global.register(atom("own"), &pid)).await })
+        .block_on(async { timeout(DEADLINE, global.register(atom("own"), &pid)).await })
         .expect("should not time out")
         .expect("should be available");
     let names: Vec<Term> = global.names().into_iter().map(|(name, _)| name).collect();

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Site, for_each_otp, unique, wait_until};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Site, for_each_otp, speed_target, unique, wait_until};
 
 /// A running dashboard.
 struct Dashboard(Site);
@@ -135,21 +135,20 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
     assert_eq!(dashboard.json(&path)["process"]["name"], "keeper");
 
     // A stopped node disappears from an open page without a reload.
-    let mut page = dashboard.0.open("/?refresh=30");
+    let mut page = dashboard.0.open("/?refresh=pause");
     let shown = |main: &str, name: &str| main.contains(&format!("id=\"node-{name}\""));
     assert!(shown(&page.next_main(), &rust[2]));
     let started = Instant::now();
     apps.pop().expect("three nodes").kill();
     while shown(&page.next_main(), &rust[2]) {}
-    println!("a node that was killed left the open page after {:?}", started.elapsed());
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    speed_target("removing a killed node from a page", started.elapsed(), Duration::from_secs(2));
     let gone = dashboard.json(&format!("/n/{}", rust[2]));
     assert_eq!(gone["state"], "left", "{gone}");
     let events = dashboard.json("/events?q=node_down");
     assert_eq!(array(&events, "events")[0]["node"], rust[2].as_str());
 }
 
-fn lists_a_hundred_thousand_processes_in_a_second(otp: Otp) {
+fn lists_a_hundred_thousand_processes(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), "c");
     beam.eval("Enum.each(1..100_000, fn _ -> spawn(fn -> Process.sleep(:infinity) end) end)");
@@ -169,8 +168,8 @@ fn lists_a_hundred_thousand_processes_in_a_second(otp: Otp) {
         .collect();
     times.sort();
     println!("100 000 processes: median {:?} of {times:?}", times[2]);
-    // These are debug builds and other tests run concurrently, so only the fastest of the five counts.
-    assert!(times[0] < limit, "{times:?}, limit {limit:?}");
+    // These are debug builds, so only the fastest of the five counts.
+    speed_target("a page of 100 000 processes", times[0], limit);
 }
 
 fn marks_and_diagnoses_missing_connection(otp: Otp) {
@@ -225,6 +224,6 @@ fn marks_and_diagnoses_missing_connection(otp: Otp) {
 for_each_otp!(
     serves_every_page_for_a_mixed_cluster;
     long:
-    lists_a_hundred_thousand_processes_in_a_second,
+    lists_a_hundred_thousand_processes,
     marks_and_diagnoses_missing_connection,
 );

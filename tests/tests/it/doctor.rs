@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use whole_clusters::{
-    Beam, DEADLINE, Epmd, HOST, Network, Otp, Program, for_each_otp, free_port, path, skip, unique, wait_until,
+    Beam, DEADLINE, Epmd, HOST, Network, Otp, Program, for_each_otp, free_port, path, skip, speed_target, unique,
+    wait_until,
 };
 
 /// A cookie that is too long to appear in a report by chance.
@@ -496,7 +497,7 @@ fn passes_healthy_mixed_cluster(otp: Otp) {
         let report = Report::run(command);
         assert_eq!((report.codes(), report.exit), (vec![], 0), "{}", report.printed);
         assert!(report.printed.contains("connected peers: 3, nodes queried: 4 of 4"), "{}", report.printed);
-        assert!(report.took < Duration::from_secs(2), "{:?}: {}", report.took, report.printed);
+        speed_target("the doctor on a healthy cluster", report.took, Duration::from_secs(2));
     }
     // The doctor leaves no connections behind.
     beams[0].eval_until("length(Node.list(:connected))", "3");

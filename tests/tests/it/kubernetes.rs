@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::{Duration, Instant};
 
-use whole_clusters::{DEADLINE, KubeApiServer, Program, free_port, wait_until};
+use whole_clusters::{DEADLINE, KubeApiServer, Program, free_port, speed_target, wait_until};
 
 const COOKIE: &str = "secret";
 
@@ -182,7 +182,7 @@ fn long_watch_follows_pod_changes() {
     }
     times.sort_unstable();
     println!("time from the readiness request to the connection: {times:?}");
-    assert!(times[2] <= Duration::from_millis(300), "{times:?}");
+    speed_target("following a pod change", times[2], Duration::from_millis(300));
     kube.make_ready("app-0");
     nodes.wait_for_mesh(&[0, 1, 2, 3, 4, 5]);
     assert!(!nodes.log(0).contains("polling every"), "{}", nodes.log(0));

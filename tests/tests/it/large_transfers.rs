@@ -11,7 +11,7 @@ use beamline::term::Binary;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use whole_clusters::{Beam, Epmd, Otp, Proxy, for_each_otp, unique};
+use whole_clusters::{Beam, Epmd, Otp, Proxy, for_each_otp, is_benchmark, speed_target, unique};
 
 const COOKIE: &str = "secret";
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(180);
@@ -184,11 +184,12 @@ fn small_calls_stay_fast_during_large_transfer(otp: Otp) {
             // Wait for the caller process to exit, which frees its name.
             pair.beam.eval("receive do {:DOWN, _, _, _, reason} -> reason end");
         }
-        if round >= 3 && rounds.iter().flatten().all(|times| times[round / 2] < P99_LIMIT) {
-            return;
+        let slowest = rounds.iter().flatten().map(|times| times[round / 2]).max().expect("four results");
+        if slowest < Duration::MAX && (round >= 5 || !is_benchmark()) {
+            return speed_target("p99 of calls next to a transfer", slowest, P99_LIMIT);
         }
     }
-    panic!("small calls were too slow; p99 while the BEAM node and the Rust node were sending: {rounds:?}");
+    panic!("the transfer blocked small calls; p99 while the BEAM node and the Rust node were sending: {rounds:?}");
 }
 
 /// Throttles the connection so that the transfer takes more than twice the tick time.

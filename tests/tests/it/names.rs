@@ -7,7 +7,7 @@ use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;
 use beamline::pubsub::PubSub;
 use tokio::runtime::Runtime;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, unique, wait_until};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, speed_target, unique, wait_until};
 
 const COOKIE: &str = "secret";
 
@@ -104,13 +104,17 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
         rust.register(&format!("rust_{index}"));
         owners.push((format!("rust_{index}"), rust.node.name().to_string()));
     }
-    assert!(started.elapsed() < 5 * SYNC_LIMIT, "five registrations took {:?}", started.elapsed());
+    speed_target("five registrations", started.elapsed(), 5 * SYNC_LIMIT);
     for (name, node) in &owners {
         for beam in &mut beams {
-            wait_until("a BEAM node sees the name", SYNC_LIMIT, || check(owner(beam, name).as_deref(), Some(node)));
+            let took =
+                wait_until("a BEAM node sees the name", DEADLINE, || check(owner(beam, name).as_deref(), Some(node)));
+            speed_target("a BEAM node sees the name", took, SYNC_LIMIT);
         }
         for rust in &rust {
-            wait_until("a Rust node sees the name", SYNC_LIMIT, || check(rust.owner(name).as_deref(), Some(node)));
+            let took =
+                wait_until("a Rust node sees the name", DEADLINE, || check(rust.owner(name).as_deref(), Some(node)));
+            speed_target("a Rust node sees the name", took, SYNC_LIMIT);
         }
     }
 
@@ -131,19 +135,21 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
     assert_eq!(beams[1].eval(":global.set_lock({:job, self()}, [node() | Node.list()], 0)"), "false");
     rust[0].runtime.block_on(lock.release());
     assert_eq!(beams[1].eval(":global.trans({:job, self()}, fn -> :done end)"), ":done");
-    assert!(started.elapsed() < 4 * SYNC_LIMIT, "locks took {:?}", started.elapsed());
+    speed_target("four locks", started.elapsed(), 4 * SYNC_LIMIT);
 
     // Kill a BEAM node, then a Rust program.
     let removal_limit = Duration::from_millis(200);
     beams.pop().expect("three nodes").kill();
     for rust in &rust {
-        wait_until("a killed node's name is gone", removal_limit, || check(rust.owner("beam_2").as_deref(), None));
+        let took =
+            wait_until("a killed node's name is gone", DEADLINE, || check(rust.owner("beam_2").as_deref(), None));
+        speed_target("a killed node's name is gone", took, removal_limit);
     }
     let entry = "Enum.any?(:global.registered_names(), &(&1 == {:node_registry, \"app_a_x\"}))";
     beams[0].eval_until(entry, "true");
     app.kill();
     for beam in &mut beams {
-        beam.eval_until_within(removal_limit, entry, "false");
+        speed_target("a killed program's name is gone", beam.eval_until(entry, "false"), removal_limit);
         assert_eq!(owner(beam, "beam_2"), None);
     }
 }

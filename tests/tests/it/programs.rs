@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use whole_clusters::{DEADLINE, Epmd, HOST, Program, Site, free_port, path, unique, wait_until};
+use whole_clusters::{DEADLINE, Epmd, HOST, Program, Site, free_port, path, speed_target, unique, wait_until};
 
 /// Runs `beamline` and returns its exit code and combined output.
 fn beamline(epmd_port: u16, arguments: &[&str]) -> (i32, String) {
@@ -119,7 +119,7 @@ fn sites_shut_down_promptly_and_cleanly() {
         for site in [dashboard, notebook] {
             let (code, took) = site.stop(signal);
             assert_eq!(code, Some(0), "{signal}");
-            assert!(took < Duration::from_secs(1), "{signal}: {took:?}");
+            speed_target("stopping a site on a signal", took, Duration::from_secs(1));
         }
     }
 }

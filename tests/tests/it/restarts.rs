@@ -14,8 +14,8 @@ use whole_clusters::{Beam, Epmd, Otp, for_each_otp, unique};
 const COOKIE: &str = "secret";
 /// A timeout that never expires during the test.
 const NEVER: Duration = Duration::from_secs(300);
-/// A time limit short enough to prove that no timeout was involved.
-const PROMPTLY: Duration = Duration::from_secs(2);
+/// A time limit below [`NEVER`] and the earliest tick timeout, which proves that neither was involved.
+const PROMPTLY: Duration = Duration::from_secs(40);
 
 /// Elixir code that spawns a process that leaves every message in its mailbox.
 const SPAWN_IDLE: &str = "spawn(fn -> Process.flag(:trap_exit, true); receive do: (:never -> :ok) end)";

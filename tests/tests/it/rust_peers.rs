@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Program, for_each_otp, free_port, unique, wait_until};
+use whole_clusters::{
+    Beam, DEADLINE, Epmd, HOST, Otp, Program, for_each_otp, free_port, speed_target, unique, wait_until,
+};
 
 const COOKIE: &str = "secret";
 
@@ -65,7 +67,7 @@ fn rust_node_does_not_slow_down_global(otp: Otp) {
     assert_eq!(a.eval(":global.del_lock({:lock, self()}, [node() | Node.list()])"), "true");
     assert_eq!(b.eval(":global.trans({:t, self()}, fn -> :done end)"), ":done");
     assert_eq!(b.eval(":global.sync()"), ":ok");
-    assert!(started.elapsed() < Duration::from_secs(2), "took {:?}", started.elapsed());
+    speed_target("global next to a Rust node", started.elapsed(), Duration::from_secs(2));
 }
 
 fn rust_program_calls_beam_node(otp: Otp) {
@@ -182,9 +184,9 @@ fn six_nodes_form_one_mesh_by_gossip(otp: Otp) {
     beams[0].eval_until(registered, "[\"app_a_1\", \"app_a_2\", \"app_a_3\"]");
     let (mut app, name, _) = apps.pop().expect("three nodes");
     app.kill();
-    let limit = Duration::from_secs(2);
     for beam in &mut beams {
-        beam.eval_until_within(limit, &format!(":{name:?} in Node.list()"), "false");
+        let took = beam.eval_until(&format!(":{name:?} in Node.list()"), "false");
+        speed_target("noticing a killed node", took, Duration::from_secs(2));
     }
     beams[0].eval_until(registered, "[\"app_a_1\", \"app_a_2\"]");
     assert!(name.ends_with(HOST));

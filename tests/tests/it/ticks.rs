@@ -7,7 +7,7 @@ use beamline::node::{DownReason, Epmd as EpmdConfig};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, unique, wait_until};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, speed_target, unique, wait_until};
 
 const COOKIE: &str = "secret";
 const TICK_TIME: Duration = Duration::from_secs(4);
@@ -21,10 +21,8 @@ fn beam(otp: Otp, epmd: &Epmd) -> Beam {
 
 /// Asserts that detection took three to five quarters of the tick time, with some slack for a busy machine.
 fn assert_in_time(took: Duration) {
-    assert!(
-        took >= TICK_TIME - TICK_INTERVAL && took <= TICK_TIME + TICK_INTERVAL + Duration::from_millis(700),
-        "{took:?}"
-    );
+    assert!(took >= TICK_TIME - TICK_INTERVAL, "{took:?}");
+    speed_target("detecting a frozen node", took, TICK_TIME + TICK_INTERVAL + Duration::from_millis(700));
 }
 
 fn keeps_idle_connection_and_detects_frozen_beam_node(otp: Otp) {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use beamline_node::{Epmd as UsedEpmd, Listen, Node, NodeName};
 use tokio::runtime::Runtime;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, speed_target, unique, wait_until};
 
 use super::identity::Kind;
 use super::mesh::{LinkState, links};
@@ -106,7 +106,9 @@ fn discovers_cluster_and_removes_stopped_node(otp: Otp) {
 
     let start = Instant::now();
     b.kill();
-    observer.until("the killed node is removed", Duration::from_secs(2), |cluster| !names(cluster).contains(&b.name()));
+    let killed = Instant::now();
+    observer.until("the killed node is removed", DEADLINE, |cluster| !names(cluster).contains(&b.name()));
+    speed_target("removing a killed node", killed.elapsed(), Duration::from_secs(2));
     println!("a killed node left after {:?}", start.elapsed());
     let gone: NodeName = b.name().parse().expect("a name");
     assert!(observer.sampler.departed(&gone).expect("a departed node").member.sample.is_some());
@@ -162,7 +164,9 @@ fn hung_node_does_not_delay_others(otp: Otp) {
     assert!(age(&cluster, b.name()) >= Duration::from_secs(2), "the last sample should be kept");
     signal("-CONT");
     // A node that timed out is retried soon, however long the timeout was.
-    observer.until("the node recovers", Duration::from_secs(10), |cluster| !is_late(cluster));
+    let thawed = Instant::now();
+    observer.until("the node recovers", DEADLINE, |cluster| !is_late(cluster));
+    speed_target("polling a thawed node", thawed.elapsed(), Duration::from_secs(10));
 }
 
 fn polls_only_the_shown_node_at_the_full_rate(otp: Otp) {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use beamline_node::NodeName;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, speed_target};
 
 use super::client::NodeClient;
 use super::identity::Identity;
@@ -84,7 +84,7 @@ fn lists_100_000_processes_within_a_second(otp: Otp) {
         .collect();
     times.sort();
     println!("100 000 processes: {times:?}");
-    assert!(times[2] < limit, "{times:?} of {limit:?}");
+    speed_target("listing 100 000 processes", times[2], limit);
     let found = fixture.list(&identity, &query(Sort::Queue, "THE_BIG", 50));
     assert_eq!((found.matched, found.rows[0].name.as_str()), (1, "the_big_one"));
     // A node without runtime_tools is queried through standard functions.

@@ -11,14 +11,12 @@ use beamline_node::{
     Family,
     dns::{Dns, DnsOptions, DnsReason},
 };
-use tokio::time::sleep;
+use test_support::{until, until_ok};
 
 use crate::{
     name_server::{A, AAAA, FORMERR, NOTIMP, NXDOMAIN, NameServer, REFUSED, Reply, SERVFAIL},
     strategies::FakeNode,
 };
-
-const DEADLINE: Duration = Duration::from_secs(60);
 
 fn cached(mut options: DnsOptions) -> Dns {
     options.cache = true;
@@ -117,16 +115,12 @@ async fn queries_have_edns_unless_the_server_rejects_it() {
 
 /// Waits until the topology's last answer equals `expected`.
 async fn wait_for_answer(cluster: &Cluster, expected: &[&str]) {
-    let begin = Instant::now();
-    loop {
+    until_ok("the expected nodes", async || {
         let status = cluster.status().topologies.swap_remove(0);
         let nodes = status.last_answer.clone().map(|(nodes, _)| nodes).unwrap_or_default();
-        if nodes.iter().map(ToString::to_string).eq(expected.iter().copied()) {
-            return;
-        }
-        assert!(begin.elapsed() < DEADLINE, "{status:?}");
-        sleep(Duration::from_millis(5)).await;
-    }
+        if nodes.iter().map(ToString::to_string).eq(expected.iter().copied()) { Ok(()) } else { Err(status) }
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -161,11 +155,7 @@ async fn dns_poll_ignores_ttl() {
     strategy.polling_interval = Duration::from_millis(20);
     let topology = Topology::new("docker", strategy);
     let _cluster = Cluster::builder(&node, Topologies::new()).topology(topology).start().await.unwrap();
-    let begin = Instant::now();
-    while server.questions().len() < 3 {
-        assert!(begin.elapsed() < DEADLINE, "{:?}", server.questions());
-        sleep(Duration::from_millis(5)).await;
-    }
+    until("three questions", || server.questions().len() >= 3).await;
 }
 
 #[test]

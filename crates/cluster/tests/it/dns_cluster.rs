@@ -3,15 +3,16 @@
 use std::{
     net::IpAddr,
     sync::{Arc, Mutex},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use beamline_cluster::{Cluster, DnsCluster, PeerState, Topologies, Topology, strategy::dns_cluster::NodeSelection};
 use beamline_node::Node;
+use test_support::{until, until_ok};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 use crate::{
@@ -19,8 +20,6 @@ use crate::{
     nodes::{epmd, node},
     strategies::FakeNode,
 };
-
-const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Mock epmds on several addresses, all using the same port.
 struct MockEpmds {
@@ -81,18 +80,14 @@ async fn start(node: &FakeNode, config: DnsCluster) -> Cluster {
 }
 
 async fn wait_for(cluster: &Cluster, what: &str, condition: impl Fn(&[String], &str) -> bool) {
-    let begin = Instant::now();
-    loop {
+    until_ok(what, async || {
         let status = cluster.status().topologies.swap_remove(0);
         let nodes = status.last_answer.as_ref().map(|(nodes, _)| nodes.as_slice()).unwrap_or_default();
         let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
         let error = status.last_error.as_ref().map(|(reason, _)| reason.to_string()).unwrap_or_default();
-        if condition(&nodes, &error) {
-            return;
-        }
-        assert!(begin.elapsed() < DEADLINE, "{what}: {status:?}");
-        sleep(Duration::from_millis(5)).await;
-    }
+        if condition(&nodes, &error) { Ok(()) } else { Err(status) }
+    })
+    .await;
 }
 
 async fn wait_for_nodes(cluster: &Cluster, expected: &[&str]) {
@@ -120,11 +115,7 @@ async fn finds_nodes_with_any_name_through_all_record_types() {
     epmds.set(0, Some(&["shop-02"]));
     epmds.set(2, Some(&[]));
     wait_for_nodes(&cluster, &["billing@127.0.10.2", "shop-02@127.0.10.1", "worker@127.0.10.2"]).await;
-    let begin = Instant::now();
-    while !node.dialed().contains("shop-02@127.0.10.1") {
-        assert!(begin.elapsed() < DEADLINE, "{:?}", node.dialed());
-        sleep(Duration::from_millis(5)).await;
-    }
+    until("the new node is dialed", || node.dialed().contains("shop-02@127.0.10.1")).await;
     assert!(both.iter().all(|name| node.dialed().contains(*name)), "{:?}", node.dialed());
 }
 
@@ -210,18 +201,12 @@ async fn pair_joins_one_name_at_the_addresses_of_its_query() {
 async fn discover_only(node: &Node, epmd_port: u16, server: &NameServer, peer: &Node) -> Cluster {
     let topology = Topology::new("dns", config("app.internal", server, epmd_port));
     let cluster = Cluster::builder(node, Topologies::new()).topology(topology).start().await.unwrap();
-    let begin = Instant::now();
-    loop {
-        let peers = cluster.status().topologies.swap_remove(0).peers;
-        if let [only] = &peers[..]
-            && only.node == *peer.name()
-            && only.state == PeerState::Connected
-        {
-            return cluster;
-        }
-        assert!(begin.elapsed() < DEADLINE, "{peers:?}");
-        sleep(Duration::from_millis(5)).await;
-    }
+    until_ok("the only peer is connected", async || match &cluster.status().topologies[0].peers[..] {
+        [only] if only.node == *peer.name() && only.state == PeerState::Connected => Ok(()),
+        peers => Err(peers.to_vec()),
+    })
+    .await;
+    cluster
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use beamline_node::{
     epmd::{Client, Epmd, Server, ServerOptions},
 };
 use beamline_term::Term;
-use tokio::time::{Instant, sleep};
+use test_support::{speed_target, until, until_ok};
 
 pub(crate) async fn epmd() -> Server {
     let mut options = ServerOptions::default();
@@ -37,20 +37,12 @@ async fn start_six_nodes(epmd: &Server, topology: &Topology) -> Vec<(Node, Clust
 }
 
 async fn wait_for_full_mesh(nodes: &[(Node, Cluster)], within: Duration) {
-    let mut took = Duration::ZERO;
-    let mut last = Instant::now();
-    while !nodes.iter().all(|(node, _)| node.list().len() == nodes.len() - 1) {
-        let lists: Vec<_> = nodes.iter().map(|(node, _)| node.list()).collect();
-        assert!(took < within, "{lists:?}");
-        sleep(Duration::from_millis(2)).await;
-        // Cap each step so that a stall of the whole machine does not count.
-        took += last.elapsed().min(Duration::from_millis(50));
-        last = Instant::now();
-    }
+    let took = until("a full mesh", || nodes.iter().all(|(node, _)| node.list().len() == nodes.len() - 1)).await;
+    speed_target("forming a full mesh", took, within);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn six_nodes_connect_by_gossip_within_half_a_second() {
+async fn six_nodes_connect_through_gossip() {
     let mut gossip = Gossip::default();
     gossip.port = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     gossip.multicast_if = Some(Ipv4Addr::LOCALHOST);
@@ -72,7 +64,7 @@ async fn six_nodes_connect_by_epmd() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reconnects_within_a_second_and_rejects_wrong_cookie() {
+async fn reconnects_and_rejects_wrong_cookie() {
     let mut gossip = Gossip::default();
     gossip.port = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port();
     gossip.multicast_if = Some(Ipv4Addr::LOCALHOST);
@@ -108,15 +100,11 @@ async fn reconnects_within_a_second_and_rejects_wrong_cookie() {
 
 /// Waits until the topology's peers satisfy `condition`.
 async fn wait_for_peers(cluster: &Cluster, what: &str, condition: impl Fn(&[PeerStatus]) -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
+    until_ok(what, async || {
         let peers = cluster.status().topologies[0].peers.clone();
-        if condition(&peers) {
-            return;
-        }
-        assert!(Instant::now() < deadline, "timed out waiting until {what}: {peers:?}");
-        sleep(Duration::from_millis(5)).await;
-    }
+        if condition(&peers) { Ok(()) } else { Err(peers) }
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -199,11 +187,7 @@ async fn topologies_stop_when_their_node_drains() {
     node.send(&busy, &"work").await.unwrap();
     let draining = node.clone();
     let drained = tokio::spawn(async move { draining.drain(Duration::from_secs(600)).await });
-    let begin = Instant::now();
-    while Arc::strong_count(&held) > before {
-        assert!(begin.elapsed() < Duration::from_secs(60), "the strategy is still running");
-        sleep(Duration::from_millis(2)).await;
-    }
+    until("the strategy has stopped", || Arc::strong_count(&held) <= before).await;
     assert!(!drained.is_finished());
     node.stop().await;
     assert!(!drained.await.unwrap());

@@ -15,6 +15,7 @@ use beamline_node::ErrorChain;
 use beamline_node::epmd::{Client, Epmd, Registrant, Registration, Server, ServerOptions, register};
 use beamline_proto::{NodeName, gossip};
 use socket2::{Domain, Socket, Type};
+use test_support::{DEADLINE, until, wait_until};
 use tokio::time::{Instant, sleep};
 
 /// A connector whose dials always succeed.
@@ -82,14 +83,6 @@ async fn start(node: &FakeNode, topology: Topology) -> Cluster {
     Cluster::builder(node, Topologies::new()).topology(topology).start().await.unwrap()
 }
 
-async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !condition() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        sleep(Duration::from_millis(5)).await;
-    }
-}
-
 /// Opens a socket that joins the group and shares the port like an Erlang node.
 fn neighbour(config: &Gossip) -> std::net::UdpSocket {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
@@ -117,7 +110,7 @@ async fn heartbeats_of_nodes_without_distribution_are_ignored() {
     assert_eq!(*node.hints.lock().unwrap(), [("last@here".to_owned(), Ipv4Addr::LOCALHOST.into())]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn six_nodes_find_each_other_with_first_heartbeats() {
     let config = on_loopback(free_udp_port());
     let nodes: Vec<_> = (1..=6).map(|i| FakeNode::new(&format!("n{i}@127.0.0.1"))).collect();
@@ -126,12 +119,19 @@ async fn six_nodes_find_each_other_with_first_heartbeats() {
         clusters.push(start(node, Topology::new("gossip", config.clone())).await);
     }
     let begin = Instant::now();
-    // One dial per pair is enough to connect both nodes.
-    until("every pair", || nodes.iter().map(|node| node.dialed().len()).sum::<usize>() >= 15).await;
-    assert!(begin.elapsed() < Duration::from_millis(500), "{:?}", begin.elapsed());
+    // The paused clock stands still while a blocking task runs, so no node sends a second heartbeat.
+    let every_pair = tokio::task::spawn_blocking(move || {
+        wait_until("every pair", DEADLINE, || {
+            // One dial per pair is enough to connect both nodes.
+            let dials: usize = nodes.iter().map(|node| node.dialed().len()).sum();
+            if dials >= 15 { Ok(()) } else { Err(dials) }
+        })
+    });
+    every_pair.await.unwrap();
+    assert_eq!(begin.elapsed(), Duration::ZERO);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn shares_port_and_sends_first_heartbeat_immediately() {
     let config = on_loopback(free_udp_port());
     let neighbour = neighbour(&config);
@@ -148,7 +148,8 @@ async fn shares_port_and_sends_first_heartbeat_immediately() {
         }
     });
     assert_eq!(received.await.unwrap(), gossip::encode(&node.name));
-    assert!(begin.elapsed() < Duration::from_millis(500));
+    assert_eq!(begin.elapsed(), Duration::ZERO);
+    tokio::time::resume();
 
     let group = SocketAddrV4::new(config.multicast_addr, config.port);
     neighbour.send_to(b"heartbeat::\x83t\0\0\0\x01d\0\x04noded\0\x05a@b.c", group).unwrap();

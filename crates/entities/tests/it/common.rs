@@ -11,14 +11,14 @@ use beamline::node::{Epmd, Listen, Route, Visibility};
 use beamline::prelude::*;
 use beamline::term::Binary;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep, timeout};
+pub(crate) use test_support::until as eventually;
+use tokio::time::sleep;
 use tracing::subscriber::DefaultGuard;
 
 pub(crate) const KIND: &str = "list";
 pub(crate) const SHARDS: u16 = 12;
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 pub(crate) const LEASE_TIME: Duration = Duration::from_secs(10);
-const DEADLINE: Duration = Duration::from_secs(60);
 
 pub(crate) type Lists = Entities<Command>;
 
@@ -336,16 +336,4 @@ pub(crate) async fn settled(lists: &Lists, numbers: &[u8]) {
     eventually("the shards are spread", is_spread).await;
     sleep(SECOND).await;
     assert!(is_spread());
-}
-
-/// Waits for a condition, and returns how long that took.
-pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) -> Duration {
-    let started = Instant::now();
-    let poll = async {
-        while !condition() {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(DEADLINE, poll).await.unwrap_or_else(|_| panic!("timed out until {what}"));
-    started.elapsed()
 }

@@ -193,7 +193,7 @@ mod tests {
         let nest = nested(100_000);
         let started = Instant::now();
         let deep = call(nest).await;
-        assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
+        test_support::speed_target("rejecting nested applies", started.elapsed(), Duration::from_secs(1));
         deep.unwrap_err();
     }
 

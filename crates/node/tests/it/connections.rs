@@ -12,21 +12,12 @@ use beamline_proto::Creation;
 use beamline_proto::flags::Flags;
 use beamline_proto::handshake::{Initiator, Local, Progress};
 use beamline_term::{Atom, atom};
+use test_support::until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Waits for a condition, with a deadline.
-async fn until(what: &str, condition: impl Fn() -> bool) {
-    let wait = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    timeout(TIMEOUT, wait).await.unwrap_or_else(|_| panic!("timed out after 10 s waiting until {what}"));
-}
 
 /// Resolves a node on the in-memory network to a port derived from its name.
 async fn resolve_by_name(peer: NodeName) -> std::io::Result<Route> {

@@ -10,10 +10,11 @@ use std::{
     time::Duration,
 };
 
-use crate::common::daemons::{ChildGuard, has_program, name, names, node, on_loopback, real_epmd, skip, until};
+use crate::common::daemons::{ChildGuard, has_program, name, names, node, on_loopback, real_epmd, skip};
 use crate::common::{DEADLINE, free_port};
 use beamline_node::epmd::{Client, Directory, Epmd, EpmdError, Name, NodeInfo, NodeType, Registrant, Server, register};
 use beamline_proto::epmd::Request;
+use test_support::until_async;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpSocket, TcpStream},
@@ -57,13 +58,13 @@ async fn exercise_client(port: u16) {
 
     let creation = visible.creation().unwrap();
     visible.unregister().await;
-    until("the name is free", async || names(port).await == ["hidden"]).await;
+    until_async("the name is free", async || names(port).await == ["hidden"]).await;
     let again = register(&epmd, &node("visible", 1111)).await.unwrap();
     assert_eq!(again.creation(), Some(creation + 1));
     drop((again, hidden));
-    until("all names are free", async || names(port).await.is_empty()).await;
+    until_async("all names are free", async || names(port).await.is_empty()).await;
     client.kill().await.unwrap();
-    until("epmd has stopped", async || TcpStream::connect(client.address()).await.is_err()).await;
+    until_async("epmd has stopped", async || TcpStream::connect(client.address()).await.is_err()).await;
 }
 
 #[tokio::test]
@@ -98,8 +99,10 @@ async fn stop_unregisters_a_node_in_relaxed_mode() {
         let registration = register(&Epmd::External(client.address()), &node("victim", 1)).await.unwrap();
         assert!(!client.stop(&name("nobody")).await.unwrap());
         assert!(client.stop(&name("victim")).await.unwrap());
-        until("the node registers again", async || registration.is_registered() && names(port).await == ["victim"])
-            .await;
+        until_async("the node registers again", async || {
+            registration.is_registered() && names(port).await == ["victim"]
+        })
+        .await;
         client.kill().await.unwrap();
     }
     drop(real);
@@ -126,9 +129,9 @@ async fn otp_tools_and_nodes_work_with_our_server() {
         ChildGuard(erl.unwrap())
     };
     let first = erl("first");
-    until("the first node registers", async || names(port).await == ["first"]).await;
+    until_async("the first node registers", async || names(port).await == ["first"]).await;
     let second = erl("second");
-    until("the second node registers", async || names(port).await == ["first", "second"]).await;
+    until_async("the second node registers", async || names(port).await == ["first", "second"]).await;
     let at = client.lookup(&name("second")).await.unwrap().port;
     let (text, _) = on_another_thread(move || epmd_tool(port, "-names")).await;
     let lines: Vec<_> = text.lines().collect();
@@ -147,7 +150,7 @@ async fn otp_tools_and_nodes_work_with_our_server() {
     let (text, code) = on_another_thread(move || epmd_tool(port, "-kill")).await;
     assert_eq!((text.trim(), code), ("Killing not allowed - living nodes in database.", Some(1)));
     drop((first, second));
-    until("no nodes are registered", async || names(port).await.is_empty()).await;
+    until_async("no nodes are registered", async || names(port).await.is_empty()).await;
     let (text, code) = on_another_thread(move || epmd_tool(port, "-kill")).await;
     assert_eq!((text.trim(), code), ("Killed", Some(0)));
     server.killed().await;
@@ -197,7 +200,7 @@ async fn concurrent_lookups_share_few_requests() {
     assert!(requests.load(Ordering::Relaxed) <= 3, "{requests:?}");
     // A lookup never returns a result that was fetched before it started.
     drop(registered.pop());
-    until("the node is unregistered", async || Client::local(port).names().await.unwrap().len() == 99).await;
+    until_async("the node is unregistered", async || Client::local(port).names().await.unwrap().len() == 99).await;
     assert!(look_up(name("n99")).await.unwrap().is_err());
 }
 

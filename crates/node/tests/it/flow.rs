@@ -11,6 +11,7 @@ use crate::common::own_epmd;
 use beamline_node::{Answer, Caller, DownReason, GenServer, Limits, Node, NodeEvent, Process};
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Binary, Creation, Origin, Pid, Reference, Term, atom};
+use test_support::{is_benchmark, speed_target};
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
@@ -222,18 +223,15 @@ async fn small_calls_stay_fast_during_a_200_mb_transfer() {
     let b = node("b", &epmd).start().await.unwrap();
     a.ping(b.name()).await.unwrap();
     let mut rounds = [Vec::new(), Vec::new()];
-    // Other load on the machine can slow down some rounds, so use the median.
-    for round in 1..=9 {
+    // Other load on the machine can slow down some rounds, so the benchmark uses the median.
+    for _ in 0..if is_benchmark() { 5 } else { 1 } {
         rounds[0].push(p99_during_large_transfer(&a, &b).await);
         rounds[1].push(p99_during_large_transfer(&b, &a).await);
-        for times in rounds.iter_mut() {
-            times.sort();
-        }
-        if round >= 3 && rounds.iter().all(|times| times[round / 2] < Duration::from_millis(50)) {
-            return;
-        }
     }
-    panic!("p99 call latencies were {rounds:?}");
+    for mut times in rounds {
+        times.sort();
+        speed_target("p99 of calls next to a transfer", times[times.len() / 2], Duration::from_millis(50));
+    }
 }
 
 /// Returns the p99 latency of small calls while 200 MB are sent over the same connection.
@@ -265,8 +263,8 @@ async fn p99_during_large_transfer(from: &Node, to: &Node) -> Duration {
         start.elapsed(),
         times[count / 2]
     );
-    // A low count means that the calls were stuck behind the transfer.
-    if count > 20 { p99 } else { Duration::MAX }
+    assert!(count > 20, "only {count} calls overtook the transfer");
+    p99
 }
 
 #[tokio::test]

@@ -3,13 +3,13 @@
 
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::common::{DEADLINE, run, until};
 use beamline_node::transport::Memory;
 use beamline_node::{CallError, DownReason, Epmd, Events, Limits, Listen, Module, Node, NodeEvent, NodeName, Route};
 use beamline_term::{BigInt, Binary, Term, atom};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::field::Field;
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::{Context, SubscriberExt};
@@ -205,13 +205,13 @@ async fn links_and_monitors_per_connection_are_limited() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn call_timeout_is_the_default_for_calls() {
     let (a, b) = pair(limits_with(|limits| limits.call_timeout = Duration::from_millis(100))).await;
     let start = Instant::now();
     let error = b.call::<()>(a.name(), ("Elixir.Test", "never"), ()).await.unwrap_err();
     assert!(matches!(error, CallError::Timeout { .. }), "{error}");
-    assert!(start.elapsed() < Duration::from_secs(4), "shorter than the default of 5 s");
+    assert_eq!(start.elapsed(), Duration::from_millis(100));
     let spawn = b.call::<()>(a.name(), ("Elixir.Test", "never"), ()).timeout(Duration::from_millis(300));
     let start = Instant::now();
     assert!(
@@ -268,7 +268,7 @@ async fn stuck_receivers_cause_one_pause_and_no_tick_timeout() {
     for node in [&a, &b] {
         let _ = node.set_net_ticktime(Duration::from_millis(200), Duration::ZERO);
     }
-    let started = tokio::time::Instant::now();
+    let started = Instant::now();
     for name in ["first", "second"] {
         b.register(name, &b.spawn(|_| std::future::pending())).unwrap();
         for _ in 0..2 {

@@ -9,6 +9,7 @@ use beamline_term::Term;
 use metrics::{SharedString, Unit};
 use metrics_util::CompositeKey;
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
+use test_support::until;
 
 /// The metrics recorded since the previous snapshot.
 struct Snapshot(Vec<(CompositeKey, Option<Unit>, Option<SharedString>, DebugValue)>);
@@ -157,14 +158,4 @@ async fn global_repairs_are_counted() {
     a.call_server::<Term>(("global_name_server", b.name()), (Term::atom("unregister"), &name)).await.unwrap();
     until("the name is restored", || b.global().whereis(&name).is_some()).await;
     assert!(repairs() >= 1.0);
-}
-
-/// Waits for a condition, with a deadline.
-async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let wait = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), wait).await.expect(what);
 }

@@ -2,10 +2,11 @@
 
 use std::{net::Ipv4Addr, time::Duration};
 
-use crate::common::daemons::{embedded_epmd, has_program, names, node, on_loopback, real_epmd, until};
+use crate::common::daemons::{embedded_epmd, has_program, names, node, on_loopback, real_epmd};
 use crate::common::free_port;
 use beamline_node::epmd::{Auto, Client, Daemon, Epmd, EpmdError, Registrant, Registration, Server, register};
 use beamline_node::{ErrorChain, Node};
+use test_support::until_async;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
@@ -21,9 +22,9 @@ async fn registers_again_after_otp_epmd_restarts() {
     let registration = register(&Epmd::External(Client::local(port).address()), &node("a", 1)).await.unwrap();
     let creation = registration.creation();
     drop(epmd);
-    until("the loss is noticed", async || !registration.is_registered()).await;
+    until_async("the loss is noticed", async || !registration.is_registered()).await;
     let _epmd = real_epmd(port, &[]).await;
-    until("the node registers again", async || registration.is_registered()).await;
+    until_async("the node registers again", async || registration.is_registered()).await;
     assert_eq!(names(port).await, ["a"]);
     assert_eq!(registration.creation(), creation);
 }
@@ -40,7 +41,7 @@ async fn auto_starts_the_system_epmd() {
     assert!(!registration.is_serving());
     assert_eq!(names(port).await, ["a"]);
     registration.unregister().await;
-    until("no nodes are registered", async || names(port).await.is_empty()).await;
+    until_async("no nodes are registered", async || names(port).await.is_empty()).await;
     Client::local(port).kill().await.unwrap();
 }
 
@@ -53,7 +54,7 @@ async fn auto_serves_epmd_if_the_program_is_missing() {
     assert!(registration.is_serving() && registration.is_registered());
     assert_eq!(names(port).await, ["a"]);
     registration.unregister().await;
-    until("epmd has stopped", async || names(port).await.is_empty()).await;
+    until_async("epmd has stopped", async || names(port).await.is_empty()).await;
 }
 
 #[tokio::test]
@@ -68,7 +69,7 @@ async fn another_node_takes_over_serving_epmd() {
     for left in (2..5).rev() {
         let serving = nodes.iter().position(Registration::is_serving).unwrap();
         drop(nodes.remove(serving));
-        until("all are registered with a new daemon", async || {
+        until_async("all are registered with a new daemon", async || {
             nodes.iter().all(Registration::is_registered)
                 && nodes.iter().filter(|node| node.is_serving()).count() == 1
                 && names(port).await.len() == left

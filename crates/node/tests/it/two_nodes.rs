@@ -54,7 +54,8 @@ async fn coarse_timeout_fires_on_time_for_every_kind_of_call() {
         let outcome = call.timeout(time).await;
         assert!(matches!(&outcome, Err(CallError::Timeout { after, .. }) if *after == time), "{outcome:?}");
         let took = started_at.elapsed();
-        assert!(took >= time && took < time + Duration::from_secs(5), "{took:?}");
+        assert!(took >= time, "{took:?}");
+        test_support::speed_target("a coarse timeout", took, time + Duration::from_secs(5));
     };
     for _ in 0..2 {
         tokio::join!(

@@ -271,7 +271,7 @@ fn bulk_leave_is_not_quadratic() {
     let leaving: Vec<Pid> = pids.into_iter().rev().collect();
     let start = std::time::Instant::now();
     scope.message(&(atom("leave"), peer, list(&leaving), Term::list([1.into()])).into());
-    assert!(start.elapsed().as_secs() < 10, "leaving must not take quadratic time");
+    test_support::speed_target("200 000 leaves", start.elapsed(), std::time::Duration::from_secs(10));
     assert_eq!(scope.members(&1.into()).expect("two joined twice").remote().len(), 2);
 }
 

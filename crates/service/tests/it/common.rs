@@ -8,11 +8,11 @@ use beamline::node::transport::Memory;
 use beamline::node::{Epmd, Listen, Route, Visibility};
 use beamline::prelude::*;
 use beamline::service::{Client, Sink};
-use tokio::time::{sleep, timeout};
+pub(crate) use test_support::until as eventually;
+use tokio::time::sleep;
 
 pub(crate) const SERVICE: &str = "Elixir.Probe";
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
-const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A caller and its replicas, which are only connected to the caller.
 pub(crate) struct Cluster {
@@ -119,13 +119,4 @@ fn module(number: u8, slowdown: u32, counts: &Arc<Counts>) -> Module {
         .function("nap", wait.clone())
         .idempotent()
         .function("sleep", wait)
-}
-
-pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) {
-    let poll = async {
-        while !condition() {
-            sleep(Duration::from_millis(1)).await;
-        }
-    };
-    timeout(DEADLINE, poll).await.unwrap_or_else(|_| panic!("timed out until {what}"));
 }

@@ -3,7 +3,6 @@
 //! `inspect/terms.exs` prints about 400 terms with various widths, limits and other options. `inspect/terms.eval` does
 //! the same job for Erlang's formats.
 
-use std::io::Write;
 use std::process::{Command, Stdio};
 
 use base64::decode;
@@ -11,6 +10,7 @@ use beamline_term::inspect::{Binaries, Charlists, Elixir};
 use beamline_term::print::Erlang;
 use beamline_term::{Inspect, Term};
 use bytes::Bytes;
+use test_support::skip;
 
 /// A minimal decoder for the scripts' Base64 output.
 mod base64 {
@@ -29,16 +29,6 @@ mod base64 {
             bits.to_be_bytes()[1..digits.len()].to_vec()
         };
         digits.chunks(4).flat_map(group).collect()
-    }
-}
-
-/// Reports a skipped test on stderr and in the skip log.
-fn skip(test: &str, needs: &str) {
-    let line = format!("skipped: {test}: needs {needs}\n");
-    eprint!("{line}");
-    if let Some(path) = std::env::var_os("BEAMLINE_SKIP_LOG") {
-        let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
-        file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the skip log can be written");
     }
 }
 

@@ -8,7 +8,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Site, Terminal, for_each_otp, unique, wait_until};
+use whole_clusters::{
+    Beam, DEADLINE, Epmd, Otp, Program, Site, Terminal, for_each_otp, speed_target, unique, wait_until,
+};
 
 /// Keeps 2 MB of binaries per second, which `process_info(Pid, memory)` does not count.
 const LEAK: &str = "Process.register(spawn(fn -> Enum.reduce(Stream.interval(50), [:binary.copy(<<0>>, 5_000_000)], \
@@ -151,7 +153,7 @@ fn long_top_names_a_heap_leak_within_ten_seconds() {
             if is_first { Ok(()) } else { Err(contents) }
         });
         println!("after {:?}:\n{}", start.elapsed(), screen.contents());
-        assert!(start.elapsed() < Duration::from_secs(10));
+        speed_target("naming a heap leak", start.elapsed(), Duration::from_secs(10));
         screen.press("t");
         screen.wait_for("Function (innermost first)");
         screen.press("h\r");

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use beamline::presence::{Presence, Tracked};
 use serde::Deserialize;
+use whole_clusters::speed_target;
 
 use super::*;
 
@@ -163,7 +164,7 @@ fn real_channel_gets_presence_diffs() {
         let started = std::time::Instant::now();
         fixture.runtime.block_on(fixture.node.drain(DEADLINE));
         assert_eq!(browser.event().1, json!({"joins": {}, "leaves": joined["joins"]}));
-        assert!(started.elapsed() < Duration::from_secs(25));
+        speed_target("leaving in a drain", started.elapsed(), Duration::from_secs(25));
     });
 }
 

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use beamline::prelude::*;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType};
-use whole_clusters::{Beam, DEADLINE, HOST, Otp, for_each_otp, unique};
+use whole_clusters::{Beam, DEADLINE, HOST, Otp, for_each_otp, speed_target, unique};
 
 use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of, wait_for_log};
 
@@ -76,7 +76,8 @@ pub(super) fn assert_dial_fails(fixture: &Fixture, flags: &str, peer: &str, code
     let error =
         fixture.runtime.block_on(guest.erl_flags(flags.parse().expect("flags")).start()).expect_err(code).to_string();
     println!("{:?}: {error}", started.elapsed());
-    assert!(error.contains(code) && started.elapsed() < LIMIT, "expected {code}");
+    assert!(error.contains(code), "expected {code}");
+    speed_target(code, started.elapsed(), LIMIT);
     let (exit, report) = fixture.run(&["doctor", peer, "--erl", &flags]);
     assert!(exit == 1 && report.contains(code), "{report}");
 }
@@ -89,7 +90,8 @@ fn assert_accept_fails(fixture: &Fixture, flags: &str, beam: &mut Beam, code: &s
     assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "false");
     wait_for_log(&program, " (BL");
     println!("{:?}: {}", started.elapsed(), program.log().lines().last().unwrap_or_default());
-    assert!(program.log().contains(code) && started.elapsed() < LIMIT, "expected {code}");
+    assert!(program.log().contains(code), "expected {code}");
+    speed_target(code, started.elapsed(), LIMIT);
 }
 
 fn reports_why_the_peer_rejects_us(otp: Otp) {

@@ -16,6 +16,7 @@ use std::process::{Command, Stdio};
 use beamline_elixir::{EvalError, Event, Exception, Limits, Session, documentation, format, parse};
 use beamline_term::inspect::Elixir;
 use beamline_term::{Inspect, atom};
+use test_support::skip;
 
 mod base64 {
     pub(super) fn decode(text: &str) -> Vec<u8> {
@@ -45,16 +46,6 @@ mod base64 {
             text.push_str(&"=".repeat(3 - chunk.len()));
         }
         text
-    }
-}
-
-/// Reports a skipped test on stderr and in the skip log.
-fn skip(test: &str, needs: &str) {
-    let line = format!("skipped: {test}: needs {needs}\n");
-    eprint!("{line}");
-    if let Some(path) = std::env::var_os("BEAMLINE_SKIP_LOG") {
-        let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
-        file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the skip log is writable");
     }
 }
 

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_lists_are_counted() {
+    fn counts_the_rest_of_a_list() {
         assert_eq!([1, 2, 4, 5].map(|last| list(1..=last)), ["1", "1 and 2", "1, 2, 3 and 4", "1, 2, 3 and 2 more"]);
     }
 }

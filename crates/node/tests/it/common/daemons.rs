@@ -1,13 +1,8 @@
 //! Helpers for running and querying epmd servers, both Beamline's and OTP's.
 
-use std::{
-    io::Write,
-    process::{Child, Command, Stdio},
-    time::Duration,
-};
+use std::process::{Child, Command, Stdio};
 
 use beamline_node::epmd::{Auto, Client, Daemon, Epmd, Name, Registrant, ServerOptions};
-use tokio::time::{Instant, sleep};
 
 /// A child process that is killed when dropped.
 pub(crate) struct ChildGuard(pub(crate) Child);
@@ -29,15 +24,9 @@ pub(crate) fn has_program(program: &str) -> bool {
     found
 }
 
-/// Reports a skipped test and its missing requirement on stderr and in `BEAMLINE_SKIP_LOG`.
+/// Reports that the current test is skipped.
 pub(crate) fn skip(needs: &str) {
-    let test = std::thread::current().name().unwrap_or("epmd").to_owned();
-    let line = format!("skipped: {test}: needs {needs}\n");
-    eprint!("{line}");
-    if let Some(log) = std::env::var_os("BEAMLINE_SKIP_LOG") {
-        let log = std::fs::OpenOptions::new().create(true).append(true).open(log);
-        log.and_then(|mut log| log.write_all(line.as_bytes())).unwrap();
-    }
+    test_support::skip(std::thread::current().name().unwrap_or("epmd"), needs);
 }
 
 pub(crate) fn name(text: &str) -> Name {
@@ -62,14 +51,6 @@ pub(crate) fn on_loopback(port: u16) -> ServerOptions {
     options
 }
 
-pub(crate) async fn until(what: &str, mut condition: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !condition().await {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        sleep(Duration::from_millis(10)).await;
-    }
-}
-
 pub(crate) async fn names(port: u16) -> Vec<String> {
     let mut names: Vec<_> = match Client::local(port).names().await {
         Ok(names) => names.into_iter().map(|node| node.name.to_string()).collect(),
@@ -82,6 +63,6 @@ pub(crate) async fn names(port: u16) -> Vec<String> {
 pub(crate) async fn real_epmd(port: u16, more: &[&str]) -> ChildGuard {
     let epmd = Command::new("epmd").args(["-port", &port.to_string()]).args(more).stderr(Stdio::null()).spawn();
     let epmd = ChildGuard(epmd.unwrap());
-    until("epmd listens", async || Client::local(port).names().await.is_ok()).await;
+    test_support::until_async("epmd listens", async || Client::local(port).names().await.is_ok()).await;
     epmd
 }

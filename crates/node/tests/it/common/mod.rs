@@ -7,15 +7,12 @@ pub(crate) mod gates;
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use beamline_node::{Epmd, Node, Process};
 use beamline_term::{Pid, Term, atom};
+pub(crate) use test_support::{DEADLINE, until};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-
-/// A generous timeout for steps that should be quick.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Returns a free port below the ephemeral range, which the nodes themselves listen on.
 pub(crate) fn free_port() -> u16 {
@@ -28,16 +25,6 @@ pub(crate) fn free_port() -> u16 {
 /// Returns epmd settings with a port that is private to the test. The first node to start serves epmd on it.
 pub(crate) fn own_epmd() -> Epmd {
     daemons::embedded_epmd(free_port())
-}
-
-/// Waits for a condition, with a deadline.
-pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
-    let wait = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    timeout(DEADLINE, wait).await.unwrap_or_else(|_| panic!("timed out after {DEADLINE:?} waiting until {what}"));
 }
 
 /// Runs `work` in a new process and returns its result.

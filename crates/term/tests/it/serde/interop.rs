@@ -10,6 +10,7 @@ use beamline_term::{Atom, Term, atom, term};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use test_support::skip;
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
 #[serde(rename = "%MyApp.User")]
@@ -133,17 +134,6 @@ fn rows() -> Vec<Row> {
             Rest { name: "x".into(), rest: [(atom("at"), term!({1, 2})), (atom("other"), term!([:a | :b]))].into() },
         ),
     ]
-}
-
-/// Reports a skipped test on stderr and in the skip log.
-fn skip(test: &str, needs: &str) {
-    use std::io::Write;
-    let line = format!("skipped: {test}: needs {needs}\n");
-    eprint!("{line}");
-    if let Some(path) = std::env::var_os("BEAMLINE_SKIP_LOG") {
-        let file = std::fs::OpenOptions::new().create(true).append(true).open(path);
-        file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the skip log can be written");
-    }
 }
 
 /// Runs `values.exs` with the given Elixir command and compares the two tables.

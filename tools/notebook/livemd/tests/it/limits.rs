@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use beamline_livemd::Notebook;
+use test_support::speed_target;
 
 /// Reads, edits and writes `text` within a deadline. A slow, busy machine needs a second or two, whereas a quadratic
 /// algorithm would need minutes.
@@ -12,7 +13,7 @@ fn assert_fast(name: &str, text: &str) {
     let mut notebook = Notebook::read(text);
     notebook.rename("other");
     let written = notebook.write();
-    assert!(start.elapsed() < Duration::from_secs(20), "{name}: {:?}", start.elapsed());
+    speed_target(&format!("editing {name:?}"), start.elapsed(), Duration::from_secs(20));
     assert_eq!(Notebook::read(&written).name(), "other", "{name}");
 }
 
@@ -89,7 +90,7 @@ fn parses_large_files_quickly() {
         let text = unit.repeat(3_000_000 / unit.len());
         let start = Instant::now();
         assert_eq!(Notebook::read(&text).sections().len(), 1, "{unit:?}");
-        assert!(start.elapsed() < Duration::from_secs(20), "{unit:?}: {:?}", start.elapsed());
+        speed_target(&format!("reading {unit:?}"), start.elapsed(), Duration::from_secs(20));
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use test_support::speed_target;
 use tokio::io::AsyncReadExt;
 use tokio::time::Instant;
 
@@ -51,7 +52,7 @@ async fn live_page_receives_changes_immediately() {
     // Concurrent tests can also trigger a change, which only makes the event arrive sooner.
     change();
     let event = read_until(&mut stream, "\n\n").await;
-    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
+    speed_target("updating a live page", started.elapsed(), Duration::from_secs(5));
     assert!(event.contains("event: page") && event.contains("id: ") && event.contains("shown "), "{event}");
     // A client without a version receives the current content.
     let mut fresh = browser.events("/items/two?refresh=pause").await;
@@ -131,7 +132,7 @@ async fn shutdown_does_not_wait_for_live_pages() {
     read_until(&mut stream, "event: page").await;
     let started = Instant::now();
     site.shutdown().await;
-    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+    speed_target("stopping a site", started.elapsed(), Duration::from_secs(2));
     // Stopping the node also ends the streams, whichever server hosts the site.
     let site = TestSite::new().await;
     let mut stream = site.bearer(MAIN).events("/items/five?refresh=pause").await;

@@ -1,7 +1,5 @@
 //! A test site with a temporary notebook folder, and helpers to send it requests.
 
-use std::time::Duration;
-
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, header};
@@ -109,13 +107,10 @@ impl TestSite {
 
     /// Polls the notebook until `condition` holds.
     pub(super) async fn until(&self, what: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        for _ in 0..300 {
+        test_support::until_ok(what, async || {
             let view = self.view().await;
-            if condition(&view) {
-                return view;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        panic!("timed out waiting for {what}: {}", self.view().await);
+            if condition(&view) { Ok(view) } else { Err(view.to_string()) }
+        })
+        .await
     }
 }

@@ -1,0 +1,16 @@
+//! Reports a test that lacks a tool, so that it does not pass in silence.
+
+use std::fs::OpenOptions;
+use std::io::Write;
+
+/// Records that a test could not run, on stderr and in the file named by `BEAMLINE_SKIP_LOG`. `cargo xtask test` builds
+/// its list of skipped tests from that file.
+pub fn skip(test: &str, needs: &str) {
+    let line = format!("skipped: {test}: needs {needs}\n");
+    eprint!("{line}");
+    let Some(path) = std::env::var_os("BEAMLINE_SKIP_LOG") else {
+        return;
+    };
+    let file = OpenOptions::new().create(true).append(true).open(path);
+    file.and_then(|mut file| file.write_all(line.as_bytes())).expect("the skip log should be written");
+}
