@@ -31,7 +31,7 @@ const COVERAGE_FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-cove
     -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1";
 
 /// The limits on input length, memory and seconds per input for every run.
-const LIMITS: [&str; 3] = ["-max_len=600", "-rss_limit_mb=1500", "-timeout=10"];
+const LIMITS: [&str; 3] = ["-max_len=1500", "-rss_limit_mb=1500", "-timeout=10"];
 
 /// The maximum number of checked-in inputs per target.
 const MAX_CORPUS_SIZE: usize = 90;

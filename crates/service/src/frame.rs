@@ -164,11 +164,11 @@ pub(crate) fn encoded(term: &Term) -> Vec<u8> {
 
 /// What precedes the request in a call to a service: `<<milliseconds::32, size::16, trace::binary-size(size)>>`.
 #[derive(Debug, PartialEq)]
-pub(crate) struct CallHeader {
+pub struct CallHeader {
     /// How much longer the caller waits. No limit is sent as zero.
-    pub(crate) timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     /// The trace context, without its version byte.
-    pub(crate) trace: Option<Bytes>,
+    pub trace: Option<Bytes>,
 }
 
 impl CallHeader {
@@ -191,7 +191,7 @@ impl CallHeader {
     }
 
     /// Removes the header from a payload.
-    pub(crate) fn split(payload: &mut Bytes) -> Option<CallHeader> {
+    pub fn split(payload: &mut Bytes) -> Option<CallHeader> {
         let milliseconds = payload.try_get_u32().ok()?;
         let size = usize::from(payload.try_get_u16().ok()?);
         if size > payload.len() {

@@ -22,7 +22,7 @@ impl Inbox {
     }
 
     /// Passes on each frame that `batch` contains or completes.
-    pub(super) fn read(
+    pub fn read(
         &mut self,
         mut batch: Bytes,
         mut handle: impl FnMut(Frame) -> Result<(), ProtocolError>,

@@ -1,0 +1,28 @@
+//! Reads arbitrary bytes as a request to an entity, and as a page of states. What is accepted must round-trip.
+#![no_main]
+
+#[allow(dead_code, unused_imports, reason = "the module is private to its crate, and only a part is needed here")]
+#[path = "../../crates/entities/src/frame.rs"]
+mod frame;
+#[allow(dead_code, unused_imports, reason = "the module is private to its crate, and only a part is needed here")]
+#[path = "../../crates/entities/src/protocol/mod.rs"]
+mod protocol;
+
+use bytes::Bytes;
+use frame::{Body, RequestHead};
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| {
+    let mut payload = Bytes::copy_from_slice(data);
+    if let Ok(head) = RequestHead::split(&mut payload)
+        && let Ok(body) = Body::read(&payload)
+    {
+        assert_eq!([&head.encode()[..], &Body::start(body.id, body.trace.as_deref()), &body.term].concat(), data);
+    }
+    if let Ok(states) = frame::read_page(data) {
+        let mut page = Vec::new();
+        for (id, state) in &states {
+            frame::append_state(&mut page, id, state);
+        }
+        assert_eq!(page, data);
+    }
+});
