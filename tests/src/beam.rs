@@ -1,21 +1,29 @@
 //! An Elixir node that evaluates expressions for a test.
 
 use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::program::send_signal;
-use crate::{DEADLINE, Otp, wait_until};
+use crate::{DEADLINE, Otp, core_dump, wait_until};
 
 /// The prefix of each reply from `driver.exs`.
 const REPLY_PREFIX: char = '\u{1}';
+
+/// An idle scheduler that spins takes the CPU from other tests.
+const NO_SPINNING: &str = "+sbwt none +sbwtdcpu none +sbwtdio none";
+
+const CACHE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/tmp");
 
 /// A running Elixir node. It is killed when dropped.
 pub struct Beam {
     name: String,
     child: Child,
+    working_directory: PathBuf,
     input: ChildStdin,
     replies: Receiver<String>,
     log: Arc<Mutex<String>>,
@@ -37,16 +45,19 @@ impl Beam {
     /// Starts a node from a command that runs `elixir`, for example in a container.
     pub fn from_command(mut command: Command, name: &str, cookie: &str, erl: &str) -> Self {
         command.args(["--name", name, "--cookie", cookie, "--erl", erl]);
-        command.args(["-e", include_str!("driver.exs")]);
+        command.args(["--erl", NO_SPINNING, "-e", include_str!("boot.exs"), "--", CACHE, include_str!("driver.exs")]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        core_dump::allow();
         let mut child = command.spawn().expect("elixir should start");
         let (sender, replies) = mpsc::channel();
         let log = Arc::new(Mutex::new(String::new()));
         let input = child.stdin.take().expect("a pipe");
         capture_output(child.stdout.take().expect("a pipe"), sender.clone(), Arc::clone(&log));
         capture_output(child.stderr.take().expect("a pipe"), sender, Arc::clone(&log));
-        let beam = Self { name: name.to_owned(), child, input, replies, log };
+        let mut beam = Self { name: name.to_owned(), child, working_directory: PathBuf::new(), input, replies, log };
         assert_eq!(beam.reply(), "ready");
+        // In a chroot, it is not that of the test.
+        beam.working_directory = std::fs::read_link(format!("/proc/{}/cwd", beam.child.id())).unwrap_or_default();
         beam
     }
 
@@ -155,7 +166,9 @@ impl Drop for Beam {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.child.kill();
-        let _ = self.child.wait();
+        if self.child.wait().is_ok_and(|status| status.core_dumped()) {
+            core_dump::keep(&self.working_directory, self.child.id());
+        }
         if std::thread::panicking() {
             eprintln!("-- log of {}:\n{}", self.name, self.log());
         }

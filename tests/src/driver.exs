@@ -164,6 +164,3 @@ defmodule Transfer do
     receive do: ({:same, same} -> {took, same})
   end
 end
-
-IO.puts("\x01ready")
-Driver.loop([])

@@ -1,13 +1,14 @@
-//! The harness for end-to-end cluster tests. It starts Erlang and Elixir nodes ("BEAM nodes") of three OTP releases,
+//! The harness for end-to-end cluster tests. It starts Erlang and Elixir nodes ("BEAM nodes") of four OTP releases,
 //! runs Beamline's programs as child processes, and polls conditions with a deadline. Everything that it starts is
 //! stopped when dropped.
 //!
 //! A test written as `fn name(otp: Otp)` and listed in [`for_each_otp!`] runs with OTP 25 from the PATH, and with OTP
-//! 27 and 29 from the Debian chroots that `cargo xtask tools` creates.
+//! 27 and 29 from the Debian chroots that `cargo xtask tools` creates. The long run adds OTP 28.
 
 mod beam;
 pub mod chrome;
 mod compose;
+mod core_dump;
 mod display;
 mod dns;
 mod foreign;
@@ -65,6 +66,7 @@ macro_rules! for_each_otp {
         $crate::for_each_otp!(@ otp27 Trixie: $($every),*);
         $crate::for_each_otp!(@ otp29 Sid: $($every),*);
         $crate::for_each_otp!(@ long_otp27 Trixie: $($one),*);
+        $crate::for_each_otp!(@ long_otp28 Conda: $($every,)* $($one,)*);
         $crate::for_each_otp!(@ long_otp29 Sid: $($one),*);
     };
     (@ $module:ident $otp:ident: $($name:ident),* $(,)?) => {

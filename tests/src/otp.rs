@@ -5,6 +5,8 @@ use std::process::{Command, Stdio};
 
 use crate::skip;
 
+const CONDA_PROGRAMS: &str = "/var/cache/beamline/otp28/bin";
+
 /// An Erlang and Elixir installation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Otp {
@@ -12,6 +14,8 @@ pub enum Otp {
     Host,
     /// OTP 27, in a Debian 13 chroot.
     Trixie,
+    /// OTP 28 with Elixir 1.19, from conda-forge.
+    Conda,
     /// OTP 29, in a Debian unstable chroot.
     Sid,
 }
@@ -19,13 +23,10 @@ pub enum Otp {
 impl Otp {
     /// Runs a test with this installation, or records a skip if it is unavailable.
     pub fn run(self, name: &str, test: impl FnOnce(Self)) {
-        if self
-            .command("erl")
-            .args(["-noshell", "-eval", "halt()."])
-            .stdin(Stdio::null())
-            .status()
-            .is_ok_and(|status| status.success())
-        {
+        // Without its own programs, the PATH would lead to those of the host.
+        let is_installed = self != Self::Conda || Path::new(CONDA_PROGRAMS).join("elixir").is_file();
+        let version = self.command("erl").arg("-version").stdin(Stdio::null()).output();
+        if is_installed && version.is_ok_and(|output| output.status.success()) {
             return test(self);
         }
         skip(name, self.tool());
@@ -43,14 +44,20 @@ impl Otp {
             }
         };
         // A chroot has no user home directories. Tests always pass the cookie explicitly.
-        command.env("HOME", "/").env("LC_ALL", "C.UTF-8");
+        command.env("HOME", "/").env("LC_ALL", "C.UTF-8").env("PATH", self.search_path());
         command
     }
 
-    /// Returns the chroot directory, or `None` for the host installation.
+    /// Returns the `PATH` under which this installation's programs find each other.
+    pub(crate) fn search_path(self) -> String {
+        let path = std::env::var("PATH").unwrap_or_default();
+        if self == Self::Conda { format!("{CONDA_PROGRAMS}:{path}") } else { path }
+    }
+
+    /// Returns the chroot directory, or `None` if the installation needs none.
     pub fn chroot(self) -> Option<&'static Path> {
         match self {
-            Self::Host => None,
+            Self::Host | Self::Conda => None,
             Self::Trixie => Some(Path::new("/var/cache/beamline/trixie")),
             Self::Sid => Some(Path::new("/var/cache/beamline/sid")),
         }
@@ -60,6 +67,7 @@ impl Otp {
         match self {
             Self::Host => "erl",
             Self::Trixie => "otp27 (the chroot that `cargo xtask tools` creates; requires root)",
+            Self::Conda => "otp28 (which `cargo xtask tools` installs with micromamba)",
             Self::Sid => "otp29 (the chroot that `cargo xtask tools` creates; requires root)",
         }
     }

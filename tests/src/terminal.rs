@@ -83,7 +83,8 @@ impl Terminal {
             }
         };
         all.extend(arguments.iter().map(|argument| (*argument).to_owned()));
-        let variables = [("ERL_EPMD_PORT", epmd_port.to_string()), ("HOME", "/".to_owned())];
+        let variables =
+            [("ERL_EPMD_PORT", epmd_port.to_string()), ("HOME", "/".to_owned()), ("PATH", otp.search_path())];
         Self::start(&program, &all, &variables)
     }
 

@@ -71,10 +71,12 @@ fn rust_calls_and_monitors_an_elixir_process(otp: Otp) {
         let agent: Pid = node.call(&peer, ("erlang", "whereis"), (atom("agent"),)).await.expect("a pid");
         let (tx, rx) = tokio::sync::oneshot::channel();
         let watched = agent.clone();
-        node.spawn(|mut me| async move {
+        node.spawn(|mut me| {
             me.monitor(&watched);
-            let down = me.receive().await.expect("a message");
-            let _ = tx.send(down.decode::<(Atom, Reference, Atom, Pid, Atom)>());
+            async move {
+                let down = me.receive().await.expect("a message");
+                let _ = tx.send(down.decode::<(Atom, Reference, Atom, Pid, Atom)>());
+            }
         });
         // The monitor request precedes this ping on the same connection.
         node.ping(&peer).await.expect("the ping should succeed");
