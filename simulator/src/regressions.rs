@@ -186,7 +186,7 @@ fn cluster_with_tick(modes: &[GlobalMode], tick_time: Duration) -> Result<World,
 }
 
 #[test]
-fn cluster_settles_while_one_link_drops_packets() -> Result<(), Violation> {
+fn heavy_cluster_settles_while_one_link_drops_packets() -> Result<(), Violation> {
     for (nodes, one, other) in [(3, 0, 1), (3, 0, 2), (3, 1, 2), (5, 1, 3)] {
         for tick_time in [4 * SECOND, 60 * SECOND] {
             let mut world = cluster_with_tick(&vec![Beamline; nodes], tick_time)?;

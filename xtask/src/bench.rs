@@ -1,8 +1,10 @@
 //! `cargo xtask bench`: builds and runs the benchmarks, which are outside the workspace.
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
-use crate::run::{cargo, succeeds};
+use crate::assets;
+use crate::packages::{Packages, TARGETS};
+use crate::run::{cargo, output, root, succeeds};
 
 const MANIFEST: &str = "bench/Cargo.toml";
 
@@ -32,6 +34,7 @@ const SUITES: [&str; 15] = [
 pub(crate) fn main(rest: &[&str]) -> ExitCode {
     let success = match rest {
         [name @ ("terms" | "serde")] => terms(name),
+        ["targets", filters @ ..] => speed_targets(filters),
         _ => {
             let has_selection = rest.iter().any(|word| *word == "--help" || SUITES.contains(word));
             network(rest) && (has_selection || (terms("terms") && terms("serde")))
@@ -57,4 +60,29 @@ fn network(arguments: &[&str]) -> bool {
 
 fn terms(name: &str) -> bool {
     succeeds(cargo().args(["run", "--profile", "terms", "--manifest-path", MANIFEST, "--bin", name]))
+}
+
+/// Runs the tests of each module that states a speed target, one at a time, and enforces those targets.
+fn speed_targets(filters: &[&str]) -> bool {
+    let mut grep = Command::new("git");
+    grep.current_dir(root()).args([
+        "grep",
+        "--files-with-matches",
+        "speed_target(",
+        "--",
+        "*.rs",
+        ":!xtask",
+        ":!tests/support",
+    ]);
+    let Some(files) = output(&mut grep) else { return false };
+    let mut test = cargo();
+    test.args(["test", "--tests", "--no-fail-fast", "--quiet"]).args(Packages::All.arguments());
+    test.args(["--", "--test-threads=1", "--nocapture"]).args(filters);
+    test.args(["otp27", "otp28", "otp29"].iter().flat_map(|release| ["--skip", release]));
+    for file in files.lines() {
+        let module = file.trim_end_matches(".rs").trim_end_matches("/mod").rsplit('/').next().unwrap_or_default();
+        test.arg(format!("{module}::"));
+    }
+    succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments()))
+        && succeeds(test.env("BEAMLINE_BENCHMARK", "1").envs(assets::variables()))
 }

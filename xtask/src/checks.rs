@@ -2,32 +2,37 @@
 
 use crate::packages::{self, Packages};
 use crate::report::Report;
-use crate::run::{cargo, output, succeeds};
+use crate::run::{background_cargo, cargo, output, succeeds};
 use crate::tidy;
 
-/// Checks the formatting, the project's rules and the lints.
+/// Checks the formatting of the Rust code, and the project's rules.
+pub(crate) fn style(report: &mut Report) {
+    ensure_components();
+    report.stage("format and tidy");
+    report.check("format (cargo fmt --check)", succeeds(cargo().args(["fmt", "--all", "--check"])));
+    report.check("tidy (cargo xtask tidy)", tidy::passes());
+}
+
+/// Runs clippy with warnings as errors.
 pub(crate) fn lints(report: &mut Report, packages: Packages) {
     ensure_components();
-
-    report.stage("format");
-    report.check("format (cargo fmt --check)", succeeds(cargo().args(["fmt", "--all", "--check"])));
-
-    report.stage("tidy");
-    report.check("tidy (cargo xtask tidy)", tidy::passes());
-
     report.stage("clippy");
     report.check("clippy", clippy(&[&["--all-targets"], packages.arguments().as_slice()].concat()));
-    if packages == Packages::All {
-        // With all features enabled, one feature can hide a dependency that another forgets to declare.
-        let compiles = clippy(&["--package", "beamline", "--features", "tool,dashboard"]);
-        report.check("build with only the features `tool` and `dashboard` (cargo clippy)", compiles);
-    }
+}
+
+/// With all features enabled, one feature can hide a dependency that another forgets to declare.
+pub(crate) fn fewer_features(report: &mut Report) {
+    report.stage("clippy with fewer features");
+    let compiles = clippy(&["--package", "beamline", "--features", "tool,dashboard"]);
+    report.check("build with only the features `tool` and `dashboard` (cargo clippy)", compiles);
 }
 
 /// Builds the documentation with all features, and as a new user does, with none.
 pub(crate) fn documentation(report: &mut Report) {
     report.stage("documentation");
-    report.check("documentation (cargo doc)", rustdoc(&Packages::All.arguments()));
+    // With the examples, the dependencies have the features that clippy has already checked them with.
+    let everything = [Packages::All.arguments().as_slice(), &["--lib", "--bins", "--examples"]].concat();
+    report.check("documentation (cargo doc)", rustdoc(&everything));
     let mut without_features = Vec::new();
     for package in packages::WITHOUT_FEATURES {
         without_features.extend(["--package", package]);
@@ -36,11 +41,11 @@ pub(crate) fn documentation(report: &mut Report) {
 }
 
 fn clippy(arguments: &[&str]) -> bool {
-    succeeds(cargo().args(["clippy", "--quiet"]).args(arguments).args(["--", "-D", "warnings"]))
+    succeeds(background_cargo().arg("clippy").args(arguments).args(["--", "-D", "warnings"]))
 }
 
 fn rustdoc(arguments: &[&str]) -> bool {
-    succeeds(cargo().env("RUSTDOCFLAGS", "-D warnings").args(["doc", "--no-deps", "--quiet"]).args(arguments))
+    succeeds(background_cargo().env("RUSTDOCFLAGS", "-D warnings").args(["doc", "--no-deps"]).args(arguments))
 }
 
 /// Installs clippy and rustfmt with rustup if the toolchain lacks them.

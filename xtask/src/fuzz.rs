@@ -1,16 +1,15 @@
-//! `cargo xtask fuzz`: runs libFuzzer on every target in `fuzz/targets`. `cargo xtask test` includes a short run.
+//! `cargo xtask fuzz`: runs libFuzzer on every target in `fuzz/targets`. `cargo xtask test --extended` includes a short run.
 //!
 //! Each target starts from the checked-in inputs in `fuzz/corpus/TARGET`: traffic recorded from Erlang, malicious
 //! inputs, and useful inputs from earlier runs. New inputs are saved in `fuzz/target/corpus/TARGET`.
 
-use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
 
 use crate::report::Report;
-use crate::run::{cargo, on_path, output, root, succeeds};
+use crate::run::{background_cargo, files, on_path, output, root, succeeds};
 
 const USAGE: &str = "\
 Fuzz the code that parses untrusted input. A failing input is saved to a file, and the command to
@@ -22,7 +21,7 @@ Usage: cargo xtask fuzz [SECONDS] [TARGET]
 
   SECONDS   Time per target [default: 600 seconds or 10 million runs, whichever comes first]
   TARGET    Name of a file in fuzz/targets [default: all targets]
-  check     Replay fuzz/corpus, then fuzz each target for 5 seconds, as `cargo xtask test` does
+  check     Replay fuzz/corpus, then fuzz each target for 5 seconds, as `cargo xtask test --extended` does
   merge     Add newly found inputs to fuzz/corpus, keeping those that cover the most code";
 
 /// The compiler flags that libFuzzer needs. They work on stable Rust.
@@ -36,7 +35,7 @@ const LIMITS: [&str; 3] = ["-max_len=1500", "-rss_limit_mb=1500", "-timeout=10"]
 /// The maximum number of checked-in inputs per target.
 const MAX_CORPUS_SIZE: usize = 90;
 
-/// The time per target in `cargo xtask test`.
+/// The time per target in `cargo xtask test --extended`.
 const SHORT_RUN_SECONDS: u32 = 5;
 
 pub(crate) fn main(rest: &[&str]) -> ExitCode {
@@ -45,14 +44,9 @@ pub(crate) fn main(rest: &[&str]) -> ExitCode {
     let default_limits = || vec!["-max_total_time=600".to_owned(), "-runs=10000000".to_owned()];
     let (time, chosen) = match rest {
         [] => (default_limits(), targets.clone()),
-        ["check"] => {
-            let mut report = Report::default();
-            check(&mut report);
-            report.print();
-            return exit_code(report.failed.is_empty());
-        }
-        ["merge"] => return exit_code(build() && targets.iter().all(|target| merge(target))),
-        ["merge", target] if known(target) => return exit_code(build() && merge(target)),
+        ["check"] => return Report::run(check),
+        ["merge"] => return exit_code(build(Profile::Release) && targets.iter().all(|target| merge(target))),
+        ["merge", target] if known(target) => return exit_code(build(Profile::Release) && merge(target)),
         [target] if known(target) => (default_limits(), vec![(*target).to_owned()]),
         [seconds, rest @ ..]
             if seconds.parse::<u32>().is_ok() && rest.len() < 2 && rest.iter().all(|name| known(name)) =>
@@ -66,16 +60,19 @@ pub(crate) fn main(rest: &[&str]) -> ExitCode {
             return ExitCode::from(if help { 0 } else { 2 });
         }
     };
-    exit_code(build() && chosen.iter().all(|target| run(target, &time, Stdio::inherit())))
+    exit_code(
+        build(Profile::Release) && chosen.iter().all(|target| run(Profile::Release, target, &time, Stdio::inherit())),
+    )
 }
 
 /// Replays each target's corpus and fuzzes it briefly. Runs one target per core, up to four at a time.
 pub(crate) fn check(report: &mut Report) {
+    report.stage("fuzzing");
     if !["c++", "g++", "clang++"].iter().any(|compiler| on_path(compiler)) {
         report.skipped.push("fuzz: needs g++ (libFuzzer is written in C++)".to_owned());
         return;
     }
-    if !build() {
+    if !build(Profile::Short) {
         report.check("fuzz (build)", false);
         return;
     }
@@ -90,7 +87,7 @@ pub(crate) fn check(report: &mut Report) {
                     println!("{target}: corpus {}", if replayed { "passed" } else { "FAILED" });
                     let time = [format!("-max_total_time={SHORT_RUN_SECONDS}")];
                     // If the corpus fails, fuzzing would only find the same failure again.
-                    let passed = replayed.then(|| run(&target, &time, Stdio::null()));
+                    let passed = replayed.then(|| run(Profile::Short, &target, &time, Stdio::null()));
                     if let Some(passed) = passed {
                         println!("{target}: {SHORT_RUN_SECONDS} s {}", if passed { "passed" } else { "FAILED" });
                     }
@@ -125,10 +122,6 @@ fn targets() -> Vec<String> {
     names.filter_map(|file| file.file_stem()?.to_str().map(str::to_owned)).collect()
 }
 
-fn files(folder: &Path) -> BTreeSet<PathBuf> {
-    fs::read_dir(folder).map(|files| files.flatten().map(|file| file.path()).collect()).unwrap_or_default()
-}
-
 /// Returns the host's target triple. Passing it explicitly stops cargo from applying the flags to build scripts.
 fn triple() -> String {
     let version = output(Command::new("rustc").arg("-vV")).unwrap_or_default();
@@ -136,25 +129,32 @@ fn triple() -> String {
     host.unwrap_or("x86_64-unknown-linux-gnu").to_owned()
 }
 
-fn build() -> bool {
-    succeeds(with_build_arguments(&mut cargo()))
+/// How the targets are compiled.
+#[derive(Clone, Copy)]
+enum Profile {
+    /// For a short run, which an optimised build would outlast many times.
+    Short,
+    Release,
 }
 
-/// Builds the targets with the CPU time that other programs leave unused. Does nothing without Linux's `chrt`.
-pub(crate) fn build_when_idle() {
-    let mut command = Command::new("chrt");
-    command.args(["--idle", "0"]).arg(cargo().get_program());
-    output(with_build_arguments(&mut command).arg("--jobs=1"));
+impl Profile {
+    fn name(self) -> &'static str {
+        match self {
+            Profile::Short => "short",
+            Profile::Release => "release",
+        }
+    }
 }
 
-/// Selects all targets and a separate target folder, because no other build can reuse artefacts with these flags.
-fn with_build_arguments(cargo: &mut Command) -> &mut Command {
-    cargo.current_dir(folder()).args(["build", "--release", "--quiet", "--target", &triple()]);
-    cargo.env("RUSTFLAGS", COVERAGE_FLAGS).env("CARGO_TARGET_DIR", folder().join("target"))
+/// Builds all targets in a separate folder, because no other build can reuse artefacts with these flags.
+fn build(profile: Profile) -> bool {
+    let mut cargo = background_cargo();
+    cargo.current_dir(folder()).args(["build", "--profile", profile.name(), "--target", &triple()]);
+    succeeds(cargo.env("RUSTFLAGS", COVERAGE_FLAGS).env("CARGO_TARGET_DIR", folder().join("target")))
 }
 
-fn program(target: &str) -> PathBuf {
-    folder().join("target").join(triple()).join("release").join(target)
+fn program(profile: Profile, target: &str) -> PathBuf {
+    folder().join("target").join(triple()).join(profile.name()).join(target)
 }
 
 fn corpus(target: &str) -> PathBuf {
@@ -166,14 +166,14 @@ fn working_corpus(target: &str) -> PathBuf {
     folder().join("target/corpus").join(target)
 }
 
-fn run(target: &str, time: &[String], output: Stdio) -> bool {
+fn run(profile: Profile, target: &str, time: &[String], output: Stdio) -> bool {
     let (working_corpus, findings) = (working_corpus(target), folder().join("artifacts").join(target));
     if let Err(error) = fs::create_dir_all(&working_corpus).and_then(|()| fs::create_dir_all(&findings)) {
         eprintln!("xtask: {}: {error}", working_corpus.display());
         return false;
     }
     let before = files(&findings);
-    let mut command = Command::new(program(target));
+    let mut command = Command::new(program(profile, target));
     command.args(time).args(LIMITS).arg(format!("-artifact_prefix={}/", findings.display())).arg(working_corpus);
     let checked_in = corpus(target);
     if checked_in.is_dir() {
@@ -182,22 +182,22 @@ fn run(target: &str, time: &[String], output: Stdio) -> bool {
     let passed = succeeds(command.stderr(output));
     for finding in files(&findings).difference(&before) {
         println!("{target}: found {}", finding.display());
-        println!("  replay: {} {}", program(target).display(), finding.display());
+        println!("  replay: {} {}", program(profile, target).display(), finding.display());
     }
     passed
 }
 
 /// Runs every input of the corpus once.
 fn replay(target: &str) -> bool {
+    let program = program(Profile::Short, target);
     let inputs = files(&corpus(target));
-    let replay =
-        |input: &PathBuf| succeeds(Command::new(program(target)).args(LIMITS).arg(input).stderr(Stdio::null()));
-    if succeeds(Command::new(program(target)).args(LIMITS).args(&inputs).stderr(Stdio::null())) {
+    let replay = |input: &PathBuf| succeeds(Command::new(&program).args(LIMITS).arg(input).stderr(Stdio::null()));
+    if succeeds(Command::new(&program).args(LIMITS).args(&inputs).stderr(Stdio::null())) {
         return true;
     }
     // libFuzzer stops at the first failure. Replay the inputs one by one to identify it.
     if let Some(input) = inputs.iter().find(|input| !replay(input)) {
-        println!("{target}: {} failed\n  replay: {} {}", input.display(), program(target).display(), input.display());
+        println!("{target}: {} failed\n  replay: {} {}", input.display(), program.display(), input.display());
     }
     false
 }
@@ -208,11 +208,12 @@ fn merge(target: &str) -> bool {
     // The folder does not exist before the first merge.
     let _ = fs::remove_dir_all(&fresh);
     let merged = fs::create_dir_all(&fresh).and_then(|()| fs::create_dir_all(&checked_in)).is_ok()
-        && succeeds(Command::new(program(target)).args(LIMITS).args(["-set_cover_merge=1", "-use_counters=0"]).args([
-            &fresh,
-            &checked_in,
-            &working_corpus(target),
-        ]));
+        && succeeds(
+            Command::new(program(Profile::Release, target))
+                .args(LIMITS)
+                .args(["-set_cover_merge=1", "-use_counters=0"])
+                .args([&fresh, &checked_in, &working_corpus(target)]),
+        );
     // libFuzzer writes inputs in order of added coverage, so the oldest files are the most valuable.
     let mut inputs: Vec<PathBuf> = files(&fresh).into_iter().collect();
     inputs.sort_by_key(|input| fs::metadata(input).and_then(|data| data.modified()).ok());

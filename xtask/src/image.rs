@@ -78,7 +78,7 @@ pub(crate) fn build() -> Result<(), String> {
 
 /// Builds images with the debug binaries from `cargo build --workspace --all-features`.
 pub(crate) fn build_debug() -> Result<(), String> {
-    if !succeeds(cargo().args(["build", "--workspace", "--all-features", "--all-targets"])) {
+    if !succeeds(cargo().args(["build", "--workspace", "--all-features"]).args(crate::packages::TARGETS)) {
         return Err("the build failed".to_owned());
     }
     build_for_tests()

@@ -6,15 +6,18 @@
 mod assets;
 mod bench;
 mod checks;
+mod compile_fail;
 mod demo;
 mod dist;
 mod fuzz;
 mod image;
 mod links;
+mod mix;
 mod module_layers;
 mod packages;
 mod report;
 mod run;
+mod scope;
 mod semver;
 mod simulate;
 mod suite;
@@ -23,22 +26,27 @@ mod tools;
 
 use std::process::ExitCode;
 
+use packages::Packages;
+use report::Report;
+
 const USAGE: &str = "\
 Development tasks for Beamline.
 
 Usage: cargo xtask COMMAND
 
   demo [chat]     Run a local six-node cluster, or three nodes of the chat, until you press Ctrl-C
-  test            Run all checks and tests
-  test --core     Check and test only the library
-  test --quick    Run most of them (5 minutes on two cores, excluding the build)
-  test --long     Run the tests that are too slow for every change
+  test            Run the formatters and the tests for every change
+  test --extended Run the lints, other OTP releases, browsers, images, fuzzing and the API checks
+  test --long     Run the slow tests, before a release
+  clippy          Lint all Rust code
+  dialyzer        Run Dialyzer on the Mix package
+  compile-fail    Check the compile errors for common mistakes
   bench [SUITE]   Benchmark Beamline against OTP and other libraries (`bench --help` lists the suites)
   simulate [SEED] Run clusters on a simulated network with random faults
   fuzz            Fuzz the code that parses untrusted input, for ten minutes per target
   image           Build the images in deploy/ (requires a Docker engine)
   dist            Build static programs, a tar file and a Debian package, with checksums
-  semver          Check that the public API has lost nothing (requires cargo-semver-checks)
+  semver          Check that the public API has lost nothing
   tidy            Check the project rules, such as crate layers and module comments
   tools           Install the tools that the tests need (requires Debian and root)
 
@@ -59,10 +67,14 @@ fn main() -> ExitCode {
         ("fuzz", rest) => fuzz::main(rest),
         ("image", rest) => image::main(rest),
         ("dist", rest) => dist::main(rest),
-        ("semver", []) => semver::main(),
+        ("clippy", []) => Report::run(|report| checks::lints(report, Packages::All)),
+        ("dialyzer", []) => Report::run(mix::dialyzer),
+        ("compile-fail", []) => Report::run(compile_fail::check),
+        ("semver", []) => Report::run(semver::check_all),
         ("tidy", []) => tidy::main(),
         ("tools", []) => tools::main(),
-        ("help" | "--help" | "-h", _) | ("semver" | "tidy" | "tools", ["--help" | "-h"]) => {
+        ("help" | "--help" | "-h", _)
+        | ("clippy" | "compile-fail" | "dialyzer" | "semver" | "tidy" | "tools", ["--help" | "-h"]) => {
             println!("{USAGE}");
             ExitCode::SUCCESS
         }

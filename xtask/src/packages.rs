@@ -25,6 +25,9 @@ pub(crate) const WITHOUT_FEATURES: [&str; 4] = ["beamline", "beamline-cluster", 
 /// The library's features, except those that need the client of an external service.
 const LIBRARY_FEATURES: &str = "beamline/dns,beamline/flags,beamline/logs,beamline/port,beamline/testing,beamline/tls";
 
+/// What the tests need. `--all-targets` would also build a test binary for each program that has no tests.
+pub(crate) const TARGETS: [&str; 4] = ["--lib", "--bins", "--tests", "--examples"];
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Packages {
     Library,

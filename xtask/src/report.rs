@@ -1,5 +1,6 @@
 //! The summary of a test run: results and timings, parsed from the output of cargo or nextest and from the skip log.
 
+use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 /// The program that runs the tests.
@@ -20,11 +21,37 @@ pub(crate) struct Report {
     pub(crate) skipped: Vec<String>,
     /// The name and start time of each stage. A stage ends when the next one starts.
     stages: Vec<(&'static str, Instant)>,
+    /// The stages that ran next to those, and how long they took.
+    background_stages: Vec<(&'static str, Duration)>,
     /// The time that each test took, as the runner printed it.
     times: Vec<(Duration, String)>,
 }
 
 impl Report {
+    /// Runs checks as a command, and prints their results.
+    pub(crate) fn run(checks: impl FnOnce(&mut Report)) -> ExitCode {
+        let mut report = Report::default();
+        checks(&mut report);
+        report.print();
+        if report.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    }
+
+    /// Runs `background` on another thread during `foreground`, and records the results of both.
+    pub(crate) fn in_parallel(&mut self, foreground: impl FnOnce(&mut Report), background: fn(&mut Report)) {
+        let thread = std::thread::spawn(move || {
+            let mut report = Report::default();
+            background(&mut report);
+            (report.stage_times(), report)
+        });
+        foreground(self);
+        self.stage("waiting for the background stages");
+        let Ok((stages, other)) = thread.join() else { return self.check("the background stages", false) };
+        self.background_stages.extend(stages);
+        self.passed += other.passed;
+        self.failed.extend(other.failed);
+        self.skipped.extend(other.skipped);
+    }
+
     /// Starts a new stage and ends the previous one.
     pub(crate) fn stage(&mut self, name: &'static str) {
         println!("\n== {name}");
@@ -92,7 +119,7 @@ impl Report {
     }
 
     /// Prints the timings and the skipped and failed tests. The last line contains only the totals.
-    pub(crate) fn print(&mut self) {
+    fn print(&mut self) {
         self.print_times();
         println!();
         for (title, lines) in [("Skipped:", &self.skipped), ("Failed:", &self.failed)] {
@@ -106,15 +133,21 @@ impl Report {
 }
 
 impl Report {
+    fn stage_times(&self) -> Vec<(&'static str, Duration)> {
+        let ends = self.stages.iter().skip(1).map(|(_, start)| *start).chain([Instant::now()]);
+        self.stages.iter().zip(ends).map(|((name, start), end)| (*name, end - *start)).collect()
+    }
+
     fn print_times(&mut self) {
-        let now = Instant::now();
-        let ends = self.stages.iter().skip(1).map(|(_, start)| *start).chain([now]);
+        let stages = self.stage_times();
         println!("\nSeconds  Stage");
-        for ((name, start), end) in self.stages.iter().zip(ends) {
-            println!("{:>7}  {name}", (end - *start).as_secs());
+        for (name, time) in &stages {
+            println!("{:>7}  {name}", time.as_secs());
         }
-        let total = self.stages.first().map_or(Duration::ZERO, |(_, start)| now - *start);
-        println!("{:>7}  total", total.as_secs());
+        println!("{:>7}  total", stages.iter().map(|(_, time)| time).sum::<Duration>().as_secs());
+        for (name, time) in &self.background_stages {
+            println!("{:>7}  {name}, in the background", time.as_secs());
+        }
         self.times.sort_by(|one, other| other.cmp(one));
         if !self.times.is_empty() {
             println!("\nSeconds  Slowest tests");

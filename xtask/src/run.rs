@@ -1,5 +1,7 @@
 //! Runs other programs, with helpers to stream and capture their output and to kill them if they hang.
 
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -22,9 +24,38 @@ pub(crate) fn target_folder() -> PathBuf {
 
 /// Returns a command for the cargo that started this program.
 pub(crate) fn cargo() -> Command {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    in_root(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+/// Returns a command without the variables that `cargo run` has set for this program. The build script of `ring` watches
+/// them, so a plain `cargo build` and this program would each rebuild what the other had built.
+fn in_root(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_MANIFEST_", "CARGO_PKG_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            command.env_remove(name);
+        }
+    }
     command.current_dir(root());
     command
+}
+
+/// Returns a command that only gets the CPU time that running tests leave unused.
+pub(crate) fn low_priority(program: impl AsRef<OsStr>) -> Command {
+    let [wrapper, option, level] = if on_path("chrt") { ["chrt", "--idle", "0"] } else { ["nice", "-n", "19"] };
+    let mut command = in_root(wrapper);
+    command.args([option, level]).arg(program);
+    command
+}
+
+/// Like [`cargo`], for work that can run next to the tests.
+pub(crate) fn background_cargo() -> Command {
+    low_priority(cargo().get_program())
+}
+
+/// Returns the paths in a folder, or none if it is missing.
+pub(crate) fn files(folder: &Path) -> BTreeSet<PathBuf> {
+    std::fs::read_dir(folder).map(|files| files.flatten().map(|file| file.path()).collect()).unwrap_or_default()
 }
 
 /// Returns whether the program is on the `PATH` or in an `sbin` folder.

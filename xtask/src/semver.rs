@@ -3,35 +3,40 @@
 //! The tool would build each crate's dependencies separately, so this module gives it rustdoc's JSON instead.
 
 use std::fs;
+use std::io::Error;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::report::Report;
-use crate::run::{cargo, output, root, run_and_capture, succeeds, target_folder};
+use crate::run::{background_cargo, cargo, low_priority, output, root, run_and_capture, succeeds, target_folder};
+use crate::tools;
 
-/// The commit whose API is promised.
-const BASELINE: &str = "621c334";
-
-/// The crates that users could reach through `beamline` at that commit. The tool cannot follow a re-export from another
-/// crate, so each is checked by itself.
-const CRATES: [&str; 16] = [
-    "beamline",
-    "beamline_cluster",
-    "beamline_console",
-    "beamline_doctor",
-    "beamline_elixir",
-    "beamline_livemd",
-    "beamline_logs",
-    "beamline_node",
-    "beamline_observe",
-    "beamline_port",
-    "beamline_proto",
-    "beamline_pubsub",
-    "beamline_registry",
-    "beamline_remsh",
-    "beamline_term",
-    "beamline_web",
+/// The commits whose API is promised, oldest first, with the crates that each made reachable through `beamline`. The tool
+/// cannot follow a re-export from another crate, so each is checked by itself.
+const BASELINES: [(&str, &[&str]); 2] = [
+    (
+        "621c334",
+        &[
+            "beamline",
+            "beamline_cluster",
+            "beamline_console",
+            "beamline_doctor",
+            "beamline_elixir",
+            "beamline_livemd",
+            "beamline_logs",
+            "beamline_node",
+            "beamline_observe",
+            "beamline_port",
+            "beamline_proto",
+            "beamline_pubsub",
+            "beamline_registry",
+            "beamline_remsh",
+            "beamline_term",
+            "beamline_web",
+        ],
+    ),
+    ("3f16e63", &["beamline_entities", "beamline_flags", "beamline_presence", "beamline_service"]),
 ];
 
 /// The paths that are now re-exports from another crate. The programs in `tests/compat` check them instead.
@@ -42,61 +47,92 @@ const RUSTDOC: &str = "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc \"$@\"\n";
 const RUSTDOC_FLAGS: &str =
     "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow";
 
-/// Runs `cargo xtask semver`.
-pub(crate) fn main() -> ExitCode {
-    let mut report = Report::default();
-    check(&mut report);
-    report.print();
-    if report.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+/// Compares with the newest baseline. It has all items of the older ones, except those that were hidden in between.
+pub(crate) fn check_newest(report: &mut Report) {
+    check_from(report, BASELINES.len() - 1);
 }
 
-pub(crate) fn check(report: &mut Report) {
-    report.stage("semver");
-    if output(cargo().args(["semver-checks", "--version"])).is_none() {
-        report.skipped.push("public API: needs cargo-semver-checks (cargo install cargo-semver-checks)".to_owned());
-        return;
-    }
-    let folder = target_folder().join("semver");
-    if let Err(error) = document_both(&folder) {
+pub(crate) fn check_all(report: &mut Report) {
+    check_from(report, 0);
+}
+
+fn check_from(report: &mut Report, first: usize) {
+    report.stage("installing cargo-semver-checks");
+    let Some(tool) = tools::semver_checks() else { return report.check("public API (installing the tool)", false) };
+    report.stage("public API");
+    if let Err(error) = compare(report, &tool, first) {
         println!("cannot build the API descriptions: {error}");
-        report.check("public API (cargo semver-checks)", false);
-        return;
-    }
-    for name in CRATES {
-        let mut command = cargo();
-        command.args(["semver-checks", "--release-type=minor", "--color=never"]);
-        command.arg("--baseline-rustdoc").arg(folder.join(format!("old_{name}.json")));
-        command.arg("--current-rustdoc").arg(folder.join(format!("new_{name}.json")));
-        let outcome = run_and_capture(&mut command);
-        let findings = findings(&outcome.lines);
-        let is_compatible = outcome.success || (!findings.is_empty() && findings.iter().all(is_accepted));
-        report.check(&format!("public API of {name} (cargo semver-checks)"), is_compatible);
+        report.check("public API (cargo xtask semver)", false);
     }
 }
 
-fn document_both(folder: &Path) -> std::io::Result<()> {
-    let baseline = folder.join("baseline");
-    fs::create_dir_all(&baseline)?;
-    let rustdoc = folder.join("rustdoc");
-    fs::write(&rustdoc, RUSTDOC)?;
-    fs::set_permissions(&rustdoc, fs::Permissions::from_mode(0o755))?;
-    let archive = folder.join("baseline.tar");
-    run(Command::new("git").current_dir(root()).args(["archive", BASELINE, "--output"]).arg(&archive))?;
-    run(Command::new("tar").current_dir(&baseline).arg("-xf").arg(&archive))?;
-    for (prefix, workspace) in [("old", baseline), ("new", root())] {
-        let mut doc = cargo();
-        doc.current_dir(workspace).args(["doc", "--workspace", "--all-features", "--no-deps", "--lib", "--quiet"]);
-        run(doc.env("RUSTDOC", &rustdoc).env("RUSTDOCFLAGS", RUSTDOC_FLAGS).env("CARGO_TARGET_DIR", target_folder()))?;
-        for name in CRATES {
-            let built = target_folder().join(format!("doc/{name}.json"));
-            fs::rename(built, folder.join(format!("{prefix}_{name}.json")))?;
+fn compare(report: &mut Report, tool: &Path, first: usize) -> std::io::Result<()> {
+    let current = target_folder().join("semver/current");
+    describe(&root(), &crates_of(BASELINES.len() - 1), &current)?;
+    for (index, (commit, _)) in BASELINES.iter().enumerate().skip(first) {
+        let crates = crates_of(index);
+        let baseline = describe_commit(commit, &crates)?;
+        for name in crates {
+            let mut command = low_priority(tool);
+            command.args(["semver-checks", "--release-type=minor", "--color=never"]);
+            command.arg("--baseline-rustdoc").arg(baseline.join(format!("{name}.json")));
+            command.arg("--current-rustdoc").arg(current.join(format!("{name}.json")));
+            let outcome = run_and_capture(&mut command);
+            let findings = findings(&outcome.lines);
+            let is_compatible = outcome.success || (!findings.is_empty() && findings.iter().all(is_accepted));
+            report.check(&format!("public API of {name} at {commit} (cargo xtask semver)"), is_compatible);
         }
     }
     Ok(())
 }
 
+fn crates_of(baseline: usize) -> Vec<&'static str> {
+    BASELINES[..=baseline].iter().flat_map(|(_, crates)| crates.iter().copied()).collect()
+}
+
+/// Returns the folder with a commit's descriptions. They only change with the toolchain, so they are cached.
+fn describe_commit(commit: &str, crates: &[&str]) -> std::io::Result<PathBuf> {
+    let toolchain = output(cargo().arg("--version")).unwrap_or_default();
+    let folder =
+        tools::writable_cache().join(format!("api-{commit}-{}", toolchain.split(' ').nth(1).unwrap_or_default()));
+    if crates.iter().all(|name| folder.join(format!("{name}.json")).is_file()) {
+        return Ok(folder);
+    }
+    let source = target_folder().join("semver").join(commit);
+    let archive = source.with_extension("tar");
+    fs::create_dir_all(&source)?;
+    run(Command::new("git").current_dir(root()).args(["archive", commit, "--output"]).arg(&archive))?;
+    run(Command::new("tar").current_dir(&source).arg("-xf").arg(&archive))?;
+    // Both workspaces share their dependencies. With the same version, Cargo would also mistake one's crates for the other's.
+    let manifest = fs::read_to_string(source.join("Cargo.toml"))?;
+    let version = manifest.lines().find(|line| line.starts_with("version = ")).ok_or(Error::other("no version"))?;
+    let marked = format!("\n{}+{commit}\"", version.trim_end_matches('"'));
+    fs::write(source.join("Cargo.toml"), manifest.replacen(&format!("\n{version}"), &marked, 1))?;
+    describe(&source, crates, &folder)?;
+    Ok(folder)
+}
+
+/// Writes rustdoc's JSON for these crates into `folder`.
+fn describe(workspace: &Path, crates: &[&str], folder: &Path) -> std::io::Result<()> {
+    fs::create_dir_all(folder)?;
+    let rustdoc = target_folder().join("semver/rustdoc");
+    fs::write(&rustdoc, RUSTDOC)?;
+    fs::set_permissions(&rustdoc, fs::Permissions::from_mode(0o755))?;
+    let mut doc = background_cargo();
+    // With the examples, the dependencies have the features that clippy has already checked them with.
+    doc.current_dir(workspace).args(["doc", "--workspace", "--all-features", "--no-deps", "--lib", "--examples"]);
+    run(doc.env("RUSTDOC", &rustdoc).env("RUSTDOCFLAGS", RUSTDOC_FLAGS).env("CARGO_TARGET_DIR", target_folder()))?;
+    for name in crates {
+        let built = target_folder().join(format!("doc/{name}.json"));
+        fs::copy(&built, folder.join(format!("{name}.json")))?;
+        // A file that stayed could be taken for that of the next workspace.
+        fs::remove_file(built)?;
+    }
+    Ok(())
+}
+
 fn run(command: &mut Command) -> std::io::Result<()> {
-    if succeeds(command) { Ok(()) } else { Err(std::io::Error::other(format!("{:?} failed", command.get_program()))) }
+    if succeeds(command) { Ok(()) } else { Err(Error::other(format!("{command:?} failed"))) }
 }
 
 /// One item that failed a lint.

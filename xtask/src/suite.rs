@@ -4,81 +4,44 @@
 //! so nothing is skipped silently.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::thread;
 
-use crate::assets;
-use crate::checks;
-use crate::fuzz;
-use crate::image;
-use crate::packages::Packages;
+use crate::packages::{Packages, TARGETS};
 use crate::report::{Report, Runner};
 use crate::run::{self, cargo, output, run_and_capture};
-use crate::semver;
-use crate::tools;
+use crate::scope::Scope;
+use crate::{assets, checks, compile_fail, fuzz, image, mix, semver, tools};
 
 const USAGE: &str = "\
-Check formatting, lints, documentation and project rules, then run the unit, property, golden,
-real-peer and cluster tests and a few seconds of fuzzing.
+Check the formatting and the project rules, then run the workspace's tests, the old programs, and
+the tests with this machine's Erlang, Elixir and PostgreSQL.
 
 When run as root on Debian, this also installs any missing tools. With CI=true, a test that is
 skipped for a tool that apt can install counts as failed.
 
-Usage: cargo xtask test [--core | --quick | --long]
+Usage: cargo xtask test [--core | --quick | --extended | --long]
 
-  --core    Check and test only the crates in crates/, without installing anything
-  --quick   Skip documentation, fuzzing, images, browsers, OTP 27 and 29, and tests that must run alone
-  --long    Run only the tests that are too slow for every change, using the release images, and check
-            the public API";
+  --core       Lint and test only the crates in crates/, without installing anything
+  --quick      Try fewer random cases, and skip the tests that must run alone
+  --extended   Run the second tier instead: clippy, rustdoc and its tests, Dialyzer, OTP 27 and 29,
+               browsers, images, heavy tests, fuzzing, the public API and the compile errors
+  --long       Run only the slow tests, with OTP 28 and the release images, and compare the public API
+               with every earlier release";
 
-/// The set of tests to run.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Scope {
-    Core,
-    Quick,
-    Full,
-    Long,
-}
-
-/// The path fragment that marks a test as too slow for every run.
-const LONG: &str = "::long_";
 /// The test binary whose tests must not run in parallel with others.
 const ALONE: &str = "alone";
 
-impl Scope {
-    fn packages(self) -> Packages {
-        if self == Self::Core { Packages::Library } else { Packages::All }
-    }
-
-    /// Returns the path fragments that exclude a test from this run.
-    fn excluded(self) -> &'static [&'static str] {
-        match self {
-            Self::Core => &[LONG, "otp27", "otp29"],
-            Self::Quick => &[LONG, "otp27", "otp29", "browser::", "browser_notebook::"],
-            Self::Full => &[LONG],
-            Self::Long => &[],
-        }
-    }
-
-    /// Returns the nextest filter expression for this run.
-    fn filter(self) -> String {
-        if self == Self::Long {
-            return format!("test({LONG})");
-        }
-        let mut parts: Vec<String> = self.excluded().iter().map(|part| format!("test({part})")).collect();
-        if self == Self::Quick {
-            parts.push(format!("binary({ALONE})"));
-        }
-        format!("not ({})", parts.join(" or "))
-    }
-}
+/// Most tests spend their time waiting for other nodes.
+const TESTS_PER_CORE: usize = 3;
 
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     let scope = match arguments {
-        [] => Scope::Full,
+        [] => Scope::First,
         ["--core"] => Scope::Core,
         ["--quick"] => Scope::Quick,
+        ["--extended"] => Scope::Extended,
         ["--long"] => Scope::Long,
         ["--help" | "-h"] => {
             println!("{USAGE}");
@@ -89,115 +52,140 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let ci = std::env::var("CI").is_ok_and(|value| value == "true" || value == "1");
-    let mut report = Report::default();
+    Report::run(|report| {
+        match scope {
+            Scope::Extended => extended(report),
+            _ => in_sequence(report, scope),
+        }
+        if scope != Scope::Core && std::env::var("CI").is_ok_and(|value| value == "true" || value == "1") {
+            report.forbid_skips(tools::installable);
+        }
+    })
+}
 
+fn in_sequence(report: &mut Report, scope: Scope) {
     // Installing is mostly waiting for the network and the disk, and only the tests need the tools.
-    let installer = thread::spawn(move || {
-        if scope != Scope::Core {
-            tools::install(scope == Scope::Quick);
-        }
-    });
-    match scope {
-        Scope::Core | Scope::Quick => {
-            checks::lints(&mut report, scope.packages());
-            report.skipped.push("documentation: not part of this run".to_owned());
-        }
-        Scope::Full => {
-            checks::lints(&mut report, scope.packages());
-            checks::documentation(&mut report);
-        }
-        Scope::Long => semver::check(&mut report),
+    let installer = thread::spawn(move || install(scope));
+    if scope == Scope::Long {
+        semver::check_all(report);
+    } else {
+        checks::style(report);
     }
-    let is_built = build(&mut report, scope);
+    if scope == Scope::Core {
+        checks::lints(report, Packages::Library);
+    }
+    let is_built = build(report, scope);
     report.stage("tools");
     if installer.join().is_err() {
         report.check("tool installation", false);
     }
-    let fuzz_build = (scope == Scope::Full).then(|| thread::spawn(fuzz::build_when_idle));
+    match scope {
+        Scope::First | Scope::Quick => mix::format(report),
+        Scope::Long => compile_fail::check(report),
+        Scope::Core | Scope::Extended => {}
+    }
     if is_built {
-        tests(&mut report, scope);
-    } else {
-        report.check("test build", false);
+        tests(report, scope);
     }
-    if let Some(fuzz_build) = fuzz_build {
-        report.stage("fuzzing");
-        // If that build failed, the check repeats it and reports why.
-        let _ = fuzz_build.join();
-        fuzz::check(&mut report);
+}
+
+/// The static checks use the time during which the installation and the tests wait.
+fn extended(report: &mut Report) {
+    if !build(report, Scope::Extended) {
+        return;
     }
-    if ci && scope != Scope::Core {
-        report.forbid_skips(tools::installable);
+    compile_fail::check(report);
+    let installation = |report: &mut Report| {
+        report.stage("tools");
+        install(Scope::Extended);
+        mix::dialyzer(report);
+    };
+    report.in_parallel(installation, |report| {
+        doctests(report, Scope::Extended);
+        checks::lints(report, Packages::All);
+    });
+    report.in_parallel(
+        |report| tests(report, Scope::Extended),
+        |report| {
+            // This comes first, because it leaves Cargo's lock on the build folder to the test runner.
+            fuzz::check(report);
+            checks::fewer_features(report);
+            checks::documentation(report);
+            semver::check_newest(report);
+        },
+    );
+}
+
+fn install(scope: Scope) {
+    if scope != Scope::Core {
+        tools::install(scope.is_first_tier());
     }
-    report.print();
-    if report.failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if scope == Scope::Long {
+        tools::install_otp28();
+    }
 }
 
 /// Builds the tests, and the binaries and images that cluster tests start.
 fn build(report: &mut Report, scope: Scope) -> bool {
     report.stage("build");
     // Use one command. Binaries built without the tests would get different features and be compiled twice.
-    if !run::succeeds(cargo().args(["build", "--all-targets", "--quiet"]).args(scope.packages().arguments())) {
-        return false;
+    let is_built = run::succeeds(cargo().arg("build").args(TARGETS).args(scope.packages().arguments()));
+    report.check("build", is_built);
+    if is_built && !scope.is_first_tier() && image::has_docker() {
+        report.stage("images");
+        let images = if scope == Scope::Long { image::build() } else { image::build_for_tests() };
+        report.check("images", images.inspect_err(|error| println!("cannot build the images: {error}")).is_ok());
     }
-    if matches!(scope, Scope::Core | Scope::Quick) || !image::has_docker() {
-        return true;
-    }
-    report.stage("images");
-    let images = if scope == Scope::Long { image::build() } else { image::build_for_tests() };
-    if let Err(error) = &images {
-        println!("cannot build the images: {error}");
-    }
-    images.is_ok()
+    is_built
 }
 
 fn tests(report: &mut Report, scope: Scope) {
-    let log = skip_log();
+    // The previous run's entries must not be counted again.
+    let _ = fs::remove_file(skip_log());
     report.stage("tests");
     if output(cargo().args(["nextest", "--version"])).is_some() {
         let mut command = cargo();
-        command.args(["nextest", "run", "--no-fail-fast", "--no-tests=pass"]).args(scope.packages().arguments());
-        command.args(["--color=never", "--status-level=all", "--final-status-level=fail", "-E", &scope.filter()]);
-        // Most tests spend their time waiting for other nodes, so run two per core.
+        command.args(["nextest", "run", "--no-fail-fast"]).args(scope.packages().arguments());
+        command.args(["--color=never", "--status-level=pass", "--final-status-level=fail"]);
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        command.arg(format!("--test-threads={}", 2 * cores));
-        run_tests(report, Runner::Nextest, &mut command, &log, scope);
+        command.arg(format!("--test-threads={}", cores * if scope.is_first_tier() { TESTS_PER_CORE } else { 2 }));
+        if scope == Scope::Quick {
+            command.args(["-E", &format!("not binary({ALONE})")]);
+        }
+        run_tests(report, Runner::Nextest, command.arg("--").args(scope.filters()), scope);
     } else {
-        cargo_tests(report, &log, scope);
+        cargo_tests(report, scope);
     }
-    if scope != Scope::Long {
-        report.stage("doctests");
-        let mut command = cargo();
-        command.args(["test", "--doc", "--no-fail-fast"]).args(scope.packages().arguments());
-        run_tests(report, Runner::Cargo, &mut command, &log, scope);
+    if scope == Scope::Core {
+        doctests(report, scope);
     }
-    if !scope.excluded().is_empty() {
-        report.skipped.push(format!("tests with {} in their path: not part of this run", scope.excluded().join(", ")));
-    }
-    report.read_skips(&fs::read_to_string(&log).unwrap_or_default());
+    report.read_skips(&fs::read_to_string(skip_log()).unwrap_or_default());
+}
+
+fn doctests(report: &mut Report, scope: Scope) {
+    report.stage("doctests");
+    let mut command = cargo();
+    command.args(["test", "--doc", "--no-fail-fast"]).args(scope.packages().arguments());
+    run_tests(report, Runner::Cargo, &mut command, scope);
 }
 
 /// Runs the tests without nextest. The tests in `tests/tests/alone` need the whole machine, so they run one at a time.
-fn cargo_tests(report: &mut Report, log: &Path, scope: Scope) {
-    let filters: Vec<&str> = match scope {
-        Scope::Long => vec![LONG],
-        _ => scope.excluded().iter().flat_map(|part| ["--skip", part]).collect(),
-    };
+fn cargo_tests(report: &mut Report, scope: Scope) {
     let mut runs: Vec<(&[&str], &[&str])> =
         vec![(&["--lib", "--bins", "--test", "it", "--test", "hostile_memory"], &[])];
-    if matches!(scope, Scope::Full | Scope::Long) {
+    if !matches!(scope, Scope::Core | Scope::Quick) {
         runs.push((&["--test", ALONE], &["--test-threads=1"]));
     }
     for (targets, extra_arguments) in runs {
         let mut command = cargo();
         command.args(["test", "--no-fail-fast"]).args(scope.packages().arguments()).args(targets);
-        command.arg("--").args(&filters).args(extra_arguments);
-        run_tests(report, Runner::Cargo, &mut command, log, scope);
+        command.arg("--").args(scope.filters()).args(extra_arguments);
+        run_tests(report, Runner::Cargo, &mut command, scope);
     }
 }
 
-fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, log: &Path, scope: Scope) {
-    command.env("BEAMLINE_SKIP_LOG", log).envs(assets::variables());
+fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, scope: Scope) {
+    command.env("BEAMLINE_SKIP_LOG", skip_log()).envs(assets::variables());
     if matches!(scope, Scope::Core | Scope::Quick) {
         command.env("PROPTEST_CASES", "64");
     }
@@ -211,10 +199,5 @@ fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, log: &P
 }
 
 fn skip_log() -> PathBuf {
-    let folder = run::root().join("target");
-    let log = folder.join("skipped.txt");
-    // Remove the previous run's log, so that its entries are not counted again.
-    let _ = fs::create_dir_all(folder);
-    let _ = fs::remove_file(&log);
-    log
+    run::target_folder().join("skipped.txt")
 }

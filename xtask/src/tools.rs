@@ -1,21 +1,22 @@
 //! Installs the programs that the tests use. Erlang, Elixir and epmd come from apt. Newer releases come from two Debian
-//! chroots, created with debootstrap in `/var/cache/beamline`.
+//! chroots, created with debootstrap in `/var/cache/beamline`, and from conda-forge.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use crate::assets;
-use crate::run::{on_path, output, succeeds};
+use crate::run::{background_cargo, on_path, output, succeeds, target_folder};
 
 const APT: &str = "apt-get";
 
 /// Each required program and the Debian package that provides it.
-const PACKAGES: [(&str, &str); 13] = [
+const PACKAGES: [(&str, &str); 14] = [
     ("erl", "erlang-base"),
     ("epmd", "erlang-base"),
     ("erlc", "erlang-dev"),
     ("elixir", "elixir"),
+    ("dialyzer", "erlang-dialyzer"),
     ("debootstrap", "debootstrap"),
     ("ip", "iproute2"),
     ("nft", "nftables"),
@@ -28,6 +29,9 @@ const PACKAGES: [(&str, &str); 13] = [
     // For the Java node.
     ("javac", "default-jdk-headless"),
 ];
+
+/// The packages that the first tier of tests does not need.
+const EXTENDED_PACKAGES: [&str; 5] = ["chromium", "chromium-driver", "debootstrap", "erlang-dialyzer", "g++"];
 
 /// Each required library: its name in the skip log, its Debian package, and a path that the package installs.
 const LIBRARIES: [(&str, &str, &str); 5] = [
@@ -64,8 +68,43 @@ fn install_validator() {
     }
 }
 
+/// Installs OTP 28 with Elixir 1.19, for the long tests.
+pub(crate) fn install_otp28() {
+    let folder = Path::new(CACHE).join("otp28");
+    if folder.join("bin/elixir").is_file() {
+        return;
+    }
+    let mut micromamba = Command::new("micromamba");
+    micromamba.args(["create", "--yes", "--channel=conda-forge", "erlang=28", "elixir=1.19", "--prefix"]).arg(&folder);
+    if !succeeds(&mut micromamba) {
+        println!("cannot install OTP 28: it requires micromamba, and permission to write to {CACHE}");
+    }
+}
+
+/// Returns a folder for results that take long to compute. For root, it outlives the checkout.
+pub(crate) fn writable_cache() -> PathBuf {
+    if is_root() { CACHE.into() } else { target_folder().join("cache") }
+}
+
+/// Returns the program `cargo-semver-checks`, which is built from source if it is missing.
+pub(crate) fn semver_checks() -> Option<PathBuf> {
+    const NAME: &str = "cargo-semver-checks";
+    const VERSION: &str = "0.51.0";
+    if on_path(NAME) {
+        return Some(NAME.into());
+    }
+    let folder = writable_cache().join(format!("{NAME}-{VERSION}"));
+    let program = folder.join("bin").join(NAME);
+    let mut install = background_cargo();
+    // Optimising it would take longer than many runs.
+    install.args(["install", NAME, "--locked", "--version", VERSION, "--root"]).arg(folder);
+    install.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "off");
+    (program.is_file() || succeeds(&mut install)).then_some(program)
+}
+
 pub(crate) fn main() -> ExitCode {
     install(false);
+    install_otp28();
     let missing = missing_packages(false);
     if missing.is_empty() && CHROOTS.iter().all(|(suite, _)| is_complete(&chroot(suite))) {
         println!("All tools are installed.");
@@ -85,7 +124,7 @@ pub(crate) fn installable(tool: &str) -> bool {
         || CHROOTS.iter().any(|(_, name)| *name == word)
 }
 
-/// Installs missing tools. System packages require Debian and root.
+/// Installs missing tools, or with `quick` only those of the first tier. System packages require Debian and root.
 pub(crate) fn install(quick: bool) {
     if !quick && !Path::new(VALIDATOR).is_file() && on_path("python3") {
         install_validator();
@@ -125,6 +164,7 @@ fn missing_packages(quick: bool) -> Vec<&'static str> {
     let all = PACKAGES.iter().chain(assets);
     let mut packages: Vec<_> = all.filter(|(program, _)| !on_path(program)).map(|(_, package)| *package).collect();
     packages.extend(LIBRARIES.iter().filter(|(.., path)| !Path::new(path).exists()).map(|(_, package, _)| *package));
+    packages.retain(|package| !quick || !EXTENDED_PACKAGES.contains(package));
     packages.sort_unstable();
     packages.dedup();
     packages

@@ -135,7 +135,7 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
     assert_eq!(dashboard.json(&path)["process"]["name"], "keeper");
 
     // A stopped node disappears from an open page without a reload.
-    let mut page = dashboard.0.open("/?refresh=pause");
+    let mut page = dashboard.0.open("/?refresh=30");
     let shown = |main: &str, name: &str| main.contains(&format!("id=\"node-{name}\""));
     assert!(shown(&page.next_main(), &rust[2]));
     let started = Instant::now();
@@ -148,7 +148,7 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
     assert_eq!(array(&events, "events")[0]["node"], rust[2].as_str());
 }
 
-fn lists_a_hundred_thousand_processes(otp: Otp) {
+fn heavy_lists_a_hundred_thousand_processes(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), "c");
     beam.eval("Enum.each(1..100_000, fn _ -> spawn(fn -> Process.sleep(:infinity) end) end)");
@@ -224,6 +224,6 @@ fn marks_and_diagnoses_missing_connection(otp: Otp) {
 for_each_otp!(
     serves_every_page_for_a_mixed_cluster;
     long:
-    lists_a_hundred_thousand_processes,
+    heavy_lists_a_hundred_thousand_processes,
     marks_and_diagnoses_missing_connection,
 );

@@ -33,7 +33,9 @@ fn run_tests(otp: Otp, filters: &[&str]) {
 
 fn run_tests_with(otp: Otp, filters: &[&str], variables: &[(&str, &Path)]) {
     let ((_copy, mut mix), epmd) = (mix(otp), Epmd::beamline());
-    mix.args(["do", "compile", "--warnings-as-errors", "+", "test"]).args(filters).envs(variables.iter().copied());
+    mix.args(["do", "compile", "--warnings-as-errors", "+", "test", "--warnings-as-errors"])
+        .args(filters)
+        .envs(variables.iter().copied());
     mix.env("ERL_EPMD_PORT", epmd.port().to_string()).env("ELIXIR_ERL_OPTIONS", "-setcookie secret");
     let output = mix.output().expect("mix should run");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));

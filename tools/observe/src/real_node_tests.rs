@@ -62,7 +62,7 @@ fn query(sort: Sort, search: &str, limit: usize) -> Query {
     Query { sort, descending: true, search: search.to_owned(), limit }
 }
 
-fn lists_100_000_processes_within_a_second(otp: Otp) {
+fn heavy_lists_100_000_processes(otp: Otp) {
     let mut fixture = Fixture::start(otp);
     fixture.beam.eval(
         "Enum.each(1..100_000, fn _ -> spawn(fn -> Process.sleep(:infinity) end) end); \
@@ -212,6 +212,6 @@ for_each_otp!(
     reads_process_details_and_state,
     reads_node_resources;
     long:
-    lists_100_000_processes_within_a_second,
+    heavy_lists_100_000_processes,
     sorts_busy_processes_first,
 );

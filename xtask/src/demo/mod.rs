@@ -85,11 +85,7 @@ fn build_programs(example: Example) -> Result<(), String> {
         Example::Chat => ("chat", chat::BUILD),
     };
     println!("Building {programs} and beamline ...");
-    if succeeds(cargo().args(["build", "--quiet"]).args(arguments)) {
-        Ok(())
-    } else {
-        Err("the build failed".to_owned())
-    }
+    if succeeds(cargo().arg("build").args(arguments)) { Ok(()) } else { Err("the build failed".to_owned()) }
 }
 
 fn demo(example: Example, cookie: &str, once: bool) -> Result<(), String> {

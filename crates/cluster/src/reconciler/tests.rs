@@ -597,7 +597,7 @@ fn reports_one_unverified_node_failure_per_minute() {
 }
 
 #[test]
-fn forged_announcements_cause_bounded_work() {
+fn heavy_forged_announcements_cause_bounded_work() {
     let mut sim = Simulation::new(true);
     for i in 0..10_000 {
         sim.announce(&format!("n{i}@nowhere"));

@@ -69,7 +69,7 @@ enum Chain {
 }
 
 #[test]
-fn enforces_the_default_depth_limit() {
+fn heavy_enforces_the_default_depth_limit() {
     let levels = Limits::default().depth as usize + 1;
     for opening in OPENINGS {
         let bytes = nested(opening, levels, &[tag::NIL]);

@@ -42,7 +42,7 @@ const ETS: &[&str] = &["ETS memory grows", "table samples", "collector"];
 const BUSY: &[&str] = &["scheduler", "spinner"];
 const RESTARTS: &[&str] = &["flaky is in a restart loop", "static"];
 
-fn first_page_names_each_fault_until_it_ends(otp: Otp) {
+fn heavy_first_page_names_each_fault_until_it_ends(otp: Otp) {
     let epmd = Epmd::beamline();
     let faults = "ets_leak binaries_in_ets atom_leak port_leak process_leak busy_process restart_loops";
     let mut beam = start(otp, &epmd, faults);
@@ -84,7 +84,7 @@ fn top_finds_binaries_behind_a_small_heap(otp: Otp) {
     assert!(top["notes"][0].as_str().is_some_and(|note| note.contains("has 50.")), "{}", top["notes"]);
 }
 
-for_each_otp!(; long: first_page_names_each_fault_until_it_ends, top_finds_binaries_behind_a_small_heap);
+for_each_otp!(; long: heavy_first_page_names_each_fault_until_it_ends, top_finds_binaries_behind_a_small_heap);
 
 /// Breaks all links of the first host, in a way that the tools do not share.
 fn isolate_first(network: &Network, hosts: usize) {

@@ -86,7 +86,7 @@ fn wait_until_recorded(directory: &Path, text: &str) {
     });
 }
 
-fn finds_and_replays_all_three_problems(otp: Otp) {
+fn heavy_finds_and_replays_all_three_problems(otp: Otp) {
     let mut incident = Incident::start(otp);
     let Incident { leaking, backlogged, doomed, rust, epmd } = &mut incident;
     let (port, directory) = (epmd.port(), tempfile::tempdir().expect("a directory"));
@@ -135,7 +135,7 @@ fn finds_and_replays_all_three_problems(otp: Otp) {
     assert!(!array(&before_crash["frame"]["processes"]).is_empty(), "{before_crash}");
 }
 
-for_each_otp!(; long: finds_and_replays_all_three_problems);
+for_each_otp!(; long: heavy_finds_and_replays_all_three_problems);
 
 #[test]
 fn long_top_names_a_heap_leak_within_ten_seconds() {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use whole_clusters::{Network, Program, path, wait_until};
+use whole_clusters::{Network, Program, path, speed_target, wait_until};
 
 const COOKIE: &str = "secret";
 /// Sets a tick time of 4 s, so a silent peer is considered down after 3 to 5 s.
@@ -41,8 +41,8 @@ impl<'n> Cluster<'n> {
 
     /// Waits until `hosts` are connected to each other and to no other node.
     #[track_caller]
-    fn wait_for_mesh(&self, hosts: &[usize], limit: Duration) -> Duration {
-        wait_until("each node lists exactly the others", limit, || {
+    fn wait_for_mesh(&self, hosts: &[usize], target: Duration) -> Duration {
+        let took = wait_until("each node lists exactly the others", TIMEOUT, || {
             for host in hosts {
                 let expected = hosts.iter().filter(|other| *other != host);
                 let expected: BTreeSet<String> = expected.map(|other| self.nodes[other - 1].0.clone()).collect();
@@ -52,7 +52,9 @@ impl<'n> Cluster<'n> {
                 }
             }
             Ok(())
-        })
+        });
+        speed_target("a mesh of six hosts", took, target);
+        took
     }
 }
 
@@ -71,7 +73,7 @@ fn six_hosts_recover_from_partitions() {
     times.push(cluster.wait_for_mesh(&ALL, TIMEOUT));
     times.sort_unstable();
     println!("fully connected after the last start: {times:?}");
-    assert!(times[2] <= Duration::from_millis(700), "{times:?}");
+    speed_target("connecting six hosts", times[2], Duration::from_millis(700));
 
     // A broken connection is detected and restored immediately.
     for (one, other) in [(1, 5), (6, 2), (3, 4)] {

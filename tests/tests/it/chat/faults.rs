@@ -2,11 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use whole_clusters::{DEADLINE, KubeApiServer, Network, Postgres, Program, Proxy, wait_until};
+use whole_clusters::{DEADLINE, KubeApiServer, Network, Postgres, Program, Proxy, speed_target, wait_until};
 
 use super::load::{Address, Load, ROOMS, check_ready, post};
 
 const LEASE_TIME: Duration = Duration::from_secs(4);
+const BEFORE_TICK_TIMEOUT: Duration = Duration::from_secs(40);
 const PORT: u16 = 4000;
 const HOSTS: [usize; 5] = [1, 2, 3, 4, 5];
 
@@ -70,7 +71,7 @@ impl Chat {
         load.wait_for_progress();
     }
 
-    /// Checks that every room accepts a message through the first host within the lease time and 2 s.
+    /// Checks that every room accepts a message through the first host while the connections are still open.
     fn assert_recovers(&self, fault: &str) {
         self.assert_recovers_since(Instant::now(), fault);
     }
@@ -80,11 +81,10 @@ impl Chat {
         std::thread::scope(|scope| {
             for room in 0..ROOMS {
                 let probe = |room| post(&node, room, "probe", Duration::from_millis(250)).map(drop);
-                scope.spawn(move || wait_until("the room answers", DEADLINE, || probe(room)));
+                scope.spawn(move || wait_until("the room answers", BEFORE_TICK_TIMEOUT, || probe(room)));
             }
         });
-        println!("after {fault}, all rooms answered within {:.1?}", started.elapsed());
-        assert!(started.elapsed() <= LEASE_TIME + Duration::from_secs(2));
+        speed_target(&format!("recovery from {fault}"), started.elapsed(), LEASE_TIME + Duration::from_secs(2));
     }
 
     fn set_partitioned(&self, is_broken: bool) {
@@ -114,8 +114,8 @@ impl Chat {
 }
 
 #[test]
-fn rooms_in_postgres_survive_a_frozen_node() {
-    let Some(mut chat) = Chat::new("rooms_in_postgres_survive_a_frozen_node", 81) else { return };
+fn heavy_rooms_in_postgres_survive_a_frozen_node() {
+    let Some(mut chat) = Chat::new("heavy_rooms_in_postgres_survive_a_frozen_node", 81) else { return };
     let load = chat.start();
     chat.programs[2].signal("STOP");
     chat.assert_recovers("SIGSTOP");

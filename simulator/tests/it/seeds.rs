@@ -1,0 +1,86 @@
+//! Runs the simulator with fixed seeds, and checks that a seed replays exactly.
+
+use std::process::Command;
+
+/// Runs a simulation, and returns its output as an error if it failed.
+fn simulate(arguments: &str) -> Result<String, String> {
+    let output = Command::new(env!("CARGO_BIN_EXE_simulate")).args(arguments.split(' ')).output();
+    let output = output.expect("the simulator starts");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    if output.status.success() { Ok(text) } else { Err(format!("cargo xtask simulate {arguments}: {text}")) }
+}
+
+#[test]
+fn first_seed_passes() -> Result<(), String> {
+    simulate("1")?;
+    simulate("1 --entities").map(drop)
+}
+
+#[test]
+fn heavy_fixed_seeds_pass() -> Result<(), String> {
+    (2..=12).try_for_each(|seed| simulate(&seed.to_string()).map(drop))
+}
+
+mod more_seeds {
+    #[test]
+    fn long_fixed_seeds_pass() -> Result<(), String> {
+        (13..=40).try_for_each(|seed| super::simulate(&seed.to_string()).map(drop))
+    }
+}
+
+#[test]
+fn heavy_entities_pass_with_fixed_seeds() -> Result<(), String> {
+    // In seed 4414, an outdated announcement leads a route back to an earlier owner, which then refuses an old call.
+    (2..=8).chain([4414]).try_for_each(|seed| simulate(&format!("{seed} --entities")).map(drop))
+}
+
+#[test]
+fn heavy_clusters_with_all_three_visibilities_pass() -> Result<(), String> {
+    for seed in 1..=4 {
+        let summary = simulate(&format!("{seed} --nodes 3 --otp 2 --mixed"))?;
+        assert!(summary.contains(" rust-only, "), "{summary}");
+    }
+    Ok(())
+}
+
+/// `src/regressions.rs` has a script for each of these faults.
+#[test]
+fn heavy_seeds_that_found_faults_pass() -> Result<(), String> {
+    // A link over a stale connection gave `noproc` for a live process.
+    simulate("61")?;
+    // An OTP registrar kept a partial lock, and our retries starved it.
+    simulate("89")?;
+    // Releasing such a lock lost the name that its holder was about to register.
+    simulate("11154")?;
+    simulate("14133")?;
+    // A delayed message between two OTP nodes removed a name after the audit.
+    simulate("336 --nodes 6 --otp 5").map(drop)
+}
+
+#[test]
+fn heavy_same_seed_gives_the_same_trace() -> Result<(), String> {
+    let [first, again, other] = [7, 7, 8].map(|seed| simulate(&format!("{seed} --nodes 4 --otp 2 --wire")));
+    let first = first?;
+    assert!(first.contains("fault begins") && first.contains(":set_lock"));
+    assert!(first == again?, "the replay differs");
+    assert_ne!(first.lines().count(), other?.lines().count());
+    assert!(first.ends_with(&simulate("7 --nodes 4 --otp 2")?), "tracing changes the run");
+    Ok(())
+}
+
+/// This shows that the faults do damage and that the checks notice it.
+#[test]
+fn otp_peers_alone_lose_names() {
+    // The search starts at a seed that has failed before.
+    let mut failures = (15..215).filter_map(|seed| simulate(&format!("{seed} --nodes 6 --otp 6")).err());
+    assert!(failures.any(|failure| failure.contains("the names differ")));
+}
+
+#[test]
+fn measures_each_shape() -> Result<(), String> {
+    for (shape, nodes, connections) in [("mesh", 5, 15), ("plain-mesh", 5, 15), ("sparse", 20, 180)] {
+        let report = simulate(&format!("1 --scale {shape} --nodes {nodes}"))?;
+        assert!(report.ends_with(&format!("({connections} connections)\n")), "{report}");
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! The static checks of the Mix package in `elixir/beamline`.
+
+use std::process::Command;
+
+use crate::report::Report;
+use crate::run::{low_priority, on_path, root, succeeds, target_folder};
+
+pub(crate) fn format(report: &mut Report) {
+    if !on_path("mix") {
+        return report.skipped.push("mix format: needs elixir".to_owned());
+    }
+    report.check("format (mix format)", succeeds(in_package("mix").args(["format", "--check-formatted"])));
+}
+
+pub(crate) fn dialyzer(report: &mut Report) {
+    report.stage("Dialyzer");
+    if let Some(tool) = ["elixir", "dialyzer"].into_iter().find(|tool| !on_path(tool)) {
+        return report.skipped.push(format!("Dialyzer: needs {tool}"));
+    }
+    let folder = target_folder().join("dialyzer");
+    let script = root().join("xtask/dialyzer.exs");
+    let passes = succeeds(in_package("mix").args(["compile", "--warnings-as-errors"]).env("MIX_BUILD_PATH", &folder))
+        && succeeds(in_package("elixir").arg(script).arg(&folder).arg(".dialyzer_baseline"));
+    report.check("Dialyzer (cargo xtask dialyzer)", passes);
+}
+
+fn in_package(program: &str) -> Command {
+    let mut command = low_priority(program);
+    command.current_dir(root().join("elixir/beamline")).env("LC_ALL", "C.UTF-8");
+    command
+}

@@ -1,0 +1,50 @@
+//! Which tests each run has. Every test belongs to exactly one of the first tier, the second tier and the long run.
+
+use crate::packages::Packages;
+
+/// The path fragment that marks a test as too slow for either tier.
+const LONG: &str = "::long_";
+
+/// The path fragments of the second tier: other OTP releases, browsers, images, a Kubernetes API server, and
+/// tests that take much CPU time.
+const EXTENDED: [&str; 9] = [
+    "otp27",
+    "otp29",
+    "browser::",
+    "browser_notebook::",
+    "in_a_browser",
+    "compose::",
+    "strict_schemas",
+    "kubernetes_proxy::",
+    "::heavy_",
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The first tier, for the library alone.
+    Core,
+    /// The first tier, with fewer cases and without the tests that run alone.
+    Quick,
+    First,
+    Extended,
+    Long,
+}
+
+impl Scope {
+    pub(crate) fn packages(self) -> Packages {
+        if self == Self::Core { Packages::Library } else { Packages::All }
+    }
+
+    pub(crate) fn is_first_tier(self) -> bool {
+        matches!(self, Self::Core | Self::Quick | Self::First)
+    }
+
+    /// Returns the filters, in the form that libtest and nextest both take.
+    pub(crate) fn filters(self) -> Vec<&'static str> {
+        match self {
+            Self::Long => vec![LONG],
+            Self::Extended => EXTENDED.into_iter().chain(["--skip", LONG]).collect(),
+            _ => EXTENDED.into_iter().chain([LONG]).flat_map(|fragment| ["--skip", fragment]).collect(),
+        }
+    }
+}
