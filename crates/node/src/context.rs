@@ -2,6 +2,7 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Instant;
 
@@ -36,6 +37,8 @@ pub(crate) struct NodeContext {
     /// The runtime for the node's tasks, so that they can also be spawned from outside it.
     runtime: Handle,
     draining: watch::Sender<bool>,
+    /// Whether work or state was lost during the drain.
+    has_drain_failed: AtomicBool,
     stopping: watch::Sender<Option<StopReason>>,
     /// Has receivers for as long as the node still holds its name or port.
     released: watch::Sender<()>,
@@ -51,6 +54,7 @@ impl NodeContext {
             started: Instant::now(),
             runtime: Handle::current(),
             draining: watch::Sender::new(false),
+            has_drain_failed: AtomicBool::new(false),
             stopping: watch::Sender::new(None),
             released: watch::Sender::new(()),
         }
@@ -151,6 +155,15 @@ impl NodeContext {
 
     pub(crate) fn is_draining(&self) -> bool {
         *self.draining.borrow()
+    }
+
+    /// Makes a running drain return `false`.
+    pub(crate) fn fail_drain(&self) {
+        self.has_drain_failed.fetch_or(self.is_draining(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_drain_failed(&self) -> bool {
+        self.has_drain_failed.load(Ordering::Relaxed)
     }
 
     /// Subscribes to the start of draining.

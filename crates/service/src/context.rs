@@ -1,6 +1,7 @@
 //! What a running function knows about its call, so that it can send items and messages to its caller.
 
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use beamline_node::Raise;
 use beamline_node::internal::hosting::CALL_CONTEXT;
@@ -48,6 +49,7 @@ pub(crate) struct CallContext {
     pub(crate) caller: Arc<Caller>,
     /// The number of items that the call may still send, if it is a stream.
     pub(crate) demand: Option<Semaphore>,
+    pub(crate) timeout: Option<Duration>,
 }
 
 impl CallContext {
@@ -59,6 +61,11 @@ impl CallContext {
     pub(crate) fn send(&self, kind: u8, value: &(impl ::serde::Serialize + ?Sized)) -> Result<(), Raise> {
         self.caller.output.send(kind, self.id, encode(value)?)
     }
+}
+
+/// Returns how much longer the caller of the running service call was going to wait when the call arrived.
+pub fn call_timeout() -> Option<Duration> {
+    CallContext::current()?.timeout
 }
 
 /// Sends a message to a process, for example to report progress. It works in a service and under the Mix package.

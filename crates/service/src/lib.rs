@@ -56,7 +56,7 @@ pub mod internal {
     use std::sync::{Mutex, MutexGuard, PoisonError};
 
     pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, ProtocolError, listen};
-    pub use crate::context::{Messenger, Output, add_messenger};
+    pub use crate::context::{Messenger, Output, add_messenger, call_timeout};
     pub use crate::resource::Holder;
     pub use crate::running::{Job, RunningCalls};
     pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, empty_if_missing, replicas_on};

@@ -65,8 +65,7 @@ impl RunningCalls {
 
     /// Gives a call its context. A stream starts without demand.
     pub fn prepare(&self, id: u64, call: DispatchedCall, is_stream: bool) -> Job {
-        let demand = is_stream.then(|| Semaphore::new(0));
-        Job { call, context: Arc::new(CallContext { id, caller: Arc::clone(&self.caller), demand }) }
+        self.prepare_after(None, id, call, is_stream, None)
     }
 
     /// Like [`Self::prepare`], but reuses the context of an earlier job, unless its function has kept that.
@@ -76,14 +75,17 @@ impl RunningCalls {
         id: u64,
         call: DispatchedCall,
         is_stream: bool,
+        timeout: Option<Duration>,
     ) -> Job {
         if let Some(FinishedJob(mut context)) = earlier.filter(|_| !is_stream)
             && let Some(unshared) = Arc::get_mut(&mut context)
         {
             unshared.id = id;
+            unshared.timeout = timeout;
             return Job { call, context };
         }
-        self.prepare(id, call, is_stream)
+        let demand = is_stream.then(|| Semaphore::new(0));
+        Job { call, context: Arc::new(CallContext { id, caller: Arc::clone(&self.caller), demand, timeout }) }
     }
 
     /// Runs a job in a task. `finish` receives its outcome, or `None` if it was cancelled or timed out.

@@ -1,12 +1,14 @@
 //! What the service and entities crates need to run and make calls over their own protocols, under the node's rules and limits.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use beamline_term::codec::Rope;
 use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
 use tokio::time::Instant;
 
+pub use super::descendants::Descendants;
 pub use crate::actor::gen_server::ReplyTo;
 pub use crate::actor::gen_server::hosted::{Feed, Work};
 use crate::actor::gen_server::{GenServer, hosted};
@@ -14,12 +16,15 @@ use crate::actor::{Process, spawn_process};
 use crate::call::{CallPermit, InFlightCall};
 pub use crate::call::{argument_list, arity};
 use crate::config::Limits;
+use crate::connection::TickTime;
 use crate::destination::Destination;
 use crate::functions::dispatcher::DispatchedCall;
 pub use crate::functions::{CALL_CONTEXT, CallContext, Refusal};
 use crate::functions::{CallerInfo, FunctionNameRef, Module, Raise, apply};
 use crate::metrics::ElapsedSince;
 use crate::node::Node;
+pub use crate::node::participants::Participant;
+use crate::node::participants::Participants;
 use crate::process::{EntryPoint, ProcessState, Processes, StartMode};
 use crate::supervisor::{self, ChildSpec, Shutdown};
 use crate::trace::Carrier;
@@ -170,6 +175,32 @@ pub fn node_refusal(node: &Node) -> Option<&'static str> {
 /// A guard that counts a call towards the node's limits. `size` is the size of its arguments.
 pub fn count_call(node: &Node, size: usize) -> impl Send + use<> {
     CallPermit::start(node.calls(), size)
+}
+
+/// Makes something part of the node's drain, for as long as it lives.
+pub fn add_participant(node: &Node, participant: Weak<dyn Participant>) {
+    extension::<Participants>(node).add(participant);
+}
+
+/// Makes a running drain return `false`.
+pub fn fail_drain(node: &Node) {
+    node.context().fail_drain();
+}
+
+/// Returns whether the node has been told to stop. Its connections then close through no fault of their peers.
+pub fn is_stopping(node: &Node) -> bool {
+    node.context().is_stopping()
+}
+
+/// Returns the time after which a silent peer is disconnected.
+pub fn tick_time(node: &Node) -> Duration {
+    let (TickTime::Stable(time) | TickTime::ChangingTo(time)) = node.connections().tick_time();
+    time
+}
+
+/// Returns whether any node is connected, apart from shells and tools.
+pub fn has_peers(node: &Node) -> bool {
+    node.connections().all().iter().any(|connection| !connection.peer.name.alive().starts_with("rem-"))
 }
 
 /// A guard that keeps a draining node running.

@@ -1,5 +1,7 @@
 //! Items for Beamline's other crates. They are not part of the API, and can change in any release.
 
+mod descendants;
+pub mod discovery;
 pub mod hosting;
 
 use std::collections::{BTreeMap, BTreeSet};

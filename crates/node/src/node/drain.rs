@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use beamline_term::{Pid, Term};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::Node;
+use super::participants::{Participant, Participants};
 use crate::actor::gen_server::wait_for_exit;
-use crate::process::{EntryPoint, ProcessState};
+use crate::process::{EntryPoint, MIN_SWEPT_TIMEOUT, ProcessState};
 use crate::signal::shutdown_signal;
 use crate::stopped::StopReason;
 
@@ -28,12 +29,16 @@ struct StopOnDrop<'a>(&'a Node);
 
 impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
+        for participant in participants(self.0) {
+            participant.drain_ended();
+        }
         self.0.handle.running.stop(StopReason::Asked);
     }
 }
 
 impl Node {
-    /// Shuts the node down without losing calls, taking at most `limit`. Returns whether all work finished in time.
+    /// Shuts the node down without losing calls, taking at most `limit`. Returns whether all work finished in time,
+    /// and no entity lost its state.
     ///
     /// Most programs call [`drain_on_signal`](Node::drain_on_signal) instead. Draining has four steps:
     ///
@@ -48,9 +53,9 @@ impl Node {
     ///    [`is_safe_to_retry`](crate::CallError::is_safe_to_retry) is true. Casts and messages are still accepted,
     ///    because their senders would not notice a refusal.
     /// 3. Running calls finish, and processes handle their queued messages. A process that has never received a message
-    ///    is treated as a background task and is not waited for. Then servers and supervisors shut down, in reverse
-    ///    start order.
-    /// 4. Once the peers have received all replies, the node [stops](Node::stop).
+    ///    is treated as a background task and is not waited for. Then the entities that no other node has taken stop, and then
+    ///    servers and supervisors, in reverse start order. Each server runs `terminate`, even if it does not trap exits.
+    /// 4. Once its own calls have their replies, and the peers have received theirs, the node [stops](Node::stop).
     ///
     /// Until the last step, connections stay open, new peers can connect and the node can make calls. Otherwise
     /// `global` would report a network partition.
@@ -81,7 +86,7 @@ impl Node {
                                 "calls or processes did not finish within {limit:?}, stopping anyway"
                             );
                         }
-                        finished.is_ok()
+                        finished.is_ok() && !context.has_drain_failed()
                     }
                 }
             } else {
@@ -161,6 +166,9 @@ impl Node {
 }
 
 async fn drain(node: &Node, limit: Duration) {
+    for participant in participants(node) {
+        participant.drain_started(limit);
+    }
     let this = node.weak();
     // Use a separate task: this can outlast the grace period if another node holds the `global` lock.
     node.context().spawn(async move { release_names(&this).await });
@@ -168,10 +176,43 @@ async fn drain(node: &Node, limit: Duration) {
 
     node.calls().start_refusing();
     wait_until_idle(node).await;
+    // A slow peer must not use up the time that `terminate` needs. The last step waits for it again.
+    let _ = timeout(limit / 4, wait_for_outgoing_calls(node)).await;
+    for participant in participants(node) {
+        participant.calls_finished();
+    }
+    while participants(node).iter().any(|participant| participant.is_busy()) {
+        sleep(POLL_INTERVAL).await;
+    }
+    wait_until_idle(node).await;
     shut_servers_down(node).await;
     // Let other processes handle the servers' last messages.
     wait_until_idle(node).await;
+    wait_for_outgoing_calls(node).await;
     wait_until_received(node).await;
+}
+
+fn participants(node: &Node) -> Vec<Arc<dyn Participant>> {
+    node.extensions().get::<Participants>().all()
+}
+
+/// Waits for the calls that are pending now. A task that calls in a loop would otherwise keep the node running.
+async fn wait_for_outgoing_calls(node: &Node) {
+    let started = Instant::now();
+    let clients: Vec<_> =
+        participants(node).into_iter().map(|client| (client.pending_calls().into_iter().max(), client)).collect();
+    let table = node.processes().pending_calls();
+    for (number, is_swept) in table.open_calls() {
+        // The other calls either have a shorter timeout, or none and may never end.
+        while table.is_open(number) && (is_swept || started.elapsed() < MIN_SWEPT_TIMEOUT) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+    for (last, client) in clients {
+        while client.pending_calls().into_iter().any(|number| Some(number) <= last) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
 }
 
 async fn release_names(node: &Node) {
@@ -232,7 +273,15 @@ async fn shut_servers_down(node: &Node) {
     let all = node.processes().table().all();
     let singletons = all.iter().filter(|process| process.entry_point == EntryPoint::SINGLETON);
     let pids: HashSet<&Pid> = servers.iter().chain(singletons).map(|process| &process.pid).collect();
-    for process in servers.iter().rev().filter(|process| !pids.contains(&process.parent)) {
+    let (children, roots): (Vec<_>, Vec<_>) = servers.iter().rev().partition(|process| pids.contains(&process.parent));
+    for child in &children {
+        // A server that another server has started would exit with it, and skip `terminate`.
+        if node.processes().get(&child.parent).is_some_and(|parent| matches!(parent.entry_point, EntryPoint::Server(_)))
+        {
+            child.trap_exit(true);
+        }
+    }
+    for process in roots.into_iter().chain(children).filter(|process| process.is_alive()) {
         wait_for_exit(node.calls(), (&process.pid).into(), Some("shutdown".into())).await;
     }
 }

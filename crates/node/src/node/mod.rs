@@ -7,6 +7,7 @@ mod dispatch;
 mod drain;
 mod extensions;
 mod inbound;
+pub(crate) mod participants;
 mod processes;
 mod rejoin;
 mod renewal;

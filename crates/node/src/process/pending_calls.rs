@@ -315,6 +315,21 @@ impl PendingCalls {
         self.complete_matching(&Outcome::Disconnected, |entry| entry.connection == Some(connection.number()));
     }
 
+    /// Returns the numbers of the calls that wait for a reply, and whether the sweep enforces their deadlines.
+    pub(crate) fn open_calls(&self) -> Vec<(u64, bool)> {
+        let mut calls = Vec::new();
+        for shard in &self.shards {
+            let entries = shard.lock();
+            let open = entries.iter().filter(|(_, entry)| entry.is_open());
+            calls.extend(open.map(|(number, entry)| (*number, entry.until.is_some())));
+        }
+        calls
+    }
+
+    pub(crate) fn is_open(&self, number: u64) -> bool {
+        self.lock(number).get(&number).is_some_and(Entry::is_open)
+    }
+
     /// Returns whether any call is waiting for a reply on this connection.
     pub(crate) fn has_any_for(&self, connection: &Connection) -> bool {
         let is_waiting = |entry: &Entry| entry.is_open() && entry.connection == Some(connection.number());

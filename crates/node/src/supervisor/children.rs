@@ -251,6 +251,12 @@ pub(crate) async fn stop(me: &mut Process, pid: &Pid, spec: &ChildSpec) {
         Shutdown::Infinity => Some(Duration::MAX),
     };
     if let Some(time) = wait {
+        if me.processes().context().is_draining()
+            && let Some(child) = me.processes().get(pid).filter(|child| child.entry_point.is_server())
+        {
+            // In a drain, every server runs `terminate`.
+            child.trap_exit(true);
+        }
         me.send_exit(pid, beamline_term::atom("shutdown"));
         let down = |message: &Message| message.as_down_of(&monitor).is_some();
         if me.receive_matching_within(time, down).await.is_some() {
@@ -261,6 +267,7 @@ pub(crate) async fn stop(me: &mut Process, pid: &Pid, spec: &ChildSpec) {
             child = spec.id,
             "child did not stop within {time:?} (`ChildSpec::shutdown`), killing it"
         );
+        me.processes().context().fail_drain();
     }
     me.send_exit(pid, beamline_term::atom("kill"));
     me.receive_down(&monitor).await;

@@ -61,6 +61,8 @@ pub(super) enum Failure {
     Timeout { callee: String, node: NodeName, after: Duration },
     #[error("the replica on {node} was lost during the call to {callee}")]
     ReplicaDown { callee: String, node: NodeName },
+    #[error("this node stopped during the call to {callee}")]
+    Interrupted { callee: String },
     #[error("{}", exception.to_call_error(callee, node))]
     Raised { callee: String, node: NodeName, exception: Exception },
     #[error("cannot decode the reply from {callee} on {node}")]
@@ -96,7 +98,7 @@ impl ServiceError {
                 ErrorKind::InvalidRequest
             }
             Failure::Timeout { .. } => ErrorKind::Timeout,
-            Failure::ReplicaDown { .. } => ErrorKind::ReplicaDown,
+            Failure::ReplicaDown { .. } | Failure::Interrupted { .. } => ErrorKind::ReplicaDown,
             Failure::Raised { .. } => ErrorKind::Raised,
             Failure::Reply { .. } => ErrorKind::InvalidReply,
         }

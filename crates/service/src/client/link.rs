@@ -90,6 +90,7 @@ struct PendingCall {
     waker: Option<Waker>,
     /// The number of items that the replica may still send.
     demand: usize,
+    is_stream: bool,
     has_ended: bool,
 }
 
@@ -176,6 +177,7 @@ impl Link {
             changed,
             state: Mutex::new(state),
         });
+        hosting::add_participant(local, Arc::downgrade(&link) as _);
         let guard = CloseGuard(Arc::clone(&link));
         hosting::spawn_system_process(local, "service_link", async move |me| guard.0.run(me).await);
         Some(link)
@@ -237,6 +239,18 @@ impl Link {
     }
 }
 
+impl hosting::Participant for Link {
+    /// A stream may never end, so a drain does not wait for it.
+    fn pending_calls(&self) -> Vec<u64> {
+        lock(&self.state)
+            .calls
+            .iter()
+            .filter(|(_, call)| !call.has_ended && !call.is_stream)
+            .map(|(id, _)| *id)
+            .collect()
+    }
+}
+
 /// What a request needs to know and do.
 impl Link {
     pub(super) fn is_ready(&self) -> bool {
@@ -270,7 +284,7 @@ impl Link {
         }
         state.last_id += 1;
         let id = state.last_id;
-        state.calls.insert(id, PendingCall::default());
+        state.calls.insert(id, PendingCall { is_stream: kind == frame::STREAM, ..PendingCall::default() });
         let measured_from = (kind == frame::CALL).then_some(now);
         state.called_at = measured_from.or(state.called_at);
         drop(state);

@@ -279,6 +279,9 @@ impl Request {
                 let exception = self.decode(link, &term)?;
                 Err(Failure::Raised { callee: self.callee(), node: link.node.clone(), exception }.into())
             }
+            Event::Lost if hosting::is_stopping(&self.pool.node) => {
+                Err(Failure::Interrupted { callee: self.callee() }.into())
+            }
             // A refusal only gets here after an item, when the call has run.
             Event::Refused(_) | Event::Frozen | Event::Lost => {
                 Err(Failure::ReplicaDown { callee: self.callee(), node: link.node.clone() }.into())

@@ -89,7 +89,7 @@ impl Session {
         }
         let is_stream = kind == frame::STREAM;
         let call = hosting::dispatch(node, self.client.node(), (module, key.0.as_str()), arguments, header.trace);
-        let mut job = self.calls.prepare_after(batch.finished.take(), id, call, is_stream);
+        let mut job = self.calls.prepare_after(batch.finished.take(), id, call, is_stream, header.timeout);
         if let Some(outcome) = job.try_inline() {
             batch.finished = Some(job.finish());
             statistics.record(reply(&self.outbox, id, outcome), started);

@@ -40,6 +40,15 @@ const DEFERRED_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The source of a hosted server's work. It is dropped after the server's state, however the process exits.
 pub trait Feed<S>: Send + 'static {
+    /// What the server's code can learn about itself.
+    type Scope: Send;
+
+    /// Reports that the server is about to run its code.
+    fn enter(&self) -> Self::Scope;
+
+    /// Runs that code.
+    fn within<T>(scope: Self::Scope, code: impl Future<Output = T> + Send) -> impl Future<Output = T> + Send;
+
     /// Reports whether the server has started.
     fn started(&mut self, result: Result<(), Term>);
 
@@ -52,8 +61,12 @@ pub trait Feed<S>: Send + 'static {
     /// Returns how long `terminate` may take.
     fn stop_timeout(&self) -> Duration;
 
-    /// Receives the state after `terminate` has run.
-    fn stopped(&mut self, state: S);
+    /// Receives the state after `terminate` has run. `failure` is the exit reason, unless that is a clean one.
+    fn stopped(&mut self, state: S, failure: Option<&Term>);
+
+    /// Receives the state of a server that may not run any longer, and so has skipped `terminate`.
+    /// `was_waiting` is `false` if it was about to stop anyway.
+    fn halted(&mut self, state: S, was_waiting: bool);
 }
 
 /// What a [`Feed`] gives to its server. The terms have no version byte.
@@ -101,14 +114,14 @@ pub(crate) fn spawn<S: GenServer, F: Feed<S>>(
     feed: F,
 ) -> Pid {
     let run = |me| {
-        let starting = Box::pin(Hosted::start(load, me, feed));
+        let starting = Box::pin(F::within(feed.enter(), Hosted::start(load, me, feed)));
         async move {
             let Some(mut server) = starting.await else { return };
             let stopping = loop {
                 let event = server.wait().await;
-                match Box::pin(server.handle(event)).await {
+                match Box::pin(F::within(server.feed.enter(), server.handle(event))).await {
                     Continue(()) => {}
-                    Break(Some(stop)) => break Box::pin(server.stop(stop)),
+                    Break(Some(stop)) => break Box::pin(F::within(server.feed.enter(), server.stop(stop))),
                     Break(None) => return,
                 }
             };
@@ -203,6 +216,7 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
             Event::Message(message) => Box::pin(run::handle_message(state, me, &message, system)).await,
             Event::Timeout => Some(state.timeout(me).await.into()),
             Event::Continue(what) => Some(state.resume(what, me).await.into()),
+            Event::Halt if me.state.is_alive() => return Break(Some(Box::new((atom("killed").into(), None)))),
             Event::Halt => {
                 me.state.terminate(encoded(&atom("killed").into()));
                 return Break(None);
@@ -266,16 +280,18 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
     async fn stop(mut self: Box<Self>, stop: Stop<S>) {
         let (reason, reply) = *stop;
         let limit = self.feed.stop_timeout();
-        let mut ended = None;
-        if self.feed.may_run() {
-            ended = timeout(limit, run::terminate(&mut self.state, &mut self.me, reason, reply)).await.ok();
-            if ended.is_none() {
-                error!(pid = ?self.me.pid(), "killing a server whose `terminate` did not finish within {limit:?}");
-            }
+        let killed = encoded(&atom("killed").into());
+        if !self.feed.may_run() {
+            let Hosted { state, me, mut feed, .. } = *self;
+            feed.halted(state, reason.is_atom("killed"));
+            return me.state.terminate(killed);
         }
-        let Some(reason) = ended else { return self.me.state.terminate(encoded(&atom("killed").into())) };
+        let Ok(reason) = timeout(limit, run::terminate(&mut self.state, &mut self.me, reason, reply)).await else {
+            error!(pid = ?self.me.pid(), "killing a server whose `terminate` did not finish within {limit:?}");
+            return self.me.state.terminate(killed);
+        };
         let Hosted { state, me, mut feed, .. } = *self;
-        feed.stopped(state);
+        feed.stopped(state, Some(&reason).filter(|reason| !run::is_clean_exit(reason)));
         me.state.terminate(encoded(&reason));
     }
 }

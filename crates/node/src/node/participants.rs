@@ -1,0 +1,41 @@
+//! The parts of higher crates that a drain waits for: clients with pending calls, and hosts with state.
+
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+/// Something that takes part in its node's drain.
+pub trait Participant: Send + Sync {
+    /// Returns the numbers of the outgoing calls that wait for a reply. Later calls have higher numbers.
+    fn pending_calls(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// The drain has begun, and ends after `limit`.
+    fn drain_started(&self, _limit: Duration) {}
+
+    /// The calls that were running have finished, so they no longer need this participant.
+    fn calls_finished(&self) {}
+
+    /// Returns whether the node's servers must keep running for this participant.
+    fn is_busy(&self) -> bool {
+        false
+    }
+
+    /// The node is about to stop, whether or not this participant has finished.
+    fn drain_ended(&self) {}
+}
+
+#[derive(Default)]
+pub(crate) struct Participants(Mutex<Vec<Weak<dyn Participant>>>);
+
+impl Participants {
+    pub(crate) fn add(&self, participant: Weak<dyn Participant>) {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|other| other.strong_count() > 0);
+        all.push(participant);
+    }
+
+    pub(super) fn all(&self) -> Vec<Arc<dyn Participant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect()
+    }
+}
