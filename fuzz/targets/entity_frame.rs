@@ -1,4 +1,4 @@
-//! Reads arbitrary bytes as a request to an entity, and as a page of states. What is accepted must round-trip.
+//! Reads arbitrary bytes as each kind of frame between a router and a host. What is accepted must round-trip.
 #![no_main]
 
 #[allow(dead_code, unused_imports, reason = "the module is private to its crate, and only a part is needed here")]
@@ -9,7 +9,7 @@ mod frame;
 mod protocol;
 
 use bytes::Bytes;
-use frame::{Body, RequestHead};
+use frame::{Body, Headers, Kind, Refused, RequestHead, Wait};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let mut payload = Bytes::copy_from_slice(data);
@@ -17,6 +17,11 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         && let Ok(body) = Body::read(&payload)
     {
         assert_eq!([&head.encode()[..], &Body::start(body.id, body.trace.as_deref()), &body.term].concat(), data);
+    }
+    let _ = Headers::split(&mut payload);
+    let _ = [Kind::Fail, Kind::Failure].map(|kind| Refused::read(kind, data));
+    if let Ok((number, id, wait)) = Wait::read(data) {
+        assert!(data.starts_with(&wait.encode(number, &Body::start(id, None))));
     }
     if let Ok(states) = frame::read_page(data) {
         let mut page = Vec::new();

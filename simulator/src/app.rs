@@ -33,6 +33,8 @@ pub(crate) struct AppConfig {
     pub(crate) has_service: bool,
     /// If this is set, the node hosts entities.
     pub(crate) entities: Option<entities::Shared>,
+    /// The same, for a run of operations.
+    pub(crate) operations: Option<entities::operations::Shared>,
 }
 
 /// The implementation of `global` that a node runs.
@@ -70,7 +72,7 @@ impl App {
         let otp = (config.global == GlobalMode::Otp).then(|| OtpGlobal::start(&node));
         tokio::spawn(record_events(host, node.events(), ledger.clone()));
         // A run with entities drains its nodes, which would refuse the entry.
-        if config.entities.is_none() {
+        if config.entities.is_none() && config.operations.is_none() {
             hold_registry_entry(host, &node, otp.clone(), ledger.clone());
         }
         let pg = node.pg("pg").expect("the scope's name is free");
@@ -81,6 +83,9 @@ impl App {
             Some(shared) => entities::start(&node, host, shared, &ledger).await,
             None => Vec::new(),
         };
+        if let Some(shared) = &config.operations {
+            entities::operations::start(&node, host, shared).await;
+        }
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
             Discovery::List(hosts) => {

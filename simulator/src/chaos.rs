@@ -117,6 +117,7 @@ pub(crate) fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
         // A cluster of only OTP peers tests the model of OTP's `global`, not Beamline.
         has_service: otp < nodes,
         entities: None,
+        operations: None,
     };
     modes.into_iter().map(config).collect()
 }

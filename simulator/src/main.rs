@@ -37,6 +37,9 @@ struct Arguments {
     /// Run entities with and without leases, instead of the usual activity
     #[arg(long, conflicts_with_all = ["otp", "mixed", "hours", "scale"])]
     entities: bool,
+    /// Check that entities keep their state through overlapping operations
+    #[arg(long, conflicts_with_all = ["otp", "mixed", "hours", "scale", "entities"])]
+    operations: bool,
     /// Repeat rounds of faults for this many simulated hours [default: one round]
     #[arg(long, value_parser = hours)]
     hours: Option<Duration>,
@@ -81,13 +84,16 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(Arguments { seed, nodes, otp, mixed, entities, hours, scale, .. }: Arguments) -> Result<String, Violation> {
+fn run(
+    Arguments { seed, nodes, otp, mixed, entities, operations, hours, scale, .. }: Arguments,
+) -> Result<String, Violation> {
     let population = chaos::Population { visible: nodes, otp, mixed: mixed || nodes.is_none() && seed % 4 == 0 };
     let before = HEAP.allocated();
     // A new thread has not drawn any entropy yet, and frees its thread-local caches when it exits.
     let simulation = std::thread::spawn(move || match scale.zip(nodes) {
         Some((shape, nodes)) => scale::run(shape, nodes, || HEAP.allocated()),
         None if entities => entities::run(nodes),
+        None if operations => entities::operations::run(nodes, seed % 2 == 0),
         None => chaos::run(population, hours.unwrap_or_default(), || HEAP.allocated()),
     });
     let summary = simulation.join().map_err(|_| "the simulation panicked")??;

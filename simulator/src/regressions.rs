@@ -25,6 +25,7 @@ fn config(global: GlobalMode, visibility: Visibility, known: usize) -> AppConfig
         limits: Limits::default(),
         has_service: false,
         entities: None,
+        operations: None,
     }
 }
 

@@ -37,6 +37,7 @@ pub fn run(shape: Shape, nodes: u16, heap: fn() -> usize) -> Result<String, Viol
     let config = |host: u16| AppConfig {
         has_service: false,
         entities: None,
+        operations: None,
         global: if shape == Shape::Mesh { GlobalMode::Beamline } else { GlobalMode::Off },
         visibility: Visibility::Visible,
         discovery: Discovery::List((host + 1..nodes).chain(0..host).take(dialed.into()).map(Host).collect()),

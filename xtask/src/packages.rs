@@ -1,12 +1,13 @@
 //! The part of the workspace that a check or a test run covers.
 
 /// The crates in `crates/`.
-const LIBRARY: [&str; 15] = [
+const LIBRARY: [&str; 16] = [
     "beamline",
     "beamline-bindings",
     "beamline-cluster",
     "beamline-derive",
     "beamline-entities",
+    "beamline-external",
     "beamline-flags",
     "beamline-logs",
     "beamline-node",

@@ -40,7 +40,8 @@ const BASELINES: [(&str, &[&str]); 2] = [
 ];
 
 /// The paths that are now re-exports from another crate. The programs in `tests/compat` check them instead.
-const MOVED: [&str; 2] = ["beamline::flags", "beamline_port::Sink"];
+const MOVED: [&str; 4] =
+    ["beamline::flags", "beamline_port::Sink", "strategy::service::ServiceError", "strategy::service::SslOptions"];
 
 /// JSON is an unstable format of rustdoc. Setting the variable for cargo instead would rebuild every dependency.
 const RUSTDOC: &str = "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc \"$@\"\n";

@@ -17,6 +17,10 @@
 //!         self.0.name()
 //!     }
 //!
+//!     fn as_node(&self) -> Option<&Node> {
+//!         Some(&self.0)
+//!     }
+//!
 //!     fn is_connected(&self, node: &NodeName) -> bool {
 //!         self.0.is_connected(node)
 //!     }
@@ -60,6 +64,11 @@ pub trait Connector: Clone + Send + Sync + 'static {
 
     /// Returns the local node's name.
     fn name(&self) -> &NodeName;
+
+    /// Returns the node, if this connector is or wraps one. Its entities then wait for discovery before they start.
+    fn as_node(&self) -> Option<&Node> {
+        None
+    }
 
     /// Returns the local node's cookie. The `postgres` strategy needs it, unless `channel_name` is set.
     fn cookie(&self) -> Option<Cookie> {
@@ -155,6 +164,10 @@ impl Connector for Node {
 
     fn name(&self) -> &NodeName {
         self.name()
+    }
+
+    fn as_node(&self) -> Option<&Node> {
+        Some(self)
     }
 
     fn cookie(&self) -> Option<Cookie> {

@@ -14,6 +14,9 @@ use crate::reconciler::TopologyState;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// How long entities wait for discovery. A directory that lists only ready nodes has no answer until the first one is.
+const SEARCH_LIMIT: Duration = Duration::from_secs(30);
+
 /// A view of how far a node has come in joining its cluster.
 #[derive(Clone)]
 pub(crate) struct JoinProgress {
@@ -40,6 +43,16 @@ impl JoinProgress {
             }
         };
         timeout(limit, joined).await.is_ok() || self.has_peer()
+    }
+
+    /// Keeps a guard until every topology has answered, and each of its nodes has connected or is known to be down.
+    pub(crate) async fn hold_while_searching(self, _guard: impl Send) {
+        let search = async {
+            while self.topologies.iter().any(|topology| topology.is_searching()) {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        let _ = timeout(SEARCH_LIMIT, search).await;
     }
 
     fn has_peer(&self) -> bool {

@@ -87,8 +87,6 @@ use reconciler::{Reconciler, TopologyState};
 pub mod internal {
     #[cfg(feature = "kubernetes")]
     pub use crate::strategy::kubernetes::namespaced::KubernetesApi;
-    #[cfg(feature = "postgres")]
-    pub use crate::strategy::postgres::database::{Database, DatabaseConnection};
 }
 
 /// Runs the two tasks of a topology until the node leaves its cluster.
@@ -232,6 +230,9 @@ impl<C: Connector> ClusterBuilder<C> {
         node.export(module::module(shared.iter().map(Arc::downgrade).collect()));
         let progress = JoinProgress::new(shared.clone());
         tasks.spawn(progress.clone().record(node.first_peer()));
+        if let Some(node) = node.as_node().filter(|_| !topologies.is_empty()) {
+            tasks.spawn(progress.clone().hold_while_searching(beamline_node::internal::discovery::begin(node)));
+        }
         Ok(Cluster { topologies, shared, publisher, progress, _tasks: tasks })
     }
 }

@@ -154,6 +154,8 @@ impl Reports {
     }
 
     /// Reports that the last failure is over. Only strategies that never report a complete list need this.
+    ///
+    /// Also call it once such a strategy listens. A new node's entities wait up to 30 s for its first report.
     pub async fn recovered(&self) {
         self.send(Report::Recovered).await;
     }

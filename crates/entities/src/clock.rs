@@ -1,15 +1,27 @@
-//! The time as the `protocol` module counts it.
+//! The time as the `protocol` module counts it. Unlike Tokio's, it goes on while the machine is suspended, because a
+//! lease also expires then.
 
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 
 use tokio::time::{Instant, sleep};
 
 use crate::protocol::HostId;
 
+/// How long the machine has been suspended since it booted, in microseconds.
+static SUSPENDED: AtomicU64 = AtomicU64::new(0);
+
+/// A smaller change is only the time between reading two clocks.
+const MIN_SUSPENSION: u64 = 50_000;
+
+/// How soon a sleeper notices that the machine has resumed.
+const MAX_SLEEP: Duration = Duration::from_millis(250);
+
 /// The start of one host or singleton.
 #[derive(Clone, Copy)]
 pub(crate) struct Clock {
     origin: Instant,
+    suspended_before: u64,
     /// The same moment in microseconds since 1970.
     pub(crate) started: u64,
 }
@@ -17,21 +29,53 @@ pub(crate) struct Clock {
 impl Clock {
     pub(crate) fn start() -> Clock {
         let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Clock { origin: Instant::now(), started: since_1970.as_micros() as u64 }
+        // One reading can be too low, if the thread is preempted during it.
+        let suspended_before = check_suspension().max(check_suspension());
+        Clock { origin: Instant::now(), suspended_before, started: since_1970.as_micros() as u64 }
     }
 
     pub(crate) fn now(self) -> Duration {
-        self.origin.elapsed()
+        self.origin.elapsed() + Duration::from_micros(check_suspension().saturating_sub(self.suspended_before))
     }
 
-    /// Returns the time in microseconds, which fits into an atomic.
+    /// Returns the time in microseconds. This is cheaper than [`Self::now`], and leaves it to that to notice a suspension.
     pub(crate) fn micros(self) -> u64 {
-        micros(self.now())
+        micros(self.origin.elapsed()) + SUSPENDED.load(Relaxed).saturating_sub(self.suspended_before)
     }
 
     pub(crate) async fn sleep_until(self, time: Duration) {
-        sleep(time.saturating_sub(self.now())).await;
+        while let Some(left) = time.checked_sub(self.now()).filter(|left| !left.is_zero()) {
+            sleep(left.min(MAX_SLEEP)).await;
+        }
     }
+}
+
+fn check_suspension() -> u64 {
+    let measured = micros(measure_suspension());
+    if measured > SUSPENDED.load(Relaxed) + MIN_SUSPENSION {
+        SUSPENDED.fetch_max(measured, Relaxed);
+    }
+    SUSPENDED.load(Relaxed)
+}
+
+#[cfg(target_os = "linux")]
+fn measure_suspension() -> Duration {
+    use rustix::time::{ClockId, clock_gettime};
+    let read = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
+    read(ClockId::Boottime).saturating_sub(read(ClockId::Monotonic))
+}
+
+/// Here, the monotonic clock includes the suspensions, and `Instant` does not.
+#[cfg(target_vendor = "apple")]
+fn measure_suspension() -> Duration {
+    use rustix::time::{ClockId, clock_gettime};
+    static FIRST: std::sync::LazyLock<std::time::Instant> = std::sync::LazyLock::new(std::time::Instant::now);
+    Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default().saturating_sub(FIRST.elapsed())
+}
+
+#[cfg(not(any(target_os = "linux", target_vendor = "apple")))]
+fn measure_suspension() -> Duration {
+    Duration::ZERO
 }
 
 /// Converts a duration, and saturates.
@@ -42,4 +86,18 @@ pub(crate) fn micros(time: Duration) -> u64 {
 /// Returns a new id. It has 53 bits, so that any JSON tool shows it exactly.
 pub(crate) fn new_host_id() -> HostId {
     HostId(rand::random::<u64>() >> 11)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn suspension_ends_a_sleep() {
+        let clock = Clock::start();
+        let suspend = async { SUSPENDED.fetch_add(micros(Duration::from_secs(60)), Relaxed) };
+        tokio::join!(biased; clock.sleep_until(Duration::from_secs(9)), suspend);
+        assert_eq!(clock.origin.elapsed(), MAX_SLEEP);
+        assert_eq!(clock.now(), Duration::from_secs(60) + MAX_SLEEP);
+    }
 }

@@ -35,6 +35,8 @@ pub enum ErrorKind {
     Exited,
     /// The request ran, but its reply cannot be decoded into the expected type.
     InvalidReply,
+    /// The entity waits for the calling entity, directly or through others, or is that entity. The request did not run.
+    Cycle,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -53,6 +55,12 @@ pub(crate) enum Failure {
     NoOwner(Duration),
     #[error("it has moved away from {0}, so the request did not run; retry")]
     Overtaken(NodeName),
+    #[error("it was busy on {0} until the deadline, so the request did not run; retry later")]
+    Expired(NodeName),
+    #[error("the request did not run, because it would wait for itself: {0}; use a cast for one of these calls")]
+    Cycle(String),
+    #[error("this node stopped during the call")]
+    Interrupted,
     #[error("this node has stopped")]
     Stopped,
     #[error("too many requests are waiting for their shards, so this one did not run; retry later")]
@@ -87,13 +95,16 @@ impl EntityError {
     /// Returns the category of the error.
     pub fn kind(&self) -> ErrorKind {
         match self.0.failure {
-            Failure::NoOwner(_) | Failure::Overtaken(_) | Failure::Stopped => ErrorKind::Unavailable,
+            Failure::NoOwner(_) | Failure::Overtaken(_) | Failure::Expired(_) | Failure::Stopped => {
+                ErrorKind::Unavailable
+            }
             Failure::BufferFull | Failure::QueueFull(_) => ErrorKind::Overloaded,
             Failure::NotUnderstood(..) => ErrorKind::NotUnderstood,
             Failure::StartFailed(..) => ErrorKind::StartFailed,
             Failure::Encode | Failure::TooLarge | Failure::LongId => ErrorKind::InvalidRequest,
             Failure::Timeout(..) => ErrorKind::Timeout,
-            Failure::OwnerDown(_) => ErrorKind::OwnerDown,
+            Failure::OwnerDown(_) | Failure::Interrupted => ErrorKind::OwnerDown,
+            Failure::Cycle(_) => ErrorKind::Cycle,
             Failure::Exited(..) => ErrorKind::Exited,
             Failure::Decode => ErrorKind::InvalidReply,
         }
@@ -119,6 +130,7 @@ impl From<EntityError> for Raise {
             ErrorKind::OwnerDown => "owner_down",
             ErrorKind::Exited => "exited",
             ErrorKind::InvalidReply => "invalid_reply",
+            ErrorKind::Cycle => "cycle",
         };
         Raise::error((atom("entity"), atom(kind), error.to_string()))
     }

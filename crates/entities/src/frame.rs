@@ -4,8 +4,9 @@
 //! `docs/internals/entity-protocol.md` describes the exchange.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use beamline_service::internal::ProtocolError;
+use beamline_service::internal::{Outbox, ProtocolError};
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::protocol::Token;
@@ -20,24 +21,59 @@ pub(crate) const ANNOUNCEMENT_LANE: u64 = u64::MAX;
 /// The lane of probes, which nothing may delay.
 pub(crate) const PROBE_LANE: u64 = u64::MAX - 1;
 
-/// A host's announcement, as a term.
-pub(crate) const ANNOUNCE: u8 = 1;
-/// A [`RequestHead`] and a [`Body`].
-pub(crate) const CALL: u8 = 2;
-/// Like [`CALL`]. The host replies once it has queued the request.
-pub(crate) const CAST: u8 = 3;
-/// A [`RequestHead`] and the number of states that the successor has, as 64 bits. The reply is a page of the next ones.
-pub(crate) const FETCH: u8 = 4;
-/// A request's number as 64 bits, and its reply.
-pub(crate) const RETURN: u8 = 5;
-/// A request's number as 64 bits, a [`Refusal`] as 8 bits, and a text.
-pub(crate) const FAIL: u8 = 6;
-/// No payload. The host answers with the same frame, after all its refusals in that lane.
-pub(crate) const FLUSH: u8 = 7;
-/// No payload. The host answers with the same frame.
-pub(crate) const PROBE: u8 = 8;
+/// The longest text in a refusal, in bytes. An exit reason can hold an entity's whole state.
+const MAX_TEXT_SIZE: usize = 2000;
+
+/// The longest cycle of calls that is found.
+pub(crate) const MAX_PATH_LENGTH: usize = 64;
+
+/// The key of the header with the milliseconds within which a request must start, as 32 bits.
+const DEADLINE: u8 = 1;
+/// The headers from this key on change a request's meaning, so a host that does not know one must refuse the request.
+const FIRST_MANDATORY_HEADER: u8 = 128;
 
 const TRUNCATED: ProtocolError = ProtocolError("a truncated frame");
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A host's announcement, as a term.
+    Announce = 1,
+    /// A [`RequestHead`] and a [`Body`], in version 1.
+    Call = 2,
+    /// Like `Call`. The host replies once it has queued the request.
+    Cast = 3,
+    /// A [`RequestHead`] and the number of states that the successor has, as 64 bits. The reply is a page of the next ones.
+    Fetch = 4,
+    /// A request's number as 64 bits, and its reply.
+    Return = 5,
+    /// A [`Refused`], in version 1.
+    Fail = 6,
+    /// No payload. The host answers with the same frame, after all its refusals in that lane.
+    Flush = 7,
+    /// No payload. The host answers with the same frame.
+    Probe = 8,
+    /// A [`RequestHead`], [`Headers`] and a [`Body`].
+    Request = 9,
+    /// A [`Refused`].
+    Failure = 10,
+    /// The kind of a frame that the host does not know, and the first 8 bytes of its payload.
+    Unknown = 11,
+    /// A request's number as 64 bits, its entity's id, and a [`Wait`].
+    Wait = 12,
+}
+
+impl Kind {
+    pub(crate) fn from_code(code: u8) -> Option<Kind> {
+        use Kind::*;
+        let kinds = [Announce, Call, Cast, Fetch, Return, Fail, Flush, Probe, Request, Failure, Unknown, Wait];
+        kinds.get(usize::from(code).checked_sub(1)?).copied()
+    }
+
+    /// Queues a frame of this kind.
+    pub(crate) fn send(self, outbox: &Outbox, lane: u64, head: &[u8], body: &[u8]) {
+        outbox.push_slice(self as u8, lane, head, body);
+    }
+}
 
 /// Why a host has no reply to a request. Only `Exited` means that the request may have run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,12 +84,126 @@ pub(crate) enum Refusal {
     NotUnderstood = 3,
     StartFailed = 4,
     Exited = 5,
+    Expired = 6,
+    Cycle = 7,
 }
 
-impl Refusal {
-    pub(crate) fn from_code(code: u8) -> Refusal {
-        let did_not_run = [Refusal::Moved, Refusal::Overloaded, Refusal::NotUnderstood, Refusal::StartFailed];
-        did_not_run.into_iter().find(|refusal| *refusal as u8 == code).unwrap_or(Refusal::Exited)
+/// `<<number::64, code::8, may_have_run::8, size::16, text::binary-size(size), details::binary>>`, or in version 1
+/// `<<number::64, code::8, text::binary>>`.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Refused {
+    pub(crate) number: u64,
+    pub(crate) refusal: Refusal,
+    pub(crate) text: String,
+}
+
+impl Refused {
+    pub(crate) fn encode(kind: Kind, number: u64, refusal: Refusal, text: &str) -> Vec<u8> {
+        let text = &text.as_bytes()[..text.floor_char_boundary(MAX_TEXT_SIZE)];
+        let mut out = number.to_be_bytes().to_vec();
+        out.put_u8(refusal as u8);
+        if kind == Kind::Failure {
+            out.put_u8((refusal == Refusal::Exited).into());
+            out.put_u16(text.len() as u16);
+        }
+        out.put_slice(text);
+        out
+    }
+
+    /// A code from a later release becomes the closest one that agrees on whether the request may have run.
+    pub(crate) fn read(kind: Kind, mut payload: &[u8]) -> Result<Refused, ProtocolError> {
+        use Refusal::*;
+        let number = split_number(&mut payload)?;
+        let code = split_byte(&mut payload)?;
+        let mut fallback = Exited;
+        if kind == Kind::Failure {
+            fallback = if split_byte(&mut payload)? == 0 { NotUnderstood } else { Exited };
+            payload = split_short(&mut payload)?;
+        }
+        let known = [Moved, Overloaded, NotUnderstood, StartFailed, Exited, Expired, Cycle];
+        let refusal = known.into_iter().find(|refusal| *refusal as u8 == code).unwrap_or(fallback);
+        Ok(Refused { number, refusal, text: String::from_utf8_lossy(payload).into_owned() })
+    }
+}
+
+/// `<<mode::8, count::8>>`, and that many `<<key::8, size::16, value::binary-size(size)>>`. The mode is the kind `Call` or
+/// `Cast`. Other modes are left for streams.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Headers {
+    pub(crate) is_cast: bool,
+    pub(crate) start_within: Option<Duration>,
+    /// Whether the mode or a mandatory header is from a later release.
+    pub(crate) is_unsupported: bool,
+}
+
+impl Headers {
+    /// Encodes everything before the body. The largest deadline stands for none.
+    pub(crate) fn encode(head: &RequestHead, mode: Kind, start_within: Duration) -> [u8; 25] {
+        // Round up, so that the host never gives up before the caller.
+        let milliseconds = u32::try_from(start_within.as_millis() + 1).unwrap_or(u32::MAX);
+        let mut out = [0; 25];
+        out[..16].copy_from_slice(&head.encode());
+        out[16..21].copy_from_slice(&[mode as u8, 1, DEADLINE, 0, 4]);
+        out[21..].copy_from_slice(&milliseconds.to_be_bytes());
+        out
+    }
+
+    pub(crate) fn split(payload: &mut Bytes) -> Result<Headers, ProtocolError> {
+        let mut rest = &payload[..];
+        let mode = split_byte(&mut rest)?;
+        let is_cast = mode == Kind::Cast as u8;
+        let mut headers = Headers { is_cast, start_within: None, is_unsupported: !is_cast && mode != Kind::Call as u8 };
+        for _ in 0..split_byte(&mut rest)? {
+            let key = split_byte(&mut rest)?;
+            let mut value = split_short(&mut rest)?;
+            match key {
+                DEADLINE => {
+                    let milliseconds = value.try_get_u32().map_err(|_| TRUNCATED)?;
+                    headers.start_within =
+                        (milliseconds < u32::MAX).then(|| Duration::from_millis(milliseconds.into()));
+                }
+                FIRST_MANDATORY_HEADER.. => headers.is_unsupported = true,
+                _ => {}
+            }
+        }
+        payload.advance(payload.len() - rest.len());
+        Ok(headers)
+    }
+}
+
+/// Says that entities wait for a request: `<<mark::64, depth::8, count::8>>`, and that many names with 16-bit sizes.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Wait {
+    /// A random number for the request of the path's first entity. If it gets back to that request, there is a cycle.
+    pub(crate) mark: u64,
+    /// How many calls lie between a stopping shard and the request, or 0 if no such shard waits for it.
+    pub(crate) depth: u8,
+    /// Each entity waits for the next, and the last for the request.
+    pub(crate) path: Vec<Arc<str>>,
+}
+
+impl Wait {
+    /// `body` is that of the request.
+    pub(crate) fn encode(&self, number: u64, mut body: &[u8]) -> Vec<u8> {
+        let mut out = number.to_be_bytes().to_vec();
+        put_short(&mut out, split_short(&mut body).unwrap_or_default());
+        out.put_u64(self.mark);
+        out.put_slice(&[self.depth, self.path.len() as u8]);
+        for name in &self.path {
+            put_short(&mut out, name.as_bytes());
+        }
+        out
+    }
+
+    /// Also returns the request's number and its entity's id.
+    pub(crate) fn read(mut payload: &[u8]) -> Result<(u64, &str, Wait), ProtocolError> {
+        let number = split_number(&mut payload)?;
+        let id = split_id(&mut payload)?;
+        let mut wait = Wait { mark: split_number(&mut payload)?, depth: split_byte(&mut payload)?, path: Vec::new() };
+        for _ in 0..split_byte(&mut payload)? {
+            wait.path.push(split_id(&mut payload)?.into());
+        }
+        Ok((number, id, wait))
     }
 }
 
@@ -67,11 +217,13 @@ pub(crate) struct RequestHead {
 
 impl RequestHead {
     pub(crate) fn encode(&self) -> [u8; 16] {
-        ((u128::from(self.number) << 64) | u128::from(self.token)).to_be_bytes()
+        ((u128::from(self.number) << 64) | u128::from(self.token.get())).to_be_bytes()
     }
 
     pub(crate) fn split(payload: &mut Bytes) -> Result<RequestHead, ProtocolError> {
-        Ok(RequestHead { number: split_number(payload)?, token: split_number(payload)? })
+        let number = split_number(payload)?;
+        let token = Token::new(split_number(payload)?).ok_or(ProtocolError("a request without a token"))?;
+        Ok(RequestHead { number, token })
     }
 }
 
@@ -121,8 +273,12 @@ pub(crate) fn read_page(mut page: &[u8]) -> Result<Vec<(Arc<str>, Bytes)>, Proto
     Ok(states)
 }
 
-pub(crate) fn split_number(payload: &mut Bytes) -> Result<u64, ProtocolError> {
+pub(crate) fn split_number(payload: &mut impl Buf) -> Result<u64, ProtocolError> {
     payload.try_get_u64().map_err(|_| TRUNCATED)
+}
+
+fn split_byte(bytes: &mut &[u8]) -> Result<u8, ProtocolError> {
+    bytes.try_get_u8().map_err(|_| TRUNCATED)
 }
 
 fn put_short(out: &mut Vec<u8>, bytes: &[u8]) {
@@ -147,7 +303,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn request_round_trips(number: u64, token: u64, id: String, trace: Vec<u8>, term: Vec<u8>) {
-            let head = RequestHead { number, token };
+            let head = RequestHead { number, token: Token::new(token | 1).unwrap() };
             let mut payload = Bytes::from([&head.encode()[..], &Body::start(&id, Some(&trace)), &term].concat());
             assert_eq!(RequestHead::split(&mut payload), Ok(head));
             let trace = (!trace.is_empty()).then(|| trace.into());
@@ -169,7 +325,34 @@ mod tests {
             let mut payload = Bytes::from(payload);
             let _ = read_page(&payload);
             let _ = Body::read(&payload);
+            let _ = Wait::read(&payload);
+            let _ = Refused::read(Kind::Failure, &payload);
+            let _ = Headers::split(&mut payload);
             let _ = RequestHead::split(&mut payload);
+        }
+
+        #[test]
+        fn wait_round_trips(number: u64, id: String, mark: u64, depth: u8, path: Vec<String>) {
+            let wait = Wait { mark, depth, path: path.into_iter().map(Arc::from).collect() };
+            let encoded = wait.encode(number, &Body::start(&id, None));
+            assert_eq!(Wait::read(&encoded), Ok((number, id.as_str(), wait)));
+        }
+
+        #[test]
+        fn refusal_round_trips(number: u64, text: String) {
+            for kind in [Kind::Fail, Kind::Failure] {
+                let encoded = Refused::encode(kind, number, Refusal::Moved, &text);
+                assert_eq!(Refused::read(kind, &encoded), Ok(Refused { number, refusal: Refusal::Moved, text: text.clone() }));
+            }
+        }
+    }
+
+    #[test]
+    fn unknown_failure_still_says_whether_the_request_ran() {
+        for (may_have_run, expected) in [(0, Refusal::NotUnderstood), (1, Refusal::Exited)] {
+            let payload = [&[0; 8][..], &[99, may_have_run, 0, 2], b"no", b"details"].concat();
+            let refused = Refused::read(Kind::Failure, &payload).unwrap();
+            assert_eq!((refused.refusal, refused.text.as_str()), (expected, "no"));
         }
     }
 }

@@ -70,6 +70,7 @@ pub use lease::{LeaseStore, Leases};
 /// Items for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::host::require;
     pub use crate::status::{HostStatus, Location, hosts_on, locate_on};
 }
 

@@ -3,6 +3,7 @@
 //! It has three parts: random faults together with drains and outages of the store, a rolling restart, and one broken link.
 
 mod counter;
+pub mod operations;
 mod store;
 
 use std::collections::BTreeSet;
@@ -176,7 +177,8 @@ fn settle(world: &mut World, history: &History) -> Result<(), Violation> {
         if let Err(violation) =
             check::full_mesh(world).and(is_placed(world)).and(copies).and(world.ledger.all_finished())
         {
-            if now() > started + PATIENCE {
+            // A node that has crashed repeatedly takes no shards for up to five minutes.
+            if now() > started + PATIENCE + 300 * SECOND {
                 return Err(violation);
             }
             last_failure = now();

@@ -37,6 +37,10 @@ impl Store {
         lock(&self.0).outages.insert(host, now() + duration);
     }
 
+    pub(super) fn had_outage_within(&self, time: Duration) -> bool {
+        lock(&self.0).outages.values().any(|end| now() < *end + time)
+    }
+
     pub(super) fn heal(&self) {
         let mut state = lock(&self.0);
         state.outages.clear();

@@ -35,6 +35,11 @@ fn heavy_entities_pass_with_fixed_seeds() -> Result<(), String> {
 }
 
 #[test]
+fn heavy_entities_keep_their_state_through_operations() -> Result<(), String> {
+    (1..=6).try_for_each(|seed| simulate(&format!("{seed} --operations")).map(drop))
+}
+
+#[test]
 fn heavy_clusters_with_all_three_visibilities_pass() -> Result<(), String> {
     for seed in 1..=4 {
         let summary = simulate(&format!("{seed} --nodes 3 --otp 2 --mixed"))?;

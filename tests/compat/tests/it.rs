@@ -35,6 +35,7 @@ fn flags_tools_and_test_clusters() {
 #[test]
 fn moved_and_hidden_items() {
     succeeds(env!("CARGO_BIN_EXE_paths_621c334"));
+    succeeds(env!("CARGO_BIN_EXE_paths_3f16e63"));
 }
 
 #[tokio::test]

@@ -72,12 +72,8 @@ fn long_program_built_at_621c334_works() {
 }
 
 fn program_built_at_621c334_works(otp: Otp) {
-    let old = Path::new(env!("CARGO_TARGET_TMPDIR")).join("621c334");
-    let script = r#"mkdir -p "$0" && git archive 621c334 | tar -x -C "$0" && cd "$0" &&
-        cargo build --quiet --target-dir target --package beamline-port --example port_fixture"#;
-    let status = Command::new("sh").args(["-c", script]).arg(&old).current_dir(repository()).status();
-    assert!(status.expect("sh should run").success(), "the old program should build");
-    let program = old.join("target/debug/examples/port_fixture");
+    let program =
+        crate::common::build_at("621c334", "--package beamline-port --example port_fixture", "examples/port_fixture");
     run_tests_with(otp, &["--only=old_program"], &[("BEAMLINE_OLD_FIXTURE", &program)]);
 }
 

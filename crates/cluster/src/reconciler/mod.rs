@@ -94,13 +94,22 @@ struct State {
     error: Option<LastError>,
     rejected: Vec<LastError>,
     last_announcement: Option<Instant>,
+    /// Whether a strategy without lists has reported that it works.
+    is_listening: bool,
 }
 
 impl TopologyState {
     pub(crate) fn new(topology: Topology, own: NodeName) -> Self {
         let pruning = Pruning { enabled: topology.prunes(), grace: topology.grace_period() };
         let planner = Planner::new(own, pruning, topology.effective_restart_delay(), rand::random());
-        let state = State { planner, answer: None, error: None, rejected: Vec::new(), last_announcement: None };
+        let state = State {
+            planner,
+            answer: None,
+            error: None,
+            rejected: Vec::new(),
+            last_announcement: None,
+            is_listening: false,
+        };
         Self { topology, started_at: Instant::now(), state: Mutex::new(state), unreachable: Notify::new() }
     }
 
@@ -271,7 +280,9 @@ impl<C: Connector> Reconciler<C> {
                 false
             }
             Report::Recovered => {
-                self.shared.lock().error = None;
+                let mut state = self.shared.lock();
+                state.error = None;
+                state.is_listening = true;
                 false
             }
             Report::Foreign(what) => {

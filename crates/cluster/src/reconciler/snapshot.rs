@@ -5,6 +5,9 @@ use tokio::time::Instant;
 use super::TopologyState;
 use crate::status::{PeerState, PeerStatus, TopologyStatus};
 
+/// The codes of the dials that timed out. Unlike a refusal, they do not show that the node is down.
+const TIMEOUTS: [&str; 4] = ["BL203", "BL305", "BL402", "BL507"];
+
 impl TopologyState {
     pub(crate) fn has_visible_peer(&self) -> bool {
         let state = self.lock();
@@ -15,6 +18,14 @@ impl TopologyState {
     pub(crate) fn has_untried_peer(&self) -> bool {
         let state = self.lock();
         state.planner.peers.values().any(|peer| peer.needs_dial() && !peer.is_unverified() && peer.failure.is_none())
+    }
+
+    /// Returns whether the strategy or any of its nodes has yet to respond.
+    pub(crate) fn is_searching(&self) -> bool {
+        let state = self.lock();
+        let has_reported = state.answer.is_some() || state.last_announcement.is_some() || state.is_listening;
+        let mut wanted = state.planner.peers.values().filter(|peer| peer.needs_dial());
+        !has_reported || wanted.any(|peer| peer.failure.as_ref().is_none_or(|failure| TIMEOUTS.contains(&failure.code)))
     }
 
     pub(crate) fn status(&self) -> TopologyStatus {

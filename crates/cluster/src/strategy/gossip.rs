@@ -353,6 +353,7 @@ impl GossipSocket for Multicast {
 
 /// Sends and receives heartbeats until cancelled.
 async fn run(config: Gossip, mut socket: impl GossipSocket, reports: Reports) {
+    reports.recovered().await;
     let topology = reports.topology().to_owned();
     let mut listener =
         Listener { config: &config, reports: &reports, plaintext_reported: false, secret_mismatch_reported: false };

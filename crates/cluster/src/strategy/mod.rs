@@ -41,7 +41,7 @@
 pub mod aws;
 #[cfg(feature = "consul")]
 pub mod consul;
-#[cfg(any(feature = "kubernetes", feature = "__tls"))]
+#[cfg(any(feature = "kubernetes", feature = "__http"))]
 mod describe;
 #[cfg(feature = "dns")]
 pub mod dns;

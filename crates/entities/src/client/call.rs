@@ -15,27 +15,32 @@ use bytes::Bytes;
 use tokio::task::coop::poll_proceed;
 use tokio::time::Instant;
 
+use super::request::Request;
 use super::router::Router;
-use super::routes::Request;
+use super::waiter::Waiter;
 use crate::error::{EntityError, Failure};
-use crate::frame::{Body, MAX_ID_SIZE};
+use crate::frame::{Body, Kind, MAX_ID_SIZE};
 use crate::protocol::hash;
 
 /// A future for the reply of an entity. The request is sent when the future is first polled.
 ///
-/// Dropping it withdraws a request that is still waiting for its shard. One that has been sent still runs.
+/// Dropping it withdraws a request that is still waiting for its shard. One that has been sent still runs, if it
+/// can start within its timeout.
 #[must_use = "a call does nothing until it is awaited"]
 pub struct EntityCall<T> {
     router: Arc<Router>,
     id: Arc<str>,
     timeout: Duration,
+    margin_millis: u16,
+    /// The entity that waits for this call.
+    waiter: Option<Arc<Waiter>>,
     state: State,
     read: fn(&Bytes) -> Result<T, serde::Error>,
 }
 
 enum State {
     New {
-        kind: u8,
+        kind: Kind,
         body: Vec<u8>,
     },
     /// The request cannot be sent.
@@ -51,13 +56,21 @@ impl<T> EntityCall<T> {
     pub(super) fn new(
         router: &Arc<Router>,
         id: &Arc<str>,
-        kind: u8,
+        kind: Kind,
         request: &impl Serialize,
         read: fn(&Bytes) -> Result<T, serde::Error>,
     ) -> EntityCall<T> {
         let state = encode(router, id, request).map_or_else(State::Failed, |body| State::New { kind, body });
         let timeout = hosting::limits(&router.node).call_timeout;
-        EntityCall { router: Arc::clone(router), id: Arc::clone(id), timeout, state, read }
+        EntityCall {
+            router: Arc::clone(router),
+            id: Arc::clone(id),
+            timeout,
+            margin_millis: 0,
+            waiter: None,
+            state,
+            read,
+        }
     }
 
     /// Sets how long to wait, including the wait for the entity's shard. Defaults to
@@ -65,6 +78,18 @@ impl<T> EntityCall<T> {
     pub fn timeout(mut self, timeout: Duration) -> EntityCall<T> {
         self.timeout = timeout;
         self
+    }
+
+    /// Gives up earlier on a request that has not started, so that this news still reaches the original caller.
+    pub(crate) fn with_margin(mut self, margin: Duration) -> EntityCall<T> {
+        self.margin_millis = u16::try_from(margin.as_millis()).unwrap_or(u16::MAX);
+        self
+    }
+
+    fn stop_waiting(&mut self, number: u64) {
+        if let Some(waiter) = self.waiter.take() {
+            waiter.remove(&self.router, number);
+        }
     }
 
     fn finish(&mut self, outcome: Result<Bytes, Failure>, started: Instant) -> Result<T, EntityError> {
@@ -106,6 +131,7 @@ impl<T> Future for EntityCall<T> {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         if let State::Sent { number, started } = self.state {
             let outcome = ready!(self.router.routes().poll(number, context.waker()));
+            self.stop_waiting(number);
             return Poll::Ready(self.finish(outcome, started));
         }
         if let State::Failed(_) = self.state {
@@ -118,8 +144,10 @@ impl<T> Future for EntityCall<T> {
             State::Sent { .. } | State::Done => panic!("`EntityCall` polled after completion"),
         };
         let started = Instant::now();
-        let request = Request::new(kind, hash(&self.id), body, started, self.timeout);
-        match self.router.send(request, self.timeout, context.waker()) {
+        let mut request = Request::new(kind, hash(&self.id), body, started, self.timeout);
+        request.margin_millis = self.margin_millis;
+        self.waiter = Waiter::current();
+        match self.router.send(request, self.waiter.as_ref(), context.waker()) {
             Ok(number) => {
                 self.state = State::Sent { number, started };
                 Poll::Pending
@@ -137,6 +165,7 @@ impl<T> Drop for EntityCall<T> {
     fn drop(&mut self) {
         if let State::Sent { number, .. } = self.state {
             self.router.routes().cancel(number);
+            self.stop_waiting(number);
         }
     }
 }

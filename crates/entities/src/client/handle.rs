@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::call::EntityCall;
 use super::router::Router;
-use crate::frame;
+use crate::frame::Kind;
 
 /// A handle to all entities of one kind, which take the requests of the protocol `P`.
 ///
@@ -40,8 +40,8 @@ impl<P> Entities<P> {
 
     /// Returns whether this node should be given work for these entities. Use it in a readiness check.
     ///
-    /// A host is ready once it has joined the others, and until it drains, loses its lease or is cut off. Any other node
-    /// is ready while it is not draining and can reach such a host.
+    /// A host is ready once it has joined the others, and until it drains, loses its lease or is cut off. Any other node,
+    /// and a host that only passes requests on for now, is ready while it is not draining and can reach such a host.
     pub fn is_ready(&self) -> bool {
         !self.router.node.is_draining() && self.router.is_ready()
     }
@@ -50,7 +50,7 @@ impl<P> Entities<P> {
 impl<P> Entity<P> {
     /// Sends a request of the protocol, and waits for its reply. The entity starts if it is not running.
     ///
-    /// An entity that calls itself waits until the timeout.
+    /// An entity that would wait for itself gets [`ErrorKind::Cycle`](crate::ErrorKind::Cycle).
     pub fn call<R>(&self, request: R) -> EntityCall<R::Reply>
     where
         R: Request<Reply: DeserializeOwned>,
@@ -61,12 +61,12 @@ impl<P> Entity<P> {
 
     /// Like [`call`](Entity::call), for a server without a typed protocol. The compiler checks neither type.
     pub fn call_server<T: DeserializeOwned>(&self, request: impl Serialize) -> EntityCall<T> {
-        EntityCall::new(&self.router, &self.id, frame::CALL, &request, super::call::read_reply)
+        EntityCall::new(&self.router, &self.id, Kind::Call, &request, super::call::read_reply)
     }
 
     /// Sends a message to the entity's `cast` callback, and waits until the entity's node has queued it.
     pub fn cast(&self, message: impl Serialize) -> EntityCall<()> {
-        EntityCall::new(&self.router, &self.id, frame::CAST, &message, |_| Ok(()))
+        EntityCall::new(&self.router, &self.id, Kind::Cast, &message, |_| Ok(()))
     }
 
     /// Returns the last known owner of this entity's shard, or `None` while the shard is moving.

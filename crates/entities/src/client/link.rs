@@ -7,13 +7,11 @@ use beamline_node::internal::hosting;
 use beamline_node::{NodeName, Process};
 use beamline_service::internal::frame::Frame;
 use beamline_service::internal::{Channel, Endpoint, Outbox, ProtocolError};
-use beamline_term::serde::from_bytes;
-use beamline_term::{Pid, escape_controls};
-use bytes::Buf;
+use beamline_term::Pid;
 
 use super::router::Router;
 use super::routes::{Host, LinkId};
-use crate::frame::{self, Refusal};
+use crate::frame::{self, Kind, Refused};
 use crate::protocol::Announcement;
 
 /// A link to a host. Dropping it fails the requests that were sent over it.
@@ -29,7 +27,15 @@ impl Link {
         let node = NodeName::from_atom(listener.node()).ok().filter(|_| hosting::can_reach(&router.node, listener));
         let Some(node) = node else { return false };
         let outbox = Arc::new(Outbox::new(None));
-        let host = Host { node, outbox: Arc::clone(&outbox), announcement: None, silent_ticks: 0, is_silent: false };
+        let host = Host {
+            node,
+            outbox: Arc::clone(&outbox),
+            announcement: None,
+            takes_requests: false,
+            takes_waits: false,
+            silent_ticks: 0,
+            is_silent: false,
+        };
         router.routes().hosts.insert(id, host);
         let link = Link { router: Arc::clone(router), id, outbox };
         let listener = listener.clone();
@@ -55,18 +61,16 @@ impl Link {
             routes.update();
         }
         for Frame { kind, call: lane, mut payload } in frames {
-            match kind {
-                frame::RETURN => wakers.extend(routes.returned(self.id, frame::split_number(&mut payload)?, payload)),
-                frame::FAIL => {
-                    let number = frame::split_number(&mut payload)?;
-                    let refusal = Refusal::from_code(payload.try_get_u8().unwrap_or_default());
-                    let text = escape_controls(&String::from_utf8_lossy(&payload)).to_string();
-                    routes.refused(self.id, number, refusal, text);
+            match Kind::from_code(kind) {
+                Some(Kind::Return) => {
+                    wakers.extend(routes.returned(self.id, frame::split_number(&mut payload)?, payload))
                 }
-                frame::FLUSH => routes.flushed(self.id, lane),
-                frame::ANNOUNCE => {
+                Some(kind @ (Kind::Fail | Kind::Failure)) => routes.refused(self.id, Refused::read(kind, &payload)?),
+                Some(Kind::Unknown) => return Err(ProtocolError("capabilities that it does not have")),
+                Some(Kind::Flush) => routes.flushed(self.id, lane),
+                Some(Kind::Announce) => {
                     drop(routes);
-                    let announcement = from_bytes(&payload).ok().filter(Announcement::is_valid);
+                    let announcement = Announcement::decode(&payload);
                     self.router.announced(self.id, announcement.ok_or(ProtocolError("an invalid announcement"))?)?;
                     routes = self.router.routes();
                 }

@@ -6,9 +6,12 @@
 mod call;
 mod handle;
 mod link;
+mod request;
 mod router;
 mod routes;
+mod waiter;
 
 pub use self::call::EntityCall;
 pub use self::handle::{Entities, Entity};
 pub(crate) use self::router::{Observer, Router, scope};
+pub(crate) use self::waiter::{CALLER, Caller, Waiter};

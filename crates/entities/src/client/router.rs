@@ -16,9 +16,12 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
 
 use super::link::Link;
-use super::routes::{Host, LinkId, Request, Routes};
+use super::request::Request;
+use super::routes::{Host, LinkId, Routes};
+use super::waiter::Waiter;
 use crate::error::{Failure, SetupError};
-use crate::protocol::{Announcement, HostId, Shard, States, Status, Token, hash};
+use crate::frame::Kind;
+use crate::protocol::{Announcement, Capability, HostId, Shard, States, Status, Token, hash};
 use crate::status::Location;
 use crate::{SCOPE, frame, lock};
 
@@ -109,6 +112,7 @@ impl Router {
     /// Starts the task, and makes this the router that the node's new clients get.
     pub(crate) fn start(self: &Arc<Self>, pg: Pg) {
         lock(&hosting::extension::<Routers>(&self.node).0).insert(self.kind, Arc::clone(self));
+        hosting::add_participant(&self.node, Arc::downgrade(self) as _);
         hosting::spawn_task(&self.node, run(StopGuard(Arc::clone(self)), pg));
     }
 }
@@ -126,8 +130,21 @@ impl Router {
         lock(&self.routes)
     }
 
-    pub(super) fn send(&self, request: Request, timeout: Duration, waker: &Waker) -> Result<u64, Failure> {
-        let number = self.routes().start(request, waker)?;
+    pub(super) fn send(
+        self: &Arc<Self>,
+        mut request: Request,
+        waiter: Option<&Arc<Waiter>>,
+        waker: &Waker,
+    ) -> Result<u64, Failure> {
+        let timeout = request.timeout;
+        let mut routes = self.routes();
+        if let Some(waiter) = waiter {
+            // A host on another thread must find the request here as soon as it is sent.
+            waiter.add(self, routes.next_number());
+            request.set_waiter(waiter);
+        }
+        let number = routes.start(request, waker)?;
+        drop(routes);
         if timeout < TICK {
             self.short_timeout.notify_one();
         }
@@ -139,7 +156,7 @@ impl Router {
         let mut states = BTreeMap::new();
         loop {
             let body = (states.len() as u64).to_be_bytes().to_vec();
-            let request = Request::new(frame::FETCH, 0, body, Instant::now(), FETCH_TIMEOUT);
+            let request = Request::new(Kind::Fetch, 0, body, Instant::now(), FETCH_TIMEOUT);
             let pending = Pending { router: self, number: self.send_to(from, shard, token, request)? };
             let page = poll_fn(|context| self.routes().poll(pending.number, context.waker())).await.ok()?;
             let before = states.len();
@@ -160,14 +177,28 @@ impl Router {
         let routes = self.routes();
         let shard = routes.shard_of(hash(id));
         let owner = routes.owner(shard);
-        Location { shard, node: owner.map(|(node, _)| node.to_string()), token: owner.map(|(_, token)| token) }
+        Location { shard, node: owner.map(|(node, _)| node.to_string()), token: owner.map(|(_, token)| token.get()) }
     }
 
-    /// Returns whether a responding host is up. If this node is a host, that must be this one.
+    /// Returns whether a responding host is up. If this node is a host, it must also be up, or fit to pass requests on.
     pub(super) fn is_ready(&self) -> bool {
-        let is_up = |host: &Host| host.announcement.as_ref().is_some_and(|host| host.status == Status::Up);
-        let counts = |host: &Host| self.observer.is_none() || host.node == *self.node.name();
-        self.routes().hosts.values().any(|host| counts(host) && is_up(host) && !host.is_silent)
+        let routes = self.routes();
+        let responding =
+            || routes.hosts.values().filter(|host| !host.is_silent).filter_map(|host| host.announcement.as_ref());
+        let own = responding().find(|host| host.node == self.node.name().as_str());
+        let is_fit = self.observer.is_none() || own.is_some_and(|own| own.status == Status::Up || own.forwards);
+        is_fit && responding().any(|host| host.status == Status::Up)
+    }
+
+    /// Returns whether a host on another node was found, and has not introduced itself yet.
+    pub(crate) fn awaits_announcement(&self) -> bool {
+        self.routes().hosts.values().any(|host| host.announcement.is_none() && host.node != *self.node.name())
+    }
+}
+
+impl hosting::Participant for Router {
+    fn pending_calls(&self) -> Vec<u64> {
+        self.routes().unfinished().into_iter().collect()
     }
 }
 
@@ -180,6 +211,8 @@ impl Router {
             return Err(ProtocolError("the announcement of another host"));
         }
         self.tell_observer(|observer| observer.announced(announcement.clone()));
+        host.takes_requests = announcement.can(Capability::Requests);
+        host.takes_waits = announcement.can(Capability::Waits);
         host.announcement = Some(announcement);
         routes.update();
         Ok(())
@@ -199,6 +232,9 @@ impl Router {
     pub(super) fn link_closed(&self, link: LinkId) {
         // The lock keeps this ahead of the first announcement on the next link.
         let mut routes = self.routes();
+        if hosting::is_stopping(&self.node) {
+            return routes.stop();
+        }
         if let Some(id) = routes.remove_host(link).as_ref().and_then(id_of) {
             self.tell_observer(|observer| observer.disconnected(id));
         }
@@ -216,7 +252,7 @@ impl Router {
         for host in routes.hosts.values_mut() {
             host.silent_ticks = host.silent_ticks.saturating_add(1);
             if host.silent_ticks == PROBE_TICKS {
-                host.outbox.push_slice(frame::PROBE, frame::PROBE_LANE, &[], &[]);
+                Kind::Probe.send(&host.outbox, frame::PROBE_LANE, &[], &[]);
             } else if host.silent_ticks == SILENT_TICKS {
                 self.set_silent(host, true);
                 is_changed = true;
@@ -253,6 +289,7 @@ async fn run(guard: StopGuard, pg: Pg) {
         if now >= next_tick {
             next_tick = now + TICK;
             router.count_silence();
+            router.routes().report_waiters();
         }
         let next_timeout = router.routes().expire(now).min(next_tick - now);
         tokio::select! {

@@ -14,8 +14,9 @@ use beamline_service::internal::Outbox;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use super::request::{Progress, Request};
 use crate::error::Failure;
-use crate::frame::{self, Refusal, RequestHead};
+use crate::frame::{Kind, Refusal, Refused, Wait};
 use crate::protocol::{Announcement, Shard, Stage, Token, shard_of};
 
 /// The number of requests that can wait for their shards.
@@ -44,14 +45,17 @@ pub(super) struct Host {
     pub(super) node: NodeName,
     pub(super) outbox: Arc<Outbox>,
     pub(super) announcement: Option<Announcement>,
+    /// Its capabilities.
+    pub(super) takes_requests: bool,
+    pub(super) takes_waits: bool,
     pub(super) silent_ticks: u32,
     pub(super) is_silent: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Owner {
+pub(super) struct Owner {
     link: LinkId,
-    token: Token,
+    pub(super) token: Token,
 }
 
 #[derive(Default)]
@@ -82,44 +86,14 @@ struct Backlog {
     bytes: usize,
 }
 
-pub(super) struct Request {
-    kind: u8,
-    hash: u64,
-    body: Vec<u8>,
-    started: Instant,
-    timeout: Duration,
-    progress: Progress,
-    waker: Option<Waker>,
-}
-
-enum Progress {
-    Waiting,
-    Sent(Owner),
-    Done(Outcome),
-}
-
-impl Request {
-    pub(super) fn new(kind: u8, hash: u64, body: Vec<u8>, started: Instant, timeout: Duration) -> Request {
-        Request { kind, hash, body, started, timeout, progress: Progress::Waiting, waker: None }
-    }
-
-    /// Sets the outcome, and returns the waker of the caller.
-    fn finish(&mut self, outcome: Outcome) -> Option<Waker> {
-        self.progress = Progress::Done(outcome);
-        self.waker.take()
-    }
-
-    fn fail(&mut self, failure: Failure) {
-        if let Some(waker) = self.finish(Err(failure)) {
-            waker.wake();
-        }
-    }
-}
-
 /// What callers do.
 impl Routes {
     pub(super) fn new() -> Routes {
         Routes { routes: vec![Route::default()], ..Routes::default() }
+    }
+
+    pub(super) fn next_number(&self) -> u64 {
+        self.last_number + 1
     }
 
     /// Sends a request or lets it wait, and returns its number.
@@ -136,7 +110,7 @@ impl Routes {
             && let Some(owner) = route.used
             && let Some(host) = self.hosts.get(&owner.link).filter(|host| !host.is_silent)
         {
-            send(host, shard, owner, number, &mut request);
+            request.send(host, shard, owner, number, Duration::ZERO);
             self.requests.insert(number, request);
             return Ok(number);
         }
@@ -152,7 +126,7 @@ impl Routes {
     /// Sends a request to a specific host, even if another host owns the shard.
     pub(super) fn start_on(&mut self, link: LinkId, shard: Shard, token: Token, mut request: Request) -> Option<u64> {
         self.last_number += 1;
-        send(self.hosts.get(&link)?, shard, Owner { link, token }, self.last_number, &mut request);
+        request.send(self.hosts.get(&link)?, shard, Owner { link, token }, self.last_number, Duration::ZERO);
         self.requests.insert(self.last_number, request);
         Some(self.last_number)
     }
@@ -161,8 +135,9 @@ impl Routes {
     pub(super) fn poll(&mut self, number: u64, waker: &Waker) -> Poll<Outcome> {
         match self.requests.remove(&number) {
             Some(Request { progress: Progress::Done(outcome), .. }) => Poll::Ready(outcome),
-            Some(request) => {
-                self.requests.insert(number, Request { waker: Some(waker.clone()), ..request });
+            Some(mut request) => {
+                request.waker = Some(waker.clone());
+                self.requests.insert(number, request);
                 Poll::Pending
             }
             None => Poll::Ready(Err(Failure::Stopped)),
@@ -180,7 +155,12 @@ impl Routes {
 
     pub(super) fn owner(&self, shard: Shard) -> Option<(&NodeName, Token)> {
         let owner = self.routes[usize::from(shard)].announced?;
-        Some((&self.hosts.get(&owner.link)?.node, owner.token))
+        let host = self.hosts.get(&owner.link)?;
+        (host.announcement.as_ref()?.stage(shard) == Some(Stage::Running)).then_some((&host.node, owner.token))
+    }
+
+    pub(super) fn unfinished(&self) -> BTreeSet<u64> {
+        self.numbers(|request| !matches!(request.progress, Progress::Done(_)))
     }
 
     pub(super) fn pending(&self) -> usize {
@@ -200,7 +180,8 @@ impl Routes {
         matches!(request.progress, Progress::Sent(owner) if owner.link == link).then(|| request.finish(Ok(reply)))?
     }
 
-    pub(super) fn refused(&mut self, link: LinkId, number: u64, refusal: Refusal, text: String) {
+    pub(super) fn refused(&mut self, link: LinkId, Refused { number, refusal, text }: Refused) {
+        let text = beamline_term::escape_controls(&text).to_string();
         let shards = self.routes.len() as u16;
         let (Some(request), Some(host)) = (self.requests.get_mut(&number), self.hosts.get(&link)) else { return };
         let Progress::Sent(owner) = request.progress else { return };
@@ -210,7 +191,7 @@ impl Routes {
         match refusal {
             _ if owner.link != link => {}
             Refusal::Moved
-                if request.kind != frame::FETCH && route.used == Some(owner) && number >= route.first_sent =>
+                if request.kind != Kind::Fetch && route.used == Some(owner) && number >= route.first_sent =>
             {
                 route.announced = route.announced.filter(|announced| *announced != owner);
                 request.progress = Progress::Waiting;
@@ -222,7 +203,30 @@ impl Routes {
             Refusal::Overloaded => request.fail(Failure::QueueFull(node)),
             Refusal::NotUnderstood => request.fail(Failure::NotUnderstood(node, text)),
             Refusal::StartFailed => request.fail(Failure::StartFailed(node, text)),
+            Refusal::Expired => request.fail(Failure::Expired(node)),
+            Refusal::Cycle => request.fail(Failure::Cycle(text)),
             Refusal::Exited => request.fail(Failure::Exited(node, text)),
+        }
+    }
+
+    /// Tells a request's host who else waits for it.
+    pub(super) fn pass_on(&self, number: u64, wait: &Wait) {
+        if let Some(request) = self.requests.get(&number)
+            && let Progress::Sent(owner) = request.progress
+        {
+            request.send_wait(&self.hosts[&owner.link], self.shard_of(request.hash), number, wait);
+        }
+    }
+
+    /// Tells the hosts about the requests that a stopping shard has come to wait for.
+    pub(super) fn report_waiters(&mut self) {
+        let shards = self.routes.len() as u16;
+        for number in self.numbers(Request::has_news) {
+            if let Some(request) = self.requests.get_mut(&number)
+                && let Progress::Sent(owner) = request.progress
+            {
+                request.report_waiter(&self.hosts[&owner.link], shard_of(request.hash, shards), number);
+            }
         }
     }
 
@@ -249,15 +253,12 @@ impl Routes {
 
     /// Fails the requests whose time is up, and returns the time that is left for the next one.
     pub(super) fn expire(&mut self, now: Instant) -> Duration {
-        let left = |request: &Request| match request.progress {
-            Progress::Done(_) => Duration::MAX,
-            _ => request.timeout.saturating_sub(now - request.started),
-        };
+        let left = |request: &Request| request.limit().saturating_sub(now - request.started);
         for number in self.numbers(|request| left(request).is_zero()) {
-            let Request { progress, timeout, .. } = &self.requests[&number];
-            let failure = match progress {
-                Progress::Sent(owner) => Failure::Timeout(self.hosts[&owner.link].node.clone(), *timeout),
-                _ => Failure::NoOwner(*timeout),
+            let request = &self.requests[&number];
+            let failure = match request.progress {
+                Progress::Sent(owner) => Failure::Timeout(self.hosts[&owner.link].node.clone(), request.limit()),
+                _ => Failure::NoOwner(request.limit()),
             };
             self.fail(number, failure);
         }
@@ -269,6 +270,9 @@ impl Routes {
         self.has_stopped = true;
         for number in self.numbers(|request| matches!(request.progress, Progress::Waiting)) {
             self.fail(number, Failure::Stopped);
+        }
+        for number in self.unfinished() {
+            self.fail(number, Failure::Interrupted);
         }
         while let Some(link) = self.hosts.keys().next().copied() {
             self.remove_host(link);
@@ -282,10 +286,15 @@ impl Routes {
         let shards = layout.map_or(self.routes.len() as u16, |layout| layout.shards);
         let mut owners: Vec<Option<(Owner, &Announcement)>> = vec![None; shards.into()];
         for (link, host) in announcements().filter(|(_, host)| Some(host.layout) == layout) {
-            for (&shard, holding) in host.holdings.iter().filter(|(_, holding)| holding.stage == Stage::Running) {
+            for (&shard, holding) in &host.holdings {
+                // Only the host of a stopping shard knows which requests its entities still need.
+                let is_held = matches!(holding.stage, Stage::Stopping(_)) && self.hosts[&link].takes_waits;
+                let Some(token) = holding.token.filter(|_| holding.stage == Stage::Running || is_held) else {
+                    continue;
+                };
                 let best = &mut owners[usize::from(shard)];
                 if best.is_none_or(|(_, other)| other.rank(shard) < host.rank(shard)) {
-                    *best = Some((Owner { link, token: holding.token }, host));
+                    *best = Some((Owner { link, token }, host));
                 }
             }
         }
@@ -308,7 +317,7 @@ impl Routes {
         if route.phase == Phase::Open && route.announced != route.used {
             route.phase = Phase::Flushing;
             if let Some(host) = responding(route.used) {
-                host.outbox.push_slice(frame::FLUSH, shard.into(), &[], &[]);
+                Kind::Flush.send(&host.outbox, shard.into(), &[], &[]);
             }
         }
         if route.phase == Phase::Flushing && responding(route.used).is_none() {
@@ -326,7 +335,7 @@ impl Routes {
         for number in std::mem::take(&mut route.waiting) {
             if let Some(request) = self.requests.get_mut(&number) {
                 self.waiting.remove(request);
-                send(host, shard, owner, number, request);
+                request.send(host, shard, owner, number, request.started.elapsed());
             }
         }
     }
@@ -373,10 +382,4 @@ impl Backlog {
         self.count -= 1;
         self.bytes -= request.body.len();
     }
-}
-
-fn send(host: &Host, shard: Shard, owner: Owner, number: u64, request: &mut Request) {
-    let head = RequestHead { number, token: owner.token }.encode();
-    host.outbox.push_slice(request.kind, shard.into(), &head, &request.body);
-    request.progress = Progress::Sent(owner);
 }

@@ -16,7 +16,7 @@ use super::{Host, Settings, exports};
 use crate::client::{Entities, scope};
 use crate::error::SetupError;
 use crate::lease::Leases;
-use crate::protocol::MAX_SHARDS;
+use crate::protocol::{MAX_SHARDS, hash};
 
 /// A builder that makes a node a host of the entities with the server `S`. Get one from
 /// [`Sharding::entities`](crate::Sharding::entities).
@@ -45,11 +45,13 @@ impl<S: GenServer> EntitiesBuilder<S> {
             stop_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(3),
             leases: None,
+            requirement: None,
         };
         EntitiesBuilder { node: node.weak(), kind, behaviour: Behaviour { load: loader(start), save: None }, settings }
     }
 
-    /// Passes each entity's state to its successor when its shard moves, in a drain or a rebalance.
+    /// Passes each entity's state to its successor when its shard moves, in a drain or a rebalance. The state also
+    /// outlasts a lapse of the lease, unless another host runs the shard in between.
     ///
     /// `save` runs after `terminate`. The successor reads its result with [`EntityContext::inherited`]. It can run a newer
     /// release, so change the type only in ways that can read the old form.
@@ -91,7 +93,8 @@ impl<S: GenServer> EntitiesBuilder<S> {
         self
     }
 
-    /// Sets how long an entity has to finish its work and run `terminate`, before it is killed. The default is 5 s.
+    /// Sets how long `terminate` can take before the entity is killed. If its shard stops without a successor, the entity
+    /// must also finish its work in that time. The default is 5 s.
     pub fn stop_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
         self.settings.stop_timeout = timeout;
         self
@@ -99,8 +102,8 @@ impl<S: GenServer> EntitiesBuilder<S> {
 
     /// Sets how long this node looks for other hosts before it assumes that it is the first. Calls wait until then.
     ///
-    /// It must cover the time that discovery needs, or a restarted node runs second copies of the cluster's entities. The
-    /// default is 3 s.
+    /// The default is 3 s. The node also waits up to 30 s for a `Cluster` that has started. If you connect it in another
+    /// way, this must cover that time, or a restarted node runs second copies of the cluster's entities.
     pub fn join_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
         self.settings.join_timeout = timeout;
         self
@@ -124,6 +127,12 @@ impl<S: GenServer> EntitiesBuilder<S> {
         host.start(exits, pg).await;
         Ok(Entities::new(Arc::clone(&host.router)))
     }
+}
+
+/// Makes a host share its kind only with those that name the same requirement, such as the identity of a store.
+pub fn require<S>(mut builder: EntitiesBuilder<S>, requirement: &str) -> EntitiesBuilder<S> {
+    builder.settings.requirement = Some(hash(requirement));
+    builder
 }
 
 impl<S> fmt::Debug for EntitiesBuilder<S> {

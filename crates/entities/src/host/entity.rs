@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt::{self, Display};
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -11,13 +12,14 @@ use ::serde::de::DeserializeOwned;
 use beamline_node::internal::hosting::{self, Feed, Work};
 use beamline_node::{ErrorChain, GenServer};
 use beamline_term::codec::Decoder;
-use beamline_term::{Pid, Term, serde};
+use beamline_term::{Pid, Term, escape_controls, serde};
 use bytes::Bytes;
 use tracing::error;
 
 use super::slot::Slot;
 use super::table::Table;
-use crate::protocol::{StopReason, Token};
+use crate::client::{CALLER, Caller};
+use crate::protocol::{Loss, StopReason, Token};
 
 /// What a starting entity learns from its host.
 pub struct EntityContext {
@@ -32,7 +34,7 @@ impl EntityContext {
     /// Only a [lease store](crate::Leases) guarantees that no two nodes get the same token. An entity that restarts on
     /// the same node can have the same one again.
     pub fn token(&self) -> u64 {
-        self.token
+        self.token.get()
     }
 
     /// Returns the state that the entity's predecessor [handed over](crate::EntitiesBuilder::hand_over), if there is one.
@@ -47,7 +49,7 @@ impl EntityContext {
 
 impl fmt::Debug for EntityContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EntityContext").field("token", &self.token).finish_non_exhaustive()
+        f.debug_struct("EntityContext").field("token", &self.token()).finish_non_exhaustive()
     }
 }
 
@@ -123,6 +125,8 @@ where
 pub(crate) trait Launcher: Send + Sync {
     /// Spawns the process for a slot. When it is gone, the table receives an [`Exit`].
     fn launch(self: Arc<Self>, table: Arc<Table>, slot: Arc<Slot>, token: Token, state: Option<Bytes>) -> Pid;
+
+    fn hands_over(&self) -> bool;
 }
 
 pub(crate) struct Behaviour<S> {
@@ -135,6 +139,10 @@ impl<S: GenServer> Launcher for Behaviour<S> {
         let loading = (self.load)(Arc::clone(&slot.id), EntityContext { token, state });
         let feed = SlotFeed { behaviour: self, table: Arc::clone(&table), slot, stopping: None, end: End::NotStarted };
         hosting::spawn_hosted(&table.node, loading, feed)
+    }
+
+    fn hands_over(&self) -> bool {
+        self.save.is_some()
     }
 }
 
@@ -166,6 +174,17 @@ struct SlotFeed<S> {
 }
 
 impl<S: GenServer> Feed<S> for SlotFeed<S> {
+    type Scope = (&'static str, Arc<dyn Caller>);
+
+    fn enter(&self) -> Self::Scope {
+        self.slot.is_waiting.store(false, Relaxed);
+        (self.table.kind, Arc::clone(&self.slot) as _)
+    }
+
+    fn within<T>(scope: Self::Scope, code: impl Future<Output = T> + Send) -> impl Future<Output = T> + Send {
+        CALLER.scope(scope, code)
+    }
+
     fn started(&mut self, result: Result<(), Term>) {
         self.end = match result {
             Ok(()) => {
@@ -177,7 +196,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
     }
 
     fn poll_work(&mut self, context: &Context<'_>) -> Poll<Work> {
-        let work = self.slot.poll(context, &mut self.stopping);
+        let work = self.slot.poll(context, self.table.clock, &mut self.stopping);
         if work.is_ready() {
             self.end = End::Working;
         }
@@ -185,18 +204,38 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
     }
 
     fn may_run(&self) -> bool {
-        self.table.has_lease()
+        !self.slot.is_halted.load(Relaxed) && self.table.has_lease()
     }
 
     fn stop_timeout(&self) -> Duration {
         self.table.settings.stop_timeout
     }
 
-    fn stopped(&mut self, server: S) {
-        if matches!(self.end, End::Started) {
-            return;
+    fn stopped(&mut self, server: S, failure: Option<&Term>) {
+        if let Some(reason) = failure {
+            error!(kind = self.table.kind, id = ?self.slot.id, "an entity has failed: {}", escape_controls(&reason.to_string()));
         }
-        let save = self.behaviour.save.as_ref().filter(|_| self.stopping == Some(StopReason::Moved));
+        if !matches!(self.end, End::Started) {
+            self.save(server);
+        }
+    }
+
+    fn halted(&mut self, server: S, was_waiting: bool) {
+        if was_waiting {
+            self.stopping = Some(StopReason::LeaseLost);
+        }
+        if self.behaviour.save.is_none() {
+            // It has not run `terminate`, where it may have wanted to store something.
+            self.table.metrics.record_loss(Loss::Killed, 1);
+        }
+        self.save(server);
+    }
+}
+
+impl<S> SlotFeed<S> {
+    /// Keeps the state if the entity has stopped with its shard.
+    fn save(&mut self, server: S) {
+        let save = self.behaviour.save.as_ref().filter(|_| !matches!(self.stopping, None | Some(StopReason::Idle)));
         let problem = match save.map(|save| save(server)) {
             None => return self.end = End::Stopped(None),
             Some(Ok(state)) if state.len() <= crate::max_term_size(&self.table.node) => {
@@ -206,6 +245,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
             Some(Err(error)) => ErrorChain(&error).to_string(),
         };
         error!(kind = self.table.kind, id = ?self.slot.id, "an entity moves without its state: {problem}");
+        self.table.metrics.record_loss(Loss::Encoding, 1);
         self.end = End::Stopped(None);
     }
 }

@@ -5,15 +5,23 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_node::internal::hosting;
-use beamline_node::{Module, Node};
+use beamline_node::{Module, Node, Raise};
+use beamline_service::internal::call_timeout;
+use beamline_term::serde::from_term;
 use beamline_term::{Term, atom};
 
 use super::Host;
-use crate::client::Entities;
+use crate::client::{Entities, EntityCall};
 use crate::{lock, status};
 
-/// How long a forwarded call waits. The caller's own timeout usually ends it long before.
-const FORWARD_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long a call through `:erpc` waits, which does not send its timeout.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// How long the news that a call did not run can take to reach its caller. It is at most a tenth of the timeout.
+const MAX_MARGIN: Duration = Duration::from_millis(250);
+
+/// The service's own timeout comes first, because its callers expect that error.
+const OVERTIME: Duration = Duration::from_secs(1);
 
 /// The hosts on one node, by kind.
 #[derive(Default)]
@@ -47,17 +55,33 @@ pub(super) fn register(node: &Node, host: &Arc<Host>) -> bool {
 pub(super) fn service(host: &Host) -> Module {
     let for_calls = Entities::<Term>::new(Arc::clone(&host.router));
     let for_casts = for_calls.clone();
-    let call = move |id: String, request: Term| {
-        let call = for_calls.get(id).call_server::<Term>(request).timeout(FORWARD_TIMEOUT);
-        async move { Ok(call.await?) }
+    let call = move |id: Term, request: Term| {
+        let call = read_id(&id).map(|id| for_calls.get(id).call_server::<Term>(request));
+        async move { forward(call?).await }
     };
-    let cast = move |id: String, message: Term| {
-        let cast = for_casts.get(id).cast(message).timeout(FORWARD_TIMEOUT);
-        async move { Ok(cast.await.map(|()| atom("ok"))?) }
+    let cast = move |id: Term, message: Term| {
+        let cast = read_id(&id).map(|id| for_casts.get(id).cast(message));
+        async move { forward(cast?).await.map(|()| atom("ok")) }
     };
     Module::new(host.table.kind)
         .function("call", call)
         .doc("Calls the entity with this id.")
         .function("cast", cast)
         .doc("Sends a message to the entity with this id, and returns :ok once it is queued.")
+}
+
+/// As text, `nil` and lists of strings would lead different callers to one entity. Erlang's strings stay valid.
+fn read_id(id: &Term) -> Result<String, Raise> {
+    let is_character = |code: i64| code >= 32;
+    let is_ambiguous = match id.as_list() {
+        Some(list) => list.iter().len() == 0 || !list.iter().all(|element| element.as_i64().is_some_and(is_character)),
+        None => id.is_atom("nil"),
+    };
+    let invalid = || Raise::error((atom("entity"), atom("invalid_request"), "the id of an entity must be a string"));
+    from_term(id).ok().filter(|_| !is_ambiguous).ok_or_else(invalid)
+}
+
+async fn forward<T>(call: EntityCall<T>) -> Result<T, Raise> {
+    let timeout = call_timeout().unwrap_or(DEFAULT_TIMEOUT);
+    Ok(call.timeout(timeout + OVERTIME).with_margin(MAX_MARGIN.min(timeout / 10) + OVERTIME).await?)
 }

@@ -7,34 +7,35 @@ mod builder;
 mod entity;
 mod exports;
 mod lru;
+mod reply;
 mod session;
 mod slot;
 mod table;
 mod telemetry;
 
-use std::pin::pin;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use beamline_node::internal::hosting::{self, DrainGuard};
+use beamline_node::internal::discovery;
+use beamline_node::internal::hosting::{self, Participant};
 use beamline_node::{Node, Pg};
 use beamline_service::internal::listen;
-use beamline_term::serde::to_bytes;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
-pub use self::builder::EntitiesBuilder;
+pub use self::builder::{EntitiesBuilder, require};
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
-use self::session::Client;
+use self::reply::Client;
 use self::table::Table;
 use crate::client::{Observer, Router};
-use crate::clock::{Clock, new_host_id};
+use crate::clock::{Clock, micros, new_host_id};
+use crate::frame::Kind;
 use crate::lease::{Keeper, Leases, Tenant};
-use crate::protocol::{Announcement, Effect, HostId, Layout, Member, Needs, Outcome, Shard, Token};
+use crate::protocol::{Announcement, Effect, HostId, Layout, Loss, Member, Needs, Outcome, Shard, Surroundings, Token};
 use crate::status::HostStatus;
 use crate::{frame, lock};
 
@@ -43,6 +44,9 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The pause before a failed fetch is repeated.
 const FETCH_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// A pause counts from half of the tick time, but not before this. No peer gives up on a host that soon.
+const MIN_PAUSE: Duration = Duration::from_secs(3);
 
 /// The number of exits that the host handles before it checks its other inputs.
 const EXIT_BATCH: usize = 1024;
@@ -54,6 +58,7 @@ struct Settings {
     stop_timeout: Duration,
     join_timeout: Duration,
     leases: Option<Leases>,
+    requirement: Option<u64>,
 }
 
 struct Host {
@@ -68,6 +73,8 @@ struct Host {
     /// What the lease store was last asked for.
     needs: watch::Sender<Needs>,
     audience: Mutex<Audience>,
+    /// Whether a drain has nothing more to wait for.
+    has_left: AtomicBool,
 }
 
 /// The routers that follow this host, and what they last heard.
@@ -84,7 +91,8 @@ impl Host {
         launcher: Arc<dyn Launcher>,
     ) -> (Arc<Host>, mpsc::UnboundedReceiver<Exit>) {
         let clock = Clock::start();
-        let layout = Layout { shards: settings.shards, is_leased: settings.leases.is_some() };
+        let layout =
+            Layout { shards: settings.shards, is_leased: settings.leases.is_some(), requirement: settings.requirement };
         let member = Member::new(new_host_id(), node.name().to_string(), clock.started, layout, settings.join_timeout);
         // An entity reports one exit, so the number of entities limits this queue.
         let (exits_tx, exits_rx) = mpsc::unbounded_channel();
@@ -96,12 +104,17 @@ impl Host {
             changed: Notify::new(),
             needs: watch::Sender::default(),
             audience: Mutex::new(Audience { clients: Vec::new(), announcement: member.announcement().clone() }),
+            has_left: AtomicBool::new(false),
             member: Mutex::new(member),
         });
         (host, exits_rx)
     }
 
     async fn start(self: &Arc<Self>, exits: mpsc::UnboundedReceiver<Exit>, pg: Pg) {
+        hosting::add_participant(&self.node, Arc::downgrade(self) as _);
+        if self.node.is_draining() {
+            self.drain_started(Duration::ZERO);
+        }
         hosting::spawn_task(&self.node, Arc::clone(self).run(exits));
         self.router.start(pg.clone());
         let host = Arc::clone(self);
@@ -125,9 +138,6 @@ impl Host {
         let mut fetches = JoinSet::new();
         let mut sweeps = interval(SWEEP_INTERVAL);
         sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut draining = pin!(self.node.draining());
-        let mut is_draining = false;
-        let mut drain_guard = Some(DrainGuard::new(&self.node));
         let mut batch = Vec::new();
         let mut deadline = self.step(&mut fetches);
         loop {
@@ -135,23 +145,65 @@ impl Host {
                 biased;
                 () = self.clock.sleep_until(deadline) => deadline = self.step(&mut fetches),
                 () = self.changed.notified() => deadline = self.step(&mut fetches),
-                () = &mut draining, if !is_draining => {
-                    is_draining = true;
-                    self.input(|member| member.leave(self.clock.now()));
-                }
-                _ = sweeps.tick() => self.table.sweep(),
-                _ = exits.recv_many(&mut batch, EXIT_BATCH) => {
-                    for shard in batch.drain(..).filter_map(|exit| self.table.exited(exit)) {
-                        self.input(|member| member.stopped(shard));
-                    }
-                }
+                _ = sweeps.tick() => self.sweep(),
+                _ = exits.recv_many(&mut batch, EXIT_BATCH) => self.exited(batch.drain(..)),
                 Some(_) = fetches.join_next() => {}
                 Some(_) = keepers.join_next() => {}
             }
-            if is_draining && keepers.is_empty() && lock(&self.member).has_left() {
-                drain_guard.take();
-            }
+            let member = lock(&self.member);
+            // A loss among the effects must be reported first.
+            self.has_left.fetch_or(keepers.is_empty() && member.has_left() && !member.has_effects(), Relaxed);
         }
+    }
+
+    fn exited(&self, exits: impl Iterator<Item = Exit>) {
+        for shard in exits.filter_map(|exit| self.table.exited(exit)) {
+            self.input(|member| member.stopped(shard, self.clock.now()));
+        }
+        if self.table.count() == 0 && self.node.is_draining() {
+            self.sweep();
+        }
+    }
+
+    fn sweep(&self) {
+        for shard in self.table.sweep() {
+            self.input(|member| member.stopped(shard, self.clock.now()));
+        }
+        self.table.metrics.log_losses();
+        let surroundings = self.surroundings();
+        let now = self.clock.now();
+        if lock(&self.member).set_surroundings(surroundings, now) || self.check_for_pause(now) {
+            self.changed.notify_one();
+        }
+    }
+
+    fn surroundings(&self) -> Surroundings {
+        let is_draining = self.node.is_draining();
+        Surroundings {
+            tick_time: hosting::tick_time(&self.node),
+            is_searching: discovery::is_running(&self.node) || self.router.awaits_announcement(),
+            is_connected: is_draining && hosting::has_peers(&self.node),
+            has_states: is_draining && self.table.count_states() > 0,
+        }
+    }
+
+    /// Returns whether the program has been paused for a long time. With leases, their expiry deals with that.
+    fn check_for_pause(&self, now: Duration) -> bool {
+        let is_thawing = self.table.is_thawing(micros(now));
+        if self.table.settings.leases.is_none() {
+            self.table.stay_awake(now.saturating_add(MIN_PAUSE.max(hosting::tick_time(&self.node) / 2)));
+        }
+        is_thawing
+    }
+
+    /// Returns the next states of a shard, if it is offered to the host on `node`.
+    fn page_for(&self, node: &str, shard: Shard, token: Token, skipped: u64) -> Option<Vec<u8>> {
+        let mut member = lock(&self.member);
+        let page = member.is_offered_to(node, shard, token).then(|| self.table.page(shard, skipped))??;
+        if page.is_empty() {
+            member.served(shard, self.clock.now());
+        }
+        Some(page)
     }
 
     fn input(&self, input: impl FnOnce(&mut Member)) {
@@ -161,24 +213,37 @@ impl Host {
 
     /// Lets the member act on its inputs, and returns when it must do so again.
     fn step(self: &Arc<Self>, fetches: &mut JoinSet<()>) -> Duration {
+        let mut surroundings = self.surroundings();
         let mut member = lock(&self.member);
-        member.step(self.clock.now());
+        surroundings.has_states |= member.has_arriving_states();
+        let now = self.clock.now();
+        member.set_surroundings(surroundings, now);
+        let is_thawing = self.check_for_pause(now);
+        if is_thawing {
+            member.thawed(now);
+        }
+        member.step(now);
         let mut stopped = Vec::new();
         while let Some(effect) = member.next_effect() {
             match effect {
                 Effect::Open(shard, token) => self.table.open(shard, token),
                 Effect::Close(shard, reason) => stopped.extend(self.table.close(shard, reason).then_some(shard)),
-                Effect::Kill(shard) => drop(self.table.kill(shard)),
+                Effect::Kill(shard) => self.table.kill(shard),
+                Effect::Suspend(shard) => self.table.suspend(shard),
+                Effect::Discard(shard, loss) => self.table.discard(shard, loss),
                 Effect::Store(shard, states) => self.table.set_states(shard, states),
                 Effect::Fetch { from, shard, token } => drop(fetches.spawn(Arc::clone(self).fetch(from, shard, token))),
                 Effect::Extend(end) => self.table.extend_lease(end),
                 Effect::Report(notice) => self.table.metrics.report(notice, member.announcement().layout),
             }
         }
+        if is_thawing {
+            self.table.finish_thawing();
+        }
         self.announce(member.announcement());
         // This comes after the announcement, because the peers must see even a shard that this host gives up at once.
         for shard in stopped {
-            member.stopped(shard);
+            member.stopped(shard, now);
             self.changed.notify_one();
         }
         if self.table.settings.leases.is_some() {
@@ -206,16 +271,16 @@ impl Host {
         debug!(kind = self.table.kind, ?announcement, "announcing");
         audience.announcement = announcement.clone();
         self.table.metrics.shards.set(announcement.running().count() as f64);
-        let encoded = encode(announcement);
+        let encoded = announcement.encode();
         for client in audience.clients.iter().filter_map(Weak::upgrade) {
-            client.outbox.push_slice(frame::ANNOUNCE, frame::ANNOUNCEMENT_LANE, &[], &encoded);
+            Kind::Announce.send(&client.outbox, frame::ANNOUNCEMENT_LANE, &[], &encoded);
         }
     }
 
     /// Sends a router the current announcement, and all later ones.
     fn subscribe(&self, client: &Arc<Client>) {
         let mut audience = lock(&self.audience);
-        client.outbox.push_slice(frame::ANNOUNCE, frame::ANNOUNCEMENT_LANE, &[], &encode(&audience.announcement));
+        Kind::Announce.send(&client.outbox, frame::ANNOUNCEMENT_LANE, &[], &audience.announcement.encode());
         audience.clients.retain(|client| client.strong_count() > 0);
         audience.clients.push(Arc::downgrade(client));
     }
@@ -238,13 +303,32 @@ impl Host {
     }
 }
 
-fn encode(announcement: &Announcement) -> Vec<u8> {
-    to_bytes(announcement).expect("an announcement holds only numbers, strings and atoms")
+impl Participant for Host {
+    fn drain_started(&self, limit: Duration) {
+        let now = self.clock.now();
+        self.table.set_drain_deadline(now.saturating_add(limit / 8 * 7));
+        self.input(|member| member.leave(now, limit, self.table.settings.stop_timeout));
+    }
+
+    fn calls_finished(&self) {
+        self.input(Member::calls_finished);
+    }
+
+    fn is_busy(&self) -> bool {
+        !self.has_left.load(Relaxed)
+    }
+
+    fn drain_ended(&self) {
+        if !self.has_left.swap(true, Relaxed) {
+            self.table.metrics.record_loss(Loss::Limit, self.table.count_states().max(self.table.count()));
+        }
+        self.table.metrics.log_losses();
+    }
 }
 
 impl Observer for Host {
     fn announced(&self, announcement: Announcement) {
-        self.input(|member| member.observe(announcement));
+        self.input(|member| member.observe(announcement, self.clock.now()));
     }
 
     fn set_silent(&self, peer: HostId, is_silent: bool) {
@@ -252,13 +336,17 @@ impl Observer for Host {
     }
 
     fn disconnected(&self, peer: HostId) {
-        self.input(|member| member.disconnected(peer));
+        self.input(|member| member.disconnected(peer, self.clock.now()));
     }
 }
 
 impl Tenant for Host {
     fn needs(&self) -> Needs {
         lock(&self.member).needs()
+    }
+
+    fn attempt(&self, outcome: &Outcome) {
+        lock(&self.member).attempt(outcome);
     }
 
     fn apply(&self, outcome: Outcome) {

@@ -1,32 +1,21 @@
 //! The process that takes the requests of one router, and sends it the replies and this host's announcements.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use beamline_node::Process;
-use beamline_node::internal::hosting::{self, ReplyTo};
+use beamline_node::internal::hosting;
 use beamline_service::internal::frame::Frame;
 use beamline_service::internal::{Channel, Endpoint, Outbox, ProtocolError};
-use beamline_term::{Pid, Term};
+use beamline_term::Pid;
 use bytes::Bytes;
 
 use super::Host;
+use super::reply::{Client, PendingReply};
 use super::slot::Request;
-use crate::frame::{self, Body, Refusal, RequestHead};
+use crate::clock::micros;
+use crate::frame::{self, Body, Headers, Kind, Refusal, RequestHead, Wait};
 use crate::protocol::Shard;
-
-/// The longest text in a refusal, in bytes. An exit reason can hold an entity's whole state.
-const MAX_TEXT_SIZE: usize = 2000;
-
-/// A connected router, with the queue for its replies.
-pub(super) struct Client {
-    /// The router's link process.
-    pid: Pid,
-    pub(super) outbox: Outbox,
-    /// The number of requests that have no reply yet.
-    unanswered: AtomicUsize,
-    max_reply_size: usize,
-}
 
 struct Session {
     host: Arc<Host>,
@@ -47,26 +36,40 @@ pub(super) async fn run(host: Arc<Host>, me: Process, router: Pid) {
 }
 
 impl Session {
-    fn take_request(&self, kind: u8, lane: u64, mut payload: Bytes) -> Result<(), ProtocolError> {
+    fn take_request(&self, kind: Kind, shard: Shard, mut payload: Bytes, now: u64) -> Result<(), ProtocolError> {
         let RequestHead { number, token } = RequestHead::split(&mut payload)?;
-        let shard = Shard::try_from(lane).map_err(|_| ProtocolError("an invalid shard"))?;
-        let table = &self.host.table;
-        if kind == frame::FETCH {
-            let page = table.page(shard, token, frame::split_number(&mut payload)?);
-            let reply = PendingReply::new(&self.client, shard, number);
-            match page {
-                Some(page) => reply.send(&page),
-                None => reply.refuse(Refusal::Moved, ""),
-            }
+        let headers = match kind {
+            Kind::Request => Headers::split(&mut payload)?,
+            _ => Headers { is_cast: kind == Kind::Cast, ..Headers::default() },
+        };
+        let mut reply = PendingReply::new(&self.client, shard, number);
+        reply.is_version_1 = kind != Kind::Request;
+        reply.deadline = headers.start_within.map(|time| now + micros(time));
+        if headers.is_unsupported {
+            reply.refuse(Refusal::NotUnderstood, "it needs a later release of Beamline on that node");
             return Ok(());
         }
         let Body { id, trace, term } = Body::read(&payload)?;
-        let reply = Arc::new(PendingReply::new(&self.client, shard, number));
-        let request = Request { term, trace, reply: (kind == frame::CALL).then(|| Arc::clone(&reply)) };
-        match table.deliver(shard, token, id, request) {
-            Ok(()) if kind == frame::CAST => reply.send(&[]),
-            Ok(()) => {}
-            Err((refusal, text)) => reply.refuse(refusal, &text),
+        let request = Request { term, trace, is_cast: headers.is_cast, reply: Arc::new(reply) };
+        self.host.table.deliver(shard, token, id, request, now);
+        Ok(())
+    }
+
+    fn take_fetch(&self, shard: Shard, mut payload: Bytes) -> Result<(), ProtocolError> {
+        let RequestHead { number, token } = RequestHead::split(&mut payload)?;
+        let skipped = frame::split_number(&mut payload)?;
+        let reply = PendingReply::new(&self.client, shard, number);
+        match self.host.page_for(self.client.pid.node().as_str(), shard, token, skipped) {
+            Some(page) => reply.send(&page),
+            None => reply.refuse(Refusal::Moved, ""),
+        }
+        Ok(())
+    }
+
+    fn take_wait(&self, shard: Shard, payload: &[u8]) -> Result<(), ProtocolError> {
+        let (number, id, wait) = Wait::read(payload)?;
+        if let Some(waiter) = self.host.table.follow_wait(shard, id, &|reply| reply.is(&self.client, number), &wait) {
+            waiter.pass_on(wait);
         }
         Ok(())
     }
@@ -81,11 +84,18 @@ impl Endpoint for Session {
         if self.client.outbox.size() > hosting::max_backlog(&self.host.node) {
             return Err(ProtocolError("requests without reading the replies"));
         }
-        for Frame { kind, call: lane, payload } in frames {
-            match kind {
-                frame::CALL | frame::CAST | frame::FETCH => self.take_request(kind, lane, payload)?,
-                frame::FLUSH | frame::PROBE => self.client.outbox.push_slice(kind, lane, &[], &[]),
-                _ => {}
+        let outbox = &self.client.outbox;
+        let now = self.host.clock.micros();
+        for Frame { kind: code, call: lane, payload } in frames {
+            let shard = Shard::try_from(lane).map_err(|_| ProtocolError("an invalid shard"));
+            match Kind::from_code(code) {
+                Some(kind @ (Kind::Request | Kind::Call | Kind::Cast)) => {
+                    self.take_request(kind, shard?, payload, now)?
+                }
+                Some(Kind::Fetch) => self.take_fetch(shard?, payload)?,
+                Some(Kind::Wait) => self.take_wait(shard?, &payload)?,
+                Some(kind @ (Kind::Flush | Kind::Probe)) => kind.send(outbox, lane, &[], &[]),
+                _ => Kind::Unknown.send(outbox, lane, &[code], &payload[..payload.len().min(8)]),
             }
         }
         Ok(())
@@ -99,66 +109,5 @@ impl Endpoint for Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.client.outbox.close();
-    }
-}
-
-/// A request that must get one answer. Dropping it fails the request, so that a crash leaves no caller waiting.
-pub(super) struct PendingReply {
-    client: Arc<Client>,
-    number: u64,
-    shard: Shard,
-    is_answered: AtomicBool,
-}
-
-impl PendingReply {
-    fn new(client: &Arc<Client>, shard: Shard, number: u64) -> PendingReply {
-        client.unanswered.fetch_add(1, Relaxed);
-        PendingReply { client: Arc::clone(client), number, shard, is_answered: AtomicBool::new(false) }
-    }
-
-    fn send(&self, reply: &[u8]) {
-        self.answer(frame::RETURN, &self.number.to_be_bytes(), reply);
-    }
-
-    pub(super) fn refuse(&self, refusal: Refusal, text: &str) {
-        let mut head = [refusal as u8; 9];
-        head[..8].copy_from_slice(&self.number.to_be_bytes());
-        self.answer(frame::FAIL, &head, &text.as_bytes()[..text.floor_char_boundary(MAX_TEXT_SIZE)]);
-    }
-
-    fn answer(&self, kind: u8, head: &[u8], body: &[u8]) {
-        if !self.is_answered.swap(true, Relaxed) {
-            self.client.unanswered.fetch_sub(1, Relaxed);
-            self.client.outbox.push_slice(kind, self.shard.into(), head, body);
-        }
-    }
-}
-
-impl ReplyTo for PendingReply {
-    fn caller(&self) -> &Pid {
-        &self.client.pid
-    }
-
-    fn reply(&self, reply: &[u8]) {
-        if reply.len() > self.client.max_reply_size {
-            return self.refuse(Refusal::Exited, "the reply is larger than `Limits::max_message`");
-        }
-        self.send(reply);
-    }
-
-    fn reject(&self, explanation: &str) {
-        self.refuse(Refusal::NotUnderstood, explanation);
-    }
-
-    fn fail(&self, reason: &Term) {
-        self.refuse(Refusal::Exited, &reason.to_string());
-    }
-}
-
-impl Drop for PendingReply {
-    fn drop(&mut self) {
-        if !*self.is_answered.get_mut() {
-            self.refuse(Refusal::Exited, "it exited or dropped its `Caller` without a reply");
-        }
     }
 }

@@ -1,17 +1,20 @@
 //! The queue of one entity. It outlives the entity's process, so that no request is lost when that stops or crashes.
 //!
-//! A million of these can exist at once, so keep them small.
+//! A million of these can exist at once, so keep them small. Times are in the host's microseconds.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Context, Poll, Waker};
 
 use beamline_node::internal::hosting::Work;
 use beamline_term::{Pid, Term, atom};
 use bytes::Bytes;
 
-use super::session::PendingReply;
-use crate::frame::Refusal;
+use super::reply::PendingReply;
+use crate::client::{Caller, Waiter};
+use crate::clock::Clock;
+use crate::frame::{Refusal, Wait};
 use crate::lock;
 use crate::protocol::{Shard, StopReason};
 
@@ -21,13 +24,18 @@ const REQUEST_OVERHEAD: usize = 128;
 pub(super) struct Request {
     pub(super) term: Bytes,
     pub(super) trace: Option<Bytes>,
-    /// `None` for a cast.
-    pub(super) reply: Option<Arc<PendingReply>>,
+    /// A cast is confirmed as it is queued, and must then run.
+    pub(super) is_cast: bool,
+    pub(super) reply: Arc<PendingReply>,
 }
 
 pub(crate) struct Slot {
     pub(super) id: Arc<str>,
     pub(super) shard: Shard,
+    /// Whether the process is between two callbacks.
+    pub(super) is_waiting: AtomicBool,
+    /// Whether it must not begin another.
+    pub(super) is_halted: AtomicBool,
     state: Mutex<SlotState>,
 }
 
@@ -37,33 +45,65 @@ pub(super) struct SlotState {
     bytes: usize,
     /// Set while the process waits for work.
     waker: Option<Waker>,
-    /// When the last request arrived, in the host's microseconds.
+    /// When the last request arrived.
     pub(super) last_used: u64,
     pub(super) pid: Option<Pid>,
     /// Why the process must stop once the queue is empty.
     stop: Option<StopReason>,
+    /// Whether the process has not run out of work since its shard began to close.
+    pub(super) is_behind: bool,
+    /// Whether the process is starting or in `terminate`, which have their own limits.
+    pub(super) has_own_limit: bool,
+    /// When a sweep first found work that the process has not asked for since, in seconds.
+    stalled_since: Option<u32>,
+    /// The call that the process took last.
+    running: Weak<PendingReply>,
+    /// The requests of the running callback.
+    waiter: Option<Arc<Waiter>>,
+    /// Their [depth](Wait::depth).
+    depth: u8,
+}
+
+impl Request {
+    pub(super) fn size(&self) -> usize {
+        REQUEST_OVERHEAD + self.term.len()
+    }
+
+    pub(super) fn depth(&self) -> u8 {
+        self.reply.depth.load(Relaxed)
+    }
 }
 
 impl Slot {
     pub(super) fn new(id: Arc<str>, shard: Shard) -> Slot {
-        Slot { id, shard, state: Mutex::default() }
+        Slot {
+            id,
+            shard,
+            is_waiting: AtomicBool::new(false),
+            is_halted: AtomicBool::new(false),
+            state: Mutex::default(),
+        }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, SlotState> {
         lock(&self.state)
     }
 
-    /// Queues a request, unless `limit` bytes are queued already. It cancels a stop that the process has not seen yet.
-    pub(super) fn push(&self, request: Request, now: u64, limit: usize) -> Result<Pushed, Refusal> {
+    /// Queues a request, or refuses it if `limit` bytes are queued. It cancels an idle stop that the process has not seen.
+    pub(super) fn push(&self, request: Request, now: u64, limit: usize) -> Pushed {
         let mut state = self.state();
         if state.bytes >= limit {
-            return Err(Refusal::Overloaded);
+            request.reply.refuse(Refusal::Overloaded, "");
+            return Pushed { waker: None, was_evicted: false };
         }
-        state.bytes += REQUEST_OVERHEAD + request.term.len();
+        if request.is_cast {
+            request.reply.send(&[]);
+        }
+        state.bytes += request.size();
         state.queue.push_back(request);
         state.last_used = now;
-        let was_evicted = state.stop.take().is_some();
-        Ok(Pushed { waker: state.waker.take(), was_evicted })
+        let was_evicted = state.stop.take_if(|reason| *reason == StopReason::Idle).is_some();
+        Pushed { waker: state.waker.take(), was_evicted }
     }
 
     /// Asks the process to stop after the queued requests. Returns `false` if it had been asked already.
@@ -73,6 +113,7 @@ impl Slot {
         // An entity whose shard closes must not lose its state just because it is also idle.
         if is_new || reason != StopReason::Idle {
             state.stop = Some(reason);
+            state.urge((reason != StopReason::Idle).into());
         }
         if let Some(waker) = state.waker.take() {
             waker.wake();
@@ -81,34 +122,45 @@ impl Slot {
     }
 
     /// Returns the process's next work. If that is a stop, it also stores the reason in `stopping`.
-    pub(super) fn poll(&self, context: &Context<'_>, stopping: &mut Option<StopReason>) -> Poll<Work> {
+    pub(super) fn poll(&self, context: &Context<'_>, clock: Clock, stopping: &mut Option<StopReason>) -> Poll<Work> {
         let mut state = self.state();
-        if let Some(Request { term, trace, reply }) = state.queue.pop_front() {
-            state.bytes -= REQUEST_OVERHEAD + term.len();
-            return Poll::Ready(match reply {
-                Some(reply_to) => Work::Call { request: term, trace, reply_to },
-                None => Work::Cast(term),
-            });
+        state.stalled_since = None;
+        state.waiter = None;
+        state.running = Weak::new();
+        while let Some(request) = state.queue.pop_front() {
+            state.bytes -= request.size();
+            if !request.is_cast && request.reply.expire(clock.micros()) {
+                continue;
+            }
+            // A stopping shard that waits for a later request also waits for this one.
+            state.depth = if request.depth() > 0 { request.depth().saturating_add(1) } else { state.depth.min(1) };
+            let Request { term, trace, is_cast, reply } = request;
+            if is_cast {
+                return Poll::Ready(Work::Cast(term));
+            }
+            state.running = Arc::downgrade(&reply);
+            return Poll::Ready(Work::Call { request: term, trace, reply_to: reply });
         }
         if let Some(reason) = state.stop {
             *stopping = Some(reason);
+            state.is_behind = false;
+            state.has_own_limit = true;
             return Poll::Ready(Work::Stop(exit_reason(reason)));
         }
         state.queue = VecDeque::new();
+        state.depth = 0;
         state.waker = Some(context.waker().clone());
+        self.is_waiting.store(true, Relaxed);
         Poll::Pending
     }
 
-    /// Sends the queued calls back to their routers, as far as that keeps their order. Casts have been confirmed to their
-    /// senders, so they and the calls before them must run here.
-    pub(super) fn return_calls(&self) {
+    /// Takes the last queued request, unless it must run here: a cast has been confirmed to its sender, and a stopping
+    /// shard waits for a call with a depth.
+    pub(super) fn take_back_call(&self) -> Option<Request> {
         let mut state = self.state();
-        while let Some(request) = state.queue.pop_back_if(|request| request.reply.is_some()) {
-            state.bytes -= REQUEST_OVERHEAD + request.term.len();
-            if let Some(reply) = request.reply {
-                reply.refuse(Refusal::Moved, "");
-            }
-        }
+        let request = state.queue.pop_back_if(|request| !request.is_cast && request.depth() == 0)?;
+        state.bytes -= request.size();
+        Some(request)
     }
 
     /// Refuses the queued calls. Returns the number of casts, which are lost.
@@ -117,18 +169,83 @@ impl Slot {
         state.bytes = 0;
         let mut casts = 0;
         for request in state.queue.drain(..) {
-            match request.reply {
-                Some(reply) => reply.refuse(refusal, text),
-                None => casts += 1,
-            }
+            request.reply.refuse(refusal, text);
+            casts += usize::from(request.is_cast);
         }
         casts
+    }
+
+    /// Records that entities wait for a queued or running call. Returns this entity's own requests, which they thus wait
+    /// for too.
+    pub(super) fn follow_wait(&self, is_meant: &dyn Fn(&PendingReply) -> bool, wait: &Wait) -> Option<Arc<Waiter>> {
+        let mut state = self.state();
+        let place = state.queue.iter().rposition(|request| !request.is_cast && is_meant(&request.reply));
+        let reply = match place {
+            Some(place) => Arc::clone(&state.queue[place].reply),
+            None => state.running.upgrade().filter(|reply| is_meant(reply))?,
+        };
+        match wait.path.as_slice() {
+            [_] => reply.mark.store(wait.mark, Relaxed),
+            path if reply.mark.load(Relaxed) == wait.mark => {
+                // If this call is running, a queued one closes the cycle, and its own mark finds that.
+                let request = state.queue.remove(place?)?;
+                state.bytes -= request.size();
+                reply.refuse(Refusal::Cycle, &path.join(" -> "));
+                return None;
+            }
+            _ => {}
+        }
+        if wait.depth > 0 {
+            reply.depth.store(wait.depth, Relaxed);
+            state.urge(wait.depth.saturating_add(1));
+        }
+        state.waiter.clone()
+    }
+
+    /// Refuses the calls that have expired. Returns whether work has waited for the running callback for `limit`, and
+    /// that has no caller who still waits.
+    pub(super) fn sweep(&self, now: u64, limit: u64) -> bool {
+        let mut state = self.state();
+        if state.has_requests() || state.stop.is_some() {
+            state.stalled_since.get_or_insert(now.div_ceil(1_000_000) as u32);
+        }
+        while let Some(request) = state.queue.pop_front_if(|request| !request.is_cast && request.reply.expire(now)) {
+            state.bytes -= request.size();
+        }
+        let Some(since) = state.stalled_since.filter(|_| !state.has_own_limit) else { return false };
+        let is_awaited = |call: Arc<PendingReply>| call.deadline.map_or(!call.is_version_1, |deadline| now < deadline);
+        now.saturating_sub(u64::from(since) * 1_000_000) >= limit && !state.running.upgrade().is_some_and(is_awaited)
     }
 }
 
 impl SlotState {
     pub(super) fn has_requests(&self) -> bool {
         !self.queue.is_empty()
+    }
+
+    pub(super) fn started(&mut self) {
+        self.has_own_limit = false;
+        self.stalled_since = None;
+    }
+
+    /// Gives the entity's requests a depth, unless they have one.
+    fn urge(&mut self, depth: u8) {
+        if self.depth == 0 {
+            self.depth = depth;
+        }
+        if let Some(waiter) = &self.waiter {
+            waiter.depth.store(self.depth, Relaxed);
+            waiter.is_hurried.store(!matches!(self.stop, None | Some(StopReason::Idle | StopReason::Moved)), Relaxed);
+        }
+    }
+}
+
+impl Caller for Slot {
+    fn waiter(&self, kind: &str) -> Arc<Waiter> {
+        let mut state = self.state();
+        let waiter = Arc::clone(state.waiter.get_or_insert_with(|| Arc::new(Waiter::new(kind, &self.id))));
+        state.urge(0);
+        waiter
     }
 }
 

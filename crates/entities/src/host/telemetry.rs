@@ -1,15 +1,20 @@
 //! The metrics and log lines of a host.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use beamline_node::Node;
+use beamline_node::internal::hosting;
 use beamline_term::escape_controls;
 use metrics::{Counter, Gauge, counter, gauge};
 use tracing::{error, info, warn};
 
-use crate::protocol::{Layout, Notice};
+use crate::lock;
+use crate::protocol::{Layout, Loss, Notice};
 
 pub(super) struct HostMetrics {
+    node: Node,
     kind: &'static str,
     labels: [(&'static str, String); 2],
     pub(super) entities: Gauge,
@@ -18,12 +23,15 @@ pub(super) struct HostMetrics {
     starts: [Counter; 2],
     pub(super) moves_in: AtomicU64,
     pub(super) moves_out: AtomicU64,
+    /// The losses that are not in the log yet. Many shards then share one line.
+    unlogged: Mutex<BTreeMap<Loss, usize>>,
 }
 
 impl HostMetrics {
     pub(super) fn new(node: &Node, kind: &'static str) -> HostMetrics {
         let labels = [("node", node.name().to_string()), ("kind", kind.to_owned())];
         HostMetrics {
+            node: node.weak(),
             kind,
             entities: gauge!("beamline_entities", &labels),
             shards: gauge!("beamline_entity_shards", &labels),
@@ -31,6 +39,7 @@ impl HostMetrics {
                 .map(|outcome| labelled("beamline_entity_starts_total", &labels, "outcome", outcome)),
             moves_in: AtomicU64::new(0),
             moves_out: AtomicU64::new(0),
+            unlogged: Mutex::default(),
             labels,
         }
     }
@@ -41,6 +50,21 @@ impl HostMetrics {
 
     pub(super) fn record_stop(&self, reason: &str) {
         labelled("beamline_entity_stops_total", &self.labels, "reason", reason).increment(1);
+    }
+
+    pub(super) fn record_loss(&self, loss: Loss, count: usize) {
+        if count > 0 {
+            labelled("beamline_entity_losses_total", &self.labels, "reason", describe(loss).0).increment(count as u64);
+            *lock(&self.unlogged).entry(loss).or_default() += count;
+            hosting::fail_drain(&self.node);
+        }
+    }
+
+    pub(super) fn log_losses(&self) {
+        let losses = std::mem::take(&mut *lock(&self.unlogged));
+        for (loss, count) in losses {
+            error!(kind = self.kind, "lost {count} {}", describe(loss).1);
+        }
     }
 
     pub(super) fn report(&self, notice: Notice, own: Layout) {
@@ -67,6 +91,17 @@ impl HostMetrics {
             Notice::CutOff => {
                 warn!(kind, "giving up all shards, because this node cannot reach some of the other hosts")
             }
+            Notice::Strangers(node) => error!(
+                kind,
+                "this node hosts no entities, because it reaches none of the hosts that have leases, such as {}; if they \
+                 are another cluster, give each cluster its own store",
+                escape_controls(&node)
+            ),
+            Notice::Probation(time) => {
+                warn!(kind, "this node has crashed lately, so it takes no shards in its first {time:.0?}")
+            }
+            Notice::Thawed => warn!(kind, "this node was paused, so it checks whether others have taken its shards"),
+            Notice::AwaitingSuccessor => warn!(kind, "waiting for a host that can take the entities' states"),
             Notice::Recovered => info!(kind, "this node can host entities again"),
         }
     }
@@ -74,6 +109,19 @@ impl HostMetrics {
     fn record_move(&self, total: &AtomicU64, direction: &str) {
         total.fetch_add(1, Relaxed);
         labelled("beamline_entity_moves_total", &self.labels, "direction", direction).increment(1);
+    }
+}
+
+/// Returns the metric's label, and the end of the log line.
+fn describe(loss: Loss) -> (&'static str, &'static str) {
+    match loss {
+        Loss::Conflict => ("conflict", "states of entities, because another host has run their shards"),
+        Loss::NoHost => ("no_host", "states of entities, because no host could take them"),
+        Loss::Limit => ("limit", "states of entities, because the drain ended before a host had confirmed them"),
+        Loss::Killed => ("killed", "states of entities that were killed"),
+        Loss::Crashed => ("crashed", "states of entities that crashed"),
+        Loss::Encoding => ("encoding", "states of entities, because they cannot be encoded"),
+        Loss::Casts => ("casts", "casts that had been confirmed"),
     }
 }
 

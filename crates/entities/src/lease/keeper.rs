@@ -1,5 +1,6 @@
 //! The loop that keeps one host's entry in a store's record up to date.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use beamline_node::{ErrorChain, Node};
@@ -9,11 +10,11 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{error, info};
 
-use super::{Leases, StoreError};
+use super::{Leases, StoreError, StoreFuture};
 use crate::clock::Clock;
 use crate::protocol::{HostId, Needs, Outcome, Record, Tenancy};
 
-/// The longest pause after a failed request. It is shorter for a short lease.
+/// The time from one attempt to the next, if it fails. It is shorter for a short lease.
 const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The longest pause after another host has written first.
@@ -22,6 +23,8 @@ const MAX_COLLISION_DELAY: Duration = Duration::from_millis(20);
 /// The host or singleton that a keeper works for.
 pub(crate) trait Tenant: Sync {
     fn needs(&self) -> Needs;
+    /// Reports what a write will bring, before it is sent.
+    fn attempt(&self, _outcome: &Outcome) {}
     fn apply(&self, outcome: Outcome);
 }
 
@@ -54,6 +57,7 @@ impl Keeper {
             changes.mark_unchanged();
             let is_done = tenant.needs().is_done;
             let limit = self.leases.time / 3;
+            let started = self.clock.now();
             let result = timeout(limit, self.exchange(tenant)).await;
             let result = result.unwrap_or_else(|_| Err(format!("no response within {limit:.1?}").into()));
             self.log(result.as_ref().err());
@@ -65,7 +69,7 @@ impl Keeper {
                     Ok(()) = changes.changed() => {}
                     () = self.clock.sleep_until(next_read) => {}
                 },
-                Err(_) => sleep(MAX_RETRY_DELAY.min(self.leases.time / 20)).await,
+                Err(_) => self.clock.sleep_until(started + MAX_RETRY_DELAY.min(self.leases.time / 20)).await,
             }
         }
     }
@@ -73,13 +77,17 @@ impl Keeper {
     /// Reads the record and writes it back if necessary. Returns when to read it again.
     async fn exchange(&mut self, tenant: &impl Tenant) -> Result<Duration, StoreError> {
         let store = &self.leases.store;
+        let patience = self.leases.time / 10;
         loop {
-            let text = store.read(&self.name).await?;
+            let text = hedged(patience, || store.read(&self.name)).await?;
             let record = text.as_deref().map(Record::parse).transpose()?;
             let now = self.clock.now();
             let plan = self.tenancy.plan(record, &tenant.needs(), now)?;
             if let Some(record) = plan.write {
-                if !store.swap(&self.name, text.as_deref(), &record.to_text()).await? {
+                tenant.attempt(&plan.outcome);
+                let new = record.to_text();
+                // Of two equal writes only one applies, and the other looks like a collision.
+                if !hedged(patience, || store.swap(&self.name, text.as_deref(), &new)).await? {
                     sleep(MAX_COLLISION_DELAY.mul_f64(rand::random_range(0.1..1.0))).await;
                     continue;
                 }
@@ -100,5 +108,18 @@ impl Keeper {
             None => info!(name = self.name, "the lease store works again"),
         }
         self.last_error = text;
+    }
+}
+
+/// Sends a request a second time if the first is slow. Giving up on the first would never get through to a slow store.
+async fn hedged<'a, T>(patience: Duration, request: impl Fn() -> StoreFuture<'a, T>) -> Result<T, StoreError> {
+    let mut first = pin!(request());
+    if let Ok(result) = timeout(patience, &mut first).await {
+        return result;
+    }
+    tokio::select! {
+        biased;
+        result = first => result,
+        Ok(value) = request() => Ok(value),
     }
 }

@@ -1,13 +1,14 @@
 //! The lease store in the Kubernetes API. Each record is an annotation of one Lease object.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 use beamline_cluster::internal::KubernetesApi;
 use beamline_cluster::strategy::kubernetes::KubernetesError;
 use serde_json::json;
-use tokio::sync::Mutex;
 
 use super::{LeaseStore, StoreError};
+use crate::lock;
 use crate::protocol::hash;
 
 const GROUP: &str = "/apis/coordination.k8s.io/v1";
@@ -15,48 +16,40 @@ const ANNOTATION: &str = "beamline-record";
 const NOT_FOUND: u16 = 404;
 const CONFLICT: u16 = 409;
 
-pub(super) struct KubernetesStore(Mutex<Client>);
-
-struct Client {
+#[derive(Default)]
+pub(super) struct KubernetesStore {
     api: KubernetesApi,
     /// The text and the resource version that were last read for each name. The API compares versions, not texts.
-    versions: BTreeMap<String, (Option<String>, String)>,
-}
-
-impl KubernetesStore {
-    pub(super) fn new() -> KubernetesStore {
-        KubernetesStore(Mutex::new(Client { api: KubernetesApi::default(), versions: BTreeMap::new() }))
-    }
+    versions: Mutex<BTreeMap<String, (Option<String>, String)>>,
 }
 
 impl LeaseStore for KubernetesStore {
     type Error = StoreError;
 
     async fn read(&self, name: &str) -> Result<Option<String>, StoreError> {
-        let mut client = self.0.lock().await;
-        client.versions.remove(name);
-        let lease = match client.api.get(GROUP, &format!("leases/{}", object_name(name))).await {
+        lock(&self.versions).remove(name);
+        let lease = match self.api.get(GROUP, &format!("leases/{}", object_name(name))).await {
             Err(KubernetesError::Status { code: NOT_FOUND, .. }) => return Ok(None),
             result => result.map_err(explain)?,
         };
         let text = lease["metadata"]["annotations"][ANNOTATION].as_str().map(str::to_owned);
         let version = lease["metadata"]["resourceVersion"].as_str().ok_or("a Lease has no resource version")?;
-        client.versions.insert(name.to_owned(), (text.clone(), version.to_owned()));
+        lock(&self.versions).insert(name.to_owned(), (text.clone(), version.to_owned()));
         Ok(text)
     }
 
     async fn swap(&self, name: &str, old: Option<&str>, new: &str) -> Result<bool, StoreError> {
-        let mut client = self.0.lock().await;
         let object = object_name(name);
-        let result = match client.versions.remove(name) {
+        let last_read = lock(&self.versions).get(name).cloned();
+        let result = match last_read {
             Some((text, version)) if text.as_deref() == old => {
                 let patch = json!({ "metadata": { "resourceVersion": version, "annotations": { ANNOTATION: new } } });
-                client.api.patch(GROUP, &format!("leases/{object}"), &patch).await
+                self.api.patch(GROUP, &format!("leases/{object}"), &patch).await
             }
             None if old.is_none() => {
                 let metadata = json!({ "name": object, "annotations": { ANNOTATION: new } });
                 let lease = json!({ "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": metadata });
-                client.api.create(GROUP, "leases", &lease).await
+                self.api.create(GROUP, "leases", &lease).await
             }
             _ => return Ok(false),
         };

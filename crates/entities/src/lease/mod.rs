@@ -26,7 +26,8 @@ type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + S
 /// A store of named texts with compare-and-swap, such as a SQL table, etcd or Redis.
 ///
 /// Each kind of entity and each singleton has one text of up to about 100 KB. The store needs no clock and no expiry, but
-/// must not lose a write that it has confirmed. A request is dropped after a third of the lease time, and retried.
+/// must not lose a write that it has confirmed. A request without a response is sent again after a tenth of the lease
+/// time, and dropped after a third.
 ///
 /// ```
 /// use std::collections::HashMap;
@@ -102,7 +103,7 @@ impl Leases {
     /// **Feature `postgres`:** Uses the table `beamline_leases_v1`, and creates it if it is missing.
     ///
     /// `url` is usually `DATABASE_URL`. It is read like that of the discovery strategy `postgres`, including its TLS
-    /// parameters and the `PG` variables. The server must be the primary, and a pooler can be in any mode.
+    /// parameters and the `PG` variables. Of several hosts, the primary is used. A pooler can be in any mode.
     ///
     /// # Errors
     /// Fails if the URL is invalid. It does not connect yet.
@@ -115,7 +116,7 @@ impl Leases {
     /// kubeconfig. The account must be allowed to `get`, `create` and `patch` `leases` in `coordination.k8s.io`.
     #[cfg(feature = "kubernetes")]
     pub fn kubernetes() -> Leases {
-        Leases::new(kubernetes::KubernetesStore::new())
+        Leases::new(kubernetes::KubernetesStore::default())
     }
 
     /// Sets how long the work of a node that has crashed or frozen stays unavailable. The default is 10 s, and it is kept
@@ -132,7 +133,8 @@ impl Leases {
     /// runs on both sides of a partition.
     ///
     /// `child` receives the fencing token each time that this node gets the lease. Messages and calls to the global name
-    /// are forwarded to the child. If the lease is lost, the child is shut down, which does not count as a restart. Set the
+    /// are forwarded to the child. If the lease is lost, the child is shut down, which does not count as a restart. The
+    /// processes that it has spawned, directly or through others, never outlive the lease either. Set the
     /// [`restart`](ChildSpec::restart) policy on the result, and the [`shutdown`](ChildSpec::shutdown) policy on the child.
     ///
     /// ```no_run

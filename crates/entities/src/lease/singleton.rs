@@ -8,11 +8,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_node::internal::hosting;
+use beamline_node::internal::hosting::{self, Descendants};
 use beamline_node::{ChildSpec, GlobalName, Node, Process, Resolve};
 use beamline_term::{Pid, Term, atom};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::{Keeper, Leases, Tenant};
@@ -22,7 +22,11 @@ use crate::protocol::{Needs, Outcome, Token, Validity};
 /// The pause before the name is taken again, if another process has it.
 const NAME_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-type Child = Box<dyn Fn(Token) -> ChildSpec + Send + Sync>;
+/// How long the processes of a child have to exit after it, and how often that is checked.
+const DESCENDANTS_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+type Child = Box<dyn Fn(u64) -> ChildSpec + Send + Sync>;
 
 struct Singleton {
     leases: Leases,
@@ -75,7 +79,7 @@ impl Singleton {
                 token = candidate.elected(), if !self.node.is_draining() => token,
             };
             info!("singleton {} is starting on this node", self.name);
-            if let Some(reason) = self.run_child(me, candidate, &(self.child)(token)).await {
+            if let Some(reason) = self.run_child(me, candidate, &(self.child)(token.get())).await {
                 return reason;
             }
             warn!("singleton {} lost its lease, and has stopped on this node", self.name);
@@ -85,6 +89,7 @@ impl Singleton {
 
     /// Runs the child until it or the supervisor exits, and returns that reason. Returns `None` if the lease is lost.
     async fn run_child(&self, me: &mut Process, candidate: &Candidate, spec: &ChildSpec) -> Option<Term> {
+        let mut descendants = Descendants::of(&self.node, me.pid());
         let mut lapsed = pin!(candidate.wait_until(|validity| validity.stop_at));
         let started = tokio::select! {
             biased;
@@ -95,20 +100,33 @@ impl Singleton {
             Ok(child) => child,
             Err(reason) => return Some(reason),
         };
+        descendants.add(&child);
         let holder = me.spawn_link(|holder| hold_name(self.node.clone(), self.name.clone(), holder, child.clone()));
         let exit = tokio::select! {
             biased;
             () = lapsed => None,
             exit = next_exit(me, Some(&child)) => Some(exit),
         };
-        if exit.as_ref().is_none_or(|(from, _)| *from != child) {
-            tokio::select! {
-                biased;
-                () = candidate.wait_until(|validity| validity.kill_at) => self.node.send_exit(&child, atom("kill")),
-                () = hosting::stop_child(spec, me, &child) => {}
+        descendants.find();
+        let stop = async {
+            if exit.as_ref().is_none_or(|(from, _)| *from != child) {
+                hosting::stop_child(spec, me, &child).await;
             }
+            me.send_exit(&holder, atom("kill"));
+            let all_gone = async {
+                while !descendants.find().is_empty() {
+                    sleep(POLL_INTERVAL).await;
+                }
+            };
+            let _ = timeout(DESCENDANTS_TIMEOUT, all_gone).await;
+        };
+        tokio::select! {
+            biased;
+            () = candidate.wait_until(|validity| validity.kill_at) => {}
+            () = stop => {}
         }
-        me.send_exit(&holder, atom("kill"));
+        // This kills whatever is left.
+        drop(descendants);
         exit.map(|(_, reason)| reason)
     }
 }

@@ -4,11 +4,17 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use beamline_term::Binary;
+use beamline_term::serde::{from_bytes, to_bytes};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{HostId, MAX_SHARDS, Shard, Token};
 
-/// The whole public state of one host.
+/// What a host of version 1 sees of a kind that it cannot serve. Any other number of shards makes it stand by.
+const DECOY_SHARDS: u16 = 4093;
+
+/// The whole public state of one host. Version 1 has none of the fields with a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Announcement {
     pub(crate) id: HostId,
@@ -30,6 +36,43 @@ pub(crate) struct Announcement {
     pub(crate) round: u64,
     /// The latest round that it has seen from each host with claims.
     pub(crate) seen: BTreeMap<HostId, u64>,
+    #[serde(default)]
+    capabilities: BTreeSet<String>,
+    /// The hosts that do not respond, and still keep their shards. A new host cannot ask them itself.
+    #[serde(default)]
+    pub(crate) absent: BTreeMap<HostId, Absent>,
+    /// The nodes whose hosts keep crashing: the last such host, and for how many milliseconds the next takes no shards.
+    #[serde(default)]
+    pub(crate) probation: BTreeMap<String, (HostId, u64)>,
+    /// For an offered shard, the later tokens that the store may have issued, and under which it never ran.
+    #[serde(default)]
+    pub(crate) unused: BTreeMap<Shard, BTreeSet<Token>>,
+    /// Whether it is on standby, but keeps the states that it is offered.
+    #[serde(default)]
+    pub(crate) keeps_states: bool,
+    /// Whether it is on standby, but fit to pass requests on.
+    #[serde(default)]
+    pub(crate) forwards: bool,
+    /// The encoded announcement that this one is a decoy for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    actual: Option<Binary>,
+}
+
+/// A part of the protocol that version 1 lacks. Routers use it only with hosts that announce it.
+#[derive(Clone, Copy)]
+pub(crate) enum Capability {
+    /// The host takes `REQUEST` frames, and answers with `FAILURE` and `UNKNOWN`.
+    Requests,
+    /// The host holds those requests while their shard stops, and takes `WAIT` frames.
+    Waits,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Absent {
+    pub(crate) node: String,
+    pub(crate) shards: BTreeSet<Shard>,
+    /// Whether its connection is still open, so that it has probably not crashed.
+    pub(crate) is_connected: bool,
 }
 
 /// The settings that all hosts of a kind must share.
@@ -37,6 +80,9 @@ pub(crate) struct Announcement {
 pub(crate) struct Layout {
     pub(crate) shards: u16,
     pub(crate) is_leased: bool,
+    /// The hash of whatever else a host must provide.
+    #[serde(default)]
+    pub(crate) requirement: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +93,7 @@ pub(crate) enum Status {
     Up,
     /// Its node is draining, so it gives its shards away.
     Leaving,
-    /// It must not host, because it has no lease or another layout.
+    /// It must not host, because it has no lease, has another layout, or has crashed lately.
     Standby,
 }
 
@@ -55,19 +101,21 @@ pub(crate) enum Status {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Holding {
     pub(crate) stage: Stage,
-    /// While the stage is `Acquiring`, this is the previous owner's token, or 0 if the shard had none.
-    pub(crate) token: Token,
-    /// The token with which the shard was last claimed. A hand-over keeps it. With leases, it is always 0.
-    pub(crate) origin: Token,
+    /// Until the shard runs here, this is the token under which its states were saved, if it has any.
+    #[serde(with = "super::token")]
+    pub(crate) token: Option<Token>,
+    /// The token with which the shard was last claimed. A hand-over keeps it. With leases, there is none.
+    #[serde(with = "super::token")]
+    pub(crate) origin: Option<Token>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Stage {
-    /// The host is waiting for the shard's lease.
+    /// The host keeps the shard's states, and waits for its lease or for a successor.
     Acquiring,
     Running,
-    /// The entities are stopping. The shard then goes to this host, or has no owner.
+    /// The entities are stopping. The shard then goes to this host, if there is one.
     Stopping(Option<HostId>),
     /// The entities have stopped, and the host is giving up the lease.
     Releasing(HostId),
@@ -76,9 +124,75 @@ pub(crate) enum Stage {
 }
 
 impl Announcement {
+    pub(super) fn new(id: HostId, node: String, started: u64, layout: Layout) -> Announcement {
+        Announcement {
+            id,
+            node,
+            started,
+            layout,
+            status: Status::Joining,
+            members: BTreeSet::new(),
+            holdings: BTreeMap::new(),
+            wants: BTreeSet::new(),
+            taken: BTreeMap::new(),
+            claims: BTreeSet::new(),
+            round: 0,
+            seen: BTreeMap::new(),
+            capabilities: [Capability::Requests, Capability::Waits]
+                .map(|capability| capability.name().to_owned())
+                .into(),
+            absent: BTreeMap::new(),
+            probation: BTreeMap::new(),
+            unused: BTreeMap::new(),
+            keeps_states: false,
+            forwards: false,
+            actual: None,
+        }
+    }
+
+    /// Version 1 would ignore a requirement, and would run its own copies next to a host that it cannot read. So an
+    /// announcement with one travels inside a decoy with another layout.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let encoded = to_bytes(self).expect("an announcement holds only numbers, strings and atoms");
+        if self.layout.requirement.is_none() {
+            return encoded;
+        }
+        let layout = Layout { shards: DECOY_SHARDS, is_leased: !self.layout.is_leased, requirement: None };
+        let decoy = Announcement::new(self.id, self.node.clone(), self.started, layout);
+        Announcement { status: self.status, actual: Some(encoded.into()), ..decoy }.encode()
+    }
+
+    /// Returns `None` if the announcement is invalid.
+    pub(crate) fn decode(payload: &Bytes) -> Option<Announcement> {
+        let mut announcement: Announcement = from_bytes(payload).ok()?;
+        if let Some(actual) = &announcement.actual {
+            announcement = from_bytes(&Bytes::copy_from_slice(actual)).ok()?;
+        }
+        Some(announcement).filter(|announcement| announcement.is_valid() && announcement.actual.is_none())
+    }
+
+    pub(crate) fn can(&self, capability: Capability) -> bool {
+        self.capabilities.contains(capability.name())
+    }
+
+    /// Returns whether both hosts get responses from the same members.
+    pub(super) fn agrees_with(&self, other: &Announcement) -> bool {
+        self.responding_members().eq(other.responding_members())
+    }
+
+    fn responding_members(&self) -> impl Iterator<Item = &HostId> {
+        self.members.iter().filter(|id| !self.absent.contains_key(id))
+    }
+
+    /// Returns whether the host fetches the shards that it is offered.
+    pub(super) fn takes_offers(&self) -> bool {
+        self.status == Status::Up || self.keeps_states
+    }
+
     /// Returns whether every shard number is within the layout.
     pub(crate) fn is_valid(&self) -> bool {
-        let mut shards = self.holdings.keys().chain(&self.wants).chain(&self.claims);
+        let of_absent = self.absent.values().flat_map(|host| &host.shards);
+        let mut shards = self.holdings.keys().chain(&self.wants).chain(&self.claims).chain(of_absent);
         (1..=MAX_SHARDS).contains(&self.layout.shards) && shards.all(|shard| *shard < self.layout.shards)
     }
 
@@ -105,6 +219,15 @@ impl Announcement {
     /// Returns the shards whose entities take calls.
     pub(crate) fn running(&self) -> impl Iterator<Item = Shard> {
         self.holdings.iter().filter(|(_, holding)| holding.stage == Stage::Running).map(|(shard, _)| *shard)
+    }
+}
+
+impl Capability {
+    fn name(self) -> &'static str {
+        match self {
+            Capability::Requests => "requests",
+            Capability::Waits => "waits",
+        }
     }
 }
 
@@ -137,6 +260,7 @@ impl Status {
 
 impl fmt::Display for Layout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} shards {} a lease store", self.shards, if self.is_leased { "with" } else { "without" })
+        write!(f, "{} shards {} a lease store", self.shards, if self.is_leased { "with" } else { "without" })?;
+        self.requirement.map_or(Ok(()), |hash| write!(f, " (requirement {hash:016x})"))
     }
 }

@@ -13,6 +13,7 @@ mod shares;
 mod tenancy;
 #[cfg(test)]
 mod tests;
+mod token;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,16 +21,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::announcement::{Announcement, Layout, Stage, Status};
-pub(crate) use self::member::{Effect, Member, Notice, StopReason};
+pub(crate) use self::announcement::{Announcement, Capability, Layout, Stage, Status};
+pub(crate) use self::member::{Effect, Loss, Member, Notice, StopReason, Surroundings};
 pub(crate) use self::record::{Record, RecordError};
 pub(crate) use self::tenancy::{Needs, Outcome, Tenancy, Validity};
+pub(crate) use self::token::Token;
 
 /// The number of a shard, below the kind's number of shards.
 pub(crate) type Shard = u16;
-
-/// A number that identifies one period in which one host runs a shard. It grows with each change of owner.
-pub(crate) type Token = u64;
 
 /// The encoded states of a shard's entities, by id. They wait for their entities to start, or for the next owner.
 pub(crate) type States = BTreeMap<Arc<str>, Bytes>;
@@ -61,10 +60,4 @@ fn mix(mut value: u64) -> u64 {
 /// Returns the shard of an id's hash. `shards` is not zero.
 pub(crate) fn shard_of(hash: u64, shards: u16) -> Shard {
     (hash % u64::from(shards)) as Shard
-}
-
-/// Returns the token that follows `previous`. `clock` is the time in microseconds since 1970, which keeps tokens growing
-/// when every node has restarted, or the store has lost its record.
-fn next_token(previous: Token, clock: u64) -> Token {
-    previous.saturating_add(1).max(clock)
 }

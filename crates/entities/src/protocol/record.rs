@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{HostId, MAX_SHARDS, Shard, Token};
+use super::{HostId, MAX_SHARDS, Shard};
 
 const VERSION: u32 = 1;
+
+/// What a later release has added. It is written back unchanged.
+type UnknownFields = serde_json::Map<String, serde_json::Value>;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
@@ -14,8 +17,10 @@ pub(crate) struct Record {
     /// Grows with every write, so that no two records of a kind have the same text.
     pub(super) revision: u64,
     pub(super) hosts: BTreeMap<HostId, Entry>,
-    /// The latest token of each shard.
-    pub(super) tokens: Vec<Token>,
+    /// The latest token of each shard, or 0.
+    pub(super) tokens: Vec<u64>,
+    #[serde(flatten)]
+    unknown: UnknownFields,
 }
 
 /// The lease of one host.
@@ -29,6 +34,8 @@ pub(super) struct Entry {
     pub(super) shards: BTreeSet<Shard>,
     /// The hosts in the record that it cannot reach.
     pub(super) unheard: BTreeSet<HostId>,
+    #[serde(flatten)]
+    pub(super) unknown: UnknownFields,
 }
 
 /// Why a host cannot use a record. It never overwrites such a record.
@@ -44,7 +51,13 @@ pub(crate) enum RecordError {
 
 impl Record {
     pub(super) fn new(shards: u16) -> Record {
-        Record { version: VERSION, revision: 0, hosts: BTreeMap::new(), tokens: vec![0; shards.into()] }
+        Record {
+            version: VERSION,
+            revision: 0,
+            hosts: BTreeMap::new(),
+            tokens: vec![0; shards.into()],
+            unknown: UnknownFields::new(),
+        }
     }
 
     pub(crate) fn parse(text: &str) -> Result<Record, RecordError> {

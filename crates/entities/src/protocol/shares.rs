@@ -11,9 +11,6 @@ use super::{Announcement, HostId, Shard, Stage, Status, mix};
 /// The number of shards that move to one host at a time, to even out the load.
 const MAX_MOVES: usize = 4;
 
-/// The same while another host drains, which only has a few seconds.
-const MAX_DRAIN_MOVES: usize = 32;
-
 /// The hosts with one layout, as one of them sees them.
 pub(super) struct Shares<'a> {
     own: &'a Announcement,
@@ -61,15 +58,14 @@ impl<'a> Shares<'a> {
         Shares { own, hosts, members }
     }
 
-    /// Returns whether all responding members count the same hosts as members. Until then, the shares mean little.
+    /// Returns whether all responding members get responses from the same ones. Until then, the shares mean little.
     pub(super) fn are_agreed(&self) -> bool {
-        self.members.values().all(|share| share.host.members == self.own.members)
+        self.members.values().all(|share| share.host.agrees_with(self.own))
     }
 
     /// Returns this host's part of the shards that have no owner. Hosts with the same view get different parts.
-    pub(super) fn orphans_to_claim(&self) -> Vec<Shard> {
-        let mut is_taken = vec![false; self.own.layout.shards.into()];
-        for shard in self.hosts.iter().flat_map(|host| host.holdings.keys().chain(&host.claims)) {
+    pub(super) fn orphans_to_claim(&self, mut is_taken: Vec<bool>) -> Vec<Shard> {
+        for shard in self.hosts.iter().flat_map(|host| &host.claims) {
             is_taken[usize::from(*shard)] = true;
         }
         let orphans = (0..self.own.layout.shards).filter(|shard| !is_taken[usize::from(*shard)]);
@@ -78,7 +74,7 @@ impl<'a> Shares<'a> {
     }
 
     /// Returns the shards that are on their way to this host.
-    pub(super) fn incoming(&self) -> BTreeSet<Shard> {
+    fn incoming(&self) -> BTreeSet<Shard> {
         let mut incoming = BTreeSet::new();
         for (shard, holding) in self.hosts.iter().flat_map(|host| &host.holdings) {
             if holding.stage.successor() == Some(self.own.id) && !self.own.holdings.contains_key(shard) {
@@ -92,8 +88,11 @@ impl<'a> Shares<'a> {
     pub(super) fn wants(&self) -> BTreeSet<Shard> {
         let mut wants = self.incoming();
         let mut deficit = self.own_deficit();
-        let mut surplus: BTreeMap<HostId, usize> =
-            self.members.iter().map(|(id, share)| (*id, share.surplus())).collect();
+        // A draining host of version 1 gives only what it is asked for, and cannot wait for an agreement.
+        let are_agreed = self.are_agreed();
+        let is_leaving = |id: &HostId| self.members[id].host.status == Status::Leaving;
+        let donors = self.members.iter().filter(|(id, _)| are_agreed || is_leaving(id));
+        let mut surplus: BTreeMap<HostId, usize> = donors.map(|(id, share)| (*id, share.surplus())).collect();
         let mut reserve = |shard: Shard| {
             let owner = self.members.values().find(|share| share.host.stage(shard) == Some(Stage::Running));
             let left = surplus.get_mut(&owner?.host.id)?;
@@ -112,11 +111,10 @@ impl<'a> Shares<'a> {
         for shard in &wanted_by_others {
             reserve(*shard);
         }
-        let is_leaving = |id: &HostId| self.members[id].host.status == Status::Leaving;
         while deficit > 0 {
             let donors = surplus.iter_mut().filter(|(_, left)| **left > 0);
             let Some((donor, left)) = donors.max_by_key(|(id, left)| (is_leaving(id), **left)) else { break };
-            if wants.len() >= if is_leaving(donor) { MAX_DRAIN_MOVES } else { MAX_MOVES } {
+            if wants.len() >= MAX_MOVES && !is_leaving(donor) {
                 break;
             }
             *left -= 1;
@@ -133,19 +131,23 @@ impl<'a> Shares<'a> {
 
     /// Returns the requested shards that this host gives away, with their successors.
     pub(super) fn gifts(&self) -> BTreeMap<Shard, HostId> {
-        let surplus = self.members.get(&self.own.id).map_or(0, Share::surplus);
+        let surplus = self.own_surplus();
         let mut gifts = BTreeMap::new();
         for Share { host, .. } in self.members.values() {
             if host.id == self.own.id || host.status != Status::Up {
                 continue;
             }
-            for shard in &host.wants {
+            for shard in host.wants.iter().filter(|shard| !host.holdings.contains_key(shard)) {
                 if gifts.len() < surplus && self.own.stage(*shard) == Some(Stage::Running) {
                     gifts.entry(*shard).or_insert(host.id);
                 }
             }
         }
         gifts
+    }
+
+    pub(super) fn own_surplus(&self) -> usize {
+        self.members.get(&self.own.id).map_or(0, Share::surplus)
     }
 
     fn own_deficit(&self) -> usize {

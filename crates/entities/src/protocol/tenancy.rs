@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::record::Entry;
-use super::{HostId, Record, RecordError, Shard, Token, next_token};
+use super::{HostId, Record, RecordError, Shard, Token};
 
 /// How often a host reads the record while it waits for another host.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -24,6 +24,8 @@ pub(crate) struct Tenancy {
     lease_time: Duration,
     /// When this host began its last write that succeeded.
     renewed_at: Option<Duration>,
+    /// When it last read the record.
+    read_at: Duration,
     /// The last renewal of each other host, and when its lease ends by this host's clock.
     expiries: BTreeMap<HostId, (u64, Duration)>,
     /// Since when each host has been cut off.
@@ -52,8 +54,10 @@ pub(crate) struct Plan {
     pub(crate) next_read: Duration,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Outcome {
+    /// A node in the record, if this host stays out because it reaches none of them.
+    pub(crate) stranger: Option<String>,
     pub(crate) validity: Validity,
     /// The shards that the record gives to this host.
     pub(crate) held: BTreeSet<Shard>,
@@ -75,13 +79,23 @@ pub(crate) struct Validity {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grant {
     pub(crate) token: Token,
-    pub(crate) previous: Token,
+    pub(crate) previous: Option<Token>,
 }
 
 impl Tenancy {
     pub(crate) fn new(id: HostId, node: String, started: u64, shards: u16, lease_time: Duration) -> Tenancy {
         let expiries = BTreeMap::new();
-        Tenancy { id, node, started, shards, lease_time, renewed_at: None, expiries, cut_off: BTreeMap::new() }
+        Tenancy {
+            id,
+            node,
+            started,
+            shards,
+            lease_time,
+            renewed_at: None,
+            read_at: Duration::ZERO,
+            expiries,
+            cut_off: BTreeMap::new(),
+        }
     }
 
     /// Decides what to do with a record. `now` must lie after it was read, and before the plan's record is written.
@@ -91,6 +105,13 @@ impl Tenancy {
         let old_entry = record.hosts.remove(&self.id);
         self.remove_expired(&mut record, now);
         self.check_shards(&mut record)?;
+        if old_entry.is_none()
+            && let Some(stranger) = stranger(&record, needs)
+        {
+            let outcome = Outcome { stranger: Some(stranger), ..Outcome::default() };
+            let next_read = self.next_expiry(now).min(now + self.renewal_interval());
+            return Ok(Plan { write: None, outcome, next_read });
+        }
 
         let mut entry = self.entry(old_entry, &record, needs);
         let grants = self.acquire(&mut record, &needs.wanted, now);
@@ -108,15 +129,16 @@ impl Tenancy {
         if grants.len() < needs.wanted.len() || self.awaits_verdict(&record, &active) {
             next_read = next_read.min(now + if needs.heard.is_some() { POLL_INTERVAL } else { STANDBY_INTERVAL });
         }
-        next_read = self.expiries.values().map(|(_, expiry)| *expiry).fold(next_read, Duration::min);
+        next_read = next_read.min(self.next_expiry(now));
 
-        record.revision = next_token(record.revision, self.clock(now));
+        record.revision = record.revision.saturating_add(1).max(self.clock(now));
         if let Some(entry) = record.hosts.get_mut(&self.id) {
             entry.renewed = record.revision;
         }
         let validity =
             Validity { stop_at: renewed_at + self.lease_time * 6 / 10, kill_at: renewed_at + self.lease_time * 9 / 10 };
-        Ok(Plan { write: must_write.then_some(record), outcome: Outcome { validity, held, grants, active }, next_read })
+        let outcome = Outcome { stranger: None, validity, held, grants, active };
+        Ok(Plan { write: must_write.then_some(record), outcome, next_read })
     }
 
     /// Records that the store has accepted the record that was planned at this time.
@@ -128,12 +150,22 @@ impl Tenancy {
         self.started.saturating_add(now.as_micros() as u64)
     }
 
+    fn next_expiry(&self, now: Duration) -> Duration {
+        self.expiries.values().map(|(_, expiry)| *expiry).filter(|expiry| *expiry > now).min().unwrap_or(Duration::MAX)
+    }
+
     fn renewal_interval(&self) -> Duration {
         self.lease_time / 5
     }
 
     /// Removes the hosts whose entries have not changed for a whole lease time.
     fn remove_expired(&mut self, record: &mut Record, now: Duration) {
+        if now > std::mem::replace(&mut self.read_at, now) + self.lease_time / 2 {
+            // The store may have been down for the others too, so they get time to renew.
+            for (_, expiry) in self.expiries.values_mut() {
+                *expiry = (now + self.lease_time / 2).max(*expiry);
+            }
+        }
         let mut expiries = BTreeMap::new();
         for (id, entry) in &record.hosts {
             let known = self.expiries.get(id).copied().filter(|(renewed, _)| *renewed == entry.renewed);
@@ -164,8 +196,9 @@ impl Tenancy {
             node: self.node.clone(),
             renewed: old.as_ref().map_or(0, |old| old.renewed),
             milliseconds: self.lease_time.as_millis() as u64,
-            shards: old.map(|old| &old.shards & &needs.kept).unwrap_or_default(),
+            shards: old.as_ref().map(|old| &old.shards & &needs.kept).unwrap_or_default(),
             unheard: others.hosts.keys().copied().filter(is_unheard).collect(),
+            unknown: old.map(|old| old.unknown).unwrap_or_default(),
         }
     }
 
@@ -175,8 +208,9 @@ impl Tenancy {
         for shard in wanted {
             if !others.hosts.values().any(|entry| entry.shards.contains(shard)) {
                 let latest = &mut others.tokens[usize::from(*shard)];
-                let grant = Grant { token: next_token(*latest, self.clock(now)), previous: *latest };
-                *latest = grant.token;
+                let previous = Token::new(*latest);
+                let grant = Grant { token: Token::after(previous, self.clock(now)), previous };
+                *latest = grant.token.get();
                 grants.insert(*shard, grant);
             }
         }
@@ -197,4 +231,14 @@ impl Tenancy {
         let own = record.hosts.get(&self.id).filter(|_| active.contains(&self.id));
         own.is_some_and(|entry| !entry.unheard.is_disjoint(active))
     }
+}
+
+/// Returns one of the record's nodes, if the host reaches none of them. They may be another cluster, which must not be
+/// outvoted like the smaller side of a partition.
+fn stranger(others: &Record, needs: &Needs) -> Option<String> {
+    let heard = needs.heard.as_ref()?;
+    if others.hosts.keys().any(|id| heard.contains(id)) {
+        return None;
+    }
+    others.hosts.values().next().map(|entry| entry.node.clone())
 }

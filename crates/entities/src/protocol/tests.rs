@@ -15,9 +15,10 @@ const LEASE_TIME: Duration = Duration::from_secs(10);
 
 /// Something that happens to a host later.
 enum Input {
-    Announced(Announcement),
+    Announced(Box<Announcement>),
     Disconnected(HostId),
     Stopped(Shard),
+    Fetch(Shard, Token),
     Fetched(Shard, Token),
 }
 
@@ -63,10 +64,10 @@ impl Cluster {
 
     fn add(&mut self, id: u64) {
         let id = HostId(id);
-        let layout = Layout { shards: self.shards, is_leased: false };
+        let layout = Layout { shards: self.shards, is_leased: false, requirement: None };
         let join_timeout = if self.members.is_empty() { Duration::ZERO } else { Duration::MAX };
         for (peer, announcement) in &self.announced {
-            self.queues.entry((*peer, id)).or_default().push_back(Input::Announced(announcement.clone()));
+            self.queues.entry((*peer, id)).or_default().push_back(Input::Announced(announcement.clone().into()));
         }
         self.members.insert(id, Member::new(id, format!("n{}", id.0), 0, layout, join_timeout));
         self.step(id);
@@ -83,7 +84,7 @@ impl Cluster {
     }
 
     fn drain(&mut self, id: u64) {
-        self.members.get_mut(&HostId(id)).unwrap().leave(self.now);
+        self.members.get_mut(&HostId(id)).unwrap().leave(self.now, 1000 * SECOND, SECOND);
         self.step(HostId(id));
     }
 
@@ -104,19 +105,19 @@ impl Cluster {
                 Effect::Close(shard, _) => later.push_back(Input::Stopped(shard)),
                 Effect::Fetch { from, shard, token } => {
                     self.moves.push((from, id));
-                    later.push_back(Input::Fetched(shard, token));
+                    self.queues.entry((id, from)).or_default().push_back(Input::Fetch(shard, token));
                 }
                 // The last announcement of a crashed host can arrive after its shards have started again.
                 Effect::Report(Notice::Conflict { winner, .. }) => assert!(!living.contains(&winner), "{winner}"),
                 Effect::Report(notice) => assert!(matches!(notice, Notice::MovedIn | Notice::MovedOut), "{notice:?}"),
-                Effect::Store(..) | Effect::Kill(_) | Effect::Extend(_) => {}
+                Effect::Store(..) | Effect::Discard(..) | Effect::Suspend(_) | Effect::Kill(_) | Effect::Extend(_) => {}
             }
         }
         let announcement = member.announcement().clone();
         let has_left = member.has_left();
         if self.announced.insert(id, announcement.clone()).as_ref() != Some(&announcement) {
             for peer in self.members.keys().filter(|peer| **peer != id) {
-                self.queues.entry((id, *peer)).or_default().push_back(Input::Announced(announcement.clone()));
+                self.queues.entry((id, *peer)).or_default().push_back(Input::Announced(announcement.clone().into()));
             }
         }
         let kept: usize = self.announced.values().map(|host| host.running().count()).sum();
@@ -129,17 +130,22 @@ impl Cluster {
     /// Delivers up to this many inputs, and returns whether none is left.
     fn run(&mut self, count: usize) -> bool {
         for _ in 0..count {
-            self.queues.retain(|_, queue| !queue.is_empty());
+            self.queues.retain(|(_, to), queue| !queue.is_empty() && self.members.contains_key(to));
             let links: Vec<(HostId, HostId)> = self.queues.keys().copied().collect();
             let Some(link) = links.choose(&mut self.random) else { return true };
             let member = self.members.get_mut(&link.1).unwrap();
             match self.queues.get_mut(link).unwrap().pop_front().unwrap() {
-                Input::Announced(announcement) => member.observe(announcement),
-                Input::Disconnected(peer) => member.disconnected(peer),
+                Input::Announced(announcement) => member.observe(*announcement, self.now),
+                Input::Disconnected(peer) => member.disconnected(peer, self.now),
+                Input::Fetch(shard, token) if member.is_offered_to(&format!("n{}", link.0.0), shard, token) => {
+                    member.served(shard, self.now);
+                    self.queues.entry((link.0, link.0)).or_default().push_back(Input::Fetched(shard, token));
+                }
+                Input::Fetch(..) => {}
                 Input::Fetched(shard, token) => member.fetched(shard, token, States::new()),
                 Input::Stopped(shard) => {
                     self.running.remove(&shard);
-                    member.stopped(shard);
+                    member.stopped(shard, self.now);
                 }
             }
             self.step(link.1);
@@ -149,6 +155,14 @@ impl Cluster {
 
     /// Delivers everything, and checks that all shards run and are spread evenly.
     fn settle(&mut self) {
+        // Crashed hosts keep their shards for a while, and offers stand for a while.
+        for _ in 0..4 {
+            assert!(self.run(100_000), "the hosts never settle");
+            self.now += 4 * SECOND;
+            for id in self.members.keys().copied().collect::<Vec<_>>() {
+                self.step(id);
+            }
+        }
         assert!(self.run(100_000), "the hosts never settle");
         let counts: Vec<usize> = self.announced.values().map(|host| host.running().count()).collect();
         assert_eq!(counts.iter().sum::<usize>(), usize::from(self.shards), "{:#?}", self.announced);
@@ -265,11 +279,11 @@ fn shard_changes_hands_only_after_a_whole_lease_time_without_renewal() {
     assert!(exchange(&mut store, &mut waiter, &wanting(0), 2 * SECOND).grants.is_empty());
     let renewal = exchange(&mut store, &mut holder, &Needs { kept: [0].into(), ..Needs::default() }, 5 * SECOND);
     assert_eq!(renewal.validity, Validity { stop_at: 11 * SECOND, kill_at: 14 * SECOND });
-    for now in [6 * SECOND, 16 * SECOND - Duration::from_millis(1)] {
+    for now in [6 * SECOND, 11 * SECOND, 16 * SECOND - Duration::from_millis(1)] {
         assert!(exchange(&mut store, &mut waiter, &wanting(0), now).grants.is_empty());
     }
     let second = exchange(&mut store, &mut waiter, &wanting(0), 16 * SECOND).grants[&0];
-    assert_eq!(second.previous, first.token);
+    assert_eq!(second.previous, Some(first.token));
     assert!(second.token > first.token);
 }
 
@@ -278,11 +292,12 @@ fn active_after(hosts: u64, broken: &[(u64, u64)], silent: &[u64]) -> Vec<u64> {
     let mut store = None;
     let mut tenancies: Vec<Tenancy> = (0..hosts).map(tenancy).collect();
     let mut active = BTreeSet::new();
-    for round in 0..4 {
+    for round in 0..5 {
         for (id, tenancy) in (0..).zip(&mut tenancies).filter(|(id, _)| round == 0 || !silent.contains(id)) {
             let hears = |other: &u64| !broken.contains(&(id, *other)) && !broken.contains(&(*other, id));
             let heard = (0..hosts).filter(hears).filter(|other| !silent.contains(other)).map(HostId).collect();
-            let needs = Needs { heard: Some(heard), ..Needs::default() };
+            // All hosts reach each other when they enter the record.
+            let needs = Needs { heard: (round > 0).then_some(heard), ..Needs::default() };
             active = exchange(&mut store, tenancy, &needs, round * 3 * SECOND).active;
         }
     }
@@ -308,7 +323,7 @@ fn reads_a_record_of_version_1() {
     let needs = Needs { wanted: [0, 1].into(), ..Needs::default() };
     let outcome = exchange(&mut Some(Record::parse(text).unwrap()), &mut tenancy(1), &needs, Duration::ZERO);
     assert_eq!(outcome.held, [1].into());
-    assert_eq!(outcome.grants[&1].token, 41);
+    assert_eq!(outcome.grants[&1].token.get(), 41);
     assert!(matches!(Record::parse(r#"{"version":2}"#), Err(RecordError::Version(2))));
 }
 
@@ -317,6 +332,8 @@ fn number_of_shards_changes_only_once_the_other_hosts_are_gone() {
     let mut store = None;
     let old = exchange(&mut store, &mut tenancy(1), &wanting(1), 100 * SECOND).grants[&1];
     let mut newcomer = Tenancy::new(HostId(2), "n2".to_owned(), 0, 8, LEASE_TIME);
-    assert!(matches!(newcomer.plan(store.clone(), &wanting(5), SECOND), Err(RecordError::Shards(2))));
+    for now in [SECOND, 6 * SECOND] {
+        assert!(matches!(newcomer.plan(store.clone(), &wanting(5), now), Err(RecordError::Shards(2))));
+    }
     assert!(exchange(&mut store, &mut newcomer, &wanting(5), 11 * SECOND).grants[&5].token > old.token);
 }

@@ -31,18 +31,26 @@ pub(crate) enum Command {
     Sleep(u64),
     /// Replies from `info` after this many milliseconds.
     Later(u64),
+    /// Waits this many milliseconds, sends `Relay` with the rest of the ids to the first, and pushes 1.
+    Relay(u64, Vec<String>),
+    /// Pushes 1 to another entity from a task, whose call the host cannot attribute.
+    Indirect(u64, String),
+    /// Pushes 1 to another entity in `terminate`.
+    Bequeath(String),
     Ignore,
     Crash,
     Stop,
 }
 
-/// A list of numbers. Every call returns all of them.
+/// A list of numbers. Every call returns all of them. If its id starts with `slow`, its casts and `terminate` are.
 pub(crate) struct List {
     id: String,
     node: u8,
     numbers: Vec<u64>,
     padding: Binary,
     later: Option<Caller<Vec<u64>>>,
+    heir: Option<String>,
+    host: Node,
     journal: Journal,
 }
 
@@ -87,13 +95,23 @@ impl Journal {
 
 impl List {
     /// An entity whose id starts with `broken` fails to start, and one with `picky` does so on node 2.
-    async fn load(id: String, context: EntityContext, node: u8, journal: Journal) -> beamline::Result<List> {
+    async fn load(
+        id: String,
+        context: EntityContext,
+        node: u8,
+        host: Node,
+        journal: Journal,
+    ) -> beamline::Result<List> {
         journal.add(&id, Event::Starting { node, token: context.token() });
         if id.starts_with("broken") || id.starts_with("picky") && node == 2 {
             return Err(io::Error::other("the disk is on fire").into());
         }
         let (numbers, padding) = context.inherited()?.unwrap_or((Vec::new(), Binary::from(Vec::new())));
-        Ok(List { id, node, numbers, padding, later: None, journal })
+        Ok(List { id, node, numbers, padding, later: None, heir: None, host, journal })
+    }
+
+    fn lists(&self) -> Lists {
+        self.host.entity_client(KIND).unwrap()
     }
 }
 
@@ -117,6 +135,20 @@ impl GenServer for List {
                 me.send_after(Duration::from_millis(millis), me.pid(), &());
                 return Answer::later();
             }
+            Command::Relay(millis, mut ids) => {
+                sleep(Duration::from_millis(millis)).await;
+                if !ids.is_empty()
+                    && let Err(error) = call(&self.lists(), &ids.remove(0), Command::Relay(millis, ids)).await
+                {
+                    tracing::warn!("relay failed with {:?}: {error}", error.kind());
+                }
+                self.numbers.push(1);
+            }
+            Command::Indirect(millis, id) => {
+                sleep(Duration::from_millis(millis)).await;
+                tokio::spawn(self.lists().get(id).call_server::<Term>(Command::Push(1))).await.unwrap().unwrap();
+            }
+            Command::Bequeath(id) => self.heir = Some(id),
             Command::Ignore => return Answer::later(),
             Command::Crash => panic!("asked to crash"),
             Command::Stop => return Answer::now(self.numbers.clone()).then(Next::stop()),
@@ -125,6 +157,9 @@ impl GenServer for List {
     }
 
     async fn cast(&mut self, number: u64, _: &mut Process) -> Next {
+        if self.id.starts_with("slow") {
+            sleep(SECOND).await;
+        }
         self.numbers.push(number);
         Next::Wait
     }
@@ -137,6 +172,12 @@ impl GenServer for List {
     }
 
     async fn terminate(&mut self, reason: &Term, _: &mut Process) {
+        if let Some(heir) = self.heir.take() {
+            call(&self.lists(), &heir, Command::Push(1)).await.unwrap();
+        }
+        if self.id.starts_with("slow") {
+            sleep(3 * SECOND).await;
+        }
         sleep(if self.id.starts_with("stuck") { Duration::MAX } else { Duration::from_millis(20) }).await;
         self.journal.add(&self.id, Event::Terminated { node: self.node, reason: reason.to_string() });
     }
@@ -190,7 +231,9 @@ impl Cluster {
     ) -> Lists {
         let node = self.add_node(number).await;
         let journal = self.journal.clone();
-        let builder = node.entities(KIND, move |id, context| List::load(id, context, number, journal.clone()));
+        let host = node.weak();
+        let builder =
+            node.entities(KIND, move |id, context| List::load(id, context, number, host.clone(), journal.clone()));
         let builder = builder.shards(SHARDS).hand_over(|list| (list.numbers, list.padding));
         configure(builder).start().await.expect("the host starts")
     }
@@ -233,6 +276,17 @@ impl Cluster {
         assert!(self.nodes[&number].drain(20 * SECOND).await, "the drain reached its limit");
     }
 
+    /// Drains a node that has states and no successor.
+    pub(crate) async fn drain_with_loss(&self, number: u8) {
+        assert!(!self.nodes[&number].drain(20 * SECOND).await, "the drain hid a loss");
+        assert!(!self.log().contains("stopping anyway"), "the drain reached its limit");
+    }
+
+    /// Stops a node without a drain.
+    pub(crate) async fn crash(&mut self, number: u8) {
+        self.nodes.remove(&number).unwrap().stop().await;
+    }
+
     pub(crate) fn log(&self) -> String {
         String::from_utf8_lossy(&lock(&self.log.0)).into_owned()
     }
@@ -267,6 +321,8 @@ pub(crate) struct StoreState {
     pub(crate) texts: BTreeMap<String, String>,
     /// The nodes whose requests get no response.
     pub(crate) unreachable_from: BTreeSet<u8>,
+    /// How many of the next writes apply without a response.
+    pub(crate) unconfirmed_writes: usize,
     pub(crate) requests: usize,
 }
 
@@ -300,6 +356,10 @@ impl LeaseStore for StoreClient {
         let is_current = state.texts.get(name).map(String::as_str) == old;
         if is_current {
             state.texts.insert(name.to_owned(), new.to_owned());
+        }
+        if is_current && state.unconfirmed_writes > 0 {
+            state.unconfirmed_writes -= 1;
+            return Err(io::ErrorKind::ConnectionReset.into());
         }
         Ok(is_current)
     }
@@ -336,4 +396,17 @@ pub(crate) async fn settled(lists: &Lists, numbers: &[u8]) {
     eventually("the shards are spread", is_spread).await;
     sleep(SECOND).await;
     assert!(is_spread());
+}
+
+/// Pushes 1 to each of the [`ids`].
+pub(crate) async fn fill(lists: &Lists) {
+    for id in ids() {
+        call(lists, &id, Command::Push(1)).await.unwrap();
+    }
+}
+
+pub(crate) async fn assert_filled(lists: &Lists) {
+    for id in ids() {
+        assert_eq!(call(lists, &id, Command::Get).await.unwrap(), [1], "{id}");
+    }
 }

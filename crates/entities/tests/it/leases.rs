@@ -3,15 +3,15 @@
 use beamline::entities::ErrorKind;
 use tokio::time::sleep;
 
-use crate::common::{Cluster, Command, LEASE_TIME, Lists, SECOND, call, eventually, id_on, ids, owner, settled};
+use crate::common::{
+    Cluster, Command, LEASE_TIME, Lists, SECOND, assert_filled, call, eventually, fill, id_on, ids, owner, settled,
+};
 use crate::moves::restart_and_grow_under_load;
 
 async fn three_hosts(cluster: &mut Cluster) -> [Lists; 3] {
     let hosts = [cluster.add_leased(1).await, cluster.add_leased(2).await, cluster.add_leased(3).await];
     settled(&hosts[0], &[1, 2, 3]).await;
-    for id in ids() {
-        call(&hosts[0], &id, Command::Push(1)).await.unwrap();
-    }
+    fill(&hosts[0]).await;
     hosts
 }
 
@@ -61,7 +61,7 @@ async fn node_that_cannot_reach_the_store_stops_its_entities_in_time() {
     let killed = eventually("the busy entity is killed", || endless.is_finished()).await;
     assert!(killed <= LEASE_TIME * 9 / 10, "{killed:?}");
     assert_eq!(cluster.journal.reasons(&id), ["{:shutdown, :lease_lost}"]);
-    assert_eq!(call(&three, &id, Command::Push(2)).await.unwrap(), [2]);
+    assert_eq!(call(&three, &id, Command::Push(2)).await.unwrap(), [1, 2]);
     assert_eq!(cluster.log().matches("cannot use the lease store: no response within 3.3s").count(), 1);
 
     cluster.store.state().unreachable_from.clear();
@@ -115,4 +115,80 @@ async fn node_without_the_store_does_not_host() {
     sleep(LEASE_TIME).await;
     settled(&plain, &[1]).await;
     assert!(cluster.log().contains("and n1@memory has 12 shards with a lease store"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn states_survive_a_long_outage_with_a_drain_and_lost_responses() {
+    let mut cluster = Cluster::new();
+    let [lists, ..] = three_hosts(&mut cluster).await;
+    cluster.store.state().unreachable_from.extend(1..=3);
+    sleep(2 * LEASE_TIME).await;
+    cluster.drain(3).await;
+    cluster.store.state().unreachable_from.clear();
+    eventually("the lease is back", || lists.is_ready()).await;
+    cluster.store.state().unconfirmed_writes = 4;
+    settled(&lists, &[1, 2]).await;
+    assert_filled(&lists).await;
+    cluster.journal.assert_exclusive();
+}
+
+#[tokio::test(start_paused = true)]
+async fn kept_states_are_dropped_if_another_host_has_run_their_shard() {
+    let mut cluster = Cluster::new();
+    let [one, _, three] = three_hosts(&mut cluster).await;
+    let id = id_on(&one, 3, "list");
+    cluster.store.state().unreachable_from.insert(3);
+    cluster.partition(&[3]);
+    settled(&one, &[1, 2]).await;
+    call(&one, &id, Command::Push(2)).await.unwrap();
+    // Only the store can tell the third host what has happened.
+    cluster.crash(1).await;
+    cluster.crash(2).await;
+    cluster.store.state().unreachable_from.clear();
+    settled(&three, &[3]).await;
+    assert_eq!(call(&three, &id, Command::Get).await.unwrap(), [0; 0]);
+    assert!(cluster.log().contains("because another host has run their shards"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn hung_request_is_repeated_long_before_the_lease_lapses() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add_leased(1).await;
+    fill(&lists).await;
+    cluster.store.state().unreachable_from.insert(1);
+    sleep(5 * SECOND / 2).await;
+    cluster.store.state().unreachable_from.clear();
+    let before = cluster.store.state().requests;
+    let wait = eventually("the store gets a request", || cluster.store.state().requests > before).await;
+    assert!(wait < SECOND, "{wait:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn larger_cluster_on_the_same_store_takes_nothing() {
+    let mut second = Cluster::new();
+    let mut cluster = Cluster::new();
+    second.store = cluster.store.clone();
+    let lists = cluster.add_leased(1).await;
+    fill(&lists).await;
+    let strangers = [second.add_leased(2).await, second.add_leased(3).await];
+    sleep(2 * LEASE_TIME).await;
+    cluster.store.state().unreachable_from.extend(1..=3);
+    sleep(2 * LEASE_TIME).await;
+    cluster.store.state().unreachable_from.clear();
+    sleep(2 * LEASE_TIME).await;
+    assert_filled(&lists).await;
+    assert!(!strangers.iter().any(Lists::is_ready));
+    assert!(cluster.log().contains("reaches none of the hosts that have leases, such as n1@memory"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn unknown_fields_of_the_record_are_kept() {
+    let mut cluster = Cluster::new();
+    three_hosts(&mut cluster).await;
+    let read = || cluster.store.state().texts["entities/list"].clone();
+    let extended = read().replacen('{', r#"{"later":[1],"#, 1).replace(r#""node""#, r#""later":[1],"node""#);
+    cluster.store.state().texts.insert("entities/list".to_owned(), extended.clone());
+    sleep(LEASE_TIME).await;
+    assert_ne!(read(), extended);
+    assert_eq!(read().matches(r#""later":[1]"#).count(), 4);
 }

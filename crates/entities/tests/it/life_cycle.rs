@@ -54,6 +54,7 @@ async fn crash_fails_only_the_call_that_caused_it() {
     assert_eq!(error.kind(), ErrorKind::Exited);
     assert!(error.to_string().contains("asked to crash"), "{error}");
     assert_eq!(next.unwrap(), [2]);
+    assert!(cluster.log().contains(r#"an entity has crashed kind="list" id="a""#));
     assert_eq!(call(&lists, "b", Command::Get).await.unwrap(), [1]);
 }
 
@@ -119,12 +120,13 @@ async fn last_host_runs_terminate_when_it_drains() {
     let started = Instant::now();
     let (deferred, ()) = tokio::join!(biased; call(&lists, "a", Command::Later(700)), async {
         sleep(Duration::from_millis(10)).await;
-        cluster.drain(1).await;
+        cluster.drain_with_loss(1).await;
     });
     deferred.unwrap();
     assert_eq!(cluster.journal.reasons("a"), [":shutdown"]);
     assert!(started.elapsed() < SECOND, "{:?}", started.elapsed());
     assert!(!lists.is_ready());
+    assert!(cluster.log().contains("lost 1 states of entities, because no host could take them kind=\"list\""));
 }
 
 #[tokio::test(start_paused = true)]
@@ -133,9 +135,35 @@ async fn entity_that_does_not_stop_is_killed() {
     let lists = cluster.add_with(1, |builder| builder.stop_timeout(2 * SECOND)).await;
     call(&lists, "stuck", Command::Push(1)).await.unwrap();
     assert_eq!(call(&lists, "stuck", Command::Stop).await.unwrap_err().kind(), ErrorKind::Exited);
-    let endless = tokio::spawn(lists.get("a").call_server::<Term>(Command::Sleep(1_000_000)));
+    let endless = tokio::spawn(lists.get("a").call_server::<Term>(Command::Sleep(1_000_000)).timeout(60 * SECOND));
     eventually("the call runs", || !cluster.journal.of("a").is_empty()).await;
-    cluster.drain(1).await;
+    cluster.drain_with_loss(1).await;
     assert_eq!(endless.await.unwrap().unwrap_err().kind(), ErrorKind::Exited);
     assert!(cluster.log().contains("killing 1 entities that did not stop within 2s"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn expired_calls_do_not_run() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add(1).await;
+    call(&lists, "a", Command::Get).await.unwrap();
+    let (_, late, cast) = tokio::join!(biased;
+    call(&lists, "a", Command::Sleep(6000)), call(&lists, "a", Command::Push(1)), lists.get("a").cast(2));
+    late.unwrap_err();
+    cast.unwrap();
+    assert_eq!(call(&lists, "a", Command::Get).await.unwrap(), [2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn stuck_entity_is_killed_once_its_caller_has_given_up() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add_with(1, |builder| builder.idle_timeout(Duration::MAX)).await;
+    let awaited = tokio::spawn(lists.get("a").call_server::<Term>(Command::Sleep(400_000)).timeout(500 * SECOND));
+    call(&lists, "b", Command::Sleep(10_000_000)).await.unwrap_err();
+    for id in ["a", "b"] {
+        lists.get(id).cast(1).await.unwrap();
+    }
+    awaited.await.unwrap().unwrap();
+    assert_eq!(call(&lists, "b", Command::Get).await.unwrap(), [1]);
+    assert_eq!(cluster.log().matches("killing an entity that has been stuck").count(), 1);
 }

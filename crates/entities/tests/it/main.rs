@@ -4,8 +4,11 @@
 
 mod calls;
 mod common;
+mod drains;
 mod leases;
 mod life_cycle;
 mod metrics;
 mod moves;
+mod nested;
+mod protocol;
 mod singleton;

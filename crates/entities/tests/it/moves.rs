@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use beamline::cluster::{Reports, Running, StartFailure, Topology};
 use beamline::entities::ErrorKind;
 use beamline::entities::internal::hosts_on;
 use beamline::prelude::*;
@@ -10,7 +11,9 @@ use beamline::term::Binary;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::common::{Cluster, Command, Event, Lists, SECOND, call, eventually, id_on, ids, owner, settled};
+use crate::common::{
+    Cluster, Command, Event, Lists, SECOND, assert_filled, call, eventually, fill, id_on, ids, owner, settled,
+};
 
 /// Sends bursts of numbered calls and casts without waiting in between, and checks that each entity has them in order.
 fn start_load(lists: &Lists, is_done: &Arc<AtomicBool>) -> JoinSet<()> {
@@ -149,11 +152,93 @@ async fn node_with_another_number_of_shards_hosts_only_once_the_others_are_gone(
     let new = cluster.add_with(2, |builder| builder.shards(7)).await;
     sleep(10 * SECOND).await;
     assert!(cluster.log().contains("because it has 7 shards without a lease store and n1@memory has 12 shards"));
-    assert!(!new.is_ready());
+    assert!(new.is_ready(), "a rolling change must get past its readiness probe");
     settled(&new, &[1]).await;
     assert_eq!(call(&new, "a", Command::Get).await.unwrap(), [1]);
 
-    cluster.drain(1).await;
+    cluster.drain_with_loss(1).await;
     assert_eq!(call(&new, "a", Command::Push(2)).await.unwrap(), [2]);
     cluster.journal.assert_exclusive();
+}
+
+#[tokio::test(start_paused = true)]
+async fn short_interruption_during_a_join_runs_nothing_twice() {
+    let mut cluster = Cluster::new();
+    let one = cluster.add(1).await;
+    let two = cluster.add(2).await;
+    fill(&one).await;
+    cluster.add(3).await;
+    sleep(Duration::from_millis(25)).await;
+    cluster.partition(&[2]);
+    sleep(SECOND / 10).await;
+    tokio::join!(assert_filled(&two), async {
+        sleep(2 * SECOND).await;
+        cluster.heal().await;
+    });
+    settled(&one, &[1, 2, 3]).await;
+    assert_filled(&one).await;
+    cluster.journal.assert_exclusive();
+}
+
+#[tokio::test(start_paused = true)]
+async fn join_waits_for_a_backlog_and_lets_the_other_entities_work() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add_with(1, |builder| builder.shards(2)).await;
+    fill(&lists).await;
+    let slow = ["slow1", "slow2", "slow3", "slow4", "slow5"];
+    for id in slow.repeat(30) {
+        lists.get(id).cast(1).await.unwrap();
+    }
+    cluster.add_with(2, |builder| builder.shards(2)).await;
+    sleep(SECOND).await;
+    assert_filled(&lists).await;
+    settled(&lists, &[1, 2]).await;
+    for id in slow {
+        assert_eq!(call(&lists, id, Command::Get).await.unwrap(), [1; 30]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_keeps_crashing_gets_no_shards_until_it_stays_up() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add(1).await;
+    cluster.add(2).await;
+    settled(&lists, &[1, 2]).await;
+    for _ in 0..3 {
+        cluster.crash(2).await;
+        let restarted = cluster.add(2).await;
+        sleep(5 * SECOND).await;
+        assert!(ids().all(|id| owner(&lists, &id) == Some(1)));
+        assert!(restarted.is_ready());
+    }
+    settled(&lists, &[1, 2]).await;
+}
+
+/// A strategy that takes 10 s to find no nodes.
+#[derive(Debug)]
+struct SlowDirectory;
+
+impl beamline::cluster::Strategy for SlowDirectory {
+    fn name(&self) -> &str {
+        "slow"
+    }
+
+    fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
+        Ok(Box::pin(async move {
+            reports.failed("no answer yet").await;
+            sleep(10 * SECOND).await;
+            reports.recovered().await;
+            std::future::pending().await
+        }))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_claims_nothing_until_discovery_has_answered() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add(1).await;
+    let topologies = [Topology::new("slow", SlowDirectory)].into_iter().collect();
+    let _discovery = beamline::cluster::Cluster::builder(&cluster.nodes[&1], topologies).start().await.unwrap();
+    let wait = eventually("the host is up", || lists.is_ready() || owner(&lists, "a").is_some()).await;
+    assert_eq!(wait.as_secs(), 11);
 }

@@ -34,6 +34,11 @@ impl GenServer for Poller {
     async fn call(&mut self, (): (), _: Caller<u8>, _: &mut Process) -> Answer<u8> {
         self.node.into()
     }
+
+    async fn terminate(&mut self, _: &Term, _: &mut Process) {
+        sleep(SECOND / 10).await;
+        tracing::info!("poller {} has saved", self.node);
+    }
 }
 
 impl Drop for Poller {
@@ -86,4 +91,49 @@ async fn runs_once_through_a_partition_a_lost_store_and_a_drain() {
     let (outage, third) = moves_to(1, &running).await;
     assert!(outage < 2 * SECOND, "{outage:?}");
     assert!(third > second);
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_worker_deep_in_a_singleton_does_not_outlive_the_lease() {
+    let mut cluster = Cluster::new();
+    let running = Running::default();
+    let node = cluster.add_node(1).await;
+    let for_worker = Arc::clone(&running);
+    let tree = move |token| {
+        let running = Arc::clone(&for_worker);
+        let worker = ChildSpec::process("worker", move |me| {
+            me.trap_exit(true);
+            let poller = Poller::new(1, token, &running);
+            async move {
+                let _busy = (me, poller);
+                sleep(Duration::MAX).await;
+            }
+        });
+        let supervise = |child| Supervisor::new(Strategy::OneForOne).child(child).as_child("tree");
+        supervise(supervise(worker.shutdown(beamline::supervisors::Shutdown::Infinity)))
+    };
+    let singleton = cluster.leases(1).singleton(&node, GlobalName::atom("poller"), tree);
+    let _one = Supervisor::new(Strategy::OneForOne).child(singleton).start(&node).await.unwrap();
+    moves_to(1, &running).await;
+    let _two = add(&mut cluster, 2, &running).await;
+    cluster.store.state().unreachable_from.insert(1);
+    cluster.partition(&[1]);
+    moves_to(2, &running).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn drain_runs_terminate_of_supervised_servers_and_both_kinds_of_singleton() {
+    let mut cluster = Cluster::new();
+    let running = Running::default();
+    let _leased = add(&mut cluster, 1, &running).await;
+    let node = &cluster.nodes[&1];
+    let server = |number: u8| {
+        let running = Arc::clone(&running);
+        ChildSpec::server(number.to_string(), move || Poller::new(number, 0, &running))
+    };
+    let global = server(3).singleton(node, GlobalName::atom("global"), async {});
+    let _others = Supervisor::new(Strategy::OneForOne).child(server(2)).child(global).start(node).await.unwrap();
+    eventually("all three run", || lock(&running).len() == 3).await;
+    cluster.drain(1).await;
+    assert_eq!(cluster.log().matches("has saved").count(), 3);
 }

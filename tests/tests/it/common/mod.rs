@@ -31,3 +31,15 @@ pub(crate) fn remote_pid(beam: &mut Beam, variable: &str, runtime: &Runtime, nod
     let peer = beam.name().parse().expect("a name");
     runtime.block_on(node.call(&peer, ("persistent_term", "get"), (atom("pid"),))).expect("a pid")
 }
+
+/// Builds a program of an earlier commit, unless that was done before. `program` is its path in the profile's folder.
+pub(crate) fn build_at(commit: &str, cargo_arguments: &str, program: &str) -> std::path::PathBuf {
+    let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
+    let program = folder.join("target/debug").join(program);
+    let script =
+        r#"mkdir -p "$0" && git -C .. archive $1 | tar -x -C "$0" && cd "$0" && cargo build --target-dir target $2"#;
+    let mut build = std::process::Command::new("sh");
+    build.args(["-c", script]).arg(&folder).args([commit, cargo_arguments]).current_dir(env!("CARGO_MANIFEST_DIR"));
+    assert!(program.is_file() || build.status().expect("sh should run").success(), "the old program should build");
+    program
+}

@@ -4,6 +4,7 @@
 mod consul;
 mod ec2;
 mod ecs;
+mod kubernetes_leases;
 mod kubernetes_proxy;
 mod mock;
 mod postgres;

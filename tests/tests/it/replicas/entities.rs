@@ -51,6 +51,10 @@ fn elixir_calls_rooms_and_the_tools_show_them(otp: Otp) {
     assert_eq!(beam.eval("Beamline.Entity.cast(:room, 7, :ok)"), ":ok");
     let rejected = "try do Beamline.Entity.call(:room, 7, :dance) catch :error, {:entity, kind, _} -> kind end";
     assert_eq!(beam.eval(rejected), ":not_understood");
+    for id in ["nil", r#"["1", "23"]"#] {
+        let error = beam.try_eval(&format!("Beamline.Entity.call(:room, {id}, :history)")).expect_err("no id");
+        assert!(error.contains("ArgumentError"), "{error}");
+    }
 
     let owner = &mut nodes[owner(&epmd, &nodes, "7")];
     let dashboard = Site::start(epmd.port(), &["dashboard", &owner.name, "--cookie", COOKIE]);

@@ -54,7 +54,8 @@ pub(crate) struct AwsClient {
 
 impl AwsClient {
     pub(crate) fn new(api: &'static Api, options: AwsOptions) -> Self {
-        let tls = SslOptions { cacertfile: variable("AWS_CA_BUNDLE").map(Into::into), ..SslOptions::default() };
+        let mut tls = SslOptions::default();
+        tls.cacertfile = variable("AWS_CA_BUNDLE").map(Into::into);
         let http = Arc::new(HttpClient::new(api.service, tls, options.deadline));
         let context = context::new(http.clone());
         Self { api, options, http, context, sources: CredentialSources::new(), credential: None, last_code: None }

@@ -33,12 +33,13 @@ pub(super) struct Catalog {
 
 impl Catalog {
     pub(super) fn new(config: &Consul, own: &NodeName) -> Result<Self, ServiceError> {
-        let mut tls = config.ssl_opts.clone().unwrap_or_else(|| SslOptions {
-            cacertfile: variable("CONSUL_CACERT").map(Into::into),
-            certfile: variable("CONSUL_CLIENT_CERT").map(Into::into),
-            keyfile: variable("CONSUL_CLIENT_KEY").map(Into::into),
-            server_name_indication: variable("CONSUL_TLS_SERVER_NAME"),
-            ..SslOptions::default()
+        let mut tls = config.ssl_opts.clone().unwrap_or_else(|| {
+            let mut tls = SslOptions::default();
+            tls.cacertfile = variable("CONSUL_CACERT").map(Into::into);
+            tls.certfile = variable("CONSUL_CLIENT_CERT").map(Into::into);
+            tls.keyfile = variable("CONSUL_CLIENT_KEY").map(Into::into);
+            tls.server_name_indication = variable("CONSUL_TLS_SERVER_NAME");
+            tls
         });
         tls.verify_none |= config.disable_verify_ssl;
         Ok(Self {

@@ -171,7 +171,7 @@ impl Consul {
             node_basename: section.string("node_basename"),
             node_name_template: section.string("node_name_template").unwrap_or(default.node_name_template),
             polling_interval: section.milliseconds("polling_interval").unwrap_or(DEFAULT_INTERVAL),
-            ssl_opts: SslOptions::read(section, "ssl_opts"),
+            ssl_opts: super::service::read_ssl_options(section, "ssl_opts"),
             deadline: section.deadline().unwrap_or(DEFAULT_DEADLINE),
             filter: section.string("filter"),
             expected: section

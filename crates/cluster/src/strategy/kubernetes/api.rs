@@ -1,6 +1,12 @@
 //! Kubernetes API requests, each with a timeout and a limit on the response size.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt, Limited};
@@ -39,6 +45,8 @@ pub(super) struct Api {
     target: Option<(String, String)>,
     /// The server's EndpointSlice API version, once it is known.
     slice_version: Option<String>,
+    /// The seconds in the latest `Retry-After` header.
+    retry_after: AtomicU64,
 }
 
 type LoadTask = JoinHandle<Result<(CredentialFiles, Arc<Session>), KubernetesError>>;
@@ -62,7 +70,15 @@ struct GroupVersion {
 
 impl Api {
     pub(super) fn new(config: Kubernetes) -> Self {
-        Self { config, files: None, session: None, load_task: None, target: None, slice_version: None }
+        Self {
+            config,
+            files: None,
+            session: None,
+            load_task: None,
+            target: None,
+            slice_version: None,
+            retry_after: AtomicU64::new(0),
+        }
     }
 
     /// Reloads the credential files. Returns whether the server or the namespace has changed.
@@ -98,9 +114,20 @@ impl Api {
         Ok(has_changed)
     }
 
+    /// Reloads the credential files, and returns a client that shares this one's connections.
+    pub(super) async fn refreshed_copy(&mut self) -> Result<Api, KubernetesError> {
+        self.refresh().await?;
+        Ok(Api { session: self.session.clone(), target: self.target.clone(), ..Api::new(self.config.clone()) })
+    }
+
     /// Drops the client, so that the next refresh builds a new one.
     pub(super) fn reset_client(&mut self) {
         self.session = None;
+    }
+
+    /// Returns the pause that the server has asked for since the last call.
+    pub(super) fn take_retry_after(&self) -> Duration {
+        Duration::from_secs(self.retry_after.swap(0, Relaxed))
     }
 
     pub(super) fn namespace(&self) -> &str {
@@ -208,6 +235,8 @@ impl Api {
         if status.is_success() {
             return Ok(response);
         }
+        let retry_after = response.headers().get("retry-after").and_then(|value| value.to_str().ok()?.parse().ok());
+        self.retry_after.store(retry_after.unwrap_or(0), Relaxed);
         let body = self.read_body(response.into_body(), MAX_RESPONSE_SIZE).await.unwrap_or_default();
         let details: Status = serde_json::from_slice(&body).unwrap_or_default();
         Err(match status {

@@ -34,7 +34,8 @@
 //! `ssl = true` and `sslmode=require` verify the server's certificate. Name its CA in `cacertfile`, or
 //! set `verify = "verify_none"`. With a CA file, `sslmode=verify-ca` accepts a certificate for any host. `prefer` tries
 //! TLS and then plain text, and `allow` does the reverse; neither checks the certificate. The URL's `host`, `port`,
-//! `socket` and `socket_dir` parameters override its host and port.
+//! `socket` and `socket_dir` parameters override its host and port. If it lists several hosts, the primary among them is
+//! used, and `target_session_attrs` must not ask for a standby.
 //!
 //! The default channel reveals the cookie to anyone who can read the server's log or `pg_stat_activity`. Set
 //! `channel_name` on all nodes to avoid that.
@@ -45,12 +46,11 @@
 //!
 //! In Rust: `Postgres::default()`.
 
-pub(crate) mod database;
-mod server;
 mod session;
 
 use std::{collections::BTreeSet, convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
+use beamline_external::postgres::{Keys, SERVICE, SOCKET_FORM, Server, split_socket};
 use beamline_proto::{Cookie, NodeName};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
 use tracing::info;
@@ -65,10 +65,8 @@ use crate::{
     reports::clamp_interval,
     toml_file::Section,
 };
-use server::Server;
 use session::Session;
 
-const SERVICE: &str = "PostgreSQL";
 /// The keys of an Ecto repository's configuration that do not apply to a single listening connection.
 const IGNORED_KEYS: [&str; 5] = ["socket_options", "pool_size", "timeout", "queue_target", "queue_interval"];
 /// How long the first heartbeat can take to be sent, and then to come back.
@@ -143,7 +141,7 @@ impl Postgres {
             username: section.string("username"),
             password: section.secret("password").map(SecretText::from),
             database: section.string("database"),
-            ssl_opts: SslOptions::read(section, "ssl_opts").unwrap_or_default(),
+            ssl_opts: super::service::read_ssl_options(section, "ssl_opts").unwrap_or_default(),
             channel_name: section.string("channel_name"),
             heartbeat_interval: section.milliseconds("heartbeat_interval").unwrap_or(default.heartbeat_interval),
             deadline: section.deadline().unwrap_or(default.deadline),
@@ -151,7 +149,7 @@ impl Postgres {
         };
         if section.is_table("ssl") {
             config.ssl = Some(true);
-            config.ssl_opts = SslOptions::read(section, "ssl")?;
+            config.ssl_opts = super::service::read_ssl_options(section, "ssl")?;
         } else {
             config.ssl = section.boolean("ssl");
         }
@@ -160,17 +158,32 @@ impl Postgres {
                 table.keys().into_iter().filter_map(|key| table.string(&key).map(|value| (key, value))).collect();
         }
         if let Some(socket) = section.string("socket") {
-            let Some((folder, port)) = server::split_socket(&socket) else {
-                section.invalid("socket", server::SOCKET_FORM);
+            let Some((folder, port)) = split_socket(&socket) else {
+                section.invalid("socket", SOCKET_FORM);
                 return None;
             };
             config.socket_dir = Some(folder.into());
             config.port = Some(port);
         }
         // The environment is only read when the strategy starts.
-        super::service::check(section, Server::new(&config, &|_| None))?;
+        super::service::check(section, Server::new(&config.keys(), &|_| None))?;
         super::service::check(section, config.channel(Some(&"cookie".into())))?;
         Some(Arc::new(config))
+    }
+
+    fn keys(&self) -> Keys<'_> {
+        Keys {
+            url: self.url.as_ref().map(SecretText::expose),
+            host: self.socket_dir.as_ref().map(|folder| folder.display().to_string()).or(self.hostname.clone()),
+            port: self.port,
+            username: self.username.as_deref(),
+            password: self.password.as_ref().map(SecretText::expose),
+            database: self.database.as_deref(),
+            ssl: self.ssl,
+            ssl_opts: self.ssl_opts.clone(),
+            parameters: &self.parameters,
+            deadline: self.deadline,
+        }
     }
 
     fn channel(&self, cookie: Option<&Cookie>) -> Result<SecretText, ServiceError> {
@@ -184,7 +197,7 @@ impl Postgres {
 
     fn listener(&self, cookie: Option<&Cookie>) -> Result<Listener, ServiceError> {
         Ok(Listener {
-            server: Server::new(self, &super::service::variable)?,
+            server: Server::new(&self.keys(), &super::service::variable)?,
             channel: self.channel(cookie)?,
             heartbeat_interval: clamp_interval(self.heartbeat_interval),
         })

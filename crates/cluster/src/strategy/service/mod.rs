@@ -13,7 +13,6 @@
 //! - A response can have 32 MiB, and a listing 1000 pages.
 //! - Redirects are not followed, and `HTTPS_PROXY` is not used.
 
-mod error;
 #[cfg(feature = "__http")]
 pub(super) mod http;
 #[cfg(feature = "__http")]
@@ -21,24 +20,34 @@ pub(super) mod poll;
 mod probe;
 #[cfg(any(feature = "consul", feature = "postgres"))]
 mod secret;
-#[cfg(feature = "__tls")]
-mod tls;
 
-pub use error::ServiceError;
+#[doc(inline)]
+pub use beamline_external::ServiceError;
+#[cfg(feature = "__tls")]
+#[doc(inline)]
+pub use beamline_external::tls::SslOptions;
+#[cfg(feature = "__tls")]
+pub(super) use beamline_external::variable;
 pub use probe::{Probe, ProbeContext};
 #[cfg(any(feature = "consul", feature = "postgres"))]
 pub use secret::SecretText;
-#[cfg(feature = "__tls")]
-pub use tls::SslOptions;
 
 /// The default time limit for one request.
 #[cfg(feature = "__tls")]
 pub(super) const DEFAULT_DEADLINE: std::time::Duration = std::time::Duration::from_secs(10);
 
-/// Returns an environment variable, unless it is empty.
-#[cfg(feature = "__tls")]
-pub(super) fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
+/// Reads the table `key`, if it exists.
+#[cfg(any(feature = "consul", feature = "postgres"))]
+pub(super) fn read_ssl_options(parent: &mut crate::toml_file::Section<'_>, key: &str) -> Option<SslOptions> {
+    let mut section = parent.section(key)?;
+    let mut options = SslOptions::default();
+    options.cacertfile = section.string("cacertfile").map(Into::into);
+    options.certfile = section.string("certfile").map(Into::into);
+    options.keyfile = section.string("keyfile").map(Into::into);
+    options.server_name_indication = section.string("server_name_indication");
+    options.verify_none = section.choice("verify", &[("verify_peer", false), ("verify_none", true)]) == Some(true);
+    section.finish();
+    Some(options)
 }
 
 /// Reports the error of a check at the configuration key that it names.

@@ -1,44 +1,53 @@
 //! Shards that have no owner, and shards that have two.
 //!
-//! A host takes a shard without an owner only after every member has seen its claim, and all count the same members.
-//! Hosts that are all connected therefore never run a shard twice. After a partition they do, and one copy stops.
+//! A host takes a shard without an owner only after every responding host has confirmed its claim, and all members hear the
+//! same ones. Hosts that are all connected therefore never run a shard twice. After a partition they do, and one copy stops.
 
 use std::collections::BTreeMap;
 
-use super::{Effect, Member, Notice, StopReason};
-use crate::protocol::{Announcement, Stage, Status};
+use super::{Effect, Loss, Member, Notice, StopReason};
+use crate::protocol::{Announcement, Shard, Stage, Status};
 
 impl Member {
-    /// Confirms a peer's claims, and withdraws those of this host that lose against it.
+    /// Withdraws the claims that lose against a peer.
     pub(super) fn observe_claims(&mut self, peer: &Announcement) {
         let yields = peer.id < self.own.id;
         let is_lost = |shard| peer.holdings.contains_key(&shard) || yields && peer.claims.contains(&shard);
         self.own.claims.retain(|shard| !is_lost(*shard));
-        if !peer.claims.is_empty() {
-            self.own.seen.insert(peer.id, peer.round);
-        }
     }
 
     pub(super) fn update_claims(&mut self) {
+        let is_owned = self.owned_shards();
+        let is_free = |shard: &Shard| !is_owned[usize::from(*shard)];
+        // A claimant may not see the owner that this host sees.
+        let claimants = self.responding().filter(|peer| !peer.claims.is_empty() && peer.claims.iter().all(is_free));
+        let confirmed: Vec<_> = claimants.map(|peer| (peer.id, peer.round)).collect();
+        self.own.seen.extend(confirmed);
         if self.own.status != Status::Up {
             return self.own.claims.clear();
         }
+        self.own.claims.retain(is_free);
+        // Hosts that start together join when they see the first one's claim, and need not fetch their shares from it.
+        for _ in 0..self.shares().own_surplus() {
+            self.own.claims.pop_last();
+        }
         let shares = self.shares();
-        let orphans = if shares.are_agreed() { shares.orphans_to_claim() } else { Vec::new() };
+        let orphans = if shares.are_agreed() { shares.orphans_to_claim(is_owned) } else { Vec::new() };
         if !orphans.is_empty() {
             self.own.claims.extend(orphans);
             self.own.round += 1;
         }
         if self.are_claims_confirmed() {
             for shard in std::mem::take(&mut self.own.claims) {
-                self.take(shard, 0, None);
+                self.take(shard, None, None);
             }
         }
     }
 
     fn are_claims_confirmed(&self) -> bool {
-        self.view().map(|peer| &peer.announcement).filter(|peer| peer.is_member()).all(|peer| {
-            peer.members == self.own.members
+        // A host that is still joining may be about to claim the same shards.
+        self.responding().all(|peer| {
+            (!peer.is_member() || peer.agrees_with(&self.own))
                 && peer.seen.get(&self.own.id) == Some(&self.own.round)
                 && peer.claims.is_disjoint(&self.own.claims)
         })
@@ -48,15 +57,25 @@ impl Member {
         let mut losses: BTreeMap<String, usize> = BTreeMap::new();
         for (shard, holding) in self.holdings() {
             let Some(own_rank) = self.own.rank(shard) else { continue };
-            let winner = self.view().find(|peer| peer.announcement.rank(shard).is_some_and(|rank| rank > own_rank));
-            if let Some(winner) = winner.map(|peer| peer.announcement.node.clone()) {
-                if holding.stage == Stage::Running {
+            // A host that had the shard earlier may not have announced yet that it has given it away.
+            let is_predecessor = |peer: &Announcement| {
+                let theirs = peer.holdings[&shard];
+                let is_parked = holding.stage == Stage::Acquiring && holding.token.is_some();
+                is_parked && theirs.origin == holding.origin && theirs.token <= holding.token
+            };
+            let is_winner =
+                |peer: &&Announcement| peer.rank(shard).is_some_and(|rank| rank > own_rank) && !is_predecessor(peer);
+            let winner = self.responding().find(is_winner).map(|peer| peer.node.clone());
+            let is_running = holding.stage == Stage::Running;
+            if let Some(winner) = winner {
+                if is_running {
                     *losses.entry(winner).or_default() += 1;
                 }
-                self.abandon(shard, StopReason::Conflict);
-            } else if !self.own.layout.is_leased && self.highest[usize::from(shard)] > holding.token {
+                self.abandon(shard, StopReason::Conflict, Loss::Conflict);
+            } else if is_running && !self.own.layout.is_leased && self.may_open() && self.is_superseded(shard, holding)
+            {
                 // The other copy had a higher token, which would fence off every entity that starts here from now on.
-                self.take(shard, holding.token, Some(holding.origin));
+                self.take(shard, holding.token, holding.origin);
             }
         }
         for (winner, shards) in losses {

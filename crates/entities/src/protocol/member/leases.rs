@@ -3,12 +3,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Effect, Member, Notice, Peer, StopReason};
-use crate::protocol::{HostId, Needs, Outcome, Stage, States, Validity};
+use super::{Effect, Loss, Member, Notice, Peer, Phase, StopReason};
+use crate::protocol::{HostId, Needs, Outcome, Shard, Stage, Status, Token, Validity};
+
+/// How many unconfirmed writes are remembered for a shard. If an older one arrives, its states count as outdated.
+const MAX_UNUSED: usize = 16;
 
 /// What the host last learned from the store.
 pub(super) struct Lease {
-    pub(super) validity: Validity,
+    validity: Validity,
     /// The hosts that have a lease and are not cut off.
     active: BTreeSet<HostId>,
     /// Whether the entities have been killed because the lease was not renewed.
@@ -21,36 +24,72 @@ impl Member {
         let mut needs = Needs { is_done: self.has_left(), ..Needs::default() };
         for (shard, holding) in &self.own.holdings {
             match holding.stage {
-                Stage::Acquiring => drop(needs.wanted.insert(*shard)),
+                Stage::Acquiring if self.may_open() => drop(needs.wanted.insert(*shard)),
                 Stage::Running | Stage::Stopping(_) => drop(needs.kept.insert(*shard)),
-                Stage::Releasing(_) | Stage::Offered(_) => {}
+                Stage::Acquiring | Stage::Releasing(_) | Stage::Offered(_) => {}
             }
         }
-        needs.heard = Some(self.peers.iter().filter(|(_, peer)| !peer.is_silent).map(|(id, _)| *id).collect());
+        needs.heard = Some(self.peers.iter().filter(|(_, peer)| peer.responds()).map(|(id, _)| *id).collect());
         needs
+    }
+
+    /// Records a write before it is sent. If its response is lost, its tokens must not be mistaken for another host's.
+    pub(crate) fn attempt(&mut self, outcome: &Outcome) {
+        for (shard, grant) in &outcome.grants {
+            if self.are_states_current(*shard, grant.previous) {
+                let unused = &mut self.notes.entry(*shard).or_default().unused;
+                if unused.len() >= MAX_UNUSED {
+                    unused.pop_first();
+                    unused.pop_first();
+                }
+                unused.extend(grant.previous.into_iter().chain([grant.token]));
+            }
+        }
+    }
+
+    /// Returns whether no host has run a shard since its states were saved. The record's token is lower after a restore.
+    fn are_states_current(&self, shard: Shard, latest: Option<Token>) -> bool {
+        let Some(holding) = self.own.holdings.get(&shard) else { return false };
+        let is_unused = |token| self.notes.get(&shard).is_some_and(|notes| notes.unused.contains(&token));
+        !self.is_superseded(shard, *holding) && (latest <= holding.token || latest.is_some_and(is_unused))
+    }
+
+    pub(super) fn announce_unused_tokens(&mut self) {
+        self.own.unused.clear();
+        for (shard, notes) in &self.notes {
+            if !notes.unused.is_empty() && matches!(self.own.stage(*shard), Some(Stage::Offered(_))) {
+                self.own.unused.insert(*shard, notes.unused.clone());
+            }
+        }
     }
 
     /// Applies the result of an exchange with the store.
     pub(crate) fn apply(&mut self, outcome: Outcome, now: Duration) {
         // A lease that has lapsed in the meantime stops the entities, even though it is now renewed.
         self.step(now);
-        let Outcome { validity, held, grants, active } = outcome;
+        let Outcome { stranger, validity, held, grants, active } = outcome;
+        self.stranger = stranger;
+        if self.stranger.is_some() && self.lease.is_none() {
+            return;
+        }
         self.effects.push_back(Effect::Extend(validity.kill_at));
         for (shard, holding) in self.holdings() {
             match holding.stage {
                 Stage::Acquiring => {
-                    let Some(grant) = grants.get(&shard).filter(|_| now < validity.stop_at) else { continue };
-                    if grant.previous != holding.token {
-                        // Another host has run the shard since the states were saved.
-                        self.effects.push_back(Effect::Store(shard, States::new()));
+                    let Some(grant) = grants.get(&shard).filter(|_| now < validity.stop_at && self.may_open()) else {
+                        continue;
+                    };
+                    if !self.are_states_current(shard, grant.previous) {
+                        self.effects.push_back(Effect::Discard(shard, Loss::Conflict));
                     }
-                    self.open(shard, grant.token, 0);
+                    self.open(shard, grant.token, None);
                 }
                 _ if held.contains(&shard) => {}
-                Stage::Running | Stage::Stopping(_) => {
-                    self.abandon(shard, StopReason::LeaseLost);
+                Stage::Running => {
+                    self.close(shard, None, StopReason::LeaseLost);
                     self.effects.push_back(Effect::Kill(shard));
                 }
+                Stage::Stopping(_) => self.effects.push_back(Effect::Kill(shard)),
                 Stage::Releasing(successor) => self.set_stage(shard, Stage::Offered(successor)),
                 Stage::Offered(_) => {}
             }
@@ -58,28 +97,48 @@ impl Member {
         self.lease = Some(Lease { validity, active, is_enforced: false });
     }
 
-    pub(super) fn lease_obstacle(&self) -> Option<Notice> {
-        let lease = self.lease.as_ref()?;
-        if self.now >= lease.validity.stop_at {
-            Some(Notice::LeaseLapsed)
-        } else {
-            (!lease.active.contains(&self.own.id)).then_some(Notice::CutOff)
+    pub(super) fn lease_obstacle(&mut self) -> Option<Notice> {
+        if self.phase == Phase::Joined && self.responding().all(|peer| !peer.is_member()) && self.stranger.is_some() {
+            return self.stranger.clone().map(Notice::Strangers);
         }
+        if self.is_due(self.lease.as_ref()?.validity.stop_at) {
+            return Some(Notice::LeaseLapsed);
+        }
+        self.lacks_lease(self.own.id).then_some(Notice::CutOff)
+    }
+
+    /// Returns whether the parked shards are better off with a peer. If the store is down for all, their leases lapse and
+    /// return within a short time of each other, and each keeps its own.
+    pub(super) fn is_outlasted(&mut self) -> bool {
+        let has_working_peer = self.responding().any(|peer| peer.status == Status::Up);
+        let validity = self.lease.as_ref().map(|lease| lease.validity).unwrap_or_default();
+        if !self.own.keeps_states || !has_working_peer {
+            self.outlasted_since = None;
+            return self.obstacle == Some(Notice::CutOff);
+        }
+        let since = *self.outlasted_since.get_or_insert(self.now);
+        self.is_due(since + (validity.kill_at - validity.stop_at))
     }
 
     /// Kills the entities that have not stopped when the lease is about to expire.
     pub(super) fn enforce_lease(&mut self) {
-        if let Some(lease) = &mut self.lease
-            && self.now >= lease.validity.kill_at
-            && !lease.is_enforced
+        let Some(lease) = self.lease.as_ref().filter(|lease| !lease.is_enforced) else { return };
+        if self.is_due(lease.validity.kill_at)
+            && let Some(lease) = &mut self.lease
         {
             lease.is_enforced = true;
             self.effects.extend(self.own.holdings.keys().map(|shard| Effect::Kill(*shard)));
         }
     }
 
+    pub(super) fn lacks_lease(&self, id: HostId) -> bool {
+        self.lease.as_ref().is_some_and(|lease| !lease.active.contains(&id))
+    }
+
     /// Returns whether a peer is silent and has no lease. The connection to it can stay open for a whole tick time.
     pub(super) fn is_written_off(&self, peer: &Peer) -> bool {
-        peer.is_silent && self.lease.as_ref().is_some_and(|lease| !lease.active.contains(&peer.announcement.id))
+        // A peer that has said that it has no lease may still hand its states over.
+        let may_return = peer.announcement.keeps_states && peer.is_in_grace_period();
+        !peer.responds() && self.lacks_lease(peer.announcement.id) && !may_return
     }
 }

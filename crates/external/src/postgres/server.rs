@@ -1,23 +1,44 @@
 //! Resolves where and how to connect: the keys come first, then the URL, then the `PG` variables.
 
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::atomic::AtomicUsize, time::Duration};
 
 use tokio_postgres::{
     Config,
-    config::{Host, SslMode},
+    config::{Host, SslMode, TargetSessionAttrs},
 };
 
-use super::Postgres;
-use crate::strategy::service::{ServiceError, SslOptions};
+use crate::ServiceError;
+use crate::tls::SslOptions;
 
 const DEFAULT_PORT: u16 = 5432;
 
-pub(super) const SOCKET_FORM: &str = "`socket` must be a path that ends in /.s.PGSQL.PORT";
+/// The message for an invalid socket path.
+pub const SOCKET_FORM: &str = "`socket` must be a path that ends in /.s.PGSQL.PORT";
 const UNKNOWN_MODE: &str = "the URL or PGSSLMODE has an unknown TLS mode";
 
+/// The settings that take precedence over the variables. This does not implement `Debug`, because it holds a password.
+#[derive(Default)]
+#[expect(missing_docs, reason = "these are the keys of the discovery strategy")]
+pub struct Keys<'a> {
+    pub url: Option<&'a str>,
+    /// A host name, or the folder of a Unix socket.
+    pub host: Option<String>,
+    pub port: Option<u16>,
+    pub username: Option<&'a str>,
+    pub password: Option<&'a str>,
+    pub database: Option<&'a str>,
+    pub ssl: Option<bool>,
+    pub ssl_opts: SslOptions,
+    pub parameters: &'a [(String, String)],
+    pub deadline: Duration,
+}
+
 /// Everything that is needed to open a connection. This does not implement `Debug`, because it holds a password.
-pub(super) struct Server {
+pub struct Server {
     pub(super) config: Config,
+    /// The hosts and their ports. There is at least one.
+    pub(super) hosts: Vec<(String, u16)>,
+    pub(super) next_host: AtomicUsize,
     pub(super) tls: SslOptions,
     /// The mode to try if the server rejects the one in `config`.
     pub(super) second_mode: Option<SslMode>,
@@ -27,10 +48,11 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn new(keys: &Postgres, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, ServiceError> {
-        let named_host = keys.socket_dir.as_ref().map(|folder| folder.display().to_string()).or(keys.hostname.clone());
-        let url = match &keys.url {
-            Some(url) => Some(url.expose().to_owned()),
+    /// Combines the keys with the URL and the variables.
+    pub fn new(keys: &Keys<'_>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, ServiceError> {
+        let named_host = keys.host.clone();
+        let url = match keys.url {
+            Some(url) => Some(url.to_owned()),
             None => variable("DATABASE_URL").filter(|_| named_host.is_none()),
         };
         let (url, query) = url.as_deref().map(parse_url).transpose()?.unwrap_or_default();
@@ -39,11 +61,12 @@ impl Server {
             key.or(from_url).map(str::to_owned).or_else(|| fallback(parameter, name))
         };
 
-        let url_host = url.get_hosts().first().map(|host| match host {
+        let url_hosts = url.get_hosts().iter().map(|host| match host {
             Host::Tcp(name) => name.clone(),
             #[cfg(unix)]
             Host::Unix(folder) => folder.display().to_string(),
         });
+        let url_host = Some(url_hosts.collect::<Vec<_>>().join(","));
         let socket = match query.get("socket").filter(|_| named_host.is_none()) {
             Some(path) => Some(split_socket(path).ok_or_else(|| invalid("url", SOCKET_FORM))?),
             None => None,
@@ -53,27 +76,39 @@ impl Server {
         let host = named_host.or(socket.map(|(folder, _)| folder.to_owned())).or(query_host);
         let host = host.or(url_host.filter(|host| !host.is_empty())).or_else(|| variable("PGHOST"));
         let host = host.unwrap_or_else(|| "localhost".to_owned());
-        let url_port = url.get_ports().first().copied().filter(|_| !query.contains_key("port"));
-        let port = match (keys.port.or(socket.map(|(_, port)| port)).or(url_port), fallback("port", "PGPORT")) {
-            (Some(port), _) => port,
-            (None, Some(port)) => port.trim().parse().map_err(|_| invalid("port", "its default is not a number"))?,
-            (None, None) => DEFAULT_PORT,
+        let ports = match (keys.port.or(socket.map(|(_, port)| port)), fallback("port", "PGPORT")) {
+            (Some(port), _) => vec![port],
+            _ if !url.get_ports().is_empty() && !query.contains_key("port") => url.get_ports().to_vec(),
+            (None, Some(ports)) => {
+                let parsed: Result<_, _> = ports.split(',').map(|port| port.trim().parse()).collect();
+                parsed.map_err(|_| invalid("port", "its default is not a number"))?
+            }
+            (None, None) => vec![DEFAULT_PORT],
         };
+        let hosts = pair_with_ports(&host, &ports)?;
         let mut config = Config::new();
-        config.host(&host).port(port).application_name("beamline");
-        if let Some(user) = text(keys.username.as_deref(), url.get_user(), "user", "PGUSER") {
+        config.application_name("beamline");
+        match fallback("target_session_attrs", "PGTARGETSESSIONATTRS").as_deref() {
+            None | Some("any") if hosts.len() == 1 => {}
+            // Everything that Beamline does needs the primary.
+            None | Some("any" | "read-write" | "primary") => {
+                config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+            }
+            Some(_) => return Err(invalid("url", "its target_session_attrs must be any, read-write or primary")),
+        }
+        if let Some(user) = text(keys.username, url.get_user(), "user", "PGUSER") {
             config.user(user);
         }
-        if let Some(database) = text(keys.database.as_deref(), url.get_dbname(), "dbname", "PGDATABASE") {
+        if let Some(database) = text(keys.database, url.get_dbname(), "dbname", "PGDATABASE") {
             config.dbname(database);
         }
-        let password = keys.password.as_ref().map(|password| password.expose().as_bytes()).or(url.get_password());
+        let password = keys.password.map(str::as_bytes).or(url.get_password());
         if let Some(password) =
             password.map(<[u8]>::to_vec).or_else(|| fallback("password", "PGPASSWORD").map(Vec::from))
         {
             config.password(password);
         }
-        set_parameters(&mut config, query.get("options"), &keys.parameters);
+        set_parameters(&mut config, query.get("options"), keys.parameters);
 
         let url_mode = match query.get("ssl").map(String::as_str) {
             Some("true") => Some("require".to_owned()),
@@ -105,9 +140,22 @@ impl Server {
         tls.skips_name_check =
             keys.ssl.is_none() && url_mode.as_deref() == Some("verify-ca") && tls.cacertfile.is_some();
 
-        let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        Ok(Self { config, tls, second_mode, address, deadline: keys.deadline })
+        let address = hosts.iter().map(display_address).collect::<Vec<_>>().join(",");
+        Ok(Self { config, hosts, next_host: AtomicUsize::new(0), tls, second_mode, address, deadline: keys.deadline })
     }
+}
+
+/// Splits a list of hosts. As in libpq, there is one port for all or one for each.
+fn pair_with_ports(hosts: &str, ports: &[u16]) -> Result<Vec<(String, u16)>, ServiceError> {
+    let hosts: Vec<String> = hosts.split(',').map(|host| host.trim().to_owned()).collect();
+    if hosts.len() > 1 && ports.len() > 1 && hosts.len() != ports.len() {
+        return Err(invalid("port", "there must be one for all hosts, or one for each"));
+    }
+    Ok(hosts.into_iter().zip(ports.iter().copied().cycle()).collect())
+}
+
+fn display_address((host, port): &(String, u16)) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 /// Splits a URL into its main part and its query. `tokio-postgres` would reject Ecto's parameters, such as `pool_size`.
@@ -140,7 +188,7 @@ fn split_account(text: &str) -> (Option<&str>, &str) {
 }
 
 /// Splits the path of a server's Unix socket into its folder and its port.
-pub(super) fn split_socket(path: &str) -> Option<(&str, u16)> {
+pub fn split_socket(path: &str) -> Option<(&str, u16)> {
     let (folder, port) = path.rsplit_once("/.s.PGSQL.")?;
     Some((folder, port.parse().ok()?))
 }
@@ -168,14 +216,14 @@ fn invalid(key: &'static str, reason: &str) -> ServiceError {
 mod tests {
     use super::*;
 
-    fn resolve(keys: &Postgres, variables: &[(&str, &str)]) -> Result<Server, ServiceError> {
+    fn resolve(keys: &Keys<'_>, variables: &[(&str, &str)]) -> Result<Server, ServiceError> {
         Server::new(keys, &|name| variables.iter().find(|(found, _)| *found == name).map(|(_, it)| (*it).to_owned()))
     }
 
     #[test]
     fn reads_an_ecto_url() {
         let url = "ecto://shop:p%40ss@[fd00::1]:6543/shop_prod?ssl=true&pool_size=10\n";
-        let Server { config, address, .. } = resolve(&Postgres::default(), &[("DATABASE_URL", url)]).unwrap();
+        let Server { config, address, .. } = resolve(&Keys::default(), &[("DATABASE_URL", url)]).unwrap();
         assert_eq!((address.as_str(), config.get_ssl_mode()), ("[fd00::1]:6543", SslMode::Require));
         assert_eq!((config.get_user(), config.get_dbname()), (Some("shop"), Some("shop_prod")));
         assert_eq!(config.get_password(), Some(&b"p@ss"[..]));
@@ -183,16 +231,28 @@ mod tests {
 
     #[test]
     fn prefers_keys_to_the_url_and_the_url_to_variables() {
-        let url = Some("postgres://url@db/?sslmode=verify-full&sslrootcert=ca.pem".into());
-        let keys = Postgres { url, port: Some(1), ..Postgres::default() };
+        let url = Some("postgres://url@db/?sslmode=verify-full&sslrootcert=ca.pem");
+        let keys = Keys { url, port: Some(1), ..Keys::default() };
         let server = resolve(&keys, &[("PGUSER", "variable"), ("PGDATABASE", "shop"), ("PGPORT", "2")]).unwrap();
         assert_eq!((server.config.get_user(), server.config.get_dbname()), (Some("url"), Some("shop")));
         assert_eq!((server.address.as_str(), server.tls.cacertfile), ("db:1", Some("ca.pem".into())));
     }
 
     #[test]
+    fn looks_for_the_primary_among_several_hosts() {
+        for url in ["postgres://a:1,[::1]/shop", "postgres:///shop?host=a,::1&port=1,5432"] {
+            let server = resolve(&Keys::default(), &[("DATABASE_URL", url)]).unwrap();
+            assert_eq!(server.address, "a:1,[::1]:5432");
+            assert_eq!(server.config.get_target_session_attrs(), TargetSessionAttrs::ReadWrite);
+        }
+        for url in ["postgres://a,b?target_session_attrs=standby", "postgres://a,b?port=1,2,3"] {
+            assert!(resolve(&Keys::default(), &[("DATABASE_URL", url)]).is_err(), "{url}");
+        }
+    }
+
+    #[test]
     fn never_sends_the_password_of_database_url_to_another_host() {
-        let keys = Postgres { hostname: Some("other".into()), ..Postgres::default() };
+        let keys = Keys { host: Some("other".into()), ..Keys::default() };
         let server = resolve(&keys, &[("DATABASE_URL", "postgres://shop:hunter2@db/shop")]).unwrap();
         assert_eq!((server.address.as_str(), server.config.get_password()), ("other:5432", None));
     }
@@ -200,7 +260,7 @@ mod tests {
     #[test]
     fn rejects_invalid_urls_without_quoting_them() {
         for url in ["hunter2", "postgres://a:hunter2@db:port/x", "postgres://db?sslmode=hunter2"] {
-            let error = resolve(&Postgres::default(), &[("DATABASE_URL", url)]).err().unwrap();
+            let error = resolve(&Keys::default(), &[("DATABASE_URL", url)]).err().unwrap();
             assert!(!format!("{error} {error:?}").contains("hunter2"), "{error}");
         }
     }

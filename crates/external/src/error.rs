@@ -83,3 +83,12 @@ pub enum ServiceError {
         reason: String,
     },
 }
+
+/// Returns the message of the innermost error. The outer ones add no useful detail.
+pub fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+    let mut last = error;
+    while let Some(source) = last.source() {
+        last = source;
+    }
+    last.to_string()
+}

@@ -45,31 +45,18 @@ pub struct SslOptions {
 /// The value of `server_name_indication` that turns it off.
 const DISABLE: &str = "disable";
 
+/// Returns the name to expect instead of the host's.
+pub fn server_name(options: &SslOptions) -> Option<&str> {
+    options.server_name_indication.as_deref().filter(|name| *name != DISABLE)
+}
+
+/// Reads the files and builds the client's configuration.
+pub async fn load(options: &SslOptions) -> Result<ClientConfig, ServiceError> {
+    let options = options.clone();
+    tokio::task::spawn_blocking(move || options.load_blocking()).await.map_err(invalid)?
+}
+
 impl SslOptions {
-    /// Reads the table `key`, if it exists.
-    #[cfg(any(feature = "consul", feature = "postgres"))]
-    pub(crate) fn read(parent: &mut crate::toml_file::Section<'_>, key: &str) -> Option<Self> {
-        let mut section = parent.section(key)?;
-        let [cacertfile, certfile, keyfile] =
-            ["cacertfile", "certfile", "keyfile"].map(|key| section.string(key).map(PathBuf::from));
-        let server_name_indication = section.string("server_name_indication");
-        let verify_none = section.choice("verify", &[("verify_peer", false), ("verify_none", true)]);
-        section.finish();
-        let verify_none = verify_none == Some(true);
-        Some(Self { cacertfile, certfile, keyfile, server_name_indication, verify_none, skips_name_check: false })
-    }
-
-    /// Returns the name to expect instead of the host's.
-    pub(crate) fn server_name(&self) -> Option<&str> {
-        self.server_name_indication.as_deref().filter(|name| *name != DISABLE)
-    }
-
-    /// Reads the files and builds the client's configuration.
-    pub(crate) async fn load(&self) -> Result<ClientConfig, ServiceError> {
-        let options = self.clone();
-        tokio::task::spawn_blocking(move || options.load_blocking()).await.map_err(invalid)?
-    }
-
     fn load_blocking(&self) -> Result<ClientConfig, ServiceError> {
         let provider = Arc::new(ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;

@@ -1,0 +1,124 @@
+//! A pending request, and how it is sent to a host of either version.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Waker;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::routes::{Host, Outcome, Owner};
+use super::waiter::Waiter;
+use crate::error::Failure;
+use crate::frame::{Headers, Kind, RequestHead, Wait};
+use crate::protocol::Shard;
+
+/// How long an entity that is about to be killed waits for a shard.
+const HURRIED_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) struct Request {
+    pub(super) kind: Kind,
+    pub(super) hash: u64,
+    pub(super) body: Vec<u8>,
+    pub(super) started: Instant,
+    pub(super) timeout: Duration,
+    /// The end of the timeout, during which the request no longer starts.
+    pub(super) margin_millis: u16,
+    pub(super) progress: Progress,
+    pub(super) waker: Option<Waker>,
+    sender: Option<Box<Sender>>,
+}
+
+pub(super) enum Progress {
+    Waiting,
+    Sent(Owner),
+    Done(Outcome),
+}
+
+/// The entity that waits for a request.
+struct Sender {
+    waiter: Arc<Waiter>,
+    mark: u64,
+    /// The depth that the request's host was last told.
+    reported_depth: Option<u8>,
+}
+
+impl Request {
+    pub(super) fn new(kind: Kind, hash: u64, body: Vec<u8>, started: Instant, timeout: Duration) -> Request {
+        Request {
+            kind,
+            hash,
+            body,
+            started,
+            timeout,
+            margin_millis: 0,
+            progress: Progress::Waiting,
+            waker: None,
+            sender: None,
+        }
+    }
+
+    pub(super) fn set_waiter(&mut self, waiter: &Arc<Waiter>) {
+        self.sender = Some(Box::new(Sender { waiter: Arc::clone(waiter), mark: rand::random(), reported_depth: None }));
+    }
+
+    /// Sets the outcome, and returns the waker of the caller.
+    pub(super) fn finish(&mut self, outcome: Outcome) -> Option<Waker> {
+        self.progress = Progress::Done(outcome);
+        self.waker.take()
+    }
+
+    pub(super) fn fail(&mut self, failure: Failure) {
+        if let Some(waker) = self.finish(Err(failure)) {
+            waker.wake();
+        }
+    }
+
+    /// Returns the time after its start at which the request fails, unless it makes progress.
+    pub(super) fn limit(&self) -> Duration {
+        let is_hurried = self.sender.as_ref().is_some_and(|sender| sender.waiter.is_hurried.load(Relaxed));
+        match self.progress {
+            Progress::Waiting if is_hurried => self.start_within().min(HURRIED_TIMEOUT),
+            Progress::Waiting => self.start_within(),
+            Progress::Sent(_) => self.timeout,
+            Progress::Done(_) => Duration::MAX,
+        }
+    }
+
+    fn start_within(&self) -> Duration {
+        self.timeout.saturating_sub(Duration::from_millis(self.margin_millis.into()))
+    }
+
+    pub(super) fn send(&mut self, host: &Host, shard: Shard, owner: Owner, number: u64, waited: Duration) {
+        let head = RequestHead { number, token: owner.token };
+        if host.takes_requests && self.kind != Kind::Fetch {
+            let head = Headers::encode(&head, self.kind, self.start_within().saturating_sub(waited));
+            Kind::Request.send(&host.outbox, shard.into(), &head, &self.body);
+        } else {
+            self.kind.send(&host.outbox, shard.into(), &head.encode(), &self.body);
+        }
+        self.progress = Progress::Sent(owner);
+        if let Some(sender) = &mut self.sender {
+            sender.reported_depth = None;
+            self.report_waiter(host, shard, number);
+        }
+    }
+
+    /// Returns whether the request's host has yet to hear something about its waiter.
+    pub(super) fn has_news(&self) -> bool {
+        self.sender.as_ref().is_some_and(|sender| sender.reported_depth != Some(sender.waiter.depth.load(Relaxed)))
+    }
+
+    pub(super) fn report_waiter(&mut self, host: &Host, shard: Shard, number: u64) {
+        let Some(sender) = &mut self.sender else { return };
+        let wait = sender.waiter.wait(sender.mark);
+        sender.reported_depth = Some(wait.depth);
+        self.send_wait(host, shard, number, &wait);
+    }
+
+    pub(super) fn send_wait(&self, host: &Host, shard: Shard, number: u64, wait: &Wait) {
+        if host.takes_waits {
+            Kind::Wait.send(&host.outbox, shard.into(), &[], &wait.encode(number, &self.body));
+        }
+    }
+}

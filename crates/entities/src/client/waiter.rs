@@ -1,0 +1,76 @@
+//! The requests that an entity waits for. Hosts follow them to find cycles, and to let a stopping shard finish.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
+
+use super::Router;
+use crate::frame::{MAX_PATH_LENGTH, Wait};
+use crate::lock;
+
+tokio::task_local! {
+    /// The kind and the entity whose code this task runs.
+    pub(crate) static CALLER: (&'static str, Arc<dyn Caller>);
+}
+
+/// An entity, as its own requests see it.
+pub(crate) trait Caller: Send + Sync {
+    fn waiter(&self, kind: &str) -> Arc<Waiter>;
+}
+
+/// One callback of an entity that has sent requests.
+pub(crate) struct Waiter {
+    name: Arc<str>,
+    /// The [depth](Wait::depth) of its requests.
+    pub(crate) depth: AtomicU8,
+    /// Whether the entity is about to be killed, and so cannot wait for a shard that has no owner.
+    pub(crate) is_hurried: AtomicBool,
+    /// The requests, by their numbers and kinds.
+    requests: Mutex<BTreeMap<(u64, &'static str), Weak<Router>>>,
+    /// The mark that was last passed on. Several paths can lead to one entity.
+    last_mark: AtomicU64,
+}
+
+impl Waiter {
+    pub(crate) fn new(kind: &str, id: &str) -> Waiter {
+        Waiter {
+            name: format!("{kind:.80} {:?}", &id[..id.floor_char_boundary(80)]).into(),
+            depth: AtomicU8::new(0),
+            is_hurried: AtomicBool::new(false),
+            requests: Mutex::default(),
+            last_mark: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns the waiter of the entity that is running, if any is.
+    pub(super) fn current() -> Option<Arc<Waiter>> {
+        CALLER.try_with(|(kind, caller)| caller.waiter(kind)).ok()
+    }
+
+    pub(super) fn add(&self, router: &Arc<Router>, number: u64) {
+        lock(&self.requests).insert((number, router.kind), Arc::downgrade(router));
+    }
+
+    pub(super) fn remove(&self, router: &Router, number: u64) {
+        lock(&self.requests).remove(&(number, router.kind));
+    }
+
+    pub(super) fn wait(&self, mark: u64) -> Wait {
+        Wait { mark, depth: self.depth.load(Relaxed), path: vec![Arc::clone(&self.name)] }
+    }
+
+    /// Tells the hosts of this entity's requests that others wait for them too. The caller must hold no lock.
+    pub(crate) fn pass_on(&self, mut wait: Wait) {
+        if wait.path.len() >= MAX_PATH_LENGTH || self.last_mark.swap(wait.mark, Relaxed) == wait.mark {
+            return;
+        }
+        wait.path.push(Arc::clone(&self.name));
+        wait.depth = self.depth.load(Relaxed);
+        let requests = lock(&self.requests).clone();
+        for ((number, _), router) in requests {
+            if let Some(router) = router.upgrade() {
+                router.routes().pass_on(number, &wait);
+            }
+        }
+    }
+}

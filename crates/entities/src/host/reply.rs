@@ -1,0 +1,110 @@
+//! The way back from a request to its router.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed};
+
+use beamline_node::internal::hosting::ReplyTo;
+use beamline_service::internal::Outbox;
+use beamline_term::{Pid, Term};
+
+use crate::frame::{Kind, Refusal, Refused};
+use crate::protocol::Shard;
+
+/// A connected router, with the queue for its replies.
+pub(super) struct Client {
+    /// The router's link process.
+    pub(super) pid: Pid,
+    pub(super) outbox: Outbox,
+    /// The number of requests that have no reply yet.
+    pub(super) unanswered: AtomicUsize,
+    pub(super) max_reply_size: usize,
+}
+
+/// A request that must get one answer. Dropping it fails the request, so that a crash leaves no caller waiting.
+pub(super) struct PendingReply {
+    client: Arc<Client>,
+    number: u64,
+    shard: Shard,
+    is_answered: AtomicBool,
+    /// Whether the request came in a frame of version 1, whose router does not expect a stopping shard to hold it.
+    pub(super) is_version_1: bool,
+    /// When the caller gives up, in the host's microseconds.
+    pub(super) deadline: Option<u64>,
+    /// The mark and the depth of the [`Wait`](crate::frame::Wait) that followed the request, or 0.
+    pub(super) mark: AtomicU64,
+    pub(super) depth: AtomicU8,
+}
+
+impl PendingReply {
+    pub(super) fn new(client: &Arc<Client>, shard: Shard, number: u64) -> PendingReply {
+        client.unanswered.fetch_add(1, Relaxed);
+        PendingReply {
+            client: Arc::clone(client),
+            number,
+            shard,
+            is_answered: AtomicBool::new(false),
+            is_version_1: true,
+            deadline: None,
+            mark: AtomicU64::new(0),
+            depth: AtomicU8::new(0),
+        }
+    }
+
+    pub(super) fn is(&self, client: &Arc<Client>, number: u64) -> bool {
+        self.number == number && Arc::ptr_eq(&self.client, client)
+    }
+
+    /// Refuses the request if its deadline has passed, and returns whether it did.
+    pub(super) fn expire(&self, now: u64) -> bool {
+        let is_expired = self.deadline.is_some_and(|deadline| now >= deadline);
+        if is_expired {
+            self.refuse(Refusal::Expired, "");
+        }
+        is_expired
+    }
+
+    pub(super) fn send(&self, reply: &[u8]) {
+        self.answer(Kind::Return, &self.number.to_be_bytes(), reply);
+    }
+
+    pub(super) fn refuse(&self, refusal: Refusal, text: &str) {
+        let kind = if self.is_version_1 { Kind::Fail } else { Kind::Failure };
+        self.answer(kind, &[], &Refused::encode(kind, self.number, refusal, text));
+    }
+
+    fn answer(&self, kind: Kind, head: &[u8], body: &[u8]) {
+        if !self.is_answered.swap(true, Relaxed) {
+            self.client.unanswered.fetch_sub(1, Relaxed);
+            kind.send(&self.client.outbox, self.shard.into(), head, body);
+        }
+    }
+}
+
+impl ReplyTo for PendingReply {
+    fn caller(&self) -> &Pid {
+        &self.client.pid
+    }
+
+    fn reply(&self, reply: &[u8]) {
+        if reply.len() > self.client.max_reply_size {
+            return self.refuse(Refusal::Exited, "the reply is larger than `Limits::max_message`");
+        }
+        self.send(reply);
+    }
+
+    fn reject(&self, explanation: &str) {
+        self.refuse(Refusal::NotUnderstood, explanation);
+    }
+
+    fn fail(&self, reason: &Term) {
+        self.refuse(Refusal::Exited, &reason.to_string());
+    }
+}
+
+impl Drop for PendingReply {
+    fn drop(&mut self) {
+        if !*self.is_answered.get_mut() {
+            self.refuse(Refusal::Exited, "it exited or dropped its `Caller` without a reply");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! What happens when an entity's process is gone, or is stuck.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use beamline_term::{Term, atom, escape_controls};
+use tracing::{error, warn};
+
+use super::{Phase, ShardTable, Table};
+use crate::clock::micros;
+use crate::frame::Refusal;
+use crate::host::entity::{End, Exit};
+use crate::host::slot::Slot;
+use crate::protocol::{Loss, Shard, StopReason};
+
+/// How long an entity that has failed to start is not tried again. It doubles with each failure.
+const FIRST_START_DELAY: Duration = Duration::from_millis(100);
+const MAX_START_DELAY: Duration = Duration::from_secs(1);
+
+/// An entity is stuck after its idle timeout, or else after this long, and its stop timeout.
+const MAX_STALL: Duration = Duration::from_secs(300);
+
+pub(super) struct StartFailure {
+    reason: String,
+    delay: Duration,
+    retry_at: Duration,
+}
+
+impl StartFailure {
+    /// Returns the reason, unless it is time to try again.
+    pub(super) fn reason_at(&self, now: u64) -> Option<&str> {
+        (now < micros(self.retry_at)).then_some(&self.reason)
+    }
+
+    pub(super) fn is_recent(&self, now: Duration) -> bool {
+        now < self.retry_at + 10 * MAX_START_DELAY
+    }
+}
+
+impl Table {
+    /// Removes or restarts an entity whose process is gone. Returns its shard if that has now stopped.
+    pub(in crate::host) fn exited(self: &Arc<Self>, Exit { slot, end, reason }: Exit) -> Option<Shard> {
+        let mut table = self.shard(slot.shard);
+        let may_run = !matches!(table.phase, Phase::Killed) && self.has_lease();
+        let was_killed = slot.is_halted.swap(false, Relaxed);
+        match end {
+            End::Stopped(state) => {
+                self.metrics.record_stop(reason.map_or("stopped", StopReason::name));
+                table.states.extend(state.map(|state| (Arc::clone(&slot.id), *state)));
+            }
+            End::StartFailed(reason) => self.start_failed(&mut table, &slot, &reason),
+            End::NotStarted | End::Started if may_run => {
+                let has_lost_state = matches!(end, End::Started) && self.launcher.hands_over();
+                self.metrics.record_loss(Loss::Crashed, has_lost_state.into());
+                self.start_failed(&mut table, &slot, &"it exited before its first request".into());
+            }
+            End::NotStarted => self.metrics.record_stop("crashed"),
+            End::Started | End::Working => self.crashed(&slot, was_killed),
+        }
+        if !may_run {
+            self.refuse_queue(&slot, Refusal::Moved, "");
+        } else if slot.state().has_requests() {
+            self.launch(&table, &slot);
+            return None;
+        }
+        // This keeps the count of slots in use right, whether or not the entity was chosen to stop.
+        self.stop(&slot, StopReason::Idle);
+        table.slots.remove(&slot.id);
+        self.slots.fetch_sub(1, Relaxed);
+        self.finish_closing(&mut table).then_some(slot.shard)
+    }
+
+    fn crashed(&self, slot: &Slot, was_killed: bool) {
+        self.metrics.record_stop("crashed");
+        self.metrics.record_loss(if was_killed { Loss::Killed } else { Loss::Crashed }, 1);
+        if let Some(pid) = slot.state().pid.as_ref() {
+            error!(kind = self.kind, id = ?slot.id, ?pid, "an entity {}", if was_killed { "was killed" } else { "has crashed" });
+        }
+    }
+
+    fn start_failed(&self, table: &mut ShardTable, slot: &Slot, reason: &Term) {
+        let reason = reason.as_str().map_or_else(|| reason.to_string(), str::to_owned);
+        let previous = table.failures.get(&slot.id).map(|failure| failure.delay);
+        if previous.is_none() {
+            warn!(kind = self.kind, id = ?slot.id, "cannot start an entity: {}", escape_controls(&reason));
+        }
+        self.metrics.record_start(false);
+        self.refuse_queue(slot, Refusal::StartFailed, &reason);
+        let delay = previous.map_or(FIRST_START_DELAY, |delay| MAX_START_DELAY.min(2 * delay));
+        table.failures.insert(Arc::clone(&slot.id), StartFailure { reason, delay, retry_at: self.clock.now() + delay });
+    }
+
+    pub(super) fn refuse_queue(&self, slot: &Slot, refusal: Refusal, text: &str) {
+        let casts = slot.refuse_all(refusal, text);
+        if casts > 0 {
+            warn!(kind = self.kind, id = ?slot.id, "dropping {casts} casts, because their entity cannot run");
+            self.metrics.record_loss(Loss::Casts, casts);
+        }
+    }
+
+    pub(super) fn kill_stuck(&self, table: &ShardTable, now: Duration) {
+        let limit = self.settings.idle_timeout.min(MAX_STALL).saturating_add(self.settings.stop_timeout);
+        for slot in table.slots.values() {
+            if slot.sweep(micros(now), micros(limit)) && !slot.is_halted.load(Relaxed) {
+                error!(kind = self.kind, id = ?slot.id, "killing an entity that has been stuck for {limit:?}");
+                self.kill_entity(slot);
+            }
+        }
+    }
+
+    pub(super) fn kill_entity(&self, slot: &Slot) {
+        slot.is_halted.store(true, Relaxed);
+        let pid = slot.state().pid.clone();
+        if let Some(pid) = pid {
+            self.node.send_exit(&pid, atom("kill"));
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! The entities on this node, by shard. Sessions deliver requests here, and the host opens and closes the shards.
+//!
+//! The locks are taken in this order: a shard, the list of last uses, a slot.
+
+mod closing;
+mod exits;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::task::Waker;
+use std::time::Duration;
+
+use beamline_node::Node;
+use beamline_node::internal::hosting;
+use tokio::sync::mpsc;
+
+use self::closing::Closing;
+use self::exits::StartFailure;
+use super::Settings;
+use super::entity::{Exit, Launcher};
+use super::lru::Lru;
+use super::slot::{Request, Slot};
+use super::telemetry::HostMetrics;
+use crate::clock::{Clock, micros};
+use crate::frame::{self, Refusal};
+use crate::lock;
+use crate::protocol::{self, Loss, Shard, States, StopReason, Token};
+
+/// About how many entities one sweep looks at. The next sweep goes on from there.
+const SWEEP_SIZE: usize = 4096;
+
+/// A page of states takes no more once it has this size.
+const PAGE_SIZE: usize = 1 << 20;
+
+pub(crate) struct Table {
+    pub(super) node: Node,
+    pub(super) kind: &'static str,
+    pub(super) settings: Settings,
+    pub(super) metrics: HostMetrics,
+    pub(super) clock: Clock,
+    launcher: Arc<dyn Launcher>,
+    shards: Vec<Mutex<ShardTable>>,
+    lru: Mutex<Lru>,
+    /// The number of slots, and of those that were not chosen to stop.
+    slots: AtomicUsize,
+    in_use: AtomicUsize,
+    /// Until when entities may run, in microseconds. Without leases, it is the maximum.
+    lease_end: AtomicU64,
+    /// The time after which the host counts as having been paused, unless it has moved this on.
+    awake_until: AtomicU64,
+    /// Whether a request was refused for that reason. All later ones then are too, until the shards have new tokens.
+    was_paused: AtomicBool,
+    /// When a drain kills the entities that hold up the rest of their shards.
+    drain_deadline: OnceLock<Duration>,
+    next_to_sweep: AtomicUsize,
+    exits: mpsc::UnboundedSender<Exit>,
+}
+
+#[derive(Default)]
+struct ShardTable {
+    phase: Phase,
+    /// The token under which the shard takes requests, if it does.
+    token: Option<Token>,
+    /// The token that its entities start with.
+    latest_token: Option<Token>,
+    slots: HashMap<Arc<str>, Arc<Slot>>,
+    states: States,
+    /// When the shard opened. The states that it inherited are as idle as an entity that was last used then.
+    opened: Duration,
+    failures: HashMap<Arc<str>, StartFailure>,
+}
+
+#[derive(Default)]
+enum Phase {
+    #[default]
+    Closed,
+    Open,
+    Closing(Box<Closing>),
+    Killed,
+}
+
+/// What sessions and entities do.
+impl Table {
+    /// Queues a request for an entity, holds it while its shard closes, or refuses it.
+    pub(super) fn deliver(self: &Arc<Self>, shard: Shard, token: Token, id: &str, request: Request, now: u64) {
+        let table = self.shards.get(usize::from(shard)).map(lock);
+        let Some(mut table) = table.filter(|table| table.token == Some(token)) else {
+            return request.reply.refuse(Refusal::Moved, "");
+        };
+        match &mut table.phase {
+            Phase::Open if !self.is_thawing(now) => {}
+            Phase::Closing(closing) if closing.lets_through(id, &request) => {}
+            Phase::Closing(closing) => return closing.hold(id, request, hosting::limits(&self.node).mailbox_bytes),
+            _ => return request.reply.refuse(Refusal::Moved, ""),
+        }
+        let waker = self.enqueue(&mut table, shard, id, request, now);
+        drop(table);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+
+    /// Queues a request, and starts its entity if necessary. Returns the waker of an entity that was waiting.
+    fn enqueue(
+        self: &Arc<Self>,
+        table: &mut ShardTable,
+        shard: Shard,
+        id: &str,
+        request: Request,
+        now: u64,
+    ) -> Option<Waker> {
+        if let Some(slot) = table.slots.get(id) {
+            let pushed = slot.push(request, now, hosting::limits(&self.node).mailbox_bytes);
+            if pushed.was_evicted {
+                self.track(slot, now);
+            }
+            return pushed.waker;
+        }
+        if protocol::shard_of(protocol::hash(id), self.settings.shards) != shard {
+            request.reply.refuse(Refusal::NotUnderstood, "the id belongs to another shard");
+        } else if let Some(reason) = table.failures.get(id).and_then(|failure| failure.reason_at(now)) {
+            request.reply.refuse(Refusal::StartFailed, reason);
+        } else {
+            let slot = Arc::new(Slot::new(id.into(), shard));
+            slot.push(request, now, usize::MAX);
+            table.slots.insert(Arc::clone(&slot.id), Arc::clone(&slot));
+            self.slots.fetch_add(1, Relaxed);
+            self.track(&slot, now);
+            self.launch(table, &slot);
+        }
+        None
+    }
+
+    /// Returns the states of a closed shard after the first `skipped` ones.
+    pub(super) fn page(&self, shard: Shard, skipped: u64) -> Option<Vec<u8>> {
+        let table = self.shard(shard);
+        let mut page = Vec::new();
+        for (id, state) in table.states.iter().skip(usize::try_from(skipped).ok()?) {
+            if !page.is_empty() && page.len() + state.len() > PAGE_SIZE {
+                break;
+            }
+            frame::append_state(&mut page, id, state);
+        }
+        Some(page)
+    }
+
+    /// Drops what was kept for an entity's next attempt to start.
+    pub(super) fn started(&self, slot: &Slot) {
+        let mut table = self.shard(slot.shard);
+        table.states.remove(&slot.id);
+        table.failures.remove(&slot.id);
+        slot.state().started();
+        self.metrics.record_start(true);
+    }
+
+    pub(super) fn has_lease(&self) -> bool {
+        let end = self.lease_end.load(Relaxed);
+        end == u64::MAX || micros(self.clock.now()) < end
+    }
+
+    /// Returns whether the program was paused for a long time, and the host has not dealt with that yet.
+    pub(super) fn is_thawing(&self, now: u64) -> bool {
+        if now > self.awake_until.load(Relaxed) {
+            self.was_paused.store(true, Relaxed);
+        }
+        self.was_paused.load(Relaxed)
+    }
+
+    /// Passes an exit to the host's task. This takes no lock, because spawning a process can drop it at once.
+    pub(super) fn report(&self, exit: Exit) {
+        // The receiver is gone if the node has stopped.
+        let _ = self.exits.send(exit);
+    }
+}
+
+/// What the host does.
+impl Table {
+    pub(super) fn new(
+        node: &Node,
+        kind: &'static str,
+        settings: Settings,
+        clock: Clock,
+        launcher: Arc<dyn Launcher>,
+        exits: mpsc::UnboundedSender<Exit>,
+    ) -> Table {
+        Table {
+            node: node.weak(),
+            kind,
+            metrics: HostMetrics::new(node, kind),
+            clock,
+            launcher,
+            shards: (0..settings.shards).map(|_| Mutex::default()).collect(),
+            lru: Mutex::default(),
+            slots: AtomicUsize::new(0),
+            in_use: AtomicUsize::new(0),
+            lease_end: AtomicU64::new(if settings.leases.is_some() { 0 } else { u64::MAX }),
+            awake_until: AtomicU64::new(u64::MAX),
+            was_paused: AtomicBool::new(false),
+            drain_deadline: OnceLock::new(),
+            next_to_sweep: AtomicUsize::new(0),
+            exits,
+            settings,
+        }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.slots.load(Relaxed)
+    }
+
+    /// Returns the number of entities that would hand over a state, whether or not they are running.
+    pub(super) fn count_states(&self) -> usize {
+        let stored: usize = self.shards.iter().map(|table| lock(table).states.len()).sum();
+        stored + if self.launcher.hands_over() { self.count() } else { 0 }
+    }
+
+    pub(super) fn stay_awake(&self, until: Duration) {
+        self.awake_until.store(micros(until), Relaxed);
+    }
+
+    pub(super) fn finish_thawing(&self) {
+        self.was_paused.store(false, Relaxed);
+    }
+
+    pub(super) fn extend_lease(&self, end: Duration) {
+        self.lease_end.store(micros(end), Relaxed);
+    }
+
+    pub(super) fn open(&self, shard: Shard, token: Token) {
+        let mut table = self.shard(shard);
+        table.phase = Phase::Open;
+        table.token = Some(token);
+        table.latest_token = Some(token);
+        table.opened = self.clock.now();
+    }
+
+    pub(super) fn suspend(&self, shard: Shard) {
+        self.shard(shard).token = None;
+    }
+
+    /// Replaces the states of a closed shard.
+    pub(super) fn set_states(&self, shard: Shard, states: States) {
+        *self.shard(shard) = ShardTable { states, ..ShardTable::default() };
+    }
+
+    pub(super) fn discard(&self, shard: Shard, loss: Loss) {
+        let table = std::mem::take(&mut *self.shard(shard));
+        self.metrics.record_loss(loss, table.states.len());
+    }
+
+    /// Enforces the times: stops idle entities, kills stuck ones, and forgets old states and failures. Returns the shards
+    /// that have now stopped.
+    pub(super) fn sweep(self: &Arc<Self>) -> Vec<Shard> {
+        let now = self.clock.now();
+        let Settings { idle_timeout, shards, .. } = self.settings;
+        while now.checked_sub(idle_timeout).is_some_and(|since| self.evict_unused_since(micros(since))) {}
+        let mut stopped = Vec::new();
+        let mut swept = 0;
+        let first = self.next_to_sweep.load(Relaxed) as Shard;
+        for shard in (first..shards).chain(0..first) {
+            let mut table = self.shard(shard);
+            table.failures.retain(|_, failure| failure.is_recent(now));
+            if matches!(table.phase, Phase::Open) && now.saturating_sub(table.opened) >= idle_timeout {
+                table.states.clear();
+            }
+            if swept < SWEEP_SIZE {
+                swept += table.slots.len();
+                self.next_to_sweep.store(usize::from(shard) + 1, Relaxed);
+                self.kill_stuck(&table, now);
+            }
+            self.advance_closing(&mut table, shard, now);
+            stopped.extend(self.finish_closing(&mut table).then_some(shard));
+        }
+        self.metrics.entities.set(self.count() as f64);
+        stopped
+    }
+}
+
+impl Table {
+    fn shard(&self, shard: Shard) -> MutexGuard<'_, ShardTable> {
+        lock(&self.shards[usize::from(shard)])
+    }
+
+    fn launch(self: &Arc<Self>, table: &ShardTable, slot: &Arc<Slot>) {
+        let token = table.latest_token.expect("a shard only has entities once it has opened");
+        slot.state().has_own_limit = true;
+        let state = table.states.get(&slot.id).cloned();
+        let pid = Arc::clone(&self.launcher).launch(Arc::clone(self), Arc::clone(slot), token, state);
+        slot.state().pid = Some(pid);
+    }
+
+    /// Counts a slot as in use, and makes room for it.
+    fn track(&self, slot: &Arc<Slot>, now: u64) {
+        let in_use = self.in_use.fetch_add(1, Relaxed) + 1;
+        if in_use > self.settings.max_entities {
+            self.evict_unused_since(u64::MAX);
+        }
+        lock(&self.lru).insert(slot, now, self.count());
+    }
+
+    /// Stops the entity that has been unused for longest. Returns `false` if all were used after `time`.
+    fn evict_unused_since(&self, time: u64) -> bool {
+        let mut lru = lock(&self.lru);
+        while let Some(slot) = lru.pop_unused_since(time) {
+            if self.stop(&slot, StopReason::Idle) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Asks an entity to stop, and returns whether it was in use.
+    fn stop(&self, slot: &Slot, reason: StopReason) -> bool {
+        let was_in_use = slot.stop(reason);
+        if was_in_use {
+            self.in_use.fetch_sub(1, Relaxed);
+        }
+        was_in_use
+    }
+}

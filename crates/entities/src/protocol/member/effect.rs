@@ -1,0 +1,96 @@
+//! What a member asks its host to do and to report.
+
+use std::time::Duration;
+
+use crate::protocol::{HostId, Layout, Shard, States, Token};
+
+/// Something that the host must do.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Effect {
+    /// Take calls for the shard under this token, and under no other.
+    Open(Shard, Token),
+    /// Take no calls for the shard, but let its entities run.
+    Suspend(Shard),
+    /// Stop the shard's entities, and then call `Member::stopped`.
+    Close(Shard, StopReason),
+    /// Kill the entities that are left in a closed shard.
+    Kill(Shard),
+    /// Replace the states that are stored for a shard that has no entities.
+    Store(Shard, States),
+    /// Drop those states, and report their loss.
+    Discard(Shard, Loss),
+    /// Get the states of an offered shard, and then call `Member::fetched` or `Member::fetch_failed`.
+    Fetch {
+        from: HostId,
+        shard: Shard,
+        token: Token,
+    },
+    /// Let entities run until this time.
+    Extend(Duration),
+    Report(Notice),
+}
+
+/// Why an entity stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StopReason {
+    Idle,
+    Moved,
+    /// The node drains, and no other takes the shard.
+    Shutdown,
+    Conflict,
+    LeaseLost,
+}
+
+impl StopReason {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            StopReason::Idle => "idle",
+            StopReason::Moved => "moved",
+            StopReason::Shutdown => "shutdown",
+            StopReason::Conflict => "conflict",
+            StopReason::LeaseLost => "lease_lost",
+        }
+    }
+}
+
+/// An event for the log and the metrics.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Notice {
+    MovedIn,
+    MovedOut,
+    /// This host's copies of some shards stop, because `winner` has older ones.
+    Conflict {
+        shards: usize,
+        winner: String,
+    },
+    OtherLayout {
+        layout: Layout,
+        node: String,
+    },
+    LeaseLapsed,
+    /// The store is reachable, but most hosts are not.
+    CutOff,
+    /// The host reaches none of those in the record, such as this node.
+    Strangers(String),
+    /// Its predecessors on this node have crashed, so it takes no shards for this long.
+    Probation(Duration),
+    /// The program was paused for so long that others may have taken its shards.
+    Thawed,
+    AwaitingSuccessor,
+    /// The host is no longer on standby.
+    Recovered,
+}
+
+/// Why the states of entities, or their confirmed casts, are gone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Loss {
+    /// Another host has run the shard in the meantime.
+    Conflict,
+    NoHost,
+    /// The drain ended during the hand-over.
+    Limit,
+    Killed,
+    Crashed,
+    Encoding,
+    Casts,
+}

@@ -1,0 +1,106 @@
+//! A host that drains, or has lost its lease, offers all of its shards at once to the hosts that respond. That needs no
+//! agreement, so no third host can hold it up.
+
+use std::time::Duration;
+
+use super::{Effect, Loss, Member, Notice, StopReason};
+use crate::protocol::{Announcement, Stage, Status};
+
+/// What a draining host does while it has no successor.
+#[derive(Clone, Copy)]
+pub(super) struct Drain {
+    progress: Progress,
+    /// When the entities must stop, so that they get their whole stop timeout.
+    stop_at: Duration,
+    /// When their states are dropped. The rest of the drain is for the node's servers.
+    give_up_at: Duration,
+}
+
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Progress {
+    /// The node's running calls may still need the entities.
+    FinishingCalls,
+    CallsFinished,
+    AwaitingSuccessor,
+    ShuttingDown,
+}
+
+impl Member {
+    /// Starts to give all shards away, within `limit`.
+    pub(crate) fn leave(&mut self, now: Duration, limit: Duration, stop_timeout: Duration) {
+        let give_up_at = now.saturating_add(limit / 4 * 3);
+        let stop_at = give_up_at.saturating_sub(stop_timeout);
+        self.drain.get_or_insert(Drain { progress: Progress::FinishingCalls, stop_at, give_up_at });
+    }
+
+    pub(crate) fn calls_finished(&mut self) {
+        self.advance(Progress::CallsFinished);
+    }
+
+    /// Returns whether the host is draining and has nothing left.
+    pub(crate) fn has_left(&self) -> bool {
+        self.drain.is_some() && self.own.holdings.is_empty() && self.fetching.is_empty()
+    }
+
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.drain.is_some_and(|drain| drain.progress == Progress::ShuttingDown)
+    }
+
+    /// Returns whether that is a step forward.
+    fn advance(&mut self, progress: Progress) -> bool {
+        let Some(drain) = self.drain.as_mut().filter(|drain| drain.progress < progress) else { return false };
+        drain.progress = progress;
+        true
+    }
+
+    pub(super) fn evacuate(&mut self) {
+        if self.drain.is_some() || self.is_outlasted() {
+            self.give_shards_to(|peer| peer.status == Status::Up);
+        }
+        if let Some(drain) = self.drain {
+            self.give_shards_to(Announcement::takes_offers);
+            if self.own.holdings.values().any(|holding| holding.stage.is_kept()) {
+                self.drain_alone(drain);
+            }
+        }
+    }
+
+    /// Gives each shard to the suitable host that has the fewest.
+    fn give_shards_to(&mut self, is_suitable: fn(&Announcement) -> bool) {
+        let mut loads = Vec::new();
+        for peer in self.responding().filter(|peer| is_suitable(peer)) {
+            let incoming = self.own.holdings.values().filter(|holding| holding.stage.successor() == Some(peer.id));
+            loads.push((peer.holdings.len() + incoming.count(), peer.id));
+        }
+        for (shard, _) in self.holdings().into_iter().filter(|(_, holding)| holding.stage.is_kept()) {
+            let candidates = loads.iter_mut().filter(|(_, id)| self.peers[id].announcement.stage(shard).is_none());
+            if let Some((load, successor)) = candidates.min() {
+                *load += 1;
+                self.close(shard, Some(*successor), StopReason::Moved);
+            }
+        }
+    }
+
+    fn drain_alone(&mut self, drain: Drain) {
+        let is_out_of_time = self.is_due(drain.give_up_at);
+        if drain.progress == Progress::FinishingCalls && !is_out_of_time {
+            return;
+        }
+        let is_in_cluster = self.has_had_peers || self.surroundings.is_connected || self.surroundings.is_searching;
+        let awaits_successor = is_in_cluster && self.surroundings.has_states && !is_out_of_time;
+        if awaits_successor && self.advance(Progress::AwaitingSuccessor) {
+            self.effects.push_back(Effect::Report(Notice::AwaitingSuccessor));
+        }
+        if awaits_successor && !self.is_due(drain.stop_at) {
+            return;
+        }
+        self.advance(Progress::ShuttingDown);
+        for (shard, holding) in self.holdings() {
+            match holding.stage {
+                Stage::Running => self.close(shard, None, StopReason::Shutdown),
+                Stage::Acquiring if !awaits_successor => self.abandon(shard, StopReason::Shutdown, Loss::NoHost),
+                _ => {}
+            }
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! A hand-written router, which pins the bytes of both versions and sends what a later one might.
+
+use beamline::prelude::*;
+use beamline::term::Binary;
+use tokio::sync::oneshot;
+
+use crate::common::{Cluster, Command, Event, KIND, SECOND, call};
+
+/// `Get` for the entity `a`, without a trace.
+const BODY: &[u8] = b"\0\x01a\0\0w\x03Get";
+const NUMBER: &[u8] = &5_u64.to_be_bytes();
+
+/// Sends one frame in a new session. Returns the host's announcement, and the kind and payload of its answer.
+async fn exchange(node: &Node, kind: u8, payload: &[u8]) -> (Term, u8, Vec<u8>) {
+    let members = node.pg("beamline_entities").unwrap().members(&Term::atom(KIND));
+    let host = members.iter().next().unwrap().clone();
+    let frame = [&(payload.len() as u32).to_be_bytes()[..], &[kind], &[0; 8], payload].concat();
+    let (done, result) = oneshot::channel();
+    node.spawn(|mut me| async move {
+        me.send(&host, &(atom("beamline_open"), 1, me.pid())).await.unwrap();
+        let (_, _, session, token): (Atom, u64, Pid, u64) = me.receive().await.unwrap().decode().unwrap();
+        let (_, first): (u64, Binary) = me.receive().await.unwrap().decode().unwrap();
+        me.send(&session, &(token, Binary::from(frame))).await.unwrap();
+        let (_, answer): (u64, Binary) = me.receive_within(SECOND).await.unwrap().decode().unwrap();
+        done.send((Term::decode(&first[13..].to_vec().into()).unwrap(), answer[4], answer[13..].to_vec())).unwrap();
+    });
+    result.await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_answers_old_new_and_unknown_frames() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add_with(1, |builder| builder.shards(1)).await;
+    call(&lists, "a", Command::Get).await.unwrap();
+    let Event::Starting { token, .. } = cluster.journal.of("a")[0] else { panic!("the entity has not started") };
+    let table: [(u8, &[u8], u8, &[u8]); 6] = [
+        (2, b"", 5, b"j"),
+        (9, b"\x02\0", 5, b"j"),
+        // An unknown header is ignored if it is optional, and refuses the request if it is mandatory.
+        (9, b"\x02\x01\x7f\0\x01x", 5, b"j"),
+        (9, b"\x02\x01\x80\0\x01x", 10, b"\x03\0"),
+        // An unknown mode, and a deadline that has passed.
+        (9, b"\x04\0", 10, b"\x03\0"),
+        (9, b"\x02\x01\x01\0\x04\0\0\0\0", 10, b"\x06\0"),
+    ];
+    for (kind, headers, expected_kind, expected) in table {
+        let (_, kind, answer) =
+            exchange(&cluster.nodes[&1], kind, &[NUMBER, &token.to_be_bytes(), headers, BODY].concat()).await;
+        assert_eq!(kind, expected_kind, "{headers:?}: {}", answer.escape_ascii());
+        assert!(answer.starts_with(&[NUMBER, expected].concat()), "{headers:?}: {answer:?}");
+    }
+    let (_, kind, answer) = exchange(&cluster.nodes[&1], 99, &[NUMBER, BODY].concat()).await;
+    assert_eq!((kind, answer), (11, [&[99], NUMBER].concat()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_hosts_with_the_same_requirement_share_a_kind() {
+    use beamline::entities::internal::require;
+    let mut cluster = Cluster::new();
+    let lists = cluster.add_with(1, |builder| require(builder, "one store")).await;
+    crate::common::fill(&lists).await;
+    // Version 1 only compares these two settings.
+    let (announcement, ..) = exchange(&cluster.nodes[&1], 8, b"").await;
+    let layout = announcement.as_map().unwrap().get_atom("layout").unwrap().to_string();
+    assert!(layout.contains("shards: 4093"), "{layout}");
+    cluster.add_with(2, |builder| require(builder, "one store")).await;
+    cluster.add_with(3, |builder| require(builder, "another")).await;
+    let plain = cluster.add(4).await;
+    tokio::time::sleep(10 * SECOND).await;
+    crate::common::settled(&plain, &[1, 2]).await;
+    crate::common::assert_filled(&plain).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn forwarded_call_has_the_deadline_of_its_caller() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add(1).await;
+    let service = cluster.add_node(2).await.service(KIND);
+    let error = service.call::<Term>("call", ("a", Command::Push(1))).timeout(SECOND).await.unwrap_err();
+    assert!(error.to_string().contains(":unavailable"), "{error}");
+    call(&lists, "a", Command::Get).await.unwrap();
+    let late = service.call::<Term>("call", ("a", Command::Push(2))).timeout(SECOND);
+    tokio::join!(biased; call(&lists, "a", Command::Sleep(3000)), late).1.unwrap_err();
+    assert_eq!(call(&lists, "a", Command::Get).await.unwrap(), [0; 0]);
+    for id in [Term::atom("nil"), Term::list(["1".into(), "23".into()])] {
+        let error = service.call::<Term>("call", (id, Command::Get)).await.unwrap_err();
+        assert!(error.to_string().contains(":invalid_request"), "{error}");
+    }
+}

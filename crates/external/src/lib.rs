@@ -1,0 +1,16 @@
+//! Connections to external services, with the same settings and errors for discovery and for the stores.
+//!
+//! Only the types that `beamline` re-exports are supported. The rest can change in any release.
+
+mod error;
+#[cfg(feature = "postgres")]
+pub mod postgres;
+#[cfg(feature = "tls")]
+pub mod tls;
+
+pub use error::{ServiceError, root_cause};
+
+/// Returns an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
