@@ -1,9 +1,12 @@
 //! The rooms' messages in PostgreSQL. Every write checks the room's fencing token, so a former owner cannot add any.
+//!
+//! The statements are not prepared, so that they also work behind PgBouncer.
 
 use std::io;
 use std::time::Duration;
 
 use deadpool_postgres::{Manager, Pool};
+use tokio_postgres::types::Type;
 use tokio_postgres::{Config, NoTls};
 
 use crate::room::Line;
@@ -22,8 +25,9 @@ const TAKE_ROOM: &str = "
     ON CONFLICT (id) DO UPDATE SET token = $2 WHERE room.token <= $2
     RETURNING last_seq";
 
+// The check of the number also notices a database that was restored from a backup.
 const APPEND: &str = "
-    WITH room AS (UPDATE chat_rooms_v1 SET last_seq = $3 WHERE id = $1 AND token = $2 AND last_seq < $3 RETURNING id)
+    WITH room AS (UPDATE chat_rooms_v1 SET last_seq = $3 WHERE id = $1 AND token = $2 AND last_seq = $3 - 1 RETURNING id)
     INSERT INTO chat_messages_v1 SELECT id, $3, $4 FROM room";
 
 const MESSAGES: &str = "SELECT seq, text FROM chat_messages_v1 WHERE room = $1 ORDER BY seq";
@@ -43,23 +47,36 @@ impl Database {
 
     /// Shuts out the room's earlier owners, and returns the number of its last message.
     pub(crate) async fn take_room(&self, id: &str, token: u64) -> beamline::Result<i64> {
-        let row = self.0.get().await?.query_opt(TAKE_ROOM, &[&id, &token.cast_signed()]).await?;
+        let row = self
+            .0
+            .get()
+            .await?
+            .query_typed(TAKE_ROOM, &[(&id, Type::TEXT), (&token.cast_signed(), Type::INT8)])
+            .await?
+            .pop();
         Ok(row.ok_or_else(fenced)?.try_get(0)?)
     }
 
     pub(crate) async fn append(&self, id: &str, token: u64, line: &Line) -> beamline::Result<()> {
-        match self.0.get().await?.execute(APPEND, &[&id, &token.cast_signed(), &line.seq, &line.text]).await? {
+        let token = token.cast_signed();
+        let values = [
+            (&id as _, Type::TEXT),
+            (&token as _, Type::INT8),
+            (&line.seq as _, Type::INT8),
+            (&line.text as _, Type::TEXT),
+        ];
+        match self.0.get().await?.execute_typed(APPEND, &values).await? {
             0 => Err(fenced().into()),
             _ => Ok(()),
         }
     }
 
     pub(crate) async fn messages(&self, id: &str) -> beamline::Result<Vec<Line>> {
-        let rows = self.0.get().await?.query(MESSAGES, &[&id]).await?;
+        let rows = self.0.get().await?.query_typed(MESSAGES, &[(&id, Type::TEXT)]).await?;
         rows.iter().map(|row| Ok(Line { seq: row.try_get(0)?, text: row.try_get(1)? })).collect()
     }
 }
 
 fn fenced() -> io::Error {
-    io::Error::other("the room has a newer owner")
+    io::Error::other("the room has a newer owner, or the database was restored")
 }

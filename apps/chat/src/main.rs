@@ -62,16 +62,14 @@ async fn main() -> beamline::Result<()> {
     let pubsub = PubSub::new(&node, "Chat.PubSub").await?;
     let presence = Presence::new(&pubsub, "Chat.Presence")?;
 
-    // A room in memory must keep running, or its messages would be gone.
-    let idle_timeout = if database.is_some() { Duration::from_secs(300) } else { Duration::MAX };
     let for_rooms = pubsub.clone();
-    let rooms = node
-        .entities("room", move |id, context| Room::load(id, context, database.clone(), for_rooms.clone()))
-        .hand_over(Room::into_messages)
-        .idle_timeout(idle_timeout)
-        .leases(leases.map(|leases| leases.lease_time(arguments.lease_time)))
-        .start()
-        .await?;
+    let mut rooms =
+        node.entities("room", move |id, context| Room::load(id, context, database.clone(), for_rooms.clone()));
+    if url.is_none() {
+        // A room in memory must keep running, or its messages would be gone.
+        rooms = rooms.hand_over(Room::into_messages).idle_timeout(Duration::MAX);
+    }
+    let rooms = rooms.leases(leases.map(|leases| leases.lease_time(arguments.lease_time))).start().await?;
 
     // A drain stops supervisors last, so the server answers until all rooms have moved.
     let server = web::server(listener, web::App { node: node.weak(), rooms, pubsub, presence });

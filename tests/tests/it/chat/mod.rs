@@ -2,6 +2,8 @@
 
 mod faults;
 mod load;
+mod postgres;
+mod upgrade;
 
 use serde_json::Value;
 use whole_clusters::{DEADLINE, Epmd, HOST, Program, free_port, unique, wait_until};
