@@ -10,7 +10,7 @@ called =
       do: module
 
 libraries =
-  for module <- Enum.uniq(called ++ [GenServer, Supervisor, Exception, Mix.Task, Mix.Task.Compiler]),
+  for module <- Enum.uniq(called ++ [GenServer, Supervisor, Exception, Inspect, Mix.Task, Mix.Task.Compiler]),
       path = :code.where_is_file(~c"#{module}.beam"),
       is_list(path),
       do: path
