@@ -227,11 +227,12 @@ fn monitors_work_by_pid_and_by_name(otp: Otp) {
     assert_eq!(pair.beam.eval(&format!("elem({}, 1)", down("again"))), ":noproc");
     assert_eq!(pair.beam.eval(SILENCE), ":silence");
 
-    // A mailbox overflow is reported as an exit reason.
+    // A mailbox overflow is reported as an exit reason. Only a message that arrives after the limit is set causes it.
     pair.puppet("full");
     let fill = format!(
         "full = {{:full, :{name:?}}}; by_name = Process.monitor(full); send(full, {{:fill, 20000}});
-         for _ <- 1..100, do: send(full, String.duplicate(\"x\", 1000)); :sent"
+         gone? = fn -> :rpc.call(:{name:?}, :erlang, :whereis, [:full]) == :undefined end;
+         Enum.find(1..5000, fn _ -> send(full, String.duplicate(\"x\", 1000)); gone?.() end); :sent"
     );
     pair.beam.eval(&fill);
     assert_eq!(pair.beam.eval(&format!("elem({}, 1)", down("by_name"))), ":message_queue_limit");
