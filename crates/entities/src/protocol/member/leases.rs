@@ -14,6 +14,7 @@ pub(super) struct Lease {
     validity: Validity,
     /// The hosts that have a lease and are not cut off.
     active: BTreeSet<HostId>,
+    learned_at: Duration,
     /// Whether the entities have been killed because the lease was not renewed.
     is_enforced: bool,
 }
@@ -94,7 +95,7 @@ impl Member {
                 Stage::Offered(_) => {}
             }
         }
-        self.lease = Some(Lease { validity, active, is_enforced: false });
+        self.lease = Some(Lease { validity, active, learned_at: now, is_enforced: false });
     }
 
     pub(super) fn lease_obstacle(&mut self) -> Option<Notice> {
@@ -139,6 +140,8 @@ impl Member {
     pub(super) fn is_written_off(&self, peer: &Peer) -> bool {
         // A peer that has said that it has no lease may still hand its states over.
         let may_return = peer.announcement.keeps_states && peer.is_in_grace_period();
-        !peer.responds() && self.lacks_lease(peer.announcement.id) && !may_return
+        // A new peer gets its lease between two of this host's renewals.
+        let is_outdated = self.lease.as_ref().is_some_and(|lease| lease.learned_at < peer.announced_at);
+        !peer.responds() && self.lacks_lease(peer.announcement.id) && !may_return && !is_outdated
     }
 }

@@ -21,6 +21,7 @@ const MAX_PROBATION: Duration = Duration::from_secs(300);
 
 pub(super) struct Peer {
     pub(super) announcement: Announcement,
+    pub(super) announced_at: Duration,
     contact: Contact,
     met_at: Duration,
 }
@@ -55,7 +56,8 @@ impl Member {
         self.has_had_peers = true;
         self.departures.retain(|departure| departure.id != announcement.id);
         let met_at = self.peers.get(&announcement.id).map_or(now, |peer| peer.met_at);
-        self.peers.insert(announcement.id, Peer { announcement, contact: Contact::Responding, met_at });
+        self.peers
+            .insert(announcement.id, Peer { announcement, announced_at: now, contact: Contact::Responding, met_at });
     }
 
     /// Records whether a connected peer has stopped responding.
@@ -68,7 +70,7 @@ impl Member {
     pub(crate) fn disconnected(&mut self, id: HostId, now: Duration) {
         self.now = now;
         let clock = self.clock();
-        let Some(Peer { announcement: last, contact, met_at }) = self.peers.get_mut(&id) else { return };
+        let Some(Peer { announcement: last, contact, met_at, .. }) = self.peers.get_mut(&id) else { return };
         let was_draining =
             matches!(last.status, Status::Leaving | Status::Standby) && !last.forwards && !last.keeps_states;
         let has_left = was_draining && last.holdings.is_empty() && last.wants.is_empty();
@@ -121,6 +123,15 @@ impl Member {
     fn is_unmet(&self, id: HostId, host: &Absent) -> bool {
         let has_met = self.peers.contains_key(&id) || self.departures.iter().any(|departure| departure.id == id);
         !has_met && !self.has_host_on(&host.node) && !self.lacks_lease(id)
+    }
+
+    /// Returns whether a peer that has just been lost knew a member whose shards this host knows nothing about.
+    pub(super) fn may_miss_members(&self) -> bool {
+        self.view().filter(|peer| peer.is_in_grace_period()).any(|peer| !self.knows_members_of(&peer.announcement))
+    }
+
+    pub(super) fn knows_members_of(&self, peer: &Announcement) -> bool {
+        peer.members.iter().all(|id| *id == self.own.id || self.peers.contains_key(id) || peer.absent.contains_key(id))
     }
 
     fn absent_hosts(&self) -> BTreeMap<HostId, Absent> {

@@ -103,11 +103,7 @@ impl Member {
 
     /// Meeting one member is not enough: if that crashed, this host would take itself for the last one.
     fn has_found_members(&self) -> bool {
-        self.responding().filter(|peer| peer.is_member()).any(|peer| {
-            peer.members
-                .iter()
-                .all(|id| *id == self.own.id || self.peers.contains_key(id) || peer.absent.contains_key(id))
-        })
+        self.responding().any(|peer| peer.is_member() && self.knows_members_of(peer))
     }
 
     fn other_layout(&self) -> Option<Notice> {
