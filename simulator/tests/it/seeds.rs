@@ -36,8 +36,8 @@ fn heavy_entities_pass_with_fixed_seeds() -> Result<(), String> {
 
 #[test]
 fn heavy_entities_keep_their_state_through_operations() -> Result<(), String> {
-    // In seeds 464 and 796, connections close just after a host has joined, while it is not yet known to all.
-    (1..=4).chain([464, 796]).try_for_each(|seed| simulate(&format!("{seed} --operations")).map(drop))
+    // In the last three, connections close while a host joins or leaves, so that some hosts miss an owner.
+    (1..=3).chain([464, 796, 1934]).try_for_each(|seed| simulate(&format!("{seed} --operations")).map(drop))
 }
 
 #[test]

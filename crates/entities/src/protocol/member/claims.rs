@@ -23,7 +23,7 @@ impl Member {
         let claimants = self.responding().filter(|peer| !peer.claims.is_empty() && peer.claims.iter().all(is_free));
         let confirmed: Vec<_> = claimants.map(|peer| (peer.id, peer.round)).collect();
         self.own.seen.extend(confirmed);
-        if self.own.status != Status::Up || self.may_miss_members() {
+        if self.own.status != Status::Up || self.may_miss_owners() {
             return self.own.claims.clear();
         }
         self.own.claims.retain(is_free);

@@ -125,9 +125,12 @@ impl Member {
         !has_met && !self.has_host_on(&host.node) && !self.lacks_lease(id)
     }
 
-    /// Returns whether a peer that has just been lost knew a member whose shards this host knows nothing about.
-    pub(super) fn may_miss_members(&self) -> bool {
-        self.view().filter(|peer| peer.is_in_grace_period()).any(|peer| !self.knows_members_of(&peer.announcement))
+    /// Returns whether a shard can seem to have no owner only because connections have just closed.
+    pub(super) fn may_miss_owners(&self) -> bool {
+        // A lost peer that has given up its lease may have handed its shards to another lost one.
+        let has_one_left = self.peers.values().any(|peer| peer.is_in_grace_period() && self.is_written_off(peer));
+        let mut lost = self.view().filter(|peer| peer.is_in_grace_period());
+        lost.any(|peer| has_one_left || !self.knows_members_of(&peer.announcement))
     }
 
     pub(super) fn knows_members_of(&self, peer: &Announcement) -> bool {
