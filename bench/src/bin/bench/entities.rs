@@ -47,7 +47,7 @@ pub fn entities(testbed: &Testbed, options: &Options, results: &mut ResultsSecti
     }
     results.append(&format!("### Starting entities\n\n{}", table.finish()));
     let mut targets = Targets::new(false);
-    targets.check("starts vs global names", ratio, Bound::AtLeast(10.0), Bound::AtLeast(10.0));
+    targets.check("starts a second", started, Bound::AtLeast(120_000.0), Bound::AtLeast(120_000.0));
     targets.check("bytes each", bytes, Bound::AtMost(1536.0), Bound::AtMost(1500.0));
     results.print_only(&targets.finish());
     Ok(())
