@@ -30,9 +30,12 @@ pub(crate) fn fewer_features(report: &mut Report) {
 /// Builds the documentation with all features, and as a new user does, with none.
 pub(crate) fn documentation(report: &mut Report) {
     report.stage("documentation");
-    // With the examples, the dependencies have the features that clippy has already checked them with.
-    let everything = [Packages::All.arguments().as_slice(), &["--lib", "--bins", "--examples"]].concat();
-    report.check("documentation (cargo doc)", rustdoc(&everything));
+    // The library and the program `beamline` write the same files, so they take turns.
+    for targets in ["--bins", "--lib"] {
+        // With an example, the dependencies have the features that clippy has already checked them with.
+        let arguments = [Packages::All.arguments().as_slice(), &[targets, "--example", "render_chart"]].concat();
+        report.check(&format!("documentation (cargo doc {targets})"), rustdoc(&arguments));
+    }
     let mut without_features = Vec::new();
     for package in packages::WITHOUT_FEATURES {
         without_features.extend(["--package", package]);

@@ -43,8 +43,13 @@ const BASELINES: [(&str, &[&str]); 2] = [
 const MOVED: [&str; 4] =
     ["beamline::flags", "beamline_port::Sink", "strategy::service::ServiceError", "strategy::service::SslOptions"];
 
-/// JSON is an unstable format of rustdoc. Setting the variable for cargo instead would rebuild every dependency.
-const RUSTDOC: &str = "#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc \"$@\"\n";
+/// Runs rustdoc for the crates in `CRATES` only. JSON is an unstable format, and allowing that for cargo instead would
+/// rebuild every dependency.
+const RUSTDOC: &str = r#"#!/bin/sh
+for name in $CRATES; do
+    case "$*" in *"--crate-name $name "*) RUSTC_BOOTSTRAP=1 exec rustdoc "$@" ;; esac
+done
+"#;
 const RUSTDOC_FLAGS: &str =
     "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow";
 
@@ -104,13 +109,19 @@ fn describe_commit(commit: &str, crates: &[&str]) -> std::io::Result<PathBuf> {
     fs::create_dir_all(&source)?;
     run(Command::new("git").current_dir(root()).args(["archive", commit, "--output"]).arg(&archive))?;
     run(Command::new("tar").current_dir(&source).arg("-xf").arg(&archive))?;
-    // Both workspaces share their dependencies. With the same version, Cargo would also mistake one's crates for the other's.
-    let manifest = fs::read_to_string(source.join("Cargo.toml"))?;
-    let version = manifest.lines().find(|line| line.starts_with("version = ")).ok_or(Error::other("no version"))?;
-    let marked = format!("\n{}+{commit}\"", version.trim_end_matches('"'));
-    fs::write(source.join("Cargo.toml"), manifest.replacen(&format!("\n{version}"), &marked, 1))?;
+    share_dependencies(&source.join("Cargo.toml"), commit)?;
     describe(&source, crates, &folder)?;
     Ok(folder)
+}
+
+/// Gives an old workspace today's profile, so that it can use the dependencies that are already built.
+fn share_dependencies(manifest: &Path, commit: &str) -> std::io::Result<()> {
+    let text = fs::read_to_string(manifest)?;
+    let (workspace, _) = text.split_once("[profile.").ok_or(Error::other("no profile"))?;
+    // With the same version, Cargo would mistake one workspace's crates for the other's.
+    let version = workspace.lines().find(|line| line.starts_with("version = ")).ok_or(Error::other("no version"))?;
+    let marked = format!("\n{}+{commit}\"", version.trim_end_matches('"'));
+    fs::write(manifest, workspace.replacen(&format!("\n{version}"), &marked, 1) + "[profile.dev]\ndebug = false\n")
 }
 
 /// Writes rustdoc's JSON for these crates into `folder`.
@@ -122,6 +133,7 @@ fn describe(workspace: &Path, crates: &[&str], folder: &Path) -> std::io::Result
     let mut doc = background_cargo();
     // With the examples, the dependencies have the features that clippy has already checked them with.
     doc.current_dir(workspace).args(["doc", "--workspace", "--all-features", "--no-deps", "--lib", "--examples"]);
+    doc.env("CRATES", crates.join(" "));
     run(doc.env("RUSTDOC", &rustdoc).env("RUSTDOCFLAGS", RUSTDOC_FLAGS).env("CARGO_TARGET_DIR", target_folder()))?;
     for name in crates {
         let built = target_folder().join(format!("doc/{name}.json"));
