@@ -36,7 +36,8 @@ pub(crate) struct Slot {
     pub(super) is_waiting: AtomicBool,
     /// Whether it must not begin another.
     pub(super) is_halted: AtomicBool,
-    state: Mutex<SlotState>,
+    /// Two small allocations fit into the gaps between tokio's aligned tasks. A single one would not.
+    state: Box<Mutex<SlotState>>,
 }
 
 #[derive(Default)]
@@ -76,13 +77,7 @@ impl Request {
 
 impl Slot {
     pub(super) fn new(id: Arc<str>, shard: Shard) -> Slot {
-        Slot {
-            id,
-            shard,
-            is_waiting: AtomicBool::new(false),
-            is_halted: AtomicBool::new(false),
-            state: Mutex::default(),
-        }
+        Slot { id, shard, is_waiting: AtomicBool::new(false), is_halted: AtomicBool::new(false), state: Box::default() }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, SlotState> {
