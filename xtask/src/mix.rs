@@ -3,11 +3,14 @@
 use std::process::Command;
 
 use crate::report::Report;
-use crate::run::{low_priority, on_path, root, succeeds, target_folder};
+use crate::run::{low_priority, on_path, output, root, succeeds, target_folder};
 
 pub(crate) fn format(report: &mut Report) {
     if !on_path("mix") {
         return report.skipped.push("mix format: needs elixir".to_owned());
+    }
+    if output(in_package("elixir").arg("--short-version")).is_some_and(|version| !version.starts_with("1.14.")) {
+        return report.skipped.push("mix format: needs version 1.14 (later ones format types differently)".to_owned());
     }
     report.check("format (mix format)", succeeds(in_package("mix").args(["format", "--check-formatted"])));
 }
