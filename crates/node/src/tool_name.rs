@@ -23,7 +23,7 @@ use beamline_proto::NodeName;
 
 use crate::environment::short_host;
 
-const PREFIX: &str = "rem-";
+pub(crate) const PREFIX: &str = "rem-";
 
 /// The number of names per tool, and so the most atoms that the tool's names can cost a node.
 const POOL_SIZE: u16 = 1024;

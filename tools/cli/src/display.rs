@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use beamline_console::{Observer, ViewFormat};
-use beamline_node::internal::shutdown_signal;
+use beamline_node::internal::{is_timeout_code, shutdown_signal};
 use beamline_node::{ErrorChain, Node};
 use beamline_observe::error::QueryError;
 use clap::Args;
@@ -61,7 +61,7 @@ pub(crate) async fn show(
 fn query_failed(error: QueryError) -> CliError {
     let exit = match error {
         QueryError::Unreachable { code: "BL501", .. } => Exit::Cookie,
-        QueryError::Unreachable { code: "BL203" | "BL305" | "BL402" | "BL507", .. } => Exit::Timeout,
+        QueryError::Unreachable { code, .. } if is_timeout_code(code) => Exit::Timeout,
         QueryError::Unreachable { .. } | QueryError::Lost { .. } => Exit::Unreachable,
         QueryError::Late { .. } => Exit::Timeout,
         _ => Exit::Failure,

@@ -2,11 +2,10 @@
 
 use tokio::time::Instant;
 
+use beamline_node::internal::is_timeout_code;
+
 use super::TopologyState;
 use crate::status::{PeerState, PeerStatus, TopologyStatus};
-
-/// The codes of the dials that timed out. Unlike a refusal, they do not show that the node is down.
-const TIMEOUTS: [&str; 4] = ["BL203", "BL305", "BL402", "BL507"];
 
 impl TopologyState {
     pub(crate) fn has_visible_peer(&self) -> bool {
@@ -25,7 +24,8 @@ impl TopologyState {
         let state = self.lock();
         let has_reported = state.answer.is_some() || state.last_announcement.is_some() || state.is_listening;
         let mut wanted = state.planner.peers.values().filter(|peer| peer.needs_dial());
-        !has_reported || wanted.any(|peer| peer.failure.as_ref().is_none_or(|failure| TIMEOUTS.contains(&failure.code)))
+        // Unlike a refusal, a timeout does not show that the node is down.
+        !has_reported || wanted.any(|peer| peer.failure.as_ref().is_none_or(|failure| is_timeout_code(failure.code)))
     }
 
     pub(crate) fn status(&self) -> TopologyStatus {

@@ -224,6 +224,11 @@ impl Cause {
     }
 }
 
+/// Returns whether a code belongs to [`Cause::TimedOut`].
+pub fn is_timeout_code(code: &str) -> bool {
+    matches!(code, "BL203" | "BL305" | "BL402" | "BL507")
+}
+
 impl From<&HandshakeError> for Cause {
     fn from(error: &HandshakeError) -> Cause {
         match error {

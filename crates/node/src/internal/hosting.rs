@@ -27,6 +27,7 @@ pub use crate::node::participants::Participant;
 use crate::node::participants::Participants;
 use crate::process::{EntryPoint, ProcessState, Processes, StartMode};
 use crate::supervisor::{self, ChildSpec, Shutdown};
+use crate::tool_name;
 use crate::trace::Carrier;
 
 /// Returns the node's value of this type. The node drops it when it stops.
@@ -200,7 +201,7 @@ pub fn tick_time(node: &Node) -> Duration {
 
 /// Returns whether any node is connected, apart from shells and tools.
 pub fn has_peers(node: &Node) -> bool {
-    node.connections().all().iter().any(|connection| !connection.peer.name.alive().starts_with("rem-"))
+    node.connections().all().iter().any(|connection| !connection.peer.name.alive().starts_with(tool_name::PREFIX))
 }
 
 /// A guard that keeps a draining node running.

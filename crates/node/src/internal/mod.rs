@@ -14,6 +14,7 @@ use beamline_proto::NodeName;
 use beamline_term::{Atom, atom};
 use tokio::task::JoinSet;
 
+pub use crate::cause::is_timeout_code;
 use crate::environment::{EnvironmentError, cookie, process_variable, read_visibility};
 use crate::error::CallError;
 use crate::node::Node;
