@@ -80,7 +80,7 @@ impl<T> EntityCall<T> {
         self
     }
 
-    /// Gives up earlier on a request that has not started, so that this news still reaches the original caller.
+    /// Gives up earlier on a request that has not started, so that the error reaches the original caller in time.
     pub(crate) fn with_margin(mut self, margin: Duration) -> EntityCall<T> {
         self.margin_millis = u16::try_from(margin.as_millis()).unwrap_or(u16::MAX);
         self

@@ -17,7 +17,7 @@ use crate::{lock, status};
 /// How long a call through `:erpc` waits, which does not send its timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// How long the news that a call did not run can take to reach its caller. It is at most a tenth of the timeout.
+/// The time reserved for reporting to the caller that its call did not run. It is at most a tenth of the timeout.
 const MAX_MARGIN: Duration = Duration::from_millis(250);
 
 /// The service's own timeout comes first, because its callers expect that error.

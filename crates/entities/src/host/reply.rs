@@ -1,4 +1,4 @@
-//! The way back from a request to its router.
+//! Sends a request's reply or refusal to its router.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed};

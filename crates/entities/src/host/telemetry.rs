@@ -98,7 +98,7 @@ impl HostMetrics {
                 escape_controls(&node)
             ),
             Notice::Probation(time) => {
-                warn!(kind, "this node has crashed lately, so it takes no shards in its first {time:.0?}")
+                warn!(kind, "this node crashed recently, so it takes no shards for the first {time:.0?}")
             }
             Notice::Thawed => warn!(kind, "this node was paused, so it checks whether others have taken its shards"),
             Notice::AwaitingSuccessor => warn!(kind, "waiting for a host that can take the entities' states"),

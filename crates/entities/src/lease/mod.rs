@@ -134,8 +134,10 @@ impl Leases {
     ///
     /// `child` receives the fencing token each time that this node gets the lease. Messages and calls to the global name
     /// are forwarded to the child. If the lease is lost, the child is shut down, which does not count as a restart. The
-    /// processes that it has spawned, directly or through others, never outlive the lease either. Set the
-    /// [`restart`](ChildSpec::restart) policy on the result, and the [`shutdown`](ChildSpec::shutdown) policy on the child.
+    /// processes that it has spawned, directly or through others, are killed before the lease expires. One whose
+    /// parent has exited earlier can be missed, so supervise every process that writes.
+    ///
+    /// Set the [`restart`](ChildSpec::restart) policy on the result, and the [`shutdown`](ChildSpec::shutdown) policy on the child.
     ///
     /// ```no_run
     /// # use beamline::prelude::*;

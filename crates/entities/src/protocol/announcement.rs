@@ -93,7 +93,7 @@ pub(crate) enum Status {
     Up,
     /// Its node is draining, so it gives its shards away.
     Leaving,
-    /// It must not host, because it has no lease, has another layout, or has crashed lately.
+    /// It must not host, because it has no lease, has another layout, or has crashed recently.
     Standby,
 }
 
@@ -104,7 +104,7 @@ pub(crate) struct Holding {
     /// Until the shard runs here, this is the token under which its states were saved, if it has any.
     #[serde(with = "super::token")]
     pub(crate) token: Option<Token>,
-    /// The token with which the shard was last claimed. A hand-over keeps it. With leases, there is none.
+    /// The token with which the shard was last claimed. A hand-over keeps it. Leased shards have no origin.
     #[serde(with = "super::token")]
     pub(crate) origin: Option<Token>,
 }
