@@ -134,8 +134,8 @@ impl Leases {
     ///
     /// `child` receives the fencing token each time that this node gets the lease. Messages and calls to the global name
     /// are forwarded to the child. If the lease is lost, the child is shut down, which does not count as a restart. The
-    /// processes that it has spawned, directly or through others, are killed before the lease expires. One whose
-    /// parent has exited earlier can be missed, so supervise every process that writes.
+    /// local processes that it has spawned through its `Process`, and theirs, never outlive the lease. Tokio tasks and
+    /// processes from `Node::spawn` are not its children, and keep running.
     ///
     /// Set the [`restart`](ChildSpec::restart) policy on the result, and the [`shutdown`](ChildSpec::shutdown) policy on the child.
     ///

@@ -89,7 +89,7 @@ impl Singleton {
 
     /// Runs the child until it or the supervisor exits, and returns that reason. Returns `None` if the lease is lost.
     async fn run_child(&self, me: &mut Process, candidate: &Candidate, spec: &ChildSpec) -> Option<Term> {
-        let mut descendants = Descendants::of(&self.node, me.pid());
+        let descendants = Descendants::of(me);
         let mut lapsed = pin!(candidate.wait_until(|validity| validity.stop_at));
         let started = tokio::select! {
             biased;
@@ -100,21 +100,19 @@ impl Singleton {
             Ok(child) => child,
             Err(reason) => return Some(reason),
         };
-        descendants.add(&child);
         let holder = me.spawn_link(|holder| hold_name(self.node.clone(), self.name.clone(), holder, child.clone()));
         let exit = tokio::select! {
             biased;
             () = lapsed => None,
             exit = next_exit(me, Some(&child)) => Some(exit),
         };
-        descendants.find();
         let stop = async {
             if exit.as_ref().is_none_or(|(from, _)| *from != child) {
                 hosting::stop_child(spec, me, &child).await;
             }
             me.send_exit(&holder, atom("kill"));
             let all_gone = async {
-                while !descendants.find().is_empty() {
+                while descendants.is_any_alive() {
                     sleep(POLL_INTERVAL).await;
                 }
             };

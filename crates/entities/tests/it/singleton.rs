@@ -137,3 +137,31 @@ async fn drain_runs_terminate_of_supervised_servers_and_both_kinds_of_singleton(
     cluster.drain(1).await;
     assert_eq!(cluster.log().matches("has saved").count(), 3);
 }
+
+#[tokio::test(start_paused = true)]
+async fn worker_whose_parent_has_exited_does_not_outlive_the_lease() {
+    let mut cluster = Cluster::new();
+    let running = Running::default();
+    let node = cluster.add_node(1).await;
+    let for_worker = Arc::clone(&running);
+    let child = move |token| {
+        let running = Arc::clone(&for_worker);
+        ChildSpec::process("root", move |mut root| {
+            let poller = Poller::new(1, token, &running);
+            root.spawn_link(async move |parent| {
+                parent.spawn_link(async move |worker| {
+                    let _busy = (worker, poller);
+                    sleep(Duration::MAX).await;
+                });
+            });
+            async move { drop(root.receive().await) }
+        })
+    };
+    let singleton = cluster.leases(1).singleton(&node, GlobalName::atom("poller"), child);
+    let _one = Supervisor::new(Strategy::OneForOne).child(singleton).start(&node).await.unwrap();
+    moves_to(1, &running).await;
+    let _two = add(&mut cluster, 2, &running).await;
+    cluster.store.state().unreachable_from.insert(1);
+    cluster.partition(&[1]);
+    moves_to(2, &running).await;
+}

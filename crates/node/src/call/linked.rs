@@ -28,6 +28,7 @@ impl<'a> LinkedCall<'a> {
     /// Creates the local process. The remote process inherits `leader` as its group leader.
     pub(super) fn new(calls: &'a Arc<Calls>, leader: &Pid) -> LinkedCall<'a> {
         let spawn_info = SpawnInfo {
+            family: None,
             parent: calls.processes.caller().clone(),
             group_leader: leader.clone(),
             entry_point: EntryPoint::service("linked_call"),

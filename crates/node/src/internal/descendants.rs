@@ -1,50 +1,34 @@
 //! Kills a whole tree of processes. Killing its root is not enough, because a busy process that traps exits lives on.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use beamline_term::{Pid, atom};
+use crate::actor::Process;
+use crate::process::{Family, ProcessState};
 
-use crate::node::Node;
-
-/// The local processes that one process has spawned, directly or through others. Dropping this kills them.
+/// The local processes that one process spawns from now on, directly or through others. Dropping this kills them.
 pub struct Descendants {
-    node: Node,
-    root: Pid,
-    known: BTreeSet<Pid>,
+    root: Arc<ProcessState>,
+    family: Arc<Family>,
 }
 
 impl Descendants {
     /// Creates the guard. It never kills `root` itself.
-    pub fn of(node: &Node, root: &Pid) -> Descendants {
-        Descendants { node: node.weak(), root: root.clone(), known: BTreeSet::new() }
+    pub fn of(root: &Process) -> Descendants {
+        let root = Arc::clone(root.state());
+        let family = Arc::new(Family::within(root.family()));
+        root.set_family(Some(Arc::clone(&family)));
+        Descendants { root, family }
     }
 
-    /// Remembers a descendant, which may have exited by the next search.
-    pub fn add(&mut self, pid: &Pid) {
-        self.known.insert(pid.clone());
-    }
-
-    /// Returns the living descendants. They are remembered, so that they are still found once their parents have exited.
-    pub fn find(&mut self) -> Vec<Pid> {
-        let mut living = Vec::new();
-        // A parent comes before its children.
-        for process in self.node.processes().table().in_order() {
-            if process.parent == self.root || self.known.contains(&process.parent) {
-                self.known.insert(process.pid.clone());
-                living.extend(process.is_alive().then(|| process.pid.clone()));
-            }
-        }
-        living
+    /// Returns whether any of them is still running.
+    pub fn is_any_alive(&self) -> bool {
+        self.family.is_alive()
     }
 }
 
 impl Drop for Descendants {
     fn drop(&mut self) {
-        // A supervisor on another thread can start a child until it is killed, which the second pass finds.
-        for _ in 0..2 {
-            for pid in self.find() {
-                self.node.send_exit(&pid, atom("kill"));
-            }
-        }
+        self.root.set_family(self.family.outer.clone());
+        self.family.kill();
     }
 }

@@ -127,8 +127,12 @@ impl Processes {
 
     pub(crate) fn insert_process(&self, pid: Pid, spawn_info: SpawnInfo) -> Arc<ProcessState> {
         let number = self.context.ids().number_of_pid(&pid).unwrap_or(u64::MAX);
+        let family = spawn_info.family.clone();
         let process = Arc::new(ProcessState::new(pid, number, spawn_info, self.context.limits().mailbox_bytes));
         self.table.insert(number, Arc::clone(&process));
+        if let Some(family) = family {
+            family.add(&process);
+        }
         process
     }
 

@@ -17,6 +17,7 @@
 //! The rules for links, monitors and aliases are in `beamline_proto::links`.
 
 mod entry_point;
+mod family;
 mod global_names;
 mod incoming;
 mod lifecycle;
@@ -42,6 +43,7 @@ use crate::connection::Connections;
 use crate::context::NodeContext;
 
 pub(crate) use entry_point::{EntryPoint, Mfa};
+pub(crate) use family::Family;
 pub(crate) use global_names::Holder;
 pub(crate) use lifecycle::StartMode;
 pub(crate) use linked::ConnectionRef;
@@ -76,6 +78,7 @@ impl Processes {
         let context = Arc::clone(connections.context());
         let caller = context.ids().pid();
         let spawn_info = SpawnInfo {
+            family: None,
             parent: caller.clone(),
             group_leader: caller.clone(),
             entry_point: EntryPoint::service("user"),

@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use beamline_proto::NodeName;
 use beamline_proto::control::Target;
@@ -13,6 +13,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
 
 use super::entry_point::EntryPoint;
+use super::family::Family;
 use super::linked::ConnectionRef;
 use super::mailbox::{Mailbox, Mark, MessageCounts};
 use super::message::{is_atom, reason};
@@ -45,13 +46,20 @@ pub(crate) struct ProcessState {
 pub(crate) struct SpawnInfo {
     pub(crate) parent: Pid,
     pub(crate) group_leader: Pid,
+    pub(crate) family: Option<Arc<Family>>,
     pub(crate) entry_point: EntryPoint,
 }
 
 impl SpawnInfo {
     /// Returns the attributes for a child of a local process.
     pub(crate) fn child_of(parent: &ProcessState, entry_point: EntryPoint) -> SpawnInfo {
-        SpawnInfo { parent: parent.pid.clone(), group_leader: parent.group_leader(), entry_point }
+        let state = parent.lock();
+        SpawnInfo {
+            parent: parent.pid.clone(),
+            group_leader: state.group_leader.clone(),
+            family: state.family.clone(),
+            entry_point,
+        }
     }
 }
 
@@ -95,6 +103,8 @@ pub(crate) struct LockedState {
     pub(crate) links: LinkTable<ConnectionRef>,
     pub(super) pending: PendingSignals,
     group_leader: Pid,
+    /// The family that its children join.
+    family: Option<Arc<Family>>,
     trap_exit: bool,
     /// Set once the process is exiting.
     exit_reason: Option<Bytes>,
@@ -114,11 +124,12 @@ pub(super) struct ExitedProcess {
 
 impl ProcessState {
     pub(crate) fn new(pid: Pid, number: u64, spawn_info: SpawnInfo, mailbox_bytes: usize) -> ProcessState {
-        let SpawnInfo { parent, group_leader, entry_point } = spawn_info;
+        let SpawnInfo { parent, group_leader, family, entry_point } = spawn_info;
         let state = LockedState {
             links: LinkTable::default(),
             pending: PendingSignals::default(),
             group_leader,
+            family,
             trap_exit: false,
             exit_reason: None,
             name: None,
@@ -144,6 +155,14 @@ impl ProcessState {
 
     fn lock(&self) -> MutexGuard<'_, LockedState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn family(&self) -> Option<Arc<Family>> {
+        self.lock().family.clone()
+    }
+
+    pub(crate) fn set_family(&self, family: Option<Arc<Family>>) {
+        self.lock().family = family;
     }
 
     /// Runs `work` on the state, even if the process has exited. Aborts the task if `work` sets an exit reason.

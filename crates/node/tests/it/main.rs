@@ -17,6 +17,7 @@ mod functions;
 mod gen_server;
 mod global;
 mod handles;
+mod hosted;
 mod kill_on_drop;
 mod limits;
 mod metrics;

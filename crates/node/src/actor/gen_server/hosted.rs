@@ -131,8 +131,13 @@ pub(crate) fn spawn<S: GenServer, F: Feed<S>>(
     spawn_process(calls, calls.processes().caller_process(), StartMode::None, EntryPoint::server::<S>(), run).0
 }
 
-/// The reason for a stop, and the reply that waits for it.
-type Stop<S> = Box<(Term, Option<run::FinalReply<S>>)>;
+/// How a server ends.
+enum Stop<S: GenServer> {
+    /// It runs `terminate` with this reason, and then sends the reply that waits for that.
+    Terminate(Box<(Term, Option<run::FinalReply<S>>)>),
+    /// It was waiting when it lost the right to run. That is final, even if the right returns a moment later.
+    Halt,
+}
 
 impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
     async fn start(load: impl Future<Output = Result<S, Term>>, mut me: Process, mut feed: F) -> Option<Box<Self>> {
@@ -216,14 +221,16 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
             Event::Message(message) => Box::pin(run::handle_message(state, me, &message, system)).await,
             Event::Timeout => Some(state.timeout(me).await.into()),
             Event::Continue(what) => Some(state.resume(what, me).await.into()),
-            Event::Halt if me.state.is_alive() => return Break(Some(Box::new((atom("killed").into(), None)))),
+            Event::Halt if me.state.is_alive() => return Break(Some(Stop::Halt)),
             Event::Halt => {
                 me.state.terminate(encoded(&atom("killed").into()));
                 return Break(None);
             }
         };
         match handled {
-            Some(Handled { next: Next::Stop(Reason(reason)), reply }) => return Break(Some(Box::new((reason, reply)))),
+            Some(Handled { next: Next::Stop(Reason(reason)), reply }) => {
+                return Break(Some(Stop::Terminate(Box::new((reason, reply)))));
+            }
             Some(Handled { next, .. }) => self.next = next,
             // A message that no callback saw leaves the timeout setting unchanged.
             None => {}
@@ -278,17 +285,18 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
     }
 
     async fn stop(mut self: Box<Self>, stop: Stop<S>) {
-        let (reason, reply) = *stop;
+        let (reason, reply) = match stop {
+            Stop::Terminate(stop) if self.feed.may_run() => *stop,
+            stop => {
+                let Hosted { state, me, mut feed, .. } = *self;
+                feed.halted(state, matches!(stop, Stop::Halt));
+                return me.state.terminate(encoded(&atom("killed").into()));
+            }
+        };
         let limit = self.feed.stop_timeout();
-        let killed = encoded(&atom("killed").into());
-        if !self.feed.may_run() {
-            let Hosted { state, me, mut feed, .. } = *self;
-            feed.halted(state, reason.is_atom("killed"));
-            return me.state.terminate(killed);
-        }
         let Ok(reason) = timeout(limit, run::terminate(&mut self.state, &mut self.me, reason, reply)).await else {
             error!(pid = ?self.me.pid(), "killing a server whose `terminate` did not finish within {limit:?}");
-            return self.me.state.terminate(killed);
+            return self.me.state.terminate(encoded(&atom("killed").into()));
         };
         let Hosted { state, me, mut feed, .. } = *self;
         feed.stopped(state, Some(&reason).filter(|reason| !run::is_clean_exit(reason)));

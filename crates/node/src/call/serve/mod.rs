@@ -150,7 +150,8 @@ fn run_as_process(calls: &Arc<Calls>, connection: &Arc<Connection>, request: Spa
     // caller stops them.
     let is_call = call.function.as_ref().is_none_or(|function| !function.is_process());
     let in_flight = is_call.then(|| InFlightCall::new(calls));
-    let spawn_info = SpawnInfo { parent: requester.pid.clone(), group_leader, entry_point: call.entry_point() };
+    let spawn_info =
+        SpawnInfo { family: None, parent: requester.pid.clone(), group_leader, entry_point: call.entry_point() };
     let process = calls.processes.insert_process(pid, spawn_info);
     requester.attach_child(&process, connection);
     let task_process = Arc::clone(&process);
