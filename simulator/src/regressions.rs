@@ -231,7 +231,7 @@ fn gossip_finds_a_node_that_restarts_at_once_within_two_seconds() -> Result<(), 
 }
 
 #[test]
-fn mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Result<(), Violation> {
+fn heavy_mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Result<(), Violation> {
     for modes in [[Beamline, Otp, Otp], [Otp, Otp, Beamline], [Beamline, Otp, Beamline]] {
         let mut world = cluster(&modes)?;
         broken_link::begin(&mut world, Host(0), Host(2));
@@ -243,7 +243,7 @@ fn mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Resul
 }
 
 #[test]
-fn cluster_settles_again_when_a_node_restarts_behind_the_broken_link() -> Result<(), Violation> {
+fn heavy_cluster_settles_again_when_a_node_restarts_behind_the_broken_link() -> Result<(), Violation> {
     for restarted in [Host(0), Host(1), Host(2)] {
         let mut world = cluster_with_tick(&[Beamline; 3], 30 * SECOND)?;
         broken_link::begin(&mut world, Host(0), Host(2));

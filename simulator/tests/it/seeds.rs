@@ -76,14 +76,14 @@ fn heavy_same_seed_gives_the_same_trace() -> Result<(), String> {
 
 /// This shows that the faults do damage and that the checks notice it.
 #[test]
-fn otp_peers_alone_lose_names() {
+fn heavy_otp_peers_alone_lose_names() {
     // The search starts at a seed that has failed before.
     let mut failures = (15..215).filter_map(|seed| simulate(&format!("{seed} --nodes 6 --otp 6")).err());
     assert!(failures.any(|failure| failure.contains("the names differ")));
 }
 
 #[test]
-fn measures_each_shape() -> Result<(), String> {
+fn heavy_measures_each_shape() -> Result<(), String> {
     for (shape, nodes, connections) in [("mesh", 5, 15), ("plain-mesh", 5, 15), ("sparse", 20, 180)] {
         let report = simulate(&format!("1 --scale {shape} --nodes {nodes}"))?;
         assert!(report.ends_with(&format!("({connections} connections)\n")), "{report}");

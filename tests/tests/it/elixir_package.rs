@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 use whole_clusters::{DEADLINE, Epmd, Otp, for_each_otp, path, wait_until};
 
-for_each_otp!(; long: package_tests_pass, program_exits_when_vm_is_killed, long_release_contains_program);
+for_each_otp!(; long: package_tests_pass, heavy_program_exits_when_vm_is_killed, long_release_contains_program);
 
 /// Copies the package and its test program to where `otp` can see them, and returns a `mix` command that runs there.
 fn mix(otp: Otp) -> (TempDir, Command) {
@@ -77,7 +77,7 @@ fn program_built_at_621c334_works(otp: Otp) {
     run_tests_with(otp, &["--only=old_program"], &[("BEAMLINE_OLD_FIXTURE", &program)]);
 }
 
-fn program_exits_when_vm_is_killed(otp: Otp) {
+fn heavy_program_exits_when_vm_is_killed(otp: Otp) {
     let script = r#"
         {:ok, _} = Beamline.start_link(name: Fixture, program: System.fetch_env!("BEAMLINE_FIXTURE"))
         me = self()

@@ -44,7 +44,7 @@ fn pair(otp: Otp, runtime: &Runtime, epmd: &Epmd) -> (Node, Beam, mpsc::Unbounde
     (node, beam, rx)
 }
 
-fn delivers_small_messages_during_a_large_one(otp: Otp) {
+fn heavy_delivers_small_messages_during_a_large_one(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
     let (node, mut beam, mut rx) = pair(otp, &runtime, &epmd);
     let expression = format!(
@@ -125,4 +125,4 @@ fn preserves_order_between_two_processes(otp: Otp) {
     assert_eq!(beam.eval(&in_order), "true");
 }
 
-for_each_otp!(; long: delivers_small_messages_during_a_large_one, preserves_order_between_two_processes);
+for_each_otp!(; long: heavy_delivers_small_messages_during_a_large_one, preserves_order_between_two_processes);

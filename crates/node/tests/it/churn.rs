@@ -79,9 +79,9 @@ macro_rules! short_and_long {
     };
 }
 
-short_and_long!(connections_do_not_leak, long_connections_do_not_leak, connections, 10_000);
+short_and_long!(heavy_connections_do_not_leak, long_connections_do_not_leak, connections, 10_000);
 short_and_long!(visible_nodes_do_not_leak, long_visible_nodes_do_not_leak, visible_nodes, 1000);
-short_and_long!(guests_do_not_leak, long_guests_do_not_leak, guests, 10_000);
+short_and_long!(heavy_guests_do_not_leak, long_guests_do_not_leak, guests, 10_000);
 short_and_long!(broken_handshakes_do_not_leak, long_broken_handshakes_do_not_leak, broken_handshakes, 10_000);
 
 /// Runs `once` for `count` rounds, and compares resource usage before and after.

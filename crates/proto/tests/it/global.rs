@@ -584,7 +584,7 @@ fn sync_does_not_wait_for_a_node_without_connect_all() {
 }
 
 #[test]
-fn releases_a_lock_when_the_request_queue_is_full() {
+fn heavy_releases_a_lock_when_the_request_queue_is_full() {
     let mut sim = Simulation::new(7, 1);
     let node = name(0);
     let pid = sim.spawn(&node);

@@ -66,7 +66,7 @@ async fn session_needs_its_token_and_survives_only_valid_frames() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn replica_limits_its_clients() {
+async fn heavy_replica_limits_its_clients() {
     let cluster = Cluster::start().await;
     let _replica = cluster.add(1).await;
     with_client(&cluster, async |mut me, replica| {

@@ -135,7 +135,7 @@ fn comparing_proper_and_improper_lists_does_not_overflow_the_stack() {
 }
 
 #[test]
-fn partially_decoded_terms_are_dropped_safely() {
+fn heavy_partially_decoded_terms_are_dropped_safely() {
     with_small_stack(|| {
         for (_, wrap) in WRAPS {
             let bytes = Bytes::from(nested(wrap, 1).encode());

@@ -29,7 +29,7 @@ fn wait_for_shares(epmd: &Epmd, via: &str, count: usize) -> Vec<Value> {
 }
 
 #[test]
-fn rooms_in_memory_survive_a_rolling_restart_and_growth() {
+fn heavy_rooms_in_memory_survive_a_rolling_restart_and_growth() {
     let epmd = Epmd::beamline();
     let names: Vec<String> = (0..5).map(|_| unique("chat")).collect();
     let addresses: Vec<Address> = (0..5).map(|_| (HOST.to_owned(), free_port())).collect();

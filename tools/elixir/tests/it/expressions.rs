@@ -250,7 +250,7 @@ fn exceeding_a_limit_raises_system_limit_error() {
 
 /// Worst-case input must not make a search take more than linear time.
 #[test]
-fn string_search_takes_linear_time() {
+fn heavy_string_search_takes_linear_time() {
     let result_of = |source: &str| {
         let mut session = Session::new();
         let Event::Done(result) = session.start(source).expect("the source compiles").resume() else {

@@ -95,7 +95,7 @@ fn parses_large_files_quickly() {
 }
 
 #[test]
-fn handles_deep_nesting_quickly() {
+fn heavy_handles_deep_nesting_quickly() {
     assert_fast("objects", &format!("# N\n\n<!-- livebook:{}", "{\"a\":".repeat(200_000)));
     assert_fast("quotes", &format!("# N\n\n{}a", ">".repeat(1_000_000)));
     let nested: Vec<String> = (0..1_000).map(|depth| format!("{}* a\n", " ".repeat(depth))).collect();
