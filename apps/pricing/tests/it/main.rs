@@ -35,7 +35,7 @@ async fn bad_calls_and_missing_discovery_are_explained() -> beamline::Result<()>
     assert_eq!(call("quote", term!(%{sku: "a", qty: 2})).await?, term!({:ok, %{total: 10}}));
     assert_eq!(call("quote", term!(%{sku: "zzz", qty: 2})).await?, term!({:error, :unknown_sku}));
 
-    let cause = r#"argument 1 .qty: expected u64, found the binary "two""#;
+    let cause = "argument 1 .qty: expected u64, found a binary";
     assert_eq!(
         message(call("quote", term!(%{sku: "a", qty: "two"})).await),
         format!("Pricing.quote/1 on {peer} raised :function_clause: {cause} (not understood, did not run)")

@@ -94,8 +94,20 @@ impl<'de, P: Protocol> Visitor<'de> for ProtocolVisitor<P> {
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<P, A::Error> {
-        let (tag, values) = access.variant::<String>()?;
+        let (tag, values) = access.variant_seed(KnownTag(P::TAGS))?;
         P::request(&tag, EnumAccessDeserializer::new(PeekedVariant { tag: &tag, values }))
+    }
+}
+
+/// Reads one of these tags. The format sees the error, and so can name a tag that is an atom.
+struct KnownTag(&'static [&'static str]);
+
+impl<'de> DeserializeSeed<'de> for KnownTag {
+    type Value = String;
+
+    fn deserialize<D: Deserializer<'de>>(self, input: D) -> Result<String, D::Error> {
+        let tag: String = serde::Deserialize::deserialize(input)?;
+        if self.0.contains(&tag.as_str()) { Ok(tag) } else { Err(serde::de::Error::unknown_variant(&tag, self.0)) }
     }
 }
 

@@ -83,7 +83,7 @@ async fn caller_and_log_learn_the_bad_argument() {
         .function("quote", |_: bool, _: BTreeMap<Atom, u64>| async { Ok(()) })
         .function("stock", |_: BTreeMap<String, u64>| async { Ok(()) });
     let call = serve(vec![module]).await;
-    let cause = "Shop.quote/2 argument 2 .qty: expected u64, found the binary";
+    let cause = "Shop.quote/2 argument 2 .qty: expected u64, found a binary";
     for _ in 0..3 {
         let error = raised(call("quote", term!([true, %{qty: "two"}])).await);
         assert!(error.starts_with(":function_clause") && error.contains(cause), "{error}");

@@ -7,6 +7,12 @@ use serde::ser;
 
 use crate::{Atom, DecodeError, Term, inspect};
 
+/// The start of the message for a name that an enum lacks.
+pub(super) const UNKNOWN_VARIANT: &str = "unknown variant";
+
+/// A shorter input is too likely to occur in a message by chance.
+const MIN_SECRET_BYTES: usize = 4;
+
 /// The error returned when a value cannot be serialized or deserialized.
 ///
 /// It displays as `.users[3].name: expected a float, found the atom :x at byte 57`. The parts are available from
@@ -67,6 +73,7 @@ pub enum Segment {
 
 impl Error {
     pub(super) fn new(kind: ErrorKind) -> Error {
+        super::buffer::note_error(&kind);
         Error(Box::new(ErrorImpl { kind, path: Vec::new(), at: None }))
     }
 
@@ -90,6 +97,28 @@ impl Error {
     #[cold]
     pub(super) fn at_offset(mut self, at: usize) -> Error {
         self.0.at.get_or_insert(at);
+        self
+    }
+
+    /// Removes the input from the message of a type that has failed to parse it.
+    #[cold]
+    pub(super) fn without(mut self, input: &str) -> Error {
+        if let ErrorKind::Message(message) = &mut self.0.kind
+            && input.len() >= MIN_SECRET_BYTES
+        {
+            *message = message.replace(input, "..");
+        }
+        self
+    }
+
+    /// Adds the name to the message about an unknown variant.
+    #[cold]
+    pub(super) fn with_variant(mut self, name: &str) -> Error {
+        if let ErrorKind::Message(message) = &mut self.0.kind
+            && message.starts_with(UNKNOWN_VARIANT)
+        {
+            message.insert_str(UNKNOWN_VARIANT.len(), &format!(" `{name}`"));
+        }
         self
     }
 
@@ -133,7 +162,7 @@ impl Display for ErrorKind {
             ErrorKind::Decode(error) => error.fmt(f),
             ErrorKind::Mismatch { expected, found } => write!(f, "expected {expected}, found {found}"),
             ErrorKind::WrongStruct { expected, found } => {
-                write!(f, "expected the struct {expected:?}, found the struct {found}")
+                write!(f, "expected the struct {expected:?}, found the struct {}", super::describe::outline(found, 0))
             }
             ErrorKind::MissingField(field) => write!(f, "the field {field} is missing"),
             ErrorKind::Message(message) => f.write_str(message),
@@ -195,6 +224,12 @@ impl de::Error for Error {
     }
 
     #[cold]
+    fn unknown_variant(_: &str, expected: &'static [&'static str]) -> Error {
+        // This keeps serde's wording for the alternatives.
+        Error::message(de::value::Error::unknown_variant("", expected).to_string().replacen(" ``", "", 1))
+    }
+
+    #[cold]
     fn missing_field(field: &'static str) -> Error {
         Error::new(ErrorKind::MissingField(field))
     }
@@ -214,11 +249,12 @@ impl Display for DisplayUnexpected<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Unexpected::Bool(value) => write!(f, "the atom :{value}"),
-            Unexpected::Unsigned(number) => write!(f, "the integer {number}"),
-            Unexpected::Signed(number) => write!(f, "the integer {number}"),
-            Unexpected::Float(number) => write!(f, "the float {}", Term::Float(number)),
-            Unexpected::Str(text) => write!(f, "the string {:.60}", Term::from(text).to_string()),
-            Unexpected::Bytes(bytes) => write!(f, "the binary {:.60}", Term::from(bytes).to_string()),
+            Unexpected::Signed(..0) => f.write_str("a negative integer"),
+            Unexpected::Unsigned(_) | Unexpected::Signed(_) => f.write_str("an integer that does not fit"),
+            Unexpected::Other(text) if text.starts_with("integer `") => f.write_str("an integer that does not fit"),
+            Unexpected::Float(_) => f.write_str("a float"),
+            Unexpected::Str(_) | Unexpected::Char(_) => f.write_str("a string that does not fit"),
+            Unexpected::Bytes(_) => f.write_str("a binary that does not fit"),
             Unexpected::Unit | Unexpected::Option => f.write_str("the atom :nil"),
             Unexpected::NewtypeStruct => f.write_str("a term that serde cannot represent"),
             Unexpected::Seq => f.write_str("a list or tuple"),

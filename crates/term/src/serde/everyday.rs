@@ -5,6 +5,10 @@
 
 use std::any::type_name;
 
+/// The limits of `rust_decimal`, which silently rounds what exceeds them.
+pub(super) const DECIMAL_PLACES: i32 = 28;
+pub(super) const DECIMAL_BITS: u64 = 96;
+
 /// A type that can be read from an Elixir term that its own `Deserialize` does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Everyday {
@@ -25,6 +29,11 @@ pub(super) enum Everyday {
 impl Everyday {
     pub(super) fn of<T>() -> Option<Everyday> {
         Everyday::from_type_name(type_name::<T>())
+    }
+
+    /// Returns whether Elixir has a struct for the type, which can be given to it as text.
+    pub(super) fn is_struct(self) -> bool {
+        !matches!(self, Everyday::Uuid | Everyday::IpAddr | Everyday::Bytes | Everyday::Set)
     }
 
     pub(super) fn from_type_name(name: &str) -> Option<Everyday> {

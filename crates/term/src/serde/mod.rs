@@ -69,7 +69,7 @@
 //!
 //! A tuple that starts with `:error`, `:badrpc` or `:EXIT` is never read as ordinary data. It only fits a type that keeps
 //! its tag: a `Result`, an enum with that variant, a [`Term`], or a tuple or struct that starts with an
-//! [`Atom`](crate::Atom), a `Term` or an enum. For any other type, the error shows the tuple.
+//! [`Atom`](crate::Atom), a `Term` or an enum. For any other type, including JSON, the error shows its atoms.
 //!
 //! ```
 //! # use beamline::term::serde::from_term;
@@ -81,7 +81,9 @@
 //! # Ok::<(), beamline::term::serde::Error>(())
 //! ```
 //!
-//! - The same applies to `{:ok, value}` for sequences and structs.
+//! - The same applies to `{:ok, value}` for sequences and structs. The tag of any other tuple, such as a record, does not fit
+//!   a `String` field of a struct.
+//! - An association that Ecto or Ash has not loaded does not fit a struct.
 //! - A call whose whole reply is `:error` does not fit a `String`.
 //! - In a list whose first or second pair has another atom as its key, `error` is an ordinary key.
 //! - A list of numbers that are all printable characters, such as `[104, 105]`, is the same term as a charlist, so it
@@ -241,13 +243,17 @@
 //! `#[serde(flatten)]`, `#[serde(untagged)]` and `#[serde(tag = "...")]` also work. They make serde buffer the input in
 //! its own data model, so these limitations apply inside them:
 //!
-//! - Tuples in a `Term` become lists. All other terms are preserved, and fields with a Rust tuple type still work.
-//! - serde cannot read a variant with values (`{:circle, 2.5}`), a `Result`, an `i128`, or a `char` from an integer.
-//!   Use the helpers and `Term`, or use `$rest` instead of `flatten`.
+//! - A `Term` is an error if the input has both a tuple and a list with its elements. In other types, a tuple is a list.
+//! - serde cannot read a `Result`, an `i128`, `Some(())`, or a `char` from an integer. It only reads a variant with values
+//!   (`{:circle, 2.5}`) if that is the whole input of an untagged enum. Use the helpers and `Term`, or use `$rest` instead of
+//!   `flatten`.
+//! - Sixteen bytes fit a `Uuid` before they fit a `String` if they have a UUID's version and variant, or are not printable.
 //! - A [failure](#failures) is only recognised if it is the whole input, and it then also fits a `Vec<Atom>` or
 //!   `Vec<Term>`.
 //! - Elixir's dates, decimals, sets and binaries only fit the types of other crates with the helper that writes them.
 //! - `keyword` and `proplist` only read lists of pairs, and the module of a type named `%MyApp.User` is not checked.
+//!   An untagged enum only refuses a struct that would go to an earlier variant than the Rust type `User`. It checks 16 modules
+//!   and 64 variants, and none if it is inside one of these attributes itself.
 //! - The tag is written as a binary, except with `#[serde(tag = "__struct__")]`. An atom is also accepted.
 //! - A struct with a `flatten` field is serialized as a map: its keys are binaries, and it has no `__struct__` even if
 //!   it is named `%MyApp.User`. A `$rest` field has neither effect.
@@ -258,7 +264,7 @@
 //! # Errors
 //!
 //! An [`Error`] includes the [path](Error::path) to the offending value. The path is only built on failure, so it costs
-//! nothing otherwise.
+//! nothing otherwise. It names types, keys and atoms, but no other contents, so it can be logged.
 //!
 //! ```
 //! # use beamline::term::serde::from_term;
@@ -286,8 +292,10 @@
 //! To deserialize a compressed term, call [`Term::decode`] and pass the result to [`from_term`].
 
 mod any;
+mod buffer;
 pub mod bytes;
 mod de;
+mod describe;
 pub mod elixir;
 mod error;
 mod everyday;
@@ -422,7 +430,27 @@ pub(crate) fn read_reply<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -
 #[inline]
 fn read_at<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>, place: Place) -> Result<T, Error> {
     let start = decoder.position();
-    T::deserialize(de::Deserializer::at(decoder, place))
+    let scope = buffer::Scope::enter();
+    let mut result = read_once(decoder, place);
+    if let Some(notes) = scope.take_notes() {
+        let input = decoder.fork_at(start);
+        buffer::second_look(&input, &notes, result.is_ok(), &mut |keeps| {
+            let mut again = input.fork_at(start);
+            let Ok(value) = read_once(&mut again, place) else { return false };
+            if keeps {
+                result = Ok(value);
+                decoder.seek(again.position());
+            }
+            true
+        })?;
+    }
+    result
+}
+
+#[inline]
+fn read_once<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>, place: Place) -> Result<T, Error> {
+    let start = decoder.position();
+    T::deserialize(de::Deserializer::at(decoder, place.of::<T>()))
         .or_else(|error| retry_with_full_scan(decoder, start, place, error))
         .map_err(|error| de::explain(decoder, start, error).at_offset(start))
 }

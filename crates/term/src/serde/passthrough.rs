@@ -17,6 +17,7 @@ use serde::de::{self, Deserialize, Deserializer, Unexpected, Visitor};
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 
 use super::any::AnyVisitor;
+use super::describe::describe;
 use super::error::Error;
 use super::marker;
 use super::readable::{Readable, ReadableKey};
@@ -174,7 +175,10 @@ impl<'de, T: TermType> Visitor<'de> for TermVisitor<T> {
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
-        let term = if is_native_format::<D::Error>() || deserializer.is_human_readable() {
+        // Only serde's buffer claims that terms are readable.
+        let term = if is_native_format::<D::Error>() && deserializer.is_human_readable() {
+            super::buffer::rebuild(|| deserializer.deserialize_any(AnyVisitor))
+        } else if is_native_format::<D::Error>() || deserializer.is_human_readable() {
             deserializer.deserialize_any(AnyVisitor)
         } else {
             deserializer.deserialize_bytes(AnyVisitor)
@@ -186,32 +190,6 @@ impl<'de, T: TermType> Visitor<'de> for TermVisitor<T> {
 fn convert<T: TermType, E: de::Error>(term: Term) -> Result<T, E> {
     T::from_term(term, is_native_format::<E>())
         .map_err(|other| E::invalid_type(Unexpected::Other(&describe(&other)), &T::EXPECTED))
-}
-
-/// Describes a term for an error message, as in `the atom :x`. Long terms are truncated to fit on a line.
-pub(super) fn describe(term: &Term) -> String {
-    let kind = match term {
-        Term::Integer(_) | Term::BigInteger(_) => "the integer",
-        Term::Float(_) => "the float",
-        Term::Atom(_) => "the atom",
-        Term::Binary(_) => "the binary",
-        Term::BitString(_) => "the bit string",
-        Term::Tuple(_) => "the tuple",
-        Term::List(_) => "the list",
-        Term::ImproperList(_) => "the improper list",
-        Term::Map(map) if map.struct_name().is_some() => "the struct",
-        Term::Map(_) => "the map",
-        Term::Pid(_) => "the pid",
-        Term::Port(_) => "the port",
-        Term::Reference(_) => "the reference",
-        Term::Fun(_) | Term::Export(_) => "the fun",
-        Term::Record(_) => "the record",
-    };
-    let text = crate::Inspect::new(term).limit(10).to_string();
-    match text.char_indices().nth(80) {
-        Some((end, _)) => format!("{kind} {}...", text.get(..end).unwrap_or_default()),
-        None => format!("{kind} {text}"),
-    }
 }
 
 macro_rules! impl_term_type {

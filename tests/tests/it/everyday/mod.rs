@@ -1,5 +1,8 @@
 //! Dates, decimals and other everyday data between Elixir and the Rust crates for them, and `phash2`.
 
+mod model;
+mod unchanged;
+
 use std::collections::{BTreeSet, HashSet};
 use std::net::IpAddr;
 use std::time::SystemTime;
@@ -19,7 +22,7 @@ use whole_clusters::{Beam, Epmd, Otp, Program, for_each_otp, unique};
 
 use crate::replicas::compile;
 
-for_each_otp!(phash2_equals_otps; long: values_make_the_round_trip);
+for_each_otp!(heavy_phash2_equals_otps; long: values_make_the_round_trip);
 
 const UUID: &str = "0e0dc5d2-6f4c-4b7e-9d3a-5c1f0a2b3c4d";
 
@@ -34,7 +37,7 @@ fn start(otp: Otp, module: Module) -> (Beam, Node, Epmd, Runtime) {
     (beam, node, epmd, runtime)
 }
 
-fn phash2_equals_otps(otp: Otp) {
+fn heavy_phash2_equals_otps(otp: Otp) {
     let hash = |encoded: Binary, range: u64| async move {
         Ok(Term::decode(&encoded.to_bytes()).ok().map(|term| term.phash2(range as u32)))
     };
@@ -184,7 +187,7 @@ fn values_are_refused_where_they_would_change() {
         (error::<IpAddr>(term!({10, 0, 0, 256})), "expected an IP address"),
         (error::<IpAddr>(term!({:error, :nxdomain})), "{:error, :nxdomain}"),
         (error::<Uuid>(UUID.replace('e', "g").into()), "found 36"),
-        (error::<Vec<u32>>(term!("abc")), "found the binary"),
+        (error::<Vec<u32>>(term!("abc")), "found a binary"),
         (error::<Vec<u8>>(Term::improper([term!("a")], 98.into())), "expected"),
         (error::<String>(term!(["a", [1]])), "expected a string"),
     ] {

@@ -2,7 +2,9 @@
 //!
 //! Positions are tracked as integers, and are only turned into a path when an error occurs.
 
+use std::any::type_name;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor};
 
@@ -94,7 +96,7 @@ impl<'de> de::SeqAccess<'de> for ElementAccess<'_, 'de> {
             Elements::TaggedTuple if index == 0 => Place::Tag,
             _ => Place::Inner,
         };
-        match seed.deserialize(Deserializer::at(self.decoder, place)) {
+        match seed.deserialize(Deserializer::at(self.decoder, place.of::<T::Value>())) {
             Ok(value) => Ok(Some(value)),
             Err(error) => {
                 let segment = match self.kind {
@@ -117,6 +119,10 @@ pub(super) struct EntryAccess<'d, 'de> {
     remaining: usize,
     outer: usize,
     key: usize,
+    /// Whether a key was read as a `String`, and whether the keys are encoded in several ways. One entry could then replace another.
+    has_text_keys: bool,
+    first_tag: u8,
+    has_mixed_keys: bool,
 }
 
 impl<'d, 'de> EntryAccess<'d, 'de> {
@@ -127,9 +133,22 @@ impl<'d, 'de> EntryAccess<'d, 'de> {
     ) -> Result<V::Value, Error> {
         nested(decoder, |decoder| {
             let outer = decoder.pending_elements();
-            let mut pairs = EntryAccess { decoder, remaining: count, outer, key: 0 };
+            let start = decoder.position();
+            let first_tag = decoder.peek_tag().unwrap_or_default();
+            let mut pairs = EntryAccess {
+                decoder,
+                remaining: count,
+                outer,
+                key: 0,
+                has_text_keys: false,
+                first_tag,
+                has_mixed_keys: false,
+            };
             let value = visitor.visit_map(&mut pairs)?;
             check_exhausted(pairs.remaining)?;
+            if pairs.has_text_keys && pairs.has_mixed_keys {
+                check_keys(decoder.fork_at(start), count)?;
+            }
             Ok(value)
         })
     }
@@ -154,6 +173,8 @@ impl<'de> de::MapAccess<'de> for EntryAccess<'_, 'de> {
         charge::<K::Value>(self.decoder)?;
         self.decoder.set_pending_elements(self.outer, 2 * self.remaining + 1);
         self.key = self.decoder.position();
+        self.has_text_keys |= type_name::<K::Value>() == type_name::<String>();
+        self.has_mixed_keys |= self.decoder.peek_tag()? != self.first_tag;
         with_atoms(self.decoder, |key| seed.deserialize(key)).map(Some).map_err(|error| error.at_offset(self.key))
     }
 
@@ -162,7 +183,7 @@ impl<'de> de::MapAccess<'de> for EntryAccess<'_, 'de> {
         charge::<V::Value>(self.decoder)?;
         self.decoder.set_pending_elements(self.outer, 2 * self.remaining);
         let start = self.decoder.position();
-        seed.deserialize(Deserializer::new(self.decoder))
+        seed.deserialize(Deserializer::at(self.decoder, Place::Inner.of::<V::Value>()))
             .map_err(|error| error.at_offset(start).with_segment(key_at(self.decoder, self.key)))
     }
 
@@ -239,6 +260,30 @@ fn check_module(decoder: &mut Decoder<'_>, module: StructModule) -> Result<(), E
     Err(Error::new(ErrorKind::WrongStruct { expected: module.atom(), found }).at_offset(start))
 }
 
+/// Fails if the value of `__struct__` marks missing data, which would fit any struct whose fields are optional.
+fn check_loaded(decoder: &Decoder<'_>, fields: &[&str]) -> Result<(), Error> {
+    let Ok(module) = atom_text(&mut decoder.fork_at(decoder.position())) else { return Ok(()) };
+    let is_missing = matches!(&*module, "Elixir.Ecto.Association.NotLoaded" | "Elixir.Ash.NotLoaded");
+    if !is_missing || fields.is_empty() || fields.iter().any(|field| field.starts_with("__")) {
+        return Ok(());
+    }
+    Err(Error::mismatch("a loaded association", format_args!("the struct {}", module.trim_start_matches("Elixir."))))
+}
+
+/// Fails if two of the next `count` entries have keys with the same text, such as `:id` and `"id"`.
+#[cold]
+fn check_keys(mut decoder: Decoder<'_>, count: usize) -> Result<(), Error> {
+    let mut keys = BTreeSet::new();
+    for _ in 0..count {
+        let key: String = with_atoms(&mut decoder, |key| de::Deserialize::deserialize(key))?;
+        if let Some(key) = keys.replace(key) {
+            return Err(Error::message(format_args!("two keys have the text {:.60}", Term::from(key).to_string())));
+        }
+        decoder.discard()?;
+    }
+    Ok(())
+}
+
 /// Reads an atom or binary as a string. Returns `None` if the binary is not UTF-8.
 pub(super) fn read_text<'de>(decoder: &mut Decoder<'de>) -> Result<Option<Cow<'de, str>>, DecodeError> {
     match decoder.peek_tag()? {
@@ -270,6 +315,9 @@ impl<'de> de::MapAccess<'de> for FieldAccess<'_, 'de> {
             if (self.module.is_some() || self.rest.is_some()) && self.try_skip_entry(text.as_deref())? {
                 continue;
             }
+            if text.as_deref() == Some(STRUCT) {
+                check_loaded(self.decoder, self.fields)?;
+            }
             let key = match &text {
                 Some(text) => seed.deserialize(IntoDeserializer::<Error>::into_deserializer(text.as_ref())),
                 // Pass a placeholder name for a key that cannot be a field.
@@ -293,7 +341,7 @@ impl<'de> de::MapAccess<'de> for FieldAccess<'_, 'de> {
         }
         self.decoder.set_pending_elements(self.outer, 2 * self.remaining);
         let start = self.decoder.position();
-        seed.deserialize(Deserializer::new(self.decoder))
+        seed.deserialize(Deserializer::at(self.decoder, Place::Inner.of::<V::Value>()))
             .map_err(|error| error.at_offset(start).with_segment(key_at(self.decoder, self.key)))
     }
 

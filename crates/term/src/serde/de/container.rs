@@ -85,7 +85,9 @@ impl<'de> Deserializer<'_, 'de> {
             }
             tag::LIST | tag::NIL => KeywordDeserializer::new(self.decoder, false).fields(fields, visitor),
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => match failure::peek_tag(self.decoder) {
-                Some(Tag::Other) | None => self.sequence(visitor),
+                None => self.sequence(visitor),
+                // The tag of a record that lacks a field must not become the first field.
+                Some(Tag::Other) => self.tagged_tuple(visitor),
                 Some(_) if StructModule::from_type_name(name).is_none() => self.tagged_tuple(visitor),
                 Some(_) => Err(self.type_mismatch(Expecting(&visitor))),
             },

@@ -10,15 +10,12 @@ use serde::de::{Error as _, Visitor};
 
 use super::Deserializer;
 use super::mismatch::Expecting;
+use super::text::is_printable;
 use super::variant::peek_struct;
 use crate::Term;
 use crate::elixir::{Date, DateTime, NaiveDateTime, Time};
 use crate::serde::error::Error;
-use crate::serde::everyday::Everyday;
-
-/// The limits of `rust_decimal`, which silently rounds what exceeds them.
-const DECIMAL_PLACES: i32 = 28;
-const DECIMAL_BITS: u64 = 96;
+use crate::serde::everyday::{DECIMAL_BITS, DECIMAL_PLACES, Everyday};
 
 pub(super) const UUID_TEXT_BYTES: usize = 36;
 
@@ -102,9 +99,8 @@ fn parse_address(term: &Term) -> Option<IpAddr> {
     let parts = match term {
         Term::Binary(_) => return term.as_str()?.parse().ok(),
         Term::Tuple(parts) => parts.to_vec(),
-        Term::List(list) => match list.to_text().and_then(|text| text.parse().ok()) {
-            Some(address) => return Some(address),
-            // serde's buffer turns a tuple into a list.
+        Term::List(list) => match list.to_text().filter(|text| text.chars().all(is_printable)) {
+            Some(text) => return text.parse().ok(),
             None => list.to_vec(),
         },
         _ => return None,
@@ -170,7 +166,11 @@ fn zoned_text(at: &DateTime) -> String {
 }
 
 fn decimal_text(decimal: Decimal) -> Result<String, Error> {
-    let too_precise = || Error::custom("the decimal has more digits than rust_decimal can hold; use Decimal.round/2");
+    let too_precise = || {
+        Error::custom(
+            "the decimal has more digits than rust_decimal can hold; use Decimal.round/2, or read it as a `native::Rounded`",
+        )
+    };
     let mut coefficient = match decimal.coef {
         Term::Integer(number @ 0..) => BigInt::from(number),
         Term::BigInteger(number) if *number > BigInt::ZERO && number.bits() <= 2 * DECIMAL_BITS => *number,

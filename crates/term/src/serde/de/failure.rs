@@ -69,6 +69,12 @@ pub(super) fn is_buffer<T>() -> bool {
     name.starts_with("serde") && name.contains("::content::Content")
 }
 
+/// Returns whether the next term is a failure that would become a JSON list.
+#[inline]
+pub(super) fn is_failure_as_json<T>(decoder: &mut Decoder<'_>) -> bool {
+    type_name::<T>().starts_with("serde_json::") && peek_tag(decoder) == Some(Tag::Failure)
+}
+
 impl<'de> Deserializer<'_, 'de> {
     /// Visits a tuple whose tag must not become a string. If the tag is rejected, the error shows the whole tuple.
     #[cold]

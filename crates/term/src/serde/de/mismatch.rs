@@ -3,8 +3,8 @@
 use serde::de::Visitor;
 
 use crate::codec::{Decoder, tag};
+use crate::serde::describe::describe;
 use crate::serde::error::Error;
-use crate::serde::passthrough;
 
 /// An adapter that displays a visitor's `expecting` message.
 pub(super) struct Expecting<'a, V>(pub(super) &'a V);
@@ -29,7 +29,7 @@ pub(super) fn found(ahead: &mut Decoder<'_>) -> String {
     let offset = ahead.position();
     let is_short = ahead.skip().is_ok_and(|bytes| bytes.len() <= MAX_DESCRIBED_BYTES);
     if is_short && let Ok(term) = ahead.fork_at(offset).term() {
-        return passthrough::describe(&term);
+        return describe(&term);
     }
     match ahead.fork_at(offset).peek_tag() {
         Ok(tag::BINARY) => "a long binary".to_owned(),

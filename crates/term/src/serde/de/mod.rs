@@ -1,6 +1,7 @@
 //! The serde deserializer.
 
 mod access;
+mod buffered;
 mod byte_list;
 mod container;
 mod everyday;
@@ -25,6 +26,7 @@ use crate::Term;
 use crate::codec::{Decoder, tag};
 
 pub(super) use failure::explain;
+pub(super) use variant::peek_struct;
 
 use access::FieldAccess;
 use container::{UnitVisitor, is_improper};
@@ -53,6 +55,26 @@ pub(super) enum Place {
     KeywordPair,
     /// The atom that marks a tuple as a result.
     Tag,
+    /// A value that serde buffers, because it does not know its field yet.
+    Buffered,
+    /// An `Ipv4Addr` or `Ipv6Addr`, which asks for an array of bytes.
+    Address,
+}
+
+impl Place {
+    /// Returns the place of a `T`, for the types whose visitors do not show what they are.
+    #[inline]
+    pub(super) fn of<T>(self) -> Place {
+        let name = std::any::type_name::<T>();
+        let name = name.strip_prefix("core::option::Option<").unwrap_or(name);
+        if name.starts_with("core::net::ip_addr::Ipv") {
+            Place::Address
+        } else if self == Place::Inner && failure::is_buffer::<T>() {
+            Place::Buffered
+        } else {
+            self
+        }
+    }
 }
 
 impl<'d, 'de> Deserializer<'d, 'de> {
@@ -111,6 +133,13 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        let is_buffer = failure::is_buffer::<V::Value>();
+        if is_buffer && let Some(view) = self.note_buffered() {
+            return self.visit_in_view(view, visitor);
+        }
+        if self.place != Place::KeywordPair && failure::is_failure_as_json::<V::Value>(self.decoder) {
+            return Err(self.type_mismatch(Expecting(&visitor)));
+        }
         match self.decoder.peek_tag()? {
             tag::SMALL_INTEGER | tag::INTEGER => self.integer(visitor),
             tag::NEW_FLOAT | tag::FLOAT => self.deserialize_f64(visitor),
@@ -121,7 +150,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                     "false" => visitor.visit_bool(false),
                     "nil" => visitor.visit_unit(),
                     "undefined" => visitor.visit_none(),
-                    text if self.place == Place::Tag && failure::is_buffer::<V::Value>() => {
+                    text if self.place == Place::Tag && is_buffer && super::result::FAILURE_TAGS.contains(&text) => {
                         failure::visit_buffered_tag(text, visitor)
                     }
                     text => visitor.visit_str(text),
@@ -130,15 +159,17 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             tag::BINARY => {
                 let bytes = self.decoder.binary_bytes()?;
                 match std::str::from_utf8(bytes) {
-                    Ok(text) => visitor.visit_borrowed_str(text),
-                    Err(_) => visitor.visit_borrowed_bytes(bytes),
+                    Ok(text) if !(is_buffer && buffered::is_uuid(text)) => {
+                        visitor.visit_borrowed_str(text).map_err(|error: Error| error.without(text))
+                    }
+                    _ => visitor.visit_borrowed_bytes(bytes),
                 }
             }
-            tag::MAP if Everyday::of::<V::Value>() == Some(Everyday::Decimal) => self.struct_as_text(visitor),
+            tag::MAP if Everyday::of::<V::Value>().is_some_and(Everyday::is_struct) => self.struct_as_text(visitor),
             tag::MAP => self.map(visitor),
             tag::LIST if is_improper(self.decoder)? => opaque(self.decoder, visitor),
             tag::SMALL_TUPLE | tag::LARGE_TUPLE
-                if matches!(self.place, Place::Outermost | Place::Reply) && failure::is_buffer::<V::Value>() =>
+                if matches!(self.place, Place::Outermost | Place::Reply) && is_buffer =>
             {
                 self.tuple(visitor)
             }
@@ -322,6 +353,9 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
             tag::MAP => self.struct_as_numbers(length, visitor),
+            tag::STRING | tag::LIST if self.place == Place::Address && self.is_charlist() => {
+                Err(self.type_mismatch("an IP address"))
+            }
             _ => self.tuple(visitor),
         }
     }

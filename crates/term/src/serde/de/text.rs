@@ -19,7 +19,7 @@ impl<'de> Deserializer<'_, 'de> {
                 let start = self.decoder.position();
                 let bytes = self.decoder.binary_bytes()?;
                 match std::str::from_utf8(bytes) {
-                    Ok(text) => visitor.visit_borrowed_str(text),
+                    Ok(text) => visitor.visit_borrowed_str(text).map_err(|error: Error| error.without(text)),
                     Err(_) => Err(type_mismatch(&self.decoder.fork_at(start), Expecting(&visitor))),
                 }
             }
@@ -46,6 +46,11 @@ impl<'de> Deserializer<'_, 'de> {
         }
     }
 
+    /// Returns whether the next term is a list of printable characters.
+    pub(super) fn is_charlist(&self) -> bool {
+        iodata::text(&mut self.decoder.fork_at(self.decoder.position()), is_printable).is_some()
+    }
+
     /// Visits an atom or a binary, even if the binary is not UTF-8.
     pub(super) fn deserialize_any_text<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
@@ -69,7 +74,7 @@ pub(super) fn atom_text<'de>(decoder: &mut Decoder<'de>) -> Result<Cow<'de, str>
 }
 
 /// Returns whether Erlang counts a character as printable. A list with any other is more likely a list of numbers.
-fn is_printable(character: char) -> bool {
+pub(super) fn is_printable(character: char) -> bool {
     !character.is_control() || matches!(character, '\u{8}'..='\r' | '\u{1b}')
 }
 

@@ -21,6 +21,8 @@ use crate::serde::{marker, passthrough, result};
 pub(super) struct VariantName<'de> {
     /// The name in the input.
     text: Cow<'de, str>,
+    /// Whether it is an atom, and so can be shown in an error.
+    is_atom: bool,
     /// The corresponding variant of `Result`, if the enum is a `Result`.
     result: Option<&'static str>,
 }
@@ -32,6 +34,7 @@ pub(super) fn read_name<'de>(
     variants: &'static [&'static str],
 ) -> Result<VariantName<'de>, Error> {
     let start = decoder.position();
+    let is_atom = decoder.peek_tag()? != tag::BINARY;
     let Some(text) = read_text(decoder)? else {
         return Err(type_mismatch(&decoder.fork_at(start), "a variant name"));
     };
@@ -40,7 +43,7 @@ pub(super) fn read_name<'de>(
     if result.is_none() && result::is_std_result(name, variants) && !variants.contains(&text.as_ref()) {
         return Err(type_mismatch(&decoder.fork_at(start), ":ok or :error"));
     }
-    Ok(VariantName { text, result })
+    Ok(VariantName { text, is_atom, result })
 }
 
 /// Visits a tagged tuple as an enum.
@@ -90,7 +93,7 @@ fn variant_for_module(module: &str, variants: &'static [&'static str]) -> Option
 }
 
 /// Returns the `__struct__` of the next map. Consumes nothing.
-pub(super) fn peek_struct<'de>(decoder: &Decoder<'de>) -> Result<Option<Cow<'de, str>>, Error> {
+pub(in crate::serde) fn peek_struct<'de>(decoder: &Decoder<'de>) -> Result<Option<Cow<'de, str>>, Error> {
     let mut ahead = decoder.fork_at(decoder.position());
     for _ in 0..ahead.map_header()? {
         let is_struct = match ahead.peek_tag()? {
@@ -149,7 +152,8 @@ impl<'d, 'de> de::EnumAccess<'de> for Variant<'d, 'de> {
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self::Variant), Error> {
         let name = self.variant_name.result.unwrap_or(&self.variant_name.text);
-        let value = seed.deserialize(IntoDeserializer::<Error>::into_deserializer(name))?;
+        let value = seed.deserialize(IntoDeserializer::<Error>::into_deserializer(name));
+        let value = value.map_err(|error| if self.variant_name.is_atom { error.with_variant(name) } else { error })?;
         Ok((value, self))
     }
 }
@@ -213,9 +217,9 @@ impl<'de> de::Deserializer<'de> for NoValue {
 
 /// A deserializer that presents several values after `:ok` or `:error` as one tuple, since `Result` holds a single
 /// value.
-struct ResultValues<'d, 'de> {
-    decoder: &'d mut Decoder<'de>,
-    remaining: usize,
+pub(super) struct ResultValues<'d, 'de> {
+    pub(super) decoder: &'d mut Decoder<'de>,
+    pub(super) remaining: usize,
 }
 
 impl<'de> de::Deserializer<'de> for ResultValues<'_, 'de> {

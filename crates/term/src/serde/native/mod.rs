@@ -43,6 +43,7 @@ mod chrono;
 mod decimal;
 #[cfg(feature = "jiff")]
 mod jiff;
+mod rounded;
 #[cfg(feature = "time")]
 mod time;
 
@@ -52,6 +53,7 @@ use std::time::SystemTime;
 use serde::de::{self, Deserialize, DeserializeOwned, Deserializer};
 use serde::ser::{self, Serialize, Serializer};
 
+pub use self::rounded::Rounded;
 use self::sealed::Convert;
 use super::helpers::NewtypeVisitor;
 use super::passthrough::is_native_format;

@@ -23,8 +23,10 @@ use map::MapSerializer;
 pub(super) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
     style: Style,
-    /// Whether the value is directly inside `Some`. There, `()` is written as `:ok`, because `nil` would be read back as `None`.
+    /// Whether the value is directly inside `Some`. There, a unit is written as `:ok`, because `nil` would be read back as `None`.
     is_in_some: bool,
+    /// Whether it is also `()` itself. A type such as `serde_json::Value` uses the unit for its null, which must stay `nil`.
+    is_some_unit: bool,
 }
 
 /// The settings for values that have more than one representation.
@@ -57,7 +59,7 @@ impl Style {
 
 impl<'a> Serializer<'a> {
     pub(super) fn new(out: &'a mut Vec<u8>, style: Style) -> Serializer<'a> {
-        Serializer { out, style, is_in_some: false }
+        Serializer { out, style, is_in_some: false, is_some_unit: false }
     }
 
     fn charlist(self, text: &str) -> Result<(), Error> {
@@ -209,18 +211,20 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
-        value.serialize(Serializer { is_in_some: true, ..self })
+        let name = std::any::type_name::<T>();
+        let is_some_unit = size_of_val(value) == 0 || name == "&()" || name == "alloc::boxed::Box<()>";
+        value.serialize(Serializer { is_in_some: true, is_some_unit, ..self })
     }
 
     fn serialize_unit(self) -> Result<(), Error> {
-        encode::atom_str(self.out, if self.is_in_some { "ok" } else { "nil" });
+        encode::atom_str(self.out, if self.is_some_unit { "ok" } else { "nil" });
         Ok(())
     }
 
     fn serialize_unit_struct(self, name: &'static str) -> Result<(), Error> {
         match StructModule::from_type_name(name) {
             Some(module) => self.fields(Some(module), 0)?.finish(),
-            None => self.serialize_unit(),
+            None => Serializer { is_some_unit: self.is_in_some, ..self }.serialize_unit(),
         }
     }
 

@@ -54,7 +54,7 @@ fn pid() -> Pid {
     Pid::new(atom("a@b"), 1, 0, Creation::new(5))
 }
 
-/// Returns terms of every type that survives buffering. Only tuples do not.
+/// Returns terms of every type.
 fn kinds() -> Vec<Term> {
     let origin = pid().origin().clone();
     vec![
@@ -82,6 +82,7 @@ fn kinds() -> Vec<Term> {
         term!([[1 | 2] | 3]),
         term!([%{a: 1} | 2]),
         term!(%{}),
+        term!({:a, [{}, %{{1} => [2 | {3}]}]}),
         term!(%{__struct__: :"Elixir.Date", day: 1}),
     ]
 }
@@ -101,9 +102,9 @@ fn terms_survive_buffering() {
 }
 
 #[test]
-fn buffered_tuples_become_lists() {
+fn buffered_tuples_stay_tuples() {
     let flat: Flat = read(term!(%{name: "x", at: {1, {:a, "b"}}})).unwrap();
-    assert_eq!(flat.rest[&atom("at")], term!([1, [:a, "b"]]));
+    assert_eq!(flat.rest[&atom("at")], term!({1, {:a, "b"}}));
     // A field with a Rust tuple type still works.
     assert!(read::<Message>(term!(%{type: :numbers, list: [1], pair: {1, 2.0}})).is_ok());
 }

@@ -49,7 +49,7 @@ fn rejects_invalid_values() {
     assert_eq!(error, "[0]: 2023-13-1 is not a valid date in the years -9999 to 9999 at byte 6");
     assert!(read::<Date>(date(2, 29)).is_err());
     let error = read::<Date>(date(300, 1)).unwrap_err().to_string();
-    assert!(error.starts_with(".month: expected u8, found the integer 300"), "{error}");
+    assert!(error.starts_with(".month: expected u8, found an integer that does not fit"), "{error}");
     let other = term!(%{__struct__: :"Elixir.Date", calendar: :"Elixir.Cal.Mars", year: 2023, month: 1, day: 1});
     assert!(read::<Date>(other).unwrap_err().to_string().contains("Cal.Mars is not supported"));
     let error = read::<Time>(date(1, 1)).unwrap_err().to_string();

@@ -43,11 +43,11 @@ fn deserialization_errors_include_path_and_offset() {
     );
     assert_eq!(
         message::<ByName>(term!(%{"a" => [{1, :dot}, {300, :dot}]})),
-        "[\"a\"][1].0: expected u8, found the integer 300 at byte 28"
+        "[\"a\"][1].0: expected u8, found an integer that does not fit at byte 28"
     );
     assert_eq!(
         message::<ByName>(term!(%{"a" => [{1, {:circle, "r"}}]})),
-        "[\"a\"][0].1:circle: expected a float, found the binary \"r\" at byte 31"
+        "[\"a\"][0].1:circle: expected a float, found a binary at byte 31"
     );
     assert_eq!(
         message::<ByName>(term!(%{"a" => [{1, {:box, %{size: {1, nil}}}}]})),
@@ -66,12 +66,12 @@ fn deserialization_errors_include_path_and_offset() {
     );
     assert_eq!(message::<(i64, i64)>(term!({1, 2, 3})), "too many elements (1 more than expected) at byte 1");
     assert_eq!(message::<(i64, i64)>(term!({ 1 })), "invalid length 1, expected a tuple of size 2 at byte 1");
-    assert_eq!(message::<Vec<i64>>(term!([1 | 2])), "expected the end of the list, found the integer 2 at byte 8");
-    assert_eq!(message::<String>(term!(%{a: 1})), "expected a string, found the map %{a: 1} at byte 1");
-    assert_eq!(message::<i64>(u64::MAX.into()), "expected i64, found the integer 18446744073709551615 at byte 1");
+    assert_eq!(message::<Vec<i64>>(term!([1 | 2])), "expected the end of the list, found an integer at byte 8");
+    assert_eq!(message::<String>(term!(%{a: 1})), "expected a string, found a map with the keys :a at byte 1");
+    assert_eq!(message::<i64>(u64::MAX.into()), "expected i64, found an integer that does not fit at byte 1");
     assert_eq!(message::<()>(term!(:x)), "expected nil, found the atom :x at byte 1");
     let long = message::<i64>(Term::list((0..50).map(Term::from)));
-    assert!(long.len() < 200 && long.starts_with("expected i64, found the list [0, 1, 2"), "{long}");
+    assert!(long.len() < 200 && long.starts_with("expected i64, found a list"), "{long}");
     let longer = message::<i64>(Term::from(vec![0; 10_000]));
     assert_eq!(longer, "expected i64, found a long binary at byte 1");
 }
@@ -86,7 +86,7 @@ fn errors_expose_path_offset_and_kind() {
     );
     assert_eq!(error.at(), Some(31));
     assert!(
-        matches!(error.kind(), ErrorKind::Mismatch { expected, found } if expected == "a float" && found == "the binary \"r\"")
+        matches!(error.kind(), ErrorKind::Mismatch { expected, found } if expected == "a float" && found == "a binary")
     );
 }
 
@@ -133,7 +133,7 @@ fn serialization_errors_include_path() {
 fn rejects_floats_that_overflow_f32() {
     assert_eq!(read::<f32>(1.5).unwrap(), 1.5);
     let error = read::<f32>(-1.0e300).unwrap_err().to_string();
-    assert_eq!(error, "expected a 32-bit float, found the float -1.0e300 at byte 1");
+    assert_eq!(error, "expected a 32-bit float, found a float at byte 1");
 }
 
 #[test]

@@ -23,8 +23,11 @@ enum Tag {
 
 #[track_caller]
 fn assert_refused<T: DeserializeOwned + Debug>(input: &Term, shown: &Term) {
+    // An error shows atoms, but no other contents.
+    let shown = if shown.as_list().is_some() { "a list".into() } else { shown.to_string() };
+    let shown = shown.replace("\"killed\"", "_").replace("\"ann\"", "_");
     let error = read::<T>(input.clone()).unwrap_err().to_string();
-    assert!(error.contains(&shown.to_string()), "{error}");
+    assert!(error.contains(&shown), "{error}");
 }
 
 #[test]
@@ -46,6 +49,7 @@ fn failure_is_not_read_as_data_and_the_error_shows_it() {
         assert_refused::<Vec<String>>(&failure, &failure);
         assert_refused::<Option<Vec<Atom>>>(&failure, &failure);
         assert_refused::<Vec<Term>>(&failure, &failure);
+        assert_refused::<serde_json::Value>(&failure, &failure);
         assert_refused::<List>(&failure, &failure);
         assert_refused::<Account>(&failure, &failure);
         assert_refused::<Event>(&failure, &failure);
@@ -90,7 +94,6 @@ fn types_that_ask_for_a_failure_still_get_it() {
     assert_eq!(read::<(Tag, Atom)>(failure()).unwrap(), (Tag::Error, atom("timeout")));
     assert_eq!(read::<Record>(failure()).unwrap(), Record { tag: atom("error"), reason: "timeout".into() });
     assert_eq!(read::<Named>(failure()).unwrap(), Named("error".into(), "timeout".into()));
-    assert_eq!(read::<serde_json::Value>(failure()).unwrap(), serde_json::json!(["error", "timeout"]));
 }
 
 #[test]
@@ -116,7 +119,7 @@ fn untagged_enum_gives_a_failure_to_the_variant_that_asks_for_it() {
     let failure = || term!({:error, :timeout});
     assert_eq!(read::<Reply<(Atom, Atom)>>(failure()).unwrap(), Reply::Failed((atom("error"), atom("timeout"))));
     assert_eq!(read::<Reply<(Tag, Atom)>>(failure()).unwrap(), Reply::Failed((Tag::Error, atom("timeout"))));
-    assert_eq!(read::<Reply<Term>>(failure()).unwrap(), Reply::Failed(term!([:error, :timeout])));
+    assert_eq!(read::<Reply<Term>>(failure()).unwrap(), Reply::Failed(failure()));
     assert_refused::<Reply<i64>>(&failure(), &failure());
 }
 

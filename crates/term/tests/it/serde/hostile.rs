@@ -129,7 +129,7 @@ fn nested_lists_cannot_claim_the_same_input() {
 }
 
 #[test]
-fn elements_count_towards_memory() {
+fn heavy_elements_count_towards_memory() {
     #[derive(Deserialize, Default)]
     #[serde(default)]
     struct Wide {
@@ -161,7 +161,7 @@ fn error_path_handles_deeply_nested_keys() {
     bytes.extend([tag::SMALL_TUPLE, 1].repeat(500));
     bytes.extend([tag::NIL, tag::NIL]);
     let error = from_bytes::<BTreeMap<Key, i64>>(&bytes.into()).unwrap_err();
-    assert!(error.to_string().contains("expected i64, found the list []"));
+    assert!(error.to_string().contains("expected i64, found a list"));
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

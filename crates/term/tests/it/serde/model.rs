@@ -118,7 +118,7 @@ fn accepts_alternative_representations() {
     }
     assert_eq!(
         read::<serde_bytes::ByteBuf>(Term::list([300.into()])).unwrap_err().to_string(),
-        "[0]: expected u8, found the integer 300 at byte 6"
+        "[0]: expected u8, found an integer that does not fit at byte 6"
     );
     assert_eq!(read::<serde_bytes::ByteBuf>(Term::charlist("ab")).unwrap(), "ab".as_bytes());
 }
@@ -341,7 +341,7 @@ fn property_lists_accept_bare_atoms() {
     let listen = Listen { port: 1, up: true, host: None };
     let list = term!([:binary, :up, {:port, 1}, {:up, false}, "stray"]);
     let error = read::<Holder<Listen>>(list).unwrap_err();
-    assert_eq!(error.to_string(), "[4]: expected a key-value pair, found the binary \"stray\" at byte 41");
+    assert_eq!(error.to_string(), "[4]: expected a key-value pair, found a binary at byte 41");
     let list = term!([:binary, :up, {:port, 1}, {:up, false}]);
     assert_eq!(read::<Holder<Listen>>(list.clone()).unwrap().0, listen);
     assert_eq!(
@@ -468,7 +468,7 @@ fn rest_field_collects_unknown_keys() {
     let rest = beamline_term::Map::new([(term!({ 1 }), term!([1 | 2])), ("b".into(), 1.into())]);
     assert_term(&AnyRest { rest, last: 1 }, "%{:__struct__ => MyApp.Any, :last => 1, {1} => [1 | 2], \"b\" => 1}");
     let error = read::<WithRest>(term!(%{name: "x", "text" => 1})).unwrap_err();
-    assert_eq!(error.to_string(), "expected an atom, found the binary \"text\" at byte 18");
+    assert_eq!(error.to_string(), "expected an atom, found a binary at byte 18");
 }
 
 fn pid() -> Pid {
@@ -490,9 +490,6 @@ fn term_types_work_as_fields() {
     struct Big(#[serde(with = "beamline_term::serde::bigint")] BigInt);
     assert_term(&Big(BigInt::from(5)), "5");
     assert_term(&Big(BigInt::from(u128::MAX) * 10), "3402823669209384634633746074317682114550");
-    assert_eq!(read::<Pid>(1).unwrap_err().to_string(), "expected a pid, found the integer 1 at byte 1");
-    assert_eq!(
-        read::<Reference>(pid()).unwrap_err().to_string(),
-        "expected a reference, found the pid #PID<a@b.1.0> at byte 1"
-    );
+    assert_eq!(read::<Pid>(1).unwrap_err().to_string(), "expected a pid, found an integer at byte 1");
+    assert_eq!(read::<Reference>(pid()).unwrap_err().to_string(), "expected a reference, found a pid at byte 1");
 }

@@ -53,7 +53,7 @@ fn rejects_invalid_results() {
     let message = |term: Term| read::<Reply<i64>>(term).unwrap_err().to_string();
     assert_eq!(message(term!(:timeout)), "expected :ok or :error, found the atom :timeout at byte 1");
     assert_eq!(message(term!({:timeout, 1})), "expected :ok or :error, found the atom :timeout at byte 3");
-    assert_eq!(message(term!({:ok, "x"})), ":ok: expected i64, found the binary \"x\" at byte 7");
+    assert_eq!(message(term!({:ok, "x"})), ":ok: expected i64, found a binary at byte 7");
     assert_eq!(message(term!({:ok, 1, 2})), ":ok: expected i64, found a list or tuple at byte 7");
     let error = to_bytes(&Reply::Ok(f64::NAN)).unwrap_err().to_string();
     assert_eq!(error, ":ok: cannot serialize NaN: Erlang floats must be finite");
