@@ -30,6 +30,8 @@ pub(crate) struct Workload {
     pub(crate) name: String,
     pub(crate) namespace: String,
     pub(crate) has_one_pod: bool,
+    /// Whether a pod can be reached at the address of its machine.
+    pub(crate) uses_host_ports: bool,
     pub(crate) selector: Option<Located<Labels>>,
     /// The pod labels.
     pub(crate) labels: Located<Labels>,
@@ -134,6 +136,12 @@ fn labels(yaml: &Yaml, path: &str, fallback: &Location) -> Located<Labels> {
     labels.location.with(entries.collect())
 }
 
+fn uses_host_ports(document: &Yaml) -> bool {
+    let Some(spec) = document.get("spec.template.spec").or(document.get("spec")) else { return false };
+    let mut ports = spec.list_at("containers").iter().flat_map(|container| container.list_at("ports"));
+    spec.text_at("hostNetwork") == Some("true") || ports.any(|port| port.get("hostPort").is_some())
+}
+
 impl Workload {
     fn parse(document: &Yaml, namespace: &str, config_maps: &ConfigMaps<'_>) -> Option<Self> {
         let kind = document.kind();
@@ -158,6 +166,7 @@ impl Workload {
             kind: kind.to_owned(),
             name: document.name().to_owned(),
             namespace: namespace.to_owned(),
+            uses_host_ports: uses_host_ports(document),
             has_one_pod: kind == "Pod" || document.text_at("spec.replicas") == Some("1"),
             selector: Some(labels(document, "spec.selector.matchLabels", location))
                 .filter(|selector| !selector.value.is_empty()),

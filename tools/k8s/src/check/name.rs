@@ -34,6 +34,7 @@ impl NodeCheck<'_> {
     /// Checks that the host in the node name resolves to the pod.
     pub(super) fn name(&mut self) {
         self.name_variables();
+        self.machine_host();
         let (workload, host) = (self.workload, self.node.host());
         if host.is_some_and(|host| host == POD_IP || host.contains(".pod.")) {
             return;
@@ -71,19 +72,51 @@ impl NodeCheck<'_> {
         }
     }
 
-    /// Reports a variable in the host that is not expanded.
+    /// Reports a host that is the pod's machine.
+    fn machine_host(&mut self) {
+        let node = self.node;
+        let Some(name) = node.name.as_ref().filter(|_| !self.workload.uses_host_ports) else { return };
+        if ["@<status.hostIP>", "@<spec.nodeName>"].iter().any(|host| name.value.ends_with(host)) {
+            let text = format!("the node name of {} points to the pod's machine, not to the pod", self.workload.name);
+            self.report(Code::Host, &name.location, text, node.rename(node.base(), POD_IP));
+        }
+    }
+
+    /// Reports a base name that differs for each pod.
+    fn varying_base(&mut self, topology: &Topology) {
+        let node = self.node;
+        let Some((base, _)) = node.name.as_ref().and_then(|name| name.value.split_once('@')) else { return };
+        let is_varying = [POD_NAME, POD_IP, "<metadata.uid>"].iter().any(|part| base.contains(part));
+        if is_varying && !self.workload.has_one_pod && (topology.base().is_some() || node.has_built_in_settings) {
+            let text = format!("each pod of {} has another base name, but discovery uses one", self.workload.name);
+            let fix = node.rename(topology.base(), node.host().unwrap_or("HOST"));
+            // Beamline's own `dns_cluster` finds any name, and the files do not say whether the program is Elixir's.
+            let finding = Finding::new(Code::BaseName, node.name_location(), text, fix);
+            self.findings.push(finding.warning_if(topology.base().is_none()));
+        }
+    }
+
+    /// Reports a variable in the name that is not expanded.
     fn name_variables(&mut self) {
         let node = self.node;
         let Some(name) = &node.name else { return };
-        let Some((_, reference)) = name.value.split_once('@').and_then(|(_, host)| host.split_once('$')) else {
+        let is_literal = matches!(node.name_source, NameSource::Variable(_));
+        let Some((_, reference)) = name
+            .value
+            .split_once('@')
+            .and_then(|(base, host)| host.split_once('$').or(base.split_once('$').filter(|_| is_literal)))
+        else {
             return;
         };
         let (variable, _) = split_name(reference.trim_start_matches(['(', '{']));
         let is_set = node.variables.get(variable).is_some();
-        let is_from_manifest = matches!(node.name_source, NameSource::Variable(_)) && reference.starts_with('(');
+        let is_from_manifest = is_literal && reference.starts_with('(');
         if is_set && is_from_manifest {
             let text = format!("Kubernetes does not expand $({variable}) here, because the variable is defined later");
             self.report(Code::Host, &name.location, text, format!("set the name in env, after {variable}"));
+        } else if is_set && is_literal {
+            let text = format!("the node name refers to {variable} in shell syntax, which Kubernetes does not expand");
+            self.report(Code::Host, &name.location, text, format!("write $({variable})"));
         } else if !is_set && !node.variables.is_incomplete && variable.starts_with(char::is_uppercase) {
             let text = format!("the node name uses {variable}, which {} does not set", self.workload.name);
             let finding =
@@ -126,6 +159,7 @@ impl NodeCheck<'_> {
 
     /// Checks that the strategy generates the node's actual name. `mode` is libcluster's name for the host format.
     pub(super) fn generated_name(&mut self, topology: &Topology, mode: Option<&str>) {
+        self.varying_base(topology);
         let (name, node) = (&self.workload.name, self.node);
         if let Some((actual, expected)) = node.base().zip(topology.base()).filter(|(one, other)| one != other) {
             let text = format!("the nodes of {name} are named {actual}@.., but the strategy connects to {expected}@..");

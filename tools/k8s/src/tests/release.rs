@@ -258,3 +258,23 @@ fn node_must_listen_beyond_loopback() {
     expect(&[("# variable", "- {name: ERL_EPMD_ADDRESS, value: '127.0.0.1,$(POD_IP)'}")], "");
     expect(&[("# variable", "- {name: ERL_AFLAGS, value: '-kernel inet_dist_use_interface {127,0,0,1}'}")], "K20");
 }
+
+#[test]
+fn node_name_must_be_one_that_can_join() {
+    let check = |name: &str, more: &[Edit], expected| {
+        let entries = [
+            "- {name: HOST_IP, valueFrom: {fieldRef: {fieldPath: status.hostIP}}}",
+            "- {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}",
+            &format!("- {{name: RELEASE_NODE, value: '{name}'}}"),
+            "# variable",
+        ];
+        expect(&[&[(EXPORT, ""), ("# variable", &entries.join("\n            "))], more].concat(), expected);
+    };
+    check("shop@$(POD_IP)", &[], "");
+    for name in ["shop@${POD_IP}", "shop@$POD_IP", "${POD_NAME}@$(POD_IP)", "shop@$(HOST_IP)"] {
+        check(name, &[], "K06");
+    }
+    check("shop@$(HOST_IP)", &[("containers:", "hostNetwork: true\n      containers:")], "");
+    check("$(POD_NAME)@$(POD_IP)", &[], "K07");
+    check("$(POD_NAME)@$(POD_IP)", &[(CONFIG, ""), QUERY], "k07");
+}
