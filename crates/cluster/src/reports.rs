@@ -11,10 +11,13 @@ use std::{
 
 use beamline_node::ErrorChain;
 use beamline_proto::{Cookie, NodeName};
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 use tracing::trace;
 
-use crate::reconciler::TopologyState;
+use crate::reconciler::{SEARCH_INTERVAL, TopologyState};
 
 /// The maximum number of queued reports.
 const BACKLOG: usize = 256;
@@ -190,6 +193,17 @@ impl Reports {
                 Err(error) => self.failed(error).await,
             }
             sleep(clamp_interval(interval)).await;
+        }
+    }
+
+    /// Waits for the next poll, which comes early while a hidden peer is missing. Only use it where polls cost nothing.
+    pub(crate) async fn pause(&self, time: Duration) {
+        let started = Instant::now();
+        loop {
+            sleep(time.saturating_sub(started.elapsed()).min(SEARCH_INTERVAL)).await;
+            if started.elapsed() >= self.shared.search_interval().unwrap_or(time).min(time) {
+                return;
+            }
         }
     }
 

@@ -25,7 +25,7 @@ pub struct Topology {
     strategy: Arc<dyn Strategy>,
     prune: Option<bool>,
     grace: Duration,
-    restart_delay: Option<Duration>,
+    pub(crate) restart_delay: Option<Duration>,
 }
 
 impl Topology {
@@ -56,7 +56,7 @@ impl Topology {
     }
 
     /// Sets how long a restarted node must be listed before this node connects to it. Defaults to
-    /// [`Strategy::restart_delay`].
+    /// [`Strategy::restart_delay`], and to none after a hidden connection, as between a rust-only node and a BEAM node.
     ///
     /// A connection makes the node a member of the cluster, even if its application is still starting. The delay ends
     /// early if the node connects to us or announces itself.

@@ -36,6 +36,7 @@ mod dial_limits;
 mod dial_queue;
 mod peer;
 mod planner;
+mod restarts;
 mod snapshot;
 
 use std::{
@@ -66,6 +67,8 @@ pub use self::planner::{MAX_DIALS, MAX_UNVERIFIED_PEERS, RECONNECT_WINDOW};
 
 use self::actual_names::ActualNames;
 use self::planner::{Action, DialFailure, FailureClass, FailureKind, Incarnation, Planner, Pruning};
+use self::restarts::Restarts;
+pub(crate) use self::restarts::SEARCH_INTERVAL;
 use crate::{
     Connector, Topology,
     events::{ClusterEvent, Publisher},
@@ -87,6 +90,9 @@ pub(crate) struct TopologyState {
 /// The number of secret mismatch reports kept for the status.
 const MAX_REJECTED: usize = 8;
 
+/// Each this many peers add one [`SEARCH_INTERVAL`] between two polls.
+const PEERS_PER_SEARCH: usize = 20;
+
 #[derive(Debug)]
 struct State {
     planner: Planner,
@@ -101,7 +107,8 @@ struct State {
 impl TopologyState {
     pub(crate) fn new(topology: Topology, own: NodeName) -> Self {
         let pruning = Pruning { enabled: topology.prunes(), grace: topology.grace_period() };
-        let planner = Planner::new(own, pruning, topology.effective_restart_delay(), rand::random());
+        let restarts = Restarts::new(topology.effective_restart_delay(), topology.restart_delay.unwrap_or_default());
+        let planner = Planner::new(own, pruning, restarts, rand::random());
         let state = State {
             planner,
             answer: None,
@@ -111,6 +118,13 @@ impl TopologyState {
             is_listening: false,
         };
         Self { topology, started_at: Instant::now(), state: Mutex::new(state), unreachable: Notify::new() }
+    }
+
+    /// Returns the time between polls while a hidden peer is missing. It grows with the cluster, since a poll can ask each host.
+    pub(crate) fn search_interval(&self) -> Option<Duration> {
+        let planner = &self.lock().planner;
+        let rounds = 1 + planner.peers.len() / PEERS_PER_SEARCH;
+        planner.restarts.is_searching(self.now()).then(|| SEARCH_INTERVAL * rounds as u32)
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

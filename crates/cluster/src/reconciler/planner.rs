@@ -15,6 +15,7 @@ use super::{
     dial_limits::{COOKIE_MISMATCH_BACKOFF, DIAL_BACKOFF, DialBudget, INITIAL_BACKOFF, MAX_BACKOFF},
     dial_queue::{DialQueue, Prospect},
     peer::{Link, Membership, Peer, Restart},
+    restarts::{Restarts, SEARCH_INTERVAL},
 };
 use crate::{
     backoff::{Backoff, jittered},
@@ -113,8 +114,7 @@ pub(crate) struct Planner {
     /// Other names that a dial has shown to refer to the local node.
     aliases: HashSet<NodeName>,
     pruning: Pruning,
-    /// How long a restarted node must be listed before it is dialed.
-    restart_delay: Duration,
+    pub(super) restarts: Restarts,
     /// The first node skipped for a long/short name mismatch, and whether it has been reported.
     name_kind_mismatch: Option<(NodeName, bool)>,
     pub(super) peers: HashMap<NodeName, Peer>,
@@ -132,12 +132,12 @@ pub(crate) struct Planner {
 }
 
 impl Planner {
-    pub(crate) fn new(own: NodeName, pruning: Pruning, restart_delay: Duration, seed: u64) -> Self {
+    pub(crate) fn new(own: NodeName, pruning: Pruning, restarts: Restarts, seed: u64) -> Self {
         Self {
             own,
             aliases: HashSet::new(),
             pruning,
-            restart_delay,
+            restarts,
             name_kind_mismatch: None,
             peers: HashMap::new(),
             queue: DialQueue::default(),
@@ -270,7 +270,7 @@ impl Planner {
             return None;
         }
         self.active_dials += 1;
-        Some(Action::Dial(name.clone(), peer.start_dial(now, self.restart_delay)))
+        Some(Action::Dial(name.clone(), peer.start_dial(now, self.restarts.delay(name))))
     }
 
     /// Checks all peers for opened and lost connections, due dials and expired grace periods. Returns the resulting
@@ -288,6 +288,9 @@ impl Planner {
             if up && !peer.is_up() {
                 peer.mark_connected(now);
             } else if !up && let Link::Up { since, is_reported, .. } = peer.link {
+                if peer.is_hidden() {
+                    self.restarts.hidden_peer_lost(name, now);
+                }
                 peer.link = Link::Down;
                 // Two nodes with the same name can displace each other forever, so back off if connections keep
                 // dropping. The first few losses add no delay.
@@ -310,6 +313,7 @@ impl Planner {
             actions.extend(peer.report_connected(name));
             if let Link::Up { is_hidden: known, .. } = &mut peer.link {
                 known.get_or_insert_with(|| is_hidden(name));
+                self.restarts.connected(name);
             }
             if peer.dialing {
                 return true;
@@ -360,7 +364,8 @@ impl Planner {
                 break;
             }
             self.active_dials += 1;
-            dials.push(Action::Dial(name, peer.start_dial(now, self.restart_delay)));
+            let incarnation = peer.start_dial(now, self.restarts.delay(&name));
+            dials.push(Action::Dial(name, incarnation));
         }
         dials
     }
@@ -421,7 +426,8 @@ impl Planner {
                 peer.backoff = Duration::ZERO;
                 peer.failure = Some(DialFailure { kind: FailureKind::Restarted(creation), reason, code });
                 if peer.is_listed() {
-                    peer.dial_at = if peer.announced { now } else { restart.seen.saturating_add(self.restart_delay) };
+                    peer.dial_at =
+                        if peer.announced { now } else { restart.seen.saturating_add(self.restarts.delay(name)) };
                 } else {
                     // An unlisted node is only known to be ready once it announces itself.
                     peer.membership = Membership::Dormant;
@@ -439,7 +445,13 @@ impl Planner {
                 let has_stopped = !cookie_mismatch
                     && (peer.membership == Membership::Verified
                         || peer.lost_at.is_some_and(|lost| now < lost.saturating_add(RECONNECT_WINDOW)));
-                peer.backoff = if is_foreign { COOKIE_MISMATCH_BACKOFF } else { DIAL_BACKOFF.after(peer.backoff) };
+                peer.backoff = if is_foreign {
+                    COOKIE_MISMATCH_BACKOFF
+                } else if self.restarts.is_searching_for(name, now) {
+                    SEARCH_INTERVAL
+                } else {
+                    DIAL_BACKOFF.after(peer.backoff)
+                };
                 peer.dial_at = now + jittered(&mut self.random, peer.backoff);
                 if peer.membership == Membership::Announced {
                     peer.membership = Membership::Dormant;

@@ -55,7 +55,12 @@ struct Simulation {
 impl Simulation {
     fn new(prune: bool) -> Self {
         Self {
-            planner: Planner::new(name("me@here"), Pruning { enabled: prune, grace: GRACE }, RESTART_DELAY, 1),
+            planner: Planner::new(
+                name("me@here"),
+                Pruning { enabled: prune, grace: GRACE },
+                Restarts::new(RESTART_DELAY, Duration::ZERO),
+                1,
+            ),
             now: Duration::ZERO,
             up: BTreeSet::new(),
             dialing: Vec::new(),

@@ -40,7 +40,6 @@ use beamline_node::{
     dns::{Answer, Dns, DnsError, DnsOptions},
 };
 use beamline_proto::NodeName;
-use tokio::time::sleep_until;
 
 #[cfg(doc)]
 use super::{DnsCluster, DnsPoll, KubernetesDns, KubernetesDnsSrv};
@@ -275,7 +274,8 @@ where
                 None
             }
         };
-        sleep_until(next_poll(Instant::now(), interval, expires).into()).await;
+        let now = Instant::now();
+        reports.pause(next_poll(now, interval, expires) - now).await;
     }
 }
 

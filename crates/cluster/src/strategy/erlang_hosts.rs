@@ -139,7 +139,7 @@ impl Strategy for ErlangHosts {
                     Ok(nodes) => reports.answer(nodes).await,
                     Err(error) => reports.failed_with(&error).await,
                 }
-                tokio::time::sleep(config.timeout.max(Duration::from_millis(1))).await;
+                reports.pause(config.timeout.max(Duration::from_millis(1))).await;
             }
         }))
     }

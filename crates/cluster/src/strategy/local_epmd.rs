@@ -31,7 +31,7 @@ use beamline_node::{ErrorChain, epmd::Client};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
-use crate::{Reports, toml_file::Section};
+use crate::{Reports, reports::clamp_interval, toml_file::Section};
 
 /// The `local_epmd` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +69,13 @@ impl Strategy for LocalEpmd {
         let interval = self.polling_interval;
         Ok(Box::pin(async move {
             let host = reports.own_name().host().to_owned();
-            reports.poll(interval, || names_of(client.clone(), host.clone())).await;
+            loop {
+                match names_of(client.clone(), host.clone()).await {
+                    Ok(nodes) => reports.answer_polled(nodes).await,
+                    Err(error) => reports.failed(error).await,
+                }
+                reports.pause(clamp_interval(interval)).await;
+            }
         }))
     }
 

@@ -193,3 +193,47 @@ async fn topologies_stop_when_their_node_drains() {
     assert!(!drained.await.unwrap());
     drop(cluster);
 }
+
+/// With the usual delay or the next regular poll, the connection would take an hour.
+#[tokio::test]
+async fn rust_only_node_finds_its_restarted_peer_without_a_delay() {
+    #[derive(Debug)]
+    struct Patient(LocalEpmd);
+
+    impl Strategy for Patient {
+        fn name(&self) -> &str {
+            "patient"
+        }
+
+        fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
+            self.0.start(reports)
+        }
+
+        fn restart_delay(&self) -> Duration {
+            HOUR
+        }
+    }
+
+    const HOUR: Duration = Duration::from_secs(3600);
+    let epmd = epmd().await;
+    let mut shop = node("shop@127.0.0.1", &epmd).await;
+    let address = Epmd::External(Client::local(epmd.port()).address());
+    let builder = Node::builder("prices@127.0.0.1").cookie("c").epmd(address);
+    let prices = builder.visibility(beamline_node::Visibility::RustOnly).start().await.unwrap();
+    let mut strategy = LocalEpmd::default();
+    strategy.port = Some(epmd.port());
+    strategy.polling_interval = HOUR;
+    let topologies = [Topology::new("local", Patient(strategy))].into_iter().collect();
+    let cluster = Cluster::builder(&prices, topologies).start().await.unwrap();
+    wait_for_peers(&cluster, "it is connected", |peers| {
+        peers.iter().any(|peer| peer.state == PeerState::ConnectedHidden)
+    })
+    .await;
+    for name in ["shop@127.0.0.1", "shop-v2@127.0.0.1"] {
+        shop.stop().await;
+        wait_for_peers(&cluster, "it is no longer listed", <[PeerStatus]>::is_empty).await;
+        shop = node(name, &epmd).await;
+        let took = until("it is connected again", || prices.is_connected(shop.name())).await;
+        speed_target("finding a restarted peer", took, Duration::from_secs(1));
+    }
+}

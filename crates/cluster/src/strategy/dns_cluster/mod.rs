@@ -58,7 +58,7 @@ use std::{
 
 use beamline_node::{ErrorChain, dns::DnsOptions, epmd::Client};
 use beamline_proto::NodeName;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 pub use selection::NodeSelection;
 
@@ -192,10 +192,8 @@ impl Strategy for DnsCluster {
         }
         let mut poller = Poller::new(self.clone(), &reports);
         Ok(Box::pin(async move {
-            let mut ticks = interval(clamp_interval(poller.config.interval));
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                ticks.tick().await;
+                let started = Instant::now();
                 match poller.poll().await {
                     Ok(nodes) => {
                         let answer = Answer { nodes, is_polled: true, names_are_guessed: true, ..Answer::default() };
@@ -203,6 +201,7 @@ impl Strategy for DnsCluster {
                     }
                     Err(error) => reports.failed_with(&error).await,
                 }
+                reports.pause(clamp_interval(poller.config.interval).saturating_sub(started.elapsed())).await;
             }
         }))
     }

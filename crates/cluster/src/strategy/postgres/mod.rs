@@ -52,7 +52,7 @@ use std::{collections::BTreeSet, convert::Infallible, path::PathBuf, sync::Arc, 
 
 use beamline_external::postgres::{Keys, SERVICE, SOCKET_FORM, Server, split_socket};
 use beamline_proto::{Cookie, NodeName};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout, timeout_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout, timeout_at};
 use tracing::info;
 
 use super::{
@@ -71,6 +71,8 @@ use session::Session;
 const IGNORED_KEYS: [&str; 5] = ["socket_options", "pool_size", "timeout", "queue_target", "queue_interval"];
 /// How long the first heartbeat can take to be sent, and then to come back.
 const ECHO_TIMEOUT: Duration = Duration::from_secs(3);
+/// After a quick restart, the peers take the first heartbeat for a late one from the node that has stopped.
+const SECOND_HEARTBEAT_DELAY: Duration = Duration::from_millis(500);
 /// How much longer than the heartbeat interval a probe listens.
 const PROBE_MARGIN: Duration = Duration::from_secs(1);
 
@@ -247,7 +249,9 @@ impl Listener {
         self.check_delivery(&mut session, reports).await?;
         info!("[libcluster:{}] Connected to Postgres database", reports.topology());
         reports.recovered().await;
-        let mut heartbeats = interval(self.heartbeat_interval);
+        session.announce(reports.own_name()).await?;
+        let second = Instant::now() + self.heartbeat_interval.min(SECOND_HEARTBEAT_DELAY);
+        let mut heartbeats = interval_at(second, self.heartbeat_interval);
         heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
