@@ -9,7 +9,7 @@ use crate::{links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
 const LAYERS: [&str; 32] = [
-    "derive", "term", "proto", "node", "external", "cluster", "registry", "pubsub", "presence", "service", "entities",
+    "derive", "term", "proto", "external", "node", "cluster", "registry", "pubsub", "presence", "service", "entities",
     "logs", "flags", "bindings", "port", "ansi", "scripts", "agents", "doctor", "observe", "elixir", "k8s", "remsh",
     "console", "livemd", "chart", "diagram", "kino", "engine", "web", "cli", "beamline",
 ];

@@ -13,12 +13,13 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
         verify_server_cert_signed_by_trust_anchor,
     },
-    crypto::{self, WebPkiSupportedAlgorithms, ring},
+    crypto::{WebPkiSupportedAlgorithms, ring},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
     server::ParsedCertificate,
+    sign::{CertifiedKey, SingleCertAndKey},
 };
 
-use super::ServiceError;
+use super::{ServiceError, bare_key};
 
 /// The `ssl_opts` table of a strategy. Its keys are those of Erlang's `ssl` application.
 ///
@@ -94,7 +95,14 @@ impl SslOptions {
         // The parser's errors can quote the key.
         let key = PrivateKeyDer::from_pem_slice(&read_pem(keyfile)?)
             .map_err(|_| invalid(format!("{keyfile:?} contains no unencrypted PEM key")))?;
-        builder.with_client_auth_cert(certificates(certfile)?, key).map_err(invalid)
+        // rustls's own function would refuse a version 1 certificate, which is for the server to judge.
+        let chain = certificates(certfile)?;
+        let signer = ring::sign::any_supported_type(&key).map_err(invalid)?;
+        let certified = bare_key::public_key(&chain[0]).map_err(invalid)?;
+        if signer.public_key().is_some_and(|public| public != certified) {
+            return Err(invalid(format!("the key in {keyfile:?} does not belong to {certfile:?}")));
+        }
+        Ok(builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(CertifiedKey::new(chain, signer)))))
     }
 }
 
@@ -145,7 +153,7 @@ impl ServerCertVerifier for AnyName {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        bare_key::verify_tls12(message, certificate, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -154,7 +162,7 @@ impl ServerCertVerifier for AnyName {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        bare_key::verify_tls13(message, certificate, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -143,3 +143,52 @@ fn reports_a_pooler_in_transaction_mode() {
         assert!(!node.log().contains(unexpected), "{mode}: {}", node.log());
     }
 }
+
+#[test]
+fn verify_none_accepts_version_1_certificates() {
+    let Some(server) = start("directories::postgres::verify_none_accepts_version_1_certificates") else { return };
+    let script = "openssl req -new -key data/server.key -subj /CN=n -out csr
+        v1=$(openssl x509 -help 2>&1 | grep -o -- -x509v1 || true)
+        openssl x509 -req $v1 -in csr -CA certs/ca.crt -CAkey certs/ca.key -out data/server.crt
+        openssl x509 -in data/server.crt -text | grep -q 'Version: 1'";
+    assert!(
+        std::process::Command::new("sh").args(["-ec", script]).current_dir(server.folder()).status().unwrap().success()
+    );
+    let url = format!("ecto://shop:hush%20%40@localhost:{}/shop", server.port());
+    let folder = server.folder().display();
+    let unverified = "ssl.verify = 'verify_none'";
+    let own = format!("{unverified}\nssl.certfile = '{folder}/data/server.crt'\nssl.keyfile = '{folder}");
+    for version in ["TLSv1.3", "TLSv1.2"] {
+        server.execute(&[&format!("ALTER SYSTEM SET ssl_max_protocol_version = '{version}'")]);
+        server.stop();
+        server.resume();
+        for (config, expected) in [
+            (format!("{own}/data/server.key'"), "no node sent a heartbeat"),
+            (format!("{own}/certs/ca.key'"), "does not belong to"),
+            (format!("ssl.cacertfile = '{folder}/certs/ca.crt'"), "BL623"),
+        ] {
+            let config = format!("heartbeat_interval = 1\n{config}");
+            Setup::new("postgres", &config, &[("DATABASE_URL", &url)]).assert_doctor(&[expected]);
+        }
+    }
+}
+
+#[test]
+fn finds_a_node_that_restarts_at_once() {
+    let Some(server) = start("directories::postgres::finds_a_node_that_restarts_at_once") else { return };
+    let url = format!("postgres://admin@localhost/shop?host={}&port={}", server.folder().display(), server.port());
+    let setup = Setup::new("postgres", "heartbeat_interval = 3600000", &[("DATABASE_URL", &url)]);
+    let epmd = Epmd::beamline();
+    let start = |name: &str| {
+        let mut command = setup.command(&["node", "--name", name, "--epmd-port", &epmd.port().to_string()]);
+        command.env("BEAMLINE_CONFIG", setup.file.path());
+        Program::spawn(command)
+    };
+    let staying = start(&unique("staying"));
+    wait_for_log(&staying, "Connected to Postgres", 1);
+    let name = unique("restarting");
+    for count in 1..=3 {
+        let _node = start(&name);
+        wait_for_log(&staying, &format!("{name} is up"), count);
+    }
+}

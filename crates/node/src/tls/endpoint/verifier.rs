@@ -3,18 +3,16 @@
 
 use std::sync::Arc;
 
+use beamline_external::bare_key;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{
-    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
-};
-use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore, SignatureScheme,
 };
-use x509_parser::parse_x509_certificate;
 
 /// OTP's `depth` option.
 #[derive(Debug)]
@@ -48,12 +46,6 @@ pub(super) struct ServerVerifier {
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// Returns a certificate's public key. Unlike rustls's parser, this accepts X.509 version 1.
-fn public_key<'a>(certificate: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
-    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| CertificateError::BadEncoding)?;
-    Ok(parsed.tbs_certificate.subject_pki.raw.into())
-}
-
 impl ServerCertVerifier for ServerVerifier {
     fn verify_server_cert(
         &self,
@@ -85,16 +77,7 @@ impl ServerCertVerifier for ServerVerifier {
         if self.roots.is_some() {
             return verify_tls12_signature(message, leaf, signature, &self.algorithms);
         }
-        // rustls has no function for a bare key in TLS 1.2, where a scheme does not fix the curve.
-        let key = public_key(leaf)?;
-        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
-        let offered = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signature.scheme);
-        for algorithm in offered.flat_map(|(_, algorithms)| *algorithms) {
-            if key.verify_signature(*algorithm, message, signature.signature()).is_ok() {
-                return Ok(HandshakeSignatureValid::assertion());
-            }
-        }
-        Err(CertificateError::BadSignature.into())
+        bare_key::verify_tls12(message, leaf, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -106,7 +89,7 @@ impl ServerCertVerifier for ServerVerifier {
         if self.roots.is_some() {
             return verify_tls13_signature(message, leaf, signature, &self.algorithms);
         }
-        verify_tls13_signature_with_raw_key(message, &public_key(leaf)?, signature, &self.algorithms)
+        bare_key::verify_tls13(message, leaf, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
