@@ -102,3 +102,19 @@ fn epmd_started_by_loopback_node_is_reachable_by_host_name() {
         assert_eq!(connected, 2, "{stdout}");
     });
 }
+
+#[test]
+fn vm_args_keep_epmd_on_loopback_and_report_an_unexpanded_cookie() {
+    let name = "vm_args_keep_epmd_on_loopback_and_report_an_unexpanded_cookie";
+    let script = r#"
+        cd "$(mktemp -d)"
+        echo '-env ERL_EPMD_ADDRESS 127.0.0.1 -setcookie "${SECRET}#1" # a comment' > vm.args
+        RELEASE_VM_ARGS=vm.args "$beamline" node --name a@127.0.0.1 > log 2>&1 &
+        until_true "$beamline" ping a --cookie '${SECRET}#1'
+        ss -4ltnH 'sport = 4369' | awk '{ print $4 }'
+        grep -o 'setcookie in vm.args contains\|SECRET' log
+        rm -r "$PWD"
+    "#;
+    let Some(stdout) = run_on_machine(name, "pc", DEBIAN_HOSTS, script) else { return };
+    assert_eq!(stdout, "127.0.0.1:4369\nsetcookie in vm.args contains\n");
+}

@@ -46,7 +46,7 @@ impl Flag {
             "-setcookie" if self.values.len() == 2 => Repeated::All,
             "-setcookie" | "-erl_epmd_port" => Repeated::Neither,
             "-start_epmd" => Repeated::Last,
-            name if name.starts_with("-kernel") => Repeated::Last,
+            name if name.starts_with("-kernel") || name.starts_with("-env ") => Repeated::Last,
             _ => Repeated::First,
         }
     }
@@ -163,6 +163,12 @@ fn split(source: &str, words: &[String], flags: &mut Vec<Flag>, depth: usize) ->
     while let Some(start) = rest.iter().position(is_flag) {
         let name = &rest[start];
         let after = &rest[start + 1..];
+        // This takes two words, whatever they look like.
+        if let ("-env", [variable, value, next @ ..]) = (name.as_str(), after) {
+            flags.push(Flag::new(source, &format!("-env {variable}"), std::slice::from_ref(value)));
+            rest = next;
+            continue;
+        }
         let end = after.iter().position(is_flag).unwrap_or(after.len());
         let (values, next) = after.split_at(end);
         match name.as_str() {
@@ -199,9 +205,7 @@ fn read_file(source: &str, values: &[String], flags: &mut Vec<Flag>, depth: usiz
         return Err(unreadable(std::io::Error::other("files are nested too deeply")));
     }
     let text = erlang_text::read_file(Path::new(path)).map_err(unreadable)?;
-    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
-    let text = lines.collect::<Vec<_>>().join("\n");
-    let words = words(&text, Escapes::NextCharacter).map_err(|error| flag_error(path, error))?;
+    let words = words(&text, Escapes::InFile).map_err(|error| flag_error(path, error))?;
     split(path, &words, flags, depth + 1)
 }
 
@@ -217,4 +221,37 @@ pub(super) fn select(flags: Vec<Flag>) -> (Vec<Flag>, Vec<Flag>) {
     let (used, repeated): (Vec<_>, Vec<_>) = flags.into_iter().zip(effective).partition(|(_, applies)| *applies);
     let flags_of = |pairs: Vec<(Flag, bool)>| pairs.into_iter().map(|(flag, _)| flag).collect();
     (flags_of(used), flags_of(repeated))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    use super::*;
+
+    /// `-emu_args_exit` prints the words, one per line, instead of starting a VM.
+    #[test]
+    fn splits_a_file_like_erl() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let erl = || Command::new("erl").args(["-emu_args_exit", "-args_file"]).arg(file.path()).output();
+        if erl().is_err() {
+            return test_support::skip("environment::command_line::tests::splits_a_file_like_erl", "erl");
+        }
+        let pieces = ["a", "é", " ", "\t", "\n", "\u{a0}", "#", "\\", "\"", "'", "\"b #'\"", "'c\\'", "${X}", "%"];
+        proptest!(|(pieces in vec(select(pieces.to_vec()), 0..14))| {
+            let text = format!("-first {} \n -last", pieces.concat());
+            std::fs::write(&file, &text).unwrap();
+            let printed = String::from_utf8(erl().unwrap().stdout).unwrap();
+            let (_, theirs) = printed.split_once("-first\n").unwrap();
+            match words(&text, Escapes::InFile) {
+                Ok(ours) => prop_assert!(theirs.starts_with(&ours[1..].join("\n")), "{ours:?} {theirs:?}"),
+                // `erl` lets the open quotation mark swallow the later flags.
+                Err(_) => prop_assert!(theirs.contains(" -last"), "{theirs:?}"),
+            }
+        });
+    }
 }

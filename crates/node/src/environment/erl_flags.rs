@@ -65,6 +65,10 @@ pub struct ErlFlags {
     pub prevent_overlapping_partitions: Option<bool>,
     /// The interface that was parsed, until [`finish`](ErlFlags::finish) has turned it into `listen_address`.
     interface: Option<Interface>,
+    /// `-env ERL_EPMD_ADDRESS LIST`.
+    pub(crate) epmd_addresses: Option<String>,
+    /// The flags that contain `${`, which the node warns about once logging is set up.
+    pub(crate) unexpanded: Vec<String>,
 }
 
 /// The error returned when `erl` flags cannot be parsed.
@@ -176,6 +180,8 @@ impl ErlFlags {
                 .prevent_overlapping_partitions
                 .or(other.prevent_overlapping_partitions),
             interface: None,
+            epmd_addresses: self.epmd_addresses.or(other.epmd_addresses),
+            unexpanded: [self.unexpanded, other.unexpanded].concat(),
         }
     }
 
@@ -309,6 +315,8 @@ pub(super) enum Escapes {
     Literal,
     /// Outside quotation marks, it escapes the next character, like in `ERL_FLAGS`.
     NextCharacter,
+    /// The same, in a file. There, `#` also starts a comment, unless it is escaped or quoted.
+    InFile,
 }
 
 /// Splits at whitespace, except within single or double quotation marks.
@@ -324,10 +332,16 @@ pub(super) fn words(text: &str, escapes: Escapes) -> Result<Vec<String>, ErlFlag
                 quote = Some(character);
                 word.get_or_insert_default();
             }
-            None if character == '\\' && escapes == Escapes::NextCharacter => {
+            None if character == '\\' && escapes != Escapes::Literal => {
                 word.get_or_insert_default().extend(characters.next());
             }
-            None if character.is_whitespace() => words.extend(word.take()),
+            None if character == '#' && escapes == Escapes::InFile => {
+                words.extend(word.take());
+                characters.find(|character| *character == '\n');
+            }
+            None if character.is_whitespace() && (character.is_ascii() || escapes == Escapes::Literal) => {
+                words.extend(word.take())
+            }
             _ => word.get_or_insert_default().push(character),
         }
     }
@@ -387,6 +401,8 @@ mod tests {
                 auto_connect: Some(AutoConnect::Never),
                 prevent_overlapping_partitions: Some(false),
                 interface: None,
+                epmd_addresses: None,
+                unexpanded: Vec::new(),
             }
         );
         assert_eq!(read("-kernel dist_auto_connect once").unwrap().auto_connect, Some(AutoConnect::Once));

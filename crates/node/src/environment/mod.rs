@@ -9,7 +9,7 @@
 //! | `RELEASE_DISTRIBUTION` | `sname` (default) for a short host name, `name` for a full one, `none` for no name |
 //! | `RELEASE_COOKIE` | the cookie |
 //! | `BEAMLINE_VISIBILITY` | `visible` (default), `rust-only` or `hidden`; see [`Visibility`]. It overrides `-hidden`. |
-//! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name`, `-sname`, `-args_file` and `-config` |
+//! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name`, `-sname`, `-args_file`, `-config` and `-env ERL_EPMD_ADDRESS` |
 //! | `RELEASE_VM_ARGS`, `RELEASE_SYS_CONFIG` | a file with more flags, and a file with `kernel` parameters |
 //! | `ERL_DIST_PORT`, `RELX_COOKIE` | relx's port for all nodes and its cookie, unless a flag sets them |
 //!
@@ -223,6 +223,7 @@ impl Environment {
     }
 
     fn apply(&mut self, flag: Flag) -> Result<(), EnvironmentError> {
+        let is_unexpanded = flag.values.iter().any(|value| value.contains("${"));
         let applied = match (flag.name.as_str(), flag.values.as_slice()) {
             ("-name" | "-sname", [name]) => {
                 let is_long = flag.name == "-name";
@@ -240,6 +241,10 @@ impl Environment {
             }
             ("-name" | "-sname", []) => Err(ErlFlagError::Missing(flag.name.clone())),
             ("-name" | "-sname", [_, stray, ..]) => Err(ErlFlagError::Stray { value: stray.clone() }),
+            ("-env ERL_EPMD_ADDRESS", [list]) => {
+                self.flags.epmd_addresses = Some(list.clone());
+                Ok(())
+            }
             // Unlike `--erl`, `erl` accepts a value here.
             ("-hidden", [value]) if value == "true" || value == "false" => {
                 self.flags.hidden = value == "true";
@@ -253,6 +258,9 @@ impl Environment {
                 None => self.flags.set(name, values),
             },
         };
+        if applied.is_ok() && is_unexpanded {
+            self.flags.unexpanded.push(format!("{} in {}", flag.name, flag.source));
+        }
         match applied {
             Ok(()) => self.used.push((flag.name, flag.source)),
             Err(ErlFlagError::Unknown(_)) => self.ignored.push(ignored(flag, false)),

@@ -133,8 +133,15 @@ impl Epmd {
 
 /// Returns the addresses in `ERL_EPMD_ADDRESS`. An invalid list leaves only loopback, because it was meant to limit access.
 fn addresses_from_env() -> Option<Vec<IpAddr>> {
-    let list = std::env::var("ERL_EPMD_ADDRESS").ok().filter(|list| !list.is_empty())?;
-    Some(parse_addresses(&list).unwrap_or_else(|_| {
+    listen_addresses(&std::env::var("ERL_EPMD_ADDRESS").ok()?)
+}
+
+/// Reads a value of that variable.
+pub(crate) fn listen_addresses(list: &str) -> Option<Vec<IpAddr>> {
+    if list.is_empty() {
+        return None;
+    }
+    Some(parse_addresses(list).unwrap_or_else(|_| {
         tracing::warn!(
             "ERL_EPMD_ADDRESS is not a list of IP addresses, so an epmd that this node starts is only on loopback"
         );

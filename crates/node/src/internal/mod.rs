@@ -15,7 +15,7 @@ use beamline_term::{Atom, atom};
 use tokio::task::JoinSet;
 
 pub use crate::cause::is_timeout_code;
-use crate::environment::{EnvironmentError, cookie, process_variable, read_visibility};
+use crate::environment::{EnvironmentError, ErlFlags, cookie, process_variable, read_visibility};
 use crate::error::CallError;
 use crate::node::Node;
 use crate::service::mesh;
@@ -103,4 +103,9 @@ pub fn ca_expiry(tls: &Tls) -> Option<SystemTime> {
 /// Returns the warning about a cookie file that the user names, if all users have access to it.
 pub fn cookie_file_warning(path: &Path) -> Option<String> {
     cookie::check_named_file(path).err().map(|error| error.to_string())
+}
+
+/// Returns the value of `-env ERL_EPMD_ADDRESS`.
+pub fn epmd_addresses(flags: &ErlFlags) -> Option<String> {
+    flags.epmd_addresses.clone()
 }

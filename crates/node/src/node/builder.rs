@@ -273,6 +273,12 @@ impl NodeBuilder {
         } else if flags.start_epmd == Some(false) {
             self.settings.epmd = Epmd::External((self.family.unwrap_or_default().loopback(), epmd_port).into());
         }
+        if let (Epmd::Auto(auto), Some(list)) = (&mut self.settings.epmd, &flags.epmd_addresses) {
+            auto.addresses = epmd::listen_addresses(list);
+        }
+        for flag in &flags.unexpanded {
+            tracing::warn!("{flag} contains `${{`, which is used as it is; like erl, Beamline expands no variables");
+        }
         self.cookie = flags.cookie.or(self.cookie);
         self.cookies.extend(flags.cookies);
         if let Some(time) = flags.net_ticktime {

@@ -84,7 +84,8 @@ fn settings(
         None => "that of the node name, else IPv4",
     };
     let epmd_port = variable("ERL_EPMD_PORT").filter(|port| !port.is_empty());
-    let epmd_addresses = variable("ERL_EPMD_ADDRESS").filter(|list| !list.is_empty());
+    let epmd_addresses =
+        beamline_node::internal::epmd_addresses(flags).or(variable("ERL_EPMD_ADDRESS")).filter(|list| !list.is_empty());
     let tick_time = flags.net_ticktime.map_or(60, |time| time.as_secs());
     let (visibility, visibility_source) = match flags.visibility {
         Some(visibility) => (visibility, variable_source("BEAMLINE_VISIBILITY")),
@@ -110,7 +111,11 @@ fn settings(
         ),
         ("address family", family.to_owned(), flag_source("-proto_dist")),
         ("epmd port", epmd_port.unwrap_or(DEFAULT_PORT.to_string()), variable_source("ERL_EPMD_PORT")),
-        ("epmd addresses", epmd_addresses.unwrap_or("all".to_owned()), variable_source("ERL_EPMD_ADDRESS")),
+        (
+            "epmd addresses",
+            epmd_addresses.unwrap_or("all".to_owned()),
+            flag_source("-env ERL_EPMD_ADDRESS").or(variable_source("ERL_EPMD_ADDRESS")),
+        ),
         ("start epmd", yes_no(flags.start_epmd != Some(false)), flag_source("-start_epmd")),
         ("tick time", format!("{tick_time} s"), flag_source("-kernel net_ticktime")),
         ("hidden", yes_no(visibility == Visibility::Hidden), visibility_source.clone()),
