@@ -8,9 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::database::Database;
 
-/// A frozen node stops taking broadcasts, which must not hold up the room. Its pages catch up by themselves.
-const BROADCAST_TIMEOUT: Duration = Duration::from_millis(10);
-
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct Line {
     pub(crate) seq: i64,
@@ -85,7 +82,7 @@ impl Handler<Post> for Room {
             self.messages.push(line.clone());
         }
         self.last_seq = line.seq;
-        let _ = tokio::time::timeout(BROADCAST_TIMEOUT, self.pubsub.broadcast(&topic(&self.id), &line)).await;
+        let _ = self.pubsub.broadcast(&topic(&self.id), &line).await;
         Ok(line.seq).into()
     }
 }

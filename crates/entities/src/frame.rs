@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_service::internal::{Outbox, ProtocolError};
+use beamline_service::internal::{Outbox, ProtocolError, Role};
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::protocol::Token;
@@ -67,6 +67,16 @@ impl Kind {
         use Kind::*;
         let kinds = [Announce, Call, Cast, Fetch, Return, Fail, Flush, Probe, Request, Failure, Unknown, Wait];
         kinds.get(usize::from(code).checked_sub(1)?).copied()
+    }
+
+    /// Tells an outbox which frames it can drop when their caller has given up.
+    pub(crate) fn role(code: u8, _lane: u64, mut head: &[u8]) -> Option<Role> {
+        let number = head.try_get_u64().ok()?;
+        match Kind::from_code(code)? {
+            Kind::Call | Kind::Cast | Kind::Request | Kind::Return => Some(Role::Carries(number)),
+            Kind::Wait => Some(Role::RefersTo(number)),
+            _ => None,
+        }
     }
 
     /// Queues a frame of this kind.

@@ -102,9 +102,9 @@ pub enum CallError {
         /// The thrown value.
         value: Term,
     },
-    /// The function or the called process exited. Unless the reason is `noproc`, the request may have been carried out
-    /// in part or in full.
-    #[error("the call to {} exited: {reason}{}", target(node), explain_exit(reason))]
+    /// The function or the called process exited. Unless a called server reports `noproc`, the request may have been
+    /// carried out in part or in full.
+    #[error("the call to {} exited: {reason}{}", target(node), explain_exit(node, reason))]
     Exited {
         /// The node.
         node: NodeName,
@@ -197,8 +197,16 @@ fn cause(node: &NodeName, stack: &Term) -> Option<String> {
     })
 }
 
-fn explain_exit(reason: &Term) -> &'static str {
-    if reason.is_atom("noproc") { " (the process is not running)" } else { "" }
+/// What the description of a called server starts with. That of a function never does.
+pub(crate) const SERVER: &str = "server ";
+
+/// Returns whether the called server did not exist. A function that exits with `noproc` has run, and missed another process.
+fn was_missing(node: &NodeName, reason: &Term) -> bool {
+    reason.is_atom("noproc") && node.callee().is_none_or(|callee| callee.starts_with(SERVER))
+}
+
+fn explain_exit(node: &NodeName, reason: &Term) -> &'static str {
+    if was_missing(node, reason) { " (the process is not running)" } else { "" }
 }
 
 impl CallError {
@@ -250,7 +258,7 @@ impl CallError {
     pub fn is_safe_to_retry(&self) -> bool {
         match self {
             CallError::Connect(_) | CallError::NotSent { .. } | CallError::Refused { .. } => true,
-            CallError::Exited { reason, .. } => reason.is_atom("noproc"),
+            CallError::Exited { node, reason } => was_missing(node, reason),
             CallError::Raised { node, reason, stack } if was_overloaded(node, reason, stack) => true,
             _ => self.is_not_understood(),
         }

@@ -50,6 +50,13 @@ fn compute(observer: Pid) -> Result<(), Raise> {
     Ok(())
 }
 
+fn hang(observer: Pid) -> Result<(), Raise> {
+    let _progress = Progress::start(observer)?;
+    loop {
+        std::thread::park();
+    }
+}
+
 /// Returns at once until it is run on the reading thread. Then it keeps that thread and every worker busy forever.
 async fn spin(observer: Pid) -> Result<(), Raise> {
     if std::thread::current().name() != Some("main") {
@@ -120,6 +127,9 @@ fn main() {
         .function("spin", spin)
         .function("count", count)
         .blocking("compute", compute)
+        .blocking("hang", hang)
+        .cpu_bound("hang_on_core", hang)
+        .function("fail_stream", async |sink: Sink| sink.send(1).await.map(|()| Err::<(), _>(atom("disk_failed"))))
         .blocking("os_pid", || Ok(std::process::id()))
         .blocking("parse", |text: String, sink: Sink| {
             text.split(' ').try_for_each(|word| sink.blocking_send(word.parse::<i64>()?))

@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::task::Poll;
 
+use beamline_node::internal::hosting::send_unless_silent;
 use beamline_node::{ErrorChain, SendError};
 use beamline_proto::NodeName;
 use beamline_term::serde::to_term;
@@ -23,7 +24,8 @@ impl PubSub {
     /// Sends a message to all subscribers of a topic, on this node and on every connected node.
     ///
     /// Returns once the message has been queued for every node. A slow node delays the return, but not delivery to
-    /// other nodes. As in Phoenix, it is not an error if a node disconnects during the broadcast.
+    /// other nodes. One that stops reading misses messages once its buffers are full; `beamline_pubsub_missed_total`
+    /// counts them. As in Phoenix, it is not an error if a node disconnects during the broadcast.
     ///
     /// For channels, use [`broadcast_event`](PubSub::broadcast_event). A `%Phoenix.Socket.Broadcast{}` that is passed
     /// here is also sent as a channel event. If its payload is not plain JSON, the serializers of the channels that have
@@ -89,37 +91,49 @@ impl PubSub {
     }
 
     async fn broadcast_term(&self, topic: &str, message: Term, dispatcher: &Atom) -> Result<(), PubSubError> {
-        let workers = self.remote_workers(topic);
+        let mut workers = self.remote_workers(topic);
         let nodes = workers.iter().filter_map(|pid| self.connected_node_of(pid));
-        self.protect_channels(nodes, topic, &message, dispatcher).await?;
+        let silent = self.protect_channels(nodes, topic, &message, dispatcher).await?;
+        workers.retain(|pid| !silent.iter().any(|peer| peer.as_atom() == pid.node()));
         self.send_to_all(&workers, forward_to_local(topic, message, dispatcher)).await
     }
 
     /// Fails if the message is an event that the channels on one of these nodes could not encode.
     ///
     /// An event that is not plain JSON is still valid for LiveViews, for channels that intercept it, and for structs
-    /// with an encoder. Only the Elixir nodes know which case applies.
+    /// with an encoder. Only the Elixir nodes know which case applies. Returns those that do not answer, and so must not get it.
     async fn protect_channels(
         &self,
         nodes: impl Iterator<Item = NodeName>,
         topic: &str,
         message: &Term,
         dispatcher: &Atom,
-    ) -> Result<(), PubSubError> {
+    ) -> Result<Vec<NodeName>, PubSubError> {
         if *dispatcher != CHANNEL_DISPATCHER || !channel::is_event(message) {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let Err(reason) = channel::check(message) else { return Ok(()) };
-        let Some(name) = &self.inner.name else { return Ok(()) };
+        let Err(reason) = channel::check(message) else { return Ok(Vec::new()) };
+        let Some(name) = &self.inner.name else { return Ok(Vec::new()) };
+        let (mut silent, responding): (Vec<_>, Vec<_>) = nodes.partition(|peer| self.inner.silent.contains(peer));
         let mut checks = JoinSet::new();
-        for peer in nodes {
+        for peer in responding {
             let node = self.inner.node.clone();
             let name = name.clone();
             let topic = topic.to_owned();
             let message = message.clone();
-            checks.spawn(async move { channel::is_rejected_by(&node, &peer, &name, &topic, &message).await });
+            checks.spawn(async move { (channel::is_rejected_by(&node, &peer, &name, &topic, &message).await, peer) });
         }
-        if checks.join_all().await.contains(&true) { Err(PubSubError::Payload { reason }) } else { Ok(()) }
+        for (is_rejected, peer) in checks.join_all().await {
+            match is_rejected {
+                Some(true) => return Err(PubSubError::Payload { reason }),
+                Some(false) => {}
+                None => silent.push(peer),
+            }
+        }
+        for peer in &silent {
+            self.inner.silent.record_miss(&self.inner.node, peer.clone());
+        }
+        Ok(silent)
     }
 
     async fn send_to_all(&self, workers: &[Pid], message: Term) -> Result<(), PubSubError> {
@@ -160,16 +174,21 @@ impl PubSub {
 
     /// Sends to a group member, unless its node has disconnected.
     async fn send(&self, pid: &Pid, message: &Term) -> Result<(), PubSubError> {
-        if self.connected_node_of(pid).is_none() {
-            return Ok(());
-        }
-        match self.inner.node.send(pid, message).await {
+        let Some(peer) = self.connected_node_of(pid) else { return Ok(()) };
+        match self.send_or_count(peer, pid, message).await {
             Err(error @ (SendError::Connect(_) | SendError::NodeDown { .. })) => {
                 tracing::debug!("skipped a broadcast to a disconnected node: {}", ErrorChain(&error));
                 Ok(())
             }
             sent => Ok(sent?),
         }
+    }
+
+    async fn send_or_count(&self, peer: NodeName, pid: &Pid, message: &Term) -> Result<(), SendError> {
+        if !send_unless_silent(&self.inner.node, pid, message).await? {
+            self.inner.silent.record_miss(&self.inner.node, peer);
+        }
+        Ok(())
     }
 
     /// Sends a message to the subscribers of a topic on one node.
@@ -188,10 +207,12 @@ impl PubSub {
             self.deliver(&forward_to_local(topic, message, &dispatcher));
             return Ok(());
         }
-        self.protect_channels([node.clone()].into_iter(), topic, &message, &dispatcher).await?;
+        if self.protect_channels([node.clone()].into_iter(), topic, &message, &dispatcher).await?.contains(node) {
+            return Ok(());
+        }
         let message = forward_to_local(topic, message, &dispatcher);
         match self.remote_workers(topic).iter().find(|pid| pid.node() == node.as_atom()) {
-            Some(pid) => Ok(self.inner.node.send(pid, &message).await?),
+            Some(pid) => Ok(self.send_or_count(node.clone(), pid, &message).await?),
             None => Ok(self.inner.node.send((self.first_worker_on(node).await, node), &message).await?),
         }
     }

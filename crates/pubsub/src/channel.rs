@@ -98,10 +98,20 @@ pub(crate) fn check_json(term: &Term, name: &str) -> Result<(), String> {
 ///
 /// This runs their serializers in a temporary process. It reports no failure if the peer has no such channels, is not
 /// an Elixir node, or does not reply.
-pub(crate) async fn is_rejected_by(node: &Node, peer: &NodeName, pubsub: &Atom, topic: &str, event: &Term) -> bool {
+/// Returns `None` if the peer does not answer.
+pub(crate) async fn is_rejected_by(
+    node: &Node,
+    peer: &NodeName,
+    pubsub: &Atom,
+    topic: &str,
+    event: &Term,
+) -> Option<bool> {
     let pattern = term!({:fastlane, :"_", :"_", :"_"});
     let lookup = node.call(peer, ("Elixir.Registry", "match"), (pubsub, topic, pattern));
-    let channels: Vec<(Pid, Fastlane)> = lookup.await.unwrap_or_default();
+    let channels: Vec<(Pid, Fastlane)> = match lookup.await {
+        Err(CallError::Timeout { .. } | CallError::NotSent { .. }) => return None,
+        answer => answer.unwrap_or_default(),
+    };
     let mut serializers = BTreeSet::new();
     for (_channel, (_tag, _socket, serializer, intercepted)) in channels {
         // A channel that intercepts the event receives the struct itself.
@@ -112,10 +122,10 @@ pub(crate) async fn is_rejected_by(node: &Node, peer: &NodeName, pubsub: &Atom, 
     for serializer in serializers {
         let encoded = node.call::<Term>(peer, (serializer, atom("fastlane!")), (event,)).await;
         if matches!(encoded, Err(CallError::Raised { .. } | CallError::Thrown { .. })) {
-            return true;
+            return Some(true);
         }
     }
-    false
+    Some(false)
 }
 
 #[cfg(test)]

@@ -37,6 +37,7 @@ pub mod internal;
 mod names;
 mod pool;
 mod pubsub;
+mod silence;
 mod topics;
 
 pub use deprecated::*;

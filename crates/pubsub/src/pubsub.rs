@@ -10,6 +10,7 @@ use serde::Deserialize;
 
 use crate::names;
 use crate::pool::{CloseGuard, group, supervise};
+use crate::silence::SilentPeers;
 use crate::topics::Topics;
 
 /// The scope in which the adapter's processes find each other.
@@ -36,6 +37,7 @@ pub(crate) struct PubSubState {
     /// The workers and their supervisor.
     processes: Mutex<Vec<Pid>>,
     topics: Arc<Topics>,
+    pub(crate) silent: Arc<SilentPeers>,
 }
 
 impl Drop for PubSubState {
@@ -195,7 +197,15 @@ impl PubSubBuilder {
         scope.stay_while_draining();
         let topics = Arc::new(Topics::new());
         let close_guard = Arc::new(CloseGuard(Arc::clone(&topics)));
-        let inner = Arc::new(PubSubState { node: self.node, scope, name, pools, processes: Mutex::default(), topics });
+        let inner = Arc::new(PubSubState {
+            node: self.node,
+            scope,
+            name,
+            pools,
+            processes: Mutex::default(),
+            topics,
+            silent: Arc::default(),
+        });
         for pool in &inner.pools {
             let mut workers = Vec::new();
             for group in pool {

@@ -9,6 +9,7 @@ use std::time::Duration;
 use beamline_node::{Epmd, Node};
 use beamline_pubsub::{PubSub, PubSubError, Subscription};
 use common::{own_epmd, until};
+use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use tokio::time::timeout;
 
 async fn connected_pair() -> (Node, Node) {
@@ -141,11 +142,13 @@ async fn pool_uses_phoenix_process_names() {
     assert!(matches!(PubSub::new(&a, "x".repeat(300)).await, Err(PubSubError::Name { .. })));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn stalled_node_does_not_delay_other_nodes() {
+#[tokio::test]
+async fn stalled_node_misses_broadcasts_and_delays_nobody() {
+    let recorder = DebuggingRecorder::new();
+    let _guard = metrics::set_default_local_recorder(&recorder);
     let (a, b, gates) = common::gates::apart().await;
     let local = PubSub::new(&a, "App").await.unwrap();
-    let _stalled = PubSub::new(&b, "App").await.unwrap();
+    let stalled = PubSub::new(&b, "App").await.unwrap();
     wait_for_workers(&a, &b, "Elixir.App.Adapter").await;
     let c = Node::builder("c@127.0.0.1").cookie("secret").epmd(Epmd::None).peer_port(a.port().unwrap());
     let c = c.connect_all(false).start().await.unwrap();
@@ -155,18 +158,27 @@ async fn stalled_node_does_not_delay_other_nodes() {
     until("both peers are in the group", || a.pg("Elixir.Phoenix.PubSub").unwrap().members(&group).remote().len() == 2)
         .await;
     let mut remote_sub = remote.subscribe("t");
+    let mut late = stalled.subscribe("t");
     gates.from_a.send_replace(false);
-    for number in 0.. {
-        let local = local.clone();
-        let payload = beamline_term::Binary::from(vec![0; 1 << 20]);
-        let mut broadcast = tokio::spawn(async move { local.broadcast("t", &(number, payload)).await });
-        let is_blocked = timeout(Duration::from_millis(500), &mut broadcast).await.is_err();
+    let payload = beamline_term::Binary::from(vec![0; 64 << 10]);
+    for number in 0..600 {
+        timeout(Duration::from_secs(30), local.broadcast("t", &(number, &payload))).await.unwrap().unwrap();
         let received = timeout(Duration::from_secs(60), remote_sub.next()).await.unwrap().unwrap();
         assert_eq!(received.decode::<(i32, beamline_term::Binary)>().unwrap().0, number);
-        if is_blocked {
-            break;
-        }
     }
+    let mut metrics = recorder.snapshotter().snapshot().into_vec();
+    metrics.retain(|(key, ..)| key.key().name() == "beamline_pubsub_missed_total");
+    let [(.., DebugValue::Counter(missed @ 1..))] = metrics[..] else { panic!("{metrics:?}") };
+
+    // Each message was either counted, or arrives in its order.
+    gates.from_a.send_replace(true);
+    let mut last = -1;
+    for _ in missed..600 {
+        let (number, _): (i32, beamline_term::Binary) = late.next().await.unwrap().decode().unwrap();
+        assert!(std::mem::replace(&mut last, number) < number);
+    }
+    local.broadcast("t", &1).await.unwrap();
+    assert_eq!(next_message(&mut late).await, "1");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -18,6 +18,11 @@ pub trait Output: Send + Sync + 'static {
 
     /// Returns whether the other end is still there.
     fn is_open(&self) -> bool;
+
+    /// Returns whether a cancelled call only ends once it holds no thread that other calls need.
+    fn waits_for_threads(&self) -> bool {
+        false
+    }
 }
 
 /// A port or a node that can deliver the messages that are sent outside a call.

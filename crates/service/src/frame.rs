@@ -133,6 +133,17 @@ pub fn read_request(mut term: Bytes) -> Result<(Atom, Bytes), DecodeError> {
     Ok((function, term))
 }
 
+/// Returns whether a term is the atom `name`, or a tuple that starts with it.
+pub(crate) fn is_tagged(term: &[u8], name: &str) -> bool {
+    let ([_, tag::SMALL_TUPLE, _, first @ ..] | [_, first @ ..]) = term else { return false };
+    match first {
+        [tag::SMALL_ATOM_UTF8, size, text @ ..] | [tag::ATOM, 0, size, text @ ..] => {
+            text.get(..usize::from(*size)) == Some(name.as_bytes())
+        }
+        _ => false,
+    }
+}
+
 /// Returns the kind and the term of a call's last frame.
 pub fn reply(outcome: Result<Vec<u8>, Raise>) -> (u8, Vec<u8>) {
     let (kind, term) = match outcome {

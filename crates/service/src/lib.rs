@@ -44,7 +44,7 @@ mod status;
 #[doc(inline)]
 pub use beamline_node::dispatcher::is_cancelled;
 use beamline_node::{Module, Node, PgError};
-pub use client::{Call, CallStream, Client, ErrorKind, ServiceError};
+pub use client::{Call, CallStream, Client, ClientOptions, ErrorKind, ServiceError};
 pub use context::send;
 use internal::lock;
 pub use resource::Resource;
@@ -55,7 +55,7 @@ pub use sink::Sink;
 pub mod internal {
     use std::sync::{Mutex, MutexGuard, PoisonError};
 
-    pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, ProtocolError, listen};
+    pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, ProtocolError, Role, listen};
     pub use crate::context::{Messenger, Output, add_messenger, call_timeout};
     pub use crate::resource::Holder;
     pub use crate::running::{Job, RunningCalls};

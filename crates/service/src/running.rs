@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use beamline_node::Raise;
 use beamline_node::dispatcher::DispatchedCall;
-use beamline_node::internal::hosting::CALL_CONTEXT;
+use beamline_node::internal::hosting::{CALL_CONTEXT, THREAD_GUARD};
 use beamline_term::atom;
 use tokio::sync::{Semaphore, oneshot};
 
@@ -99,14 +99,20 @@ impl RunningCalls {
         let (_cancel, cancelled) = oneshot::channel();
         lock(&self.table).insert(id, RunningCall { context: Arc::clone(&context), _cancel });
         let table = Arc::clone(&self.table);
+        let (guard, threads_done) = self.caller.output.waits_for_threads().then(oneshot::channel).unzip();
         tokio::spawn(async move {
             let outcome = tokio::select! {
                 biased;
                 _ = cancelled => None,
-                outcome = CALL_CONTEXT.scope(Some(context as _), call.run()) => Some(outcome),
+                outcome = CALL_CONTEXT.scope(Some(context as _), THREAD_GUARD.scope(guard.map(Arc::new), call.run())) => {
+                    Some(outcome)
+                }
                 () = expiry(timeout) => None,
             };
             lock(&table).remove(&id);
+            if let Some(threads_done) = threads_done.filter(|_| outcome.is_none()) {
+                let _ = threads_done.await;
+            }
             finish(outcome);
         });
     }

@@ -12,7 +12,8 @@ use crate::context::CallContext;
 use crate::frame;
 
 /// The sending end of a stream. A function that takes it as its last argument is a lazy stream in Elixir, and a
-/// [`CallStream`](crate::CallStream) in Rust. The stream ends when the function returns.
+/// [`CallStream`](crate::CallStream) in Rust. The stream ends when the function returns, with an error if it returns
+/// `{:error, reason}`.
 ///
 /// ```
 /// # use beamline::{node::Module, service::Sink};

@@ -47,6 +47,7 @@ defmodule Beamline do
     * `:timeout` - the default timeout of a call. Defaults to 5000 ms.
     * `:start_timeout` - the time that the program has to become ready. Defaults to 30 000 ms.
     * `:cancel_timeout` - the time that a cancelled call has to stop before the program is killed. Defaults to 5000 ms.
+      A blocking function without a limit may run on, unless 256 others were running when it started.
     * `:node` - a node name, or `[name: name, visibility: visibility]`. With it, the program also joins this node's
       cluster, and serves its module there. The visibility is `:visible` (the default), `:hidden`, or `:rust_only`, which keeps the node out of
       `Node.list/0` but lets the cluster's Rust nodes see each other.
@@ -120,6 +121,7 @@ defmodule Beamline do
   Elixir, the items are those of the enumerable that the function returns.
 
   Halting the stream cancels the function. The `:timeout` applies to each item, and failures are those of `call/4`.
+  If the function returns `{:error, reason}`, the stream raises an `ErlangError` with that tuple.
   """
   @spec stream(module(), atom(), list(), [option()]) :: Enumerable.t()
   def stream(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
@@ -186,7 +188,8 @@ defmodule Beamline do
         if rem(position, @batch) == 0, do: send(server, {:write, id, Frame.encode(:demand, id, @batch)})
         {[item], %{stream | position: position + 1}}
 
-      {:return, _value} ->
+      {:return, result} ->
+        Reply.check_stream!(result)
         {:halt, stream}
     end
   end

@@ -140,6 +140,30 @@ defmodule BeamlineTest do
     assert call(:os_pid) != os_pid
   end
 
+  @tag options: [cancel_timeout: 1000]
+  test "kills a program whose cancelled call keeps a core, but not for a spare thread", %{me: me, server: server} do
+    os_pid = call(:os_pid)
+
+    for {function, survives?} <- [hang: true, hang_on_core: false] do
+      caller = spawn(fn -> call(function, [me]) end)
+      assert_receive :started
+      Process.exit(caller, :kill)
+      wait_until(fn -> :sys.get_state(server).pending == %{} end)
+      assert survives? == (call(:os_pid) == os_pid)
+    end
+  end
+
+  @tag options: [cancel_timeout: :infinity]
+  test "drops the large calls that time out before they are written", %{server: server} do
+    os_pid = call(:os_pid)
+    signal(os_pid, "STOP")
+    for _ <- 1..20, do: catch_exit(call(:echo, [:binary.copy("x", 1_000_000)], timeout: 1))
+    waiting = map_size(:sys.get_state(server).pending)
+    signal(os_pid, "CONT")
+    assert waiting == 1
+    assert call(:os_pid) == os_pid
+  end
+
   test "the program stops with its supervisor" do
     os_pid = call(:os_pid)
     stop_supervised!(Fixture)

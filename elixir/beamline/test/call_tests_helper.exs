@@ -56,6 +56,7 @@ defmodule Beamline.CallTests do
       test "a stream ends or fails with its function" do
         assert Enum.to_list(Beamline.stream(Fixture, :parse, [Enum.join(1..200, " ")])) == Enum.to_list(1..200)
         assert_raise RuntimeError, ~r/invalid digit/, fn -> Stream.run(Beamline.stream(Fixture, :parse, ["1 x"])) end
+        assert catch_error(Stream.run(Beamline.stream(Fixture, :fail_stream, []))) == {:error, :disk_failed}
       end
 
       test "a stream waits for its consumer, and stops when it is halted", %{me: me} do

@@ -4,7 +4,15 @@ defmodule Beamline.CallbackTest do
   import Beamline.TestHelper
 
   setup do
-    callbacks = [&String.upcase/1, &Function.identity/1, {:erlang, :exit, 1}, &__MODULE__.half/1, &__MODULE__.wait/1]
+    callbacks = [
+      &String.upcase/1,
+      &Function.identity/1,
+      {:erlang, :exit, 1},
+      &__MODULE__.half/1,
+      &__MODULE__.wait/1,
+      &Agent.start_link/1
+    ]
+
     start_supervised!({Beamline, name: Fixture, program: fixture(), timeout: 30_000, callbacks: callbacks})
     :ok
   end
@@ -23,6 +31,11 @@ defmodule Beamline.CallbackTest do
     assert call_back(__MODULE__, :half, 6) == 3
     large = :binary.copy("0123456", 1_000_000)
     assert call_back(Function, :identity, large) == large
+  end
+
+  test "a process that the function has linked ends with it" do
+    {:ok, agent} = call_back(Agent, :start_link, &Map.new/0)
+    wait_until(fn -> not Process.alive?(agent) end)
   end
 
   test "any other function is refused" do

@@ -106,6 +106,46 @@ defmodule Beamline.ServiceTest do
     wait_until(fn -> call(:os_pid, [], key: key) == first.os_pid end)
   end
 
+  for {size, count} <- [{1_000_000, 100}, {20_000, 3000}] do
+    test "a full queue refuses calls, and drops those of #{size} bytes whose callers have gone", %{first: first} do
+      stop_supervised!(Fixture)
+      start_supervised!({Service, name: Fixture, timeout: 30_000, freeze_time: 600_000, max_queued_bytes: 10_000_000})
+      call(:os_pid)
+      signal(first.os_pid, "STOP")
+      argument = :binary.copy("x", unquote(size))
+      callers = for _ <- 1..unquote(count), do: spawn(fn -> call(:echo, [argument]) end)
+      wait_until(fn -> match?({:overloaded, _}, catch_exit(call(:os_pid, [], timeout: 200))) end)
+      for caller <- callers, do: Process.exit(caller, :kill)
+      wait_until(fn -> match?({:timeout, _}, catch_exit(call(:os_pid, [], timeout: 200))) end)
+      signal(first.os_pid, "CONT")
+      assert call(:echo, [argument]) == argument
+    end
+  end
+
+  test "the call of a process on another node ends with that process", %{me: me} do
+    start_supervised!({Beamline, name: :program, module: Fixture, program: fixture()})
+    arguments = [~c"-setcookie", ~c"#{Node.get_cookie()}", ~c"-pa" | :code.get_path()]
+
+    {:ok, _peer, other} =
+      :peer.start_link(%{name: :peer.random_name(), host: ~c"127.0.0.1", args: arguments, wait_boot: 60_000})
+
+    for name <- [Fixture, :program] do
+      %{holder: holder} = counter = call(:open, [me], to: name)
+      assert_receive :started
+      term = Beamline.Frame.term({:wait, [me]})
+
+      request =
+        if counter.node,
+          do: {:stream, Beamline.Frame.call(:call, 2 ** 63, 0, "", term)},
+          else: Beamline.Frame.wrap(:call, 2 ** 63, term)
+
+      caller = Node.spawn(other, Beamline.Reply, :request, [holder, 2 ** 63, request, :infinity])
+      assert_receive :started
+      Process.exit(caller, :kill)
+      assert_receive :stopped
+    end
+  end
+
   test "an overloaded replica's call goes to another", %{first: first, me: me} do
     start_replica()
     key = key_of(first)

@@ -1,9 +1,11 @@
 //! What the tests of all packages share. It depends on no Beamline crate, so any of them can use it.
 
+mod rules;
 mod skip;
 mod speed;
 mod wait;
 
+pub use rules::rules;
 pub use skip::skip;
 pub use speed::{is_benchmark, speed_target};
 pub use wait::{DEADLINE, until, until_async, until_ok, wait_until};

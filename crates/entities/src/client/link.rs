@@ -26,7 +26,7 @@ impl Link {
     pub(super) fn open(router: &Arc<Router>, id: LinkId, listener: &Pid) -> bool {
         let node = NodeName::from_atom(listener.node()).ok().filter(|_| hosting::can_reach(&router.node, listener));
         let Some(node) = node else { return false };
-        let outbox = Arc::new(Outbox::new(None));
+        let outbox = Arc::new(Outbox::with_roles(None, Kind::role));
         let host = Host {
             node,
             outbox: Arc::clone(&outbox),
@@ -35,6 +35,7 @@ impl Link {
             takes_waits: false,
             silent_ticks: 0,
             is_silent: false,
+            is_full: false,
         };
         router.routes().hosts.insert(id, host);
         let link = Link { router: Arc::clone(router), id, outbox };

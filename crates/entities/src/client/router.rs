@@ -32,6 +32,9 @@ const PROBE_TICKS: u32 = 4;
 /// The silent ticks after which a host's requests wait.
 const SILENT_TICKS: u32 = 10;
 
+/// While more than this waits to be sent to a host, new requests for it are refused.
+const MAX_QUEUED_BYTES: usize = 1 << 30;
+
 /// How long the owner of a shard gets for one page of states.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -250,6 +253,7 @@ impl Router {
         let mut routes = self.routes();
         let mut is_changed = false;
         for host in routes.hosts.values_mut() {
+            host.is_full = host.outbox.size() > MAX_QUEUED_BYTES;
             host.silent_ticks = host.silent_ticks.saturating_add(1);
             if host.silent_ticks == PROBE_TICKS {
                 Kind::Probe.send(&host.outbox, frame::PROBE_LANE, &[], &[]);

@@ -50,6 +50,8 @@ pub(super) struct Host {
     pub(super) takes_waits: bool,
     pub(super) silent_ticks: u32,
     pub(super) is_silent: bool,
+    /// Whether its outbox was above its limit at the latest tick.
+    pub(super) is_full: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -110,6 +112,9 @@ impl Routes {
             && let Some(owner) = route.used
             && let Some(host) = self.hosts.get(&owner.link).filter(|host| !host.is_silent)
         {
+            if host.is_full {
+                return Err(Failure::BufferFull);
+            }
             request.send(host, shard, owner, number, Duration::ZERO);
             self.requests.insert(number, request);
             return Ok(number);
@@ -145,6 +150,7 @@ impl Routes {
     }
 
     pub(super) fn cancel(&mut self, number: u64) {
+        self.withdraw(number);
         self.dequeue(number);
         self.requests.remove(&number);
     }
@@ -260,6 +266,7 @@ impl Routes {
                 Progress::Sent(owner) => Failure::Timeout(self.hosts[&owner.link].node.clone(), request.limit()),
                 _ => Failure::NoOwner(request.limit()),
             };
+            self.withdraw(number);
             self.fail(number, failure);
         }
         self.requests.values().map(left).min().unwrap_or(Duration::MAX)
@@ -361,6 +368,16 @@ impl Routes {
         let shard = self.shard_of(request.hash);
         if self.routes[usize::from(shard)].waiting.remove(&number) {
             self.waiting.remove(request);
+        }
+    }
+
+    /// Drops a request from its host's outbox, if it is still there when its time is up.
+    fn withdraw(&self, number: u64) {
+        if let Some(request) = self.requests.get(&number)
+            && let Progress::Sent(owner) = request.progress
+            && let Some(host) = self.hosts.get(&owner.link)
+        {
+            host.outbox.withdraw(number, request.timeout.saturating_sub(request.started.elapsed()));
         }
     }
 

@@ -2,19 +2,28 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
 
 use beamline_node::internal::hosting::ReplyTo;
 use beamline_service::internal::Outbox;
 use beamline_term::{Pid, Term};
 
+use crate::clock::Clock;
 use crate::frame::{Kind, Refusal, Refused};
 use crate::protocol::Shard;
+
+/// With this many queued bytes, a reply may wait for so long that it needs a deadline.
+const BACKLOG: usize = 256 << 10;
+
+/// A caller waits for its reply at most this long after the deadline for the start.
+const REPLY_TIME: Duration = Duration::from_millis(1250);
 
 /// A connected router, with the queue for its replies.
 pub(super) struct Client {
     /// The router's link process.
     pub(super) pid: Pid,
     pub(super) outbox: Outbox,
+    pub(super) clock: Clock,
     /// The number of requests that have no reply yet.
     pub(super) unanswered: AtomicUsize,
     pub(super) max_reply_size: usize,
@@ -75,7 +84,11 @@ impl PendingReply {
     fn answer(&self, kind: Kind, head: &[u8], body: &[u8]) {
         if !self.is_answered.swap(true, Relaxed) {
             self.client.unanswered.fetch_sub(1, Relaxed);
-            kind.send(&self.client.outbox, self.shard.into(), head, body);
+            let queued = self.client.outbox.push_slice(kind as u8, self.shard.into(), head, body);
+            if let Some(deadline) = self.deadline.filter(|_| queued > BACKLOG) {
+                let left = Duration::from_micros(deadline.saturating_sub(self.client.clock.micros()));
+                self.client.outbox.withdraw(self.number, left + REPLY_TIME);
+            }
         }
     }
 }

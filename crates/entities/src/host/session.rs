@@ -26,7 +26,8 @@ pub(super) async fn run(host: Arc<Host>, me: Process, router: Pid) {
     let Some(channel) = Channel::accept(me, router.clone()).await else { return };
     let client = Arc::new(Client {
         pid: router,
-        outbox: Outbox::new(Some(host.node.clone())),
+        outbox: Outbox::with_roles(Some(host.node.clone()), Kind::role),
+        clock: host.clock,
         unanswered: AtomicUsize::new(0),
         max_reply_size: crate::max_term_size(&host.node),
     });

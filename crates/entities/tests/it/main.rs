@@ -10,5 +10,6 @@ mod life_cycle;
 mod metrics;
 mod moves;
 mod nested;
+mod overload;
 mod protocol;
 mod singleton;

@@ -16,7 +16,7 @@ use super::Calls;
 use super::arguments::argument_list;
 use super::request::{CallTarget, Request, SentCall};
 use crate::destination::Destination;
-use crate::error::CallError;
+use crate::error::{CallError, SERVER};
 use crate::function_name::FunctionName;
 use crate::functions::UNKNOWN_CALLER;
 
@@ -67,7 +67,7 @@ impl<T> Call<T> {
             Destination::Remote(name, peer) => Call::server(calls, &peer, Target::Name(name), request),
             Destination::Alias(_) => Call::server(calls, &local(), Target::Name(Atom::from_static("")), request),
             Destination::Global(name) => {
-                let node = local().with_callee(format!("server {{:global, {}}}", name.as_term()));
+                let node = local().with_callee(format!("{SERVER}{{:global, {}}}", name.as_term()));
                 let error = CallError::Exited { node, reason: Term::atom("noproc") };
                 Call(State::Running(Box::pin(async move { Err(error) })))
             }

@@ -25,7 +25,7 @@ use super::server::{self, LocalServerCall, ServerCall};
 use super::spawn_on::require_spawn_support;
 use crate::connection::{Closed, Connection, EnqueueError, yield_for};
 use crate::erpc::{self, ErpcResult};
-use crate::error::CallError;
+use crate::error::{CallError, SERVER};
 use crate::error_chain::ErrorChain;
 use crate::function_name::FunctionName;
 use crate::functions::{CallerInfo, Kind};
@@ -54,8 +54,8 @@ impl CallTarget {
     fn describe(&self, arity: usize) -> String {
         match self {
             CallTarget::Function(function) => function.with_arity(arity),
-            CallTarget::Server(Target::Name(name)) => format!("server {name:?}"),
-            CallTarget::Server(Target::Pid(pid)) => format!("server {pid:?}"),
+            CallTarget::Server(Target::Name(name)) => format!("{SERVER}{name:?}"),
+            CallTarget::Server(Target::Pid(pid)) => format!("{SERVER}{pid:?}"),
         }
     }
 

@@ -26,6 +26,7 @@ mod reader;
 mod route;
 mod send;
 mod send_state;
+mod stall;
 mod start;
 pub(crate) mod stream;
 pub(crate) mod table;
@@ -45,6 +46,7 @@ use tokio::sync::{Notify, watch};
 
 use self::queue::Cost;
 use self::send_state::{SendState, Sink, Socket, WriteAction};
+use self::stall::Stall;
 use self::tick_time::TickSchedule;
 use crate::config::Limits;
 use crate::events::DownReason;
@@ -90,6 +92,7 @@ pub(crate) struct Connection {
     tick_schedule: watch::Sender<Option<TickSchedule>>,
     closed: watch::Sender<Option<DownReason>>,
     pub(crate) dependents: Dependents,
+    pub(crate) stall: Stall,
 }
 
 impl std::fmt::Debug for Connection {
@@ -124,6 +127,7 @@ impl Connection {
             tick_schedule: watch::Sender::new(None),
             closed: watch::Sender::new(None),
             dependents: Dependents::default(),
+            stall: Stall::default(),
         }
     }
 

@@ -4,6 +4,7 @@
 use std::future::{pending, poll_fn};
 use std::io;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -96,10 +97,19 @@ fn max_yields() -> usize {
 async fn write(sink: Option<&mut Sink>, connection: &Connection) -> io::Result<()> {
     let Some(sink) = sink else { return pending().await };
     while !sink.batch.is_empty() {
-        let cost = poll_fn(|context| sink.poll_write(context)).await?;
+        let cost = watch(connection, |context| sink.poll_write(context)).await?;
         connection.release(cost);
     }
-    sink.socket.flush().await?;
+    watch(connection, |context| sink.socket.as_mut().poll_flush(context)).await?;
     sink.needs_flush = false;
     Ok(())
+}
+
+/// Runs an operation on the socket, and records whether it is blocked.
+fn watch<T>(connection: &Connection, mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>) -> impl Future<Output = T> {
+    poll_fn(move |context| {
+        let polled = poll(context);
+        connection.stall.record(polled.is_pending());
+        polled
+    })
 }

@@ -4,10 +4,10 @@
 //! that it spawns, and the other workers stay asleep. While that worker blocks, no thread polls the sockets or timers.
 
 use std::any::Any;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, LazyLock, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tracing::Span;
 
@@ -17,7 +17,15 @@ use crate::process::CaughtPanic;
 /// A value that follows a call to the thread that runs it.
 pub type CallContext = Arc<dyn Any + Send + Sync>;
 
+/// With this many jobs, half of Tokio's default pool, any thread counts as one that other calls need.
+const MANY_JOBS: usize = 256;
+
+/// Each job on the pool holds a clone.
+static JOBS: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
+
 tokio::task_local! {
+    /// Held by each thread of the current call that keeps other calls from running, even after the call is cancelled.
+    pub static THREAD_GUARD: Option<Arc<oneshot::Sender<()>>>;
     /// What the service or port that started the current call knows about it.
     pub static CALL_CONTEXT: Option<CallContext>;
     /// The current call's place within its concurrency limit.
@@ -42,9 +50,12 @@ pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'st
     let weak = Arc::downgrade(&waiter);
     let context = CALL_CONTEXT.try_with(Option::clone).unwrap_or_default();
     let permit = PERMIT.try_with(Arc::clone).ok();
+    let job = Arc::clone(&JOBS);
+    let is_scarce = permit.is_some() || Arc::strong_count(&job) > MANY_JOBS;
+    let guard = is_scarce.then(|| THREAD_GUARD.try_with(Option::clone));
     task.spawn_blocking(move || {
         // A cancelled call still occupies this thread, so it keeps its permit.
-        let _permit = permit;
+        let _held = (permit, job, guard);
         CALL_CONTEXT.sync_scope(context, || WAITER.sync_scope(weak, || CaughtPanic::catch(|| span.in_scope(work))))
     });
     match task.join_next().await {
@@ -59,7 +70,9 @@ pub(super) async fn drive(mut call: CallFuture) -> Result<Vec<u8>, Raise> {
     let wakeup = Arc::new(Wakeup(Notify::new()));
     loop {
         let waker = Waker::from(Arc::clone(&wakeup));
-        match run(move || (call.as_mut().poll(&mut Context::from_waker(&waker)), call)).await? {
+        let poll = run(move || (call.as_mut().poll(&mut Context::from_waker(&waker)), call));
+        // The call's real permit is inside its future.
+        match PERMIT.scope(Arc::new(()), poll).await? {
             (Poll::Ready(outcome), _) => return outcome,
             (Poll::Pending, pending) => call = pending,
         }

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use crate::process::{EntryPoint, Mfa};
 
 pub(crate) use apply::{CLOSURE_ADVICE, closure_reason, last_element};
-pub use blocking_pool::{CALL_CONTEXT, CallContext};
+pub use blocking_pool::{CALL_CONTEXT, CallContext, THREAD_GUARD};
 pub use closure::{BlockingFunction, Function};
 use docs::Signature;
 use exported::{ExportedFunction, Placement};

@@ -162,7 +162,7 @@ impl Raise {
             (Stack::Unknown, false) => Raise { stack: Stack::Arity(name(), arity), ..self },
             // With only the frame of its namesake on another node, this function would seem not to have run.
             (Stack::Forwarded(stack), _) => match sole_frame(stack) {
-                Some(frame) if FunctionName::of_frame(&frame) == Some((name(), arity)) => {
+                Some(frame) if FunctionName::of_frame(&frame).is_some_and(|(failed, _)| failed == name()) => {
                     let own = (Term::atom(module), Term::atom(function), arity as i64, Term::nil()).into();
                     Raise { stack: Stack::Forwarded(Term::list([frame, own])), ..self }
                 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 pub use super::descendants::Descendants;
+pub use super::lossy_send::send_unless_silent;
 pub use crate::actor::gen_server::ReplyTo;
 pub use crate::actor::gen_server::hosted::{Feed, Work};
 use crate::actor::gen_server::{GenServer, hosted};
@@ -19,7 +20,7 @@ use crate::config::Limits;
 use crate::connection::TickTime;
 use crate::destination::Destination;
 use crate::functions::dispatcher::DispatchedCall;
-pub use crate::functions::{CALL_CONTEXT, CallContext, Refusal};
+pub use crate::functions::{CALL_CONTEXT, CallContext, Refusal, THREAD_GUARD};
 use crate::functions::{CallerInfo, FunctionNameRef, Module, Raise, apply};
 use crate::metrics::ElapsedSince;
 use crate::node::Node;

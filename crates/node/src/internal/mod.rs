@@ -3,6 +3,7 @@
 mod descendants;
 pub mod discovery;
 pub mod hosting;
+mod lossy_send;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

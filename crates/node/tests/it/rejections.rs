@@ -14,6 +14,7 @@ enum Command {
     Divide(f64, f64),
     DivideLater(f64, f64),
     Complain,
+    MissHelper,
 }
 
 struct Calculator;
@@ -31,6 +32,7 @@ impl GenServer for Calculator {
                 assert_eq!(caller.reply(&Ok(a / b)).is_ok(), b != 0.0);
                 Answer::later()
             }
+            Command::MissHelper => Answer::later().then(Next::Stop("noproc".into())),
             Command::Complain => Err((atom("badarg"), "the amount is too large".to_owned())).into(),
         }
     }
@@ -120,4 +122,36 @@ async fn bare_error_is_not_a_string_reply() {
     assert!(matches!(error, CallError::Answer { .. }), "{error}");
     assert_eq!(a.call::<Atom>(b.name(), ("m", "echo"), (atom("error"),)).await.unwrap(), "error");
     assert_eq!(a.call::<String>(b.name(), ("m", "level"), (atom("error"),)).await.unwrap(), "error");
+}
+
+#[tokio::test]
+async fn noproc_only_means_not_run_if_the_called_server_is_missing() {
+    let (a, b) = two_nodes().await;
+    b.export(Module::new("m").function("charge", async || Err::<(), _>(Raise::exit("noproc"))));
+    for node in [&a, &a, &b] {
+        assert!(!node.call::<()>(b.name(), ("m", "charge"), ()).await.unwrap_err().is_safe_to_retry());
+        let server = b.start_server(Calculator).await.unwrap();
+        let call = || node.call_server::<()>(server.pid().unwrap(), atom("miss_helper"));
+        assert!(!call().await.unwrap_err().is_safe_to_retry());
+        assert!(call().await.unwrap_err().is_safe_to_retry());
+    }
+}
+
+#[tokio::test]
+async fn mistakes_are_logged_without_their_data() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let _log = tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+    let (a, b) = two_nodes().await;
+    let secret = term!(%{"password" => "hunter2"});
+    b.export(Module::new("m").function("net", async |gross: i64| Ok(gross)));
+    a.call::<i64>(b.name(), ("m", "net"), (&secret,)).await.unwrap_err();
+    let server = b.start_server(Calculator).await.unwrap();
+    let pid = server.pid().unwrap();
+    a.send(pid, &secret).await.unwrap();
+    a.call_server::<()>(pid, &secret).await.unwrap_err();
+    a.pg("scope").unwrap().join(atom("group"), std::slice::from_ref(pid)).await;
+    let log = std::fs::read_to_string(&file).unwrap();
+    assert_eq!(log.matches("password").count(), 2, "{log}");
+    assert!(!log.contains("hunter2"), "{log}");
+    assert!(log.contains("a process on another node"), "{log}");
 }

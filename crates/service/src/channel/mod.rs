@@ -7,6 +7,8 @@
 mod inbox;
 mod listener;
 mod outbox;
+mod transfer;
+mod withdrawals;
 
 use std::pin::pin;
 
@@ -20,6 +22,7 @@ use tracing::warn;
 pub use self::inbox::Inbox;
 pub use self::listener::listen;
 pub use self::outbox::Outbox;
+pub use self::withdrawals::Role;
 use crate::frame::{Frame, MAX_SMALL_SIZE, encoded};
 
 /// The newest version of the protocol that this crate speaks. A replica answers with the lower of both ends' versions.
@@ -174,11 +177,13 @@ fn read_batch(message: &Message, token: u64) -> Option<Bytes> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
-    use crate::frame::{ITEM, TERM_VERSION};
+    use crate::frame::{CALL, CANCEL, ITEM, TERM_VERSION};
 
     /// Moves one round of messages, and returns the frames that they complete.
     fn transfer(outbox: &Outbox, inbox: &mut Inbox) -> Vec<Frame> {
@@ -226,6 +231,42 @@ mod tests {
                 let _ = inbox.read(batch.into(), |_| Ok(()));
             }
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn withdrawn_call_is_dropped_unless_it_has_begun_to_travel() {
+        let outbox = Outbox::new(None);
+        let mut inbox = Inbox::new(usize::MAX);
+        outbox.push_term(CALL, 1, vec![0; 1 << 20]);
+        let mut frames = transfer(&outbox, &mut inbox);
+        for (call, size) in [(2, 1 << 20), (3, 10), (4, 10)] {
+            outbox.push_term(CALL, call, vec![0; size]);
+        }
+        for call in 1..=3 {
+            outbox.push_term(CANCEL, call, Vec::new());
+            outbox.withdraw(call, Duration::ZERO);
+        }
+        outbox.withdraw(4, Duration::from_secs(2));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        while outbox.size() > 0 {
+            frames.extend(transfer(&outbox, &mut inbox));
+        }
+        let frames: Vec<_> = frames.iter().map(|frame| (frame.kind, frame.call)).collect();
+        assert_eq!(frames, [(CALL, 4), (CALL, 1), (CANCEL, 1)]);
+    }
+
+    #[test]
+    fn large_frame_stays_behind_a_long_backlog_of_its_call() {
+        let outbox = Outbox::new(None);
+        let mut inbox = Inbox::new(usize::MAX);
+        for size in [30_000; 100].into_iter().chain([40_000]) {
+            outbox.push_term(ITEM, 1, vec![0; size]);
+        }
+        let mut frames = Vec::new();
+        while outbox.size() > 0 {
+            frames.extend(transfer(&outbox, &mut inbox));
+        }
+        assert_eq!(frames.iter().position(|frame| frame.payload.len() > 40_000), Some(100));
     }
 
     #[test]

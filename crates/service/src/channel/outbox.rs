@@ -6,24 +6,34 @@ use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::sync::Mutex;
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 use beamline_node::Node;
 use beamline_node::internal::hosting::DrainGuard;
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::MAX_TRANSFERS;
-use crate::frame::{self, HEADER_SIZE, MAX_SMALL_SIZE, PART_SIZE, TERM_VERSION};
+use super::transfer::Transfer;
+use super::withdrawals::{RoleOf, Withdrawals, role_in_service};
+use crate::frame::{self, HEADER_SIZE, MAX_SMALL_SIZE, TERM_VERSION};
 use crate::lock;
+
+/// The number of batches that the writer takes at once. Their frames can no longer be withdrawn.
+const MAX_BATCHES: usize = 16;
 
 /// The queue of one end of a channel. Any thread can add to it without waiting.
 pub struct Outbox {
     node: Option<Node>,
+    role_of: RoleOf,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    batches: Vec<Vec<u8>>,
+    batches: VecDeque<Vec<u8>>,
+    sent_batches: u64,
+    withdrawals: Withdrawals,
     /// The first [`MAX_TRANSFERS`] of these take turns.
     transfers: VecDeque<Transfer>,
     /// The bytes in both queues.
@@ -35,16 +45,26 @@ struct State {
     is_closed: bool,
 }
 
-/// A call's large frame, and the frames of that call that came after it.
-struct Transfer {
-    call: u64,
-    pieces: VecDeque<Bytes>,
-}
-
 impl Outbox {
-    /// Creates an empty queue. If there is a `node`, its drain waits until the frames have been sent.
-    pub fn new(node: Option<Node>) -> Outbox {
-        Outbox { node, state: Mutex::default() }
+    /// Creates a queue for a service's frames. If there is a `node`, its drain waits until the frames have been sent.
+    pub(crate) fn new(node: Option<Node>) -> Outbox {
+        Outbox::with_roles(node, role_in_service)
+    }
+
+    /// Creates a queue for the frames of another protocol.
+    pub fn with_roles(node: Option<Node>, role_of: RoleOf) -> Outbox {
+        Outbox { node, role_of, state: Mutex::default() }
+    }
+
+    /// Drops the frames of a request that have not begun to travel after this time. That can take 50 ms longer.
+    pub fn withdraw(&self, request: u64, after: Duration) {
+        let mut state = lock(&self.state);
+        if state.size > 0
+            && let Some(deadline) = Instant::now().checked_add(after)
+        {
+            state.withdrawals.add(request, deadline);
+            state.drop_withdrawn(self.role_of);
+        }
     }
 
     /// Adds a frame with a term that has no version byte.
@@ -52,14 +72,9 @@ impl Outbox {
         self.push(kind, call, TERM_VERSION, term);
     }
 
-    /// Adds a frame whose payload is a copy of `head` and `body`.
-    pub fn push_slice(&self, kind: u8, call: u64, head: &[u8], body: &[u8]) {
-        self.push_pieces(kind, call, &[head], body);
-    }
-
-    /// Like [`Self::push_slice`], with a head in several pieces.
-    pub(crate) fn push_pieces(&self, kind: u8, call: u64, head: &[&[u8]], body: &[u8]) {
-        self.push_with(kind, call, head, body, Bytes::copy_from_slice);
+    /// Adds a frame whose payload is a copy of `head` and `body`. Returns the number of queued bytes.
+    pub fn push_slice(&self, kind: u8, call: u64, head: &[u8], body: &[u8]) -> usize {
+        self.push_with(kind, call, &[head], body, Bytes::copy_from_slice)
     }
 
     /// Adds a frame whose payload is `head` and then `body`. A closed outbox drops it.
@@ -67,7 +82,15 @@ impl Outbox {
         self.push_with(kind, call, &[head], body, Into::into);
     }
 
-    fn push_with<B: AsRef<[u8]>>(&self, kind: u8, call: u64, head: &[&[u8]], body: B, keep: impl FnOnce(B) -> Bytes) {
+    /// Like [`Self::push_slice`], with a head in several pieces. `keep` converts a body that is sent in parts.
+    pub(crate) fn push_with<B: AsRef<[u8]>>(
+        &self,
+        kind: u8,
+        call: u64,
+        head: &[&[u8]],
+        body: B,
+        keep: impl FnOnce(B) -> Bytes,
+    ) -> usize {
         let size = head.iter().map(|piece| piece.len()).sum::<usize>() + body.as_ref().len();
         let start = |out: &mut Vec<u8>| {
             frame::append_header(out, kind, call, size);
@@ -77,13 +100,13 @@ impl Outbox {
         };
         let mut state = lock(&self.state);
         if state.is_closed {
-            return;
+            return 0;
         }
         state.size += HEADER_SIZE + size;
         if let Some(transfer) = state.transfer_for(call, size) {
             let mut first = Vec::new();
             start(&mut first);
-            transfer.pieces.extend([first.into(), keep(body)]);
+            transfer.waiting.push_back([first.into(), keep(body)]);
         } else {
             let batch = state.open_batch();
             start(batch);
@@ -93,10 +116,12 @@ impl Outbox {
             state.drain_guard = self.node.as_ref().map(DrainGuard::new);
         }
         let waker = state.waker.take();
+        let queued = state.size;
         drop(state);
         if let Some(waker) = waker {
             waker.wake();
         }
+        queued
     }
 
     /// Returns the number of queued bytes.
@@ -132,16 +157,20 @@ impl Outbox {
         lock(&self.state).waker = None;
     }
 
-    /// Returns the next messages: all small frames, and then one part.
+    /// Returns the next messages: the oldest small frames, and then one part.
     pub(super) fn take(&self) -> Vec<Vec<u8>> {
         let mut state = lock(&self.state);
-        let mut batches = std::mem::take(&mut state.batches);
+        state.drop_withdrawn(self.role_of);
+        let count = state.batches.len().min(MAX_BATCHES);
+        let mut batches: Vec<Vec<u8>> = state.batches.drain(..count).filter(|batch| !batch.is_empty()).collect();
         state.size -= batches.iter().map(Vec::len).sum::<usize>();
-        if let Some(mut transfer) = state.transfers.pop_front() {
+        state.sent_batches += count as u64;
+        let sent = state.sent_batches;
+        if let Some(mut transfer) = state.transfers.pop_front_if(|transfer| transfer.after_batches <= sent) {
             let part = transfer.take_part();
             state.size -= part.len() - HEADER_SIZE;
             batches.push(part);
-            if !transfer.pieces.is_empty() {
+            if !transfer.is_empty() {
                 let place = state.transfers.len().min(MAX_TRANSFERS - 1);
                 state.transfers.insert(place, transfer);
             }
@@ -151,6 +180,26 @@ impl Outbox {
 }
 
 impl State {
+    fn drop_withdrawn(&mut self, role_of: RoleOf) {
+        let Some(mut sweep) = self.withdrawals.sweep(role_of) else { return };
+        for batch in &mut self.batches {
+            self.size -= sweep.filter(batch);
+        }
+        while self.batches.pop_front_if(|batch| batch.is_empty()).is_some() {
+            self.sent_batches += 1;
+        }
+        for transfer in &mut self.transfers {
+            transfer.waiting.retain(|[head, body]| {
+                let is_kept = sweep.keeps(head);
+                if !is_kept {
+                    self.size -= head.len() + body.len();
+                }
+                is_kept
+            });
+        }
+        self.transfers.retain(|transfer| !transfer.is_empty());
+    }
+
     /// Returns the transfer that a frame must join, if it is large or would overtake a large one of its call.
     fn transfer_for(&mut self, call: u64, size: usize) -> Option<&mut Transfer> {
         if let Some(index) = self.transfers.iter().position(|transfer| transfer.call == call) {
@@ -159,32 +208,15 @@ impl State {
         if size <= MAX_SMALL_SIZE {
             return None;
         }
-        self.transfers.push_back(Transfer { call, pieces: VecDeque::new() });
+        self.transfers.push_back(Transfer::new(call, self.sent_batches + self.batches.len() as u64));
         self.transfers.back_mut()
     }
 
     fn open_batch(&mut self) -> &mut Vec<u8> {
-        if self.batches.last().is_none_or(|batch| batch.len() >= MAX_SMALL_SIZE) {
-            self.batches.push(Vec::with_capacity(1000));
+        if self.batches.back().is_none_or(|batch| batch.len() >= MAX_SMALL_SIZE) {
+            self.batches.push_back(Vec::with_capacity(1000));
         }
         let last = self.batches.len() - 1;
         &mut self.batches[last]
-    }
-}
-
-impl Transfer {
-    fn take_part(&mut self) -> Vec<u8> {
-        let size = self.pieces.iter().map(Bytes::len).sum::<usize>().min(PART_SIZE);
-        let mut part = Vec::with_capacity(HEADER_SIZE + size);
-        frame::append_header(&mut part, frame::PART, self.call, size);
-        while let Some(mut piece) = self.pieces.pop_front() {
-            let room = HEADER_SIZE + size - part.len();
-            part.extend_from_slice(&piece.split_to(room.min(piece.len())));
-            if !piece.is_empty() {
-                self.pieces.push_front(piece);
-                break;
-            }
-        }
-        part
     }
 }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::error::ServiceError;
 use super::link::{Attempt, Event, Link};
-use super::request::{Request, Target};
+use super::request::{Request, Target, fail};
 
 /// A call with at least this timeout only starts its timer at the link's next tick. A shorter one starts it at once.
 const MIN_LAZY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -76,6 +76,7 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
     /// Panics if the call has already been polled.
     pub async fn all(self) -> Result<Vec<(NodeName, Result<T, ServiceError>)>, ServiceError> {
         let State::New(request) = self.0 else { panic!("`Call::all` needs a call that has not been polled") };
+        consume_budget().await;
         let mut request = request?;
         request.trace = hosting::current_trace();
         let started = Instant::now();
@@ -117,11 +118,10 @@ async fn run<T: DeserializeOwned>(
 ) -> Result<T, ServiceError> {
     let result = request.finish(first, started).await.and_then(|(attempt, event)| request.value(&attempt.link, event));
     request.record(result.is_ok(), started);
-    if result.is_err() {
-        // A call can fail without waiting, so a loop that retries it would otherwise never yield.
-        consume_budget().await;
+    match result {
+        Ok(value) => Ok(value),
+        Err(error) => fail(error).await,
     }
-    result
 }
 
 impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
@@ -143,7 +143,8 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
                 return Poll::Ready(result);
             }
             self.0 = match std::mem::replace(&mut self.0, State::Done) {
-                State::New(request) => start(request?),
+                State::New(Ok(request)) => start(request),
+                State::New(Err(error)) => State::Running(Box::pin(fail(error))),
                 State::Sent(request, attempt, started) => {
                     State::Running(Box::pin(run(request, Some(attempt), started)))
                 }

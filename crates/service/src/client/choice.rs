@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use md5::{Digest, Md5};
 
+use super::failures::THRESHOLD;
+
 /// A replica that takes this many times as long as another counts as this many times as busy. A factor in proportion to
 /// the latency would send a whole burst to one replica, just because the other has recently run slow functions.
 const SLOW_FACTOR: u32 = 4;
@@ -16,10 +18,15 @@ const LATENCY_TOLERANCE: Duration = Duration::from_millis(1);
 pub(super) struct Load {
     pub(super) calls: usize,
     pub(super) latency: Duration,
+    pub(super) failures: u32,
 }
 
 impl Load {
     fn cost(self, other: Load) -> usize {
+        // Bad input fails everywhere, so only a difference counts.
+        if self.failures >= 2 * other.failures + THRESHOLD {
+            return usize::MAX;
+        }
         let is_slow = self.latency > SLOW_FACTOR * other.latency + LATENCY_TOLERANCE;
         (self.calls + 1) * if is_slow { SLOW_FACTOR as usize } else { 1 }
     }
@@ -50,11 +57,51 @@ pub(super) fn rank(key: &str, node: &str) -> [u8; 16] {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::Instant;
+
     use super::*;
+    use crate::client::failures::Failures;
+    use crate::client::latency::Latency;
+
+    fn load_after(history: &str) -> Load {
+        let mut now = Instant::now();
+        let mut calls = 0;
+        let mut failures = Failures::default();
+        let mut latency = Latency::default();
+        for step in history.split_whitespace() {
+            let (what, count) = step.split_once('=').unwrap();
+            for _ in 0..count.parse().unwrap() {
+                match what {
+                    "busy" => calls += 1,
+                    "wait" => now += Duration::from_millis(1),
+                    "fail" => failures.record(true, now),
+                    _ => {
+                        failures.record(false, now);
+                        latency.record(Duration::from_millis(if what == "slow" { 200 } else { 1 }), now);
+                    }
+                }
+            }
+        }
+        Load { calls, latency: latency.estimate(now), failures: failures.count(now) }
+    }
+
+    #[test]
+    fn follows_the_table_that_the_mix_package_follows() {
+        for [first, second, expected] in test_support::rules("choice") {
+            let loads = [load_after(&first), load_after(&second)];
+            let chosen = match (0..100).filter(|_| less_busy(0..2, |index| loads[index]) == Some(0)).count() {
+                100 => "first",
+                0 => "second",
+                _ => "either",
+            };
+            assert_eq!(chosen, expected, "{first} | {second}");
+        }
+    }
 
     /// Returns how many of 3000 choices each replica gets.
     fn shares(loads: &[(usize, u64)]) -> Vec<usize> {
-        let load = |index: usize| Load { calls: loads[index].0, latency: Duration::from_micros(loads[index].1) };
+        let load =
+            |index: usize| Load { calls: loads[index].0, latency: Duration::from_micros(loads[index].1), failures: 0 };
         let mut shares = vec![0; loads.len()];
         for _ in 0..3000 {
             shares[less_busy(0..loads.len(), load).unwrap()] += 1;

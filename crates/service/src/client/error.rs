@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use beamline_node::{CallError, NodeName, PgError, Raise};
-use beamline_term::{Atom, Term, serde};
+use beamline_term::{Atom, Term, atom, serde};
 
 /// The error returned when a call to a service fails, after any retries.
 ///
@@ -28,7 +28,7 @@ pub enum ErrorKind {
     Timeout,
     /// The replica stopped or disconnected during the call. It may have run, in part or in full.
     ReplicaDown,
-    /// The function raised, threw or exited. See [`ServiceError::raised`].
+    /// The function raised, threw or exited, or a stream's function returned `{:error, reason}`. See [`ServiceError::raised`].
     Raised,
     /// The function ran, but its reply cannot be decoded into the expected type.
     InvalidReply,
@@ -55,6 +55,8 @@ pub(super) enum Failure {
     Arguments { function: String, source: serde::Error },
     #[error("cannot call {function}: the arguments exceed 512 MiB")]
     TooLarge { function: String },
+    #[error("cannot call {function}: its name exceeds the 255 characters of an atom")]
+    LongName { function: String },
     #[error("cannot send a request for {module}.{function} to the service {service}")]
     OtherModule { module: &'static str, function: &'static str, service: &'static str },
     #[error("no reply from {callee} on {node} within {after:?}")]
@@ -74,6 +76,10 @@ pub(super) enum Failure {
 pub(super) struct Exception(Atom, Term, Term);
 
 impl Exception {
+    pub(super) fn error(reason: Term) -> Exception {
+        Exception(atom("error"), reason, Term::nil())
+    }
+
     fn to_call_error(&self, callee: &str, node: &NodeName) -> CallError {
         let Exception(class, reason, stack) = self;
         let node = node.with_callee(callee.to_owned());
@@ -94,9 +100,10 @@ impl ServiceError {
             }
             Failure::Overloaded { .. } => ErrorKind::Overloaded,
             Failure::NotUnderstood { .. } => ErrorKind::NotUnderstood,
-            Failure::Arguments { .. } | Failure::TooLarge { .. } | Failure::OtherModule { .. } => {
-                ErrorKind::InvalidRequest
-            }
+            Failure::Arguments { .. }
+            | Failure::TooLarge { .. }
+            | Failure::LongName { .. }
+            | Failure::OtherModule { .. } => ErrorKind::InvalidRequest,
             Failure::Timeout { .. } => ErrorKind::Timeout,
             Failure::ReplicaDown { .. } | Failure::Interrupted { .. } => ErrorKind::ReplicaDown,
             Failure::Raised { .. } => ErrorKind::Raised,

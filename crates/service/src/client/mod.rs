@@ -2,11 +2,14 @@
 //!
 //! A [`pool`] has a [`link`] to each replica. A [`request`] asks [`choice`] for one, and decides whether to try another.
 
+mod arguments;
 mod call;
 mod choice;
 mod error;
+mod failures;
 mod latency;
 mod link;
+mod options;
 mod pool;
 mod request;
 mod stream;
@@ -24,6 +27,7 @@ use serde::de::DeserializeOwned;
 pub use self::call::Call;
 use self::error::Failure;
 pub use self::error::{ErrorKind, ServiceError};
+pub use self::options::ClientOptions;
 use self::pool::Pool;
 use self::request::Request;
 pub use self::stream::CallStream;
@@ -47,6 +51,20 @@ impl fmt::Debug for Client {
 impl Client {
     pub(crate) fn new(node: &Node, service: &'static str) -> Client {
         Client { pool: Pool::get_or_start(node, service) }
+    }
+
+    /// Changes the options of this node's client for the service. All handles share them.
+    ///
+    /// ```
+    /// # use beamline::prelude::*;
+    /// # fn example(node: &Node) {
+    /// node.service("Elixir.Pricing").configure(|options| options.freeze_time = Duration::from_secs(5));
+    /// # }
+    /// ```
+    pub fn configure(&self, change: impl FnOnce(&mut ClientOptions)) {
+        let mut options = ClientOptions::clone(&self.pool.options.load());
+        change(&mut options);
+        self.pool.options.store(Arc::new(options));
     }
 
     /// Calls a function. Pass the arguments as a tuple, like for [`Node::call`].

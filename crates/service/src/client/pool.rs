@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU32};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
@@ -13,16 +13,12 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::link::Link;
+use super::options::ClientOptions;
 use super::telemetry::ClientMetrics;
 use crate::SCOPE;
 
 /// How long a replica that is still in its group goes without a link, after the last one has closed.
 const REOPEN_DELAY: Duration = Duration::from_millis(100);
-
-/// Each call adds one unit to the retry budget, and a retry costs this many.
-const RETRY_COST: u32 = 5;
-/// The size of the budget. It starts full.
-const MAX_BUDGET: u32 = 1000 * RETRY_COST;
 
 /// The pools of one node, by service.
 #[derive(Default)]
@@ -37,7 +33,9 @@ pub(super) struct Pool {
     links: ArcSwap<Vec<Arc<Link>>>,
     /// Notified when the links or their status change.
     changed: watch::Sender<()>,
-    budget: AtomicU32,
+    pub(super) options: Arc<ArcSwap<ClientOptions>>,
+    /// The number of calls that it takes to refill the retry budget.
+    debt: AtomicU64,
     has_stopped: AtomicBool,
 }
 
@@ -65,7 +63,8 @@ impl Pool {
             metrics: ClientMetrics::new(node, service),
             links: ArcSwap::default(),
             changed: watch::Sender::new(()),
-            budget: AtomicU32::new(MAX_BUDGET),
+            options: Arc::default(),
+            debt: AtomicU64::new(0),
             has_stopped: AtomicBool::new(false),
         });
         // A pool without a scope is not kept, so that the next client tries again.
@@ -94,12 +93,16 @@ impl Pool {
 
     /// Adds a call's share to the retry budget.
     pub(super) fn earn_retries(&self) {
-        let _ = self.budget.fetch_update(Relaxed, Relaxed, |budget| (budget < MAX_BUDGET).then_some(budget + 1));
+        let _ = self.debt.fetch_update(Relaxed, Relaxed, |debt| debt.checked_sub(1));
     }
 
     /// Pays for a retry, or returns `false` if the budget is used up.
     pub(super) fn spend_retry(&self) -> bool {
-        self.budget.fetch_update(Relaxed, Relaxed, |budget| budget.checked_sub(RETRY_COST)).is_ok()
+        let options = self.options.load();
+        let cost = u64::from(options.calls_per_retry);
+        let limit = cost * u64::from(options.retry_budget);
+        cost == 0
+            || self.debt.fetch_update(Relaxed, Relaxed, |debt| (debt + cost <= limit).then_some(debt + cost)).is_ok()
     }
 
     /// Retires the links to former members, and opens links to new ones. Returns whether every member has a link.
@@ -114,7 +117,7 @@ impl Pool {
         for replica in &members {
             match old.iter().find(|link| link.replica == *replica) {
                 Some(link) if !(reopens && link.has_left()) => links.push(Arc::clone(link)),
-                _ => links.extend(Link::open(&self.node, replica, self.changed.clone())),
+                _ => links.extend(Link::open(&self.node, replica, &self.options, self.changed.clone())),
             }
         }
         self.metrics.replicas.set(links.iter().filter(|link| link.is_ready()).count() as f64);

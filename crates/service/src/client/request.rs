@@ -6,26 +6,27 @@ use std::time::Duration;
 use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_node::internal::hosting;
-use beamline_term::codec::{Decoder, encode, tag};
+use beamline_term::codec::Decoder;
 use beamline_term::internal::read_reply;
 use beamline_term::serde::{self, from_bytes};
 use beamline_term::{Atom, atom};
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 
+use super::arguments::Arguments;
 use super::choice;
 use super::error::{ErrorKind, Exception, Failure, ServiceError};
 use super::link::{Attempt, Event, Link};
 use super::pool::Pool;
 use super::telemetry::RetryReason;
 use crate::frame::{self, CallHeader};
-use crate::sink::Placeholder;
 
 /// A stream stays at most this many items ahead of its reader.
 pub(super) const MAX_DEMAND: u8 = 32;
 
-/// How often an idempotent call is repeated. A call that crashes its replica must not take all of them down.
-const MAX_REPEATS: u8 = 2;
+/// The most characters that an atom can have.
+const MAX_NAME_LENGTH: usize = 255;
 
 /// The room for the function's name in a frame.
 const MAX_NAME_SIZE: usize = 1024;
@@ -44,8 +45,7 @@ pub(super) struct Request {
     function: &'static str,
     arity: usize,
     is_stream: bool,
-    /// The encoded list.
-    arguments: Vec<u8>,
+    arguments: Arguments,
     pub(super) timeout: Duration,
     pub(super) target: Target,
     pub(super) trace: Option<Bytes>,
@@ -71,18 +71,18 @@ impl Request {
         is_stream: bool,
     ) -> Result<Request, ServiceError> {
         let name = || format!("{:?}.{function}", atom(pool.service));
-        let mut list = hosting::argument_list(arguments);
-        if is_stream {
-            list = list.and_then(append_sink);
+        if function.len() > MAX_NAME_LENGTH && function.chars().count() > MAX_NAME_LENGTH {
+            return Err(Failure::LongName { function: name() }.into());
         }
+        let list = Arguments::encode(arguments, is_stream);
         let list = list.map_err(|source| Failure::Arguments { function: name(), source })?;
-        if MAX_NAME_SIZE + list.len() >= frame::MAX_TERM_SIZE {
+        if MAX_NAME_SIZE + list.as_ref().len() >= frame::MAX_TERM_SIZE {
             return Err(Failure::TooLarge { function: name() }.into());
         }
         Ok(Request {
             pool: Arc::clone(pool),
             function,
-            arity: hosting::arity(&list),
+            arity: hosting::arity(list.as_ref()),
             is_stream,
             arguments: list,
             timeout: hosting::limits(&pool.node).call_timeout,
@@ -106,7 +106,9 @@ impl Request {
         let mut history = History::default();
         let remaining = self.timeout.saturating_sub(started.elapsed());
         match timeout(remaining, self.try_replicas(first, &mut history, started)).await {
-            Ok(result) => result,
+            Ok(Ok(reply)) => Ok(reply),
+            // The last replica did not run the call, but an earlier one may have.
+            Ok(Err(error)) => Err(history.may_have_run.map_or(error, |link| self.lost(&link))),
             Err(_) => Err(match (history.may_have_run, history.refusal) {
                 (Some(link), _) => self.timed_out(&link),
                 (None, Some(refusal)) => refusal,
@@ -251,8 +253,8 @@ impl Request {
     /// Decides whether a call that may have run on `link` goes to another replica, and pays for that.
     fn repeat(&self, link: &Link, history: &mut History) -> bool {
         let repeats = !matches!(self.target, Target::Only(_))
-            && history.repeats < MAX_REPEATS
-            && link.is_idempotent(self.function, self.arity)
+            && history.repeats < self.pool.options.load().max_repeats
+            && link.is_idempotent(self.function, self.arity, self.is_stream)
             && !self.pool.has_stopped()
             && self.pool.spend_retry();
         if repeats {
@@ -279,14 +281,25 @@ impl Request {
                 let exception = self.decode(link, &term)?;
                 Err(Failure::Raised { callee: self.callee(), node: link.node.clone(), exception }.into())
             }
-            Event::Lost if hosting::is_stopping(&self.pool.node) => {
-                Err(Failure::Interrupted { callee: self.callee() }.into())
-            }
             // A refusal only gets here after an item, when the call has run.
-            Event::Refused(_) | Event::Frozen | Event::Lost => {
-                Err(Failure::ReplicaDown { callee: self.callee(), node: link.node.clone() }.into())
-            }
+            Event::Refused(_) | Event::Frozen | Event::Lost => Err(self.lost(link)),
         }
+    }
+
+    /// Fails if a stream's function has returned `{:error, reason}`. Its reader must not take that for the end.
+    pub(super) fn check_ending(&self, link: &Link, result: &Bytes) -> Result<(), ServiceError> {
+        if !frame::is_tagged(result, "error") {
+            return Ok(());
+        }
+        let exception = Exception::error(self.decode(link, result)?);
+        Err(Failure::Raised { callee: self.callee(), node: link.node.clone(), exception }.into())
+    }
+
+    fn lost(&self, link: &Link) -> ServiceError {
+        if hosting::is_stopping(&self.pool.node) {
+            return Failure::Interrupted { callee: self.callee() }.into();
+        }
+        Failure::ReplicaDown { callee: self.callee(), node: link.node.clone() }.into()
     }
 
     fn decode<T: DeserializeOwned>(&self, link: &Link, term: &Bytes) -> Result<T, ServiceError> {
@@ -314,6 +327,12 @@ impl Request {
     }
 }
 
+/// Returns an error, but lets other tasks run now and then. A loop that retries a call that fails at once would never yield.
+pub(super) async fn fail<T>(error: ServiceError) -> Result<T, ServiceError> {
+    consume_budget().await;
+    Err(error)
+}
+
 fn read_result<T: DeserializeOwned>(term: &Bytes) -> Result<T, serde::Error> {
     let mut decoder = Decoder::new(term);
     decoder.version()?;
@@ -328,22 +347,4 @@ impl History {
 
 fn contains(links: &[Arc<Link>], link: &Arc<Link>) -> bool {
     links.iter().any(|other| Arc::ptr_eq(other, link))
-}
-
-/// Adds the placeholder of a sink to the end of an encoded list.
-fn append_sink(list: Vec<u8>) -> Result<Vec<u8>, serde::Error> {
-    let mut out = Vec::with_capacity(list.len() + 32);
-    encode::list_header(&mut out, hosting::arity(&list) + 1);
-    match &*list {
-        [tag::LIST, _, _, _, _, elements @ .., _tail] => out.put_slice(elements),
-        [tag::STRING, _, _, bytes @ ..] => {
-            for byte in bytes {
-                encode::integer(&mut out, (*byte).into());
-            }
-        }
-        _ => {}
-    }
-    serde::write(&Placeholder { beamline_sink: 0 }, &mut out)?;
-    encode::nil(&mut out);
-    Ok(out)
 }

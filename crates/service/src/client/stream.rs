@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use super::error::ServiceError;
 use super::link::{Attempt, Event};
-use super::request::{MAX_DEMAND, Request, Target};
+use super::request::{MAX_DEMAND, Request, Target, fail};
 
 /// While calls share its link, a stream asks for no more than this many bytes, or two items. A reply waits behind all the
 /// items that are in transit.
@@ -88,19 +88,23 @@ impl<T: DeserializeOwned + Send + 'static> Stream for CallStream<T> {
             return Poll::Ready(item);
         }
         let State::New(request) = std::mem::replace(&mut self.0, State::Ended) else { return Poll::Ready(None) };
-        self.0 = State::Reading(Box::pin(open(request?)));
+        self.0 = State::Reading(Box::pin(open(request)));
         self.poll_next(context)
     }
 }
 
-async fn open<T: DeserializeOwned>(mut request: Request) -> Step<T> {
+async fn open<T: DeserializeOwned>(request: Result<Request, ServiceError>) -> Step<T> {
+    let mut request = match request {
+        Ok(request) => request,
+        Err(error) => return (Some(fail(error).await), None),
+    };
     let started = Instant::now();
     request.trace = hosting::current_trace();
     match request.finish(request.start(started), started).await {
         Ok((attempt, event)) => Box::new(Reader { request, attempt, started, ahead: MAX_DEMAND }).handle(event),
         Err(error) => {
             request.record(false, started);
-            (Some(Err(error)), None)
+            (Some(fail(error).await), None)
         }
     }
 }
@@ -123,8 +127,8 @@ impl Reader {
     }
 
     fn handle<T: DeserializeOwned>(mut self: Box<Self>, event: Event) -> Step<T> {
-        if matches!(event, Event::Returned(_)) {
-            return self.end(None);
+        if let Event::Returned(result) = &event {
+            return self.end(self.request.check_ending(&self.attempt.link, result).err());
         }
         let size = if let Event::Item(term) = &event { term.len() } else { 0 };
         let item = match self.request.value(&self.attempt.link, event) {

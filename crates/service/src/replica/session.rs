@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use beamline_node::internal::hosting::{self, DrainGuard, Refusal};
 use beamline_node::{Process, Raise};
@@ -157,7 +158,10 @@ impl Endpoint for Session {
                     let resource = from_bytes(&frame.payload).map_err(|_| ProtocolError("an invalid resource"))?;
                     self.calls.close_resource(frame.call, resource);
                 }
-                frame::CANCEL => self.calls.cancel(frame.call),
+                frame::CANCEL => {
+                    self.calls.cancel(frame.call);
+                    self.outbox.withdraw(frame.call, Duration::ZERO);
+                }
                 frame::PROBE => self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil())),
                 _ => {}
             }

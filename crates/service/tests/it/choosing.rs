@@ -1,7 +1,12 @@
 //! Which replica gets a call.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use beamline::prelude::*;
 use beamline::service::{Client, ErrorKind};
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use crate::common::{Cluster, SECOND, get};
 
@@ -66,4 +71,53 @@ async fn all_calls_each_replica_once() -> beamline::Result<()> {
         results.into_iter().map(|(node, result)| (node, result.map_err(|error| error.kind()))).collect();
     assert_eq!(results, [(old.node.name().clone(), Err(ErrorKind::NotUnderstood)), (new.node.name().clone(), Ok(2))]);
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_replica_gets_few_calls_until_it_recovers() {
+    for failure in [Err(Raise::runtime_error("no database")), Ok(Err(atom("no_database")))] {
+        let cluster = Cluster::start().await;
+        let is_broken = Arc::new(AtomicBool::new(true));
+        let flag = Arc::clone(&is_broken);
+        let left = move || std::future::ready(if flag.load(Ordering::SeqCst) { failure.clone() } else { Ok(Ok(1)) });
+        let _broken = cluster.add_with(1, 1, |module| module.function("left", left)).await;
+        let left = async || {
+            sleep(SECOND / 50).await;
+            Ok(Ok::<u8, Atom>(2))
+        };
+        let _sound = cluster.add_with(2, 1, |module| module.function("left", left)).await;
+        let share_of_first = async || {
+            let mut calls = JoinSet::new();
+            for _ in 0..600 {
+                calls.spawn(cluster.client.call::<Result<u8, Atom>>("left", ()));
+                sleep(SECOND / 100).await;
+            }
+            calls.join_all().await.iter().filter(|result| !matches!(result, Ok(Ok(2)))).count()
+        };
+        assert_eq!(share_of_first().await, 7, "five failures, and trials after 1 s and 2 s");
+        is_broken.store(false, Ordering::SeqCst);
+        assert!(share_of_first().await > 300);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_input_shuns_no_replica_even_while_another_crashes() {
+    let cluster = Cluster::start().await;
+    let mut replicas = Vec::new();
+    for number in 1..=3 {
+        let parse = async |text: String| Ok(text.parse::<u8>()?);
+        replicas.push(cluster.add_with(number, 1, |module| module.function("parse", parse)).await);
+    }
+    for round in 0..400 {
+        if round == 100 {
+            replicas.remove(0).node.stop().await;
+        }
+        for _ in 0..3 {
+            cluster.client.call::<u8>("parse", "x").await.expect_err("it is no number");
+        }
+        call_in_turn(cluster.client.clone(), 1).await;
+    }
+    for replica in replicas {
+        assert!(get(&replica.counts.started) > 100);
+    }
 }

@@ -138,3 +138,27 @@ async fn frozen_replica_is_avoided_until_it_responds() -> beamline::Result<()> {
     assert_eq!(names().await.len(), 2);
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn invalid_request_fails_alone_and_lets_other_tasks_run() -> beamline::Result<()> {
+    let cluster = Cluster::start().await;
+    let _replica = cluster.add(1).await;
+    let running = tokio::spawn(cluster.client.call::<u8>("sleep", 1000));
+    let error = cluster.client.call::<u8>("f".repeat(256).leak(), ()).await.expect_err("the name is too long");
+    assert_eq!(error.kind(), ErrorKind::InvalidRequest);
+    running.await??;
+
+    for form in ["call", "all", "stream"] {
+        let other = tokio::spawn(async {});
+        for _ in 0..1000 {
+            let error = match form {
+                "call" => cluster.client.call::<u8>("echo", f64::NAN).await.err(),
+                "all" => cluster.client.call::<u8>("echo", f64::NAN).all().await.err(),
+                _ => cluster.client.stream::<u8>("echo", f64::NAN).next().await.and_then(Result::err),
+            };
+            assert!(error.is_some());
+        }
+        assert!(other.is_finished(), "{form}");
+    }
+    Ok(())
+}

@@ -7,4 +7,5 @@ mod failures;
 mod limits;
 mod metrics;
 mod protocol;
+mod rules;
 mod streams;

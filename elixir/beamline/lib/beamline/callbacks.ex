@@ -31,9 +31,15 @@ defmodule Beamline.Callbacks do
     do: {Frame.encode(:raise, id, {:error, :system_limit}), callbacks}
 
   def start(%{allowed: allowed} = callbacks, id, term) do
-    server = self()
-    pid = spawn_link(fn -> send(server, {:called_back, self(), run(allowed, id, term)}) end)
+    pid = spawn_link(__MODULE__, :serve, [self(), allowed, id, term])
     {[], %{callbacks | running: Map.put(callbacks.running, id, pid), ids: Map.put(callbacks.ids, pid, id)}}
+  end
+
+  @doc "Runs a call. Its exit also ends the processes that the function has linked."
+  @spec serve(pid(), [mfa()], non_neg_integer(), iodata()) :: no_return()
+  def serve(server, allowed, id, term) do
+    send(server, {:called_back, self(), run(allowed, id, term)})
+    exit(:shutdown)
   end
 
   defp run(allowed, id, term) do

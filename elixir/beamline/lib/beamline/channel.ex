@@ -13,11 +13,13 @@ defmodule Beamline.Channel do
   @max_delay 100
   # How often the owner lets other processes add to a batch before it sends that.
   @max_yields 2
+  # A sweep for withdrawn calls reads all unsent messages, so withdrawals are collected for this long.
+  @sweep_interval 50
 
   # `unsent` holds finished messages, and `transfers` the large frames. `delay` is above zero while the connection
   # is busy. `incoming` has the incomplete frames of the other end.
   defstruct [:peer, :token, batch: [], size: 0, events: 0, yields: 0] ++
-              [unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}]
+              [unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}, withdrawn: %{}, swept_at: nil]
 
   @type t :: %__MODULE__{}
 
@@ -38,6 +40,55 @@ defmodule Beamline.Channel do
 
       {:large, transfers} ->
         %{channel | transfers: transfers}
+    end
+  end
+
+  @doc "Drops the frames of a call that have not begun to travel. Sending them would make an overload outlast its load."
+  @spec withdraw(t(), non_neg_integer()) :: t()
+  def withdraw(channel, id) do
+    {_progress, transfers} = Transfers.withdraw(channel.transfers, id)
+    withdrawn = if :queue.is_empty(channel.unsent), do: %{}, else: Map.put(channel.withdrawn, id, :not_found)
+    %{channel | transfers: transfers, withdrawn: withdrawn}
+  end
+
+  @doc "Returns the number of bytes that wait to be sent."
+  @spec queued(t()) :: non_neg_integer()
+  def queued(channel),
+    do: channel.size + IO.iodata_length(:queue.to_list(channel.unsent)) + Transfers.size(channel.transfers)
+
+  defp sweep(%{withdrawn: withdrawn} = channel) when withdrawn == %{}, do: channel
+
+  defp sweep(channel) do
+    now = System.monotonic_time(:millisecond)
+
+    if channel.swept_at == nil or now - channel.swept_at >= @sweep_interval do
+      {unsent, _withdrawn} = Enum.flat_map_reduce(:queue.to_list(channel.unsent), channel.withdrawn, &sweep_batch/2)
+      %{channel | unsent: :queue.from_list(unsent), withdrawn: %{}, swept_at: now}
+    else
+      channel
+    end
+  end
+
+  defp sweep_batch(batch, withdrawn) do
+    {frames, _buffer} = Frame.decode(Frame.empty_buffer(), batch)
+
+    case Enum.flat_map_reduce(frames, withdrawn, &sweep_frame/2) do
+      {[], withdrawn} ->
+        {[], withdrawn}
+
+      {kept, withdrawn} when length(kept) == length(frames) ->
+        {[batch], withdrawn}
+
+      {kept, withdrawn} ->
+        {[IO.iodata_to_binary(for {kind, id, term} <- kept, do: Frame.wrap(kind, id, term))], withdrawn}
+    end
+  end
+
+  defp sweep_frame({kind, id, _term} = frame, withdrawn) do
+    case withdrawn do
+      %{^id => _} when kind in [:call, :stream, :return, :raise, :item] -> {[], %{withdrawn | id => :dropped}}
+      %{^id => :dropped} when kind in [:demand, :cancel] -> {[], withdrawn}
+      _ -> {[frame], withdrawn}
     end
   end
 
@@ -70,7 +121,7 @@ defmodule Beamline.Channel do
   def flush(%{peer: nil} = channel), do: channel
 
   def flush(channel) do
-    channel = %{channel | events: 0, yields: 0} |> close_batch() |> send_unsent()
+    channel = %{channel | events: 0, yields: 0} |> close_batch() |> sweep() |> send_unsent()
     if channel.delay == 0, do: channel |> take_part() |> send_unsent(), else: channel
   end
 

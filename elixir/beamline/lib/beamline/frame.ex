@@ -47,6 +47,15 @@ defmodule Beamline.Frame do
     end
   end
 
+  @doc "Returns whether an encoded term is the atom `name`, or a tuple that starts with it."
+  @spec tagged?(binary(), String.t()) :: boolean()
+  def tagged?(<<131, 104, _arity, first::binary>>, name), do: atom?(first, name)
+  def tagged?(<<131, first::binary>>, name), do: atom?(first, name)
+
+  defp atom?(<<119, size, text::binary-size(size), _::binary>>, name), do: text == name
+  defp atom?(<<100, size::16, text::binary-size(size), _::binary>>, name), do: text == name
+  defp atom?(_other, _name), do: false
+
   @doc "Returns the kind, id and size of the frame that these bytes start, and the bytes after its header."
   @spec header(binary()) :: {atom(), non_neg_integer(), non_neg_integer(), binary()}
   def header(<<size::32, code, id::64, rest::binary>>), do: {kind(code), id, size, rest}

@@ -29,6 +29,13 @@ defmodule Beamline.Pipe do
     end
   end
 
+  @doc "Drops the large frames of a call that have not begun to travel. The result is `:unsent` if the program will not see it."
+  @spec withdraw(t(), non_neg_integer()) :: {:unsent | :sent, t()}
+  def withdraw(pipe, id) do
+    {progress, transfers} = Transfers.withdraw(pipe.transfers, id)
+    {progress, %{pipe | transfers: transfers}}
+  end
+
   @spec flush(t()) :: t()
   def flush(%{batched: 0} = pipe), do: pipe
 

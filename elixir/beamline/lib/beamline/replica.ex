@@ -7,7 +7,7 @@ defmodule Beamline.Replica do
       ]
 
   Each call runs in a new process, which is killed if its caller times out or exits. A caller that asks for a stream gets
-  the items of the enumerable that the function returns.
+  the items of the enumerable that the function returns. As under `:erpc`, linked processes exit when the call ends.
 
   Put this child after everything that its functions need. When it stops, it leaves the service and waits for its
   running calls, so callers do not notice a restart.
@@ -100,13 +100,12 @@ defmodule Beamline.Replica do
         {{Atom.to_string(name), arity}, function}
       end)
 
-    # A client counts the sink among a stream's arguments. A name with both arities must be marked for both.
+    # An older client counts the sink among a stream's arguments, so a name with both arities must be marked for both.
     streams = for {name, arity} <- idempotent, {name, arity + 1} not in functions, do: {name, arity + 1}
+    certain = Enum.reject(idempotent ++ streams, fn {name, arity} -> {name, arity - 1} in (functions -- idempotent) end)
+    description = %{idempotent: certain, idempotent_without_sink: idempotent}
 
-    idempotent =
-      Enum.reject(idempotent ++ streams, fn {name, arity} -> {name, arity - 1} in (functions -- idempotent) end)
-
-    exports = %{module: module, functions: offered, idempotent: idempotent, undefined: Statistics.new()}
+    exports = %{module: module, functions: offered, description: description, undefined: Statistics.new()}
     {:ok, join(%{exports: Map.put(exports, :config, Config.detect()), limiter: limiter, sessions: MapSet.new()})}
   end
 

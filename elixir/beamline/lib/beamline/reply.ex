@@ -38,7 +38,7 @@ defmodule Beamline.Reply do
   def value({kind, term}, _handle, _location) when kind in [:return, :item], do: {kind, Beamline.Frame.value(term)}
   def value({:raise, term}, _handle, location), do: fail(Beamline.Frame.value(term), location)
   def value({:down, reason}, _handle, location), do: exit({reason, location})
-  def value({:lost, {node, _idempotent}}, _handle, location), do: exit({{:replica_down, node}, location})
+  def value({:lost, {node, _description}}, _handle, location), do: exit({{:replica_down, node}, location})
 
   def value({:timeout, nil}, handle, location) do
     cancel(handle)
@@ -53,10 +53,20 @@ defmodule Beamline.Reply do
   def fail({:error, :overloaded, [{name, function, _, [error_info: _]}]}, {name, function, _arity} = location),
     do: exit({:overloaded, location})
 
+  # The function has run, and a call of its own has not. Passed on as it is, that exit would be taken for this call's.
+  def fail({:exit, {why, {_module, _function, arity}} = reason, _stack}, location)
+      when is_integer(arity) and (why in [:overloaded, :no_replica, :noproc] or elem(why, 0) == :program_down),
+      do: exit({reason, location})
+
   def fail({class, reason, remote_stack}, _location) do
     {:current_stacktrace, [_process_info, _fail | stack]} = Process.info(self(), :current_stacktrace)
     :erlang.raise(class, reason, remote_stack ++ stack)
   end
+
+  @doc "Raises if a stream's function has returned `{:error, reason}`. Its reader must not take that for the end."
+  @spec check_stream!(result) :: result when result: var
+  def check_stream!(result) when result == :error or elem(result, 0) == :error, do: :erlang.error(result)
+  def check_stream!(result), do: result
 
   @doc "Cancels a call, and removes its replies from the mailbox."
   @spec cancel(handle()) :: :ok

@@ -7,7 +7,7 @@ defmodule Beamline.Server do
 
   require Logger
 
-  alias Beamline.{Callbacks, Config, Frame, Owners, Pipe, Pool, Program}
+  alias Beamline.{Callbacks, Callers, Config, Frame, Owners, Pipe, Pool, Program}
 
   @max_batch 128
   # Checking the pending calls at this interval is much cheaper than monitoring every caller.
@@ -15,12 +15,14 @@ defmodule Beamline.Server do
   # The pause before the second restart in a row. It doubles, and is forgotten once a program has run for `@stable_time`.
   @first_backoff 100
   @stable_time 10_000
+  # The program numbers its callbacks, so their replies need transfers that no cancelled call can withdraw.
+  @callback_offset 2 ** 62
 
   # `pending` maps a call's id to `{caller, alias}`, or to `{:cancelled, time}` until the program confirms that it ended.
   # While no program runs, `pipe` is `nil` and `failure` says why.
   @derive {Inspect, only: [:port, :failure]}
   defstruct [:options, :modules, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
-              [pending: %{}, owners: %{}, backoff: 0, sweeping: false]
+              [pending: %{}, owners: %{}, callers: %{}, backoff: 0, sweeping: false]
 
   @doc "Restarts every program in this VM whose file has changed, and waits for that."
   @spec reload_all() :: :ok
@@ -84,6 +86,10 @@ defmodule Beamline.Server do
 
   def handle_info({:timeout, timer, :restart}, %{restart_timer: timer} = state), do: restart(state)
   def handle_info(:sweep, %{pipe: nil} = state), do: {:noreply, %{state | sweeping: false}}
+
+  def handle_info({:caller_down, _ref, _, pid, _reason}, state),
+    do: continue(%{state | callers: Callers.down(state.callers, pid)})
+
   def handle_info(_stale, %{pipe: nil} = state), do: {:noreply, state}
 
   def handle_info({:write, id, frames}, state), do: state |> push(id, frames) |> continue()
@@ -100,8 +106,9 @@ defmodule Beamline.Server do
     if Enum.any?(state.pending, &stuck?(&1, state.options.cancel_timeout)) do
       crashed(state, :program_stuck)
     else
-      abandoned = for {id, {caller, _ref}} <- state.pending, gone?(caller), do: id
-      abandoned |> Enum.reduce(state, &cancel/2) |> schedule_sweep() |> continue()
+      calls = for {id, {caller, _ref}} when is_pid(caller) <- state.pending, do: {id, caller}
+      {abandoned, callers} = Callers.abandoned(state.callers, calls)
+      abandoned |> Enum.reduce(%{state | callers: callers}, &cancel/2) |> schedule_sweep() |> continue()
     end
   end
 
@@ -248,7 +255,7 @@ defmodule Beamline.Server do
 
   defp handle_frame({:callback, id, term}, state) do
     {frames, callbacks} = Callbacks.start(state.callbacks, id, term)
-    push(%{state | callbacks: callbacks}, id, frames)
+    push(%{state | callbacks: callbacks}, id + @callback_offset, frames)
   end
 
   defp handle_frame({:log, _id, term}, state) do
@@ -262,22 +269,19 @@ defmodule Beamline.Server do
 
   defp answer_callback(state, pid, reply) do
     {id, callbacks} = Callbacks.finish(state.callbacks, pid)
-    continue(if id, do: push(%{state | callbacks: callbacks}, id, reply.(id)), else: state)
+    continue(if id, do: push(%{state | callbacks: callbacks}, id + @callback_offset, reply.(id)), else: state)
   end
 
   defp cancel(id, state) do
-    case state.pending do
-      %{^id => {caller, _ref}} when is_pid(caller) ->
-        push(put_in(state.pending[id], {:cancelled, now()}), id, Frame.encode(:cancel, id, nil))
-
-      _ ->
-        state
+    with %{^id => {caller, _ref}} when is_pid(caller) <- state.pending,
+         {:sent, pipe} <- Pipe.withdraw(state.pipe, id) do
+      pending = %{state.pending | id => {:cancelled, now()}}
+      push(%{state | pending: pending, pipe: pipe}, id, Frame.encode(:cancel, id, nil))
+    else
+      {:unsent, pipe} -> %{state | pending: Map.delete(state.pending, id), pipe: pipe}
+      _ended -> state
     end
   end
-
-  # A process on another node can call with a resource that it was sent.
-  defp gone?(caller) when is_pid(caller) and node(caller) == node(), do: not Process.alive?(caller)
-  defp gone?(caller), do: is_pid(caller) and node(caller) not in Node.list(:connected)
 
   defp stuck?({_id, {:cancelled, time}}, limit), do: limit != :infinity and now() - time > limit
   defp stuck?(_call, _limit), do: false

@@ -22,6 +22,8 @@ defmodule Beamline.Service do
   alias Beamline.{Config, Frame, Reply, Telemetry}
   alias Beamline.Service.{Pool, Request}
 
+  @limits [freeze_time: 1500, max_repeats: 2, retry_budget: 1000, calls_per_retry: 5, max_queued_bytes: 1024 ** 3]
+
   @doc "Returns a child spec for `start_link/1`."
   @spec child_spec(keyword()) :: Supervisor.child_spec()
   def child_spec(options), do: %{id: Keyword.fetch!(options, :name), start: {__MODULE__, :start_link, [options]}}
@@ -33,10 +35,20 @@ defmodule Beamline.Service do
 
     * `:name` - the service's module. The process is registered under this name. Required.
     * `:timeout` - the default timeout of a call, including retries and the wait for a replica. Defaults to 5000 ms.
+    * `:freeze_time` - the silence after which a replica gets no more calls. Defaults to 1500 ms, and is at least 300.
+    * `:max_repeats` - how often an idempotent call is repeated. Defaults to 2.
+    * `:retry_budget` - the number of retries that can be made at once. Defaults to 1000.
+    * `:calls_per_retry` - the number of calls that earn one retry back. Defaults to 5. With 0, retries are free.
+    * `:max_queued_bytes` - while more than this waits to be sent to a replica, it counts as overloaded. Defaults to 1 GiB.
   """
   @spec start_link(keyword()) :: GenServer.on_start()
   def start_link(options) do
-    options = Keyword.validate!(options, [:name, timeout: 5000])
+    options = Keyword.validate!(options, [:name, timeout: 5000] ++ @limits)
+
+    for {option, _default} <- @limits, not (is_integer(options[option]) and options[option] >= 0) do
+      raise ArgumentError, "#{inspect(option)} must be an integer of at least 0, not #{inspect(options[option])}"
+    end
+
     GenServer.start_link(Pool, Map.new(options), name: Keyword.fetch!(options, :name))
   end
 

@@ -8,7 +8,8 @@ defmodule Beamline.Transfers do
   @part_size 64 * 1024
   @max_transfers 8
 
-  @type t :: [{id :: non_neg_integer(), [binary()]}]
+  # `current` is the rest of the frames that the other end has begun to receive, or `nil` before the first part.
+  @type t :: [{id :: non_neg_integer(), current :: [binary()] | nil, waiting :: [iodata()]}]
 
   @doc "Takes the frames of a call if they are large, or must stay behind large ones. Otherwise returns their size."
   @spec push(t(), non_neg_integer(), iodata()) :: {:large, t()} | {:small, non_neg_integer()}
@@ -17,16 +18,35 @@ defmodule Beamline.Transfers do
 
     case List.keyfind(transfers, id, 0) do
       nil when size <= @max_small_size -> {:small, size}
-      nil -> {:large, transfers ++ [{id, :erlang.iolist_to_iovec(frames)}]}
-      {^id, binaries} -> {:large, List.keyreplace(transfers, id, 0, {id, binaries ++ :erlang.iolist_to_iovec(frames)})}
+      nil -> {:large, transfers ++ [{id, nil, [frames]}]}
+      {^id, current, waiting} -> {:large, List.keyreplace(transfers, id, 0, {id, current, waiting ++ [frames]})}
     end
   end
 
+  @doc "Drops the frames of a call that have not begun to travel. The result is `:unsent` if none had."
+  @spec withdraw(t(), non_neg_integer()) :: {:unsent | :sent, t()}
+  def withdraw(transfers, id) do
+    case List.keyfind(transfers, id, 0) do
+      nil -> {:sent, transfers}
+      {^id, nil, _waiting} -> {:unsent, List.keydelete(transfers, id, 0)}
+      {^id, [], _waiting} -> {:sent, List.keydelete(transfers, id, 0)}
+      {^id, current, _waiting} -> {:sent, List.keyreplace(transfers, id, 0, {id, current, []})}
+    end
+  end
+
+  @doc "Returns the number of bytes that wait."
+  @spec size(t()) :: non_neg_integer()
+  def size(transfers), do: IO.iodata_length(for {_id, current, waiting} <- transfers, do: [current || [], waiting])
+
   @doc "Returns the next part, as a frame."
   @spec take_part(t()) :: {iodata(), t()}
-  def take_part([{id, binaries} | others]) do
-    {part, rest} = take_bytes(binaries, @part_size, [])
-    transfers = if rest == [], do: others, else: List.insert_at(others, @max_transfers - 1, {id, rest})
+  def take_part([{id, current, [next | waiting]} | others]) when current in [nil, []],
+    do: take_part([{id, :erlang.iolist_to_iovec(next), waiting} | others])
+
+  def take_part([{id, current, waiting} | others]) do
+    {part, rest} = take_bytes(current, @part_size, [])
+    done? = rest == [] and waiting == []
+    transfers = if done?, do: others, else: List.insert_at(others, @max_transfers - 1, {id, rest, waiting})
     {Frame.wrap(:part, id, part), transfers}
   end
 

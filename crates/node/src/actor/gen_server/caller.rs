@@ -93,6 +93,14 @@ impl<R> Caller<R> {
         }
     }
 
+    /// Fails the call of a server that stops with `noproc`. The bare reason would say that the call never arrived.
+    pub(super) fn report_noproc(self) {
+        if let ReplyRoute::Message { processes, server, from, tag } = &self.route {
+            let reason = Term::from((atom("noproc"), atom("during_call")));
+            processes.fail_call(server, from, tag, &crate::process::encoded(&reason));
+        }
+    }
+
     /// Returns the caller's pid.
     ///
     /// A call that is not made by a process carries a pid of the calling node that never exits, so monitoring it is not

@@ -155,7 +155,12 @@ pub(super) async fn call<S: GenServer>(
     request: S::Call,
 ) -> Handled<S> {
     let Answer { reply, next } = state.call(request, caller.duplicate(), me).await;
-    let Some(reply) = reply else { return next.into() };
+    let Some(reply) = reply else {
+        if matches!(&next, Next::Stop(reason) if reason.0.is_atom("noproc")) {
+            caller.report_noproc();
+        }
+        return next.into();
+    };
     match encode(&reply) {
         Ok(reply) if matches!(next, Next::Stop(_)) => Handled { next, reply: Some((caller, reply)) },
         Ok(reply) => {

@@ -177,9 +177,10 @@ impl std::fmt::Debug for Pg {
 impl Pg {
     /// Adds local processes to a group. They leave it when they exit.
     ///
-    /// A process that joins several times is listed that many times. Remote pids are ignored, and the call has no
-    /// effect while the node is [draining](crate::Node::drain).
+    /// A process that joins several times is listed that many times. A remote pid is left out with a warning, since
+    /// only its own node can add it. The call has no effect while the node is [draining](crate::Node::drain).
     pub async fn join(&self, group: impl Into<Term>, pids: &[Pid]) {
+        self.warn_of_remote(pids);
         if self.context.is_draining() && !self.shared.stays_while_draining.load(Ordering::Relaxed) {
             return;
         }
@@ -190,9 +191,16 @@ impl Pg {
 
     /// Removes one membership of each local process from a group. Returns `false` if none of them was a member.
     pub async fn leave(&self, group: impl Into<Term>, pids: &[Pid]) -> bool {
+        self.warn_of_remote(pids);
         let group = group.into();
         let pids = pids.to_vec();
         self.shared.request(|sender| Input::Leave(group, pids, sender)).await
+    }
+
+    fn warn_of_remote(&self, pids: &[Pid]) {
+        if let Some(pid) = pids.iter().find(|pid| !self.context.is_local(pid.node())) {
+            tracing::warn!(?pid, "cannot change the groups of a process on another node; call `pg` on that node");
+        }
     }
 
     /// Keeps local processes in this scope's groups while the node is [draining](crate::Node::drain). Use this for

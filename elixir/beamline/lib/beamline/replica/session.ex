@@ -13,6 +13,8 @@ defmodule Beamline.Replica.Session do
   @sweep_interval 100
   # The number of waiting results that the session takes without returning to its loop.
   @max_results 64
+  # How long a cancelled stream has to halt its enumerable, which runs the cleanup of a `Stream.resource/3`.
+  @halt_time 1000
 
   # `calls` maps an id to its worker, deadline and statistics. A stream also has its demand, and the item that waits.
   @derive {Inspect, only: [:client]}
@@ -31,7 +33,7 @@ defmodule Beamline.Replica.Session do
     case :erlang.send(state.client, {:beamline_session, version, self(), state.channel.token}, [:noconnect]) do
       :ok ->
         Process.monitor(state.client)
-        state |> push(0, Frame.encode(:ready, 0, %{idempotent: state.exports.idempotent})) |> Channel.continue()
+        state |> push(0, Frame.encode(:ready, 0, state.exports.description)) |> Channel.continue()
 
       :noconnect ->
         {:stop, :normal, state}
@@ -39,8 +41,13 @@ defmodule Beamline.Replica.Session do
   end
 
   @impl true
+  def handle_call({:item, id, _frame}, from, state) when not is_map_key(state.calls, id) do
+    GenServer.reply(from, :halt)
+    Channel.continue(state)
+  end
+
   def handle_call({:item, id, frame}, from, state),
-    do: state |> update_stream(id, &%{&1 | item: {from, frame}}) |> Channel.continue()
+    do: state |> update_stream(id, &%{&1 | item: {from, frame}, streaming?: true}) |> Channel.continue()
 
   @impl true
   def handle_info({token, batch}, %{channel: %{token: token}} = state) when is_binary(batch) do
@@ -56,9 +63,9 @@ defmodule Beamline.Replica.Session do
   def handle_info(:timeout, state),
     do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, state.calls != %{})})
 
-  def handle_info({:EXIT, _worker, :normal}, state), do: Channel.continue(state)
+  def handle_info({:EXIT, worker, {:shutdown, worker}}, state), do: Channel.continue(state)
 
-  # A process that was linked to the worker has crashed.
+  # An exit signal has ended the worker.
   def handle_info({:EXIT, worker, reason}, state) do
     for({id, %{worker: ^worker}} <- state.calls, do: id)
     |> Enum.reduce(state, &finish(&2, &1, :error, Frame.encode(:raise, &1, {:exit, reason, []})))
@@ -112,7 +119,9 @@ defmodule Beamline.Replica.Session do
   defp handle_frame({:demand, id, term}, state, _now),
     do: update_stream(state, id, &%{&1 | demand: &1.demand + :erlang.binary_to_term(term)})
 
-  defp handle_frame({:cancel, id, _term}, state, _now), do: cancel(id, state)
+  defp handle_frame({:cancel, id, _term}, state, _now),
+    do: cancel(id, %{state | channel: Channel.withdraw(state.channel, id)})
+
   defp handle_frame({:probe, _id, _term}, state, _now), do: push(state, 0, Frame.encode(:probe, 0, nil))
   defp handle_frame(_unknown, state, _now), do: state
 
@@ -130,7 +139,17 @@ defmodule Beamline.Replica.Session do
   defp start(state, call, statistics, deadline) do
     Statistics.start(statistics)
     worker = spawn_link(Worker, :run, [call])
-    entry = %{worker: worker, kind: call.kind, deadline: deadline, statistics: statistics, demand: 0, item: nil}
+
+    entry = %{
+      worker: worker,
+      kind: call.kind,
+      deadline: deadline,
+      statistics: statistics,
+      demand: 0,
+      item: nil,
+      streaming?: false
+    }
+
     %{state | calls: Map.put(state.calls, call.id, entry)}
   end
 
@@ -144,7 +163,7 @@ defmodule Beamline.Replica.Session do
   defp update_stream(state, id, update) when is_map_key(state.calls, id) do
     case update.(state.calls[id]) do
       %{item: {from, frame}, demand: demand} = call when demand > 0 ->
-        GenServer.reply(from, :ok)
+        GenServer.reply(from, :cont)
         push(%{state | calls: %{state.calls | id => %{call | item: nil, demand: demand - 1}}}, id, frame)
 
       call ->
@@ -159,7 +178,7 @@ defmodule Beamline.Replica.Session do
   defp take_results(state, left) do
     receive do
       {:done, id, ending, frame} -> state |> finish(id, ending, frame) |> take_results(left - 1)
-      {:EXIT, _worker, :normal} -> take_results(state, left)
+      {:EXIT, worker, {:shutdown, worker}} -> take_results(state, left)
     after
       0 -> state
     end
@@ -183,11 +202,18 @@ defmodule Beamline.Replica.Session do
 
       {call, calls} ->
         Process.unlink(call.worker)
-        Process.exit(call.worker, :kill)
+        stop_worker(call)
         Statistics.finish(call.statistics, if(call.kind == :stream, do: :ok, else: :error))
         %{state | calls: calls}
     end
   end
+
+  defp stop_worker(%{streaming?: true} = call) do
+    with {from, _frame} <- call.item, do: GenServer.reply(from, :halt)
+    :timer.kill_after(@halt_time, call.worker)
+  end
+
+  defp stop_worker(call), do: Process.exit(call.worker, :kill)
 
   defp push(state, id, frames), do: %{state | channel: Channel.push(state.channel, id, frames)}
 

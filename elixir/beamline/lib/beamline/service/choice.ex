@@ -3,6 +3,8 @@ defmodule Beamline.Service.Choice do
   # The rules that choose a replica. `choice.rs` and `latency.rs` in `crates/service/src/client` have the same ones, and
   # explain the numbers. Times are in microseconds.
 
+  alias Beamline.Service.Failures
+
   @slow_factor 4
   @latency_tolerance 1000
   @min_memory 1_000_000
@@ -12,6 +14,8 @@ defmodule Beamline.Service.Choice do
   @calls 1
   @latency 2
   @expiry 3
+  @failures 4
+  @failures_expiry 5
 
   @typedoc "How busy a replica is. Its link writes this, and callers read it."
   @type load :: :atomics.atomics_ref()
@@ -19,13 +23,19 @@ defmodule Beamline.Service.Choice do
   @type samples :: {integer(), integer(), integer()}
 
   @spec new_load() :: load()
-  def new_load, do: :atomics.new(3, [])
+  def new_load, do: :atomics.new(5, [])
 
   @spec add_calls(load(), integer()) :: :ok
   def add_calls(load, count), do: :atomics.add(load, @calls, count)
 
   @spec put_calls(load(), non_neg_integer()) :: :ok
   def put_calls(load, count), do: :atomics.put(load, @calls, count)
+
+  @spec put_failures(load(), Failures.t()) :: :ok
+  def put_failures(load, failures) do
+    :atomics.put(load, @failures_expiry, failures.expires_at)
+    :atomics.put(load, @failures, failures.count)
+  end
 
   @doc "Returns the shortest recent duration."
   @spec latency(samples()) :: integer()
@@ -55,7 +65,20 @@ defmodule Beamline.Service.Choice do
     other = :lists.nth(rem(first + 1 + rem(div(random, count), count - 1), count) + 1, links)
     one_latency = estimate(one.load, now)
     other_latency = estimate(other.load, now)
-    if cost(one.load, one_latency, other_latency) <= cost(other.load, other_latency, one_latency), do: one, else: other
+    one_failures = failures(one.load, now)
+    other_failures = failures(other.load, now)
+
+    cond do
+      Failures.worse?(one_failures, other_failures) -> other
+      Failures.worse?(other_failures, one_failures) -> one
+      cost(one.load, one_latency, other_latency) <= cost(other.load, other_latency, one_latency) -> one
+      true -> other
+    end
+  end
+
+  defp failures(load, now) do
+    count = :atomics.get(load, @failures)
+    if count > 0 and now < :atomics.get(load, @failures_expiry), do: count, else: 0
   end
 
   defp estimate(load, now), do: if(now < :atomics.get(load, @expiry), do: :atomics.get(load, @latency), else: 0)

@@ -10,29 +10,29 @@ defmodule Beamline.Service.Link do
 
   require Logger
 
-  alias Beamline.{Channel, Frame, Owners}
-  alias Beamline.Service.Choice
+  alias Beamline.{Callers, Channel, Frame, Owners}
+  alias Beamline.Service.{Choice, Failures}
 
   @tick 100
-  @probe_ticks 5
-  @frozen_ticks 15
   # The number of waiting requests that the link takes without returning to its loop.
   @max_requests 64
 
   # `pending` maps a call's id to `{caller, alias, phase}`. The phase is the start time of a plain call, `:stream`, or
   # `:streaming` after the first item.
   @derive {Inspect, only: [:replica, :status]}
-  defstruct [:pool, :replica, :load, :channel, status: :opening, pending: %{}, idempotent: []] ++
-              [owners: %{}, silent_ticks: 0, samples: {0, 0, 0}]
+  defstruct [:pool, :replica, :load, :channel, :options, status: :opening, pending: %{}, description: %{idempotent: []}] ++
+              [owners: %{}, silent_ticks: 0, samples: {0, 0, 0}, failures: %Failures{}, callers: %{}, full?: false]
 
   @doc "Sends no more calls to the replica. The link exits when its calls have ended."
   @spec retire(pid()) :: term()
   def retire(link), do: send(link, :retire)
 
   @impl true
-  def init({pool, replica, load}) do
+  def init({pool, replica, load, options}) do
     Process.monitor(pool)
-    {:ok, %__MODULE__{pool: pool, replica: replica, load: load, channel: %Channel{}}, {:continue, :open}}
+
+    {:ok, %__MODULE__{pool: pool, replica: replica, load: load, options: options, channel: %Channel{}},
+     {:continue, :open}}
   end
 
   # A busy connection suspends both signals, which must not hold up the pool.
@@ -49,6 +49,12 @@ defmodule Beamline.Service.Link do
     {frames, owners} = Owners.close(state.owners, resource, id)
     pending = Map.put(state.pending, id, {caller, ref, :stream})
     %{state | owners: owners, pending: pending} |> push(id, frames) |> Channel.continue()
+  end
+
+  def handle_info({:request, _id, {_caller, ref}, _request}, %{status: :ready, full?: true} = state) do
+    Choice.add_calls(state.load, -1)
+    send(ref, {ref, :refused, :erlang.term_to_binary({:overloaded, nil})})
+    Channel.continue(state)
   end
 
   def handle_info({:request, id, {caller, ref}, {phase, frames}}, %{status: :ready} = state) do
@@ -95,15 +101,17 @@ defmodule Beamline.Service.Link do
 
   def handle_info(:tick, state) do
     Process.send_after(self(), :tick, @tick)
-    # Checking the callers here is much cheaper than monitoring each of them.
-    abandoned =
-      for {id, {caller, _ref, _phase}} <- state.pending, node(caller) == node(), not Process.alive?(caller), do: id
-
+    calls = for {id, {caller, _ref, _phase}} <- state.pending, do: {id, caller}
+    {abandoned, callers} = Callers.abandoned(state.callers, calls)
+    state = %{state | callers: callers, full?: Channel.queued(state.channel) > state.options.max_queued_bytes}
     state = abandoned |> Enum.reduce(state, &cancel/2) |> count_silence()
     # This corrects the count if a caller was killed just after it had chosen this link.
     Choice.put_calls(state.load, map_size(state.pending))
     Channel.continue(%{state | channel: Channel.flush(state.channel)})
   end
+
+  def handle_info({:caller_down, _ref, _, pid, _reason}, state),
+    do: Channel.continue(%{state | callers: Callers.down(state.callers, pid)})
 
   def handle_info({:DOWN, _ref, _, pool, _reason}, %{pool: pool} = state), do: {:stop, :shutdown, state}
   def handle_info({:DOWN, _ref, _, _pid, _reason}, state), do: {:stop, :normal, state}
@@ -113,7 +121,7 @@ defmodule Beamline.Service.Link do
   def terminate(:shutdown, _state), do: :ok
 
   def terminate(_reason, state) do
-    lost = {node(state.replica), state.idempotent}
+    lost = {node(state.replica), state.description}
     for {_id, {_caller, ref, _phase}} <- state.pending, do: send(ref, {ref, :lost, lost})
   end
 
@@ -133,7 +141,10 @@ defmodule Beamline.Service.Link do
        when kind in [:return, :raise, :refused] do
     case :maps.take(id, pending) do
       {{_caller, ref, phase}, pending} ->
-        handle_frames(frames, state, pending, [{phase, {ref, kind, term}} | ended], now)
+        failed? = Failures.failure?(kind, term)
+        # A quick failure must not make the replica look fast.
+        phase = if failed?, do: :failed, else: phase
+        handle_frames(frames, record_outcome(state, failed?, now), pending, [{phase, {ref, kind, term}} | ended], now)
 
       :error ->
         handle_frames(frames, state, pending, ended, now)
@@ -153,6 +164,14 @@ defmodule Beamline.Service.Link do
   end
 
   defp handle_frames([], state, _pending, [], _now), do: state
+
+  defp record_outcome(%{failures: %{count: 0}} = state, false, _now), do: state
+
+  defp record_outcome(state, failed?, now) do
+    failures = Failures.record(state.failures, failed?, now)
+    Choice.put_failures(state.load, failures)
+    %{state | failures: failures}
+  end
 
   # Earlier durations would drop out of the samples at once.
   defp record_latest([{started, {_ref, kind, _term}} | ended], left, state, now)
@@ -185,7 +204,7 @@ defmodule Beamline.Service.Link do
   end
 
   defp handle_frame({:ready, _id, term}, state),
-    do: %{state | idempotent: :erlang.binary_to_term(term).idempotent}
+    do: %{state | description: :erlang.binary_to_term(term)}
 
   defp handle_frame(_probe_or_unknown, state), do: state
 
@@ -200,7 +219,8 @@ defmodule Beamline.Service.Link do
 
       {{_caller, _ref, phase}, pending} ->
         Choice.add_calls(state.load, -1)
-        %{state | pending: pending} |> record_at_least(phase) |> push(id, Frame.encode(:cancel, id, nil))
+        state = %{state | pending: pending, channel: Channel.withdraw(state.channel, id)}
+        state |> record_at_least(phase) |> push(id, Frame.encode(:cancel, id, nil))
     end
   end
 
@@ -216,21 +236,24 @@ defmodule Beamline.Service.Link do
   # Ticks do not count a pause of this VM against the replica, as a clock would.
   defp count_silence(state) do
     state = %{state | silent_ticks: state.silent_ticks + 1}
+    frozen_ticks = max(div(state.options.freeze_time + @tick - 1, @tick), 3)
 
-    case state.silent_ticks do
-      @probe_ticks -> push(state, 0, Frame.encode(:probe, 0, nil))
-      @frozen_ticks -> freeze(state)
-      _ -> state
+    cond do
+      state.silent_ticks == div(frozen_ticks, 3) -> push(state, 0, Frame.encode(:probe, 0, nil))
+      state.silent_ticks == frozen_ticks -> freeze(state)
+      true -> state
     end
   end
 
   defp freeze(state) do
+    seconds = state.silent_ticks * @tick / 1000
+
     Logger.warning(
-      "a replica on #{node(state.replica)} has been silent for 1.5 s, so it gets no calls until it responds"
+      "a replica on #{node(state.replica)} has been silent for #{seconds} s, so it gets no calls until it responds"
     )
 
     for {_id, {_caller, ref, phase}} <- state.pending, phase != :streaming do
-      send(ref, {ref, :frozen, state.idempotent})
+      send(ref, {ref, :frozen, {node(state.replica), state.description}})
     end
 
     put_status(state, :frozen)

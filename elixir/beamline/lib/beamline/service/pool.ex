@@ -13,11 +13,8 @@ defmodule Beamline.Service.Pool do
   # How often the pool reopens links, and looks at the group if `pg` is too old to report changes.
   @tick 100
 
-  # Each call adds one unit to the retry budget, and a retry costs five. The budget starts full.
-  @retry_cost 5
-  @max_budget 1000 * @retry_cost
-
-  @type service :: %{pool: pid(), table: :ets.tid(), budget: :atomics.atomics_ref()}
+  # `debt` is the number of calls that it takes to refill the retry budget.
+  @type service :: %{pool: pid(), table: :ets.tid(), debt: :atomics.atomics_ref(), options: map()}
   @type link :: %{pid: pid(), node: node(), status: :opening | :ready | :frozen, load: Choice.load()}
 
   @doc "Returns the links, sorted by node, with a number that grows when they change."
@@ -39,25 +36,28 @@ defmodule Beamline.Service.Pool do
 
   @doc "Adds a call's share to the retry budget."
   @spec earn_retries(service()) :: term()
-  def earn_retries(%{budget: budget}), do: if(:atomics.get(budget, 1) < @max_budget, do: :atomics.add(budget, 1, 1))
+  def earn_retries(%{debt: debt}), do: if(:atomics.get(debt, 1) > 0, do: :atomics.sub(debt, 1, 1))
 
   @doc "Pays for a retry, or returns `false` if the budget is used up."
   @spec spend_retry(service()) :: boolean()
-  def spend_retry(%{budget: budget}) do
-    paid? = :atomics.sub_get(budget, 1, @retry_cost) >= 0
-    if not paid?, do: :atomics.add(budget, 1, @retry_cost)
+  def spend_retry(%{debt: debt, options: %{calls_per_retry: cost, retry_budget: budget}}) do
+    paid? = :atomics.add_get(debt, 1, cost) <= cost * budget
+    if not paid?, do: :atomics.sub(debt, 1, cost)
     paid?
   end
 
   @impl true
-  def init(%{name: name, timeout: timeout}) do
+  def init(%{name: name, timeout: timeout} = options) do
     Process.flag(:trap_exit, true)
     table = :ets.new(__MODULE__, read_concurrency: true)
-    budget = :atomics.new(1, [])
-    :atomics.put(budget, 1, @max_budget)
     # `links` maps each member to its link. A link that is retiring is in neither that map nor the table.
-    state = publish(%{name: name, table: table, scope: nil, links: %{}, version: 0, waiting: []})
-    Config.put(name, timeout: timeout, service: %{pool: self(), table: table, budget: budget})
+    state = publish(%{name: name, options: options, table: table, scope: nil, links: %{}, version: 0, waiting: []})
+
+    Config.put(name,
+      timeout: timeout,
+      service: %{pool: self(), table: table, debt: :atomics.new(1, []), options: options}
+    )
+
     {:ok, tick(state)}
   end
 
@@ -98,15 +98,20 @@ defmodule Beamline.Service.Pool do
     for {_member, link} <- left, do: Link.retire(link.pid)
 
     # Connecting is left to the application's discovery.
-    new = for member <- members, not is_map_key(kept, member), connected?(node(member)), do: {member, open(member)}
+    new =
+      for member <- members,
+          not is_map_key(kept, member),
+          connected?(node(member)),
+          do: {member, open(member, state.options)}
+
     put_links(state, Enum.into(new, kept))
   end
 
   defp connected?(node), do: node == node() or node in Node.list(:connected)
 
-  defp open(member) do
+  defp open(member, options) do
     load = Choice.new_load()
-    {:ok, pid} = GenServer.start_link(Link, {self(), member, load})
+    {:ok, pid} = GenServer.start_link(Link, {self(), member, load, options})
     %{pid: pid, node: node(member), status: :opening, load: load}
   end
 

@@ -6,12 +6,12 @@ defmodule Beamline.Service.Request do
   alias Beamline.{Frame, Reply}
   alias Beamline.Service.{Choice, Link, Pool}
 
-  @max_repeats 2
   @max_milliseconds 0xFFFFFFFF
 
   # `tried` has the links that refused the call or failed during it. `refusal` is the failure to report if no other link
-  # is left: `:overloaded`, or the exception of a replica that did not understand the call.
-  defstruct [:service, :location, :id, :kind, :term, :deadline, :carrier, :refusal] ++
+  # is left: `:overloaded`, or the exception of a replica that did not understand the call. `ran_on` is the last node
+  # where it may have run.
+  defstruct [:service, :location, :id, :kind, :term, :deadline, :carrier, :refusal, :ran_on] ++
               [target: :any, demand: [], tried: [], repeats: 0]
 
   @type t :: %__MODULE__{}
@@ -100,14 +100,14 @@ defmodule Beamline.Service.Request do
     end
   end
 
-  defp handle_event({:lost, {_node, idempotent}} = event, {link, _id, _ref} = handle, request, _version) do
-    if repeat?(request, idempotent), do: retry(repeated(request, link)), else: {handle, event}
+  defp handle_event({:lost, {node, description}} = event, {link, _id, _ref} = handle, request, _version) do
+    if repeat?(request, description), do: retry(repeated(request, link, node)), else: {handle, event}
   end
 
-  defp handle_event({:frozen, idempotent}, {link, _id, _ref} = handle, request, version) do
-    if alternative?(repeated(request, link)) and repeat?(request, idempotent) do
+  defp handle_event({:frozen, {node, description}}, {link, _id, _ref} = handle, request, version) do
+    if alternative?(repeated(request, link, node)) and repeat?(request, description) do
       Reply.cancel(handle)
-      retry(repeated(request, link))
+      retry(repeated(request, link, node))
     else
       handle |> Reply.await(remaining(request, now())) |> handle_event(handle, request, version)
     end
@@ -120,14 +120,17 @@ defmodule Beamline.Service.Request do
   defp handle_event(event, handle, _request, _version), do: {handle, event}
 
   # Decides whether a call that may have run goes to another replica, and pays for that.
-  defp repeat?(%{location: {_name, function, arity}} = request, idempotent) do
-    arity = if request.kind == :stream, do: arity + 1, else: arity
-
-    not match?({:only, _pid}, request.target) and request.repeats < @max_repeats and {function, arity} in idempotent and
-      Pool.spend_retry(request.service)
+  defp repeat?(request, description) do
+    not match?({:only, _pid}, request.target) and request.repeats < request.service.options.max_repeats and
+      idempotent?(request.location, request.kind, description) and Pool.spend_retry(request.service)
   end
 
-  defp repeated(request, link), do: %{request | tried: [link | request.tried], repeats: request.repeats + 1}
+  defp idempotent?({_name, function, arity}, _kind, %{idempotent_without_sink: marks}), do: {function, arity} in marks
+  defp idempotent?({_name, function, arity}, :stream, %{idempotent: marks}), do: {function, arity + 1} in marks
+  defp idempotent?({_name, function, arity}, :call, %{idempotent: marks}), do: {function, arity} in marks
+
+  defp repeated(request, link, node),
+    do: %{request | tried: [link | request.tried], repeats: request.repeats + 1, ran_on: node}
 
   defp retry(request) do
     now = now()
@@ -149,6 +152,7 @@ defmodule Beamline.Service.Request do
     end
   end
 
+  defp refuse(%{ran_on: node} = request) when node != nil, do: exit({{:replica_down, node}, request.location})
   defp refuse(%{refusal: :overloaded} = request), do: exit({:overloaded, request.location})
   defp refuse(request), do: Reply.fail(request.refusal, request.location)
 

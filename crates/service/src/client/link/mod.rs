@@ -1,36 +1,39 @@
 //! A client's channel to one replica, with the calls that wait on it and the replica's health.
 
+mod attempt;
+
 use std::collections::VecDeque;
-use std::collections::hash_map::Entry;
-use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::task::{Context, Poll, Waker};
+use std::task::Waker;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use beamline_node::internal::hosting;
 use beamline_node::{Node, NodeName, Process};
 use beamline_term::codec::Decoder;
 use beamline_term::serde::from_bytes;
-use beamline_term::{Atom, DecodeError, Pid, Term};
+use beamline_term::{Atom, DecodeError, Pid, Term, term};
 use bytes::Bytes;
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+pub(super) use self::attempt::Attempt;
+use super::arguments::Arguments;
 use super::choice::Load;
+use super::failures::{Failures, is_failure};
 use super::latency::Latency;
+use super::options::ClientOptions;
 use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
 use crate::frame::{self, Frame};
 use crate::{HashMap, lock};
 
 /// Silence is counted in ticks instead of time, so that a pause of this program does not count against the replica.
 const TICK: Duration = Duration::from_millis(100);
-/// The silent ticks after which the link asks for a sign of life.
-const PROBE_TICKS: u32 = 5;
-/// The silent ticks after which the replica counts as frozen.
-const FROZEN_TICKS: u32 = 15;
+/// The link asks for a sign of life after a third of the freeze time, so that time needs at least this many ticks.
+const MIN_FROZEN_TICKS: u32 = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Status {
@@ -59,6 +62,7 @@ pub(super) struct Link {
     pub(super) replica: Pid,
     pub(super) node: NodeName,
     local: Node,
+    options: Arc<ArcSwap<ClientOptions>>,
     outbox: Outbox,
     /// Whether the status is `Ready`, so that choosing a replica need not lock them all.
     is_ready: AtomicBool,
@@ -69,6 +73,10 @@ pub(super) struct Link {
 struct State {
     status: Status,
     silent_ticks: u32,
+    /// The silent ticks after which the replica counts as frozen. It only changes when a silence begins.
+    frozen_ticks: u32,
+    /// Whether the outbox was above its limit at the latest tick.
+    is_full: bool,
     last_id: u64,
     /// The id of the last call that started before the latest tick.
     last_overdue_id: u64,
@@ -78,7 +86,8 @@ struct State {
     heard_at: Instant,
     calls: HashMap<u64, PendingCall>,
     latency: Latency,
-    idempotent: Vec<(Atom, usize)>,
+    failures: Failures,
+    description: Description,
 }
 
 #[derive(Default)]
@@ -92,12 +101,16 @@ struct PendingCall {
     demand: usize,
     is_stream: bool,
     has_ended: bool,
+    /// A quick failure must not make the replica look fast.
+    has_failed: bool,
 }
 
 /// The term of a `READY` frame.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 struct Description {
     idempotent: Vec<(Atom, usize)>,
+    /// The marked functions of an Elixir replica, whose arities have no sink. It takes precedence.
+    idempotent_without_sink: Option<Vec<(Atom, usize)>>,
 }
 
 impl PendingCall {
@@ -155,23 +168,32 @@ impl Drop for CloseGuard {
 /// The life of a link.
 impl Link {
     /// Starts a link, unless the replica's node is not connected. Connecting is left to discovery.
-    pub(super) fn open(local: &Node, replica: &Pid, changed: watch::Sender<()>) -> Option<Arc<Link>> {
+    pub(super) fn open(
+        local: &Node,
+        replica: &Pid,
+        options: &Arc<ArcSwap<ClientOptions>>,
+        changed: watch::Sender<()>,
+    ) -> Option<Arc<Link>> {
         let node = NodeName::from_atom(replica.node()).ok().filter(|_| hosting::can_reach(local, replica))?;
         let state = State {
             status: Status::Opening,
             silent_ticks: 0,
+            frozen_ticks: MIN_FROZEN_TICKS,
+            is_full: false,
             last_id: 0,
             last_overdue_id: 0,
             called_at: None,
             heard_at: Instant::now(),
             calls: HashMap::default(),
             latency: Latency::default(),
-            idempotent: Vec::new(),
+            failures: Failures::default(),
+            description: Description::default(),
         };
         let link = Arc::new(Link {
             replica: replica.clone(),
             node,
             local: local.clone(),
+            options: Arc::clone(options),
             outbox: Outbox::new(None),
             is_ready: AtomicBool::new(false),
             changed,
@@ -209,17 +231,24 @@ impl Link {
             return false;
         }
         state.wake_overdue();
+        let options = self.options.load();
+        state.is_full = self.outbox.size() > options.max_queued_bytes;
+        if state.silent_ticks == 0 {
+            let ticks = options.freeze_time.as_millis().div_ceil(TICK.as_millis());
+            state.frozen_ticks = u32::try_from(ticks).unwrap_or(u32::MAX).max(MIN_FROZEN_TICKS);
+        }
         state.silent_ticks = state.silent_ticks.saturating_add(1);
-        if state.silent_ticks == PROBE_TICKS {
+        if state.silent_ticks == state.frozen_ticks / 3 {
             self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil()));
         }
-        if state.silent_ticks == FROZEN_TICKS {
+        if state.silent_ticks == state.frozen_ticks {
             if state.status != Status::Retiring {
                 self.set_status(&mut state, Status::Frozen);
             }
             state.notify_all(|| Event::Frozen);
+            let seconds = (TICK * state.frozen_ticks).as_secs_f64();
             drop(state);
-            warn!(peer = %self.node, "a replica has been silent for 1.5 s, so it gets no calls until it responds");
+            warn!(peer = %self.node, "a replica has been silent for {seconds} s, so it gets no calls until it responds");
         }
         true
     }
@@ -269,27 +298,44 @@ impl Link {
 
     pub(super) fn load(&self, now: Instant) -> Load {
         let state = lock(&self.state);
-        Load { calls: state.calls.len(), latency: state.latency.estimate(now) }
+        Load { calls: state.calls.len(), latency: state.latency.estimate(now), failures: state.failures.count(now) }
     }
 
-    pub(super) fn is_idempotent(&self, function: &str, arity: usize) -> bool {
-        lock(&self.state).idempotent.iter().any(|marked| marked.0 == function && marked.1 == arity)
+    pub(super) fn is_idempotent(&self, function: &str, arity: usize, is_stream: bool) -> bool {
+        let description = &lock(&self.state).description;
+        let (marks, arity) = match &description.idempotent_without_sink {
+            Some(marks) => (marks, arity - usize::from(is_stream)),
+            None => (&description.idempotent, arity),
+        };
+        marks.iter().any(|marked| marked.0 == function && marked.1 == arity)
     }
 
     /// Sends a `CALL` or `STREAM` frame. Returns `None`, without sending, if the link is not ready.
-    pub(super) fn start(self: Arc<Self>, kind: u8, head: &[&[u8]], arguments: &[u8], now: Instant) -> Option<Attempt> {
+    pub(super) fn start(
+        self: Arc<Self>,
+        kind: u8,
+        head: &[&[u8]],
+        arguments: &Arguments,
+        now: Instant,
+    ) -> Option<Attempt> {
         let mut state = lock(&self.state);
         if state.status != Status::Ready {
             return None;
         }
         state.last_id += 1;
         let id = state.last_id;
+        if state.is_full {
+            let refusal = frame::encoded(&term!({:overloaded, {:error, :overloaded, []}}));
+            state.calls.entry(id).or_default().add(Event::Refused([frame::TERM_VERSION, &refusal].concat().into()));
+            drop(state);
+            return Some(Attempt::new(self, id, None));
+        }
         state.calls.insert(id, PendingCall { is_stream: kind == frame::STREAM, ..PendingCall::default() });
         let measured_from = (kind == frame::CALL).then_some(now);
         state.called_at = measured_from.or(state.called_at);
         drop(state);
-        self.outbox.push_pieces(kind, id, head, arguments);
-        Some(Attempt { link: self, id, is_registered: true, measured_from })
+        self.outbox.push_with(kind, id, head, arguments, Arguments::share);
+        Some(Attempt::new(self, id, measured_from))
     }
 }
 
@@ -301,6 +347,7 @@ impl Link {
         state: &mut State,
         Frame { kind, call, payload }: Frame,
     ) -> Result<Option<Waker>, ProtocolError> {
+        let has_failed = is_failure(kind, &payload);
         let event = match kind {
             frame::RETURN => Event::Returned(payload),
             frame::RAISE => Event::Raised(payload),
@@ -312,6 +359,9 @@ impl Link {
         let Some(pending) = state.calls.get_mut(&call) else { return Ok(None) };
         if kind == frame::ITEM {
             pending.demand = pending.demand.checked_sub(1).ok_or(ProtocolError("an item without demand"))?;
+        } else {
+            pending.has_failed = has_failed;
+            state.failures.record(has_failed, state.heard_at);
         }
         Ok(pending.add(event))
     }
@@ -319,9 +369,7 @@ impl Link {
     fn handle_notice(&self, state: &mut State, kind: u8, payload: Bytes) -> Result<(), ProtocolError> {
         match kind {
             frame::READY => {
-                let description: Description =
-                    from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
-                state.idempotent = description.idempotent;
+                state.description = from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
             }
             frame::MESSAGE => {
                 self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"))?
@@ -372,90 +420,5 @@ impl Endpoint for Link {
 
     fn is_busy(&self) -> bool {
         lock(&self.state).calls.len() > 1
-    }
-}
-
-/// A call on one replica. Dropping it cancels the call.
-pub(super) struct Attempt {
-    pub(super) link: Arc<Link>,
-    id: u64,
-    /// Whether the link still has an entry for the call.
-    is_registered: bool,
-    /// When the call started, if its duration says something about the replica.
-    measured_from: Option<Instant>,
-}
-
-impl Attempt {
-    /// Waits for the call's result, but only until the link's next tick. Returns `None` then, or on any other event,
-    /// which [`Self::next`] can still read.
-    pub(super) fn poll_result(&mut self, context: &Context<'_>) -> Poll<Option<Bytes>> {
-        let State { calls, latency, heard_at, last_overdue_id, .. } = &mut *lock(&self.link.state);
-        let Entry::Occupied(mut entry) = calls.entry(self.id) else { return Poll::Ready(None) };
-        let call = entry.get_mut();
-        if let Some(Event::Returned(term)) = call.ending.take_if(|event| matches!(event, Event::Returned(_))) {
-            entry.remove();
-            self.is_registered = false;
-            latency.record(self.measured_from.map_or(Duration::ZERO, |started| *heard_at - started), *heard_at);
-            return Poll::Ready(Some(term));
-        }
-        if call.has_ended || !call.events.is_empty() || self.id <= *last_overdue_id {
-            return Poll::Ready(None);
-        }
-        call.waker = Some(context.waker().clone());
-        Poll::Pending
-    }
-
-    /// Waits for the next event. No more events arrive after the call has ended.
-    pub(super) async fn next(&mut self) -> Event {
-        let event = poll_fn(|context| {
-            let mut state = lock(&self.link.state);
-            let Some(call) = state.calls.get_mut(&self.id) else { return Poll::Ready(Event::Lost) };
-            if let Some(event) = call.events.pop_front().or_else(|| call.ending.take()) {
-                return Poll::Ready(event);
-            }
-            call.waker = Some(context.waker().clone());
-            Poll::Pending
-        })
-        .await;
-        if matches!(event, Event::Refused(_)) {
-            self.measured_from = None;
-        }
-        event
-    }
-
-    /// Returns whether plain calls have used the link lately.
-    pub(super) fn shares_link(&self) -> bool {
-        let state = lock(&self.link.state);
-        state.called_at.is_some_and(|at| state.heard_at - at < TICK)
-    }
-
-    /// Lets the replica send more items.
-    pub(super) fn add_demand(&self, items: u8) {
-        if let Some(call) = lock(&self.link.state).calls.get_mut(&self.id) {
-            call.demand += usize::from(items);
-        }
-        self.link.outbox.push_term(frame::DEMAND, self.id, frame::encoded(&Term::Integer(items.into())));
-    }
-}
-
-impl Drop for Attempt {
-    fn drop(&mut self) {
-        if !self.is_registered {
-            return;
-        }
-        let mut state = lock(&self.link.state);
-        let has_ended = state.calls.remove(&self.id).is_none_or(|call| call.has_ended);
-        if let Some(started) = self.measured_from {
-            let now = Instant::now();
-            if has_ended {
-                state.latency.record(now - started, now);
-            } else {
-                state.latency.record_at_least(now - started, now);
-            }
-        }
-        drop(state);
-        if !has_ended {
-            self.link.outbox.push_term(frame::CANCEL, self.id, frame::encoded(&Term::nil()));
-        }
     }
 }

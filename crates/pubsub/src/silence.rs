@@ -1,0 +1,38 @@
+//! The peers that miss broadcasts because they do not respond.
+
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use beamline_node::internal::hosting;
+use beamline_node::{Node, NodeName};
+use beamline_term::Term;
+
+#[derive(Debug, Default)]
+pub(crate) struct SilentPeers(Mutex<HashSet<NodeName>>);
+
+impl SilentPeers {
+    pub(crate) fn contains(&self, peer: &NodeName) -> bool {
+        self.peers().contains(peer)
+    }
+
+    /// Counts a missed broadcast. The peer is silent until it answers a call or disconnects.
+    pub(crate) fn record_miss(self: &Arc<Self>, node: &Node, peer: NodeName) {
+        let labels = [("node", node.name().to_string()), ("peer", peer.to_string())];
+        metrics::counter!("beamline_pubsub_missed_total", &labels).increment(1);
+        if !node.is_connected(&peer) || !self.peers().insert(peer.clone()) {
+            return;
+        }
+        tracing::warn!(%peer, "a node does not respond, so it misses broadcasts");
+        let silent = Arc::clone(self);
+        let weak = node.weak();
+        hosting::spawn_task(node, async move {
+            let _ = weak.call::<Term>(&peer, ("erlang", "node"), ()).timeout(Duration::MAX).await;
+            silent.peers().remove(&peer);
+        });
+    }
+
+    fn peers(&self) -> MutexGuard<'_, HashSet<NodeName>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
