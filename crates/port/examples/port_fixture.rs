@@ -130,6 +130,7 @@ fn main() {
         .blocking("hang", hang)
         .cpu_bound("hang_on_core", hang)
         .function("fail_stream", async |sink: Sink| sink.send(1).await.map(|()| Err::<(), _>(atom("disk_failed"))))
+        .blocking("fail_in", |os_pid: u32| Ok(atom(if os_pid == std::process::id() { "error" } else { "ok" })))
         .blocking("os_pid", || Ok(std::process::id()))
         .blocking("parse", |text: String, sink: Sink| {
             text.split(' ').try_for_each(|word| sink.blocking_send(word.parse::<i64>()?))

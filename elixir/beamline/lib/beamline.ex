@@ -40,7 +40,8 @@ defmodule Beamline do
     * `:crate` - the crate's directory. Its last segment names the program in `priv/beamline`.
     * `:program` - the path of an executable, instead of `:crate`.
     * `:env` - environment variables, as pairs of strings.
-    * `:pool_size` - the number of programs to run. Each call goes to the one with the fewest calls. Defaults to 1.
+    * `:pool_size` - the number of programs to run. Each call goes to the one with the fewest calls, unless that
+      fails much more often than most. Defaults to 1.
     * `:callbacks` - the functions that Rust may call, such as `[&Shop.Stock.left/1]`.
     * `:max_backoff` - the longest pause before a program that keeps crashing is restarted. Defaults to 5000 ms.
     * `:restart_program` - with `false`, the child exits with its program, and leaves the restart to its supervisor.

@@ -66,4 +66,10 @@ defmodule Beamline.InstanceTest do
       assert_raise ArgumentError, message, fn -> Beamline.start_link(options) end
     end
   end
+
+  test "a pool avoids a program that keeps failing" do
+    start_supervised!({Beamline, name: :pair, module: Fixture, program: fixture(), pool_size: 2, timeout: 30_000})
+    broken = Beamline.call(Fixture, :os_pid, [], to: :pair)
+    assert Enum.count(1..200, fn _ -> Beamline.call(Fixture, :fail_in, [broken], to: :pair) == :error end) in 5..19
+  end
 end

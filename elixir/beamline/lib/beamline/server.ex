@@ -8,6 +8,7 @@ defmodule Beamline.Server do
   require Logger
 
   alias Beamline.{Callbacks, Callers, Config, Frame, Owners, Pipe, Pool, Program}
+  alias Beamline.Service.Failures
 
   @max_batch 128
   # Checking the pending calls at this interval is much cheaper than monitoring every caller.
@@ -22,7 +23,7 @@ defmodule Beamline.Server do
   # While no program runs, `pipe` is `nil` and `failure` says why.
   @derive {Inspect, only: [:port, :failure]}
   defstruct [:options, :modules, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
-              [pending: %{}, owners: %{}, callers: %{}, backoff: 0, sweeping: false]
+              [pending: %{}, owners: %{}, callers: %{}, failures: %Failures{}, backoff: 0, sweeping: false]
 
   @doc "Restarts every program in this VM whose file has changed, and waits for that."
   @spec reload_all() :: :ok
@@ -233,6 +234,7 @@ defmodule Beamline.Server do
 
   # Most frames are replies, which only change `pending`.
   defp handle_frames([{kind, id, term} | frames], pending, state) when kind in [:return, :raise, :item] do
+    state = if state.options.member && kind != :item, do: record_outcome(state, kind, term), else: state
     with %{^id => {caller, ref}} when is_pid(caller) <- pending, do: send(ref, {ref, kind, term})
     handle_frames(frames, if(kind == :item, do: pending, else: Map.delete(pending, id)), state)
   end
@@ -241,6 +243,14 @@ defmodule Beamline.Server do
     do: handle_frames(frames, pending, handle_frame(frame, %{state | pending: pending}))
 
   defp handle_frames([], pending, state), do: %{state | pending: pending}
+
+  defp record_outcome(%{options: %{member: {pool, index}}} = state, kind, term) do
+    # A large term is still in its parts, and is no quick failure.
+    failed? = is_binary(term) and Failures.failure?(kind, term)
+    failures = Failures.record(state.failures, failed?, System.monotonic_time(:microsecond))
+    if failures != state.failures, do: Pool.put_failures(pool, index, failures)
+    %{state | failures: failures}
+  end
 
   defp handle_frame({:resource, id, term}, state) do
     caller = with {caller, _ref} <- state.pending[id], do: caller

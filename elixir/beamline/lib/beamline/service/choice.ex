@@ -76,7 +76,9 @@ defmodule Beamline.Service.Choice do
     end
   end
 
-  defp failures(load, now) do
+  @doc "Returns the recent failures, or zero if the replica is due for a trial."
+  @spec failures(load(), integer()) :: integer()
+  def failures(load, now) do
     count = :atomics.get(load, @failures)
     if count > 0 and now < :atomics.get(load, @failures_expiry), do: count, else: 0
   end
