@@ -121,7 +121,12 @@ fn share_dependencies(manifest: &Path, commit: &str) -> std::io::Result<()> {
     // With the same version, Cargo would mistake one workspace's crates for the other's.
     let version = workspace.lines().find(|line| line.starts_with("version = ")).ok_or(Error::other("no version"))?;
     let marked = format!("\n{}+{commit}\"", version.trim_end_matches('"'));
-    fs::write(manifest, workspace.replacen(&format!("\n{version}"), &marked, 1) + "[profile.dev]\ndebug = false\n")
+    let today = fs::read_to_string(root().join("Cargo.toml"))?;
+    let mut shared = workspace.replacen(&format!("\n{version}"), &marked, 1);
+    for table in today.split("[profile.").filter(|table| table.starts_with("dev")) {
+        shared.extend(["[profile.", table]);
+    }
+    fs::write(manifest, shared)
 }
 
 /// Writes rustdoc's JSON for these crates into `folder`.
