@@ -49,7 +49,9 @@ pub(crate) fn start_with_package(otp: Otp, epmd: &Epmd, cookie: &str) -> Beam {
         }
     }
     // A struct must be compiled before the modules that use it.
-    files.sort_by_key(|file| !["channel.ex", "request.ex", "resource.ex"].iter().any(|name| file.ends_with(name)));
+    files.sort_by_key(|file| {
+        !["channel.ex", "failures.ex", "request.ex", "resource.ex"].iter().any(|name| file.ends_with(name))
+    });
     for file in files {
         compile(&mut beam, &std::fs::read_to_string(file).expect("a source file"));
     }
