@@ -253,3 +253,30 @@ async fn plain_atom_name_reaches_each_kind_of_node_once() {
         }
     }
 }
+
+#[tokio::test]
+async fn silent_node_is_only_asked_about_its_channels_once() {
+    let (a, b, gates) = common::gates::apart().await;
+    let local = PubSub::new(&a, "App").await.unwrap();
+    let remote = PubSub::new(&b, "App").await.unwrap();
+    wait_for_workers(&a, &b, "Elixir.App.Adapter").await;
+    let mut subscription = remote.subscribe("t");
+    let event = |name: &str| beamline_term::term!(%{__struct__: :"Elixir.Phoenix.Socket.Broadcast", topic: "t", event: name, payload: {1}});
+    gates.from_b.send_replace(false);
+    // The proxy passes on one more read after its gate has closed.
+    while a.ping(b.name()).await.is_ok() {}
+    local.broadcast("t", &event("missed")).await.unwrap();
+    timeout(Duration::ZERO, local.broadcast("t", &event("missed"))).await.unwrap().unwrap();
+
+    gates.from_b.send_replace(true);
+    let repeat = async {
+        loop {
+            local.broadcast("t", &event("checked")).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        message = next_message(&mut subscription) => assert!(message.contains("checked"), "{message}"),
+        () = repeat => {}
+    }
+}
