@@ -10,7 +10,12 @@ defmodule Beamline.ReplicaTest do
     def half(number) when is_integer(number), do: div(number, 2)
     def half_of_text(text), do: half(text)
     def numbers(observer), do: Stream.each(1..1_000_000, &send(observer, {:made, &1}))
-    def crash, do: Process.sleep(spawn_link(fn -> exit(:broken) end) && :infinity)
+
+    def crash do
+      spawn_link(fn -> exit(:broken) end)
+      Process.sleep(:infinity)
+    end
+
     def private, do: :secret
 
     def wait(observer) do
