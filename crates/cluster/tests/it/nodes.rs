@@ -119,6 +119,7 @@ async fn restarted_node_is_connected_after_delay_or_when_it_dials() {
         let cluster = Cluster::builder(&ours, [topology].into_iter().collect()).start().await.unwrap();
         wait_for_peers(&cluster, "the peer is connected", is_connected).await;
         theirs.stop().await;
+        wait_for_peers(&cluster, "the peer is lost", |peers| !is_connected(peers)).await;
         let theirs = node("theirs@127.0.0.1", &epmd).await;
         let has_restarted =
             |peer: &PeerStatus| peer.last_failure.as_ref().is_some_and(|reason| reason.contains("BL605"));
@@ -128,6 +129,7 @@ async fn restarted_node_is_connected_after_delay_or_when_it_dials() {
             theirs.connect(ours.name()).await.unwrap();
         }
         wait_for_peers(&cluster, "the peer is reconnected", is_connected).await;
+        until("the peer has finished the handshake", || !theirs.list().is_empty()).await;
         assert_eq!(theirs.list(), [ours.name().clone()]);
         ours.stop().await;
         theirs.stop().await;
