@@ -93,6 +93,16 @@ async fn runs_once_through_a_partition_a_lost_store_and_a_drain() {
     assert!(third > second);
 }
 
+/// Starts the singleton on node 1, cuts that node off, and waits until node 2 has taken over.
+async fn moves_when_cut_off(cluster: &mut Cluster, singleton: ChildSpec, running: &Running) {
+    let _one = Supervisor::new(Strategy::OneForOne).child(singleton).start(&cluster.nodes[&1]).await.unwrap();
+    moves_to(1, running).await;
+    let _two = add(cluster, 2, running).await;
+    cluster.store.state().unreachable_from.insert(1);
+    cluster.partition(&[1]);
+    moves_to(2, running).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn busy_worker_deep_in_a_singleton_does_not_outlive_the_lease() {
     let mut cluster = Cluster::new();
@@ -113,12 +123,7 @@ async fn busy_worker_deep_in_a_singleton_does_not_outlive_the_lease() {
         supervise(supervise(worker.shutdown(beamline::supervisors::Shutdown::Infinity)))
     };
     let singleton = cluster.leases(1).singleton(&node, GlobalName::atom("poller"), tree);
-    let _one = Supervisor::new(Strategy::OneForOne).child(singleton).start(&node).await.unwrap();
-    moves_to(1, &running).await;
-    let _two = add(&mut cluster, 2, &running).await;
-    cluster.store.state().unreachable_from.insert(1);
-    cluster.partition(&[1]);
-    moves_to(2, &running).await;
+    moves_when_cut_off(&mut cluster, singleton, &running).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -158,10 +163,5 @@ async fn worker_whose_parent_has_exited_does_not_outlive_the_lease() {
         })
     };
     let singleton = cluster.leases(1).singleton(&node, GlobalName::atom("poller"), child);
-    let _one = Supervisor::new(Strategy::OneForOne).child(singleton).start(&node).await.unwrap();
-    moves_to(1, &running).await;
-    let _two = add(&mut cluster, 2, &running).await;
-    cluster.store.state().unreachable_from.insert(1);
-    cluster.partition(&[1]);
-    moves_to(2, &running).await;
+    moves_when_cut_off(&mut cluster, singleton, &running).await;
 }

@@ -5,22 +5,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use beamline_node::internal::hosting::{Feed, Work, spawn_hosted};
-use beamline_node::{Answer, Caller, GenServer, Listen, Node, Process};
+use beamline_node::{Listen, Node};
 use beamline_term::Term;
 use tokio::sync::mpsc;
 
-struct Idle;
-
-impl GenServer for Idle {
-    type Call = ();
-    type Reply = ();
-    type Cast = ();
-    type Info = ();
-
-    async fn call(&mut self, (): (), _: Caller<()>, _: &mut Process) -> Answer<()> {
-        ().into()
-    }
-}
+use crate::supervisor::Idle;
 
 /// A feed whose lease has lapsed at the first check, and is renewed at the second.
 struct LateRenewal {

@@ -272,7 +272,7 @@ async fn tree_stops_from_the_leaves_up() {
 }
 
 /// A server that does nothing.
-struct Idle;
+pub(crate) struct Idle;
 
 impl GenServer for Idle {
     type Call = ();
