@@ -96,9 +96,8 @@ pub(crate) fn check_json(term: &Term, name: &str) -> Result<(), String> {
 
 /// Returns whether the channels that have joined `topic` on `peer` would fail to encode an event.
 ///
-/// This runs their serializers in a temporary process. It reports no failure if the peer has no such channels, is not
-/// an Elixir node, or does not reply.
-/// Returns `None` if the peer does not answer.
+/// This runs their serializers in a temporary process. It reports no failure if the peer has no such channels or is not
+/// an Elixir node. Returns `None` if the peer does not answer the lookup of its channels.
 pub(crate) async fn is_rejected_by(
     node: &Node,
     peer: &NodeName,

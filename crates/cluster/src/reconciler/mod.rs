@@ -90,7 +90,7 @@ pub(crate) struct TopologyState {
 /// The number of secret mismatch reports kept for the status.
 const MAX_REJECTED: usize = 8;
 
-/// Each this many peers add one [`SEARCH_INTERVAL`] between two polls.
+/// The time between polls grows by one [`SEARCH_INTERVAL`] for each group of this many peers.
 const PEERS_PER_SEARCH: usize = 20;
 
 #[derive(Debug)]

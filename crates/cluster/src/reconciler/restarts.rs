@@ -19,7 +19,7 @@ const MAX_LOST: usize = 1024;
 pub(crate) struct Restarts {
     visible_delay: Duration,
     hidden_delay: Duration,
-    /// When each hidden peer was lost that has not returned.
+    /// The missing hidden peers, with the time at which each disconnected.
     lost: HashMap<NodeName, Duration>,
 }
 
