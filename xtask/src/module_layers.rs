@@ -21,7 +21,7 @@ const NODE: Layers = &[
     ],
     &["auto_connect", "visibility", "signal", "stopped", "events"],
     &["resolver", "dns", "host_resolver", "transport", "epmd", "erlang_text", "environment", "tool_name"],
-    &["cause", "tls", "error", "config", "metrics", "context"],
+    &["cause", "tls", "call_failure", "error", "config", "metrics", "context"],
     &["connection", "probe", "process", "functions", "call", "actor"],
     &["typed", "service", "builtin", "node", "supervisor", "internal"],
 ];

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline_node::{NodeName, PgError, Raise};
+use beamline_node::{CallFailure, FailureKind, NodeName, PgError, Raise};
 use beamline_term::{atom, serde};
 
 use crate::frame::MAX_ID_SIZE;
@@ -112,8 +112,22 @@ impl EntityError {
 
     /// Returns whether the request did not run, and might succeed later. Wait before you retry, and set a limit.
     pub fn is_safe_to_retry(&self) -> bool {
-        use ErrorKind::{NotUnderstood, Overloaded, StartFailed, Unavailable};
-        matches!(self.kind(), Unavailable | Overloaded | NotUnderstood | StartFailed)
+        CallFailure::is_safe_to_retry(self)
+    }
+}
+
+impl CallFailure for EntityError {
+    fn failure_kind(&self) -> FailureKind {
+        match self.kind() {
+            ErrorKind::Unavailable | ErrorKind::StartFailed => FailureKind::Unavailable,
+            ErrorKind::Overloaded => FailureKind::Overloaded,
+            ErrorKind::NotUnderstood => FailureKind::NotUnderstood,
+            ErrorKind::InvalidRequest | ErrorKind::Cycle => FailureKind::InvalidRequest,
+            ErrorKind::Timeout => FailureKind::Timeout,
+            ErrorKind::OwnerDown => FailureKind::NodeDown,
+            ErrorKind::Exited => FailureKind::Fault,
+            ErrorKind::InvalidReply => FailureKind::InvalidReply,
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use beamline_proto::{NameError, NodeName};
 use beamline_term::{Atom, Term, escape_controls};
 
+use crate::call_failure::{CallFailure, FailureKind};
 use crate::cause::{ConnectError, Step};
 use crate::epmd::EpmdError;
 use crate::error_chain::ErrorChain;
@@ -256,11 +257,24 @@ impl CallError {
     /// # }
     /// ```
     pub fn is_safe_to_retry(&self) -> bool {
+        CallFailure::is_safe_to_retry(self)
+    }
+}
+
+impl CallFailure for CallError {
+    fn failure_kind(&self) -> FailureKind {
         match self {
-            CallError::Connect(_) | CallError::NotSent { .. } | CallError::Refused { .. } => true,
-            CallError::Exited { node, reason } => was_missing(node, reason),
-            CallError::Raised { node, reason, stack } if was_overloaded(node, reason, stack) => true,
-            _ => self.is_not_understood(),
+            CallError::Refused { reason, .. } if *reason == "system_limit" => FailureKind::Overloaded,
+            CallError::Raised { node, reason, stack } if was_overloaded(node, reason, stack) => FailureKind::Overloaded,
+            CallError::Connect(_) | CallError::NotSent { .. } | CallError::Refused { .. } => FailureKind::Unavailable,
+            CallError::Exited { node, reason } if was_missing(node, reason) => FailureKind::Unavailable,
+            CallError::Raised { .. } if self.is_not_understood() => FailureKind::NotUnderstood,
+            CallError::NotUnderstood { .. } => FailureKind::NotUnderstood,
+            CallError::Arguments(_) => FailureKind::InvalidRequest,
+            CallError::Timeout { .. } => FailureKind::Timeout,
+            CallError::NodeDown { .. } => FailureKind::NodeDown,
+            CallError::Raised { .. } | CallError::Thrown { .. } | CallError::Exited { .. } => FailureKind::Fault,
+            CallError::Answer { .. } => FailureKind::InvalidReply,
         }
     }
 }
@@ -284,4 +298,14 @@ pub enum SendError {
     /// The message exceeds the maximum frame size.
     #[error("the message is too large: {}", ErrorChain(.0))]
     TooLarge(beamline_proto::frame::FrameError),
+}
+
+impl CallFailure for SendError {
+    fn failure_kind(&self) -> FailureKind {
+        match self {
+            // The message was not queued.
+            SendError::Connect(_) | SendError::NodeDown { .. } => FailureKind::Unavailable,
+            SendError::Message(_) | SendError::TooLarge(_) => FailureKind::InvalidRequest,
+        }
+    }
 }

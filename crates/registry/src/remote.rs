@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::pin::Pin;
 use std::time::Duration;
 
-use beamline_node::{CallError, ErrorChain, FunctionName};
+use beamline_node::{CallError, CallFailure, ErrorChain, FailureKind, FunctionName, Ran};
 use beamline_proto::NodeName;
 use beamline_term::Term;
 use beamline_term::serde::to_term;
@@ -162,6 +162,21 @@ pub enum RemoteError {
     /// The arguments could not be serialised as terms.
     #[error("cannot encode the arguments: {}", ErrorChain(.0))]
     Arguments(beamline_term::serde::Error),
+}
+
+impl CallFailure for RemoteError {
+    fn failure_kind(&self) -> FailureKind {
+        match self {
+            RemoteError::NoNode { .. } => FailureKind::Unavailable,
+            RemoteError::Call { source, .. } => source.failure_kind(),
+            RemoteError::AllFailed { failed } => {
+                // One attempt that may have run makes a retry unsafe.
+                let decisive = failed.iter().find(|(_, error)| error.did_run() != Ran::No).or(failed.last());
+                decisive.map_or(FailureKind::Unavailable, |(_, error)| error.failure_kind())
+            }
+            RemoteError::Arguments(_) => FailureKind::InvalidRequest,
+        }
+    }
 }
 
 fn list(failed: &[(NodeName, CallError)]) -> String {

@@ -1,6 +1,7 @@
 //! Function failures in Erlang's model: errors, throws and exits.
 
 use std::error::Error;
+use std::fmt;
 
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Term};
@@ -225,6 +226,19 @@ impl Raise {
         (Term::atom("badrpc"), (Term::atom("EXIT"), reason)).into()
     }
 }
+
+impl fmt::Display for Raise {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match self.kind {
+            Kind::Error => "raised",
+            Kind::Throw => "threw",
+            Kind::Exit => "exited with",
+        };
+        write!(f, "the function {verb} {}", self.reason)
+    }
+}
+
+impl Error for Raise {}
 
 fn sole_frame(stack: &Term) -> Option<Term> {
     let frames = stack.as_list().filter(|frames| frames.len() == 1)?;

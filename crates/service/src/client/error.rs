@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline_node::{CallError, NodeName, PgError, Raise};
+use beamline_node::{CallError, CallFailure, FailureKind, NodeName, PgError, Raise};
 use beamline_term::{Atom, Term, atom, serde};
 
 /// The error returned when a call to a service fails, after any retries.
@@ -114,7 +114,7 @@ impl ServiceError {
     /// Returns whether a replica could still run the call without harm. The client has already tried the replicas that
     /// it knows, so wait before you retry.
     pub fn is_safe_to_retry(&self) -> bool {
-        matches!(self.kind(), ErrorKind::NoReplica | ErrorKind::Overloaded | ErrorKind::NotUnderstood)
+        CallFailure::is_safe_to_retry(self)
     }
 
     /// Returns the exception, if the function raised, threw or exited.
@@ -122,6 +122,21 @@ impl ServiceError {
         match &*self.0 {
             Failure::Raised { callee, node, exception } => Some(exception.to_call_error(callee, node).into()),
             _ => None,
+        }
+    }
+}
+
+impl CallFailure for ServiceError {
+    fn failure_kind(&self) -> FailureKind {
+        match self.kind() {
+            ErrorKind::NoReplica => FailureKind::Unavailable,
+            ErrorKind::Overloaded => FailureKind::Overloaded,
+            ErrorKind::NotUnderstood => FailureKind::NotUnderstood,
+            ErrorKind::InvalidRequest => FailureKind::InvalidRequest,
+            ErrorKind::Timeout => FailureKind::Timeout,
+            ErrorKind::ReplicaDown => FailureKind::NodeDown,
+            ErrorKind::Raised => FailureKind::Fault,
+            ErrorKind::InvalidReply => FailureKind::InvalidReply,
         }
     }
 }
