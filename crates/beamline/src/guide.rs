@@ -11,8 +11,10 @@
 /// [limits]: crate::node::Limits
 /// [metrics]: crate::guide
 /// [trace]: crate::guide::tracing
+/// [methods]: crate::guide::methods
 ///
 #[doc = include_str!("../docs/guide/services.md")]
+#[cfg(any(not(doctest), feature = "app"))]
 pub mod services {}
 
 /// [service]: crate::guide::services
@@ -44,8 +46,10 @@ pub mod names_and_groups {}
 /// [service]: crate::guide::services
 /// [metrics]: crate::guide
 /// [trace]: crate::guide::tracing
+/// [methods]: crate::guide::methods
 ///
 #[doc = include_str!("../docs/guide/entities.md")]
+#[cfg(any(not(doctest), feature = "app"))]
 pub mod entities {}
 
 #[doc = include_str!("../docs/guide/presence.md")]
@@ -62,8 +66,11 @@ pub mod recipes {}
 pub mod discovery {}
 
 #[doc = include_str!("../docs/guide/shutdown.md")]
+#[cfg(any(not(doctest), feature = "app"))]
 pub mod shutdown {}
 
+/// [methods]: crate::guide::methods
+///
 #[doc = include_str!("../docs/guide/upgrades.md")]
 pub mod upgrades {}
 
@@ -76,3 +83,18 @@ pub mod tracing {}
 #[doc = include_str!("../docs/guide/testing.md")]
 #[cfg(any(not(doctest), all(feature = "testing", unix)))]
 pub mod testing {}
+
+/// [service]: crate::guide::services
+/// [entity]: crate::guide::entities
+/// [upgrades]: crate::guide::upgrades
+///
+#[doc = include_str!("../docs/guide/methods.md")]
+pub mod methods {}
+
+/// [discovery]: crate::guide::discovery
+/// [configuration]: crate::node::environment
+/// [shutdown]: crate::guide::shutdown
+///
+#[doc = include_str!("../docs/guide/applications.md")]
+#[cfg(any(not(doctest), feature = "axum"))]
+pub mod applications {}

@@ -5,29 +5,28 @@
 //!
 //! # Example
 //!
-//! This program exports `AppA.hello/0`, joins a cluster, and calls each node that connects. It needs `tokio` with the
-//! features `macros` and `rt-multi-thread`.
+//! This program serves `Prices.net/1` to Rust and Elixir, and joins its other copies. It needs the feature `app`, and `tokio`.
 //!
 //! ```no_run
 //! use beamline::prelude::*;
 //!
+//! struct Prices;
+//!
+//! #[beamline::service(name = "Elixir.Prices")]
+//! impl Prices {
+//!     pub async fn net(&self, gross: f64) -> f64 {
+//!         gross / 1.25
+//!     }
+//! }
+//!
+//! # #[cfg(not(feature = "app"))] fn main() {}
+//! # #[cfg(feature = "app")]
 //! #[tokio::main]
 //! async fn main() -> beamline::Result<()> {
-//!     // In Elixir: :erpc.call(:"app_a@127.0.0.1", AppA, :hello, [])
-//!     let module = Module::new("Elixir.AppA").function("hello", || async { Ok(atom("world")) });
-//!     let node = Node::builder("app_a@127.0.0.1").cookie("secret").module(module).start().await?;
-//!     let mut events = node.events();
-//!
-//!     // Reads LIBCLUSTER_STRATEGY or beamline.toml, and runs until it is dropped.
-//!     let _cluster = Cluster::from_env(&node).start().await?;
-//!
-//!     while let Some(event) = events.next().await {
-//!         if let NodeEvent::Up { node: peer, hidden: false } = event {
-//!             let peers: Vec<Atom> = node.call(&peer, ("erlang", "nodes"), ()).await?;
-//!             println!("{peer} is connected to {peers:?}");
-//!         }
-//!     }
-//!     Ok(())
+//!     let app = beamline::App::start().await?;
+//!     app.serve(Prices.into()).await?;
+//!     println!("{}", PricesClient::new(&app).net(125.0).await?);
+//!     Ok(app.run().await?)
 //! }
 //! ```
 //!
@@ -39,8 +38,8 @@
 //! | --- | --- |
 //! | start a node, or shut it down without losing calls | [`Node::builder`], [`Node::from_env`], [`Node::drain_on_signal`] |
 //! | find the other nodes | [`cluster`], or [`Node::connect`] for a known one |
-//! | serve a module on several nodes, and call it by name | [`service`] |
-//! | run one process per key, anywhere in the cluster | [`entities`] |
+//! | serve a module on several nodes, and call it by name | [`#[service]`](macro@service), which builds on [`service`](mod@service) |
+//! | run one process per key, anywhere in the cluster | [`#[entity]`](entity), which builds on [`entities`] |
 //! | call functions on one node, and export your own | [`calls`] |
 //! | keep state behind a `GenServer`, or call one | [`servers`] |
 //! | have the compiler check requests and replies | [`typed`] |
@@ -58,6 +57,7 @@
 //!
 //! | feature | adds |
 //! | --- | --- |
+//! | `app`, `axum` | `App`, a whole `main`; with `axum`, also HTTP, `/readyz` and `/metrics` |
 //! | `dns` | DNS discovery, and a host name resolver for static binaries |
 //! | `kubernetes`, `consul`, `ec2`, `ecs`, `postgres` | discovery through that service, and the [lease stores](entities::Leases) for Kubernetes and PostgreSQL |
 //! | `tls` | [encrypted connections](node::Tls) |
@@ -79,11 +79,20 @@
 use std::error::Error as StdError;
 use std::fmt;
 
+/// **Feature `app`:**
+#[cfg(feature = "app")]
+#[doc(inline)]
+pub use beamline_app::{self as app, App};
 #[doc(inline)]
 pub use beamline_cluster::Cluster;
 #[doc(inline)]
+pub use beamline_derive::{entity, service};
+#[doc(inline)]
+pub use beamline_methods::{self as methods, Bindings, ClientError, Context, EntitySet, Failure, ItemSink, Outcome};
+#[doc(inline)]
 pub use beamline_node::{
-    CallError, ErrorChain, GenServer, Module, Node, NodeBuilder, NodeEvent, NodeName, Process, Supervisor,
+    CallError, CallFailure, ErrorChain, FailureKind, GenServer, Module, Node, NodeBuilder, NodeEvent, NodeName,
+    Process, Ran, Supervisor,
 };
 #[doc(inline)]
 pub use beamline_term::{Atom, Pid, Term, atom};
@@ -169,6 +178,7 @@ pub mod prelude {
     pub use beamline_cluster::{Cluster, Topologies};
     #[doc(no_inline)]
     pub use beamline_entities::Sharding;
+    // A new name here could clash with one that a program imports through another glob.
     #[doc(no_inline)]
     pub use beamline_node::{
         Answer, CallError, Caller, ChildSpec, GenServer, Message, Module, Next, Node, NodeEvent, NodeSet, Process,
@@ -182,6 +192,8 @@ pub mod prelude {
     pub use beamline_service::Services;
     #[doc(no_inline)]
     pub use beamline_term::{Atom, Pid, Term, atom};
+    #[doc(no_inline)]
+    pub use {beamline_methods::Hosting as _, beamline_node::CallFailure as _};
 }
 
 /// A result type for a program's `main` function.
@@ -202,6 +214,13 @@ impl<E: StdError + Send + Sync + 'static> From<E> for Error {
 impl From<Error> for Box<dyn StdError + Send + Sync> {
     fn from(error: Error) -> Self {
         error.0
+    }
+}
+
+/// In an exported closure, `?` raises a `RuntimeError`.
+impl From<Error> for node::Raise {
+    fn from(error: Error) -> Self {
+        error.0.into()
     }
 }
 
@@ -238,15 +257,15 @@ mod tests {
 }
 
 // Compile the examples in the README and the manual as doctests.
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "app"))]
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "axum"))]
 #[doc = include_str!("../docs/start/first-node.md")]
 struct FirstNode;
 
-#[cfg(all(doctest, feature = "flags"))]
+#[cfg(all(doctest, feature = "app"))]
 #[doc = include_str!("../docs/start/elixir-cluster.md")]
 struct ElixirCluster;
 

@@ -6,6 +6,8 @@ use beamline_term::serde::from_term;
 use beamline_term::serde::shape::Shape;
 use beamline_term::{Atom, Term};
 
+use crate::declaration::Method;
+
 /// The documentation of a module.
 #[derive(Default)]
 pub struct Docs {
@@ -28,6 +30,8 @@ pub struct FunctionDocs {
     pub omitted: Vec<usize>,
     /// The argument and result types that a Rust node reports.
     pub shapes: Option<(Vec<Shape>, Shape)>,
+    /// The Rust method that the function was made from, if any.
+    pub method: Option<Method>,
 }
 
 impl Docs {
@@ -54,6 +58,7 @@ impl Docs {
             parameters: parameters(signatures).filter(|all| all.len() == usize::from(arity)).unwrap_or_default(),
             omitted: Vec::new(),
             shapes: metadata.as_map()?.get_atom("beamline_shapes").and_then(|shapes| from_term(shapes).ok()),
+            method: metadata.as_map()?.get_atom("beamline_method").and_then(|method| from_term(method).ok()),
         };
         for arity in (0..=arity).rev() {
             self.functions.insert((name.clone(), arity), function.clone());

@@ -1,16 +1,21 @@
 //! Describes a module's functions, and writes the Elixir or Rust code that calls them.
 //!
-//! `beamline bindings` and `beamline::port` share this crate. It is not part of Beamline's public API.
+//! `beamline bindings`, `Bindings` and `beamline::port` share this crate. It is not part of Beamline's public API.
 
+pub mod declaration;
 pub mod docs;
 pub mod elixir;
+pub mod elixir_client;
+mod layout;
 mod names;
 pub mod rust;
+pub mod rust_client;
 mod rust_types;
 
 use beamline_term::Atom;
 use beamline_term::serde::shape::Shape;
 
+use crate::declaration::Method;
 use crate::docs::{Docs, FunctionDocs};
 
 /// The public functions of a module, sorted by name and arity.
@@ -26,7 +31,8 @@ pub struct Interface {
 impl Interface {
     /// Describes a Rust module, whose documentation includes its types.
     pub fn from_docs(module: Atom, docs: Docs) -> Interface {
-        let functions = docs.functions.into_iter().map(|((name, arity), docs)| Function::new(name, arity, docs));
+        let public = docs.functions.into_iter().filter(|(_, docs)| !docs.is_hidden);
+        let functions = public.map(|((name, arity), docs)| Function::new(name, arity, docs));
         Interface { module, doc: docs.text, functions: functions.collect() }
     }
 }
@@ -41,12 +47,15 @@ pub struct Function {
     pub parameters: Vec<(String, Shape)>,
     /// The type of the result.
     pub result: Shape,
+    /// The Rust method that the function was made from, if any.
+    pub method: Option<Method>,
 }
 
 impl Function {
     /// Describes a function, and makes up the parameter names that its documentation lacks.
     pub fn new(name: Atom, arity: u8, docs: FunctionDocs) -> Function {
         let (shapes, result) = docs.shapes.unwrap_or((Vec::new(), Shape::Any));
+        let result = docs.method.as_ref().map_or(result, Method::reply);
         let parameter = |index: usize| {
             let shape = shapes.get(index).cloned().unwrap_or(Shape::Any);
             let name = match (docs.parameters.get(index), &shape) {
@@ -58,7 +67,13 @@ impl Function {
             };
             (name, shape)
         };
-        Function { name, parameters: (0..arity.into()).map(parameter).collect(), doc: docs.text, result }
+        Function {
+            name,
+            parameters: (0..arity.into()).map(parameter).collect(),
+            doc: docs.text,
+            result,
+            method: docs.method,
+        }
     }
 
     /// Returns whether the last parameter is a `Sink`.

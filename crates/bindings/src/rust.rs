@@ -15,7 +15,7 @@ const HEADER: &str = "\
 use std::collections::BTreeMap;
 ";
 
-const TERM_IMPORTS: &str = "\
+pub(crate) const TERM_IMPORTS: &str = "\
 use beamline::term::{Atom, Binary, Pid, Reference, Term};
 use serde::{Deserialize, Serialize};
 ";
@@ -141,7 +141,7 @@ fn borrowed(owned: &str) -> String {
 
 /// Writes a doc comment with the first paragraph of `doc`. It is one line that starts with our own words, so the text
 /// cannot open a code block, which `cargo test` would run.
-fn comment(lead: &str, doc: Option<&str>) -> String {
+pub(crate) fn comment(lead: &str, doc: Option<&str>) -> String {
     let summary = doc.and_then(|doc| doc.trim_start().split("\n\n").next()).unwrap_or_default();
     let line = format!("/// {lead} {summary}").replace(is_invisible, " ").replace('<', "&lt;");
     line.split_whitespace().collect::<Vec<_>>().join(" ")

@@ -40,6 +40,21 @@ impl Types {
         Types { names: Namespace::reserving(RESERVED_TYPES), defined: HashMap::new(), definitions: String::new() }
     }
 
+    /// Keeps generated types from having this name.
+    pub(crate) fn reserve(&mut self, name: &str) {
+        self.names.claim(name);
+    }
+
+    /// Like [`of`](Types::of), but a single atom or tagged tuple is also an enum, so that callers can match on it.
+    pub(crate) fn of_refusal(&mut self, shape: &Shape, place: &str) -> String {
+        match shape {
+            Shape::Named(name, inner) if !name.starts_with('$') => self.of_refusal(inner, name),
+            Shape::Literal(name) if *name == "nil" => "()".into(),
+            Shape::Union(members) if let Some(variants) = variants(members) => self.enumeration(&variants, place),
+            _ => self.of(shape, place),
+        }
+    }
+
     /// Returns the type for a shape. An anonymous struct or enum is named after `place`.
     pub(crate) fn of(&mut self, shape: &Shape, place: &str) -> String {
         match shape {

@@ -1,12 +1,58 @@
-//! Derive macros for typed requests. Use them through `beamline::typed`, because the generated code refers to the
-//! `beamline` crate by that name.
+//! The macros for services, entities and typed requests. Use them through the `beamline` crate, because the generated code
+//! refers to it by that name.
 
+mod methods;
 mod protocol;
 mod request;
 
 use proc_macro::TokenStream;
 use quote::quote;
 use syn::{DeriveInput, Error, Result};
+
+/// Makes the `pub` methods of an `impl` block a service, and generates a client for them.
+///
+/// On `impl Pricing`, it implements `From<Pricing>` for `Module`, and declares `PricingClient`. On a trait, it only declares the
+/// client, in the trait's place. Its one option is the `name` of the module, such as `name = "Elixir.Pricing"`.
+///
+/// | attribute | on | meaning |
+/// | --- | --- | --- |
+/// | `#[idempotent]` | a method | A call can be repeated on another replica. |
+/// | `#[limit(running = 8, queued = 100)]` | a method | Further calls are refused as overloaded. |
+/// | `#[blocking]`, `#[cpu_bound]` | a method that is not `async` | It runs on the blocking pool, with `cpu_bound` one call per core. |
+/// | `#[alias = "old"]` | a method | It was renamed. |
+/// | `#[default]`, `#[default(1)]` | the last parameters | Callers can leave them out. |
+///
+/// The guide in `beamline::guide::services` has examples.
+#[proc_macro_attribute]
+pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
+    methods::expand(options.into(), item.into(), methods::service::expand).into()
+}
+
+/// Makes a type an entity whose requests are the `pub` methods of an `impl` block, and generates a client for them.
+///
+/// On `impl Cart`, it implements `EntityType`, and declares `CartClient`. `Cart` must implement `Default`. On a trait, it only
+/// declares the client, in the trait's place.
+///
+/// | option | meaning |
+/// | --- | --- |
+/// | `kind = "cart"` | the name that all nodes know these entities by; required |
+/// | `id = Uuid` | the type of an id, which converts from and to text; defaults to `String` |
+/// | `shared = Pool` | the type of the value that `host_with` passes to all entities |
+///
+/// | attribute | on | meaning |
+/// | --- | --- | --- |
+/// | `#[one_way]` | a method | The caller only waits until the request is queued. |
+/// | `#[timer]` | a method | `Context::after` can run it. |
+/// | `#[on_start]`, `#[on_stop]` | a private method | It runs before the first request, or after the last. |
+/// | `#[positional]` | a method | Its request is `{:add, 2}` or `:count`, as with `#[derive(Request)]`. |
+/// | `#[alias = "old"]` | a method or a parameter | It was renamed. |
+/// | `#[default]`, `#[default(1)]` | a parameter | Callers can leave it out. |
+///
+/// The guide in `beamline::guide::entities` has examples.
+#[proc_macro_attribute]
+pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
+    methods::expand(options.into(), item.into(), methods::entity::expand).into()
+}
 
 /// Implements `Request`, `Serialize` and `Deserialize` for a struct without generic parameters.
 ///

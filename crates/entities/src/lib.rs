@@ -70,7 +70,8 @@ pub use lease::{LeaseStore, Leases};
 /// Items for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::host::require;
+    pub use crate::client::cast_as;
+    pub use crate::host::{require, unready_kinds};
     pub use crate::status::{HostStatus, Location, hosts_on, locate_on};
 }
 

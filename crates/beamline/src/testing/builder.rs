@@ -118,7 +118,7 @@ impl Builder {
     }
 }
 
-fn name(base: &str, number: usize) -> Result<NodeName, Error> {
+pub(super) fn name(base: &str, number: usize) -> Result<NodeName, Error> {
     let name = format!("{base}{number}@{HOST}");
     name.parse().map_err(|source| Error::Name { name, source })
 }

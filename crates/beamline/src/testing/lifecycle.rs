@@ -176,7 +176,8 @@ impl LocalCluster {
     }
 
     async fn launch(&self, member: &Member) -> Result<(), Error> {
-        let runtime = match &member.launcher {
+        let launcher = member.launcher().clone();
+        let runtime = match &launcher {
             Launcher::Program(program) => program.run(&self.launch_options(member)).map(Runtime::Program),
             Launcher::Node(start) => self.launch_node(member, start).await,
         };

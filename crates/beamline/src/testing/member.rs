@@ -23,7 +23,7 @@ pub(super) struct Member {
     /// The node's position in its group, starting at 1.
     pub(super) number: usize,
     pub(super) endpoint: Endpoint,
-    pub(super) launcher: Launcher,
+    launcher: Mutex<Launcher>,
     pub(super) output: Output,
     instance: Mutex<Option<Instance>>,
 }
@@ -41,7 +41,18 @@ pub(super) enum Runtime {
 
 impl Member {
     pub(super) fn new(name: NodeName, number: usize, endpoint: Endpoint, launcher: Launcher) -> Member {
-        Member { name, number, endpoint, launcher, output: Output::default(), instance: Mutex::default() }
+        Member {
+            name,
+            number,
+            endpoint,
+            launcher: launcher.into(),
+            output: Output::default(),
+            instance: Mutex::default(),
+        }
+    }
+
+    pub(super) fn launcher(&self) -> MutexGuard<'_, Launcher> {
+        self.launcher.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn instance(&self) -> MutexGuard<'_, Option<Instance>> {

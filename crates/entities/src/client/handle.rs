@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use beamline_node::NodeName;
 use beamline_node::typed::{Accepts, Request};
+use beamline_term::serde::Error;
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -66,13 +68,22 @@ impl<P> Entity<P> {
 
     /// Sends a message to the entity's `cast` callback, and waits until the entity's node has queued it.
     pub fn cast(&self, message: impl Serialize) -> EntityCall<()> {
-        EntityCall::new(&self.router, &self.id, Kind::Cast, &message, |_| Ok(()))
+        cast_as(self, message, |_| Ok(()))
     }
 
     /// Returns the last known owner of this entity's shard, or `None` while the shard is moving.
     pub fn owner(&self) -> Option<NodeName> {
         self.router.locate(&self.id).node?.parse().ok()
     }
+}
+
+/// Like [`Entity::cast`], with another value for the confirmation.
+pub fn cast_as<P, T>(
+    entity: &Entity<P>,
+    message: impl Serialize,
+    confirm: fn(&Bytes) -> Result<T, Error>,
+) -> EntityCall<T> {
+    EntityCall::new(&entity.router, &entity.id, Kind::Cast, &message, confirm)
 }
 
 impl<P> Clone for Entities<P> {

@@ -12,6 +12,6 @@ mod routes;
 mod waiter;
 
 pub use self::call::EntityCall;
-pub use self::handle::{Entities, Entity};
+pub use self::handle::{Entities, Entity, cast_as};
 pub(crate) use self::router::{Observer, Router, scope};
 pub(crate) use self::waiter::{CALLER, Caller, Waiter};

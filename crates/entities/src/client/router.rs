@@ -184,7 +184,7 @@ impl Router {
     }
 
     /// Returns whether a responding host is up. If this node is a host, it must also be up, or fit to pass requests on.
-    pub(super) fn is_ready(&self) -> bool {
+    pub(crate) fn is_ready(&self) -> bool {
         let routes = self.routes();
         let responding =
             || routes.hosts.values().filter(|host| !host.is_silent).filter_map(|host| host.announcement.as_ref());

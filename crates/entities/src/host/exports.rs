@@ -51,6 +51,12 @@ pub(super) fn register(node: &Node, host: &Arc<Host>) -> bool {
     true
 }
 
+/// Returns the kinds that a node hosts, but is not ready for.
+pub fn unready_kinds(node: &Node) -> Vec<&'static str> {
+    let hosts = lock(&hosting::extension::<Hosts>(node).0).clone();
+    hosts.into_iter().filter(|(_, host)| !host.router.is_ready()).map(|(kind, _)| kind).collect()
+}
+
 /// Returns the service that passes requests on to the entities of a kind, wherever they run.
 pub(super) fn service(host: &Host) -> Module {
     let for_calls = Entities::<Term>::new(Arc::clone(&host.router));

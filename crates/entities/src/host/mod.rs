@@ -29,6 +29,7 @@ use tracing::debug;
 pub use self::builder::{EntitiesBuilder, require};
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
+pub use self::exports::unready_kinds;
 use self::reply::Client;
 use self::table::Table;
 use crate::client::{Observer, Router};

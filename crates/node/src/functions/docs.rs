@@ -29,22 +29,56 @@ impl Docs {
 pub struct Signature {
     arguments: fn() -> Vec<Shape>,
     result: fn() -> Shape,
+    source: Source,
+}
+
+/// What a function was made from.
+#[derive(Clone, Copy, Debug)]
+enum Source {
+    Closure,
+    /// A method of a service, with its description for the generators.
+    Method(fn() -> Term),
+    /// A former name or a lower arity of such a method.
+    Alias,
 }
 
 impl Signature {
-    pub(super) const UNKNOWN: Signature = Signature { arguments: Vec::new, result: || Shape::Any };
+    pub(super) const UNKNOWN: Signature =
+        Signature { arguments: Vec::new, result: || Shape::Any, source: Source::Closure };
 
     pub(super) const fn of<Arguments: ArgumentList, Out: Outcome>() -> Signature {
-        Signature { arguments: Arguments::shapes, result: Shape::from_type_name::<Out::Value> }
+        Signature { arguments: Arguments::shapes, result: Shape::from_type_name::<Out::Value>, source: Source::Closure }
     }
 
     fn metadata(self) -> Term {
         let shapes = to_term(&((self.arguments)(), (self.result)()));
-        Term::map(shapes.map(|shapes| (Term::atom("beamline_shapes"), shapes)))
+        let method = match self.source {
+            Source::Method(describe) => Some((Term::atom("beamline_method"), describe())),
+            Source::Closure | Source::Alias => None,
+        };
+        Term::map(shapes.map(|shapes| (Term::atom("beamline_shapes"), shapes)).into_iter().chain(method))
     }
 }
 
 impl Module {
+    /// Marks the most recently added function as a method.
+    pub(crate) fn method(mut self, describe: fn() -> Term) -> Module {
+        if let Some(entry) = self.last_entry() {
+            entry.signature.source = Source::Method(describe);
+        }
+        self
+    }
+
+    /// Hides the most recently added function, and lets it share the limit and the idempotence of `original`.
+    pub(crate) fn alias_of(mut self, original: (&'static str, usize)) -> Module {
+        let policy = self.functions.get(&original).map(|entry| entry.policy.clone());
+        if let Some(entry) = self.last_entry() {
+            entry.signature.source = Source::Alias;
+            entry.policy = policy.unwrap_or_default();
+        }
+        self
+    }
+
     /// Declares the result type of the most recently added function, for the specs that `beamline bindings` writes.
     ///
     /// Without it, your own structs and enums appear as `term()` in a result, because `Serialize` alone does not reveal
@@ -104,7 +138,11 @@ impl FunctionTable {
             let key = (atom("function"), Atom::from_static(function), *arity as u64);
             let signature = Term::list([Term::from(format!("{function}/{arity}"))]);
             let metadata = module.functions[name].signature.metadata();
-            Term::from((key, 0, signature, text(module.docs.functions.get(name).copied()), metadata))
+            let text = match module.functions[name].signature.source {
+                Source::Alias => Term::atom("hidden"),
+                Source::Closure | Source::Method(_) => text(module.docs.functions.get(name).copied()),
+            };
+            Term::from((key, 0, signature, text, metadata))
         });
         let about = text(module.docs.about);
         let format = "text/markdown";

@@ -12,7 +12,7 @@ pub use super::descendants::Descendants;
 pub use super::lossy_send::send_unless_silent;
 pub use crate::actor::gen_server::ReplyTo;
 pub use crate::actor::gen_server::hosted::{Feed, Work};
-use crate::actor::gen_server::{GenServer, hosted};
+use crate::actor::gen_server::{Caller, GenServer, hosted};
 use crate::actor::{Process, spawn_process};
 use crate::call::{CallPermit, InFlightCall};
 pub use crate::call::{argument_list, arity};
@@ -121,6 +121,21 @@ pub fn can_reach(node: &Node, to: &Pid) -> bool {
 pub fn send_now(node: &Node, to: Pid, term: Bytes) {
     let processes = node.processes();
     processes.send_now(processes.caller_process(), &Destination::Pid(to), term, true);
+}
+
+/// Returns the reply handle of a call to a hosted server, unless the call came as a message.
+pub fn reply_handle<R>(caller: Caller<R>) -> Option<Arc<dyn ReplyTo>> {
+    caller.into_hosted()
+}
+
+/// Attaches the description of a method to the most recently added function.
+pub fn mark_method(module: Module, describe: fn() -> Term) -> Module {
+    module.method(describe)
+}
+
+/// Makes the most recently added function a hidden alias, which shares the policy of `original`.
+pub fn mark_alias(module: Module, original: (&'static str, usize)) -> Module {
+    module.alias_of(original)
 }
 
 /// Returns a module's name.

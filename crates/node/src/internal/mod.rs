@@ -25,6 +25,10 @@ use crate::tls::Tls;
 use crate::tool_name;
 use crate::visibility::Visibility;
 
+/// Histogram bucket bounds for call durations, in seconds.
+pub const DURATION_BUCKETS: [f64; 14] =
+    [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
+
 /// Completes once a rust-only node has reached a cluster of visible nodes, and has tried to connect to all its members
 /// and rust-only nodes. For any other node, it never completes.
 pub fn joined_as_rust_only(node: &Node) -> impl Future<Output = ()> + Send + use<> {

@@ -15,12 +15,15 @@ defmodule Beamline.Entity do
   or `:invalid_request`. A call that has not started shortly before its timeout is dropped.
   """
 
+  @typedoc "An option of `call/4` or `cast/4`."
+  @type option :: {:timeout, timeout()}
+
   @doc "Calls an entity, like `GenServer.call/3`. The `:timeout` replaces that of the service's child."
-  @spec call(atom(), String.Chars.t(), term(), timeout: timeout()) :: term()
+  @spec call(atom(), String.Chars.t(), term(), [option()]) :: term()
   def call(kind, id, request, options \\ []), do: request(kind, :call, id, request, options)
 
   @doc "Sends a message to an entity's `cast` callback, and returns once its node has queued it."
-  @spec cast(atom(), String.Chars.t(), term(), timeout: timeout()) :: :ok
+  @spec cast(atom(), String.Chars.t(), term(), [option()]) :: :ok
   def cast(kind, id, message, options \\ []), do: request(kind, :cast, id, message, options)
 
   defp request(kind, _function, id, _term, _options) when is_nil(id) or is_list(id) do

@@ -42,7 +42,7 @@ pub(crate) fn assert_matches_file(code: &str, file: &str) {
 }
 
 /// Compiles `source` into the directory `dir` on the node's code path. Warnings fail the test.
-fn compile(beam: &mut Beam, source: &str) {
+pub(crate) fn compile(beam: &mut Beam, source: &str) {
     let hex: String = source.bytes().map(|byte| format!("{byte:02X}")).collect();
     beam.eval(&format!(
         r##"dir = Path.join(System.tmp_dir!(), "bindings-#{{node()}}"); File.mkdir_p!(dir); Code.prepend_path(dir);

@@ -2,6 +2,7 @@
 
 mod entities;
 mod long_load;
+mod methods;
 #[rustfmt::skip]
 mod pricing;
 

@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::DURATION_BUCKETS;
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::task::AbortHandle;
-
-/// Histogram bucket bounds for call durations, in seconds.
-const DURATION_BUCKETS: [f64; 14] =
-    [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
 /// How often recorded samples are aggregated. This bounds memory use when `/metrics` is never scraped.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);

@@ -62,6 +62,14 @@ impl<R> Caller<R> {
         Caller { route: self.route.clone(), reply: PhantomData }
     }
 
+    /// Returns the reply handle of a call to a hosted server, unless the call came as a message.
+    pub(crate) fn into_hosted(self) -> Option<Arc<dyn ReplyTo>> {
+        match self.route {
+            ReplyRoute::Hosted(reply_to) => Some(reply_to),
+            ReplyRoute::Message { .. } => None,
+        }
+    }
+
     /// Changes the type of the reply.
     pub(crate) fn cast<T>(self) -> Caller<T> {
         Caller { route: self.route, reply: PhantomData }

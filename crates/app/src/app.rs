@@ -1,0 +1,138 @@
+//! Puts the parts together.
+
+use std::future::pending;
+use std::ops::Deref;
+use std::time::Duration;
+
+use beamline_cluster::Cluster;
+use beamline_flags::{NodeFlags, TopologyFlags};
+use beamline_node::{Node, StopReason};
+use clap::builder::Resettable;
+use clap::{Args, FromArgMatches, Parser};
+
+use crate::error::{AppError, Problem};
+#[cfg(feature = "axum")]
+use crate::http::{Http, HttpFlags};
+use crate::launch::{self, Reach};
+
+#[derive(Args)]
+struct AppFlags {
+    #[command(flatten)]
+    node: NodeFlags,
+    #[command(flatten)]
+    topologies: TopologyFlags,
+    /// How long the node can take to finish its work after SIGTERM or Ctrl-C
+    #[arg(long, value_name = "TIME", env = "BEAMLINE_DRAIN_TIME", default_value = "8s", value_parser = humantime::parse_duration)]
+    drain_time: Duration,
+    #[cfg(feature = "axum")]
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
+/// Runs a Beamline node
+#[derive(Parser)]
+struct NoFlags {}
+
+/// A running node with its discovery, configured by the command line and the environment. It dereferences to the [`Node`].
+#[derive(Debug)]
+#[must_use = "the node stops when this is dropped; call `run`"]
+pub struct App {
+    node: Node,
+    cluster: Cluster,
+    drain_time: Duration,
+    #[cfg(feature = "axum")]
+    http: Http,
+}
+
+impl App {
+    /// Sets up logging, and starts the node and its discovery. It exits the program after `--help` or an invalid flag.
+    ///
+    /// Without a configuration, the node listens on loopback, and joins the other copies of this program.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, or the node cannot start.
+    pub async fn start() -> Result<App, AppError> {
+        let (app, NoFlags {}) = App::start_with().await?;
+        Ok(app)
+    }
+
+    /// Like [`start`](App::start), and also parses the program's own flags.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, or the node cannot start.
+    pub async fn start_with<Flags: Parser>() -> Result<(App, Flags), AppError> {
+        let (flags, own) = parse().unwrap_or_else(|error| error.exit());
+        Ok((App::launch(flags).await.map_err(AppError::new)?, own))
+    }
+
+    async fn launch(flags: AppFlags) -> Result<App, Problem> {
+        crate::init_logging();
+        let reach = Reach::of(&flags.node)?;
+        #[cfg(feature = "axum")]
+        let http = Http::new(flags.http, reach)?;
+        let topologies = flags.topologies.read(&flags.node)?;
+        let (node, cluster) = launch::start(flags.node, topologies, reach).await?;
+        Ok(App {
+            node,
+            cluster,
+            drain_time: flags.drain_time,
+            #[cfg(feature = "axum")]
+            http,
+        })
+    }
+
+    /// Returns the node's discovery.
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    /// **Feature `axum`:** Serves these routes once the application runs, together with `/readyz` and `/metrics`.
+    #[cfg(feature = "axum")]
+    pub fn http(mut self, routes: axum::Router) -> App {
+        self.http.add(routes);
+        self
+    }
+
+    /// Runs until SIGTERM or Ctrl-C, and then [drains](Node::drain) the node.
+    ///
+    /// # Errors
+    /// Fails if an HTTP port is not available, or the node stops by itself.
+    pub async fn run(self) -> Result<(), AppError> {
+        self.run_until(pending::<()>()).await
+    }
+
+    /// Like [`run`](App::run), and also drains when `event` completes, such as `supervisor.stopped()`.
+    ///
+    /// # Errors
+    /// Fails if an HTTP port is not available, or the node stops by itself.
+    pub async fn run_until(self, event: impl Future) -> Result<(), AppError> {
+        #[cfg(feature = "axum")]
+        if let Err(problem) = self.http.serve(&self.node).await {
+            // The node may have taken entities from its peers already.
+            self.node.drain(self.drain_time).await;
+            return Err(AppError::new(problem));
+        }
+        self.node.drain_on_signal_or(self.drain_time, event).await;
+        match self.node.stopped().await {
+            StopReason::Asked => Ok(()),
+            reason => Err(AppError::new(Problem::Stopped(reason))),
+        }
+    }
+}
+
+impl Deref for App {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
+    }
+}
+
+fn parse<Flags: Parser>() -> Result<(AppFlags, Flags), clap::Error> {
+    let own = Flags::command();
+    // Adding a group of flags replaces the program's description with the group's.
+    let [about, long_about] = [own.get_about(), own.get_long_about()].map(|text| Resettable::from(text.cloned()));
+    let command = AppFlags::augment_args(own).about(about).long_about(long_about);
+    let matches = command.mut_arg("name", |name| name.required_unless_present(Resettable::Reset)).try_get_matches()?;
+    Ok((AppFlags::from_arg_matches(&matches)?, Flags::from_arg_matches(&matches)?))
+}

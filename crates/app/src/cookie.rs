@@ -1,0 +1,31 @@
+//! The cookie of a node that was given none. Like `erl`, it creates `~/.erlang.cookie`, so that `iex` and our tools find it.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::path::Path;
+
+use beamline_node::Cookie;
+
+/// Marks a cookie that the user has not chosen, also for later runs.
+const PREFIX: &str = "LOOPBACK";
+
+/// Creates the file, unless another program is quicker. No reader sees it half written.
+pub(crate) fn create(file: &Path) -> io::Result<()> {
+    let draft = file.with_extension(format!("cookie.{:016x}", rand::random::<u64>()));
+    let mut options = OpenOptions::new();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o400);
+    let written = write!(options.write(true).create_new(true).open(&draft)?, "{PREFIX}{:032X}", rand::random::<u128>());
+    let linked = written.and_then(|()| fs::hard_link(&draft, file));
+    fs::remove_file(&draft)?;
+    match linked {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        result => result,
+    }
+}
+
+pub(crate) fn is_generated(cookie: &Cookie) -> bool {
+    let home = std::env::var_os("HOME").filter(|home| !home.is_empty()).unwrap_or("/".into());
+    let text = fs::read_to_string(Path::new(&home).join(".erlang.cookie")).unwrap_or_default();
+    text.starts_with(PREFIX) && Cookie::from(text.trim_end_matches(['\r', '\n'])) == *cookie
+}

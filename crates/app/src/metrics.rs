@@ -1,0 +1,29 @@
+//! The program's metrics, for Prometheus.
+
+use std::time::Duration;
+
+use axum::Router;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+use beamline_node::internal::DURATION_BUCKETS;
+use metrics_exporter_prometheus::{Matcher, PrometheusBuilder};
+
+/// Aggregating the samples bounds their memory if `/metrics` is never read.
+const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// **Feature `axum`:** Installs a recorder for the `metrics` crate, and returns the route `/metrics`. Call it before you
+/// start the node. It returns `None` if the program already has a recorder.
+pub fn metrics_route() -> Option<Router> {
+    let durations = Matcher::Suffix("_seconds".to_owned());
+    let recorder =
+        PrometheusBuilder::new().set_buckets_for_metric(durations, &DURATION_BUCKETS).ok()?.install_recorder().ok()?;
+    let upkeep = recorder.clone();
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(UPKEEP_INTERVAL).await;
+            upkeep.run_upkeep();
+        }
+    });
+    let render = async move || ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], recorder.render());
+    Some(Router::new().route("/metrics", get(render)))
+}

@@ -1,0 +1,88 @@
+//! What `#[service]` and `#[entity]` know about an `impl` block. A service also publishes its methods in its documentation.
+
+use beamline_term::serde::shape::Shape;
+use beamline_term::{Atom, atom};
+use serde::{Deserialize, Serialize};
+
+/// The exported methods of a service or an entity.
+pub struct Declaration {
+    /// The service's module, or the entity's kind.
+    pub name: Atom,
+    /// What the methods belong to.
+    pub subject: Subject,
+    /// The documentation, in Markdown. It can be empty.
+    pub doc: String,
+    /// The methods.
+    pub methods: Vec<Method>,
+}
+
+/// What a [`Declaration`] declares.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// A service.
+    Service,
+    /// An entity, with the Rust name of its id's type.
+    Entity(&'static str),
+}
+
+/// An exported method.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Method {
+    /// The name in the source code.
+    pub name: Atom,
+    /// The name that callers send.
+    pub wire_name: Atom,
+    /// The documentation, in Markdown. It can be empty.
+    pub doc: String,
+    /// The parameters that callers send.
+    pub parameters: Vec<Parameter>,
+    /// The type of the result, or of a stream's items.
+    pub value: Shape,
+    /// The type of the method's own error.
+    pub refusal: Option<Shape>,
+    /// How the caller gets the result.
+    pub mode: Mode,
+    /// Whether an entity gets the parameters in a tuple instead of a map.
+    pub is_positional: bool,
+}
+
+/// How the caller gets a method's result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mode {
+    /// In one reply.
+    Call,
+    /// Not at all.
+    OneWay,
+    /// Item by item.
+    Stream,
+}
+
+/// A parameter of a [`Method`].
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Parameter {
+    /// The name in the source code.
+    pub name: Atom,
+    /// The name that callers send.
+    pub wire_name: Atom,
+    /// The type.
+    pub shape: Shape,
+    /// Whether callers can leave it out.
+    pub has_default: bool,
+}
+
+impl Method {
+    /// Returns the type of the term that a call replies with.
+    pub(crate) fn reply(&self) -> Shape {
+        let tagged = |tag, value: &Shape| match value {
+            Shape::Literal(name) if *name == "nil" => Shape::Literal(atom(tag)),
+            value => Shape::Tuple(vec![Shape::Literal(atom(tag)), value.clone()]),
+        };
+        match (self.mode, &self.refusal) {
+            (Mode::OneWay, _) => Shape::Literal(atom("ok")),
+            (Mode::Stream, _) => Shape::Any,
+            (Mode::Call, None) => self.value.clone(),
+            (Mode::Call, Some(refusal)) => Shape::Union(vec![tagged("ok", &self.value), tagged("error", refusal)]),
+        }
+    }
+}

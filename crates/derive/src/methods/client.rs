@@ -1,0 +1,96 @@
+//! What the clients of services and entities have in common: the struct, and the description of its methods.
+
+use proc_macro2::TokenStream;
+use quote::{format_ident, quote};
+use syn::{Ident, LitStr};
+
+use super::block::Block;
+use super::method::{Method, Parameter};
+
+/// Declares the client as a wrapper of `handle`.
+pub(super) fn declare(block: &Block, handle: TokenStream) -> TokenStream {
+    let client = block.client();
+    let doc = format!("The client of `{}`. It is cheap to clone, and does not keep its node running.", block.name);
+    quote! {
+        #[doc = #doc]
+        #[derive(::core::clone::Clone, ::core::fmt::Debug)]
+        #[allow(dead_code, unreachable_pub)]
+        pub struct #client(#handle);
+    }
+}
+
+/// Returns the attributes that a client's method takes from the original.
+pub(super) fn attributes(method: &Method) -> TokenStream {
+    let attributes = method.attributes.all("doc").chain(method.attributes.all("deprecated"));
+    quote!(#(#attributes)*)
+}
+
+/// Returns the name of the function that describes a method.
+pub(super) fn describer(method: &Method) -> Ident {
+    format_ident!("__describe_{}", method.ident)
+}
+
+/// Implements `GeneratedClient`.
+pub(super) fn describe(block: &Block, name: &LitStr, subject: TokenStream) -> TokenStream {
+    let client = block.client();
+    let doc = block.attributes.doc();
+    let functions = block.exported().map(describe_method);
+    let describers = block.exported().map(describer);
+    quote! {
+        #(#functions)*
+
+        impl ::beamline::methods::GeneratedClient for #client {
+            fn beamline_declaration() -> __support::Declaration {
+                __support::Declaration {
+                    name: ::beamline::atom(#name),
+                    subject: __support::Subject::#subject,
+                    doc: #doc.into(),
+                    methods: ::std::vec![#(#describers()),*],
+                }
+            }
+        }
+    }
+}
+
+fn describe_method(method: &Method) -> TokenStream {
+    let function = describer(method);
+    let names = describe_names(&method.names);
+    let doc = method.attributes.doc();
+    let parameters = method.parameters.iter().map(describe_parameter);
+    let value = method.item.as_ref().unwrap_or(&method.result.value);
+    let refusal = method.result.refusal();
+    let mode = match method.item {
+        Some(_) => quote!(Stream),
+        None if method.attributes.has("one_way") => quote!(OneWay),
+        None => quote!(Call),
+    };
+    let is_positional = method.attributes.has("positional");
+    let check = method.result.check();
+    quote! {
+        #check
+
+        fn #function() -> __support::Method {
+            __support::Method {
+                #names,
+                doc: #doc.into(),
+                parameters: ::std::vec![#(#parameters),*],
+                value: __support::value_shape::<#value>(),
+                refusal: <#refusal as ::beamline::methods::Refusal>::shape(),
+                mode: __support::Mode::#mode,
+                is_positional: #is_positional,
+            }
+        }
+    }
+}
+
+fn describe_parameter(Parameter { names, ty, default, .. }: &Parameter) -> TokenStream {
+    let names = describe_names(names);
+    let has_default = default.is_some();
+    quote!(__support::Parameter { #names, shape: __support::parameter_shape::<#ty>(), has_default: #has_default })
+}
+
+fn describe_names(names: &[String]) -> TokenStream {
+    let own = names.last();
+    let sent = names.first();
+    quote!(name: ::beamline::atom(#own), wire_name: ::beamline::atom(#sent))
+}

@@ -1,0 +1,229 @@
+//! Reads one method's signature.
+
+use std::collections::BTreeSet;
+
+use proc_macro2::TokenStream;
+use quote::{quote, quote_spanned};
+use syn::ext::IdentExt;
+use syn::spanned::Spanned;
+use syn::{
+    Attribute, Error, Expr, FnArg, GenericArgument, Ident, Pat, PatType, PathArguments, ReceiverKind, Result,
+    ReturnType, Signature, Type, parse_quote,
+};
+
+use super::attributes::Attributes;
+
+pub(crate) struct Method {
+    pub(super) ident: Ident,
+    /// Callers send the first name. The last is the method's own.
+    pub(super) names: Vec<String>,
+    pub(super) attributes: Attributes,
+    pub(super) is_exported: bool,
+    pub(super) is_async: bool,
+    pub(super) mutates: bool,
+    pub(super) takes_context: bool,
+    /// The parameters that callers send.
+    pub(super) parameters: Vec<Parameter>,
+    /// The type of a stream's items.
+    pub(super) item: Option<Type>,
+    pub(super) result: MethodResult,
+}
+
+pub(super) struct Parameter {
+    pub(super) ident: Ident,
+    /// As for a method.
+    pub(super) names: Vec<String>,
+    pub(super) ty: Type,
+    pub(super) default: Option<Expr>,
+}
+
+pub(super) struct MethodResult {
+    wrapper: Wrapper,
+    pub(super) value: Type,
+    refusal: Option<Type>,
+}
+
+#[derive(Clone, Copy)]
+enum Wrapper {
+    None,
+    Result,
+    Outcome,
+}
+
+impl Method {
+    pub(super) fn parse(attributes: &[Attribute], signature: &Signature, is_exported: bool) -> Result<Method> {
+        let ident = &signature.ident;
+        let attributes = Attributes(attributes.to_vec());
+        if let Some(condition) = attributes.all("cfg").next() {
+            return Err(Error::new_spanned(
+                condition,
+                "all builds must have the same methods; put `#[cfg]` into the body",
+            ));
+        }
+        if let Some(parameter) = signature.generics.params.first() {
+            return Err(Error::new_spanned(
+                parameter,
+                "an exported method cannot be generic; take an enum, or a `Term`",
+            ));
+        }
+        let Some(ReceiverKind::Reference(_, _, mutability)) = signature.receiver().map(|receiver| &receiver.kind)
+        else {
+            return Err(Error::new_spanned(ident, "an exported method takes `&self`, or `&mut self` in an entity"));
+        };
+        let mut inputs: Vec<&PatType> = Vec::new();
+        for input in &signature.inputs {
+            if let FnArg::Typed(input) = input {
+                inputs.push(input);
+            }
+        }
+        let item = inputs.pop_if(|last| sink_item(&last.ty).is_some()).and_then(|last| sink_item(&last.ty)).cloned();
+        let takes_context = inputs.first().is_some_and(|first| is_context(&first.ty));
+        let parameters: Vec<_> =
+            inputs.into_iter().skip(takes_context.into()).map(Parameter::parse).collect::<Result<_>>()?;
+        check_distinct(parameters.iter().map(|parameter| (&parameter.ident, &parameter.names)))?;
+        Ok(Method {
+            ident: ident.clone(),
+            names: attributes.names(ident.unraw().to_string())?,
+            attributes,
+            is_exported,
+            is_async: signature.asyncness.is_some(),
+            mutates: mutability.is_some(),
+            takes_context,
+            parameters,
+            item,
+            result: MethodResult::parse(&signature.output)?,
+        })
+    }
+
+    /// Fails at the method's name if `is_broken`.
+    pub(super) fn refuse_if(&self, is_broken: bool, rule: &str) -> Result<()> {
+        if is_broken { Err(Error::new_spanned(&self.ident, rule)) } else { Ok(()) }
+    }
+
+    /// Returns the parameters as a client declares them.
+    pub(super) fn inputs(&self) -> TokenStream {
+        self.parameters.iter().map(|Parameter { ident, ty, .. }| quote!(#ident: #ty,)).collect()
+    }
+}
+
+impl Parameter {
+    fn parse(input: &PatType) -> Result<Parameter> {
+        let Pat::Ident(pattern) = &*input.pat else {
+            return Err(Error::new_spanned(
+                &input.pat,
+                "callers need a name for this parameter; destructure it in the body",
+            ));
+        };
+        let ty = &*input.ty;
+        if is_context(ty) {
+            return Err(Error::new_spanned(ty, "the context must be the first parameter after `self`"));
+        }
+        if split_type(ty).is_some_and(|(name, _)| name == "ItemSink" || name == "Sink") {
+            return Err(Error::new_spanned(ty, "a stream takes an `ItemSink<T>` as its last parameter"));
+        }
+        check_owned(ty)?;
+        let attributes = Attributes(input.attrs.clone());
+        attributes.allow(&["alias", "default"], "a parameter")?;
+        // A parameter that is no longer used keeps its name.
+        let names = attributes.names(pattern.ident.unraw().to_string().trim_start_matches('_').to_owned())?;
+        Ok(Parameter { ident: pattern.ident.clone(), names, ty: ty.clone(), default: attributes.default()? })
+    }
+}
+
+impl MethodResult {
+    fn parse(output: &ReturnType) -> Result<MethodResult> {
+        let unit: Type = parse_quote!(());
+        let ty = if let ReturnType::Type(_, ty) = output { ty } else { &unit };
+        let (wrapper, arguments) = match split_type(ty) {
+            Some((name, arguments)) if name == "Outcome" => (Wrapper::Outcome, arguments),
+            Some((name, arguments)) if name == "Result" && arguments.len() == 2 => (Wrapper::Result, arguments),
+            Some((name, _)) if name == "Result" => {
+                let advice =
+                    "return `beamline::Outcome<T>`, in which `?` works on any error, or `Result<T, YourRefusal>`";
+                return Err(Error::new_spanned(ty, advice));
+            }
+            _ => (Wrapper::None, vec![ty]),
+        };
+        let value = arguments.first().copied().unwrap_or(&unit).clone();
+        check_owned(&value)?;
+        Ok(MethodResult { wrapper, value, refusal: arguments.get(1).copied().cloned() })
+    }
+
+    pub(super) fn has_value(&self) -> bool {
+        !matches!(&self.value, Type::Tuple(tuple) if tuple.elems.is_empty())
+    }
+
+    pub(super) fn can_refuse(&self) -> bool {
+        self.refusal.is_some()
+    }
+
+    pub(super) fn refusal(&self) -> Type {
+        self.refusal.clone().unwrap_or_else(|| parse_quote!(::beamline::methods::NoRefusal))
+    }
+
+    /// Returns an expression that converts what `call` returns into an `Outcome`.
+    pub(super) fn outcome(&self, call: TokenStream) -> TokenStream {
+        match self.wrapper {
+            Wrapper::None => quote!(::beamline::Outcome::<_>::Ok(#call)),
+            Wrapper::Result => quote!(__Result::map_err(#call, ::beamline::Failure::Refused)),
+            Wrapper::Outcome => call,
+        }
+    }
+
+    /// Returns a check that the value is not a `Result`, whose error the caller's `.await?` would overlook.
+    pub(super) fn check(&self) -> TokenStream {
+        let value = &self.value;
+        quote_spanned! {value.span()=>
+            const _: () = ::core::assert!(
+                !__support::Probe::<#value>::IS_RESULT,
+                "this is a `Result` that callers could overlook; write out `Result<T, Refusal>` or `Outcome<T, Refusal>`"
+            );
+        }
+    }
+}
+
+/// Returns the last segment of a type's path, and its type arguments.
+pub(super) fn split_type(ty: &Type) -> Option<(&Ident, Vec<&Type>)> {
+    let segment = match ty {
+        Type::Group(group) => return split_type(&group.elem),
+        Type::Path(path) => path.path.segments.last()?,
+        _ => return None,
+    };
+    let mut types = Vec::new();
+    if let PathArguments::AngleBracketed(arguments) = &segment.arguments {
+        for argument in &arguments.args {
+            if let GenericArgument::Type(ty) = argument {
+                types.push(ty);
+            }
+        }
+    }
+    Some((&segment.ident, types))
+}
+
+pub(super) fn check_distinct<'a>(items: impl Iterator<Item = (&'a Ident, &'a Vec<String>)>) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    for (ident, names) in items {
+        if let Some(name) = names.iter().find(|name| !seen.insert(*name)) {
+            return Err(Error::new_spanned(ident, format!("`{name}` is used twice as a name or an alias")));
+        }
+    }
+    Ok(())
+}
+
+fn check_owned(ty: &Type) -> Result<()> {
+    if matches!(ty, Type::Reference(_) | Type::ImplTrait(_)) {
+        return Err(Error::new_spanned(
+            ty,
+            "this value travels between nodes; use an owned type, such as `String` or `Vec<T>`",
+        ));
+    }
+    split_type(ty).into_iter().flat_map(|(_, arguments)| arguments).try_for_each(check_owned)
+}
+
+fn is_context(ty: &Type) -> bool {
+    matches!(ty, Type::Reference(reference) if split_type(&reference.elem).is_some_and(|(name, _)| name == "Context"))
+}
+
+fn sink_item(ty: &Type) -> Option<&Type> {
+    split_type(ty).filter(|(name, _)| *name == "ItemSink")?.1.pop()
+}

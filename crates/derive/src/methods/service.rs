@@ -1,0 +1,194 @@
+//! `#[service]`.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{quote, quote_spanned};
+use syn::parse::Parser;
+use syn::{Error, LitStr, Result, Type};
+
+use super::block::Block;
+use super::method::{Method, Parameter};
+use super::{check_name, client, scope};
+
+/// The most arguments that `Module::function` takes.
+const MAX_ARITY: usize = 8;
+
+pub(crate) fn expand(options: TokenStream, block: &Block) -> Result<TokenStream> {
+    let name = parse_name(options)?;
+    block.methods.iter().try_for_each(check)?;
+    let declaration = client::declare(block, quote!(::beamline::service::Client));
+    let description = client::describe(block, &name, quote!(Service));
+    let client = client_impl(block, &name);
+    let module = block.implementor.as_ref().map(|implementor| module(block, implementor, &name)).transpose()?;
+    let items = scope(quote!(#description #client #module));
+    Ok(quote!(#declaration #items))
+}
+
+fn parse_name(options: TokenStream) -> Result<LitStr> {
+    let mut name = None;
+    let parser = syn::meta::parser(|option| {
+        if !option.path.is_ident("name") {
+            return Err(option.error("unknown option; use `name`"));
+        }
+        name = Some(option.value()?.parse::<LitStr>()?);
+        Ok(())
+    });
+    parser.parse2(options)?;
+    let name = name
+        .ok_or_else(|| Error::new(Span::call_site(), "a service needs a name, such as `name = \"Elixir.Pricing\"`"))?;
+    check_name(&name)?;
+    let text = name.value();
+    if text.starts_with(char::is_uppercase) && !text.starts_with("Elixir.") {
+        return Err(Error::new_spanned(name, format!("Elixir's module `{text}` is named \"Elixir.{text}\"")));
+    }
+    Ok(name)
+}
+
+fn check(method: &Method) -> Result<()> {
+    let Method { attributes, parameters, .. } = method;
+    attributes.allow(&["idempotent", "limit", "blocking", "cpu_bound", "alias"], "a service")?;
+    let blocks = attributes.has("blocking") || attributes.has("cpu_bound");
+    let has_gap = parameters[required(method)..].iter().any(|parameter| parameter.default.is_none());
+    method.refuse_if(!method.is_exported, "this method is not exported; make it `pub`")?;
+    method.refuse_if(
+        method.mutates,
+        "a service's calls run concurrently, so take `&self`; use a `Mutex`, or an entity",
+    )?;
+    method
+        .refuse_if(method.takes_context, "only an entity has a `Context`; keep what a service needs in its fields")?;
+    method.refuse_if(
+        !method.is_async && !blocks,
+        "make this method `async`, or mark it `#[blocking]` or `#[cpu_bound]`",
+    )?;
+    method.refuse_if(method.is_async && blocks, "a method that blocks cannot be `async`")?;
+    method.refuse_if(arity(method) > MAX_ARITY, "a service's method takes at most 8 parameters; pass a struct")?;
+    method.refuse_if(has_gap, "a service's arguments travel in order, so those with a default must come last")?;
+    method.refuse_if(method.item.is_some() && method.result.has_value(), "a stream has no result besides its items")
+}
+
+fn required(method: &Method) -> usize {
+    method.parameters.iter().take_while(|parameter| parameter.default.is_none()).count()
+}
+
+fn arity(method: &Method) -> usize {
+    method.parameters.len() + usize::from(method.item.is_some())
+}
+
+fn client_impl(block: &Block, name: &LitStr) -> TokenStream {
+    let client = block.client();
+    let methods = block.exported().map(client_method);
+    let constructor = block.exported().all(|method| method.ident != "new").then(|| {
+        quote! {
+            /// Creates a client. The service need not be running yet.
+            pub fn new(node: &::beamline::Node) -> Self {
+                ::core::convert::From::from(node)
+            }
+        }
+    });
+    quote! {
+        impl ::core::convert::From<&::beamline::Node> for #client {
+            fn from(node: &::beamline::Node) -> Self {
+                Self(::beamline::service::Services::service(node, #name))
+            }
+        }
+
+        impl #client {
+            #constructor
+            #(#methods)*
+        }
+    }
+}
+
+fn client_method(method: &Method) -> TokenStream {
+    let Method { ident, parameters, .. } = method;
+    let name = &method.names[0];
+    let refusal = method.result.refusal();
+    let (future, function, value) = match &method.item {
+        Some(item) => (quote!(ServiceStream), quote!(stream), item),
+        None => (quote!(ServiceCall), quote!(call), &method.result.value),
+    };
+    let send = |count: usize| {
+        let arguments = parameters[..count].iter().map(|parameter| &parameter.ident);
+        quote_spanned!(ident.span()=> __support::#function::<#value, #refusal>(&self.0, #name, (#(#arguments,)*)))
+    };
+    // Arguments that have their defaults are left out, so that a replica from before they were added understands the call.
+    let mut body = send(required(method));
+    for (index, Parameter { ident, default, .. }) in parameters.iter().enumerate().skip(required(method)) {
+        let with_it = send(index + 1);
+        body = quote!(if __support::is_default(&#ident, #default) { #body } else { #with_it });
+    }
+    let attributes = client::attributes(method);
+    let inputs = method.inputs();
+    quote_spanned! {ident.span()=>
+        #attributes
+        pub fn #ident(&self, #inputs) -> ::beamline::methods::#future<#value, #refusal> {
+            #body
+        }
+    }
+}
+
+fn module(block: &Block, implementor: &Type, name: &LitStr) -> Result<TokenStream> {
+    let doc = documentation(block.attributes.doc());
+    let exports = block.exported().map(|method| export(method, implementor)).collect::<Result<Vec<_>>>()?;
+    Ok(quote! {
+        impl ::core::convert::From<#implementor> for ::beamline::Module {
+            fn from(__service: #implementor) -> Self {
+                let __service = ::std::sync::Arc::new(__service);
+                let mut __module = ::beamline::Module::new(#name) #doc;
+                #(#exports)*
+                __module
+            }
+        }
+    })
+}
+
+fn documentation(text: String) -> Option<TokenStream> {
+    (!text.is_empty()).then(|| quote!(.doc(#text)))
+}
+
+/// Exports a method under each of its names and arities.
+fn export(method: &Method, implementor: &Type) -> Result<TokenStream> {
+    let own_name = &method.names[method.names.len() - 1];
+    let all = method.parameters.len();
+    let original = add_function(method, implementor, own_name, all);
+    let doc = documentation(method.attributes.doc());
+    let idempotent = method.attributes.has("idempotent").then(|| quote!(.idempotent()));
+    let limit = method.attributes.limit()?.map(|(running, queued)| quote!(.limit(#running, #queued)));
+    let describe = client::describer(method);
+    let mut code = quote! {
+        __module = __support::mark_method(#original #doc #idempotent #limit, || __support::publish(&#describe()));
+    };
+    let arity = arity(method);
+    for name in &method.names {
+        for count in (required(method)..=all).filter(|count| (name, *count) != (own_name, all)) {
+            let alias = add_function(method, implementor, name, count);
+            code.extend(quote!(__module = __support::mark_alias(#alias, (#own_name, #arity));));
+        }
+    }
+    Ok(code)
+}
+
+/// Adds a function that takes the method's first `count` parameters.
+fn add_function(method: &Method, implementor: &Type, name: &str, count: usize) -> TokenStream {
+    let (given, omitted) = method.parameters.split_at(count);
+    let mut inputs: TokenStream = given.iter().map(|Parameter { ident, ty, .. }| quote!(#ident: #ty,)).collect();
+    let mut arguments: TokenStream = given.iter().map(|Parameter { ident, .. }| quote!(#ident,)).collect();
+    arguments.extend(omitted.iter().map(|Parameter { default, .. }| quote!(#default,)));
+    if let Some(item) = &method.item {
+        inputs.extend(quote!(__sink: ::beamline::ItemSink<#item>));
+        arguments.extend(quote!(__sink));
+    }
+    let ident = &method.ident;
+    let wait = method.is_async.then(|| quote!(.await));
+    let outcome = method.result.outcome(quote!(<#implementor>::#ident(&__service, #arguments) #wait));
+    let share = quote!(let __service = ::std::sync::Arc::clone(&__service););
+    let run = quote!(__support::finish_call(#outcome));
+    let (function, body) = match method.is_async {
+        true => ("function", quote!({ #share async move { #run } })),
+        false if method.attributes.has("cpu_bound") => ("cpu_bound", run),
+        false => ("blocking", run),
+    };
+    // An error about the closure points at the method.
+    let span = Span::call_site().located_at(ident.span());
+    let function = syn::Ident::new(function, span);
+    quote_spanned!(span=> __module.#function(#name, { #share move |#inputs| #body }))
+}

@@ -1,0 +1,87 @@
+//! What an entity's methods can use besides its state.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use beamline_node::{Node, Timer};
+use beamline_term::Pid;
+use serde::Serialize;
+
+use super::EntityType;
+
+/// What all entities of a kind share on one node.
+pub(super) struct Environment<E: EntityType> {
+    pub(super) node: Node,
+    pub(super) shared: E::Shared,
+}
+
+/// An entity's surroundings. A method gets them if its first parameter after `self` is `cx: &mut Context<Self>`.
+pub struct Context<E: EntityType> {
+    environment: Arc<Environment<E>>,
+    id: E::Id,
+    token: u64,
+    /// Set before any method runs.
+    pub(super) pid: Option<Pid>,
+    pub(super) must_stop: bool,
+}
+
+impl<E: EntityType> Context<E> {
+    pub(super) fn new(environment: Arc<Environment<E>>, id: E::Id, token: u64) -> Context<E> {
+        Context { environment, id, token, pid: None, must_stop: false }
+    }
+
+    /// Returns this entity's id.
+    pub fn id(&self) -> &E::Id {
+        &self.id
+    }
+
+    /// Returns the value that was passed to [`host_with`](crate::Hosting::host_with), such as a pool.
+    pub fn shared(&self) -> &E::Shared {
+        &self.environment.shared
+    }
+
+    /// Returns a weak handle to this node, for calling services and other entities.
+    pub fn node(&self) -> &Node {
+        &self.environment.node
+    }
+
+    /// Returns the [fencing token](beamline_entities::EntityContext::token), which grows with each change of owner.
+    pub fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// Runs a `#[timer]` method later, as in `cx.after(delay).expire(item)`. That returns a [`Timer`], which can cancel it.
+    ///
+    /// The timer is dropped when the entity stops or moves, so set it again in `#[on_start]`.
+    #[must_use = "call a `#[timer]` method on this"]
+    pub fn after(&self, delay: Duration) -> E::Timers<'_> {
+        let pid = self.pid.as_ref().expect("methods only run in a process");
+        Scheduler { node: self.node(), pid, delay }.into()
+    }
+
+    /// Stops the entity after this method, and drops its state. The next request starts it again.
+    pub fn stop(&mut self) {
+        self.must_stop = true;
+    }
+}
+
+impl<E: EntityType> fmt::Debug for Context<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Context").field("id", &self.id.to_string()).finish_non_exhaustive()
+    }
+}
+
+/// Sends a request to an entity's process after a delay.
+pub struct Scheduler<'a> {
+    node: &'a Node,
+    pid: &'a Pid,
+    delay: Duration,
+}
+
+impl Scheduler<'_> {
+    /// Starts the timer.
+    pub fn start(self, request: impl Serialize) -> Timer {
+        self.node.send_after(self.delay, self.pid, &request)
+    }
+}

@@ -1,0 +1,70 @@
+//! What `#[entity]` builds on. One `GenServer` runs every such type, and a client wraps an `Entity` handle.
+
+mod builder;
+mod client;
+mod context;
+mod request;
+mod server;
+
+use std::fmt::Display;
+use std::str::FromStr;
+
+use serde::de::SeqAccess;
+
+pub use self::builder::{HostBuilder, Hosting};
+pub use self::client::{Address, EntityClient, EntityRequest, EntitySet, HasId};
+pub use self::context::{Context, Scheduler};
+pub use self::request::{Handled, Named, finish_request, named, positional};
+use crate::failure::Outcome;
+
+/// A type whose `impl` block has `#[beamline::entity]`. Only that macro can implement this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not an entity",
+    note = "put `#[beamline::entity(kind = \"..\")]` on its `impl` block"
+)]
+pub trait EntityType: Sized + Send + 'static {
+    /// The type of its ids.
+    type Id: FromStr + Display + Send + Sync + 'static;
+    /// What all its entities on one node share.
+    type Shared: Send + Sync + 'static;
+    /// Its generated client.
+    type Client: EntityClient;
+    /// What [`Context::after`] returns. It has the entity's `#[timer]` methods.
+    type Timers<'a>: From<Scheduler<'a>>;
+
+    /// A method with its arguments.
+    #[doc(hidden)]
+    type Request: Send;
+
+    /// The names and aliases of the exported methods.
+    #[doc(hidden)]
+    const METHODS: &[&str];
+
+    /// The same for the timers.
+    #[doc(hidden)]
+    const TIMERS: &[&str];
+
+    #[doc(hidden)]
+    fn beamline_new() -> Self;
+
+    /// Reads the values that follow a method's name.
+    #[doc(hidden)]
+    fn beamline_decode<'de, A: SeqAccess<'de>>(method: &str, values: A) -> Result<Self::Request, A::Error>;
+
+    #[doc(hidden)]
+    fn beamline_handle(
+        &mut self,
+        request: Self::Request,
+        cx: &mut Context<Self>,
+    ) -> impl Future<Output = Handled> + Send;
+
+    #[doc(hidden)]
+    fn beamline_start(&mut self, _: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
+        async { Ok(()) }
+    }
+
+    #[doc(hidden)]
+    fn beamline_stop(&mut self, _: &mut Context<Self>) -> impl Future<Output = Outcome> + Send {
+        async { Ok(()) }
+    }
+}

@@ -1,0 +1,41 @@
+//! The types in the signatures of `#[beamline::service]` and `#[beamline::entity]`, and of their generated clients.
+//!
+//! The common ones are also at the root of the `beamline` crate. The guides in `beamline::guide::services` and
+//! `beamline::guide::entities` show how to use them.
+
+// | Module | Contents |
+// | --- | --- |
+// | `bindings` | generating a client for another crate or for Elixir |
+// | `entity`, `service` | what the macro of that name builds on |
+// | `failure`, `client_error` | the errors of a method and of its caller |
+// | `refusal`, `value` | how results and parameters travel |
+
+mod bindings;
+mod client_error;
+mod entity;
+mod failure;
+mod refusal;
+mod service;
+mod value;
+
+pub use bindings::{Bindings, BindingsError, GeneratedClient};
+pub use client_error::ClientError;
+pub use entity::{Context, EntityClient, EntityRequest, EntitySet, EntityType, HasId, HostBuilder, Hosting};
+pub use failure::{Failure, Outcome};
+pub use refusal::{NoRefusal, Refusal};
+pub use service::{ItemSink, ServiceCall, ServiceStream};
+
+/// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use beamline_bindings::declaration::{Declaration, Method, Mode, Parameter, Subject};
+    pub use beamline_node::internal::hosting::{mark_alias, mark_method};
+    pub use serde;
+
+    pub use crate::entity::{Address, Handled, Named, Scheduler, finish_request, named, positional};
+    pub use crate::failure::IntoOutcome;
+    pub use crate::service::{call, finish_call, publish, stream};
+    pub use crate::value::{NotResult, Probe, is_default, parameter_shape, value_shape};
+}
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -1,0 +1,6 @@
+//! Tests `#[service]` and `#[entity]` as a user would write them.
+
+mod bindings;
+mod entities;
+mod services;
+mod versions;
