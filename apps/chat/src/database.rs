@@ -6,12 +6,13 @@ use std::io;
 use std::time::Duration;
 
 use deadpool_postgres::{Manager, Pool};
-use tokio_postgres::types::Type;
+use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Config, NoTls};
 
 use crate::room::Line;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
+const FENCED: &str = "the room has a newer owner, or the database was restored";
 
 // The lock lets several nodes start at once.
 const SCHEMA: &str = "
@@ -32,7 +33,6 @@ const APPEND: &str = "
 
 const MESSAGES: &str = "SELECT seq, text FROM chat_messages_v1 WHERE room = $1 ORDER BY seq";
 
-#[derive(Clone)]
 pub(crate) struct Database(Pool);
 
 impl Database {
@@ -46,37 +46,20 @@ impl Database {
     }
 
     /// Shuts out the room's earlier owners, and returns the number of its last message.
-    pub(crate) async fn take_room(&self, id: &str, token: u64) -> beamline::Result<i64> {
-        let row = self
-            .0
-            .get()
-            .await?
-            .query_typed(TAKE_ROOM, &[(&id, Type::TEXT), (&token.cast_signed(), Type::INT8)])
-            .await?
-            .pop();
-        Ok(row.ok_or_else(fenced)?.try_get(0)?)
+    pub(crate) async fn take_room(&self, id: &str, token: i64) -> beamline::Result<i64> {
+        let rows = self.0.get().await?.query_typed(TAKE_ROOM, &[(&id, Type::TEXT), (&token, Type::INT8)]).await?;
+        Ok(rows.first().ok_or_else(|| io::Error::other(FENCED))?.try_get(0)?)
     }
 
-    pub(crate) async fn append(&self, id: &str, token: u64, line: &Line) -> beamline::Result<()> {
-        let token = token.cast_signed();
-        let values = [
-            (&id as _, Type::TEXT),
-            (&token as _, Type::INT8),
-            (&line.seq as _, Type::INT8),
-            (&line.text as _, Type::TEXT),
-        ];
-        match self.0.get().await?.execute_typed(APPEND, &values).await? {
-            0 => Err(fenced().into()),
-            _ => Ok(()),
-        }
+    pub(crate) async fn append(&self, id: &str, token: i64, Line { seq, text }: &Line) -> beamline::Result<()> {
+        let values: [(&(dyn ToSql + Sync), _); _] =
+            [(&id, Type::TEXT), (&token, Type::INT8), (seq, Type::INT8), (text, Type::TEXT)];
+        let count = self.0.get().await?.execute_typed(APPEND, &values).await?;
+        if count == 0 { Err(io::Error::other(FENCED).into()) } else { Ok(()) }
     }
 
     pub(crate) async fn messages(&self, id: &str) -> beamline::Result<Vec<Line>> {
         let rows = self.0.get().await?.query_typed(MESSAGES, &[(&id, Type::TEXT)]).await?;
         rows.iter().map(|row| Ok(Line { seq: row.try_get(0)?, text: row.try_get(1)? })).collect()
     }
-}
-
-fn fenced() -> io::Error {
-    io::Error::other("the room has a newer owner, or the database was restored")
 }

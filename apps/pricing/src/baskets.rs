@@ -1,4 +1,6 @@
 //! A server that keeps a basket for each calling process. Its state lives on one node, so callers name that node.
+//!
+//! It monitors Elixir processes that use `GenServer.call`, so it is a `GenServer`. For state with an id, write an entity.
 
 use std::collections::HashMap;
 

@@ -4,21 +4,16 @@ mod baskets;
 mod forecast;
 mod service;
 
-use beamline::flags::{NodeFlags, TopologyFlags};
+use beamline::App;
 use beamline::names::GlobalName;
-use beamline::node::{ErrorChain, Events};
+use beamline::node::ErrorChain;
 use beamline::prelude::*;
 use beamline::typed::Request;
 use clap::Parser;
-use tracing_subscriber::prelude::*;
 
 /// Prices for the cluster
 #[derive(Parser)]
 struct Arguments {
-    #[command(flatten)]
-    node: NodeFlags,
-    #[command(flatten)]
-    topologies: TopologyFlags,
     /// The node that has the stock
     #[arg(long)]
     stock: Option<NodeName>,
@@ -29,27 +24,23 @@ struct Arguments {
 
 #[tokio::main]
 async fn main() -> beamline::Result<()> {
-    tracing_subscriber::fmt().finish().with(beamline::logs::layer()).init();
-    let Arguments { node: flags, topologies, stock, delay } = Arguments::parse();
-    let node = flags.builder()?.start().await?;
-    node.serve(service::module(Duration::from_millis(delay))).await?;
-    node.export(beamline::logs::module(&node));
+    let (app, Arguments { stock, delay }) = App::start_with().await?;
+    app.serve(service::Pricing::new(Duration::from_millis(delay)).into()).await?;
     if let Some(stock) = stock {
-        tokio::spawn(log_stock(node.weak(), node.events(), stock));
+        tokio::spawn(log_stock(app.weak(), stock));
     }
-    let cluster = Cluster::builder(&node, topologies.read(&flags)?).start().await?;
+    let joined = app.cluster().joined(Duration::from_secs(5));
     let nightly = ChildSpec::process("nightly", async |mut me| while me.receive().await.is_some() {});
     let servers = Supervisor::new(Strategy::OneForOne)
         .child(ChildSpec::named_server("Elixir.Pricing.Baskets", baskets::Baskets::default))
-        .child(nightly.singleton(&node, GlobalName::string("pricing_nightly"), cluster.joined(Duration::from_secs(5))))
-        .start(&node)
+        .child(nightly.singleton(&app, GlobalName::string("pricing_nightly"), joined))
+        .start(&app)
         .await?;
     let gave_up = async {
         let reason = servers.stopped().await;
         tracing::error!("the supervisor exited: {reason}");
     };
-    node.drain_on_signal_or(Duration::from_secs(5), gave_up).await;
-    Ok(())
+    Ok(app.run_until(gave_up).await?)
 }
 
 #[derive(Request)]
@@ -57,10 +48,12 @@ async fn main() -> beamline::Result<()> {
 struct Left(String);
 
 /// Queries the `Stock` server each time its node connects.
-async fn log_stock(node: Node, mut events: Events, peer: NodeName) {
+async fn log_stock(node: Node, peer: NodeName) {
     let stock = node.client::<Left>(("Elixir.Stock", &peer));
-    while let Some(event) = events.next().await {
-        if matches!(event, NodeEvent::Up { node, .. } if node == peer) {
+    let mut events = node.events();
+    let mut has_connected = node.nodes(NodeSet::Connected).contains(&peer);
+    loop {
+        if has_connected {
             for sku in ["a", "zzz"] {
                 tokio::time::sleep(Duration::from_millis(300)).await; // the server starts after its node
                 match stock.call(Left(sku.into())).await {
@@ -69,5 +62,7 @@ async fn log_stock(node: Node, mut events: Events, peer: NodeName) {
                 }
             }
         }
+        let Some(event) = events.next().await else { return };
+        has_connected = matches!(event, NodeEvent::Up { node, .. } if node == peer);
     }
 }

@@ -1,22 +1,14 @@
-//! The functions of the service `Pricing`. Every replica has them, so callers do not name a node.
+//! The methods of the service `Pricing`. Every replica has them, so callers do not name a node.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use beamline::prelude::*;
-use beamline::service::Sink;
-use beamline::typed::{FunctionRequest, Request};
+use beamline::{ItemSink, Outcome};
 use serde::{Deserialize, Serialize};
 
 use crate::forecast::forecast;
 
 const LABELS_PER_SHEET: usize = 8192;
-
-/// The number of orders that this replica has taken.
-static ORDERS: AtomicU64 = AtomicU64::new(0);
-
-#[derive(Request)]
-#[request(module = "Elixir.Pricing", reply = Result<Total, Atom>)]
-struct Quote(Order);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Order {
@@ -34,35 +26,48 @@ pub(crate) fn price(order: &Order) -> Result<u64, Atom> {
     order.qty.checked_mul(price).ok_or(atom("too_many"))
 }
 
-async fn look_up_price(order: Order, delay: Duration) -> Result<u64, Atom> {
-    if !delay.is_zero() {
-        tokio::time::sleep(delay).await;
-    }
-    price(&order)
+pub(crate) struct Pricing {
+    delay: Duration,
+    /// The number of orders that this replica has taken.
+    orders: AtomicU64,
 }
 
-async fn labels(sku: String, sheets: u64, sink: Sink) -> Result<(), Raise> {
-    let order = Order { sku, qty: 1 };
-    let sheet = format!("{} {}.00\n\n", order.sku, price(&order)?).repeat(LABELS_PER_SHEET);
-    for _ in 0..sheets {
-        sink.send(&sheet).await?;
+#[beamline::service(name = "Elixir.Pricing")]
+impl Pricing {
+    pub(crate) fn new(delay: Duration) -> Pricing {
+        Pricing { delay, orders: AtomicU64::new(0) }
     }
-    Ok(())
-}
 
-pub(crate) fn module(delay: Duration) -> Module {
-    Quote::serve(move |Quote(order)| async move { Ok(look_up_price(order, delay).await.map(|total| Total { total })) })
-        .doc("Returns the price of an order.")
-        .returns::<Result<Total, Atom>>()
-        .idempotent()
-        .function("place", move |order: Order| async move {
-            Ok(look_up_price(order, delay).await.map(|_| ORDERS.fetch_add(1, Ordering::Relaxed) + 1))
-        })
-        .doc("Takes an order, and returns its number on this replica. A second call would be a second order.")
-        .limit(500, 1000)
-        .cpu_bound("forecast", forecast)
-        .doc("Returns the stock that covers the demand of the next days with a probability of 95 %.")
-        .idempotent()
-        .function("labels", labels)
-        .doc("Streams sheets of price labels for a product.")
+    /// Returns the price of an order.
+    #[idempotent]
+    pub async fn quote(&self, order: Order) -> Result<Total, Atom> {
+        if !self.delay.is_zero() {
+            tokio::time::sleep(self.delay).await;
+        }
+        Ok(Total { total: price(&order)? })
+    }
+
+    /// Takes an order, and returns its number on this replica. A second call would be a second order.
+    #[limit(running = 500, queued = 1000)]
+    pub async fn place(&self, order: Order) -> Result<u64, Atom> {
+        self.quote(order).await?;
+        Ok(self.orders.fetch_add(1, Ordering::Relaxed) + 1)
+    }
+
+    /// Returns the stock that covers the demand of the next days with a probability of 95 %.
+    #[cpu_bound]
+    #[idempotent]
+    pub fn forecast(&self, days: u64) -> Outcome<u64> {
+        Ok(forecast(days)?)
+    }
+
+    /// Streams sheets of price labels for a product.
+    pub async fn labels(&self, sku: String, sheets: u64, sink: ItemSink<String>) -> Outcome {
+        let order = Order { sku, qty: 1 };
+        let sheet = format!("{} {}.00\n\n", order.sku, price(&order).map_err(Raise::error)?).repeat(LABELS_PER_SHEET);
+        for _ in 0..sheets {
+            sink.send(&sheet).await?;
+        }
+        Ok(())
+    }
 }

@@ -45,8 +45,12 @@ impl io::Write for &Log {
     }
 }
 
+fn module() -> Module {
+    service::Pricing::new(Duration::ZERO).into()
+}
+
 fn builder() -> NodeBuilder {
-    Node::builder("pricing@127.0.0.1").cookie("secret").listen(Listen::Off).module(service::module(Duration::ZERO))
+    Node::builder("pricing@127.0.0.1").cookie("secret").listen(Listen::Off).module(module())
 }
 
 #[tokio::test]
@@ -65,7 +69,7 @@ async fn basket_adds_orders_and_rejects_bad_ones() -> beamline::Result<()> {
 #[tokio::test]
 async fn forecast_covers_more_than_the_usual_demand() -> beamline::Result<()> {
     let node = builder().start().await?;
-    node.serve(service::module(Duration::ZERO)).await?;
+    node.serve(module()).await?;
     let forecast = |days: u64| node.service("Elixir.Pricing").call::<u64>("forecast", days).timeout(crate::DEADLINE);
     assert_eq!(forecast(0).await?, 0);
     let week = forecast(7).await?;
@@ -108,7 +112,7 @@ async fn blocking_in_async_function_is_logged() -> beamline::Result<()> {
     let log = Arc::new(Log::default());
     tracing_subscriber::fmt().with_ansi(false).with_writer(Arc::clone(&log)).init();
     let cluster = LocalCluster::start("p", 1).await?;
-    cluster.node("p1")?.export(service::module(Duration::ZERO).function("slow", || async {
+    cluster.node("p1")?.export(module().function("slow", || async {
         std::thread::sleep(Duration::from_millis(20));
         Ok(())
     }));

@@ -93,3 +93,13 @@ async fn nightly_job_fails_over_and_stays_when_a_node_returns() -> beamline::Res
     assert!(!cluster.output(second)?.contains("lost its name"));
     Ok(())
 }
+
+#[tokio::test]
+async fn replaced_and_added_nodes_run_the_new_program() -> beamline::Result<()> {
+    let mut cluster = LocalCluster::start("p", 1).await?;
+    cluster.replace("p1", Program::new(PROGRAM)).await?;
+    let added = cluster.add("p1").await?;
+    let quote = async || cluster.call::<Term>(&added, ("Elixir.Pricing", "quote"), term!(%{sku: "a", qty: 2})).await;
+    assert_eq!(cluster.wait_for("a quote", DEADLINE, quote).await?, term!({:ok, %{total: 10}}));
+    Ok(cluster.wait_until_connected(DEADLINE).await?)
+}

@@ -3,6 +3,7 @@
 mod faults;
 mod load;
 mod postgres;
+mod unconfigured;
 mod upgrade;
 
 use serde_json::Value;

@@ -1,0 +1,88 @@
+//! An `App` that has no name or no cookie, and its HTTP server.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use whole_clusters::{DEADLINE, HOST, Program, free_port, path, wait_until};
+
+use super::load::check_ready;
+
+fn chat(home: &Path, epmd_port: u16, arguments: &[&str]) -> Command {
+    let mut command = Command::new(path("chat"));
+    command.env_clear().env("HOME", home).env("ERL_EPMD_PORT", epmd_port.to_string()).current_dir(home).args(arguments);
+    command
+}
+
+#[test]
+fn copies_join_each_other_on_loopback() -> beamline::Result<()> {
+    let home = tempfile::tempdir()?;
+    let [epmd, first, second, metrics] = [(); 4].map(|()| free_port());
+    // Both race for the cookie file, for epmd and for the first name.
+    let mut copies = [
+        Program::spawn(chat(home.path(), epmd, &["--http-port", &first.to_string()])),
+        Program::spawn(chat(
+            home.path(),
+            epmd,
+            &["--http-port", &second.to_string(), "--metrics-port", &metrics.to_string()],
+        )),
+    ];
+    for (port, reply) in [(first, r#"{"seq":1}"#), (second, r#"{"seq":2}"#)] {
+        wait_until("the copy is ready", DEADLINE, || check_ready(&(HOST.to_owned(), port)));
+        assert_eq!(Program::request((HOST, port), "POST /rooms/a/messages", "hi", DEADLINE)?.1, reply);
+    }
+    for (port, has_metrics) in [(first, true), (second, false), (metrics, true)] {
+        assert_eq!(Program::get(port, "/metrics")?.1.contains("beamline_connections{node=\"chat"), has_metrics);
+    }
+    let runtime = tokio::runtime::Runtime::new()?;
+    let nodes = runtime.block_on(beamline::node::epmd::Client::local(epmd).names())?;
+    assert_eq!(nodes.len(), 2);
+    for port in nodes.iter().map(|node| node.port).chain([epmd, first, second, metrics]) {
+        assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "{port} listens on every address");
+    }
+    let cookie = home.path().join(".erlang.cookie");
+    assert_eq!(cookie.metadata()?.permissions().mode() & 0o777, 0o400);
+    assert!(!copies[0].log().contains(&std::fs::read_to_string(cookie)?));
+
+    // A request whose body is still on its way outlasts the listener, and reaches a room that has moved.
+    let mut slow = TcpStream::connect((HOST, first))?;
+    slow.write_all(b"POST /rooms/a/messages HTTP/1.1\r\nhost: a\r\ncontent-length: 2\r\n\r\nh")?;
+    copies[0].signal("TERM");
+    wait_until("the listener closes", DEADLINE, || TcpStream::connect((HOST, first)).err().map(drop).ok_or("open"));
+    slow.write_all(b"i")?;
+    let mut response = String::new();
+    slow.read_to_string(&mut response)?;
+    assert!(response.ends_with(r#"{"seq":3}"#), "{response}");
+    copies[0].wait_for_success();
+    Ok(())
+}
+
+#[test]
+fn nothing_leaves_loopback_without_a_cookie_from_the_user() -> beamline::Result<()> {
+    let home = tempfile::tempdir()?;
+    std::fs::write(home.path().join("gossip.toml"), "[topologies.lan]\nstrategy = \"gossip\"\n")?;
+    let assert_refused = || {
+        for arguments in [
+            &["--name", "chat@192.0.2.1"][..],
+            &["--sname", "chat@elsewhere"],
+            &["--name", "chat@127.0.0.1", "--http-address", "0.0.0.0"],
+            &["--erl", "-kernel inet_dist_use_interface {0,0,0,0}"],
+            &["--name", "chat@127.0.0.1", "--config", "gossip.toml"],
+        ] {
+            wait_for_log(
+                &Program::spawn(chat(home.path(), free_port(), arguments)),
+                "without a name and a cookie from you",
+            );
+        }
+    };
+    assert_refused();
+    wait_for_log(&Program::spawn(chat(home.path(), free_port(), &["--http-port", "0"])), "with a random cookie");
+    assert_refused();
+    Ok(())
+}
+
+fn wait_for_log(program: &Program, text: &str) {
+    wait_until(text, DEADLINE, || if program.log().contains(text) { Ok(()) } else { Err(program.log()) });
+}
