@@ -9,7 +9,7 @@ use crate::run::{cargo, output, root, succeeds};
 const MANIFEST: &str = "bench/Cargo.toml";
 
 /// The driver's suites. If no suite is named, all of them run, followed by the term benchmarks.
-const SUITES: [&str; 15] = [
+const SUITES: [&str; 16] = [
     "services",
     "calls",
     "mixed",
@@ -21,6 +21,7 @@ const SUITES: [&str; 15] = [
     "names",
     "processes",
     "entities",
+    "methods",
     "pubsub",
     "costs",
     "structs",

@@ -10,6 +10,7 @@ mod entities;
 mod machine;
 mod memory;
 mod mesh;
+mod methods;
 mod names;
 mod one_way;
 mod peer;
@@ -41,6 +42,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   mesh      Time to form a full mesh of nodes on this machine
   names     Registering and looking up global names
   entities  Calling and starting entities, and the memory of a million
+  methods   Generated services, entities and clients next to hand-written ones
   processes Starting a million processes, and a message around a ring
   pubsub    Broadcasts to 10 000 subscribers, compared with Phoenix.PubSub
   costs     Instructions, atomic operations and allocations per call
@@ -55,7 +57,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   --quick      Run a smoke test: 2 short rounds with fewer sizes and callers";
 
 /// The suites, in the order of their sections in the results.
-const SUITES: [&str; 15] = [
+const SUITES: [&str; 16] = [
     "services",
     "calls",
     "costs",
@@ -68,6 +70,7 @@ const SUITES: [&str; 15] = [
     "mesh",
     "names",
     "entities",
+    "methods",
     "pubsub",
     "structs",
     "build",
@@ -154,6 +157,7 @@ fn run(suites: &[&'static str], options: &Options) -> Result<(), Error> {
             "connect" => one_way::connect(&testbed, options, &mut section)?,
             "memory" => memory::memory(&testbed, options, &mut section)?,
             "names" => names::names(&testbed, options, &mut section)?,
+            "methods" => methods::methods(&testbed, options, &mut section)?,
             "entities" => entities::entities(&testbed, options, &mut section)?,
             "processes" => processes::processes(&testbed, options, &mut section)?,
             "pubsub" => pubsub::pubsub(&testbed, options, &mut section)?,

@@ -6,6 +6,7 @@
 #[path = "../terms/allocations.rs"]
 mod allocations;
 mod entities;
+mod methods;
 mod processes;
 mod pubsub;
 mod services;
@@ -61,6 +62,7 @@ async fn serve() -> Result<(String, Node), Error> {
         // A later round finds the host running.
         async move { Ok(entities::host(&node, Duration::ZERO).await.is_ok()) }
     }));
+    node.export(methods::starter(&node));
     let taken = |_| "the name is already registered";
     node.register("server", &node.spawn(serve_requests)).map_err(taken)?;
     let handle = node.clone();
@@ -144,6 +146,7 @@ async fn calls(node: &Node, peer: &NodeName, kind: &str, callers: usize, limit: 
             asynchronous::calls(callers, limit, call).await
         }
         _ if kind.starts_with("service") => services::calls(&node, &peer, kind, callers, limit).await,
+        _ if kind.starts_with("methods") => methods::calls(&node, &peer, kind, callers, limit).await,
         "entity" => {
             node.call::<bool>(&peer, ("bench", "host"), ()).await?;
             let entities = node.entity_client::<i64>(entities::KIND)?;

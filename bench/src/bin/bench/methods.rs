@@ -1,0 +1,40 @@
+//! The `methods` suite: generated services, entities and clients next to hand-written ones.
+
+use crate::calls::{cpu_sets, measure};
+use crate::peer::{Program, Testbed};
+use crate::results::ResultsSection;
+use crate::rounds::{Pairs, Row, Sample};
+use crate::table::{Bound, Targets};
+use crate::{Error, Options};
+
+const SERVICE: &str = "`#[service]`";
+const CLOSURE: &str = "service from a closure";
+const ENTITY: &str = "`#[entity]`";
+const SERVER: &str = "entity from a `GenServer`";
+const ROWS: [Row; 4] = [
+    Row::new(SERVICE, Program::Beamline, "methods_service"),
+    Row::new(CLOSURE, Program::Beamline, "methods_closure"),
+    Row::new(ENTITY, Program::Beamline, "methods_entity"),
+    Row::new(SERVER, Program::Beamline, "methods_server"),
+];
+
+pub fn methods(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
+    for (cpu_label, cores) in cpu_sets() {
+        let mut pairs = Pairs::new(testbed, cores);
+        for callers in [1, 64] {
+            let set = measure(&mut pairs, &ROWS, callers, options, results, cpu_label);
+            let mut targets = Targets::new(set.noisy);
+            for (generated, by_hand) in [(SERVICE, CLOSURE), (ENTITY, SERVER)] {
+                let ratio = set.ratio(generated, by_hand, Sample::rate);
+                targets.check(
+                    &format!("calls/s of {generated} vs by hand"),
+                    ratio,
+                    Bound::AtLeast(0.95),
+                    Bound::AtLeast(1.0),
+                );
+            }
+            results.print_only(&targets.finish());
+        }
+    }
+    Ok(())
+}
