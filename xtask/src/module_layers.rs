@@ -9,6 +9,7 @@ type Layers = &'static [&'static [&'static str]];
 const NODE: Layers = &[
     &[
         "error_chain",
+        "gate",
         "reason",
         "global_name",
         "destination",

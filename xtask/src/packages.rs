@@ -1,8 +1,9 @@
 //! The part of the workspace that a check or a test run covers.
 
 /// The crates in `crates/`.
-const LIBRARY: [&str; 16] = [
+const LIBRARY: [&str; 19] = [
     "beamline",
+    "beamline-app",
     "beamline-bindings",
     "beamline-cluster",
     "beamline-derive",
@@ -10,6 +11,7 @@ const LIBRARY: [&str; 16] = [
     "beamline-external",
     "beamline-flags",
     "beamline-logs",
+    "beamline-methods",
     "beamline-node",
     "beamline-port",
     "beamline-presence",
@@ -17,6 +19,7 @@ const LIBRARY: [&str; 16] = [
     "beamline-pubsub",
     "beamline-registry",
     "beamline-service",
+    "beamline-stored",
     "beamline-term",
 ];
 

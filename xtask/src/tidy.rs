@@ -8,10 +8,10 @@ use crate::run::{output, root};
 use crate::{links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
-const LAYERS: [&str; 34] = [
+const LAYERS: [&str; 35] = [
     "derive", "term", "proto", "external", "node", "cluster", "registry", "pubsub", "presence", "service", "entities",
-    "logs", "flags", "bindings", "methods", "app", "port", "ansi", "scripts", "agents", "doctor", "observe", "elixir",
-    "k8s", "remsh", "console", "livemd", "chart", "diagram", "kino", "engine", "web", "cli", "beamline",
+    "logs", "flags", "bindings", "methods", "stored", "app", "port", "ansi", "scripts", "agents", "doctor", "observe",
+    "elixir", "k8s", "remsh", "console", "livemd", "chart", "diagram", "kino", "engine", "web", "cli", "beamline",
 ];
 
 /// Crates without I/O and clocks, and identifiers that they must not use.
@@ -47,7 +47,9 @@ fn violations(file: &str, text: &str) -> Vec<String> {
         }
         Some((layer, "Cargo.toml")) => dependencies_upward(file, layer, text),
         Some((layer, inner)) if PURE.contains(&layer) && inner.starts_with("src/") => impure_lines(file, text),
-        Some(("presence" | "entities", inner)) if inner.starts_with("src/protocol/") => impure_lines(file, text),
+        Some(("presence" | "entities" | "stored", inner)) if inner.starts_with("src/protocol/") => {
+            impure_lines(file, text)
+        }
         _ => vec![],
     };
     violations.extend(module_layers::violations(file, text));

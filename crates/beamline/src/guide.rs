@@ -47,6 +47,7 @@ pub mod names_and_groups {}
 /// [metrics]: crate::guide
 /// [trace]: crate::guide::tracing
 /// [methods]: crate::guide::methods
+/// [stored]: crate::guide::stored_entities
 ///
 #[doc = include_str!("../docs/guide/entities.md")]
 #[cfg(any(not(doctest), feature = "app"))]
@@ -98,3 +99,11 @@ pub mod methods {}
 #[doc = include_str!("../docs/guide/applications.md")]
 #[cfg(any(not(doctest), feature = "axum"))]
 pub mod applications {}
+
+/// [entity]: crate::guide::entities
+/// [methods]: crate::guide::methods
+/// [storage]: crate::guide
+///
+#[doc = include_str!("../docs/guide/stored-entities.md")]
+#[cfg(any(not(doctest), all(feature = "app", feature = "stored")))]
+pub mod stored_entities {}

@@ -58,6 +58,7 @@
 //! | feature | adds |
 //! | --- | --- |
 //! | `app`, `axum` | `App`, a whole `main`; with `axum`, also HTTP, `/readyz` and `/metrics` |
+//! | `stored`, `sqlite` | the module `stored`: entities in a database; `sqlite` and `postgres` add it with their stores |
 //! | `dns` | DNS discovery, and a host name resolver for static binaries |
 //! | `kubernetes`, `consul`, `ec2`, `ecs`, `postgres` | discovery through that service, and the [lease stores](entities::Leases) for Kubernetes and PostgreSQL |
 //! | `tls` | [encrypted connections](node::Tls) |
@@ -150,6 +151,10 @@ pub use beamline_registry as registry;
 pub use beamline_remsh as remsh;
 #[doc(inline)]
 pub use beamline_service as service;
+/// **Feature `stored`, `postgres` or `sqlite`:**
+#[cfg(feature = "stored")]
+#[doc(inline)]
+pub use beamline_stored as stored;
 #[doc(inline)]
 pub use beamline_term as term;
 /// **Feature `dashboard` or `web`:**
@@ -190,6 +195,9 @@ pub mod prelude {
     pub use beamline_registry::NodeRegistry;
     #[doc(no_inline)]
     pub use beamline_service::Services;
+    #[cfg(feature = "stored")]
+    #[doc(no_inline)]
+    pub use beamline_stored::{StoredContext as _, StoredSet as _, WithStore as _};
     #[doc(no_inline)]
     pub use beamline_term::{Atom, Pid, Term, atom};
     #[doc(no_inline)]

@@ -23,6 +23,8 @@ pub enum Subject {
     Service,
     /// An entity, with the Rust name of its id's type.
     Entity(&'static str),
+    /// The same, if it is stored.
+    Stored(&'static str),
 }
 
 /// An exported method.

@@ -72,7 +72,7 @@ fn function(declaration: &Declaration, method: &Method) -> String {
     let head = Code::call(&name, variables.chain([r"opts \\ []".into()])).lines("  def ".len(), " do".len());
     let (options, call) = match declaration.subject {
         Subject::Service => service_call(&declaration.name, method, &arguments),
-        Subject::Entity(_) => entity_call(&declaration.name, method, &arguments),
+        Subject::Entity(_) | Subject::Stored(_) => entity_call(&declaration.name, method, &arguments),
     };
     let mut body = call.lines(4, 0);
     if !arguments.optional.is_empty() {
@@ -92,6 +92,7 @@ fn signature(name: &str, subject: Subject, method: &Method, arguments: &Argument
     let (id, call_option) = match subject {
         Subject::Service => (None, "Beamline.option()"),
         Subject::Entity(_) => (Some("String.Chars.t()".into()), "Beamline.Entity.option()"),
+        Subject::Stored(_) => (Some("String.Chars.t()".into()), "Beamline.Entity.stored_option()"),
     };
     let option = |parameter: &&Parameter| Code::tuple([atom(&parameter.name).into(), spec(&parameter.shape)]);
     let options = Code::list([Code::union(arguments.optional.iter().map(option).chain([call_option.into()]))]);

@@ -22,9 +22,8 @@ pub fn module(declaration: &Declaration, name: &str) -> String {
     let callee = declaration.name.as_str();
     let attribute = match declaration.subject {
         Subject::Service => format!("service(name = {callee:?})"),
-        // Any other id travels as its text, and the caller may not have its type.
-        Subject::Entity(id) if id.contains("::") => format!("entity(kind = {callee:?})"),
-        Subject::Entity(id) => format!("entity(kind = {callee:?}, id = {id})"),
+        Subject::Entity(id) => format!("entity(kind = {callee:?}{})", id_option(id)),
+        Subject::Stored(id) => format!("entity(kind = {callee:?}{}, stored)", id_option(id)),
     };
     let about = comment(&format!("Calls `{callee}`."), Some(&declaration.doc));
     let methods: Vec<String> = declaration.methods.iter().map(|method| signature(method, &mut types)).collect();
@@ -70,4 +69,9 @@ fn signature(method: &Method, types: &mut Types) -> String {
 
 fn alias(name: &str, wire_name: &Atom) -> Option<String> {
     (*wire_name != name).then(|| format!("#[alias = {:?}]", wire_name.as_str()))
+}
+
+/// An id that is not a primitive travels as its text, and the caller may not have its type.
+fn id_option(id: &str) -> String {
+    if id.contains("::") { String::new() } else { format!(", id = {id}") }
 }

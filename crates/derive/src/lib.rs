@@ -38,6 +38,8 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
 /// | `kind = "cart"` | the name that all nodes know these entities by; required |
 /// | `id = Uuid` | the type of an id, which converts from and to text; defaults to `String` |
 /// | `shared = Pool` | the type of the value that `host_with` passes to all entities |
+/// | `stored` | keeps the entities in a database; needs the feature `stored`, `postgres` or `sqlite` |
+/// | `version = 2, migrate = upgrade` | the version of a stored state, and the function that converts earlier ones |
 ///
 /// | attribute | on | meaning |
 /// | --- | --- | --- |
@@ -48,7 +50,15 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
 /// | `#[alias = "old"]` | a method or a parameter | It was renamed. |
 /// | `#[default]`, `#[default(1)]` | a parameter | Callers can leave it out. |
 ///
-/// The guide in `beamline::guide::entities` has examples.
+/// A stored entity has these in place of the first three rows:
+///
+/// | attribute | on | meaning |
+/// | --- | --- | --- |
+/// | `#[alarm]` | a method | An alarm can run it. |
+/// | `#[on_refusal]` | a private method | It takes the refusal of a message as its last parameter. |
+/// | `#[import]` | a private method | It fills in the state of an entity that was never stored. |
+///
+/// The guides in `beamline::guide::entities` and `beamline::guide::stored_entities` have examples.
 #[proc_macro_attribute]
 pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
     methods::expand(options.into(), item.into(), methods::entity::expand).into()

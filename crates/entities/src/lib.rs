@@ -71,8 +71,13 @@ pub use lease::{LeaseStore, Leases};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::client::cast_as;
-    pub use crate::host::{require, unready_kinds};
+    pub use crate::host::{mark_stored, require, running_shards, unready_kinds};
     pub use crate::status::{HostStatus, Location, hosts_on, locate_on};
+
+    /// Returns the shard of an id.
+    pub fn shard_of_id(id: &str, shards: u16) -> u16 {
+        crate::protocol::shard_of(crate::protocol::hash(id), shards)
+    }
 }
 
 /// The `pg` scope of all hosts. A kind's group is its name.

@@ -63,6 +63,10 @@ impl<R: fmt::Debug> CallFailure for ClientError<R> {
             ClientError::Failed(error) => error.failure_kind(),
         }
     }
+
+    fn is_safe_to_retry(&self) -> bool {
+        matches!(self, ClientError::Failed(error) if error.is_safe_to_retry())
+    }
 }
 
 /// In an exported closure, `?` raises a `RuntimeError`.

@@ -32,8 +32,12 @@ pub mod internal {
     pub use beamline_node::internal::hosting::{mark_alias, mark_method};
     pub use serde;
 
-    pub use crate::entity::{Address, Handled, Named, Scheduler, finish_request, named, positional};
+    pub use crate::entity::{
+        Address, Environment, Handled, Incoming, Named, Scheduler, address, finish_request, into_environment,
+        must_stop, named, new_context, positional, storage, storage_mut,
+    };
     pub use crate::failure::IntoOutcome;
+    pub use crate::refusal::Reply;
     pub use crate::service::{call, finish_call, publish, stream};
     pub use crate::value::{NotResult, Probe, is_default, parameter_shape, value_shape};
 }

@@ -77,7 +77,7 @@ impl<R: Debug + Serialize + DeserializeOwned + Send + Sync + 'static> Refusal fo
 }
 
 /// What a method replies.
-pub struct Reply<T, R>(pub(crate) Result<T, R>);
+pub struct Reply<T, R>(pub Result<T, R>);
 
 impl<T: Serialize, R: Refusal> Serialize for Reply<T, R> {
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {

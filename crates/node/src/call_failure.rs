@@ -64,7 +64,7 @@ pub trait CallFailure: Error {
         }
     }
 
-    /// Returns whether the call did not run, and might succeed later. Wait before you retry, and set a limit.
+    /// Returns whether a retry might succeed, and cannot make the call take effect twice. Wait before you retry, and set a limit.
     fn is_safe_to_retry(&self) -> bool {
         matches!(self.failure_kind(), FailureKind::Unavailable | FailureKind::Overloaded | FailureKind::NotUnderstood)
     }

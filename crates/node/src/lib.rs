@@ -41,6 +41,7 @@ mod error_chain;
 mod events;
 mod function_name;
 mod functions;
+mod gate;
 mod global_name;
 mod host_resolver;
 mod ids;

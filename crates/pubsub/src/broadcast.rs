@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::task::Poll;
 
+use beamline_node::internal::gate;
 use beamline_node::internal::hosting::send_unless_silent;
 use beamline_node::{ErrorChain, SendError};
 use beamline_proto::NodeName;
@@ -73,6 +74,7 @@ impl PubSub {
     async fn broadcast_payload(&self, topic: &str, event: &str, payload: Term) -> Result<(), PubSubError> {
         let event = channel::event(topic, event, payload);
         channel::check(&event).map_err(|reason| PubSubError::Payload { reason })?;
+        gate::opened().await;
         self.send_to_all(&self.remote_workers(topic), forward_to_local(topic, event, &CHANNEL_DISPATCHER)).await
     }
 
@@ -91,6 +93,7 @@ impl PubSub {
     }
 
     async fn broadcast_term(&self, topic: &str, message: Term, dispatcher: &Atom) -> Result<(), PubSubError> {
+        gate::opened().await;
         let mut workers = self.remote_workers(topic);
         let nodes = workers.iter().filter_map(|pid| self.connected_node_of(pid));
         let silent = self.protect_channels(nodes, topic, &message, dispatcher).await?;
@@ -203,6 +206,7 @@ impl PubSub {
     ) -> Result<(), PubSubError> {
         let message = to_term(message)?;
         let dispatcher = default_dispatcher(&message);
+        gate::opened().await;
         if node == self.inner.node.name() {
             self.deliver(&forward_to_local(topic, message, &dispatcher));
             return Ok(());

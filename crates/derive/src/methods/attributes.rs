@@ -4,8 +4,19 @@ use quote::ToTokens;
 use syn::{Attribute, Error, Expr, LitStr, Meta, Result, parse_quote};
 
 /// The attributes without arguments.
-const FLAGS: [&str; 8] =
-    ["idempotent", "blocking", "cpu_bound", "one_way", "timer", "positional", "on_start", "on_stop"];
+const FLAGS: [&str; 11] = [
+    "idempotent",
+    "blocking",
+    "cpu_bound",
+    "one_way",
+    "timer",
+    "positional",
+    "on_start",
+    "on_stop",
+    "alarm",
+    "on_refusal",
+    "import",
+];
 const OTHERS: [&str; 3] = ["limit", "alias", "default"];
 
 pub(super) fn is_ours(attribute: &Attribute) -> bool {

@@ -4,20 +4,25 @@ use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote, quote_spanned};
 use syn::parse::Parser;
 use syn::spanned::Spanned;
-use syn::{Error, Ident, LitStr, Result, Type, parse_quote};
+use syn::{Error, LitStr, Result, Type, parse_quote};
 
 use super::block::Block;
-use super::method::{Method, Parameter, split_type};
+use super::method::{Method, split_type};
+use super::request::{arguments_struct, declare_arguments, request};
+use super::stored::{self, Versions};
 use super::{check_name, client, scope};
 
 /// The attribute of each hook, and the method of `EntityType` that runs it.
-const HOOKS: [(&str, &str); 2] = [("on_start", "beamline_start"), ("on_stop", "beamline_stop")];
+const HOOKS: [(&str, &str); 3] =
+    [("import", "beamline_start"), ("on_start", "beamline_start"), ("on_stop", "beamline_stop")];
 
 /// The contents of `#[entity(..)]`.
 struct Options {
     kind: LitStr,
     id: Type,
     shared: Type,
+    /// Set for a stored entity.
+    stored: Option<Versions>,
 }
 
 impl Options {
@@ -25,12 +30,22 @@ impl Options {
         let mut kind = None;
         let mut id = parse_quote!(::std::string::String);
         let mut shared = parse_quote!(());
+        let mut is_stored = false;
+        let mut version = None;
+        let mut migrate = None;
         let parser = syn::meta::parser(|option| {
             match option.path.require_ident()?.to_string().as_str() {
                 "kind" => kind = Some(option.value()?.parse()?),
                 "id" => id = option.value()?.parse()?,
                 "shared" => shared = option.value()?.parse()?,
-                _ => return Err(option.error("unknown option; use `kind`, `id` or `shared`")),
+                "stored" => is_stored = true,
+                "version" => version = Some(option.value()?.parse()?),
+                "migrate" => migrate = Some(option.value()?.parse()?),
+                _ => {
+                    return Err(
+                        option.error("unknown option; use `kind`, `id`, `shared`, `stored`, `version` or `migrate`")
+                    );
+                }
             }
             Ok(())
         });
@@ -38,20 +53,25 @@ impl Options {
         let kind =
             kind.ok_or_else(|| Error::new(Span::call_site(), "an entity needs a kind, such as `kind = \"cart\"`"))?;
         check_name(&kind)?;
-        Ok(Options { kind, id, shared })
+        Ok(Options { kind, id, shared, stored: Versions::new(is_stored, version, migrate)? })
     }
 }
 
 pub(crate) fn expand(options: TokenStream, block: &Block) -> Result<TokenStream> {
     let options = Options::parse(options)?;
-    block.methods.iter().try_for_each(check)?;
+    for method in &block.methods {
+        check(method)?;
+        stored::check(method, options.stored.is_some())?;
+    }
     let id = &options.id;
     let declaration = client::declare(block, quote!(::beamline::methods::internal::Address));
-    let description = client::describe(block, &options.kind, quote!(Entity(::core::any::type_name::<#id>())));
+    let subject = if options.stored.is_some() { quote!(Stored) } else { quote!(Entity) };
+    let description = client::describe(block, &options.kind, quote!(#subject(::core::any::type_name::<#id>())));
     let structs = requests(block).map(declare_arguments);
     let client = client_impl(block, &options);
     let entity = block.implementor.as_ref().map(|implementor| entity_impl(block, implementor, &options)).transpose()?;
-    let items = scope(quote!(#description #(#structs)* #client #entity));
+    let stored = options.stored.as_ref().map(|versions| stored::expand(block, versions));
+    let items = scope(quote!(#description #(#structs)* #client #entity #stored));
     Ok(quote!(#declaration #items))
 }
 
@@ -59,8 +79,9 @@ fn is_hook(method: &Method) -> bool {
     HOOKS.iter().any(|(hook, _)| method.attributes.has(hook))
 }
 
-fn is_timer(method: &&Method) -> bool {
-    method.attributes.has("timer")
+/// Returns whether the entity itself can have this method run.
+fn is_callback(method: &&Method) -> bool {
+    ["timer", "alarm", "on_refusal"].into_iter().any(|name| method.attributes.has(name))
 }
 
 /// Returns the methods that a request can name.
@@ -78,10 +99,10 @@ fn check(method: &Method) -> Result<()> {
         method.refuse_if(method.is_exported, "callers cannot run a hook; remove `pub`")?;
         return method.refuse_if(!parameters.is_empty(), "a hook only takes `self` and the context");
     }
-    attributes.allow(&["one_way", "timer", "positional", "alias"], "an entity")?;
-    let is_unattended = attributes.has("one_way") || is_timer(&method);
+    attributes.allow(&["one_way", "timer", "alarm", "on_refusal", "positional", "alias"], "an entity")?;
+    let is_unattended = attributes.has("one_way") || is_callback(&method);
     let has_default = parameters.iter().any(|parameter| parameter.default.is_some());
-    method.refuse_if(!method.is_exported && !is_timer(&method), "this method is not exported; make it `pub`")?;
+    method.refuse_if(!method.is_exported && !is_callback(&method), "this method is not exported; make it `pub`")?;
     method.refuse_if(
         attributes.has("positional") && has_default,
         "a parameter with a default needs a name; remove `#[positional]`",
@@ -92,56 +113,9 @@ fn check(method: &Method) -> Result<()> {
     )
 }
 
-fn arguments_struct(method: &Method) -> Ident {
-    format_ident!("__Arguments_{}", method.ident)
-}
-
-/// Declares the struct of a method's arguments. A caller leaves out those that have their defaults, so an older host only
-/// refuses an argument that it would otherwise ignore.
-fn declare_arguments(method: &Method) -> TokenStream {
-    let name = arguments_struct(method);
-    let mut fields = TokenStream::new();
-    let mut helpers = TokenStream::new();
-    for Parameter { ident, names, ty, default } in &method.parameters {
-        if let Some(default) = default {
-            let make = format_ident!("default_{ident}");
-            let test = format_ident!("is_default_{ident}");
-            let [make_path, test_path] = [&make, &test].map(|function| format!("{name}::{function}"));
-            fields.extend(quote!(#[serde(default = #make_path, skip_serializing_if = #test_path)]));
-            helpers.extend(quote! {
-                fn #make() -> #ty { #default }
-                fn #test(value: &#ty) -> bool { __support::is_default(value, Self::#make()) }
-            });
-        }
-        let sent = &names[0];
-        let others = &names[1..];
-        fields.extend(quote!(#[serde(rename = #sent #(, alias = #others)*)] #ident: #ty,));
-    }
-    let expecting = format!("the arguments of {}", method.names[0]);
-    quote! {
-        #[derive(__serde::Serialize, __serde::Deserialize)]
-        #[serde(crate = "__serde", deny_unknown_fields, expecting = #expecting)]
-        pub struct #name { #fields }
-
-        impl #name { #helpers }
-    }
-}
-
-/// Returns an expression that makes a request from the variables with the parameters' names.
-fn request(method: &Method) -> TokenStream {
-    let name = &method.names[0];
-    let variables = method.parameters.iter().map(|parameter| &parameter.ident);
-    let arguments = arguments_struct(method);
-    match method.attributes.has("positional") {
-        true if method.parameters.is_empty() => quote!(::beamline::atom(#name)),
-        true => quote!((::beamline::atom(#name), #(#variables),*)),
-        false => quote!(__support::Named(#name, #arguments { #(#variables),* })),
-    }
-}
-
-fn client_impl(block: &Block, Options { kind, id, .. }: &Options) -> TokenStream {
+fn client_impl(block: &Block, Options { kind, id, stored, .. }: &Options) -> TokenStream {
     let client = block.client();
-    let methods = block.exported().map(client_method);
+    let methods = block.exported().map(if stored.is_some() { stored::client_method } else { client_method });
     let text = split_type(id).filter(|(name, _)| *name == "String").map(|_| quote!(&str));
     let ids = [quote!(#id), quote!(&#id)].into_iter().chain(text);
     quote! {
@@ -179,19 +153,22 @@ fn client_method(method: &Method) -> TokenStream {
     }
 }
 
-fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, .. }: &Options) -> Result<TokenStream> {
+fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, .. }: &Options) -> Result<TokenStream> {
     let client = block.client();
     let variants = requests(block).map(|method| &method.ident);
     let structs = requests(block).map(arguments_struct);
     let exported = block.exported().flat_map(|method| &method.names);
-    let timer_names = requests(block).filter(is_timer).flat_map(|method| &method.names);
+    let timer_names = requests(block).filter(is_callback).flat_map(|method| &method.names);
     let timers = format_ident!("{}Timers", block.name);
-    let timer_methods = requests(block).filter(is_timer).map(timer_method);
+    let timer_methods = requests(block).filter(|method| method.attributes.has("timer")).map(timer_method);
     let decoders = requests(block).map(decoder);
     let handlers = requests(block).map(handler);
     let hooks = HOOKS.into_iter().map(|names| hook(block, names)).collect::<Result<Vec<_>>>()?;
+    let storage = if stored.is_some() { quote!(::beamline::stored::internal::Effects) } else { quote!(()) };
     let new = quote_spanned!(implementor.span()=> <#implementor as ::core::default::Default>::default());
     Ok(quote! {
+        #[derive(__serde::Serialize)]
+        #[serde(crate = "__serde")]
         pub enum __Request { #(#variants(#structs)),* }
 
         pub struct #timers<'a>(__support::Scheduler<'a>);
@@ -209,6 +186,7 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, .. }: &O
             type Shared = #shared;
             type Client = #client;
             type Timers<'a> = #timers<'a>;
+            type Storage = #storage;
             type Request = __Request;
 
             const METHODS: &[&str] = &[#(#exported),*];
@@ -251,8 +229,9 @@ fn invocation(method: &Method) -> TokenStream {
     let ident = &method.ident;
     let context = method.takes_context.then(|| quote!(__cx,));
     let fields = method.parameters.iter().map(|parameter| &parameter.ident);
+    let refusal = method.refusal.as_ref().map(|_| quote!(__arguments.beamline_refusal.into_inner()));
     let span = Span::call_site().located_at(ident.span());
-    quote_spanned!(span=> Self::#ident(self, #context #(__arguments.#fields),*).await)
+    quote_spanned!(span=> Self::#ident(self, #context #(__arguments.#fields,)* #refusal).await)
 }
 
 fn handler(method: &Method) -> TokenStream {

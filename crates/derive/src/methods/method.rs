@@ -26,6 +26,8 @@ pub(crate) struct Method {
     pub(super) parameters: Vec<Parameter>,
     /// The type of a stream's items.
     pub(super) item: Option<Type>,
+    /// The type of the last parameter of an `#[on_refusal]` method.
+    pub(super) refusal: Option<Type>,
     pub(super) result: MethodResult,
 }
 
@@ -77,6 +79,8 @@ impl Method {
             }
         }
         let item = inputs.pop_if(|last| sink_item(&last.ty).is_some()).and_then(|last| sink_item(&last.ty)).cloned();
+        let refusal =
+            inputs.pop_if(|last| attributes.has("on_refusal") && !is_context(&last.ty)).map(|last| (*last.ty).clone());
         let takes_context = inputs.first().is_some_and(|first| is_context(&first.ty));
         let parameters: Vec<_> =
             inputs.into_iter().skip(takes_context.into()).map(Parameter::parse).collect::<Result<_>>()?;
@@ -91,6 +95,7 @@ impl Method {
             takes_context,
             parameters,
             item,
+            refusal,
             result: MethodResult::parse(&signature.output)?,
         })
     }

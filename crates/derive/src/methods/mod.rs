@@ -7,7 +7,9 @@ mod block;
 mod client;
 pub(crate) mod entity;
 mod method;
+mod request;
 pub(crate) mod service;
+mod stored;
 
 use proc_macro2::TokenStream;
 use quote::quote;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
-use beamline_node::internal::hosting;
+use beamline_node::internal::{gate, hosting};
 use beamline_term::codec::Decoder;
 use beamline_term::serde;
 use bytes::Bytes;
@@ -134,6 +134,7 @@ impl<T> Future for EntityCall<T> {
             self.stop_waiting(number);
             return Poll::Ready(self.finish(outcome, started));
         }
+        ready!(gate::poll_opened(context));
         if let State::Failed(_) = self.state {
             // A loop that retries the call would otherwise never yield.
             ready!(poll_proceed(context)).made_progress();

@@ -46,6 +46,7 @@ impl<S: GenServer> EntitiesBuilder<S> {
             join_timeout: Duration::from_secs(3),
             leases: None,
             requirement: None,
+            is_stored: false,
         };
         EntitiesBuilder { node: node.weak(), kind, behaviour: Behaviour { load: loader(start), save: None }, settings }
     }
@@ -132,6 +133,12 @@ impl<S: GenServer> EntitiesBuilder<S> {
 /// Makes a host share its kind only with those that name the same requirement, such as the identity of a store.
 pub fn require<S>(mut builder: EntitiesBuilder<S>, requirement: &str) -> EntitiesBuilder<S> {
     builder.settings.requirement = Some(hash(requirement));
+    builder
+}
+
+/// Declares that the entities store their state, and that `terminate` waits for the replies that matter.
+pub fn mark_stored<S>(mut builder: EntitiesBuilder<S>) -> EntitiesBuilder<S> {
+    builder.settings.is_stored = true;
     builder
 }
 

@@ -207,6 +207,10 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
         !self.slot.is_halted.load(Relaxed) && self.table.has_lease()
     }
 
+    fn waits_for_deferred(&self) -> bool {
+        !self.table.settings.is_stored
+    }
+
     fn stop_timeout(&self) -> Duration {
         self.table.settings.stop_timeout
     }
@@ -224,7 +228,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
         if was_waiting {
             self.stopping = Some(StopReason::LeaseLost);
         }
-        if self.behaviour.save.is_none() {
+        if self.behaviour.save.is_none() && !self.table.settings.is_stored {
             // It has not run `terminate`, where it may have wanted to store something.
             self.table.metrics.record_loss(Loss::Killed, 1);
         }

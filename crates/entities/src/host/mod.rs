@@ -26,10 +26,10 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
-pub use self::builder::{EntitiesBuilder, require};
+pub use self::builder::{EntitiesBuilder, mark_stored, require};
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
-pub use self::exports::unready_kinds;
+pub use self::exports::{running_shards, unready_kinds};
 use self::reply::Client;
 use self::table::Table;
 use crate::client::{Observer, Router};
@@ -60,6 +60,8 @@ struct Settings {
     join_timeout: Duration,
     leases: Option<Leases>,
     requirement: Option<u64>,
+    /// Whether the entities commit their state before they reply, so that stopping one loses nothing.
+    is_stored: bool,
 }
 
 struct Host {
@@ -320,7 +322,7 @@ impl Participant for Host {
     }
 
     fn drain_ended(&self) {
-        if !self.has_left.swap(true, Relaxed) {
+        if !self.has_left.swap(true, Relaxed) && !self.table.settings.is_stored {
             self.table.metrics.record_loss(Loss::Limit, self.table.count_states().max(self.table.count()));
         }
         self.table.metrics.log_losses();

@@ -109,6 +109,14 @@ impl ReplyTo for PendingReply {
         self.refuse(Refusal::NotUnderstood, explanation);
     }
 
+    fn unavailable(&self, explanation: &str) {
+        self.refuse(Refusal::StartFailed, explanation);
+    }
+
+    fn overloaded(&self) {
+        self.refuse(Refusal::Overloaded, "");
+    }
+
     fn fail(&self, reason: &Term) {
         self.refuse(Refusal::Exited, &reason.to_string());
     }

@@ -68,7 +68,8 @@ impl Pool {
         let query = async { Ok(connection.client.simple_query(statements).await) };
         let response = with_deadline(&self.server, query).await?;
         // After a failover, only a new connection finds the new primary.
-        let is_useless = |error: &Error| error.code().is_none_or(|code| *code == SqlState::READ_ONLY_SQL_TRANSACTION);
+        let of_standby = [SqlState::READ_ONLY_SQL_TRANSACTION, SqlState::FEATURE_NOT_SUPPORTED];
+        let is_useless = |error: &Error| error.code().is_none_or(|code| of_standby.contains(code));
         if !response.as_ref().is_err_and(is_useless) {
             connection.used_at = Instant::now();
             self.idle().push(connection);

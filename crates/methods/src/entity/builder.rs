@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::context::Environment;
 use super::server::EntityServer;
-use super::{Context, EntityClient, EntitySet, EntityType};
+use super::{EntityClient, EntitySet, EntityType, InMemory, new_context};
 
 /// The methods of a [`Node`] for the types with `#[beamline::entity]`. It is part of the prelude.
 pub trait Hosting: Sharding {
@@ -21,7 +21,7 @@ pub trait Hosting: Sharding {
         self.host_with(E::Shared::default())
     }
 
-    /// Like [`host`](Hosting::host), for entities that declare `shared = ..`. They read the value with [`Context::shared`].
+    /// Like [`host`](Hosting::host), for entities that declare `shared = ..`. They read the value with [`Context::shared`](crate::Context::shared).
     fn host_with<E: EntityType>(&self, shared: E::Shared) -> HostBuilder<E>;
 
     /// Returns a handle to the entities with this client, without hosting any. No host needs to be running yet.
@@ -46,25 +46,31 @@ impl Hosting for Node {
     fn host_with<E: EntityType>(&self, shared: E::Shared) -> HostBuilder<E> {
         let environment = Arc::new(Environment::<E> { node: self.weak(), shared });
         let inherit = Arc::new(OnceLock::<Inherit<E>>::new());
+        let for_entities = Arc::clone(&environment);
         let chosen = Arc::clone(&inherit);
         let start = move |id: E::Id, context: EntityContext| {
-            let cx = Context::new(Arc::clone(&environment), id, context.token());
+            let cx = new_context(Arc::clone(&for_entities), id, context.token());
             let inherited = chosen.get().map_or(Ok(None), |inherit| inherit(&context));
             async { inherited.map(|state| EntityServer { state: state.unwrap_or_else(E::beamline_new), cx }) }
         };
-        HostBuilder { node: self.weak(), inner: self.entities(E::Client::KIND, start), inherit }
+        HostBuilder { environment, inner: self.entities(E::Client::KIND, start), inherit }
     }
 }
 
 /// A builder that makes a node a host of the entities `E`. Get one from [`Hosting::host`].
 #[must_use = "a node hosts nothing until the builder is started"]
 pub struct HostBuilder<E: EntityType> {
-    node: Node,
+    environment: Arc<Environment<E>>,
     inner: EntitiesBuilder<EntityServer<E>>,
     inherit: Arc<OnceLock<Inherit<E>>>,
 }
 
-impl<E: EntityType> HostBuilder<E> {
+/// Returns what a stored kind needs of the builder.
+pub fn into_environment<E: EntityType>(builder: HostBuilder<E>) -> Arc<Environment<E>> {
+    builder.environment
+}
+
+impl<E: EntityType<Storage: InMemory>> HostBuilder<E> {
     /// Passes each entity's state to its successor when its shard moves, after `#[on_stop]` and before `#[on_start]`.
     ///
     /// The successor can run another release, so change the type only in ways that can read the other form.
@@ -112,14 +118,19 @@ impl<E: EntityType> HostBuilder<E> {
         self.inner = self.inner.join_timeout(timeout);
         self
     }
+}
 
+impl<E: EntityType> HostBuilder<E> {
     /// Starts hosting, without waiting for other nodes. The node hosts until it drains or stops.
     ///
     /// # Errors
     /// Fails if the number of shards is out of range, or the kind's name is in use on this node.
-    pub async fn start(self) -> Result<EntitySet<E::Client>, SetupError> {
+    pub async fn start(self) -> Result<EntitySet<E::Client>, SetupError>
+    where
+        E::Storage: InMemory,
+    {
         self.inner.start().await?;
-        self.node.entity_set()
+        self.environment.node.entity_set()
     }
 }
 

@@ -47,7 +47,7 @@ impl<C: EntityClient> EntitySet<C> {
     where
         C: HasId<Id>,
     {
-        Address(self.0.get(id)).into()
+        address(self, id).into()
     }
 
     /// Returns the last known owner of an entity's shard, or `None` while the shard is moving.
@@ -78,7 +78,12 @@ impl<C> fmt::Debug for EntitySet<C> {
 
 /// The entity that a client calls.
 #[derive(Clone, Debug)]
-pub struct Address(Entity<()>);
+pub struct Address(pub Entity<()>);
+
+/// Returns the address of one entity.
+pub fn address<C>(entities: &EntitySet<C>, id: impl Display) -> Address {
+    Address(entities.0.get(id))
+}
 
 impl Address {
     /// Prepares a call.

@@ -8,11 +8,12 @@ use beamline_node::{Node, Timer};
 use beamline_term::Pid;
 use serde::Serialize;
 
-use super::EntityType;
+use super::{EntityType, InMemory};
 
 /// What all entities of a kind share on one node.
-pub(super) struct Environment<E: EntityType> {
-    pub(super) node: Node,
+pub struct Environment<E: EntityType> {
+    /// A weak handle.
+    pub node: Node,
     pub(super) shared: E::Shared,
 }
 
@@ -21,16 +22,33 @@ pub struct Context<E: EntityType> {
     environment: Arc<Environment<E>>,
     id: E::Id,
     token: u64,
-    /// Set before any method runs.
+    /// Set before any method runs, unless the entity is stored.
     pub(super) pid: Option<Pid>,
     pub(super) must_stop: bool,
+    storage: E::Storage,
+}
+
+/// Creates the context of an entity that is starting.
+pub fn new_context<E: EntityType>(environment: Arc<Environment<E>>, id: E::Id, token: u64) -> Context<E> {
+    Context { environment, id, token, pid: None, must_stop: false, storage: E::Storage::default() }
+}
+
+/// Returns what a stored entity keeps in its context.
+pub fn storage<E: EntityType>(cx: &Context<E>) -> &E::Storage {
+    &cx.storage
+}
+
+/// Like [`storage`], to change it.
+pub fn storage_mut<E: EntityType>(cx: &mut Context<E>) -> &mut E::Storage {
+    &mut cx.storage
+}
+
+/// Returns whether a method has called [`Context::stop`].
+pub fn must_stop<E: EntityType>(cx: &Context<E>) -> bool {
+    cx.must_stop
 }
 
 impl<E: EntityType> Context<E> {
-    pub(super) fn new(environment: Arc<Environment<E>>, id: E::Id, token: u64) -> Context<E> {
-        Context { environment, id, token, pid: None, must_stop: false }
-    }
-
     /// Returns this entity's id.
     pub fn id(&self) -> &E::Id {
         &self.id
@@ -55,12 +73,15 @@ impl<E: EntityType> Context<E> {
     ///
     /// The timer is dropped when the entity stops or moves, so set it again in `#[on_start]`.
     #[must_use = "call a `#[timer]` method on this"]
-    pub fn after(&self, delay: Duration) -> E::Timers<'_> {
+    pub fn after(&self, delay: Duration) -> E::Timers<'_>
+    where
+        E::Storage: InMemory,
+    {
         let pid = self.pid.as_ref().expect("methods only run in a process");
         Scheduler { node: self.node(), pid, delay }.into()
     }
 
-    /// Stops the entity after this method, and drops its state. The next request starts it again.
+    /// Stops the entity after this method, and drops its state from memory. The next request starts it again.
     pub fn stop(&mut self) {
         self.must_stop = true;
     }

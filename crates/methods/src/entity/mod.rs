@@ -11,10 +11,10 @@ use std::str::FromStr;
 
 use serde::de::SeqAccess;
 
-pub use self::builder::{HostBuilder, Hosting};
-pub use self::client::{Address, EntityClient, EntityRequest, EntitySet, HasId};
-pub use self::context::{Context, Scheduler};
-pub use self::request::{Handled, Named, finish_request, named, positional};
+pub use self::builder::{HostBuilder, Hosting, into_environment};
+pub use self::client::{Address, EntityClient, EntityRequest, EntitySet, HasId, address};
+pub use self::context::{Context, Environment, Scheduler, must_stop, new_context, storage, storage_mut};
+pub use self::request::{Handled, Incoming, Named, finish_request, named, positional};
 use crate::failure::Outcome;
 
 /// A type whose `impl` block has `#[beamline::entity]`. Only that macro can implement this trait.
@@ -32,6 +32,10 @@ pub trait EntityType: Sized + Send + 'static {
     /// What [`Context::after`] returns. It has the entity's `#[timer]` methods.
     type Timers<'a>: From<Scheduler<'a>>;
 
+    /// What a stored entity has in its context, or `()`.
+    #[doc(hidden)]
+    type Storage: Default + Send + Sync;
+
     /// A method with its arguments.
     #[doc(hidden)]
     type Request: Send;
@@ -40,7 +44,7 @@ pub trait EntityType: Sized + Send + 'static {
     #[doc(hidden)]
     const METHODS: &[&str];
 
-    /// The same for the timers.
+    /// The same for the methods that the entity has asked to be run: timers, alarms and those for refusals.
     #[doc(hidden)]
     const TIMERS: &[&str];
 
@@ -68,3 +72,12 @@ pub trait EntityType: Sized + Send + 'static {
         async { Ok(()) }
     }
 }
+
+/// The storage of an entity that is not stored.
+#[diagnostic::on_unimplemented(
+    message = "this is not available for a stored entity",
+    note = "start it with `node.host::<..>().store(store).start()`, and use alarms instead of timers"
+)]
+pub trait InMemory {}
+
+impl InMemory for () {}

@@ -61,9 +61,11 @@ pub fn finish_request<T: Serialize, R: Refusal>(outcome: Outcome<T, R>) -> Handl
 }
 
 /// A decoded request for an exported method, or for a timer.
-pub(crate) struct Incoming<E: EntityType, const IS_TIMER: bool> {
-    pub(crate) method: &'static str,
-    pub(crate) request: E::Request,
+pub struct Incoming<E: EntityType, const IS_TIMER: bool> {
+    /// The name that it was sent under.
+    pub method: &'static str,
+    /// The method with its arguments.
+    pub request: E::Request,
 }
 
 impl<'de, E: EntityType, const IS_TIMER: bool> Deserialize<'de> for Incoming<E, IS_TIMER> {

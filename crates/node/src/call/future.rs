@@ -170,6 +170,7 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
         let state = &mut self.0;
         let result = match state {
             State::New(_) => {
+                ready!(crate::gate::poll_opened(context));
                 let State::New(request) = std::mem::replace(state, State::Done) else { return Poll::Pending };
                 match request.start(context.waker()) {
                     Ok(sent) => {

@@ -175,6 +175,7 @@ impl IntoFuture for SpawnOn {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
+            crate::gate::opened().await;
             let calls = Arc::clone(&self.calls);
             let peer = self.peer.clone();
             let deadline = CallDeadline::new(self.timeout);

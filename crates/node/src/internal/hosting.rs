@@ -179,6 +179,11 @@ pub fn current_trace() -> Option<Bytes> {
     None
 }
 
+/// Returns a span that continues the trace of an encoded carrier.
+pub fn continue_trace(carrier: Option<Bytes>, name: impl Fn() -> String) -> tracing::Span {
+    carrier.map_or_else(tracing::Span::none, |carrier| Carrier(carrier).server_span(name))
+}
+
 /// Returns why the function table refused a call, if `raise` is a refusal.
 pub fn function_refusal(raise: &Raise) -> Option<Refusal> {
     raise.refusal()

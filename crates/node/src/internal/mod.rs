@@ -25,6 +25,11 @@ use crate::tls::Tls;
 use crate::tool_name;
 use crate::visibility::Visibility;
 
+/// Holds back the calls and messages of one future.
+pub mod gate {
+    pub use crate::gate::{Gate, opened, poll_opened};
+}
+
 /// Histogram bucket bounds for call durations, in seconds.
 pub const DURATION_BUCKETS: [f64; 14] =
     [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];

@@ -30,6 +30,7 @@ impl Processes {
 
     /// Sends a message from a process, after its earlier signals to the same node. Connects first if necessary.
     pub(crate) async fn send_from(&self, from: &ProcessState, to: Destination, message: Rope) -> Result<(), SendError> {
+        crate::gate::opened().await;
         let to = self.resolve(to);
         let (node, recipient) = match &to {
             Destination::Pid(pid) if !self.context.is_local(pid.node()) => (pid.node(), Recipient::Pid(pid)),

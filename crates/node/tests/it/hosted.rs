@@ -36,6 +36,10 @@ impl Feed<Idle> for LateRenewal {
         self.has_lease.swap(true, Ordering::Relaxed)
     }
 
+    fn waits_for_deferred(&self) -> bool {
+        true
+    }
+
     fn stop_timeout(&self) -> Duration {
         Duration::from_secs(1)
     }

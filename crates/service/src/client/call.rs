@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use beamline_node::NodeName;
-use beamline_node::internal::hosting;
+use beamline_node::internal::{gate, hosting};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
@@ -77,6 +77,7 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
     pub async fn all(self) -> Result<Vec<(NodeName, Result<T, ServiceError>)>, ServiceError> {
         let State::New(request) = self.0 else { panic!("`Call::all` needs a call that has not been polled") };
         consume_budget().await;
+        gate::opened().await;
         let mut request = request?;
         request.trace = hosting::current_trace();
         let started = Instant::now();
@@ -136,7 +137,10 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
                     result
                 }),
                 State::Running(call) => Some(ready!(call.as_mut().poll(context))),
-                State::New(_) | State::Done => None,
+                State::New(_) | State::Done => {
+                    ready!(gate::poll_opened(context));
+                    None
+                }
             };
             if let Some(result) = result {
                 self.0 = State::Done;

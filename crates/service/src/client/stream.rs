@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use beamline_node::internal::hosting;
+use beamline_node::internal::{gate, hosting};
 use futures_core::Stream;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
@@ -98,6 +98,7 @@ async fn open<T: DeserializeOwned>(request: Result<Request, ServiceError>) -> St
         Ok(request) => request,
         Err(error) => return (Some(fail(error).await), None),
     };
+    gate::opened().await;
     let started = Instant::now();
     request.trace = hosting::current_trace();
     match request.finish(request.start(started), started).await {

@@ -38,6 +38,12 @@ pub trait ReplyTo: Send + Sync + 'static {
     /// Reports that the request could not be decoded, and so did not run.
     fn reject(&self, explanation: &str);
 
+    /// Reports that the server cannot run requests now.
+    fn unavailable(&self, explanation: &str);
+
+    /// Reports that the request did not run, because too much work is waiting.
+    fn overloaded(&self);
+
     /// Reports that the request ran, but has no reply.
     fn fail(&self, reason: &Term);
 }

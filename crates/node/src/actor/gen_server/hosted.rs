@@ -58,6 +58,9 @@ pub trait Feed<S>: Send + 'static {
     /// Returns `false` if the process must exit at once, without running another callback.
     fn may_run(&self) -> bool;
 
+    /// Returns whether a server that is asked to stop first waits for its deferred replies.
+    fn waits_for_deferred(&self) -> bool;
+
     /// Returns how long `terminate` may take.
     fn stop_timeout(&self) -> Duration;
 
@@ -256,7 +259,7 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
                 return Break(None);
             }
         };
-        if Arc::strong_count(&reply_to) > 1 {
+        if Arc::strong_count(&reply_to) > 1 && self.feed.waits_for_deferred() {
             if self.deferred.len() == self.deferred.capacity() {
                 self.deferred.retain(|call| call.strong_count() > 0);
             }

@@ -61,6 +61,7 @@ impl<T: DeserializeOwned + Send + 'static> IntoFuture for MultiCall<T> {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
+            crate::gate::opened().await;
             let mut running = JoinSet::new();
             for (node, call) in self.calls {
                 let call = call.timeout(self.timeout);

@@ -1,0 +1,160 @@
+//! What `stored` adds to `#[entity]`.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{ToTokens, format_ident, quote};
+use syn::{Error, LitInt, Path, Result, Type};
+
+use super::block::Block;
+use super::client;
+use super::method::Method;
+use super::request::request;
+
+/// The version of a state, and the function that converts the earlier ones.
+pub(super) struct Versions {
+    current: u16,
+    migrate: Option<Path>,
+}
+
+impl Versions {
+    pub(super) fn new(is_stored: bool, version: Option<LitInt>, migrate: Option<Path>) -> Result<Option<Versions>> {
+        let current = version.as_ref().map_or(Ok(1), LitInt::base10_parse)?;
+        let rule = match (is_stored, current, &migrate) {
+            (false, _, None) if version.is_none() => return Ok(None),
+            (false, ..) => "`version` and `migrate` need `stored`",
+            (true, 1, None) | (true, 2.., Some(_)) => return Ok(Some(Versions { current, migrate })),
+            (true, ..) => {
+                "versions start at 1, and each later one needs both options, as in `version = 2, migrate = upgrade`"
+            }
+        };
+        Err(Error::new(Span::call_site(), rule))
+    }
+}
+
+pub(super) fn check(method: &Method, is_stored: bool) -> Result<()> {
+    let attributes = &method.attributes;
+    if !is_stored {
+        return attributes
+            .allow(&["one_way", "timer", "on_start", "on_stop", "positional", "alias"], "an entity without `stored`");
+    }
+    attributes.allow(
+        &["alarm", "on_refusal", "import", "positional", "alias"],
+        "a stored entity, which has messages, alarms and `#[import]`",
+    )?;
+    if attributes.has("on_refusal") {
+        attributes.allow(&["on_refusal", "alias"], "a method that takes refusals")?;
+        method.refuse_if(method.is_exported, "callers cannot report a refusal; remove `pub`")?;
+        method.refuse_if(method.refusal.is_none(), "take the receiver's refusal as the last parameter")?;
+    }
+    Ok(())
+}
+
+pub(super) fn client_method(method: &Method) -> TokenStream {
+    let ident = &method.ident;
+    let attributes = client::attributes(method);
+    let inputs = method.inputs();
+    let value = &method.result.value;
+    let refusal = method.result.refusal();
+    let request = request(method);
+    quote! {
+        #attributes
+        pub fn #ident(&self, #inputs) -> ::beamline::stored::StoredRequest<#value, #refusal> {
+            __stored::request(&self.0, #request)
+        }
+    }
+}
+
+pub(super) fn expand(block: &Block, versions: &Versions) -> TokenStream {
+    let client = block.client();
+    let messages = format_ident!("{}Messages", block.name);
+    let methods = block.exported().map(message_method);
+    let receivers = block.implementor.iter().map(Type::to_token_stream).chain([client.to_token_stream()]);
+    let entity = block.implementor.as_ref().map(|implementor| entity_impl(block, implementor, versions));
+    quote! {
+        use ::beamline::stored::{internal as __stored, StoredEntity as __StoredEntity};
+
+        pub struct #messages<'a, __Sender>(__stored::MessageSender<'a>, ::core::marker::PhantomData<__Sender>);
+
+        impl<'a, __Sender> ::core::convert::From<__stored::MessageSender<'a>> for #messages<'a, __Sender> {
+            fn from(sender: __stored::MessageSender<'a>) -> Self {
+                Self(sender, ::core::marker::PhantomData)
+            }
+        }
+
+        impl<__Sender: __StoredEntity> #messages<'_, __Sender> { #(#methods)* }
+
+        #(impl ::beamline::stored::Receiver for #receivers {
+            type Target = #client;
+            type Messages<'a, __Sender: __StoredEntity> = #messages<'a, __Sender>;
+        })*
+
+        #entity
+    }
+}
+
+fn message_method(method: &Method) -> TokenStream {
+    let ident = &method.ident;
+    let name = &method.names[0];
+    let inputs = method.inputs();
+    let request = request(method);
+    let refusal = method.result.refusal();
+    if !method.result.can_refuse() {
+        return quote!(pub fn #ident(self, #inputs) { self.0.send::<()>(#name, #request, None) });
+    }
+    let choose = syn::Ident::new("on_refusal", Span::mixed_site());
+    quote! {
+        pub fn #ident(
+            self,
+            #inputs
+            #choose: impl FnOnce(__Sender::RefusalHandlers) -> ::beamline::stored::RefusalHandler<#refusal>,
+        ) {
+            self.0.send(#name, #request, Some(#choose(::core::default::Default::default())))
+        }
+    }
+}
+
+fn entity_impl(block: &Block, implementor: &Type, Versions { current, migrate }: &Versions) -> TokenStream {
+    let alarms = format_ident!("{}Alarms", block.name);
+    let handlers = format_ident!("{}RefusalHandlers", block.name);
+    let mut alarm_methods = TokenStream::new();
+    let mut handler_methods = TokenStream::new();
+    for method in &block.methods {
+        let ident = &method.ident;
+        let name = &method.names[0];
+        let inputs = method.inputs();
+        let request = request(method);
+        if method.attributes.has("alarm") {
+            alarm_methods.extend(quote!(pub fn #ident(self, #inputs) { self.0.set(#name, #request) }));
+        } else if let Some(refusal) = &method.refusal {
+            handler_methods.extend(quote! {
+                pub fn #ident(self, #inputs) -> ::beamline::stored::RefusalHandler<#refusal> {
+                    __stored::refusal_handler(#request)
+                }
+            });
+        }
+    }
+    let migrate = migrate.as_ref().map_or_else(|| quote!(|_, _| __Result::Ok(())), Path::to_token_stream);
+    quote! {
+        pub struct #alarms<'a>(__stored::AlarmSetter<'a>);
+
+        impl<'a> ::core::convert::From<__stored::AlarmSetter<'a>> for #alarms<'a> {
+            fn from(setter: __stored::AlarmSetter<'a>) -> Self {
+                Self(setter)
+            }
+        }
+
+        impl #alarms<'_> { #alarm_methods }
+
+        #[derive(::core::default::Default)]
+        pub struct #handlers;
+
+        impl #handlers { #handler_methods }
+
+        impl __StoredEntity for #implementor {
+            type Alarms<'a> = #alarms<'a>;
+            type RefusalHandlers = #handlers;
+
+            const VERSION: u16 = #current;
+            const MIGRATE: fn(u16, &mut ::beamline::stored::Json) -> ::beamline::Outcome = #migrate;
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! The functions through which the tools see a node's stored kinds. They never show the arguments of an alarm or a message.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use beamline_entities::Sharding;
+use beamline_node::internal::hosting;
+use beamline_node::{CallError, Module, Node, NodeName, Raise};
+use beamline_service::internal::empty_if_missing;
+use serde::{Deserialize, Serialize};
+use tracing::info;
+
+use crate::host::{Host, Status};
+use crate::lock;
+use crate::protocol::rows::{Id, Query, StateRow, Time};
+use crate::protocol::wire::{Builtin, Verdict};
+
+/// The module that every host of a stored kind exports.
+pub const MODULE: &str = "Elixir.Beamline.Stored";
+
+#[derive(Default)]
+struct Hosts(Mutex<BTreeMap<&'static str, Arc<Host>>>);
+
+/// What the store has for one entity.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct EntityReport {
+    /// The version of its state, if it exists.
+    pub version: Option<u16>,
+    /// The size of its state in bytes.
+    pub size: usize,
+    /// Its JSON, if that was asked for.
+    pub state: Option<Arc<str>>,
+    /// The number of its last event.
+    pub last_event: u64,
+    /// Its alarms, and the undelivered messages to and from it.
+    pub tasks: Vec<TaskReport>,
+}
+
+/// An alarm or a message.
+#[derive(Debug, Deserialize, Serialize)]
+#[allow(missing_docs, reason = "the schema documents the columns")]
+pub struct TaskReport {
+    pub kind: String,
+    pub id: String,
+    pub sender_kind: String,
+    pub name: String,
+    pub delivery_id: String,
+    pub method: String,
+    pub due: Option<Time>,
+    pub attempts: u32,
+    pub error: Option<String>,
+}
+
+/// Returns the stored kinds that `peer` hosts.
+pub async fn statuses_on(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Vec<Status>, CallError> {
+    empty_if_missing(node.call(peer, (MODULE, "statuses"), ()).timeout(timeout).await)
+}
+
+pub(crate) fn register(host: &Arc<Host>) {
+    let hosts = hosting::extension::<Hosts>(&host.node);
+    lock(&hosts.0).insert(host.kind, Arc::clone(host));
+    let hosts = Arc::downgrade(&hosts);
+    let all = move || hosts.upgrade().map(|hosts| lock(&hosts.0).clone()).unwrap_or_default();
+    let [for_ids, for_show, for_parked, for_settle] = [(); 4].map(|()| {
+        let all = all.clone();
+        move |kind: String| {
+            all()
+                .remove(kind.as_str())
+                .ok_or_else(|| Raise::runtime_error(format!("this node hosts no stored kind {kind:?}")))
+        }
+    });
+    let statuses =
+        move || std::future::ready(Ok(all().values().map(|host| host.telemetry.status()).collect::<Vec<_>>()));
+    let module = Module::new(MODULE)
+        .function("statuses", statuses)
+        .function("ids", move |kind, after| ids(for_ids(kind), after))
+        .function("show", move |kind, id, with_state| show(for_show(kind), id, with_state))
+        .function("parked", move |kind| parked(for_parked(kind)))
+        .function("settle", move |kind, id, delivery_id, verdict| settle(for_settle(kind), id, delivery_id, verdict));
+    host.node.export(module);
+}
+
+type Found = Result<Arc<Host>, Raise>;
+
+async fn ids(host: Found, after: Option<String>) -> Result<Vec<String>, Raise> {
+    let host = host?;
+    host.store.ids(host.kind, after.as_deref()).await.map_err(Raise::from_error)
+}
+
+async fn show(host: Found, id: Id, with_state: bool) -> Result<EntityReport, Raise> {
+    let Host { store, kind, .. } = &*host?;
+    if with_state {
+        info!(kind, ?id, "showing an entity's state to an operator");
+    }
+    let row: Option<StateRow> =
+        store.read(kind, Query::State { id: Arc::clone(&id) }).await.map_err(Raise::from_error)?.pop();
+    let state = row.as_ref().and_then(|row| row.state.clone());
+    Ok(EntityReport {
+        version: row.as_ref().filter(|_| state.is_some()).map(|row| row.version),
+        size: state.as_deref().map_or(0, str::len),
+        state: state.filter(|_| with_state),
+        last_event: row.map_or(0, |row| row.last_event),
+        tasks: store.read(kind, Query::Tasks { id }).await.map_err(Raise::from_error)?,
+    })
+}
+
+async fn parked(host: Found) -> Result<Vec<TaskReport>, Raise> {
+    let host = host?;
+    host.store.read(host.kind, Query::Parked).await.map_err(Raise::from_error)
+}
+
+async fn settle(host: Found, id: String, delivery_id: String, verdict: Verdict) -> Result<bool, Raise> {
+    let host = host?;
+    let entity = host.node.entity_client::<()>(host.kind).map_err(Raise::from_error)?.get(id);
+    Ok(entity.call_server(Builtin::Settle(delivery_id, verdict).wrap()).await?)
+}

@@ -1,0 +1,134 @@
+//! Makes a node a host of a stored kind.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use beamline_entities::internal::{mark_stored, require};
+use beamline_entities::{EntitiesBuilder, EntityContext, Sharding};
+use beamline_methods::internal::{Environment, into_environment};
+use beamline_methods::{EntityClient, EntitySet, HostBuilder, Hosting};
+use beamline_node::Node;
+use beamline_node::internal::hosting;
+
+use crate::admin;
+use crate::entity::StoredEntity;
+use crate::error::{Problem, StoreError};
+use crate::host::{Host, Settings};
+use crate::protocol::SHARDS;
+use crate::server::StoredServer;
+use crate::store::Store;
+
+/// The method that a [`HostBuilder`] has for stored entities. It is part of the prelude.
+pub trait WithStore<E: StoredEntity> {
+    /// Sets where the entities are kept. Every host must use the same database.
+    fn store(self, store: Store) -> StoredBuilder<E>;
+}
+
+impl<E: StoredEntity> WithStore<E> for HostBuilder<E> {
+    fn store(self, store: Store) -> StoredBuilder<E> {
+        let environment: Arc<Environment<E>> = into_environment(self);
+        let node = environment.node.weak();
+        let host = Arc::new(OnceLock::<Arc<Host>>::new());
+        let started = Arc::clone(&host);
+        let start = move |id: String, context: EntityContext| {
+            let host = Arc::clone(started.get().expect("the host is set before any entity starts"));
+            std::future::ready(StoredServer::new(host, Arc::clone(&environment), id, context.token()))
+        };
+        let settings = Settings {
+            shards: SHARDS,
+            key_retention: Duration::from_hours(24),
+            event_retention: None,
+            max_attempts: 20,
+        };
+        StoredBuilder { inner: node.entities(E::Client::KIND, start), node, host, store, settings }
+    }
+}
+
+/// The identity of a node's store.
+#[derive(Default)]
+struct Identity(OnceLock<String>);
+
+/// A builder that makes a node a host of the stored entities `E`. Get one from [`WithStore::store`].
+#[must_use = "a node hosts nothing until the builder is started"]
+pub struct StoredBuilder<E: StoredEntity> {
+    node: Node,
+    inner: EntitiesBuilder<StoredServer<E>>,
+    host: Arc<OnceLock<Arc<Host>>>,
+    store: Store,
+    settings: Settings,
+}
+
+impl<E: StoredEntity> StoredBuilder<E> {
+    /// Sets how long a new idempotency key is remembered. The default is 24 hours.
+    pub fn key_retention(mut self, time: Duration) -> StoredBuilder<E> {
+        self.settings.key_retention = time;
+        self
+    }
+
+    /// Sets how long a new event is kept. By default, events never expire.
+    pub fn event_retention(mut self, time: Duration) -> StoredBuilder<E> {
+        self.settings.event_retention = Some(time);
+        self
+    }
+
+    /// Sets how often an alarm or a message can fail before it is parked. The default is 20, which takes about 14 minutes.
+    pub fn max_attempts(mut self, count: u32) -> StoredBuilder<E> {
+        self.settings.max_attempts = count;
+        self
+    }
+
+    /// Sets how long an unused entity stays in memory, 5 minutes by default. See [`EntitiesBuilder::idle_timeout`].
+    pub fn idle_timeout(mut self, timeout: Duration) -> StoredBuilder<E> {
+        self.inner = self.inner.idle_timeout(timeout);
+        self
+    }
+
+    /// Sets how many entities are in memory, a million by default. See [`EntitiesBuilder::max_entities`].
+    pub fn max_entities(mut self, count: usize) -> StoredBuilder<E> {
+        self.inner = self.inner.max_entities(count);
+        self
+    }
+
+    /// Sets how long the node looks for other hosts, 3 s by default. See [`EntitiesBuilder::join_timeout`].
+    pub fn join_timeout(mut self, timeout: Duration) -> StoredBuilder<E> {
+        self.inner = self.inner.join_timeout(timeout);
+        self
+    }
+
+    /// Connects to the store, creates its tables if they are missing, and starts hosting until the node drains or stops.
+    ///
+    /// # Errors
+    /// Fails if the store is not available or not suitable for this node, or if the kind's name is in use on this node.
+    pub async fn start(self) -> Result<EntitySet<E::Client>, StoreError> {
+        let StoredBuilder { node, inner, host, store, settings } = self;
+        let address = node.name().host();
+        let is_local = address == "localhost" || address.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        if store.is_default && !is_local {
+            return Err(StoreError::new(Problem::NotLocal(node.name().to_string())));
+        }
+        let identity = store.backend.open().await?;
+        if *hosting::extension::<Identity>(&node).0.get_or_init(|| identity.clone()) != identity {
+            return Err(StoreError::new(Problem::SecondStore));
+        }
+        let inner = mark_stored(require(inner, &identity)).shards(settings.shards).leases(store.leases.clone());
+        let host = host.get_or_init(|| Host::new(&node, E::Client::KIND, store, settings));
+        let failed = |error| StoreError::new(Problem::Hosting(error));
+        host.start(inner.start().await.map_err(failed)?);
+        admin::register(host);
+        node.entity_set().map_err(failed)
+    }
+}
+
+/// Sets another number of shards, for simulations. All kinds of a store must always have the same.
+pub fn with_shards<E: StoredEntity>(mut builder: StoredBuilder<E>, shards: u16) -> StoredBuilder<E> {
+    builder.settings.shards = shards;
+    builder
+}
+
+impl<E: StoredEntity> fmt::Debug for StoredBuilder<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoredBuilder").field("kind", &E::Client::KIND).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,135 @@
+//! Follows an entity's events. The reader keeps its own place, so a move or a crash only makes it ask again.
+
+use std::collections::VecDeque;
+use std::fmt::{self, Display};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use beamline_entities::{Entity, EntityError};
+use beamline_methods::internal::address;
+use beamline_methods::{EntityClient, EntitySet, HasId};
+use futures_util::stream::{self, BoxStream, Stream, StreamExt};
+use serde::de::DeserializeOwned;
+
+use super::{DEFAULT_TIMEOUT, repeat};
+use crate::entity::Receiver;
+use crate::protocol::cursor::Cursor;
+use crate::protocol::wire::{Builtin, EventForm, Gap, Page, WireEvent};
+
+/// The method that an [`EntitySet`] has for stored entities. It is part of the prelude.
+pub trait StoredSet<C> {
+    /// Follows an entity's events, from the one after a [`Cursor`] or a number. 0 starts with the first.
+    fn events<Id: Display>(&self, id: Id, after: impl Into<Cursor>) -> EventStream
+    where
+        C: HasId<Id>;
+}
+
+impl<C: EntityClient + Receiver> StoredSet<C> for EntitySet<C> {
+    fn events<Id: Display>(&self, id: Id, after: impl Into<Cursor>) -> EventStream
+    where
+        C: HasId<Id>,
+    {
+        let reader = Reader { entity: address(self, id).0, cursor: after.into(), page: VecDeque::new() };
+        EventStream(stream::try_unfold(reader, Reader::next).boxed())
+    }
+}
+
+/// A committed event of a stored entity.
+#[derive(Clone, Debug)]
+pub struct Event(WireEvent<String>);
+
+impl Event {
+    /// Returns its number. An entity's events count from 1.
+    pub fn number(&self) -> u64 {
+        self.0.number
+    }
+
+    /// Returns the place from which to resume after this event.
+    pub fn cursor(&self) -> Cursor {
+        self.0.cursor.parse().unwrap_or(self.0.number.into())
+    }
+
+    /// Returns the name of the type that was emitted, without its module.
+    pub fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// Returns the event as it is stored.
+    pub fn json(&self) -> &str {
+        &self.0.data
+    }
+
+    /// Reads the event.
+    ///
+    /// # Errors
+    /// Fails if it is not a `T`.
+    pub fn decode<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
+        serde_json::from_str(self.json())
+    }
+}
+
+/// The error that ends an [`EventStream`].
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum EventError {
+    /// The next event is older than the kind's retention.
+    #[error("cannot follow the events: the next one has expired; read the entity's state, and go on from there")]
+    Expired,
+    /// The entity does not have the event that the reader saw last, as after a restore of the database.
+    #[error("cannot follow the events: the store lacks the last one that was read; it may have been restored")]
+    Restored,
+    /// The entity has not answered for 30 s, or cannot be loaded. A new stream can resume from the last cursor.
+    #[error("cannot follow the events")]
+    Unavailable(#[source] EntityError),
+}
+
+/// An entity's events, in order and without a gap. It waits for new ones, and only ends after an error.
+#[must_use = "a stream does nothing until it is polled"]
+pub struct EventStream(BoxStream<'static, Result<Event, EventError>>);
+
+impl EventStream {
+    /// Waits for the next event. This method is cancel safe.
+    pub async fn next(&mut self) -> Option<Result<Event, EventError>> {
+        self.0.next().await
+    }
+}
+
+impl Stream for EventStream {
+    type Item = Result<Event, EventError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_next_unpin(context)
+    }
+}
+
+impl fmt::Debug for EventStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("EventStream").finish_non_exhaustive()
+    }
+}
+
+struct Reader {
+    entity: Entity<()>,
+    cursor: Cursor,
+    page: VecDeque<WireEvent<String>>,
+}
+
+impl Reader {
+    async fn next(mut self) -> Result<Option<(Event, Reader)>, EventError> {
+        loop {
+            if let Some(event) = self.page.pop_front().map(Event) {
+                self.cursor = event.cursor();
+                return Ok(Some((event, self)));
+            }
+            let request = Builtin::Events(self.cursor.to_string(), EventForm::Json);
+            self.page = match repeat::<Page<String>>(&self.entity, &request, DEFAULT_TIMEOUT)
+                .await
+                .map_err(EventError::Unavailable)?
+            {
+                Ok(events) => events.into(),
+                Err(Gap::Expired) => return Err(EventError::Expired),
+                Err(Gap::Restored) => return Err(EventError::Restored),
+            };
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The future of a request to a stored entity.
+
+use std::fmt::{self, Display};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use beamline_entities::{Entity, EntityError};
+use beamline_methods::internal::{Address, Reply};
+use beamline_methods::{ClientError, NoRefusal, Refusal};
+use beamline_node::{CallFailure, ErrorChain, FailureKind};
+use beamline_term::serde::to_term;
+use beamline_term::{Term, escape_controls};
+use futures_util::future::BoxFuture;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{DEFAULT_TIMEOUT, repeat};
+use crate::protocol::wire::{Builtin, KeyedReply};
+
+/// A request to a stored entity's method. It is sent when you `.await` it, and its reply comes after the commit.
+///
+/// If you drop it after that, it may still take effect.
+#[must_use = "a request does nothing until it is awaited"]
+pub struct StoredRequest<T, R = NoRefusal> {
+    /// The first poll turns this into `running`.
+    unsent: Option<Unsent>,
+    running: Option<BoxFuture<'static, Result<T, ClientError<R>>>>,
+}
+
+struct Unsent {
+    entity: Entity<()>,
+    request: Result<Term, beamline_term::serde::Error>,
+    key: Option<String>,
+    timeout: Option<Duration>,
+}
+
+/// Prepares a request.
+pub fn request<T, R>(address: &Address, request: impl Serialize) -> StoredRequest<T, R> {
+    StoredRequest {
+        unsent: Some(Unsent { entity: address.0.clone(), request: to_term(&request), key: None, timeout: None }),
+        running: None,
+    }
+}
+
+impl<T, R> StoredRequest<T, R> {
+    /// Lets the request take effect at most once, and retries it through a failover.
+    ///
+    /// A repeat with this key gets the first reply or refusal, and another request with it fails as invalid. A key belongs to its
+    /// entity, and has 1 to 255 bytes.
+    pub fn idempotency_key(mut self, key: impl Display) -> StoredRequest<T, R> {
+        if let Some(unsent) = &mut self.unsent {
+            unsent.key = Some(key.to_string());
+        }
+        self
+    }
+
+    /// Sets how long to wait, including retries. The default is 30 s with a key, and 5 s without.
+    pub fn timeout(mut self, timeout: Duration) -> StoredRequest<T, R> {
+        if let Some(unsent) = &mut self.unsent {
+            unsent.timeout = Some(timeout);
+        }
+        self
+    }
+}
+
+impl Unsent {
+    async fn send<T: DeserializeOwned, R: Refusal>(self) -> Result<Reply<T, R>, Box<dyn CallFailure + Send + Sync>> {
+        let Unsent { entity, request, key, timeout } = self;
+        let failure = match (request, key) {
+            (Err(error), _) => Failure::Invalid(format!("cannot encode the request: {}", ErrorChain(&error))),
+            (Ok(request), None) => {
+                let mut call = entity.call_server(request);
+                if let Some(timeout) = timeout {
+                    call = call.timeout(timeout);
+                }
+                return call.await.map_err(|error| Box::new(error) as _);
+            }
+            (Ok(request), Some(key)) => {
+                match repeat(&entity, &Builtin::Keyed(key, request), timeout.unwrap_or(DEFAULT_TIMEOUT)).await {
+                    Ok(KeyedReply::Reply(reply)) => return Ok(reply),
+                    Ok(KeyedReply::Fault(message)) => Failure::Fault(message),
+                    Ok(KeyedReply::Invalid(message)) => Failure::Invalid(message),
+                    Err(error) => Failure::Unanswered(error),
+                }
+            }
+        };
+        Err(Box::new(failure))
+    }
+}
+
+impl<T: DeserializeOwned + Send + 'static, R: Refusal> Future for StoredRequest<T, R> {
+    type Output = Result<T, ClientError<R>>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        if let Some(unsent) = self.unsent.take() {
+            self.running = Some(Box::pin(async {
+                unsent.send().await.map_err(ClientError::Failed)?.0.map_err(ClientError::Refused)
+            }));
+        }
+        self.running.as_mut().map_or(Poll::Pending, |running| running.as_mut().poll(context))
+    }
+}
+
+impl<T, R> fmt::Debug for StoredRequest<T, R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoredRequest").finish_non_exhaustive()
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("{}", escape_controls(.0))]
+    Invalid(String),
+    #[error("the method has failed, and changed nothing: {}", escape_controls(.0))]
+    Fault(String),
+    /// No attempt under a key had a reply.
+    #[error(transparent)]
+    Unanswered(EntityError),
+}
+
+impl CallFailure for Failure {
+    fn failure_kind(&self) -> FailureKind {
+        match self {
+            Failure::Invalid(_) => FailureKind::InvalidRequest,
+            Failure::Fault(_) => FailureKind::Fault,
+            Failure::Unanswered(error) => error.failure_kind(),
+        }
+    }
+
+    /// The key makes it safe, even if the request has run.
+    fn is_safe_to_retry(&self) -> bool {
+        let is_hopeless = matches!(self.failure_kind(), FailureKind::InvalidRequest | FailureKind::InvalidReply);
+        matches!(self, Failure::Unanswered(_)) && !is_hopeless
+    }
+}

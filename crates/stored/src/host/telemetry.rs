@@ -1,0 +1,108 @@
+//! A host's metrics, its status for the tools, and the log of its store's errors.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use beamline_node::{ErrorChain, Node};
+use beamline_term::escape_controls;
+use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+use tracing::error;
+
+use crate::error::StoreError;
+use crate::lock;
+use crate::protocol::rows::Backlog;
+
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// One stored kind on one node. The averages are over roughly the last 20 values.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Status {
+    /// The kind's name.
+    pub kind: String,
+    /// The host's node.
+    pub node: String,
+    /// The batches since the host started.
+    pub commits: u64,
+    /// The average time of a commit.
+    pub commit_seconds: f64,
+    /// The average number of requests in a commit.
+    pub batch_size: f64,
+    /// How late alarms start, on average.
+    pub alarm_delay_seconds: f64,
+    /// The alarms and messages of this host's shards that are due or parked.
+    pub backlog: Backlog,
+}
+
+pub(crate) struct Telemetry {
+    kind: &'static str,
+    status: Mutex<Status>,
+    logged_at: Mutex<Option<Instant>>,
+    commit_time: Histogram,
+    batch_size: Histogram,
+    alarm_delay: Histogram,
+    due: Gauge,
+    parked: Gauge,
+    errors: Counter,
+    pub(crate) failed_tasks: Counter,
+}
+
+impl Telemetry {
+    pub(super) fn new(node: &Node, kind: &'static str) -> Telemetry {
+        let labels = [("node", node.name().to_string()), ("kind", kind.to_owned())];
+        Telemetry {
+            kind,
+            status: Mutex::new(Status { kind: kind.to_owned(), node: node.name().to_string(), ..Status::default() }),
+            logged_at: Mutex::default(),
+            commit_time: histogram!("beamline_stored_commit_seconds", &labels),
+            batch_size: histogram!("beamline_stored_batch_size", &labels),
+            alarm_delay: histogram!("beamline_stored_alarm_delay_seconds", &labels),
+            due: gauge!("beamline_stored_backlog", &labels),
+            parked: gauge!("beamline_stored_parked", &labels),
+            errors: counter!("beamline_stored_errors_total", &labels),
+            failed_tasks: counter!("beamline_stored_failed_attempts_total", &labels),
+        }
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        lock(&self.status).clone()
+    }
+
+    pub(super) fn record_commit(&self, time: Duration, changes: usize) {
+        self.commit_time.record(time);
+        self.batch_size.record(changes as f64);
+        let mut status = lock(&self.status);
+        status.commits += 1;
+        blend(&mut status.commit_seconds, time.as_secs_f64());
+        blend(&mut status.batch_size, changes as f64);
+    }
+
+    pub(crate) fn record_alarm(&self, delay: Duration) {
+        self.alarm_delay.record(delay);
+        blend(&mut lock(&self.status).alarm_delay_seconds, delay.as_secs_f64());
+    }
+
+    pub(super) fn set_backlog(&self, backlog: Backlog) {
+        self.due.set(backlog.due as f64);
+        self.parked.set(backlog.parked as f64);
+        lock(&self.status).backlog = backlog;
+    }
+
+    /// Counts a failed request to the store, and logs it unless another was logged recently.
+    pub(super) fn observe<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        if let Err(error) = &result {
+            self.errors.increment(1);
+            let mut logged_at = lock(&self.logged_at);
+            if logged_at.is_none_or(|time| time.elapsed() >= LOG_INTERVAL) {
+                *logged_at = Some(Instant::now());
+                error!(kind = self.kind, "{}", escape_controls(&ErrorChain(error).to_string()));
+            }
+        }
+        result
+    }
+}
+
+fn blend(average: &mut f64, value: f64) {
+    *average = if *average == 0.0 { value } else { 0.9 * *average + 0.1 * value };
+}

@@ -1,0 +1,75 @@
+//! Entities whose state, alarms, messages and events are committed to a database before anything leaves the node.
+//!
+//! ```
+//! use beamline::{prelude::*, stored::Store};
+//!
+//! #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! struct Account {
+//!     balance: u64,
+//! }
+//!
+//! #[beamline::entity(kind = "account", stored)]
+//! impl Account {
+//!     pub async fn deposit(&mut self, cents: u64) -> u64 {
+//!         self.balance += cents;
+//!         self.balance
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread", start_paused = true)]
+//! # async fn main() -> beamline::Result<()> {
+//! # let node = beamline::testing::node().await?;
+//! let accounts = node.host::<Account>().store(Store::memory()).start().await?;
+//! for _ in 0..2 {
+//!     assert_eq!(accounts.get("ada").deposit(500).idempotency_key("order 7").await?, 500);
+//! }
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The guide in `beamline::guide::stored_entities` has the rules.
+
+// | Module | Contents |
+// | --- | --- |
+// | `builder`, `admin` | starting a host, and what operators ask it |
+// | `server` | running one entity's requests, alarms and messages |
+// | `client`, `context` | what callers and methods use |
+// | `host` | the tasks that write, read and find due work for one kind |
+// | `store` | the three stores |
+// | `protocol` | the rules and the formats, without I/O |
+
+mod admin;
+mod builder;
+mod client;
+mod context;
+mod entity;
+mod error;
+mod host;
+mod protocol;
+mod server;
+mod store;
+
+pub use builder::{StoredBuilder, WithStore};
+pub use client::{Event, EventError, EventStream, StoredRequest, StoredSet};
+pub use context::{AlarmTime, RefusalHandler, StoredContext};
+pub use entity::{Receiver, StoredEntity};
+pub use error::StoreError;
+pub use protocol::cursor::Cursor;
+/// The form in which a migration gets a state.
+pub use serde_json::Value as Json;
+pub use store::Store;
+
+/// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::admin::{EntityReport, MODULE, TaskReport, statuses_on};
+    pub use crate::builder::with_shards;
+    pub use crate::client::request;
+    pub use crate::context::{AlarmSetter, Effects, MessageSender, Refused, refusal_handler};
+    pub use crate::host::Status;
+    pub use crate::protocol::rows::*;
+    pub use crate::protocol::wire::Verdict;
+    pub use crate::store::{Backend, Memory, POSTGRES_SCHEMA, SQLITE_SCHEMA, StoreFuture, backend, custom_store};
+}
+
+use beamline_service::internal::lock;

@@ -1,0 +1,63 @@
+//! A reader's place among an entity's events, and the check that it misses none.
+
+use std::fmt;
+use std::num::ParseIntError;
+use std::str::FromStr;
+
+use super::rows::EventRow;
+use super::wire::Gap;
+
+/// The place after an event. It converts to and from text, such as `17-9f3a01bc`, and from an event's number.
+///
+/// After a database is restored, new events reuse the numbers of the lost ones. A cursor from an [`Event`](crate::Event) notices
+/// that. A bare number only does while the entity has fewer events. The default is the place before the first event.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cursor {
+    pub(crate) number: u64,
+    pub(crate) tag: Option<u32>,
+}
+
+impl Cursor {
+    /// Checks this against the entity's last event, and returns whether there are later ones.
+    pub(crate) fn is_behind(self, last_event: u64, last_tag: u32) -> Result<bool, Gap> {
+        let is_another = self.number == last_event && self.tag.is_some_and(|tag| tag != last_tag);
+        if is_another || self.number > last_event { Err(Gap::Restored) } else { Ok(self.number < last_event) }
+    }
+
+    /// Keeps the events that follow this without a gap. There must be at least one.
+    pub(crate) fn continue_with(self, mut events: Vec<EventRow>) -> Result<Vec<EventRow>, Gap> {
+        let count = events.iter().zip(self.number + 1..).take_while(|(event, number)| event.number == *number).count();
+        events.truncate(count);
+        match events.first() {
+            None => Err(Gap::Expired),
+            Some(first) if self.tag.is_some_and(|tag| tag != first.previous_tag) => Err(Gap::Restored),
+            Some(_) => Ok(events),
+        }
+    }
+}
+
+impl From<u64> for Cursor {
+    fn from(number: u64) -> Cursor {
+        Cursor { number, tag: None }
+    }
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.tag {
+            Some(tag) => write!(f, "{}-{tag:08x}", self.number),
+            None => write!(f, "{}", self.number),
+        }
+    }
+}
+
+impl FromStr for Cursor {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Cursor, ParseIntError> {
+        match text.split_once('-') {
+            Some((number, tag)) => Ok(Cursor { number: number.parse()?, tag: Some(u32::from_str_radix(tag, 16)?) }),
+            None => text.parse::<u64>().map(Cursor::from),
+        }
+    }
+}

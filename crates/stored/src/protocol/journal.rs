@@ -1,0 +1,206 @@
+//! One host's changes on their way to the store, and the output that waits for them.
+//!
+//! A shard has one *session* at a time, which starts with a takeover. If the store refuses one of its writes, the session ends:
+//! its held output is dropped, and its entities load again. Only one batch is in flight.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::rows::{Change, Fence, Shard, ShardWrite, Stamp};
+
+/// A batch takes no more changes once it has this size.
+const BATCH_SIZE: usize = 1 << 20;
+
+/// No request runs while this many bytes of changes and output wait.
+const MAX_WAITING: usize = 64 << 20;
+
+/// A point in a session: what an entity has seen depends on the changes up to here.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Position {
+    shard: Shard,
+    session: u64,
+    change: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Progress {
+    Committed,
+    Pending,
+    /// The session has ended. Its pending changes may or may not be in the store.
+    Lost,
+}
+
+struct Session<Output> {
+    number: u64,
+    fence: Fence,
+    written: u64,
+    /// The last change in the batch that is in flight.
+    sent: u64,
+    committed: u64,
+    /// Each output has the change that it waits for, and its size.
+    held: Vec<(u64, usize, Output)>,
+}
+
+pub(crate) struct Journal<Output> {
+    sessions: Vec<Option<Session<Output>>>,
+    started_sessions: u64,
+    queue: VecDeque<(Position, Change)>,
+    waiting_bytes: usize,
+}
+
+impl<Output> Journal<Output> {
+    pub(crate) fn new(shards: u16) -> Journal<Output> {
+        Journal {
+            sessions: (0..shards).map(|_| None).collect(),
+            started_sessions: 0,
+            queue: VecDeque::new(),
+            waiting_bytes: 0,
+        }
+    }
+
+    /// Starts a session after a takeover. Returns the output of the one that it replaces. No batch may be in flight.
+    pub(crate) fn open(&mut self, fence: Fence) -> Vec<Output> {
+        let dropped = self.close(fence.shard);
+        self.started_sessions += 1;
+        let session =
+            Session { number: self.started_sessions, fence, written: 0, sent: 0, committed: 0, held: Vec::new() };
+        self.sessions[usize::from(fence.shard)] = Some(session);
+        dropped
+    }
+
+    /// Ends a shard's session, and returns the output that must never be sent.
+    pub(crate) fn close(&mut self, shard: Shard) -> Vec<Output> {
+        let held = self.sessions[usize::from(shard)].take().map(|session| session.held).unwrap_or_default();
+        self.waiting_bytes -= held.iter().map(|(_, size, _)| size).sum::<usize>();
+        held.into_iter().map(|(_, _, output)| output).collect()
+    }
+
+    /// Returns the end of the session with this token. An entity can load once that is committed.
+    pub(crate) fn end(&self, shard: Shard, token: u64) -> Option<Position> {
+        let session = self.sessions[usize::from(shard)].as_ref().filter(|session| session.fence.token == token)?;
+        Some(Position { shard, session: session.number, change: session.written })
+    }
+
+    pub(crate) fn fences(&self) -> Vec<Fence> {
+        self.sessions.iter().flatten().map(|session| session.fence).collect()
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.waiting_bytes >= MAX_WAITING
+    }
+
+    pub(crate) fn progress(&mut self, position: Position) -> Progress {
+        match self.session(position) {
+            Some(session) if session.committed >= position.change => Progress::Committed,
+            Some(_) => Progress::Pending,
+            None => Progress::Lost,
+        }
+    }
+
+    /// Queues a change, and moves `position` to it.
+    pub(crate) fn write(&mut self, position: &mut Position, change: Change) {
+        let Some(session) = self.session(*position) else { return };
+        session.written += 1;
+        position.change = session.written;
+        self.waiting_bytes += change.size();
+        self.queue.push_back((*position, change));
+    }
+
+    /// Holds output until `position` is committed. If that is not pending, it returns the output.
+    pub(crate) fn hold(&mut self, position: Position, size: usize, output: Output) -> Option<(Progress, Output)> {
+        let progress = self.progress(position);
+        let Some(session) = self.session(position).filter(|_| progress == Progress::Pending) else {
+            return Some((progress, output));
+        };
+        session.held.push((position.change, size, output));
+        self.waiting_bytes += size;
+        None
+    }
+
+    /// Returns the next batch in the order of its shards, and the number of changes in it. Each of its shards must be
+    /// [confirmed](Journal::confirm) or closed before the next.
+    pub(crate) fn next_batch(&mut self, new: Stamp) -> (Vec<ShardWrite>, usize) {
+        let mut writes = BTreeMap::new();
+        let mut size = 0;
+        let mut count = 0;
+        while size < BATCH_SIZE
+            && let Some((position, change)) = self.queue.pop_front()
+        {
+            self.waiting_bytes -= change.size();
+            let Some(session) = self.session(position) else { continue };
+            size += change.size();
+            count += 1;
+            session.sent = position.change;
+            let Fence { shard, stamp: old, .. } = session.fence;
+            let empty = || ShardWrite { shard, old, new, states: vec![], events: vec![], keys: vec![], steps: vec![] };
+            merge(writes.entry(shard).or_insert_with(empty), change);
+        }
+        (writes.into_values().collect(), count)
+    }
+
+    /// Records that the store has applied a shard's write, and adds the output that may now leave to `released`.
+    pub(crate) fn confirm(&mut self, write: &ShardWrite, released: &mut Vec<Output>) {
+        let Some(session) = &mut self.sessions[usize::from(write.shard)] else { return };
+        session.fence.stamp = write.new;
+        session.committed = session.sent;
+        for (_, size, output) in session.held.extract_if(.., |(change, ..)| *change <= session.committed) {
+            self.waiting_bytes -= size;
+            released.push(output);
+        }
+    }
+
+    fn session(&mut self, position: Position) -> Option<&mut Session<Output>> {
+        self.sessions[usize::from(position.shard)].as_mut().filter(|session| session.number == position.session)
+    }
+}
+
+fn merge(write: &mut ShardWrite, Change { state, events, key, steps }: Change) {
+    if let Some(state) = state {
+        write.states.retain(|earlier| earlier.id != state.id);
+        write.states.push(state);
+    }
+    write.events.extend(events);
+    write.keys.extend(key);
+    write.steps.extend(steps);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::rows::TaskStep;
+    use super::*;
+
+    const FENCE: Fence = Fence { shard: 0, token: 7, stamp: Stamp(1) };
+
+    fn write(journal: &mut Journal<&'static str>, output: &'static str) -> Position {
+        let mut position = journal.end(0, 7).expect("a session");
+        let steps = vec![TaskStep::CancelAlarms { kind: "a".into(), id: "b".into() }];
+        journal.write(&mut position, Change { steps, ..Change::default() });
+        assert_eq!(journal.hold(position, MAX_WAITING / 2, output), None);
+        position
+    }
+
+    #[test]
+    fn output_waits_for_its_own_batch() {
+        let mut journal = Journal::new(1);
+        journal.open(FENCE);
+        write(&mut journal, "first");
+        let (batch, _) = journal.next_batch(Stamp(2));
+        let second = write(&mut journal, "second");
+        assert!(journal.is_full());
+        let mut released = Vec::new();
+        journal.confirm(&batch[0], &mut released);
+        assert_eq!(released, ["first"]);
+        assert_eq!(journal.progress(second), Progress::Pending);
+        assert_eq!(journal.next_batch(Stamp(3)).0[0].old, Stamp(2));
+    }
+
+    #[test]
+    fn new_session_with_the_same_token_drops_old_changes() {
+        let mut journal = Journal::new(1);
+        journal.open(FENCE);
+        let old = write(&mut journal, "old");
+        assert_eq!(journal.open(FENCE), ["old"]);
+        assert_eq!(journal.hold(old, 1, "read"), Some((Progress::Lost, "read")));
+        assert_eq!(journal.next_batch(Stamp(2)).1, 0);
+        assert_eq!(journal.waiting_bytes, 0);
+    }
+}

@@ -1,0 +1,284 @@
+//! Keeps the fields of a stored state that this release's type ignores.
+//!
+//! Serde cannot report them inside flattened structs and tagged enums, so this compares the stored JSON with what the loaded
+//! value writes. A field stays with the keys that lead to it, and in a list with its element's known contents. If its object is
+//! gone and another has appeared, the object may have moved, and the change is refused.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::ValueError;
+
+/// The depth to which `serde_json` reads a typed value. Anything deeper is in an unknown field, and stays text.
+const MAX_DEPTH: usize = 128;
+
+/// JSON whose numbers keep their text, which `Value` would round.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tree {
+    Scalar(String),
+    List(Vec<Tree>),
+    Object(BTreeMap<String, Tree>),
+}
+
+impl Tree {
+    pub(super) fn parse(text: &str) -> Result<Tree, ValueError> {
+        Tree::read(text.trim(), 0).map_err(|error| ValueError::Unreadable(error.to_string()))
+    }
+
+    fn read(text: &str, depth: usize) -> serde_json::Result<Tree> {
+        let child = |raw: &RawValue| Tree::read(raw.get(), depth + 1);
+        match text.bytes().next().filter(|_| depth < MAX_DEPTH) {
+            Some(b'[') => {
+                serde_json::from_str::<Vec<_>>(text)?.into_iter().map(child).collect::<Result<_, _>>().map(Tree::List)
+            }
+            Some(b'{') => {
+                let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
+                fields
+                    .into_iter()
+                    .map(|(name, raw)| Ok((name, child(raw)?)))
+                    .collect::<Result<_, _>>()
+                    .map(Tree::Object)
+            }
+            _ => Ok(Tree::Scalar(text.to_owned())),
+        }
+    }
+
+    /// Returns a form that does not depend on the order of a hash set.
+    fn sorted(&self) -> Tree {
+        match self {
+            Tree::Scalar(_) => self.clone(),
+            Tree::List(items) => {
+                let mut items: Vec<Tree> = items.iter().map(Tree::sorted).collect();
+                items.sort();
+                Tree::List(items)
+            }
+            Tree::Object(fields) => {
+                Tree::Object(fields.iter().map(|(name, value)| (name.clone(), value.sorted())).collect())
+            }
+        }
+    }
+
+    fn has_object(&self) -> bool {
+        match self {
+            Tree::Scalar(_) => false,
+            Tree::List(items) => items.iter().any(Tree::has_object),
+            Tree::Object(_) => true,
+        }
+    }
+
+    /// Returns whether both have the same values in the fields that they share.
+    fn agrees_with(&self, other: &Tree) -> bool {
+        match (self, other) {
+            (Tree::Object(ours), Tree::Object(theirs)) => {
+                ours.iter().all(|(name, value)| theirs.get(name).is_none_or(|other| value.agrees_with(other)))
+            }
+            (Tree::List(ours), Tree::List(theirs)) => {
+                ours.len() == theirs.len() && pair(ours, theirs).iter().all(Option::is_some)
+            }
+            _ => self == other,
+        }
+    }
+
+    /// Returns whether this has an object in a place where `old` has none, or a new or changed one in a list.
+    fn adds_object_to(&self, old: &Tree) -> bool {
+        match (self, old) {
+            (Tree::Object(new), Tree::Object(old)) => new
+                .iter()
+                .any(|(name, value)| old.get(name).map_or_else(|| value.has_object(), |old| value.adds_object_to(old))),
+            (Tree::List(new), Tree::List(old)) => {
+                let old = group(old);
+                group(new)
+                    .iter()
+                    .any(|(item, places)| item.has_object() && places.len() > old.get(item).map_or(0, Vec::len))
+            }
+            _ => self.has_object(),
+        }
+    }
+
+    /// Returns a copy in which one node, which is found by its address, is a value that no type expects.
+    fn spoil(&self, node: &Tree) -> Tree {
+        match self {
+            _ if std::ptr::eq(self, node) => Tree::Scalar("[[[0.5]],true]".to_owned()),
+            Tree::Scalar(_) => self.clone(),
+            Tree::List(items) => Tree::List(items.iter().map(|item| item.spoil(node)).collect()),
+            Tree::Object(fields) => {
+                Tree::Object(fields.iter().map(|(name, value)| (name.clone(), value.spoil(node))).collect())
+            }
+        }
+    }
+}
+
+impl fmt::Display for Tree {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Tree::Scalar(text) => f.write_str(text),
+            Tree::List(items) => write!(f, "[{}]", items.iter().map(Tree::to_string).collect::<Vec<_>>().join(",")),
+            Tree::Object(fields) => {
+                let fields = fields.iter().map(|(name, value)| format!("{}:{value}", Value::from(name.as_str())));
+                write!(f, "{{{}}}", fields.collect::<Vec<_>>().join(","))
+            }
+        }
+    }
+}
+
+/// Returns the places of equal elements.
+fn group(items: &[Tree]) -> BTreeMap<Tree, Vec<usize>> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for (index, item) in items.iter().enumerate() {
+        groups.entry(item.sorted()).or_default().push(index);
+    }
+    groups
+}
+
+/// Returns the place in `known` of each stored element.
+fn pair(stored: &[Tree], known: &[Tree]) -> Vec<Option<usize>> {
+    let mut free: VecDeque<usize> = (0..known.len()).collect();
+    stored.iter().map(|item| free.remove(free.iter().position(|place| item.agrees_with(&known[*place]))?)).collect()
+}
+
+/// The unknown fields in and below one value.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Unknown {
+    own: BTreeMap<String, Tree>,
+    in_fields: BTreeMap<String, Unknown>,
+    /// By an element's sorted contents, with an entry for each element that has those.
+    in_elements: BTreeMap<Tree, Vec<Unknown>>,
+}
+
+impl Unknown {
+    /// Compares what was stored with what is known. `is_same` tells whether a text reads as the loaded value.
+    pub(super) fn find(
+        stored: &Tree,
+        known: &Tree,
+        is_same: &dyn Fn(&str) -> bool,
+    ) -> Result<Option<Unknown>, ValueError> {
+        let unknown = Search { root: stored, is_same, verdicts: BTreeMap::new() }.compare(stored, known)?;
+        Ok(unknown.first_name().is_some().then_some(unknown))
+    }
+
+    /// Adds the fields to `new`, which a request has made from `old`. Returns those that are still in it.
+    pub(super) fn restore(&self, old: &Tree, new: &mut Tree) -> Result<Option<Unknown>, ValueError> {
+        let may_have_moved = new.adds_object_to(old);
+        let kept = self.insert(Some(new), may_have_moved)?;
+        Ok(kept.first_name().is_some().then_some(kept))
+    }
+
+    fn insert(&self, tree: Option<&mut Tree>, may_have_moved: bool) -> Result<Unknown, ValueError> {
+        let mut kept = Unknown::default();
+        match tree {
+            Some(Tree::Object(fields)) if self.in_elements.is_empty() => {
+                for (name, unknown) in &self.in_fields {
+                    kept.in_fields.insert(name.clone(), unknown.insert(fields.get_mut(name), may_have_moved)?);
+                }
+                kept.own = self.own.clone();
+                kept.own.retain(|name, _| !fields.contains_key(name));
+                fields.extend(kept.own.clone());
+            }
+            Some(Tree::List(items)) if !self.in_elements.is_empty() => {
+                let mut groups = group(items);
+                for (item, twins) in &self.in_elements {
+                    let places = groups.remove(item).unwrap_or_default();
+                    // If only some of the elements that look the same are gone, there is no telling which.
+                    let is_unclear =
+                        (1..twins.len()).contains(&places.len()) && twins.iter().any(|twin| *twin != twins[0]);
+                    if is_unclear {
+                        twins.iter().try_for_each(Unknown::refuse_loss)?;
+                    }
+                    let mut remaining = Vec::new();
+                    for (index, twin) in twins.iter().enumerate() {
+                        remaining.push(twin.insert(places.get(index).map(|place| &mut items[*place]), may_have_moved)?);
+                    }
+                    remaining.resize_with(places.len(), Unknown::default);
+                    kept.in_elements.insert(item.clone(), remaining);
+                }
+            }
+            _ if may_have_moved => self.refuse_loss()?,
+            _ => {}
+        }
+        Ok(kept)
+    }
+
+    fn refuse_loss(&self) -> Result<(), ValueError> {
+        self.first_name().map_or(Ok(()), |name| Err(ValueError::WouldDrop(name.clone())))
+    }
+
+    fn first_name(&self) -> Option<&String> {
+        let mut below = self.in_fields.values().chain(self.in_elements.values().flatten());
+        self.own.keys().next().or_else(|| below.find_map(Unknown::first_name))
+    }
+}
+
+struct Search<'a> {
+    root: &'a Tree,
+    is_same: &'a dyn Fn(&str) -> bool,
+    /// Whether a field is ignored next to these known ones. A long list asks the same for each element.
+    verdicts: BTreeMap<(&'a str, Vec<&'a String>), bool>,
+}
+
+impl<'a> Search<'a> {
+    fn compare(&mut self, stored: &'a Tree, known: &'a Tree) -> Result<Unknown, ValueError> {
+        match (stored, known) {
+            _ if !stored.has_object() || stored.sorted() == known.sorted() => Ok(Unknown::default()),
+            (Tree::Object(stored), Tree::Object(known)) => self.compare_objects(stored, known),
+            (Tree::List(stored), Tree::List(known)) => self.compare_lists(stored, known),
+            _ => self.check_converted(stored).map(|()| Unknown::default()),
+        }
+    }
+
+    fn compare_objects(
+        &mut self,
+        stored: &'a BTreeMap<String, Tree>,
+        known: &'a BTreeMap<String, Tree>,
+    ) -> Result<Unknown, ValueError> {
+        let mut unknown = Unknown::default();
+        for (name, value) in stored {
+            if let Some(known) = known.get(name) {
+                unknown.in_fields.insert(name.clone(), self.compare(value, known)?);
+            } else if self.is_ignored(name, value, known) {
+                unknown.own.insert(name.clone(), value.clone());
+            } else {
+                self.check_converted(value)?;
+            }
+        }
+        unknown.in_fields.retain(|_, below| below.first_name().is_some());
+        Ok(unknown)
+    }
+
+    fn compare_lists(&mut self, stored: &'a [Tree], known: &'a [Tree]) -> Result<Unknown, ValueError> {
+        let mut unknown = Unknown::default();
+        for (item, place) in stored.iter().zip(pair(stored, known)) {
+            match place.map(|place| &known[place]) {
+                Some(known) => unknown.in_elements.entry(known.sorted()).or_default().push(self.compare(item, known)?),
+                None => self.check_converted(item)?,
+            }
+        }
+        Ok(unknown)
+    }
+
+    /// Checks a value that the type reads, but writes under another name, in another form or not at all. An unknown field in
+    /// it has no place to go.
+    fn check_converted(&mut self, value: &'a Tree) -> Result<(), ValueError> {
+        match value {
+            Tree::Scalar(_) => Ok(()),
+            Tree::List(items) => items.iter().try_for_each(|item| self.check_converted(item)),
+            Tree::Object(fields) => {
+                for (name, value) in fields {
+                    if self.is_ignored(name, value, fields) {
+                        return Err(ValueError::Unreadable(format!("this release cannot keep its field {name:?}")));
+                    }
+                    self.check_converted(value)?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Tells an unknown field from an alias, or from one that is not written while it is empty.
+    fn is_ignored(&mut self, name: &'a str, value: &Tree, siblings: &'a BTreeMap<String, Tree>) -> bool {
+        let probe = || (self.is_same)(&self.root.spoil(value).to_string());
+        *self.verdicts.entry((name, siblings.keys().take(32).collect())).or_insert_with(probe)
+    }
+}

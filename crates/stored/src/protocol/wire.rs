@@ -1,0 +1,105 @@
+//! The requests that every stored entity takes besides its methods, as `{:beamline_stored_v1, request}`.
+
+use beamline_term::codec::encode;
+use beamline_term::{Atom, Term};
+use serde::{Deserialize, Serialize};
+
+const TAG: &str = "beamline_stored_v1";
+
+/// The parameter in which an `#[on_refusal]` method gets the receiver's reply.
+const REFUSAL: &str = "beamline_refusal";
+
+#[derive(Clone, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Builtin {
+    /// Runs a request under an idempotency key. The reply is a [`KeyedReply`].
+    Keyed(String, Term),
+    /// Asks for the events after a cursor. The reply is a [`Page`], which is empty if none comes for a while.
+    Events(String, EventForm),
+    /// Runs due alarms and messages. The reply is whether more may be due.
+    RunTasks,
+    /// A cast which says that the store has a new message.
+    Wake,
+    /// Decides about the task with this delivery id. The reply is whether there is such a task that has failed.
+    Settle(String, Verdict),
+}
+
+impl Builtin {
+    pub(crate) fn wrap(&self) -> (Atom, &Builtin) {
+        (Atom::from_static(TAG), self)
+    }
+
+    pub(crate) fn unwrap(request: &Term) -> Option<&Term> {
+        match request.as_tuple()? {
+            [tag, builtin] if tag.is_atom(TAG) => Some(builtin),
+            _ => None,
+        }
+    }
+}
+
+/// What an operator does with an alarm or a message that has failed.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// Run it now, with a new count of attempts.
+    Retry,
+    /// Remove it.
+    Discard,
+}
+
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum KeyedReply<T> {
+    Reply(T),
+    /// The method has failed, and changed nothing. Unlike after a lost host, a retry would not help.
+    Fault(String),
+    Invalid(String),
+}
+
+/// Encodes [`KeyedReply::Reply`] around an encoded reply.
+pub(crate) fn keyed_reply(reply: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(reply.len() + 16);
+    encode::tuple_header(&mut out, 2);
+    encode::atom_str(&mut out, "reply");
+    out.extend_from_slice(reply);
+    out
+}
+
+/// Rust reads an event's JSON. Elixir gets maps and lists, because it may have no JSON library.
+#[derive(Clone, Copy, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum EventForm {
+    Json,
+    Terms,
+}
+
+pub(crate) type Page<Data> = Result<Vec<WireEvent<Data>>, Gap>;
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct WireEvent<Data> {
+    pub(crate) number: u64,
+    pub(crate) cursor: String,
+    pub(crate) name: String,
+    pub(crate) data: Data,
+}
+
+/// Why a reader cannot go on.
+#[derive(Clone, Copy, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Gap {
+    Expired,
+    Restored,
+}
+
+/// Returns the name of the method that a request calls.
+pub(crate) fn method_of(request: &Term) -> &str {
+    let tag = request.as_tuple().and_then(<[Term]>::first).unwrap_or(request);
+    tag.as_atom().map_or("", Atom::as_str)
+}
+
+/// Completes the request to an `#[on_refusal]` method with the receiver's reply.
+pub(crate) fn with_refusal(handler: &Term, reply: Term) -> Option<Term> {
+    let [method, arguments] = handler.as_tuple()? else { return None };
+    let others = arguments.as_map()?.iter().map(|(name, value)| (name.clone(), value.clone()));
+    Some((method.clone(), Term::map(others.chain([(Term::atom(REFUSAL), reply)]))).into())
+}

@@ -1,0 +1,178 @@
+//! Runs an entity's due alarms and messages. Each is removed in the commit that has its effects, so it takes effect once.
+//!
+//! The entity reads them itself, after its own commits, so it never sees one that it has already run or cancelled.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use beamline_methods::internal::{Handled, Incoming, storage};
+use beamline_node::internal::hosting;
+use beamline_term::escape_controls;
+use beamline_term::serde::from_term;
+use tokio::time::{Instant, timeout};
+use tracing::{Instrument, error, warn};
+
+use super::loaded::{Loaded, message};
+use super::{LazyEntity, Obstacle, Session};
+use crate::context::{Effect, StoredCall, encode};
+use crate::entity::StoredEntity;
+use crate::protocol::rows::{Change, Encoded, PAGE, Query, Task, TaskStep};
+use crate::protocol::wire::{Verdict, method_of, with_refusal};
+use crate::protocol::{MAX_ITEM_SIZE, retry};
+
+/// After this long, the entity takes its waiting calls before it starts another task.
+const TIME_SLICE: Duration = Duration::from_millis(100);
+
+/// A task has no caller who would give up, so it fails after this long.
+const TASK_TIMEOUT: Duration = Duration::from_secs(60);
+
+enum Attempt {
+    Done,
+    /// It has also changed alarms, which may be among those that were read with it.
+    DoneWithAlarms,
+    Failed(String),
+}
+
+/// Returns whether more tasks may be due.
+pub(super) async fn run_due<E: StoredEntity>(
+    entity: &mut LazyEntity<E>,
+    session: &mut Session,
+) -> Result<bool, Obstacle> {
+    // An import can set alarms. If the entity cannot load, each task fails with the reason.
+    let _ = entity.get(session).await;
+    session.committed().await?;
+    let now = session.host.now();
+    let tasks: Vec<Task> = session.host.read(Query::DueTasks { id: Arc::clone(&session.id), now }).await?;
+    let has_more = tasks.len() == PAGE;
+    let started = Instant::now();
+    let mut blocked = None;
+    let mut are_alarms_stale = false;
+    for task in tasks {
+        if blocked.as_ref() == Some(&task.queue) {
+            continue;
+        }
+        if started.elapsed() >= TIME_SLICE || (are_alarms_stale && task.queue.is_alarm()) {
+            return Ok(true);
+        }
+        // Only a message that has failed holds up its queue. The times of the others can lag, or come from another clock.
+        if task.attempts > 0 && task.due.is_none_or(|due| due > now) {
+            write_steps(session, vec![TaskStep::Postpone { queue: task.queue.clone(), due: task.due }]);
+            blocked = Some(task.queue);
+            continue;
+        }
+        let span = hosting::continue_trace(task.trace.as_ref().and_then(Encoded::bytes), || {
+            format!("{}.{}", task.queue.kind, task.method)
+        });
+        let (error, max_attempts) = match attempt(entity, session, &task).instrument(span).await {
+            Ok(Attempt::Done) => continue,
+            Ok(Attempt::DoneWithAlarms) => {
+                are_alarms_stale = true;
+                continue;
+            }
+            Ok(Attempt::Failed(error)) | Err(Obstacle::Import(error)) => {
+                (error, Some(session.host.settings.max_attempts))
+            }
+            // The next deployment may understand it, however long that takes.
+            Err(Obstacle::NotUnderstood(error)) => (error, None),
+            Err(obstacle) => return Err(obstacle),
+        };
+        blocked = Some(task.queue.clone());
+        postpone(session, task, &error, max_attempts);
+    }
+    Ok(has_more)
+}
+
+async fn attempt<E: StoredEntity>(
+    entity: &mut LazyEntity<E>,
+    session: &mut Session,
+    task: &Task,
+) -> Result<Attempt, Obstacle> {
+    let request = decode::<E>(task)?;
+    let loaded = entity.get(session).await?;
+    if let Some(due) = task.due.filter(|_| task.queue.is_alarm()) {
+        session.host.telemetry.record_alarm(session.host.now().since(due));
+    }
+    let handled = timeout(TASK_TIMEOUT, loaded.run(session, request, Some(task.delivery_id.clone()))).await;
+    let result =
+        match handled.unwrap_or_else(|_| Ok(Handled::Fault(format!("it did not finish within {TASK_TIMEOUT:?}"))))? {
+            Handled::Done(_) => {
+                let changes_alarm =
+                    |effect: &Effect| matches!(effect, Effect::Alarm { .. } | Effect::Cancel(_) | Effect::Delete);
+                let has_alarms = storage(&loaded.cx).list.iter().flatten().any(changes_alarm);
+                // The task goes first, so that an alarm can set itself again.
+                match loaded.save(session, Change { steps: vec![retry::finish(task)], ..Change::default() }) {
+                    Ok(()) => return Ok(if has_alarms { Attempt::DoneWithAlarms } else { Attempt::Done }),
+                    Err(error) => Err(error.to_string()),
+                }
+            }
+            Handled::Refused(reply) => return_refusal(loaded, session, task, &reply),
+            Handled::Fault(error) => Err(error),
+        };
+    loaded.roll_back()?;
+    Ok(result.map_or_else(Attempt::Failed, |()| Attempt::Done))
+}
+
+fn decode<E: StoredEntity>(task: &Task) -> Result<E::Request, Obstacle> {
+    let term = task.request.term().ok_or_else(|| Obstacle::NotUnderstood("its request is damaged".to_owned()))?;
+    let decoded = match E::TIMERS.contains(&method_of(&term)) {
+        true => from_term::<Incoming<E, true>>(&term).map(|incoming| incoming.request),
+        false => from_term::<Incoming<E, false>>(&term).map(|incoming| incoming.request),
+    };
+    decoded.map_err(Obstacle::not_understood)
+}
+
+/// Replaces a refused message with one to its sender's `#[on_refusal]` method.
+fn return_refusal<E: StoredEntity>(
+    loaded: &mut Loaded<E>,
+    session: &mut Session,
+    task: &Task,
+    reply: &[u8],
+) -> Result<(), String> {
+    let request =
+        task.on_refusal.as_ref().and_then(|handler| with_refusal(&handler.term()?, Encoded::new(reply).term()?));
+    let request = request.ok_or("it was refused, and its sender's release expected no refusal")?;
+    let encoded = encode("a refusal", &request, 2 * MAX_ITEM_SIZE).map_err(|error| error.to_string())?;
+    let call = StoredCall::new(method_of(&request), encoded);
+    let answer = message(session, &mut loaded.row, &task.queue.sender_kind, task.queue.name.as_str().into(), call);
+    let steps = vec![retry::finish(task), TaskStep::Put(answer)];
+    session.write(Change { state: Some(loaded.row.clone()), steps, ..Change::default() });
+    Ok(())
+}
+
+fn postpone(session: &mut Session, mut task: Task, error: &str, max_attempts: Option<u32>) {
+    retry::fail(&mut task, error, session.host.now(), max_attempts);
+    session.host.telemetry.failed_tasks.increment(1);
+    let Task { queue, method, attempts, delivery_id, .. } = &task;
+    let what = if queue.is_alarm() { "an alarm" } else { "a message" };
+    let error = escape_controls(error);
+    match task.due {
+        Some(_) => {
+            warn!(kind = queue.kind, id = ?queue.id, method, attempts, "{what} has failed, and will be retried: {error}")
+        }
+        None => {
+            error!(kind = queue.kind, id = ?queue.id, method, delivery_id, "{what} is parked: {error}; see `beamline stored`")
+        }
+    }
+    write_steps(session, retry::reschedule(task));
+}
+
+/// Retries or discards a task that has failed. Returns whether there is such a task.
+pub(super) async fn settle(session: &mut Session, delivery_id: String, verdict: Verdict) -> Result<bool, Obstacle> {
+    session.committed().await?;
+    // An operator's text must not fail the queries of other entities, so this one goes alone.
+    let query = Query::Task { id: Arc::clone(&session.id), delivery_id };
+    let found: Option<Task> = session.host.store.read(session.host.kind, query).await.map_err(Arc::new)?.pop();
+    let Some(task) = found.filter(|task| task.attempts > 0) else { return Ok(false) };
+    warn!(kind = task.queue.kind, id = ?session.id, method = task.method, delivery_id = task.delivery_id, ?verdict, "an operator has decided");
+    let due = Some(session.host.now());
+    let steps = match verdict {
+        Verdict::Retry => retry::reschedule(Task { due, attempts: 0, error: None, ..task }),
+        Verdict::Discard => vec![retry::finish(&task), TaskStep::Postpone { queue: task.queue, due }],
+    };
+    write_steps(session, steps);
+    Ok(true)
+}
+
+fn write_steps(session: &mut Session, steps: Vec<TaskStep>) {
+    session.write(Change { steps, ..Change::default() });
+}

@@ -1,0 +1,165 @@
+//! The stores. Each keeps the rows of `protocol::rows` and the leases, and knows nothing of entities.
+
+mod memory;
+#[cfg(feature = "postgres")]
+mod postgres;
+#[cfg(feature = "sqlite")]
+mod sqlite;
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use beamline_entities::Leases;
+use beamline_methods::EntityClient;
+use futures_util::future::BoxFuture;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+pub use self::memory::Memory;
+use crate::entity::Receiver;
+use crate::error::{Problem, StoreError};
+use crate::protocol::rows::{Claim, Fence, Name, Query, Shard, ShardWrite, Time};
+
+/// The statements that create PostgreSQL's tables, views and functions.
+pub const POSTGRES_SCHEMA: &str =
+    concat!(include_str!("postgres_tables.sql"), "\n", include_str!("postgres_functions.sql"));
+
+/// The statements that create SQLite's tables and views.
+pub const SQLITE_SCHEMA: &str = include_str!("sqlite.sql");
+
+const DEFAULT_URL: &str = "sqlite:beamline.db";
+
+/// The result of a request to a store. After an error, the request may still take effect, late or twice.
+pub type StoreFuture<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+/// What a store does. Each request is atomic, and ends in a bounded time.
+pub trait Backend: Send + Sync {
+    /// Creates the tables if they are missing, and returns the store's identity.
+    fn open(&self) -> StoreFuture<'_, String>;
+
+    /// Gives each claimed shard a new random stamp, unless it is busy or has a higher token. Returns those that it gave one.
+    fn take<'a>(&'a self, kind: &'static str, claims: &'a [Claim]) -> StoreFuture<'a, Vec<Fence>>;
+
+    /// Applies the writes, and returns the shards that have their new stamps, from this request or an earlier copy of it.
+    fn commit<'a>(&'a self, kind: &'static str, writes: &'a [ShardWrite]) -> StoreFuture<'a, Vec<Shard>>;
+
+    /// Returns a list of rows for each query.
+    fn read<'a>(&'a self, kind: &'static str, queries: &'a [Query]) -> StoreFuture<'a, Vec<Value>>;
+
+    /// Removes some expired keys and events, and returns how many.
+    fn expire(&self, now: Time) -> StoreFuture<'_, usize>;
+
+    /// Returns the time for alarms and expiry.
+    fn now(&self) -> Time {
+        Time(0).after(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
+    }
+}
+
+/// The database of stored entities, which also keeps their leases. Clones share its connections.
+///
+/// Creating one does not connect. Give the same store to all kinds on all nodes.
+#[derive(Clone)]
+pub struct Store {
+    pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) leases: Leases,
+    /// Whether it is a local file that the user has not asked for.
+    pub(crate) is_default: bool,
+    memory: Option<Memory>,
+}
+
+/// Wraps a backend of our own tests.
+pub fn custom_store(backend: impl Backend + 'static, leases: Leases) -> Store {
+    Store { backend: Arc::new(backend), leases, is_default: false, memory: None }
+}
+
+/// Returns a store's backend, for our own tests.
+pub fn backend(store: &Store) -> &dyn Backend {
+    &*store.backend
+}
+
+impl Store {
+    /// Uses the database in `DATABASE_URL`. Without that, a node on loopback uses the SQLite file `beamline.db` in the
+    /// current directory, and any other node cannot host.
+    ///
+    /// # Errors
+    /// Fails like [`from_url`](Store::from_url).
+    pub fn from_env() -> Result<Store, StoreError> {
+        Store::from_url(&std::env::var_os("DATABASE_URL").unwrap_or_default().to_string_lossy())
+    }
+
+    /// Uses `postgres://..` (feature `postgres`) or `sqlite:PATH` (feature `sqlite`). An empty URL selects the default of
+    /// [`from_env`](Store::from_env).
+    ///
+    /// A PostgreSQL URL is read like libpq's or Ecto's, including its TLS parameters. A pooler can be in any mode.
+    ///
+    /// # Errors
+    /// Fails if the URL is invalid, or its feature is not enabled.
+    pub fn from_url(url: &str) -> Result<Store, StoreError> {
+        let url = url.trim();
+        match url.split_once(':') {
+            None if url.is_empty() => Ok(Store { is_default: true, ..Store::from_url(DEFAULT_URL)? }),
+            #[cfg(feature = "postgres")]
+            Some(("postgres" | "postgresql" | "ecto", _)) => postgres::store(url),
+            #[cfg(not(feature = "postgres"))]
+            Some(("postgres" | "postgresql" | "ecto", _)) => Err(StoreError::new(Problem::Feature("postgres"))),
+            #[cfg(feature = "sqlite")]
+            Some(("sqlite", path)) => sqlite::store(path.strip_prefix("//").unwrap_or(path)),
+            #[cfg(not(feature = "sqlite"))]
+            Some(("sqlite", _)) => Err(StoreError::new(Problem::Feature("sqlite"))),
+            _ => Err(StoreError::new(Problem::Url)),
+        }
+    }
+
+    /// Returns an empty store for tests. Its clock follows Tokio's, also when that is paused.
+    pub fn memory() -> Store {
+        let memory = Memory::default();
+        Store { memory: Some(memory.clone()), ..custom_store(memory.clone(), Leases::new(memory)) }
+    }
+
+    /// Moves the clock of a [memory](Store::memory) store forward. The alarms that are then due fire within a second.
+    ///
+    /// # Panics
+    /// Panics for any other store.
+    pub fn advance_clock(&self, time: Duration) {
+        self.memory.as_ref().expect("only the clock of `Store::memory` can be advanced").advance(time);
+    }
+
+    /// Sets how long the entities of a node that has crashed or frozen stay unavailable. See [`Leases::lease_time`].
+    pub fn lease_time(mut self, time: Duration) -> Store {
+        self.leases = self.leases.lease_time(time);
+        self
+    }
+
+    /// Returns the ids of up to 1000 existing entities, in the order of their bytes. Pass the last one to get the next.
+    ///
+    /// # Errors
+    /// Fails if the store is not available.
+    pub async fn list<E: Receiver>(&self, after: Option<&str>) -> Result<Vec<String>, StoreError> {
+        self.ids(E::Target::KIND, after).await
+    }
+
+    pub(crate) async fn ids(&self, kind: &'static str, after: Option<&str>) -> Result<Vec<String>, StoreError> {
+        // No id contains NUL, so this is the next possible one.
+        let first = after.map(|id| format!("{id}\u{1}")).unwrap_or_default();
+        Ok(self.read::<Name>(kind, Query::Ids { first }).await?.into_iter().map(|row| row.name).collect())
+    }
+
+    pub(crate) async fn read<Row: DeserializeOwned>(
+        &self,
+        kind: &'static str,
+        query: Query,
+    ) -> Result<Vec<Row>, StoreError> {
+        rows(self.backend.read(kind, &[query]).await?.pop().unwrap_or_default())
+    }
+}
+
+pub(crate) fn rows<Row: DeserializeOwned>(answer: Value) -> Result<Vec<Row>, StoreError> {
+    serde_json::from_value(answer).map_err(StoreError::unavailable)
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Store").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,220 @@
+//! What waits for a commit, and what happens if that is lost.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use beamline::entities::Leases;
+use beamline::prelude::*;
+use beamline::pubsub::PubSub;
+use beamline::stored::internal::{Backend, Claim, Fence, Memory, Query, ShardWrite, StoreFuture, Time, custom_store};
+use beamline::stored::{Json, Store};
+use beamline::{Context, EntitySet, FailureKind, Outcome, Ran, testing};
+use futures_util::FutureExt;
+use tokio::sync::Mutex;
+use tokio::time::sleep;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A store that counts its commits. They wait while the test has locked the count.
+#[derive(Clone, Default)]
+struct Valve {
+    memory: Memory,
+    commits: Arc<Mutex<u64>>,
+}
+
+impl Backend for Valve {
+    fn open(&self) -> StoreFuture<'_, String> {
+        self.memory.open()
+    }
+
+    fn take<'a>(&'a self, kind: &'static str, claims: &'a [Claim]) -> StoreFuture<'a, Vec<Fence>> {
+        self.memory.take(kind, claims)
+    }
+
+    fn commit<'a>(&'a self, kind: &'static str, writes: &'a [ShardWrite]) -> StoreFuture<'a, Vec<u16>> {
+        Box::pin(async move {
+            *self.commits.lock().await += 1;
+            self.memory.commit(kind, writes).await
+        })
+    }
+
+    fn read<'a>(&'a self, kind: &'static str, queries: &'a [Query]) -> StoreFuture<'a, Vec<Json>> {
+        self.memory.read(kind, queries)
+    }
+
+    fn expire(&self, now: Time) -> StoreFuture<'_, usize> {
+        self.memory.expire(now)
+    }
+
+    fn now(&self) -> Time {
+        self.memory.now()
+    }
+}
+
+struct World {
+    pubsub: PubSub,
+    /// The number of effects outside the store.
+    leaks: Arc<AtomicU64>,
+}
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Counter(u64);
+
+#[beamline::entity(kind = "counter", id = u8, shared = World, stored)]
+impl Counter {
+    pub async fn add(&mut self, number: u64) -> u64 {
+        self.0 += number;
+        self.0
+    }
+
+    pub async fn echo(&self, text: String) -> String {
+        text
+    }
+
+    pub async fn schedule(&mut self, cx: &mut Context<Self>, days: u64) {
+        cx.alarm("tick", Duration::from_hours(24 * days)).tick();
+    }
+
+    #[alarm]
+    async fn tick(&mut self, cx: &mut Context<Self>) {
+        self.0 += 1;
+        self.schedule(cx, 30).await;
+    }
+
+    pub async fn leak(&self, cx: &mut Context<Self>, way: u8) -> Outcome {
+        let node = cx.node();
+        match way {
+            0 => node.call(node.name(), ("world", "leak"), ()).await?,
+            1 => node.service("world").call("leak", ()).await?,
+            2 => drop(node.service("world").call::<()>("leak", ()).all().await?),
+            3 => drop(node.service("world").stream::<()>("leak", ()).next().await),
+            4 => node.entity_set::<CounterClient>()?.get(99).leak(0).await?,
+            5 => node.send("world", &1).await?,
+            6 => cx.shared().pubsub.broadcast("world", &1).await?,
+            _ => {
+                cx.committed().await;
+                cx.shared().leaks.fetch_add(1, Relaxed);
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn start(store: Store) -> Outcome<(Node, EntitySet<CounterClient>, Arc<AtomicU64>)> {
+    let node = testing::node().await?;
+    let pubsub = PubSub::new(&node, "World").await?;
+    let leaks = Arc::new(AtomicU64::new(0));
+    let [call, stream, message, broadcast] = [(); 4].map(|()| {
+        let leaks = Arc::clone(&leaks);
+        move || {
+            leaks.fetch_add(1, Relaxed);
+            std::future::ready(Ok::<_, Raise>(()))
+        }
+    });
+    node.serve(Module::new("world").function("leak", call).function("leak", move |_: Term| stream())).await?;
+    node.register("world", &node.spawn(async move |mut me| drop(me.receive().await.map(|_| message()))))?;
+    let mut subscription = pubsub.subscribe("world");
+    tokio::spawn(async move { subscription.next().await.map(|_| broadcast()) });
+    let counters = node.host_with::<Counter>(World { pubsub, leaks: Arc::clone(&leaks) }).store(store).start().await?;
+    for id in 0..100 {
+        counters.get(id).add(0).await?;
+    }
+    Ok((node, counters, leaks))
+}
+
+fn valve() -> (Valve, Store) {
+    let valve = Valve::default();
+    (valve.clone(), custom_store(valve.clone(), Leases::new(valve.memory)))
+}
+
+#[tokio::test(start_paused = true)]
+async fn waiting_writes_share_a_commit_and_reads_wait_for_it() -> Outcome {
+    let (valve, store) = valve();
+    let (_node, counters, _) = start(store).await?;
+    let commits = valve.commits.lock().await;
+    assert_eq!(*commits, 0, "a request that changes nothing writes nothing");
+    let mut calls: Vec<_> = (0..200).map(|index| tokio::spawn(counters.get(index % 50).add(1))).collect();
+    calls.push(tokio::spawn(counters.get(0).add(0)));
+    sleep(SECOND).await;
+    assert!(!calls.iter().any(|call| call.is_finished()));
+    assert_eq!(counters.get(60).add(0).await?, 0);
+    drop(commits);
+    assert_eq!(futures_util::future::try_join_all(calls).await?.pop().transpose()?, Some(4));
+    assert!(*valve.commits.lock().await <= 2);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_leaves_before_a_commit_or_after_a_lost_one() -> Outcome {
+    for is_lost in [false, true] {
+        let (valve, store) = valve();
+        let (_node, counters, leaks) = start(store).await?;
+        let restore = valve.memory.back_up();
+        for way in 0..8 {
+            counters.get(way).add(1).await?;
+        }
+        let commits = valve.commits.lock().await;
+        let writes: Vec<_> = (0..8).map(|way| tokio::spawn(counters.get(way).add(1))).collect();
+        let calls: Vec<_> = (0..8).map(|way| tokio::spawn(counters.get(way).leak(way))).collect();
+        sleep(SECOND).await;
+        assert_eq!(leaks.load(Relaxed), 0);
+        if is_lost {
+            restore();
+        }
+        drop(commits);
+        for (write, call) in writes.into_iter().zip(calls) {
+            assert_eq!(write.await?.map_err(|error| error.did_run()), if is_lost { Err(Ran::Maybe) } else { Ok(2) });
+            assert_eq!(call.await?.is_err(), is_lost);
+        }
+        sleep(SECOND).await;
+        assert_eq!(leaks.load(Relaxed), if is_lost { 0 } else { 8 });
+        assert_eq!(counters.get(0).add(0).await?, if is_lost { 0 } else { 2 });
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_outlasts_timeouts_of_an_uncommitted_request() -> Outcome {
+    let (valve, store) = valve();
+    let (_node, counters, _) = start(store).await?;
+    let commits = valve.commits.lock().await;
+    let error = counters.get(0).add(1).idempotency_key("a").timeout(3 * SECOND).await.expect_err("no commit");
+    assert_eq!(error.did_run(), Ran::Maybe);
+    assert!(error.is_safe_to_retry());
+    let repeat = tokio::spawn(counters.get(0).add(1).idempotency_key("a"));
+    sleep(15 * SECOND).await;
+    drop(commits);
+    assert_eq!(repeat.await??, 1);
+    assert_eq!(counters.get(0).add(0).await?, 1);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn held_output_is_bounded() -> Outcome {
+    let (valve, store) = valve();
+    let (_node, counters, _) = start(store).await?;
+    let commits = valve.commits.lock().await;
+    counters.get(0).add(1).now_or_never();
+    for _ in 0..17 {
+        tokio::spawn(counters.get(0).echo("a".repeat(4 << 20)));
+        sleep(SECOND / 10).await;
+    }
+    assert_eq!(counters.get(0).add(1).await.expect_err("too much waits").failure_kind(), FailureKind::Overloaded);
+    drop(commits);
+    sleep(SECOND).await;
+    assert_eq!(counters.get(0).add(0).await?, 1);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn test_clock_fires_alarms_and_expires_keys() -> Outcome {
+    let store = Store::memory();
+    let (_node, counters, _) = start(store.clone()).await?;
+    counters.get(0).schedule(30).idempotency_key("a").await?;
+    for (days, ticks) in [(29, 0), (1, 1), (30, 2)] {
+        store.advance_clock(Duration::from_hours(24 * days));
+        sleep(SECOND).await;
+        assert_eq!(counters.get(0).add(0).idempotency_key("a").await?, ticks);
+    }
+    Ok(())
+}

@@ -1,0 +1,65 @@
+//! Which stores a host accepts.
+
+use beamline::Outcome;
+use beamline::prelude::*;
+use beamline::stored::Store;
+use beamline::testing::{self, LocalCluster};
+use test_support::{DEADLINE, until_async};
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Flag(bool);
+
+#[beamline::entity(kind = "flag", id = u8, stored)]
+impl Flag {
+    pub async fn set(&mut self) {
+        self.0 = true;
+    }
+}
+
+#[tokio::test]
+async fn hosts_with_different_stores_do_not_share_a_kind() -> Outcome {
+    let cluster = LocalCluster::start("a", 2).await?;
+    cluster.wait_until_connected(DEADLINE).await?;
+    let stores = [Store::memory(), Store::memory()];
+    let first =
+        cluster.node("a1")?.host::<Flag>().store(stores[0].clone()).join_timeout(Duration::ZERO).start().await?;
+    first.get(0).set().timeout(DEADLINE).await?;
+    let node = cluster.node("a2")?;
+    let second = node.host::<Flag>().store(stores[1].clone()).start().await?;
+    let stands_by = async || {
+        let hosts = beamline::entities::internal::hosts_on(&node, node.name(), DEADLINE).await;
+        hosts.is_ok_and(|hosts| hosts[0].status == "standby")
+    };
+    until_async("the second host stands by", stands_by).await;
+    for id in 0..50 {
+        second.get(id).set().timeout(DEADLINE).await?;
+    }
+    assert_eq!(stores[0].list::<Flag>(None).await?.len(), 50);
+    Ok(())
+}
+
+#[tokio::test]
+async fn node_has_one_store() -> Outcome {
+    let node = testing::node().await?;
+    node.host::<Flag>().store(Store::memory()).start().await?;
+    let error = node.host::<Flag>().store(Store::memory()).start().await.expect_err("another store");
+    assert!(error.to_string().contains("a second store"), "{error}");
+    Ok(())
+}
+
+#[cfg(feature = "sqlite")]
+#[tokio::test]
+async fn default_file_is_only_for_loopback() -> Outcome {
+    let node = Node::builder("a@192.0.2.1").cookie("c").listen(beamline::node::Listen::Off).start().await?;
+    let error = node.host::<Flag>().store(Store::from_url("")?).start().await.expect_err("not on loopback");
+    assert!(error.to_string().contains("set DATABASE_URL"), "{error}");
+    Ok(())
+}
+
+#[test]
+fn invalid_url_is_not_shown() {
+    for url in ["mysql://a:hunter2@b/c", "postgres://a:hunter2@b:port/c", "hunter2"] {
+        let error = beamline::Error::from(Store::from_url(url).expect_err("an invalid URL"));
+        assert!(!error.to_string().contains("hunter2"), "{error}");
+    }
+}

@@ -1,0 +1,4 @@
+//! Tests the order of commits and output, with a store that the test can hold up. `tests/tests/it/stored` runs all three stores.
+
+mod commits;
+mod hosts;
