@@ -1,0 +1,76 @@
+defmodule Beamline.StoredCall do
+  @moduledoc false
+  # The requests to a stored entity that can be repeated. Rust's client has the same rules.
+
+  @timeout 30_000
+  # The first attempt waits this long, since its host may be frozen. Each timeout adds as much.
+  @patience 2000
+  @first_pause 20
+  @max_pause 1000
+
+  @doc "Calls a method under an idempotency key."
+  @spec call(atom(), String.t(), term(), String.t(), keyword()) :: term()
+  def call(kind, id, request, key, options) do
+    case repeat(kind, id, {:keyed, key, request}, Keyword.get(options, :timeout, @timeout)) do
+      {:reply, reply} -> reply
+      {:fault, message} -> :erlang.error({:entity, :exited, message})
+      {:invalid, message} -> :erlang.error({:entity, :invalid_request, message})
+    end
+  end
+
+  @doc "Returns the stream of the events after a cursor."
+  @spec events(atom(), String.t(), String.t(), keyword()) :: Enumerable.t()
+  def events(kind, id, cursor, options) do
+    timeout = max(Keyword.get(options, :timeout, @timeout), @patience)
+    Stream.resource(fn -> cursor end, &next_page(kind, id, &1, timeout), fn _cursor -> :ok end)
+  end
+
+  defp next_page(kind, id, cursor, timeout) do
+    case repeat(kind, id, {:events, cursor, :terms}, timeout) do
+      {:ok, []} -> {[], cursor}
+      {:ok, events} -> {events, List.last(events).cursor}
+      {:error, gap} -> :erlang.error({:entity, gap, "cannot follow the events after #{cursor}"})
+    end
+  end
+
+  defp repeat(kind, id, request, timeout) do
+    call = &Beamline.call(kind, :call, [id, {:beamline_stored_v1, request}], timeout: &1)
+    deadline = if timeout == :infinity, do: :infinity, else: now() + timeout
+    attempt(call, %{deadline: deadline, patience: @patience, pause: @first_pause, uncertain: nil})
+  end
+
+  defp attempt(call, state) do
+    call.(min(state.patience, time_left(state)))
+  catch
+    class, reason ->
+      failure = {class, reason, __STACKTRACE__}
+      verdict = classify(class, reason)
+      state = record(state, verdict, failure)
+
+      if verdict == :final or time_left(state) <= state.pause do
+        # The caller must learn that an earlier attempt may have run.
+        {class, reason, stack} = state.uncertain || failure
+        :erlang.raise(class, reason, stack)
+      else
+        Process.sleep(Enum.random(div(state.pause, 2)..state.pause))
+        attempt(call, %{state | pause: min(2 * state.pause, @max_pause)})
+      end
+  end
+
+  defp classify(:exit, {:timeout, _location}), do: :timeout
+  defp classify(:exit, {{:replica_down, _node}, _location}), do: :uncertain
+  defp classify(:exit, {reason, _location}) when reason in [:no_replica, :overloaded], do: :not_run
+  defp classify(:error, {:entity, :timeout, _message}), do: :timeout
+  defp classify(:error, {:entity, kind, _message}) when kind in [:owner_down, :exited], do: :uncertain
+  defp classify(:error, {:entity, kind, _message}) when kind in [:unavailable, :overloaded, :start_failed], do: :not_run
+  defp classify(_class, _reason), do: :final
+
+  defp record(state, :timeout, failure), do: %{state | uncertain: failure, patience: state.patience + @patience}
+  defp record(state, :uncertain, failure), do: %{state | uncertain: failure}
+  defp record(state, _verdict, _failure), do: state
+
+  defp time_left(%{deadline: :infinity}), do: :infinity
+  defp time_left(%{deadline: deadline}), do: max(deadline - now(), 0)
+
+  defp now, do: System.monotonic_time(:millisecond)
+end
