@@ -66,3 +66,21 @@ pub(crate) fn allows_colour() -> bool {
     let variable = |name| std::env::var_os(name).unwrap_or_default();
     variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
 }
+
+/// Prints a table, unless it has no rows. The columns after the first `texts` ones are aligned to the right.
+pub(crate) fn print_table(headings: &[&str], texts: usize, rows: Vec<Vec<String>>) {
+    if rows.is_empty() {
+        return;
+    }
+    let mut lines: Vec<Vec<String>> = vec![headings.iter().map(|heading| (*heading).to_owned()).collect()];
+    lines.extend(rows.iter().map(|row| row.iter().map(|cell| escape_controls(cell).to_string()).collect()));
+    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..headings.len()).map(width).collect();
+    for line in &lines {
+        let mut padded = Vec::new();
+        for (column, (cell, &width)) in line.iter().zip(&widths).enumerate() {
+            padded.push(if column < texts { format!("{cell:width$}") } else { format!("{cell:>width$}") });
+        }
+        print(&padded.join("  "));
+    }
+}

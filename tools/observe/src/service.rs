@@ -5,6 +5,9 @@ pub use beamline_entities::internal::{HostStatus, Location};
 use beamline_entities::internal::{hosts_on, locate_on};
 pub use beamline_service::internal::ReplicaRow;
 use beamline_service::internal::replicas_on;
+#[doc(hidden)]
+pub use beamline_stored::internal::Status as StoredStatus;
+use beamline_stored::internal::statuses_on;
 
 use super::client::{DEFAULT_TIMEOUT, NodeClient};
 use super::error::QueryError;
@@ -30,4 +33,11 @@ pub async fn hosts(client: &NodeClient<'_>) -> Result<Vec<HostStatus>, QueryErro
 pub async fn locate(client: &NodeClient<'_>, kind: &str, id: &str) -> Result<Option<Location>, QueryError> {
     let result = locate_on(client.node(), client.peer(), (kind, id), DEFAULT_TIMEOUT).await;
     result.map_err(|error| QueryError::of(client.peer(), "Beamline.Entities.locate", error))
+}
+
+/// Returns the stored kinds that the node hosts.
+#[doc(hidden)]
+pub async fn stored(client: &NodeClient<'_>) -> Result<Vec<StoredStatus>, QueryError> {
+    let result = statuses_on(client.node(), client.peer(), DEFAULT_TIMEOUT).await;
+    result.map_err(|error| QueryError::of(client.peer(), "Beamline.Stored.statuses", error))
 }

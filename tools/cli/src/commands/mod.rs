@@ -27,6 +27,7 @@ mod record;
 mod rpc;
 mod services;
 mod shell;
+mod stored;
 #[cfg(feature = "full")]
 mod top;
 #[cfg(feature = "full")]
@@ -82,6 +83,9 @@ pub(crate) enum Command {
     Ping(TargetArguments),
     /// List the cluster's services, with each replica's load and errors, and its entities
     Services(services::ServicesArguments),
+    /// Inspect stored entities, and retry or discard their parked alarms and messages
+    #[command(subcommand)]
+    Stored(stored::StoredCommand),
     /// Write typed Rust or Elixir calls for a module on a node
     Bindings(bindings::BindingsArguments),
     /// Inspect peer discovery on a node
@@ -142,6 +146,7 @@ impl Command {
             Command::Shell(arguments) => shell::run(*arguments).await,
             Command::Nodes(arguments) => nodes::run(&arguments).await,
             Command::Ping(arguments) => ping::run(&arguments).await,
+            Command::Stored(command) => stored::run(&command).await,
             Command::Services(arguments) => services::run(&arguments).await,
             Command::Bindings(arguments) => bindings::run(&arguments).await,
             Command::Cluster(arguments) => cluster::run(&arguments).await,
@@ -227,10 +232,10 @@ mod tests {
             .filter_map(|line| line.split_whitespace().next())
             .collect();
         let expected = if cfg!(feature = "full") {
-            "rpc shell nodes ping services bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
+            "rpc shell nodes ping services stored bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
              node env epmd completions man help"
         } else {
-            "rpc shell nodes ping services bindings cluster doctor k8s certs node env epmd help"
+            "rpc shell nodes ping services stored bindings cluster doctor k8s certs node env epmd help"
         };
         assert_eq!(commands.join(" "), expected);
         assert!(help.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{help}");

@@ -5,7 +5,7 @@ use std::time::Duration;
 use beamline_entities::internal::{HostStatus, Location, hosts_on, locate_on};
 use beamline_node::{CallError, Node, NodeName};
 use beamline_service::internal::{ReplicaRow, replicas_on};
-use beamline_term::{Atom, atom, escape_controls};
+use beamline_term::{Atom, atom};
 use clap::Args;
 use serde::Serialize;
 use tokio::task::JoinSet;
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::error::{CliError, call_exit_code, format_call_error};
 use crate::exit::Exit;
 use crate::guest::{TargetArguments, with_guest};
-use crate::output::{print, print_json};
+use crate::output::{print, print_json, print_table};
 
 const HELP: &str = "\
 Each replica counts the calls of service clients since it started. RUNNING includes
@@ -200,24 +200,6 @@ fn print_hosts(hosts: &[HostStatus]) {
         lines.push(cells(&[&host.kind, &host.node, &host.status, leases, &shards], counts));
     }
     print_table(&["KIND", "NODE", "STATUS", "LEASES", "SHARDS", "ENTITIES", "MOVING", "IN", "OUT"], 4, lines);
-}
-
-/// Prints a table, unless it has no rows. The columns after the first `texts` ones are aligned to the right.
-fn print_table(headings: &[&str], texts: usize, rows: Vec<Vec<String>>) {
-    if rows.is_empty() {
-        return;
-    }
-    let mut lines: Vec<Vec<String>> = vec![headings.iter().map(|heading| (*heading).to_owned()).collect()];
-    lines.extend(rows.iter().map(|row| row.iter().map(|cell| escape_controls(cell).to_string()).collect()));
-    let width = |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..headings.len()).map(width).collect();
-    for line in &lines {
-        let mut padded = Vec::new();
-        for (column, (cell, &width)) in line.iter().zip(&widths).enumerate() {
-            padded.push(if column < texts { format!("{cell:width$}") } else { format!("{cell:>width$}") });
-        }
-        print(&padded.join("  "));
-    }
 }
 
 fn cells(texts: &[&str], counts: [u64; 4]) -> Vec<String> {

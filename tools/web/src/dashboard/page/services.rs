@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use beamline_node::NodeName;
 use beamline_observe::ObservedNode;
 use beamline_observe::error::QueryError;
-use beamline_observe::service::{HostStatus, Location, ReplicaRow, hosts, locate, replicas};
+use beamline_observe::service::{HostStatus, Location, ReplicaRow, StoredStatus, hosts, locate, replicas, stored};
 use futures_util::future::join_all;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -31,6 +31,8 @@ pub(crate) struct View {
     replicas: Vec<ReplicaRow>,
     /// Sorted by kind and node.
     hosts: Vec<HostStatus>,
+    /// The hosts of stored kinds.
+    stored: Vec<StoredStatus>,
     /// Where each host of the chosen kind sends the requests for the chosen id, by host.
     owners: BTreeMap<String, Location>,
     /// Why members are missing.
@@ -45,6 +47,9 @@ async fn query(site: &Site, node: &NodeName, params: &Params) -> Result<View, Qu
         hosts: observed.query("entities", || hosts(&client)).await?.value.to_vec(),
         ..View::default()
     };
+    if view.hosts.iter().any(|host| host.is_leased) {
+        view.stored = observed.query("stored", || stored(&client)).await?.value.to_vec();
+    }
     if let (Some(kind), Some(id)) = (&params.kind, &params.id)
         && view.hosts.iter().any(|host| host.kind == *kind)
     {
@@ -67,6 +72,7 @@ impl Page for Services {
                 Ok(part) => {
                     view.replicas.extend(part.replicas);
                     view.hosts.extend(part.hosts);
+                    view.stored.extend(part.stored);
                     view.owners.extend(part.owners);
                 }
                 Err(error) => view.problems.push(error.to_string()),
@@ -170,6 +176,38 @@ fn entities(site: &Site, hosts: &[HostStatus], params: &Params, view: &View) -> 
                                 (counts([host.entities, host.moving, host.moves_in, host.moves_out]))
                                 @if id.is_some() { td { (owner(site, view.owners.get(&host.node))) } }
                             }
+                        }
+                    }
+                }
+            }
+            @if view.stored.iter().any(|host| host.kind == *kind) { (storage(site, kind, &view.stored)) }
+        }
+    }
+}
+
+fn storage(site: &Site, kind: &str, hosts: &[StoredStatus]) -> Markup {
+    html! {
+        div.scroll {
+            table {
+                caption { "Storage. Times and sizes are recent averages. The backlog counts due alarms and messages." }
+                thead {
+                    tr {
+                        th scope="col" { "Host" }
+                        @for heading in ["Commits", "Commit time", "Batch size", "Alarm delay", "Backlog", "Parked"] {
+                            th.num scope="col" { (heading) }
+                        }
+                    }
+                }
+                tbody {
+                    @for host in hosts.iter().filter(|host| host.kind == kind) {
+                        tr {
+                            th scope="row" { (link::node(site, &host.node)) }
+                            td.num { (unit::count(host.commits)) }
+                            td.num { (format!("{:.1} ms", 1e3 * host.commit_seconds)) }
+                            td.num { (format!("{:.1}", host.batch_size)) }
+                            td.num { (format!("{:.0} ms", 1e3 * host.alarm_delay_seconds)) }
+                            td.num { (unit::count(host.backlog.due)) }
+                            td.num { (unit::count(host.backlog.parked)) }
                         }
                     }
                 }

@@ -1,0 +1,186 @@
+//! `beamline stored`: shows stored entities and decides about their failed alarms and messages, through any host of their kind.
+
+use std::time::{Duration, SystemTime};
+
+use beamline_node::{Node, NodeName};
+use beamline_stored::internal::{
+    EntityReport, LIST, MODULE, POSTGRES_SCHEMA, SQLITE_SCHEMA, TaskReport, Time, Verdict, statuses_on,
+};
+use beamline_term::escape_controls;
+use clap::{Args, Subcommand, ValueEnum};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::connection::ConnectArguments;
+use crate::error::CliError;
+use crate::exit::Exit;
+use crate::guest::with_guest;
+use crate::output::{print, print_json, print_table};
+
+/// The end of the year 9999, which is the last time that can be printed.
+const LAST_TIME: i64 = 253_402_300_799_000;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum StoredCommand {
+    /// List the ids of up to 1000 entities
+    List {
+        #[command(flatten)]
+        kind: KindArguments,
+        /// Start after this id
+        #[arg(long, value_name = "ID")]
+        after: Option<String>,
+    },
+    /// Show an entity's alarms, and the undelivered messages to and from it
+    Show {
+        #[command(flatten)]
+        kind: KindArguments,
+        /// The entity's id
+        id: String,
+        /// Also show its state, which may hold personal data. The node logs this
+        #[arg(long)]
+        state: bool,
+    },
+    /// List the alarms and messages that have failed too often
+    Parked(KindArguments),
+    /// Run an alarm or a message that has failed again now
+    Retry(TaskArguments),
+    /// Remove an alarm or a message that has failed. Its sender is not notified
+    Discard(TaskArguments),
+    /// Print the SQL that creates the tables, for your own migrations
+    Schema {
+        /// The kind of database
+        database: Database,
+    },
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum Database {
+    Postgres,
+    Sqlite,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct KindArguments {
+    /// Any host of the kind, as NAME@HOST or just NAME for a local node
+    node: String,
+    /// The kind of entity
+    kind: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ConnectArguments,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct TaskArguments {
+    #[command(flatten)]
+    kind: KindArguments,
+    /// The id of the entity that runs the alarm or receives the message
+    id: String,
+    /// Its delivery id, as `show` and `parked` print it
+    delivery_id: String,
+}
+
+pub(super) async fn run(command: &StoredCommand) -> Result<Exit, CliError> {
+    match command {
+        StoredCommand::List { kind, after } => print_ids(kind, &kind.call::<Vec<_>>("ids", (&kind.kind, after)).await?),
+        StoredCommand::Show { kind, id, state } => {
+            print_entity(kind, &kind.call("show", (&kind.kind, id, state)).await?)
+        }
+        StoredCommand::Parked(kind) => match kind.call::<Vec<TaskReport>>("parked", (&kind.kind,)).await? {
+            tasks if kind.json => print_json(&tasks),
+            tasks if tasks.is_empty() => eprintln!("nothing is parked"),
+            tasks => print_tasks(&tasks),
+        },
+        StoredCommand::Retry(task) => settle(task, Verdict::Retry).await?,
+        StoredCommand::Discard(task) => settle(task, Verdict::Discard).await?,
+        StoredCommand::Schema { database: Database::Postgres } => print(POSTGRES_SCHEMA.trim_end()),
+        StoredCommand::Schema { database: Database::Sqlite } => print(SQLITE_SCHEMA.trim_end()),
+    }
+    Ok(Exit::Ok)
+}
+
+impl KindArguments {
+    async fn call<T: DeserializeOwned + Send + 'static>(
+        &self,
+        function: &'static str,
+        arguments: impl Serialize,
+    ) -> Result<T, CliError> {
+        let KindArguments { node, kind, connection, .. } = self;
+        let mut reply = None;
+        with_guest(node, connection, async |node: &Node, peer: &NodeName| {
+            if statuses_on(node, peer, connection.timeout).await?.iter().any(|status| status.kind == *kind) {
+                reply = Some(node.call(peer, (MODULE, function), arguments).timeout(connection.timeout).await?);
+            }
+            Ok(Exit::Ok)
+        })
+        .await?;
+        reply.ok_or_else(|| {
+            CliError::new(
+                Exit::Failure,
+                format!("{node} hosts no stored kind {kind:?}; `beamline services` lists the hosts"),
+            )
+        })
+    }
+}
+
+async fn settle(TaskArguments { kind, id, delivery_id }: &TaskArguments, verdict: Verdict) -> Result<(), CliError> {
+    if kind.call("settle", (&kind.kind, id, delivery_id, verdict)).await? {
+        return Ok(());
+    }
+    Err(CliError::new(Exit::Failure, format!("{id:?} has no failed alarm or message with that delivery id")))
+}
+
+fn print_ids(kind: &KindArguments, ids: &[String]) {
+    if kind.json {
+        return print_json(&ids);
+    }
+    for id in ids {
+        print(&escape_controls(id));
+    }
+    if ids.len() == LIST {
+        eprintln!("there may be more; pass the last id to --after");
+    }
+}
+
+fn print_entity(kind: &KindArguments, report: &EntityReport) {
+    let EntityReport { version, size, state, last_event, tasks } = report;
+    match version {
+        _ if kind.json => return print_json(report),
+        Some(version) => print(&format!("version {version}, {size} bytes, last event {last_event}")),
+        None => print("the entity does not exist"),
+    }
+    if let Some(state) = state {
+        print(&escape_controls(state));
+    }
+    print_tasks(tasks);
+}
+
+fn print_tasks(tasks: &[TaskReport]) {
+    let mut rows = Vec::new();
+    for TaskReport { kind, id, sender_kind, name, delivery_id, method, due, attempts, error } in tasks {
+        let origin = format!("{} {name:?}", if sender_kind.is_empty() { "alarm" } else { sender_kind });
+        let due = match due {
+            Some(Time(millis)) => {
+                let since_1970 = Duration::from_millis((*millis).clamp(0, LAST_TIME).unsigned_abs());
+                humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since_1970).to_string()
+            }
+            None if *attempts > 0 => "parked".to_owned(),
+            None => "blocked".to_owned(),
+        };
+        rows.push(vec![
+            format!("{kind} {id:?}"),
+            origin,
+            method.clone(),
+            due,
+            attempts.to_string(),
+            delivery_id.clone(),
+            error.clone().unwrap_or_default(),
+        ]);
+    }
+    print_table(&["TO", "FROM", "METHOD", "DUE", "FAILURES", "DELIVERY ID", "ERROR"], 7, rows);
+    if tasks.len() == LIST {
+        eprintln!("only the first {LIST} are shown");
+    }
+}
