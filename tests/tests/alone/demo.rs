@@ -97,9 +97,20 @@ fn reports_another_program_on_the_epmd_port() {
 
 #[test]
 fn runs_three_chat_nodes() {
+    assert_three_nodes_run("chat");
+}
+
+#[test]
+fn runs_three_bank_nodes() {
+    assert_three_nodes_run("bank");
+}
+
+fn assert_three_nodes_run(example: &str) {
     let port = free_port();
     let mut command = demo(&folder("demo"), port);
-    let output = command.args(["chat", "--once"]).env_remove("DATABASE_URL").output().expect("the demo should run");
+    let home = tempfile::tempdir().expect("a folder");
+    command.current_dir(&home);
+    let output = command.args([example, "--once"]).env_remove("DATABASE_URL").output().expect("the demo should run");
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{printed}\n{}", String::from_utf8_lossy(&output.stderr));
     assert_eq!(printed.matches(" has PID ").count(), 3, "{printed}");

@@ -1,5 +1,6 @@
 //! Cluster tests that can run in parallel. They form one binary, with a module per topic.
 
+mod bank;
 mod beam_to_beam;
 mod bindings;
 mod bounded_work;
@@ -66,6 +67,7 @@ mod signals;
 mod simultaneous;
 mod singleton;
 mod slow_reader;
+mod stored;
 mod terminal_observer;
 mod ticks;
 mod tls;

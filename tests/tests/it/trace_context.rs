@@ -133,3 +133,38 @@ fn call_to_rust_and_back_is_one_trace(otp: Otp) {
     let refusal = beam.try_eval("Beamline.Trace.call(rust, Local, :secret, [])").expect_err("access rules apply");
     assert!(refusal.contains(":access_denied"), "{refusal}");
 }
+
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Chain;
+
+#[beamline::entity(kind = "chain", stored)]
+impl Chain {
+    pub async fn begin(&self, cx: &mut beamline::Context<Self>) {
+        cx.alarm("a", Duration::from_secs(1)).ring();
+    }
+
+    #[alarm]
+    async fn ring(&self, cx: &mut beamline::Context<Self>) {
+        cx.send::<Chain>("last").end();
+    }
+
+    pub async fn end(&self) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn alarms_and_messages_continue_their_trace() -> beamline::Outcome {
+    opentelemetry::global::set_text_map_propagator(TraceContextPropagator::new());
+    let (exporter, spans) = channel();
+    let provider = SdkTracerProvider::builder().with_simple_exporter(CallSpans(exporter)).build();
+    let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("test"));
+    let _subscriber = tracing::subscriber::set_default(tracing_subscriber::registry().with(layer));
+    let node = beamline::testing::node().await?;
+    let chains = node.host::<Chain>().store(beamline::stored::Store::memory()).start().await?;
+    tracing::Instrument::instrument(chains.get("first").begin(), tracing::info_span!("root")).await?;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    let [call, alarm, message] = <[SpanData; 3]>::try_from(Vec::from_iter(spans.try_iter())).expect("three spans");
+    assert_eq!([&alarm.name, &message.name], ["chain.ring", "chain.end"]);
+    assert_eq!(alarm.parent_span_id, call.span_context.span_id());
+    assert_eq!(message.parent_span_id, alarm.span_context.span_id());
+    Ok(())
+}

@@ -2,6 +2,7 @@
 //! required.
 
 mod article;
+mod bank;
 mod chat;
 mod processes;
 
@@ -21,9 +22,10 @@ const USAGE: &str = "\
 Run a local gossip cluster of three app_a and three app_b nodes. Press Ctrl-C to stop.
 app_a1 serves http://localhost:4001/ and app_b1 http://localhost:5001/.
 
-Usage: cargo xtask demo [chat] [--cookie COOKIE] [--once] [--no-build]
+Usage: cargo xtask demo [chat | bank] [--cookie COOKIE] [--once] [--no-build]
 
   chat              Run three nodes of the chat instead. They use DATABASE_URL if it is set
+  bank              Run three nodes of the bank instead, on an SQLite file or on DATABASE_URL
   --cookie COOKIE   Cluster cookie [default: secret]
   --once            Exit once the cluster has formed
   --no-build        Use the existing binaries instead of building them";
@@ -36,6 +38,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 enum Example {
     Article,
     Chat,
+    Bank,
 }
 
 /// A running demo.
@@ -53,6 +56,7 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     while let Some(argument) = rest.next() {
         match (*argument, rest.as_slice().first()) {
             ("chat", _) => example = Example::Chat,
+            ("bank", _) => example = Example::Bank,
             ("--once", _) => once = true,
             ("--no-build", _) => build = false,
             ("--cookie", Some(value)) => {
@@ -83,6 +87,7 @@ fn build_programs(example: Example) -> Result<(), String> {
     let (programs, arguments) = match example {
         Example::Article => ("app_a, app_b", article::BUILD),
         Example::Chat => ("chat", chat::BUILD),
+        Example::Bank => ("bank", bank::BUILD),
     };
     println!("Building {programs} and beamline ...");
     if succeeds(cargo().arg("build").args(arguments)) { Ok(()) } else { Err("the build failed".to_owned()) }
@@ -92,7 +97,8 @@ fn demo(example: Example, cookie: &str, once: bool) -> Result<(), String> {
     let epmd = probe_epmd()?;
     let nodes = match example {
         Example::Article => article::nodes()?,
-        Example::Chat => chat::nodes(),
+        Example::Chat => three_nodes("chat"),
+        Example::Bank => three_nodes("bank"),
     };
     let interrupted = interrupts()?;
     let mut processes = ChildProcesses::new()?;
@@ -113,6 +119,7 @@ fn demo(example: Example, cookie: &str, once: bool) -> Result<(), String> {
     let mut demo = Demo { processes, interrupted };
     match example {
         Example::Article => article::present(&mut demo, &nodes, cookie)?,
+        Example::Bank => bank::present(&mut demo, &nodes, cookie)?,
         Example::Chat => chat::present(&mut demo, &nodes, cookie)?,
     }
     if !once {
@@ -121,7 +128,7 @@ fn demo(example: Example, cookie: &str, once: bool) -> Result<(), String> {
             match example {
                 Example::Article => demo.processes.ensure_running()?,
                 // Stopping a node is part of this demo.
-                Example::Chat => demo.processes.report_exits(),
+                Example::Chat | Example::Bank => demo.processes.report_exits(),
             }
         }
     }
@@ -159,7 +166,28 @@ fn program(name: &str) -> Command {
     Command::new(target.join("debug").join(name))
 }
 
+fn three_nodes(app: &'static str) -> Vec<Node> {
+    let mut nodes = Vec::new();
+    let mut port = 4000;
+    for number in 1..=3 {
+        port = free_port_from(port + 1);
+        nodes.push(Node::new(app, number, port));
+    }
+    nodes
+}
+
 impl Demo {
+    fn wait_until_ready(&mut self, nodes: &[Node]) -> Result<(), String> {
+        self.wait_for(nodes, |node| page(node.port, "/readyz").is_none().then(|| format!("{} is not ready", node.name)))
+    }
+
+    fn print_pids(&self) {
+        for (name, child) in self.processes.children.iter().filter(|(name, _)| name != "epmd") {
+            println!("  {name} has PID {}", child.id());
+        }
+        println!();
+    }
+
     /// Polls the nodes until `problem` finds none with any of them.
     fn wait_for(&mut self, nodes: &[Node], problem: impl Fn(&Node) -> Option<String>) -> Result<(), String> {
         let deadline = Instant::now() + STARTUP_TIMEOUT;

@@ -1,0 +1,27 @@
+//! A bank that runs on any number of nodes. Each account is a stored entity.
+
+mod account;
+mod web;
+
+use beamline::{App, prelude::*, stored::Store};
+
+/// An example bank whose accounts survive crashes
+#[derive(clap::Parser)]
+#[command(version)]
+struct Arguments {
+    /// Keep the accounts at postgres://.. or sqlite:PATH [default: beamline.db, for a node on loopback]
+    #[arg(long, env = "DATABASE_URL", hide_env_values = true)]
+    database_url: Option<String>,
+    /// How long the accounts of a crashed node stay unavailable
+    #[arg(long, default_value = "10s", value_parser = humantime::parse_duration)]
+    lease_time: Duration,
+}
+
+#[tokio::main]
+async fn main() -> beamline::Result<()> {
+    let (app, Arguments { database_url, lease_time }) = App::start_with().await?;
+    let store = Store::from_url(&database_url.unwrap_or_default())?.lease_time(lease_time);
+    let accounts = app.host::<account::Account>().store(store).start().await?;
+    let routes = web::routes(web::Bank { node: app.weak(), accounts });
+    Ok(app.http(routes).run().await?)
+}

@@ -1,0 +1,41 @@
+//! The suite's part about what a store itself must refuse.
+
+use beamline::Outcome;
+use beamline::stored::internal::{Claim, Query, Queue, ShardWrite, Stamp, StateRow, TaskStep, backend};
+
+use super::Database;
+
+pub(super) async fn late_and_repeated_writes_change_nothing(database: &Database) -> Outcome {
+    let store = database.store();
+    let store = backend(&store);
+    let take = async |shard, token| {
+        store.take("fenced", &[Claim { shard, token }]).await.expect("an answer").pop().map(|fence| fence.stamp)
+    };
+    let commit = async |writes: &[ShardWrite]| store.commit("fenced", writes).await.expect("an answer");
+    let write = |shard: u16, old, new: i64| {
+        let state = Some(new.to_string().into());
+        let row = StateRow {
+            id: shard.to_string().into(),
+            version: 1,
+            encoding: "json".into(),
+            state,
+            last_event: 0,
+            last_tag: 0,
+            last_message: 0,
+        };
+        ShardWrite { shard, old, new: Stamp(new), states: vec![row], events: vec![], keys: vec![], steps: vec![] }
+    };
+    let [three, nine] = [take(3, 5).await, take(9, 5).await].map(|stamp| stamp.expect("a free shard"));
+    assert_eq!(commit(&[write(3, three, 1)]).await, [3]);
+    assert_eq!(commit(&[write(3, three, 1)]).await, [3], "a repeat is confirmed");
+    assert_eq!(commit(&[write(3, Stamp(1), 2)]).await, [3]);
+    assert_eq!(commit(&[write(3, three, 1), write(9, nine, 1)]).await, [9], "a late copy is refused");
+    assert_eq!(take(3, 4).await, None);
+    let taken = take(3, 6).await.expect("a higher token");
+    assert!(commit(&[write(3, Stamp(2), 3)]).await.is_empty(), "the former owner is refused");
+    let queue = Queue { kind: "fenced".into(), id: "3".into(), sender_kind: "fenced".into(), name: "9".into() };
+    let steps = vec![TaskStep::Finish { queue, number: 1, delivery_id: "lost in a restore".into() }];
+    assert!(commit(&[ShardWrite { steps, ..write(3, taken, 4) }]).await.is_empty());
+    assert_eq!(store.read("fenced", &[Query::State { id: "3".into() }]).await?[0][0]["state"], "2");
+    Ok(())
+}

@@ -1,0 +1,113 @@
+//! One suite for stored entities, which runs against all three stores.
+
+mod database;
+mod elixir;
+mod fences;
+mod notes;
+mod postgres;
+mod requests;
+mod restarts;
+mod tasks;
+
+use std::sync::Arc;
+
+use beamline::node::Epmd as EpmdConfig;
+use beamline::prelude::*;
+use beamline::{EntitySet, Outcome};
+use test_support::until_ok;
+use whole_clusters::{DEADLINE, Epmd, Program, unique};
+
+pub(crate) use self::database::Database;
+use self::notes::{Notes, NotesClient, Outside};
+
+async fn run_suite(database: Option<Database>) -> Outcome {
+    let Some(database) = database else { return Ok(()) };
+    let host = Host::start(&database).await?;
+    tokio::try_join!(
+        fences::late_and_repeated_writes_change_nothing(&database),
+        requests::failed_request_changes_nothing(&host),
+        requests::key_remembers_replies_and_refusals(&host),
+        requests::entity_is_imported_listed_and_deleted(&host, &database),
+        requests::events_follow_from_any_number(&host),
+        tasks::alarms_are_replaced_and_cancelled(&host),
+        tasks::failing_alarm_keeps_its_id_until_an_operator_retries_it(&host),
+        tasks::failing_message_holds_up_only_its_own_queue(&host),
+        tasks::refusal_returns_to_its_sender(&host, &database),
+    )?;
+    restarts::restore_is_noticed(&host, &database).await?;
+    restarts::deployment_and_rollback_lose_nothing(host, &database).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn suite_passes_in_memory() -> Outcome {
+    run_suite(Some(Database::Memory(Default::default()))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn suite_passes_with_sqlite() -> Outcome {
+    run_suite(Some(Database::Sqlite(tempfile::tempdir()?))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn suite_passes_with_postgres() -> Outcome {
+    run_suite(Database::postgres("suite_passes_with_postgres")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn heavy_suite_passes_behind_pgbouncer() -> Outcome {
+    run_suite(Database::pooled("heavy_suite_passes_behind_pgbouncer")).await
+}
+
+/// A node that hosts [`Notes`].
+struct Host {
+    node: Node,
+    notes: EntitySet<NotesClient>,
+    outside: Arc<Outside>,
+    epmd: Epmd,
+}
+
+async fn start_node(epmd: &Epmd) -> Outcome<Node> {
+    let mut limits = beamline::node::Limits::default();
+    limits.call_timeout = DEADLINE;
+    Ok(Node::builder(unique("notes")).cookie("c").limits(limits).epmd(EpmdConfig::on_port(epmd.port())).start().await?)
+}
+
+impl Host {
+    async fn start(database: &Database) -> Outcome<Host> {
+        let epmd = Epmd::beamline();
+        let node = start_node(&epmd).await?;
+        let outside = Arc::default();
+        let notes = node.host_with::<Notes>(Arc::clone(&outside)).store(database.store());
+        let notes = notes.max_attempts(2).join_timeout(Duration::ZERO).start().await?;
+        Ok(Host { node, notes, outside, epmd })
+    }
+
+    async fn wait_for_lines(&self, id: &str, expected: &[&str]) {
+        until_ok(&format!("{id} has {expected:?}"), async || match self.notes.get(id).lines().await {
+            Ok(lines) if lines == expected => Ok(()),
+            other => Err(other),
+        })
+        .await;
+    }
+
+    /// Runs `beamline stored`, and returns its output or its error.
+    fn tool(&self, command: &str, rest: &[&str]) -> Result<String, String> {
+        let arguments =
+            [&["stored", command, self.node.name().as_str(), "notes", "--cookie", "c", "--timeout", "60s"], rest]
+                .concat();
+        let output = Program::run("beamline", self.epmd.port(), &arguments);
+        let [text, error] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        if output.status.success() { Ok(text) } else { Err(error) }
+    }
+
+    /// Waits until one of the entity's tasks has failed twice, and returns what the tool prints about it.
+    async fn wait_for_failures(&self, id: &str) -> serde_json::Value {
+        until_ok("a task fails twice", async || {
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            let report: serde_json::Value = serde_json::from_str(&self.tool("show", &[id, "--json"])?).expect("JSON");
+            let mut tasks = report["tasks"].as_array().into_iter().flatten();
+            tasks.find(|task| task["attempts"].as_u64() >= Some(2)).cloned().ok_or(report.to_string())
+        })
+        .await
+    }
+}
