@@ -35,6 +35,8 @@ pub(crate) struct AppConfig {
     pub(crate) entities: Option<entities::Shared>,
     /// The same, for a run of operations.
     pub(crate) operations: Option<entities::operations::Shared>,
+    /// The same, for stored entities.
+    pub(crate) stored: Option<entities::stored::Shared>,
 }
 
 /// The implementation of `global` that a node runs.
@@ -72,7 +74,7 @@ impl App {
         let otp = (config.global == GlobalMode::Otp).then(|| OtpGlobal::start(&node));
         tokio::spawn(record_events(host, node.events(), ledger.clone()));
         // A run with entities drains its nodes, which would refuse the entry.
-        if config.entities.is_none() && config.operations.is_none() {
+        if config.entities.is_none() && config.operations.is_none() && config.stored.is_none() {
             hold_registry_entry(host, &node, otp.clone(), ledger.clone());
         }
         let pg = node.pg("pg").expect("the scope's name is free");
@@ -85,6 +87,9 @@ impl App {
         };
         if let Some(shared) = &config.operations {
             entities::operations::start(&node, host, shared).await;
+        }
+        if let Some(shared) = &config.stored {
+            entities::stored::start(&node, host, shared).await;
         }
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),

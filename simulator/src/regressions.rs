@@ -26,6 +26,7 @@ fn config(global: GlobalMode, visibility: Visibility, known: usize) -> AppConfig
         has_service: false,
         entities: None,
         operations: None,
+        stored: None,
     }
 }
 

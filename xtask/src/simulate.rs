@@ -22,6 +22,8 @@ The trace of a failure is saved in target/traces.
   --mixed         Add rust-only and hidden nodes [default: for every fourth seed, unless --nodes is given]
   --entities      Run entities with and without leases, instead of the usual activity
   --operations    Check that entities keep their state through overlapping operations
+  --stored        Run stored entities, on a store that applies writes late, twice or without answering
+  --plant DEFECT  Give that store a defect, to see that the checks find it
   --hours H       Repeat rounds of faults for this many simulated hours [default: one round]
   --scale SHAPE   Measure a cluster instead of injecting faults: mesh, plain-mesh or sparse
   --trace         Print the faults and the nodes' logs

@@ -5,6 +5,7 @@
 mod counter;
 pub mod operations;
 mod store;
+pub mod stored;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -72,7 +73,7 @@ pub fn run(nodes: Option<u16>) -> Result<String, Violation> {
     let mut world = World::start(chaos::random_configs(nodes, 0).into_iter().map(with_entities).collect());
     world.run_until(PATIENCE, check::full_mesh)?;
 
-    chaos::inject_faults(&mut world, |world, host| disturb(world, host, &shared.store))?;
+    chaos::inject_faults(&mut world, |world, host| disturb(world, host, &shared.store, send_burst))?;
     shared.store.heal();
     settle(&mut world, &shared.history)?;
     rolling_restart(&mut world, &shared.history)?;
@@ -87,9 +88,14 @@ pub fn run(nodes: Option<u16>) -> Result<String, Violation> {
 }
 
 /// Sends requests from a machine, and sometimes drains it or takes its store away.
-fn disturb(world: &mut World, host: Host, store: &Store) {
+fn disturb<F: Future<Output = ()> + Send + 'static>(
+    world: &mut World,
+    host: Host,
+    store: &Store,
+    send: impl FnOnce(Arc<App>) -> F,
+) {
     restart_stopped(world);
-    world.spawn(host, send_burst);
+    world.spawn(host, send);
     if rand::random_ratio(1, 150) {
         info!("fault begins: {host} drains");
         world.spawn(host, drain);

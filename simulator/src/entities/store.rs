@@ -60,7 +60,7 @@ impl State {
 
 impl StoreClient {
     /// Waits for a request or a response to travel, and returns whether it arrived.
-    async fn travel(&self) -> bool {
+    pub(super) async fn travel(&self) -> bool {
         sleep(random_millis(0..=5)).await;
         let mut state = lock(&self.0.0);
         if let Some(write) = state.stuck.pop_if(|_| rand::random_ratio(1, 10)) {

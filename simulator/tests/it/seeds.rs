@@ -90,3 +90,26 @@ fn heavy_measures_each_shape() -> Result<(), String> {
     }
     Ok(())
 }
+
+#[test]
+fn heavy_stored_entities_pass_with_fixed_seeds() -> Result<(), String> {
+    (1..=8).try_for_each(|seed| simulate(&format!("{seed} --stored")).map(drop))
+}
+
+#[test]
+fn long_each_planted_defect_of_a_store_is_found() {
+    for (defect, violation) in [
+        ("no-fence", "missed an acknowledged write"),
+        ("early-answer", "uncommitted state"),
+        ("no-keys", "two replies"),
+        ("kept-tasks", "taken effect twice"),
+        ("lost-tasks", "is missing"),
+        ("wrong-order", "was overtaken"),
+        ("early-alarms", "before its time"),
+        ("lost-events", "have a gap"),
+    ] {
+        let finds =
+            |seed| simulate(&format!("{seed} --stored --plant {defect}")).is_err_and(|error| error.contains(violation));
+        assert!((1..=30).any(finds), "{defect}");
+    }
+}
