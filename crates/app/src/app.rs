@@ -8,7 +8,8 @@ use beamline_cluster::Cluster;
 use beamline_flags::{NodeFlags, TopologyFlags};
 use beamline_node::{Node, StopReason};
 use clap::builder::Resettable;
-use clap::{Args, FromArgMatches, Parser};
+use clap::error::ErrorKind;
+use clap::{Arg, Args, Command, FromArgMatches, Parser};
 
 use crate::error::{AppError, Problem};
 #[cfg(feature = "axum")]
@@ -130,9 +131,40 @@ impl Deref for App {
 
 fn parse<Flags: Parser>() -> Result<(AppFlags, Flags), clap::Error> {
     let own = Flags::command();
+    check_names(&own)?;
     // Adding a group of flags replaces the program's description with the group's.
     let [about, long_about] = [own.get_about(), own.get_long_about()].map(|text| Resettable::from(text.cloned()));
     let command = AppFlags::augment_args(own).about(about).long_about(long_about);
     let matches = command.mut_arg("name", |name| name.required_unless_present(Resettable::Reset)).try_get_matches()?;
     Ok((AppFlags::from_arg_matches(&matches)?, Flags::from_arg_matches(&matches)?))
+}
+
+/// With two flags of one name, clap panics in a debug build, and mixes them up in a release.
+fn check_names(own: &Command) -> Result<(), clap::Error> {
+    for ours in AppFlags::augment_args(Command::new("app")).get_arguments() {
+        let clashes = |flag: &&Arg| flag.get_id() == ours.get_id() || flag.get_long() == ours.get_long();
+        if let Some(flag) = own.get_arguments().find(clashes) {
+            let message = format!("the program's flag `{}` is also one of Beamline's; rename it\n", flag.get_id());
+            return Err(clap::Error::raw(ErrorKind::ArgumentConflict, message));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Clashing {
+        file: String,
+        #[arg(long)]
+        config: String,
+    }
+
+    #[test]
+    fn clashing_flag_is_named() {
+        let error = parse::<Clashing>().err().expect("a clash").to_string();
+        assert!(error.contains("flag `config` is also"), "{error}");
+    }
 }

@@ -24,8 +24,20 @@ pub(crate) fn create(file: &Path) -> io::Result<()> {
     }
 }
 
-pub(crate) fn is_generated(cookie: &Cookie) -> bool {
+/// Where a cookie comes from.
+pub(crate) enum Origin {
+    Generated,
+    /// The user may have written the file, but more often `erl` has.
+    HomeFile,
+    Given,
+}
+
+pub(crate) fn origin(cookie: &Cookie) -> Origin {
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty()).unwrap_or("/".into());
-    let text = fs::read_to_string(Path::new(&home).join(".erlang.cookie")).unwrap_or_default();
-    text.starts_with(PREFIX) && Cookie::from(text.trim_end_matches(['\r', '\n'])) == *cookie
+    match fs::read_to_string(Path::new(&home).join(".erlang.cookie")) {
+        Ok(text) if Cookie::from(text.trim_end_matches(['\r', '\n'])) != *cookie => Origin::Given,
+        Ok(text) if text.starts_with(PREFIX) => Origin::Generated,
+        Ok(_) => Origin::HomeFile,
+        Err(_) => Origin::Given,
+    }
 }

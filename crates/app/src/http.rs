@@ -112,7 +112,7 @@ impl Http {
         let Some(routes) = self.routes.clone() else { return Ok(()) };
         let (first, last) = match (self.flags.http_port, self.reach) {
             (Some(port), _) => (port, port),
-            (None, Reach::Network) => (DEFAULT_PORT, DEFAULT_PORT),
+            (None, Reach::Network | Reach::OnRequest) => (DEFAULT_PORT, DEFAULT_PORT),
             (None, Reach::Loopback) => (DEFAULT_PORT, DEFAULT_PORT + MAX_COPIES),
         };
         // Merging would panic if the program has a route with the same path.
@@ -122,7 +122,7 @@ impl Http {
 
     /// Listens on the first free port of a range.
     async fn listen(&self, purpose: &str, first: u16, last: u16) -> Result<TcpListener, Problem> {
-        let default = if self.reach == Reach::Loopback { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
+        let default = if self.reach == Reach::Network { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         let mut address = SocketAddr::new(self.flags.http_address.unwrap_or(default.into()), first);
         loop {
             match TcpListener::bind(address).await {

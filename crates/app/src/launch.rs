@@ -6,10 +6,10 @@ use std::time::Duration;
 use beamline_cluster::{Cluster, Reports, Running, StartFailure, Strategy, Topologies, Topology};
 use beamline_flags::{CookieError, FlagError, NodeFlags};
 use beamline_node::epmd::{Auto, Client, Daemon, EpmdError};
-use beamline_node::{Environment, Epmd, Node, NodeName, StartError};
+use beamline_node::{Environment, Epmd, ErlFlags, Node, NodeName, StartError};
 use tracing::info;
 
-use crate::cookie;
+use crate::cookie::{self, Origin};
 use crate::error::Problem;
 
 /// How many copies of a program can run on one machine without a configuration.
@@ -24,17 +24,23 @@ const LOCAL_STRATEGIES: [&str; 2] = ["Cluster.Strategy.LocalEpmd", "Cluster.Stra
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
     Loopback,
+    /// HTTP stays on loopback unless the user names an address.
+    OnRequest,
     Network,
 }
 
 impl Reach {
     pub(crate) fn of(flags: &NodeFlags) -> Result<Reach, Problem> {
-        let has_cookie = match flags.find_cookie() {
-            Ok(cookie) => !cookie::is_generated(&cookie),
-            Err(FlagError::Cookie(CookieError::Nowhere(_))) => false,
+        let origin = match flags.find_cookie() {
+            Ok(cookie) => cookie::origin(&cookie),
+            Err(FlagError::Cookie(CookieError::Nowhere(_))) => Origin::Generated,
             Err(error) => return Err(error.into()),
         };
-        Ok(if has_cookie && name(flags)?.is_some() { Reach::Network } else { Reach::Loopback })
+        Ok(match (origin, name(flags)?) {
+            (Origin::Generated, _) | (_, None) => Reach::Loopback,
+            (Origin::HomeFile, Some(name)) if is_local(name.host()) => Reach::OnRequest,
+            _ => Reach::Network,
+        })
     }
 }
 
@@ -44,7 +50,7 @@ pub(crate) async fn start(
     reach: Reach,
 ) -> Result<(Node, Cluster), Problem> {
     let node = match (reach, name(&flags)?) {
-        (Reach::Network, _) => flags.builder()?.start().await?,
+        (Reach::Network | Reach::OnRequest, _) => flags.builder()?.start().await?,
         (Reach::Loopback, Some(_)) => {
             prepare_for_loopback(&flags, &topologies)?;
             start_on_loopback(&flags).await?
@@ -72,14 +78,20 @@ fn name(flags: &NodeFlags) -> Result<Option<NodeName>, FlagError> {
     }
 }
 
+fn is_local(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
+fn erl_flags(flags: &NodeFlags) -> Result<ErlFlags, Problem> {
+    Ok(flags.erl.clone().unwrap_or_default().or(Environment::read()?.flags().clone()))
+}
+
 /// Refuses the settings that lead beyond this machine, and creates a cookie if there is none.
 fn prepare_for_loopback(flags: &NodeFlags, topologies: &Topologies) -> Result<(), Problem> {
-    let is_local = |host: &str| host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
     if let Some(name) = name(flags)?.filter(|name| !is_local(name.host())) {
         return Err(Problem::BeyondLoopback(format!("the host {}", name.host())));
     }
-    let erl = flags.erl.clone().unwrap_or_default().or(Environment::read()?.flags().clone());
-    if let Some(address) = erl.listen_address.filter(|address| !address.is_loopback()) {
+    if let Some(address) = erl_flags(flags)?.listen_address.filter(|address| !address.is_loopback()) {
         return Err(Problem::BeyondLoopback(format!("the address {address}")));
     }
     let mut strategies = topologies.iter().map(|topology| topology.strategy().name());
@@ -94,6 +106,11 @@ fn prepare_for_loopback(flags: &NodeFlags, topologies: &Topologies) -> Result<()
 }
 
 async fn start_on_loopback(flags: &NodeFlags) -> Result<Node, Problem> {
+    let erl = erl_flags(flags)?;
+    if flags.peer_port.or(erl.erl_epmd_port).is_some() || erl.start_epmd == Some(false) {
+        // Such a node serves no epmd.
+        return Ok(flags.builder()?.start().await?);
+    }
     let mut epmd = Auto::default();
     epmd.port = flags.epmd_port();
     epmd.addresses = Some(vec![Ipv4Addr::LOCALHOST.into()]);

@@ -83,6 +83,28 @@ fn nothing_leaves_loopback_without_a_cookie_from_the_user() -> beamline::Result<
     Ok(())
 }
 
+#[test]
+fn cookie_from_erl_keeps_http_on_loopback() -> beamline::Result<()> {
+    let home = tempfile::tempdir()?;
+    let cookie = home.path().join(".erlang.cookie");
+    std::fs::write(&cookie, "A".repeat(20))?;
+    std::fs::set_permissions(cookie, PermissionsExt::from_mode(0o400))?;
+    let program = Program::spawn(chat(home.path(), free_port(), &["--name", "chat@127.0.0.1", "--http-port", "0"]));
+    wait_for_log(&program, "serving HTTP on http://127.0.0.1");
+    Ok(())
+}
+
+#[test]
+fn fixed_port_starts_no_epmd() -> beamline::Result<()> {
+    let home = tempfile::tempdir()?;
+    let epmd = free_port();
+    let program =
+        Program::spawn(chat(home.path(), epmd, &["--peer-port", &free_port().to_string(), "--http-port", "0"]));
+    wait_for_log(&program, "for this machine only");
+    assert!(TcpStream::connect((HOST, epmd)).is_err());
+    Ok(())
+}
+
 fn wait_for_log(program: &Program, text: &str) {
     wait_until(text, DEADLINE, || if program.log().contains(text) { Ok(()) } else { Err(program.log()) });
 }
