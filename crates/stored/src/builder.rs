@@ -17,6 +17,7 @@ use crate::entity::StoredEntity;
 use crate::error::{Problem, StoreError};
 use crate::host::{Host, Settings};
 use crate::protocol::SHARDS;
+use crate::protocol::json::Snapshot;
 use crate::server::StoredServer;
 use crate::store::Store;
 
@@ -108,6 +109,9 @@ impl<E: StoredEntity> StoredBuilder<E> {
         if store.is_default && !is_local {
             return Err(StoreError::new(Problem::NotLocal(node.name().to_string())));
         }
+        let default = E::beamline_new();
+        let stored = Snapshot::of(&default).and_then(|snapshot| snapshot.update(&default, true));
+        stored.map_err(|error| StoreError::new(Problem::Default(E::Client::KIND, error)))?;
         let identity = store.backend.open().await?;
         if *hosting::extension::<Identity>(&node).0.get_or_init(|| identity.clone()) != identity {
             return Err(StoreError::new(Problem::SecondStore));

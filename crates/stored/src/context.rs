@@ -9,11 +9,12 @@ use beamline_methods::internal::{Reply, storage, storage_mut};
 use beamline_methods::{Context, EntityClient, HasId, Refusal};
 use beamline_node::ErrorChain;
 use beamline_node::internal::{gate, hosting};
-use beamline_term::serde::write;
+use beamline_term::serde::{from_term, to_term, write};
 use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::entity::{Receiver, StoredEntity};
+use crate::protocol::fingerprint::Lists;
 use crate::protocol::rows::{Encoded, Id, Time};
 use crate::protocol::{MAX_ID_SIZE, MAX_ITEM_SIZE, MAX_NAME_SIZE, ValueError, check_name, check_size, json};
 
@@ -54,7 +55,7 @@ pub trait StoredContext<E: StoredEntity>: sealed::Sealed<E> {
         self.effects_mut().list.push(encoded.map(|text| Effect::Emit { name, text }));
     }
 
-    /// Deletes the entity's state and its alarms. Its events and keys stay until they expire.
+    /// Deletes the entity's state and its alarms when the method returns. Its events and keys stay until they expire.
     fn delete(&mut self) {
         self.effects_mut().list.push(Ok(Effect::Delete));
     }
@@ -176,6 +177,27 @@ pub(crate) fn encode(what: &'static str, value: &impl Serialize, limit: usize) -
     Ok(Encoded::new(&term))
 }
 
+/// The arguments of an alarm or a message.
+pub struct Arguments<Request> {
+    /// Whether each [reads back](reads_back).
+    pub are_intact: bool,
+    /// The method's name, with the arguments.
+    pub request: Request,
+}
+
+impl<Request: Serialize> Arguments<Request> {
+    fn encode(&self, what: &'static str) -> Result<Encoded, ValueError> {
+        let encoded = encode(what, &self.request, MAX_ITEM_SIZE)?;
+        if self.are_intact { Ok(encoded) } else { Err(ValueError::Lossy(what)) }
+    }
+}
+
+/// Returns whether an argument would arrive as it is. Otherwise its message would be changed, or never be understood.
+pub fn reads_back<T: Serialize + DeserializeOwned>(argument: &T) -> bool {
+    let copy = to_term(argument).and_then(|term| from_term::<T>(&term));
+    copy.is_ok_and(|copy| argument.serialize(Lists::Unordered) == copy.serialize(Lists::Unordered))
+}
+
 /// An alarm that still needs its method.
 pub struct AlarmSetter<'a> {
     effects: &'a mut Effects,
@@ -185,10 +207,9 @@ pub struct AlarmSetter<'a> {
 
 impl AlarmSetter<'_> {
     /// Records the alarm.
-    pub fn set(self, method: &str, request: impl Serialize) {
+    pub fn set(self, method: &str, arguments: Arguments<impl Serialize>) {
         let AlarmSetter { effects, name, time } = self;
-        let request = check_name("an alarm's name", &name, MAX_NAME_SIZE)
-            .and_then(|()| encode("an alarm", &request, MAX_ITEM_SIZE));
+        let request = check_name("an alarm's name", &name, MAX_NAME_SIZE).and_then(|()| arguments.encode("an alarm"));
         effects.list.push(request.map(|request| Effect::Alarm { name, time, call: StoredCall::new(method, request) }));
     }
 }
@@ -202,10 +223,10 @@ pub struct MessageSender<'a> {
 
 impl MessageSender<'_> {
     /// Records the message.
-    pub fn send<R>(self, method: &str, request: impl Serialize, on_refusal: Option<RefusalHandler<R>>) {
+    pub fn send<R>(self, method: &str, arguments: Arguments<impl Serialize>, on_refusal: Option<RefusalHandler<R>>) {
         let MessageSender { effects, kind, id } = self;
         effects.list.push(check_name("a receiver's id", &id, MAX_ID_SIZE).and_then(|()| {
-            let call = StoredCall::new(method, encode("a message", &request, MAX_ITEM_SIZE)?);
+            let call = StoredCall::new(method, arguments.encode("a message")?);
             Ok(Effect::Send { kind, id, call, on_refusal: on_refusal.map(|handler| handler.0).transpose()? })
         }));
     }
@@ -217,8 +238,8 @@ impl MessageSender<'_> {
 pub struct RefusalHandler<R>(Result<Encoded, ValueError>, PhantomData<fn(R)>);
 
 /// Encodes the request to an `#[on_refusal]` method.
-pub fn refusal_handler<R>(request: impl Serialize) -> RefusalHandler<R> {
-    RefusalHandler(encode("a message", &request, MAX_ITEM_SIZE), PhantomData)
+pub fn refusal_handler<R>(arguments: Arguments<impl Serialize>) -> RefusalHandler<R> {
+    RefusalHandler(arguments.encode("a message"), PhantomData)
 }
 
 /// The last argument of an `#[on_refusal]` method. It travels as the receiver's reply, and the sender leaves it out.

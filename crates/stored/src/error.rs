@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use crate::protocol::ValueError;
+
 /// The error returned when a store cannot be set up or used. It never contains a password.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
@@ -22,6 +24,8 @@ pub(crate) enum Problem {
         "cannot use a second store on this node, because messages travel through the store; give all kinds the same one"
     )]
     SecondStore,
+    #[error("cannot host {0} with its `Default`")]
+    Default(&'static str, #[source] ValueError),
     #[error(transparent)]
     Hosting(beamline_entities::SetupError),
     /// The request may or may not have been carried out.

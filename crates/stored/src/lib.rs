@@ -56,7 +56,7 @@ pub use entity::{Receiver, StoredEntity};
 pub use error::StoreError;
 pub use protocol::cursor::Cursor;
 /// The form in which a migration gets a state.
-pub use serde_json::Value as Json;
+pub type Json = serde_json::Value;
 pub use store::Store;
 
 /// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
@@ -65,7 +65,7 @@ pub mod internal {
     pub use crate::admin::{EntityReport, MODULE, TaskReport, statuses_on};
     pub use crate::builder::with_shards;
     pub use crate::client::request;
-    pub use crate::context::{AlarmSetter, Effects, MessageSender, Refused, refusal_handler};
+    pub use crate::context::{AlarmSetter, Arguments, Effects, MessageSender, Refused, reads_back, refusal_handler};
     pub use crate::host::Status;
     pub use crate::protocol::rows::*;
     pub use crate::protocol::wire::Verdict;

@@ -91,11 +91,18 @@ pub(super) fn expand(block: &Block, versions: &Versions) -> TokenStream {
     }
 }
 
+/// Like [`request`], for one that is stored.
+fn checked_request(method: &Method) -> TokenStream {
+    let variables = method.parameters.iter().map(|parameter| &parameter.ident);
+    let request = request(method);
+    quote!(__stored::Arguments { are_intact: #(__stored::reads_back(&#variables) &&)* true, request: #request })
+}
+
 fn message_method(method: &Method) -> TokenStream {
     let ident = &method.ident;
     let name = &method.names[0];
     let inputs = method.inputs();
-    let request = request(method);
+    let request = checked_request(method);
     let refusal = method.result.refusal();
     if !method.result.can_refuse() {
         return quote!(pub fn #ident(self, #inputs) { self.0.send::<()>(#name, #request, None) });
@@ -121,7 +128,7 @@ fn entity_impl(block: &Block, implementor: &Type, Versions { current, migrate }:
         let ident = &method.ident;
         let name = &method.names[0];
         let inputs = method.inputs();
-        let request = request(method);
+        let request = checked_request(method);
         if method.attributes.has("alarm") {
             alarm_methods.extend(quote!(pub fn #ident(self, #inputs) { self.0.set(#name, #request) }));
         } else if let Some(refusal) = &method.refusal {

@@ -5,6 +5,7 @@ mod scheduler;
 mod telemetry;
 mod writer;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -14,9 +15,9 @@ use beamline_node::Node;
 use beamline_node::internal::hosting::{self, ReplyTo};
 use futures_util::FutureExt;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use tokio::sync::{Notify, oneshot};
 
+use self::reader::Reader;
 pub use self::telemetry::Status;
 use self::telemetry::Telemetry;
 use crate::error::StoreError;
@@ -54,8 +55,6 @@ pub(crate) enum Output {
     Wake(&'static str, Id),
 }
 
-type Answer = oneshot::Sender<Result<Value, Arc<StoreError>>>;
-
 pub(crate) struct Host {
     pub(crate) node: Node,
     pub(crate) kind: &'static str,
@@ -65,9 +64,12 @@ pub(crate) struct Host {
     journal: Mutex<Journal<Output>>,
     /// The writer drops each sender once it has tried the claim.
     claims: Mutex<Vec<(Claim, oneshot::Sender<()>)>>,
-    queries: Mutex<Vec<(Query, Answer)>>,
+    /// Why the store has rejected the commits of these tasks, by delivery id.
+    pub(crate) rejected: Mutex<BTreeMap<String, String>>,
+    reader: Reader,
+    /// Pages of events are large, and must not hold up or fail the other queries.
+    event_reader: Reader,
     has_writes: Notify,
-    has_queries: Notify,
     pub(crate) has_tasks: Notify,
 }
 
@@ -81,16 +83,18 @@ impl Host {
             telemetry: Telemetry::new(node, kind),
             journal: Mutex::new(Journal::new(settings.shards)),
             claims: Mutex::default(),
-            queries: Mutex::default(),
+            rejected: Mutex::default(),
+            reader: Reader::new(256),
+            event_reader: Reader::new(16),
             has_writes: Notify::new(),
-            has_queries: Notify::new(),
             has_tasks: Notify::new(),
         })
     }
 
     pub(crate) fn start<P: 'static>(self: &Arc<Self>, entities: Entities<P>) {
         hosting::spawn_task(&self.node, writer::run(Arc::clone(self)));
-        hosting::spawn_task(&self.node, reader::run(Arc::clone(self)));
+        hosting::spawn_task(&self.node, reader::run(Arc::clone(self), |host| &host.reader));
+        hosting::spawn_task(&self.node, reader::run(Arc::clone(self), |host| &host.event_reader));
         hosting::spawn_task(&self.node, scheduler::run(Arc::clone(self), entities));
         hosting::spawn_task(&self.node, scheduler::maintain(Arc::clone(self)));
     }
@@ -176,10 +180,8 @@ impl Host {
 
     /// Reads rows, in one request together with the queries of other entities.
     pub(crate) async fn read<Row: DeserializeOwned>(&self, query: Query) -> Result<Vec<Row>, Arc<StoreError>> {
-        let (answer, answered) = oneshot::channel();
-        lock(&self.queries).push((query, answer));
-        self.has_queries.notify_one();
-        Ok(rows(answered.await.map_err(StoreError::unavailable)??)?)
+        let reader = if matches!(query, Query::Events { .. }) { &self.event_reader } else { &self.reader };
+        Ok(rows(reader.ask(query).await?)?)
     }
 }
 

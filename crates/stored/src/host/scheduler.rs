@@ -9,7 +9,7 @@ use std::time::Duration;
 use beamline_entities::internal::running_shards;
 use beamline_entities::{Entities, Entity};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::Host;
 use crate::protocol::rows::{Id, LIST, Name, Query};
@@ -41,8 +41,9 @@ pub(super) async fn run<P: 'static>(host: Arc<Host>, entities: Entities<P>) {
 async fn poll<P: 'static>(host: &Arc<Host>, entities: Entities<P>) {
     let mut busy = BTreeSet::<Id>::new();
     let mut wakes = JoinSet::new();
+    let mut pause = MIN_POLL_INTERVAL;
     loop {
-        sleep(MIN_POLL_INTERVAL).await;
+        sleep(pause).await;
         let _ = timeout(POLL_INTERVAL, host.has_tasks.notified()).await;
         while let Some(Ok(id)) = wakes.try_join_next() {
             busy.remove(&id);
@@ -52,7 +53,10 @@ async fn poll<P: 'static>(host: &Arc<Host>, entities: Entities<P>) {
             continue;
         }
         let query = Query::DueEntities { shards, busy: busy.iter().cloned().collect(), now: host.now() };
+        let started = Instant::now();
         let due: Vec<Name> = host.telemetry.observe(host.store.read(host.kind, query).await).unwrap_or_default();
+        // A poll passes over the tasks of busy entities, so a large backlog makes it expensive.
+        pause = (2 * started.elapsed()).clamp(MIN_POLL_INTERVAL, WAKE_RETRY_DELAY);
         if due.len() == LIST {
             host.has_tasks.notify_one();
         }

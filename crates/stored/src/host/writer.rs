@@ -1,19 +1,25 @@
 //! The task that takes shards, commits batches and checks the fences. It does one at a time, so it always knows each stamp.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_node::ErrorChain;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{error, warn};
 
 use super::{Host, RETRY_DELAY, discard};
 use crate::error::StoreError;
 use crate::lock;
-use crate::protocol::rows::{Claim, Fence, Query, Shard, ShardWrite, Stamp};
+use crate::protocol::rows::{Claim, Fence, Query, Shard, ShardWrite, Stamp, TaskStep};
 
 /// How soon a shard without writes notices that the store was restored.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A commit that fails after this long may have been too large.
+const SLOW: Duration = Duration::from_secs(3);
+
+/// How many rejected tasks are remembered. Those of a shard that has moved are never asked for.
+const MAX_REJECTED: usize = 10_000;
 
 pub(super) async fn run(host: Arc<Host>) {
     let mut next_check = Instant::now() + CHECK_INTERVAL;
@@ -29,10 +35,9 @@ pub(super) async fn run(host: Arc<Host>) {
             continue;
         }
         let started = Instant::now();
-        let owned = commit_apart(&host, &writes).await;
+        let is_whole = commit(&host, &writes).await;
         host.telemetry.record_commit(started.elapsed(), changes);
-        settle(&host, &writes, &owned);
-        if owned.len() < writes.len() {
+        if !is_whole {
             next_check = Instant::now();
         }
     }
@@ -53,27 +58,44 @@ async fn take_shards(host: &Host) {
     }
 }
 
-/// Commits a batch. If the store rejects its data, only the shards that have such data fail.
-async fn commit_apart(host: &Host, writes: &[ShardWrite]) -> Vec<Shard> {
-    let mut owned = Vec::new();
-    let mut parts = vec![writes];
-    while let Some(part) = parts.pop() {
-        match commit(host, part).await {
-            Ok(shards) => owned.extend(shards),
-            Err(_) if part.len() > 1 => parts.extend(part.chunks(part.len().div_ceil(2))),
-            Err(rejection) => error!(kind = host.kind, shard = part[0].shard, "{}", ErrorChain(&rejection)),
+/// Sends a batch until the store has answered for each shard, and returns whether it took all. The stamps let a write apply
+/// only once. A batch that is rejected or too slow is split, so that only the shards that cause it suffer.
+async fn commit(host: &Host, writes: &[ShardWrite]) -> bool {
+    let mut confirmed = 0;
+    let mut parts = VecDeque::from([writes]);
+    while let Some(part) = parts.pop_front() {
+        let started = Instant::now();
+        match host.telemetry.observe(host.store.backend.commit(host.kind, part).await) {
+            Ok(mut owned) => {
+                owned.sort_unstable();
+                confirmed += owned.len();
+                settle(host, part, &owned);
+            }
+            Err(error) if part.len() > 1 && (error.is_rejection() || started.elapsed() > SLOW) => {
+                parts.extend(part.chunks(part.len().div_ceil(2)))
+            }
+            Err(error) if error.is_rejection() => {
+                record_rejection(host, &part[0], &error);
+                settle(host, part, &[]);
+            }
+            Err(_) => {
+                parts.push_back(part);
+                sleep(RETRY_DELAY).await;
+            }
         }
     }
-    owned.sort_unstable();
-    owned
+    confirmed == writes.len()
 }
 
-/// Sends the same writes until the store answers. Their stamps let them apply only once.
-async fn commit(host: &Host, writes: &[ShardWrite]) -> Result<Vec<Shard>, StoreError> {
-    loop {
-        match host.telemetry.observe(host.store.backend.commit(host.kind, writes).await) {
-            Err(error) if !error.is_rejection() => sleep(RETRY_DELAY).await,
-            result => return result,
+fn record_rejection(host: &Host, write: &ShardWrite, error: &StoreError) {
+    error!(kind = host.kind, shard = write.shard, "{error}");
+    let mut rejected = lock(&host.rejected);
+    for step in &write.steps {
+        if let TaskStep::Finish { delivery_id, .. } = step {
+            if rejected.len() == MAX_REJECTED {
+                rejected.pop_first();
+            }
+            rejected.insert(delivery_id.clone(), error.to_string());
         }
     }
 }

@@ -2,8 +2,9 @@
 
 use std::any::type_name;
 use std::fmt;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, Hash};
 
+use foldhash::quality::FixedState;
 use serde::ser::{self, Serialize, Serializer};
 
 /// Whether the order of a list counts. That of a map or a hash set never does.
@@ -20,9 +21,7 @@ pub(crate) fn are_equal<T: Serialize>(one: &T, other: &T, lists: Lists) -> bool 
 type Fingerprint = Result<u64, fmt::Error>;
 
 fn hash(value: impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
+    FixedState::default().hash_one(value)
 }
 
 /// Adds up the hashes of a container's entries.

@@ -207,10 +207,21 @@ mod tests {
     }
 
     #[test]
+    fn keys_keep_their_order_next_to_unknown_fields() -> Outcome {
+        let saved = save(r#"{"new": {"z": 1, "a": 2}}"#, &[|old| old.count = 1])?;
+        assert!(saved.starts_with(r#"{"count":1,"set":[],"map":{}"#), "{saved}");
+        assert!(saved.ends_with(r#""new":{"z":1,"a":2}}"#), "{saved}");
+        Ok(())
+    }
+
+    #[test]
     fn change_that_hides_where_a_field_belongs_is_refused() {
-        let stored = json!({"list": [{"a": 1, "new": 1}, {"a": 2, "new": 2}, {"a": 2, "new": 3}], "map": {"1": {"a": 1, "new": 1}}});
+        let stored = json!({"list": [{"a": 1, "new": 1}, {"a": 2, "new": 2}, {"a": 2, "new": 3}], "map": {"1": {"a": 5, "new": 5}},
+            "tagged": {"type": "One", "a": 6, "new": 6}});
         let changes: [fn(&mut Old); _] = [
             |old| old.list[0].a = 7,
+            |old| old.map.extend([(1, old.list.remove(0))]),
+            |old| old.tagged = Some(Tagged::Two(Item { a: 9 })),
             |old| old.list.truncate(2),
             |old| old.set.extend(old.map.remove(&1)),
             |old| old.tagged = Some(Tagged::Two(old.list.remove(0))),

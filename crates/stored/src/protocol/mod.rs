@@ -37,9 +37,7 @@ pub(crate) enum ValueError {
     Nul(&'static str),
     #[error("cannot store {0}: {1}")]
     Encode(&'static str, String),
-    #[error(
-        "cannot store {0}: it would not read back equal from JSON; look for NaN, `Some(None)` or an ambiguous untagged enum"
-    )]
+    #[error("cannot store {0}: it would not read back equal; look for NaN, `Some(None)` or an ambiguous untagged enum")]
     Lossy(&'static str),
     #[error(
         "cannot store the state: that would drop the field {0:?}, which another release has stored; deploy that release, or migrate the state"

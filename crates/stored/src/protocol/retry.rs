@@ -5,12 +5,19 @@ use std::time::Duration;
 use beamline_term::escape_controls;
 
 use super::rows::{Task, TaskStep, Time};
+use super::wire::Verdict;
 
 const FIRST_DELAY: Duration = Duration::from_secs(1);
 const MAX_DELAY: Duration = Duration::from_secs(60);
 const MAX_ERROR_LENGTH: usize = 1000;
 
-pub(crate) fn finish(task: &Task) -> TaskStep {
+/// Removes a task, and frees the messages that it has blocked.
+pub(crate) fn finish(task: &Task, now: Time) -> Vec<TaskStep> {
+    let unblock = (task.attempts > 0).then(|| TaskStep::Unblock { queue: task.queue.clone(), due: now });
+    [remove(task)].into_iter().chain(unblock).collect()
+}
+
+fn remove(task: &Task) -> TaskStep {
     TaskStep::Finish { queue: task.queue.clone(), number: task.number, delivery_id: task.delivery_id.clone() }
 }
 
@@ -22,7 +29,17 @@ pub(crate) fn fail(task: &mut Task, error: &str, now: Time, max_attempts: Option
     task.error = Some(escape_controls(error).chars().take(MAX_ERROR_LENGTH).collect());
 }
 
-/// Stores a task's new time. The tasks behind it get the same, so that no poll finds them before.
+/// Stores a task that has failed, and blocks those behind it.
 pub(crate) fn reschedule(task: Task) -> Vec<TaskStep> {
-    vec![finish(&task), TaskStep::Postpone { queue: task.queue.clone(), due: task.due }, TaskStep::Put(task)]
+    let block = (!task.queue.is_alarm()).then(|| TaskStep::Block(task.queue.clone()));
+    [remove(&task)].into_iter().chain(block).chain([TaskStep::Put(task)]).collect()
+}
+
+/// Carries out an operator's decision. Returns `None` unless the task has failed.
+pub(crate) fn settle(task: Task, verdict: Verdict, now: Time) -> Option<Vec<TaskStep>> {
+    let mut steps = finish(&task, now);
+    if let Verdict::Retry = verdict {
+        steps.push(TaskStep::Put(Task { due: Some(now), attempts: 0, error: None, ..task }));
+    }
+    (task.attempts > 0).then_some(steps)
 }

@@ -21,6 +21,9 @@ pub(crate) const JSON: &str = "json";
 /// What a row counts as, in addition to its values.
 const ROW_OVERHEAD: usize = 200;
 
+/// What a step counts as that can change many rows, so that a batch has few of them.
+const BULK_STEP: usize = 32 << 10;
+
 pub type Shard = u16;
 pub type Id = Arc<str>;
 
@@ -137,7 +140,7 @@ pub struct Task {
     pub request: Encoded,
     pub on_refusal: Option<Encoded>,
     pub trace: Option<Encoded>,
-    /// `None` while its queue is parked.
+    /// `None` while it is parked or blocked.
     pub due: Option<Time>,
     pub attempts: u32,
     pub error: Option<String>,
@@ -160,11 +163,13 @@ pub enum TaskStep {
         kind: String,
         id: Id,
     },
-    /// Sets the time of all tasks in a queue.
-    Postpone {
+    /// Clears the times of the messages behind one that has failed, so that no poll finds them.
+    Block(Queue),
+    /// Makes a queue's last message due. A due queue runs from its head, so that is enough.
+    Unblock {
         #[serde(flatten)]
         queue: Queue,
-        due: Option<Time>,
+        due: Time,
     },
 }
 
@@ -187,6 +192,7 @@ impl Change {
             TaskStep::Put(task) => {
                 task.on_refusal.iter().chain(&task.trace).chain([&task.request]).map(|term| term.0.len()).sum()
             }
+            TaskStep::Block(_) | TaskStep::CancelAlarms { .. } => BULK_STEP,
             _ => 0,
         });
         state.chain(events).chain(key).chain(steps).map(|size| size + ROW_OVERHEAD).sum()
@@ -198,6 +204,7 @@ impl Change {
 pub struct ShardWrite {
     pub shard: Shard,
     pub old: Stamp,
+    /// The same for all shards of a batch.
     pub new: Stamp,
     /// No id occurs twice.
     pub states: Vec<StateRow>,
@@ -252,7 +259,7 @@ pub enum Query {
     Tasks {
         id: Id,
     },
-    /// The tasks at which a queue is parked, without their requests.
+    /// The tasks that have failed, with the parked ones first, and without their requests.
     Parked,
     /// One task of an entity.
     Task {

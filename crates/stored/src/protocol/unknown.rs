@@ -2,7 +2,7 @@
 //!
 //! Serde cannot report them inside flattened structs and tagged enums, so this compares the stored JSON with what the loaded
 //! value writes. A field stays with the keys that lead to it, and in a list with its element's known contents. If its object is
-//! gone and another has appeared, the object may have moved, and the change is refused.
+//! gone and another has changed, the object may have moved, and the change is refused.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -20,7 +20,8 @@ const MAX_DEPTH: usize = 128;
 pub(super) enum Tree {
     Scalar(String),
     List(Vec<Tree>),
-    Object(BTreeMap<String, Tree>),
+    /// The fields, and their names in the order in which they were written.
+    Object(BTreeMap<String, Tree>, Vec<String>),
 }
 
 impl Tree {
@@ -36,11 +37,11 @@ impl Tree {
             }
             Some(b'{') => {
                 let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
-                fields
-                    .into_iter()
-                    .map(|(name, raw)| Ok((name, child(raw)?)))
-                    .collect::<Result<_, _>>()
-                    .map(Tree::Object)
+                let mut order: Vec<String> = fields.keys().cloned().collect();
+                // Each raw value is a slice of `text`.
+                order.sort_by_key(|name| fields[name].get().as_ptr());
+                let fields = fields.into_iter().map(|(name, raw)| Ok((name, child(raw)?)));
+                Ok(Tree::Object(fields.collect::<serde_json::Result<_>>()?, order))
             }
             _ => Ok(Tree::Scalar(text.to_owned())),
         }
@@ -55,8 +56,8 @@ impl Tree {
                 items.sort();
                 Tree::List(items)
             }
-            Tree::Object(fields) => {
-                Tree::Object(fields.iter().map(|(name, value)| (name.clone(), value.sorted())).collect())
+            Tree::Object(fields, _) => {
+                Tree::Object(fields.iter().map(|(name, value)| (name.clone(), value.sorted())).collect(), Vec::new())
             }
         }
     }
@@ -65,14 +66,14 @@ impl Tree {
         match self {
             Tree::Scalar(_) => false,
             Tree::List(items) => items.iter().any(Tree::has_object),
-            Tree::Object(_) => true,
+            Tree::Object(..) => true,
         }
     }
 
     /// Returns whether both have the same values in the fields that they share.
     fn agrees_with(&self, other: &Tree) -> bool {
         match (self, other) {
-            (Tree::Object(ours), Tree::Object(theirs)) => {
+            (Tree::Object(ours, _), Tree::Object(theirs, _)) => {
                 ours.iter().all(|(name, value)| theirs.get(name).is_none_or(|other| value.agrees_with(other)))
             }
             (Tree::List(ours), Tree::List(theirs)) => {
@@ -82,12 +83,23 @@ impl Tree {
         }
     }
 
-    /// Returns whether this has an object in a place where `old` has none, or a new or changed one in a list.
-    fn adds_object_to(&self, old: &Tree) -> bool {
+    fn field(&self, name: &str) -> Option<&Tree> {
+        if let Tree::Object(fields, _) = self { fields.get(name) } else { None }
+    }
+
+    /// Returns how many of an object's fields are new or have another value.
+    fn changed_fields(&self, old: &Tree) -> usize {
+        let Tree::Object(fields, _) = self else { return 0 };
+        fields.iter().filter(|(name, value)| old.field(name).map(Tree::sorted) != Some(value.sorted())).count()
+    }
+
+    /// Returns whether an object below this is new or has a new value. Losing objects does not count.
+    fn adds_object_to(&self, old: &Tree, depth: usize) -> bool {
         match (self, old) {
-            (Tree::Object(new), Tree::Object(old)) => new
-                .iter()
-                .any(|(name, value)| old.get(name).map_or_else(|| value.has_object(), |old| value.adds_object_to(old))),
+            (Tree::Object(new, _), Tree::Object(old, _)) => new.iter().any(|(name, value)| match old.get(name) {
+                Some(old) if old.has_object() => value.adds_object_to(old, depth + 1),
+                old => value.has_object() || (depth > 0 && old.map(Tree::sorted) != Some(value.sorted())),
+            }),
             (Tree::List(new), Tree::List(old)) => {
                 let old = group(old);
                 group(new)
@@ -104,9 +116,10 @@ impl Tree {
             _ if std::ptr::eq(self, node) => Tree::Scalar("[[[0.5]],true]".to_owned()),
             Tree::Scalar(_) => self.clone(),
             Tree::List(items) => Tree::List(items.iter().map(|item| item.spoil(node)).collect()),
-            Tree::Object(fields) => {
-                Tree::Object(fields.iter().map(|(name, value)| (name.clone(), value.spoil(node))).collect())
-            }
+            Tree::Object(fields, order) => Tree::Object(
+                fields.iter().map(|(name, value)| (name.clone(), value.spoil(node))).collect(),
+                order.clone(),
+            ),
         }
     }
 }
@@ -116,8 +129,8 @@ impl fmt::Display for Tree {
         match self {
             Tree::Scalar(text) => f.write_str(text),
             Tree::List(items) => write!(f, "[{}]", items.iter().map(Tree::to_string).collect::<Vec<_>>().join(",")),
-            Tree::Object(fields) => {
-                let fields = fields.iter().map(|(name, value)| format!("{}:{value}", Value::from(name.as_str())));
+            Tree::Object(fields, order) => {
+                let fields = order.iter().map(|name| format!("{}:{}", Value::from(name.as_str()), fields[name]));
                 write!(f, "{{{}}}", fields.collect::<Vec<_>>().join(","))
             }
         }
@@ -161,21 +174,36 @@ impl Unknown {
 
     /// Adds the fields to `new`, which a request has made from `old`. Returns those that are still in it.
     pub(super) fn restore(&self, old: &Tree, new: &mut Tree) -> Result<Option<Unknown>, ValueError> {
-        let may_have_moved = new.adds_object_to(old);
+        self.check_identity(old, new)?;
+        let may_have_moved = new.adds_object_to(old, 0);
         let kept = self.insert(Some(new), may_have_moved)?;
         Ok(kept.first_name().is_some().then_some(kept))
+    }
+
+    /// Refuses a change that may have replaced a nested object, which would then get the fields of its predecessor.
+    fn check_identity(&self, old: &Tree, new: &Tree) -> Result<(), ValueError> {
+        for (name, below) in &self.in_fields {
+            if let (Some(old), Some(new)) = (old.field(name), new.field(name)) {
+                if !below.own.is_empty() && new.changed_fields(old) > 1 {
+                    return below.refuse_loss();
+                }
+                below.check_identity(old, new)?;
+            }
+        }
+        Ok(())
     }
 
     fn insert(&self, tree: Option<&mut Tree>, may_have_moved: bool) -> Result<Unknown, ValueError> {
         let mut kept = Unknown::default();
         match tree {
-            Some(Tree::Object(fields)) if self.in_elements.is_empty() => {
+            Some(Tree::Object(fields, order)) if self.in_elements.is_empty() => {
                 for (name, unknown) in &self.in_fields {
                     kept.in_fields.insert(name.clone(), unknown.insert(fields.get_mut(name), may_have_moved)?);
                 }
                 kept.own = self.own.clone();
                 kept.own.retain(|name, _| !fields.contains_key(name));
                 fields.extend(kept.own.clone());
+                order.extend(kept.own.keys().cloned());
             }
             Some(Tree::List(items)) if !self.in_elements.is_empty() => {
                 let mut groups = group(items);
@@ -222,7 +250,7 @@ impl<'a> Search<'a> {
     fn compare(&mut self, stored: &'a Tree, known: &'a Tree) -> Result<Unknown, ValueError> {
         match (stored, known) {
             _ if !stored.has_object() || stored.sorted() == known.sorted() => Ok(Unknown::default()),
-            (Tree::Object(stored), Tree::Object(known)) => self.compare_objects(stored, known),
+            (Tree::Object(stored, _), Tree::Object(known, _)) => self.compare_objects(stored, known),
             (Tree::List(stored), Tree::List(known)) => self.compare_lists(stored, known),
             _ => self.check_converted(stored).map(|()| Unknown::default()),
         }
@@ -264,7 +292,7 @@ impl<'a> Search<'a> {
         match value {
             Tree::Scalar(_) => Ok(()),
             Tree::List(items) => items.iter().try_for_each(|item| self.check_converted(item)),
-            Tree::Object(fields) => {
+            Tree::Object(fields, _) => {
                 for (name, value) in fields {
                     if self.is_ignored(name, value, fields) {
                         return Err(ValueError::Unreadable(format!("this release cannot keep its field {name:?}")));

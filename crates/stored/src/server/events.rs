@@ -17,6 +17,9 @@ use crate::protocol::wire::{EventForm, Page, WireEvent};
 /// How long a reader waits for an event before it asks again. A draining node waits for the calls that it has passed on.
 const WAIT: Duration = Duration::from_secs(1);
 
+/// By then, the reader has asked again.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
+
 pub(super) fn read<E: StoredEntity>(
     loaded: &mut Loaded<E>,
     session: &Session,
@@ -37,7 +40,7 @@ pub(super) fn read<E: StoredEntity>(
             });
         }
         Ok(true) => hosting::spawn_task(node, async move {
-            match page(&session, cursor, form).await {
+            match timeout(PAGE_TIMEOUT, page(&session, cursor, form)).await.unwrap_or(Err(Obstacle::Overloaded)) {
                 Ok(page) => session.reply(&caller, &page),
                 Err(obstacle) => obstacle.report(&*caller),
             }

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use beamline_methods::Context;
 use beamline_methods::internal::{Environment, Handled, finish_request, new_context, storage_mut};
@@ -11,6 +12,7 @@ use beamline_node::internal::gate::Gate;
 use beamline_term::escape_controls;
 use futures_util::FutureExt;
 use tokio::sync::watch;
+use tokio::time::timeout;
 use tracing::error;
 
 use super::keys::{KnownKeys, NewKey};
@@ -22,6 +24,8 @@ use crate::protocol::journal::Progress;
 use crate::protocol::json::Snapshot;
 use crate::protocol::rows::{Change, EventRow, Id, JSON, Query, Queue, StateRow, Task, TaskStep};
 use crate::protocol::{MAX_CHANGE_SIZE, ValueError, check_size};
+
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Loaded<E: StoredEntity> {
     pub(super) state: E,
@@ -61,9 +65,9 @@ impl<E: StoredEntity> Loaded<E> {
         let mut loaded =
             Loaded { state, cx: new_context(environment, id, token), snapshot, row, keys: None, readers: None };
         if is_new {
-            if let Handled::Fault(message) =
-                guard(session, loaded.state.beamline_start(&mut loaded.cx).map(finish_request)).await?
-            {
+            let import = timeout(IMPORT_TIMEOUT, loaded.state.beamline_start(&mut loaded.cx));
+            let import = import.map(|result| finish_request(result.unwrap_or_else(|elapsed| Err(elapsed.into()))));
+            if let Handled::Fault(message) = guard(session, import).await? {
                 return Err(Obstacle::Import(message));
             }
             loaded.save(session, Change::default()).map_err(|error| Obstacle::Import(error.to_string()))?;
@@ -124,6 +128,9 @@ impl<E: StoredEntity> Loaded<E> {
     pub(super) fn save(&mut self, session: &mut Session, change: Change) -> Result<(), ValueError> {
         let mut draft = Draft { change, row: self.row.clone(), receivers: Vec::new(), existence: Existence::Unchanged };
         for effect in std::mem::take(&mut storage_mut(&mut self.cx).list) {
+            if draft.existence == Existence::Deleted && matches!(effect, Ok(Effect::Alarm { .. })) {
+                return Err(ValueError::Encode("an alarm", "the request has deleted its entity".to_owned()));
+            }
             draft.add(session, effect?);
         }
         let Draft { mut change, mut row, receivers, existence } = draft;
@@ -186,7 +193,7 @@ async fn guard(session: &Session, method: impl Future<Output = Handled>) -> Resu
     Ok(result.unwrap_or_else(|panic| Handled::Fault(describe_panic(panic))))
 }
 
-fn describe_panic(panic: Box<dyn Any + Send>) -> String {
+pub(super) fn describe_panic(panic: Box<dyn Any + Send>) -> String {
     let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
     format!("it panicked: {}", message.unwrap_or("no message"))
 }

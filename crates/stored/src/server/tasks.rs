@@ -2,6 +2,7 @@
 //!
 //! The entity reads them itself, after its own commits, so it never sees one that it has already run or cancelled.
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,13 +10,15 @@ use beamline_methods::internal::{Handled, Incoming, storage};
 use beamline_node::internal::hosting;
 use beamline_term::escape_controls;
 use beamline_term::serde::from_term;
+use futures_util::FutureExt;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument, error, warn};
 
-use super::loaded::{Loaded, message};
+use super::loaded::{Loaded, describe_panic, message};
 use super::{LazyEntity, Obstacle, Session};
 use crate::context::{Effect, StoredCall, encode};
 use crate::entity::StoredEntity;
+use crate::lock;
 use crate::protocol::rows::{Change, Encoded, PAGE, Query, Task, TaskStep};
 use crate::protocol::wire::{Verdict, method_of, with_refusal};
 use crate::protocol::{MAX_ITEM_SIZE, retry};
@@ -56,14 +59,14 @@ pub(super) async fn run_due<E: StoredEntity>(
         }
         // Only a message that has failed holds up its queue. The times of the others can lag, or come from another clock.
         if task.attempts > 0 && task.due.is_none_or(|due| due > now) {
-            write_steps(session, vec![TaskStep::Postpone { queue: task.queue.clone(), due: task.due }]);
+            write_steps(session, vec![TaskStep::Block(task.queue.clone())]);
             blocked = Some(task.queue);
             continue;
         }
         let span = hosting::continue_trace(task.trace.as_ref().and_then(Encoded::bytes), || {
             format!("{}.{}", task.queue.kind, task.method)
         });
-        let (error, max_attempts) = match attempt(entity, session, &task).instrument(span).await {
+        let (error, max_attempts) = match isolated_attempt(entity, session, &task).instrument(span).await {
             Ok(Attempt::Done) => continue,
             Ok(Attempt::DoneWithAlarms) => {
                 are_alarms_stale = true;
@@ -82,6 +85,29 @@ pub(super) async fn run_due<E: StoredEntity>(
     Ok(has_more)
 }
 
+/// Runs a task, and also counts as its failure what goes wrong outside its method.
+async fn isolated_attempt<E: StoredEntity>(
+    entity: &mut LazyEntity<E>,
+    session: &mut Session,
+    task: &Task,
+) -> Result<Attempt, Obstacle> {
+    if let Some(rejection) = lock(&session.host.rejected).remove(&task.delivery_id) {
+        return Ok(Attempt::Failed(rejection));
+    }
+    // The store may have rejected another task of the same commit, so a retry shares none with the entity's others.
+    if task.attempts > 0 {
+        session.committed().await?;
+    }
+    let result = AssertUnwindSafe(attempt(entity, session, task)).catch_unwind().await;
+    if task.attempts > 0 || result.is_err() {
+        session.committed().await?;
+    }
+    result.unwrap_or_else(|panic| {
+        entity.loaded = None;
+        Ok(Attempt::Failed(describe_panic(panic)))
+    })
+}
+
 async fn attempt<E: StoredEntity>(
     entity: &mut LazyEntity<E>,
     session: &mut Session,
@@ -93,21 +119,22 @@ async fn attempt<E: StoredEntity>(
         session.host.telemetry.record_alarm(session.host.now().since(due));
     }
     let handled = timeout(TASK_TIMEOUT, loaded.run(session, request, Some(task.delivery_id.clone()))).await;
-    let result =
-        match handled.unwrap_or_else(|_| Ok(Handled::Fault(format!("it did not finish within {TASK_TIMEOUT:?}"))))? {
-            Handled::Done(_) => {
-                let changes_alarm =
-                    |effect: &Effect| matches!(effect, Effect::Alarm { .. } | Effect::Cancel(_) | Effect::Delete);
-                let has_alarms = storage(&loaded.cx).list.iter().flatten().any(changes_alarm);
-                // The task goes first, so that an alarm can set itself again.
-                match loaded.save(session, Change { steps: vec![retry::finish(task)], ..Change::default() }) {
-                    Ok(()) => return Ok(if has_alarms { Attempt::DoneWithAlarms } else { Attempt::Done }),
-                    Err(error) => Err(error.to_string()),
-                }
+    let result = match handled
+        .unwrap_or_else(|_| Ok(Handled::Fault(format!("it did not finish within {TASK_TIMEOUT:?}"))))?
+    {
+        Handled::Done(_) => {
+            let changes_alarm =
+                |effect: &Effect| matches!(effect, Effect::Alarm { .. } | Effect::Cancel(_) | Effect::Delete);
+            let has_alarms = storage(&loaded.cx).list.iter().flatten().any(changes_alarm);
+            // The task goes first, so that an alarm can set itself again.
+            match loaded.save(session, Change { steps: retry::finish(task, session.host.now()), ..Change::default() }) {
+                Ok(()) => return Ok(if has_alarms { Attempt::DoneWithAlarms } else { Attempt::Done }),
+                Err(error) => Err(error.to_string()),
             }
-            Handled::Refused(reply) => return_refusal(loaded, session, task, &reply),
-            Handled::Fault(error) => Err(error),
-        };
+        }
+        Handled::Refused(reply) => return_refusal(loaded, session, task, &reply),
+        Handled::Fault(error) => Err(error),
+    };
     loaded.roll_back()?;
     Ok(result.map_or_else(Attempt::Failed, |()| Attempt::Done))
 }
@@ -134,13 +161,16 @@ fn return_refusal<E: StoredEntity>(
     let encoded = encode("a refusal", &request, 2 * MAX_ITEM_SIZE).map_err(|error| error.to_string())?;
     let call = StoredCall::new(method_of(&request), encoded);
     let answer = message(session, &mut loaded.row, &task.queue.sender_kind, task.queue.name.as_str().into(), call);
-    let steps = vec![retry::finish(task), TaskStep::Put(answer)];
+    let mut steps = retry::finish(task, session.host.now());
+    steps.push(TaskStep::Put(answer));
     session.write(Change { state: Some(loaded.row.clone()), steps, ..Change::default() });
     Ok(())
 }
 
 fn postpone(session: &mut Session, mut task: Task, error: &str, max_attempts: Option<u32>) {
-    retry::fail(&mut task, error, session.host.now(), max_attempts);
+    // Tasks that have failed together should not meet again.
+    let jitter = Duration::from_millis(rand::random_range(0..500));
+    retry::fail(&mut task, error, session.host.now().after(jitter), max_attempts);
     session.host.telemetry.failed_tasks.increment(1);
     let Task { queue, method, attempts, delivery_id, .. } = &task;
     let what = if queue.is_alarm() { "an alarm" } else { "a message" };
@@ -162,13 +192,9 @@ pub(super) async fn settle(session: &mut Session, delivery_id: String, verdict: 
     // An operator's text must not fail the queries of other entities, so this one goes alone.
     let query = Query::Task { id: Arc::clone(&session.id), delivery_id };
     let found: Option<Task> = session.host.store.read(session.host.kind, query).await.map_err(Arc::new)?.pop();
-    let Some(task) = found.filter(|task| task.attempts > 0) else { return Ok(false) };
+    let Some(task) = found else { return Ok(false) };
+    let Some(steps) = retry::settle(task.clone(), verdict, session.host.now()) else { return Ok(false) };
     warn!(kind = task.queue.kind, id = ?session.id, method = task.method, delivery_id = task.delivery_id, ?verdict, "an operator has decided");
-    let due = Some(session.host.now());
-    let steps = match verdict {
-        Verdict::Retry => retry::reschedule(Task { due, attempts: 0, error: None, ..task }),
-        Verdict::Discard => vec![retry::finish(&task), TaskStep::Postpone { queue: task.queue, due }],
-    };
     write_steps(session, steps);
     Ok(true)
 }

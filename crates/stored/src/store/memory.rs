@@ -92,9 +92,14 @@ impl Tables {
                 TaskStep::CancelAlarms { kind, id } => {
                     self.tasks.retain(|(queue, _), _| !(queue.is_alarm() && queue.kind == kind && queue.id == id))
                 }
-                TaskStep::Postpone { queue, due } => {
-                    for task in self.tasks.values_mut().filter(|task| task.queue == queue) {
-                        task.due = due;
+                TaskStep::Block(queue) => {
+                    for task in self.tasks.values_mut().filter(|task| task.queue == queue && task.attempts == 0) {
+                        task.due = None;
+                    }
+                }
+                TaskStep::Unblock { queue, due } => {
+                    if let Some(last) = self.tasks.values_mut().rfind(|task| task.queue == queue) {
+                        last.due = Some(due);
                     }
                 }
             }
@@ -110,6 +115,7 @@ impl Tables {
             due.sort_by_key(|task| task.due);
             due.into_iter()
         };
+        let failed = || tasks().filter(|task| task.error.is_some());
         let name = |name: &str| Name { name: name.to_owned() };
         match query {
             Query::Fences => list(fences.values(), usize::MAX),
@@ -136,7 +142,7 @@ impl Tables {
             }
             Query::Backlog { shards, now } => {
                 let due = due(*now).filter(|task| shards.contains(&task.shard)).count() as u64;
-                let parked = tasks().filter(|task| shards.contains(&task.shard) && task.due.is_none()).count() as u64;
+                let parked = failed().filter(|task| shards.contains(&task.shard) && task.due.is_none()).count() as u64;
                 json!([Backlog { due, parked }])
             }
             Query::Ids { first } => list(
@@ -149,7 +155,9 @@ impl Tables {
                 };
                 list(self.tasks.values().filter(|task| involves(&task.queue)), LIST)
             }
-            Query::Parked => list(tasks().filter(|task| task.due.is_none() && task.error.is_some()), LIST),
+            Query::Parked => {
+                list(failed().filter(|task| task.due.is_none()).chain(failed().filter(|task| task.due.is_some())), LIST)
+            }
             Query::Task { id, delivery_id } => {
                 list(tasks().filter(|task| task.queue.id == *id && task.delivery_id == *delivery_id), 1)
             }

@@ -1,5 +1,6 @@
 //! The store in PostgreSQL. Each request is one message that calls a function, so a frozen host holds no lock.
 
+use std::fmt::{self, Display, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -79,8 +80,24 @@ fn json(value: &(impl Serialize + ?Sized)) -> String {
     literal(&serde_json::to_string(value).expect("rows hold only numbers and strings"))
 }
 
-fn array(numbers: impl Iterator<Item = i64>) -> String {
-    format!("'{{{}}}'", numbers.map(|number| number.to_string()).collect::<Vec<_>>().join(","))
+fn array(items: impl Iterator<Item: Display>) -> String {
+    let mut list = String::from("{");
+    for (index, item) in items.enumerate() {
+        write!(list, "{}{item}", if index > 0 { "," } else { "" }).expect("a string has room");
+    }
+    literal(&(list + "}"))
+}
+
+/// A text in an array.
+struct Element<'a>(&'a str);
+
+impl Display for Element<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0.contains(['"', '\\']) {
+            true => write!(f, "\"{}\"", self.0.replace('\\', r"\\").replace('"', "\\\"")),
+            false => write!(f, "\"{}\"", self.0),
+        }
+    }
 }
 
 /// Returns one table's rows of all shards.
@@ -119,12 +136,20 @@ impl Backend for Postgres {
     }
 
     fn commit<'a>(&'a self, kind: &'static str, writes: &'a [ShardWrite]) -> StoreFuture<'a, Vec<Shard>> {
+        let states = || writes.iter().flat_map(|write| &write.states);
         let arguments = [
             literal(kind),
-            array(writes.iter().map(|write| write.shard.into())),
+            array(writes.iter().map(|write| write.shard)),
             array(writes.iter().map(|write| write.old.0)),
             format!("'{}'", writes.first().map_or(0, |write| write.new.0)),
-            owned_rows(writes, |write| &write.states),
+            array(writes.iter().flat_map(|write| write.states.iter().map(|_| write.shard))),
+            array(states().map(|row| Element(&row.id))),
+            array(states().map(|row| row.version)),
+            array(states().map(|row| Element(&row.encoding))),
+            literal(&states().map(|row| row.state.as_deref().unwrap_or("-")).collect::<Vec<_>>().join("\u{1}")),
+            array(states().map(|row| row.last_event)),
+            array(states().map(|row| row.last_tag)),
+            array(states().map(|row| row.last_message)),
             owned_rows(writes, |write| &write.events),
             owned_rows(writes, |write| &write.keys),
             owned_rows(writes, |write| &write.steps),

@@ -1,25 +1,30 @@
 -- A function keeps its plans even behind a pooler. The settings make those use the indexes, however small the tables were.
 
 CREATE FUNCTION beamline_take_v1(the_kind text, claims json) RETURNS json LANGUAGE sql AS $$
+    -- pg_restore fills the tables one by one, and that with the identity after the states.
     INSERT INTO beamline_fences_v1
     SELECT the_kind, shard, 0, 0 FROM json_to_recordset(claims) AS claim (shard integer)
-    WHERE shard NOT IN (SELECT shard FROM beamline_fences_v1 WHERE kind = the_kind)
+    WHERE EXISTS (TABLE beamline_store_v1) AND shard NOT IN (SELECT shard FROM beamline_fences_v1 WHERE kind = the_kind)
     ORDER BY shard ON CONFLICT DO NOTHING;
 
     -- Waiting for a shard could deadlock with a commit.
     WITH free AS MATERIALIZED (
         SELECT shard, claim.token
         FROM beamline_fences_v1 fence JOIN json_to_recordset(claims) AS claim (shard integer, token bigint) USING (shard)
-        WHERE kind = the_kind AND fence.token <= claim.token FOR UPDATE OF fence SKIP LOCKED
+        WHERE EXISTS (TABLE beamline_store_v1) AND kind = the_kind AND fence.token <= claim.token FOR UPDATE OF fence SKIP LOCKED
     ), taken AS (
         UPDATE beamline_fences_v1 fence SET token = free.token, stamp = hashtextextended(gen_random_uuid()::text, 0)
         FROM free WHERE (kind, fence.shard) = (the_kind, free.shard) RETURNING fence.shard, fence.token, stamp
     ) SELECT coalesce(json_agg(taken), '[]') FROM taken;
 $$;
 
--- Each list is NULL if it is empty, and each of its rows names the shard that writes it as its owner.
+-- The shards are sorted. Each row names the shard that writes it as its owner, and an empty JSON list is NULL. States come as columns,
+-- and are separated by the character 1, which JSON cannot contain: that spares them escapes. A deleted state is a dash.
 CREATE FUNCTION beamline_commit_v1(
-    the_kind text, shards integer[], old_stamps bigint[], new_stamp bigint, states json, events json, keys json, steps json
+    the_kind text, shards integer[], old_stamps bigint[], new_stamp bigint,
+    owners integer[], ids text[], versions integer[], encodings text[], states text,
+    last_events bigint[], last_tags bigint[], last_messages bigint[],
+    events json, keys json, steps json
 ) RETURNS json
 LANGUAGE plpgsql SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off
 SET enable_hashjoin = off SET enable_mergejoin = off SET jit = off AS $$
@@ -44,12 +49,14 @@ BEGIN
         RETURNING shard
     ) SELECT ARRAY(TABLE fenced) INTO owned;
 
-    IF states IS NOT NULL THEN
+    IF states <> '' THEN
         INSERT INTO beamline_states_v1
         SELECT the_kind, id, version, encoding, state::json, last_event, last_tag, last_message
-        FROM json_to_recordset(states) AS s (
-            owner integer, id text, version integer, encoding text, state text, last_event bigint, last_tag bigint, last_message bigint)
-        WHERE owner = ANY (owned)
+        FROM (SELECT
+            unnest(owners), unnest(ids), unnest(versions), unnest(encodings), unnest(string_to_array(states, chr(1), '-')),
+            unnest(last_events), unnest(last_tags), unnest(last_messages)
+        ) AS s (owner, id, version, encoding, state, last_event, last_tag, last_message)
+        WHERE cardinality(owned) = cardinality(shards) OR owner = ANY (owned)
         ON CONFLICT (kind, id) DO UPDATE SET (version, encoding, state, last_event, last_tag, last_message) =
             (excluded.version, excluded.encoding, excluded.state, excluded.last_event, excluded.last_tag, excluded.last_message);
     END IF;
@@ -86,12 +93,17 @@ BEGIN
                     step.request, step.on_refusal, step.trace, step.due, step.attempts, step.error);
             ELSIF step.step = 'cancel_alarms' THEN
                 DELETE FROM beamline_tasks_v1 WHERE (kind, id, sender_kind) = (step.kind, step.id, '');
-            ELSIF step.step = 'postpone' THEN
+            ELSIF step.step = 'block' THEN
                 -- The rest of a long queue follows when the host comes across it.
-                UPDATE beamline_tasks_v1 SET due = step.due WHERE ctid = ANY (ARRAY(
+                UPDATE beamline_tasks_v1 SET due = NULL WHERE ctid = ANY (ARRAY(
                     SELECT ctid FROM beamline_tasks_v1
-                    WHERE (kind, id, sender_kind, name) = (step.kind, step.id, step.sender_kind, step.name) AND due IS DISTINCT FROM step.due
-                    ORDER BY number DESC LIMIT 1000));
+                    WHERE (kind, id, sender_kind || '', name || '') = (step.kind, step.id, step.sender_kind, step.name)
+                        AND due IS NOT NULL AND attempts = 0
+                    ORDER BY due LIMIT 1000));
+            ELSIF step.step = 'unblock' THEN
+                UPDATE beamline_tasks_v1 SET due = step.due WHERE ctid = (
+                    SELECT ctid FROM beamline_tasks_v1
+                    WHERE (kind, id, sender_kind, name) = (step.kind, step.id, step.sender_kind, step.name) ORDER BY number DESC LIMIT 1);
             END IF;
         END LOOP;
     END IF;
@@ -152,7 +164,7 @@ BEGIN
                 (SELECT due FROM beamline_tasks_v1
                 WHERE kind = the_kind AND due <= q.now AND shard >= 0 AND shard = ANY (q.shards) ORDER BY due LIMIT 100000)
                 UNION ALL (SELECT due FROM beamline_tasks_v1
-                WHERE kind = the_kind AND due IS NULL AND shard >= 0 AND shard = ANY (q.shards) ORDER BY due LIMIT 100000)
+                WHERE kind = the_kind AND due IS NULL AND error IS NOT NULL AND shard = ANY (q.shards) LIMIT 100000)
             ) waiting
         ) r;
         WHEN 'ids' THEN SELECT json_agg(r) INTO answer FROM (
@@ -167,7 +179,7 @@ BEGIN
         ) r;
         WHEN 'parked' THEN SELECT json_agg(r) INTO answer FROM (
             SELECT kind, id, sender_kind, name, delivery_id, method, due, attempts, error
-            FROM beamline_tasks_v1 WHERE kind = the_kind AND due IS NULL AND shard >= 0 AND error IS NOT NULL LIMIT 1000
+            FROM beamline_tasks_v1 WHERE kind = the_kind AND error IS NOT NULL ORDER BY due DESC LIMIT 1000
         ) r;
         WHEN 'task' THEN SELECT json_agg(r) INTO answer FROM (
             SELECT * FROM beamline_tasks_v1 WHERE (kind, id, delivery_id) = (the_kind, q.id, q.delivery_id)

@@ -85,7 +85,10 @@ impl Sqlite {
             transaction.commit().map(|()| value)
         });
         task.await.map_err(StoreError::unavailable)?.map_err(|error| match error.sqlite_error_code() {
-            Some(ErrorCode::ConstraintViolation) => StoreError::new(Problem::Rejected(error.to_string())),
+            // An expression in an index fails with the generic code.
+            Some(ErrorCode::ConstraintViolation | ErrorCode::Unknown) => {
+                StoreError::new(Problem::Rejected(error.to_string()))
+            }
             _ => StoreError::unavailable(format!("{}: {error}", self.path.display())),
         })
     }
@@ -177,9 +180,13 @@ fn step_sql(step: &TaskStep) -> String {
         TaskStep::CancelAlarms { .. } => {
             "DELETE FROM beamline_tasks_v1 WHERE (kind, id, sender_kind) = (:kind, :id, '')".into()
         }
-        TaskStep::Postpone { .. } => {
-            format!("UPDATE beamline_tasks_v1 SET due = :due WHERE {QUEUE} AND due IS NOT :due")
+        TaskStep::Block(_) => {
+            format!("UPDATE beamline_tasks_v1 SET due = NULL WHERE {QUEUE} AND due NOT NULL AND attempts = 0")
         }
+        TaskStep::Unblock { .. } => format!(
+            "UPDATE beamline_tasks_v1 SET due = :due
+            WHERE rowid = (SELECT rowid FROM beamline_tasks_v1 WHERE {QUEUE} ORDER BY number DESC LIMIT 1)"
+        ),
     }
 }
 
@@ -210,7 +217,7 @@ fn query_sql(query: &Query) -> String {
         ),
         Query::Backlog { .. } => format!(
             "SELECT (SELECT count(*) FROM (SELECT 1 FROM {OWN_TASKS} AND due <= :now LIMIT 100000)) AS due,
-                (SELECT count(*) FROM (SELECT 1 FROM {OWN_TASKS} AND due IS NULL LIMIT 100000)) AS parked"
+                (SELECT count(*) FROM (SELECT 1 FROM {OWN_TASKS} AND due IS NULL AND error NOT NULL LIMIT 100000)) AS parked"
         ),
         Query::Ids { .. } => "SELECT id AS name FROM beamline_states_v1
             WHERE kind = :kind AND id >= :first AND state IS NOT NULL ORDER BY id LIMIT 1000"
@@ -220,7 +227,7 @@ fn query_sql(query: &Query) -> String {
             ORDER BY kind, id, sender_kind, name, number LIMIT 1000"
         ),
         Query::Parked => {
-            format!("{REPORT} WHERE kind = :kind AND due IS NULL AND shard >= 0 AND error IS NOT NULL LIMIT 1000")
+            format!("{REPORT} WHERE kind = :kind AND error IS NOT NULL ORDER BY due LIMIT 1000")
         }
         Query::Task { .. } => format!("SELECT * FROM beamline_tasks_v1 WHERE {entity} AND delivery_id = :delivery_id"),
     }

@@ -63,7 +63,7 @@ CREATE TABLE beamline_tasks_v1 (
     request text NOT NULL,
     on_refusal text,
     trace text,
-    due bigint, -- NULL while it is parked, or waits behind one that is
+    due bigint, -- NULL while it is parked, or has had to wait behind one that failed
     attempts integer NOT NULL,
     error text,
     PRIMARY KEY (kind, id, sender_kind, name, number)
@@ -71,6 +71,7 @@ CREATE TABLE beamline_tasks_v1 (
 -- Each condition also keeps other queries from choosing that index while the table is still empty.
 CREATE INDEX beamline_tasks_v1_due ON beamline_tasks_v1 (kind, due) WHERE shard >= 0;
 CREATE INDEX beamline_tasks_v1_entity ON beamline_tasks_v1 (kind, id, due) WHERE attempts >= 0;
+CREATE INDEX beamline_tasks_v1_failed ON beamline_tasks_v1 (kind, due) WHERE error IS NOT NULL;
 CREATE INDEX beamline_tasks_v1_sender ON beamline_tasks_v1 (sender_kind, name) WHERE number > 0;
 
 CREATE VIEW beamline_states AS

@@ -23,6 +23,17 @@ pub(super) struct Added {
     pub(super) line: String,
 }
 
+/// Pounds would arrive as kilos.
+#[derive(Deserialize, Serialize)]
+#[serde(untagged)]
+pub(super) enum Weight {
+    Kilos(f64),
+    Pounds(Pounds),
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) struct Pounds(f64);
+
 #[derive(Default, Deserialize, Serialize)]
 pub(super) struct Notes {
     lines: Vec<String>,
@@ -57,6 +68,11 @@ impl Notes {
             "panic" => panic!("it was told to panic"),
             "nan" => self.weight = f64::NAN,
             "large" => self.lines.push("a".repeat(1 << 20)),
+            "lossy" => cx.send::<Notes>("listener").weigh(Weight::Pounds(Pounds(1.0))),
+            "undead" => {
+                cx.delete();
+                cx.alarm("a", Duration::ZERO).ring(line);
+            }
             "cancel" => cx.cancel_alarm("second"),
             "charge" => {
                 cx.shared().delivery_ids.lock().expect("not poisoned").extend(cx.delivery_id().map(str::to_owned));
@@ -73,6 +89,8 @@ impl Notes {
         self.forward(cx, "listener".to_owned(), vec!["heard".to_owned()]).await;
         self.add(cx, line).await
     }
+
+    pub async fn weigh(&self, _weight: Weight) {}
 
     pub async fn tag(&mut self, tags: HashMap<String, HashSet<u8>>) -> usize {
         self.lines.extend(tags.into_keys());

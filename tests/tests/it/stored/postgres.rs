@@ -18,7 +18,7 @@ async fn team_runs_the_schema_and_adds_its_own_rules() -> Outcome {
     let example = guide.split("```").find_map(|block| block.strip_prefix("sql\n")).expect("the guide has SQL");
     sql("INSERT INTO beamline_states_v1
         SELECT 'account', n, 1, 'json', json_build_object('balance', n), 0, 0, 0 FROM generate_series(-1, 5000) n");
-    let plan = sql(&example.replace("SELECT", "ANALYZE; EXPLAIN SELECT"));
+    let plan = sql(&example.replace("CONCURRENTLY", "").replace("SELECT", "ANALYZE; EXPLAIN SELECT"));
     assert!(plan.contains("accounts_by_balance"), "{plan}");
 
     sql("CREATE INDEX ON beamline_states_v1 (((state -> 'lines' ->> 0)::int))");
@@ -27,6 +27,9 @@ async fn team_runs_the_schema_and_adds_its_own_rules() -> Outcome {
     let (first, rejected, last) = tokio::join!(add("a", "1"), add("b", "no number"), add("c", "1"));
     assert!(rejected.is_err());
     assert_eq!([first?, last?, add("b", "1").await?], [1; 3]);
+    host.notes.get("a").forward("d".into(), vec!["no number".into()]).await?;
+    let task = host.wait_for_failures("d").await;
+    assert!(task["error"].to_string().contains("SQLSTATE 22P02"), "{task}");
     assert!(sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'").parse::<u8>()? <= 6);
     Ok(())
 }

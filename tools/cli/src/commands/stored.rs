@@ -40,7 +40,7 @@ pub(super) enum StoredCommand {
         #[arg(long)]
         state: bool,
     },
-    /// List the alarms and messages that have failed too often
+    /// List the alarms and messages that are parked, and then those that are being retried
     Parked(KindArguments),
     /// Run an alarm or a message that has failed again now
     Retry(TaskArguments),
@@ -90,7 +90,7 @@ pub(super) async fn run(command: &StoredCommand) -> Result<Exit, CliError> {
         }
         StoredCommand::Parked(kind) => match kind.call::<Vec<TaskReport>>("parked", (&kind.kind,)).await? {
             tasks if kind.json => print_json(&tasks),
-            tasks if tasks.is_empty() => eprintln!("nothing is parked"),
+            tasks if tasks.is_empty() => eprintln!("nothing is parked or being retried"),
             tasks => print_tasks(&tasks),
         },
         StoredCommand::Retry(task) => settle(task, Verdict::Retry).await?,
