@@ -71,6 +71,7 @@ fn find_library<'a>(artefacts: &'a str, name: &str) -> Option<&'a str> {
 fn normalise(errors: &str) -> String {
     let mut text = String::new();
     let mut is_other_file = false;
+    let mut is_type_list = false;
     for line in errors.lines().take_while(|line| !line.starts_with("error: aborting")) {
         let line = line.trim_start().trim_start_matches(|character: char| character.is_ascii_digit()).trim();
         if line.starts_with("--> ") || line.starts_with("::: ") {
@@ -78,9 +79,12 @@ fn normalise(errors: &str) -> String {
         } else if !line.starts_with(['|', '.']) {
             is_other_file = false;
         }
-        // How many types implement a trait depends on the dependencies.
+        // Which types implement a trait depends on the dependencies.
+        if line.is_empty() || ["= ", "note:", "help:"].iter().any(|start| line.starts_with(start)) {
+            is_type_list = line.starts_with("= help: the following other types implement trait `serde");
+        }
         let is_count = line.starts_with("and ") && line.ends_with(" others");
-        if !is_other_file && !is_count {
+        if !is_other_file && !is_count && !is_type_list {
             text.push_str(line);
             text.push('\n');
         }

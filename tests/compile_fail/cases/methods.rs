@@ -26,6 +26,17 @@ impl Types {
     }
 }
 
+type Outcome<T> = beamline::Outcome<T, String>;
+
+struct Aliased;
+
+#[beamline::service(name = "aliased")]
+impl Aliased {
+    pub async fn hides_refusal(&self) -> Outcome<u64> {
+        Ok(1)
+    }
+}
+
 fn call(node: Node, entities: beamline::EntitySet<NoDefaultClient>) {
     node.host::<NoDefault>();
     node.entity_set::<NoDefault>();

@@ -123,7 +123,7 @@ impl Parameter {
         if is_context(ty) {
             return Err(Error::new_spanned(ty, "the context must be the first parameter after `self`"));
         }
-        if split_type(ty).is_some_and(|(name, _)| name == "ItemSink" || name == "Sink") {
+        if split_type(ty).is_some_and(|(name, _)| name == "ItemSink" || (name == "Sink" && may_be_ours(ty))) {
             return Err(Error::new_spanned(ty, "a stream takes an `ItemSink<T>` as its last parameter"));
         }
         check_owned(ty)?;
@@ -140,7 +140,7 @@ impl MethodResult {
         let unit: Type = parse_quote!(());
         let ty = if let ReturnType::Type(_, ty) = output { ty } else { &unit };
         let (wrapper, arguments) = match split_type(ty) {
-            Some((name, arguments)) if name == "Outcome" => (Wrapper::Outcome, arguments),
+            Some((name, arguments)) if name == "Outcome" && may_be_ours(ty) => (Wrapper::Outcome, arguments),
             Some((name, arguments)) if name == "Result" && arguments.len() == 2 => (Wrapper::Result, arguments),
             Some((name, _)) if name == "Result" => {
                 let advice =
@@ -203,6 +203,15 @@ pub(super) fn split_type(ty: &Type) -> Option<(&Ident, Vec<&Type>)> {
         }
     }
     Some((&segment.ident, types))
+}
+
+/// A path such as `game::Outcome` names a type of the user's.
+fn may_be_ours(ty: &Type) -> bool {
+    match ty {
+        Type::Group(group) => may_be_ours(&group.elem),
+        Type::Path(path) => path.path.segments.len() == 1 || path.path.segments[0].ident == "beamline",
+        _ => false,
+    }
 }
 
 pub(super) fn check_distinct<'a>(items: impl Iterator<Item = (&'a Ident, &'a Vec<String>)>) -> Result<()> {

@@ -181,7 +181,10 @@ fn add_function(method: &Method, implementor: &Type, name: &str, count: usize) -
     let wait = method.is_async.then(|| quote!(.await));
     let outcome = method.result.outcome(quote!(<#implementor>::#ident(&__service, #arguments) #wait));
     let share = quote!(let __service = ::std::sync::Arc::clone(&__service););
-    let run = quote!(__support::finish_call(#outcome));
+    // The types are those of the client, so an alias cannot hide a refusal from it.
+    let value = &method.result.value;
+    let refusal = method.result.refusal();
+    let run = quote_spanned!(ident.span()=> __support::finish_call::<#value, #refusal>(#outcome));
     let (function, body) = match method.is_async {
         true => ("function", quote!({ #share async move { #run } })),
         false if method.attributes.has("cpu_bound") => ("cpu_bound", run),

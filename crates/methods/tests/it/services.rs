@@ -175,3 +175,27 @@ async fn methods_can_have_any_name() -> Outcome {
     assert_eq!(node.service("names").call::<u8>("match", ()).await?, 2);
     Ok(())
 }
+
+mod game {
+    #[derive(Debug, PartialEq, serde::Deserialize, serde::Serialize)]
+    pub(super) enum Outcome {
+        Win,
+    }
+}
+
+struct Game;
+
+#[beamline::service(name = "game")]
+impl Game {
+    pub async fn play(&self) -> game::Outcome {
+        game::Outcome::Win
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn own_type_can_be_called_outcome() -> Outcome {
+    let node = testing::node().await?;
+    node.serve(Game.into()).await?;
+    assert_eq!(GameClient::new(&node).play().await?, game::Outcome::Win);
+    Ok(())
+}
