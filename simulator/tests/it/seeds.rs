@@ -99,7 +99,8 @@ fn heavy_stored_entities_pass_with_fixed_seeds() -> Result<(), String> {
 #[test]
 fn long_each_planted_defect_of_a_store_is_found() {
     for (defect, violation) in [
-        ("no-fence", "missed an acknowledged write"),
+        ("no-fence", "is missing"),
+        ("stale-reads", "missed an acknowledged write"),
         ("early-answer", "uncommitted state"),
         ("no-keys", "two replies"),
         ("kept-tasks", "taken effect twice"),

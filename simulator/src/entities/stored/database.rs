@@ -18,6 +18,8 @@ use crate::{lock, random_millis};
 pub enum Defect {
     /// Applies a late write whatever its stamp
     NoFence,
+    /// Lacks every state when it is read, like a replica that lags
+    StaleReads,
     /// Confirms a write before it applies it
     EarlyAnswer,
     /// Stores no idempotency keys
@@ -145,10 +147,10 @@ impl Backend for Connection {
             self.travel(None).await?;
             let mut answers = self.0.memory.read(kind, queries).await?;
             for (query, answer) in queries.iter().zip(&mut answers) {
-                if let (Some(Defect::WrongOrder), Query::DueTasks { .. }, Json::Array(tasks)) =
-                    (self.0.defect, query, answer)
-                {
-                    tasks.reverse();
+                match (self.0.defect, query, answer) {
+                    (Some(Defect::WrongOrder), Query::DueTasks { .. }, Json::Array(tasks)) => tasks.reverse(),
+                    (Some(Defect::StaleReads), Query::State { .. }, Json::Array(rows)) => rows.clear(),
+                    _ => {}
                 }
             }
             self.travel(None).await.map(|()| answers)
