@@ -35,10 +35,11 @@ const SUITES: [&str; 16] = [
 pub(crate) fn main(rest: &[&str]) -> ExitCode {
     let success = match rest {
         [name @ ("terms" | "serde")] => terms(name),
+        ["stored", parts @ ..] => stored(parts),
         ["targets", filters @ ..] => speed_targets(filters),
         _ => {
             let has_selection = rest.iter().any(|word| *word == "--help" || SUITES.contains(word));
-            network(rest) && (has_selection || (terms("terms") && terms("serde")))
+            network(rest) && (has_selection || (terms("terms") && terms("serde") && stored(&[])))
         }
     };
     if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -57,6 +58,11 @@ fn network(arguments: &[&str]) -> bool {
         run.args(["run", "--release", "--manifest-path", MANIFEST, "--bin", "bench", "--features", feature, "--"]);
         succeeds(run.args(arguments))
     })
+}
+
+fn stored(parts: &[&str]) -> bool {
+    let arguments = ["run", "--release", "--manifest-path", MANIFEST, "--bin", "stored", "--features", "network", "--"];
+    succeeds(cargo().args(arguments).args(parts))
 }
 
 fn terms(name: &str) -> bool {

@@ -48,6 +48,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   costs     Instructions, atomic operations and allocations per call
   structs   Decoding into Rust structs, compared with OTP, eetf and erltf_serde
   build     The time of a first build of the library, and the size of `app_a`
+  stored    Stored entities, compared with plain SQL; add `writes` or `alarms` for one part
   terms     Encoding and decoding, compared with OTP, eetf and erltf
   serde     serde, compared with plain terms and erltf_serde
   all       All suites [default]
