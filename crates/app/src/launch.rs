@@ -1,11 +1,12 @@
 //! Starts the node and its discovery. Without a name and a cookie from the user, nothing listens beyond loopback.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use beamline_cluster::{Cluster, Reports, Running, StartFailure, Strategy, Topologies, Topology};
 use beamline_flags::{CookieError, FlagError, NodeFlags};
 use beamline_node::epmd::{Auto, Client, Daemon, EpmdError};
+use beamline_node::internal::is_loopback_host;
 use beamline_node::{Environment, Epmd, ErlFlags, Node, NodeName, StartError};
 use tracing::info;
 
@@ -38,7 +39,7 @@ impl Reach {
         };
         Ok(match (origin, name(flags)?) {
             (Origin::Generated, _) | (_, None) => Reach::Loopback,
-            (Origin::HomeFile, Some(name)) if is_local(name.host()) => Reach::OnRequest,
+            (Origin::HomeFile, Some(name)) if is_loopback_host(name.host()) => Reach::OnRequest,
             _ => Reach::Network,
         })
     }
@@ -78,17 +79,13 @@ fn name(flags: &NodeFlags) -> Result<Option<NodeName>, FlagError> {
     }
 }
 
-fn is_local(host: &str) -> bool {
-    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
-}
-
 fn erl_flags(flags: &NodeFlags) -> Result<ErlFlags, Problem> {
     Ok(flags.erl.clone().unwrap_or_default().or(Environment::read()?.flags().clone()))
 }
 
-/// Refuses the settings that lead beyond this machine, and creates a cookie if there is none.
+/// Rejects settings that would use the network, and creates a cookie if there is none.
 fn prepare_for_loopback(flags: &NodeFlags, topologies: &Topologies) -> Result<(), Problem> {
-    if let Some(name) = name(flags)?.filter(|name| !is_local(name.host())) {
+    if let Some(name) = name(flags)?.filter(|name| !is_loopback_host(name.host())) {
         return Err(Problem::BeyondLoopback(format!("the host {}", name.host())));
     }
     if let Some(address) = erl_flags(flags)?.listen_address.filter(|address| !address.is_loopback()) {

@@ -1,7 +1,6 @@
 //! Makes a node a host of a stored kind.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use beamline_entities::{EntitiesBuilder, EntityContext, Sharding};
 use beamline_methods::internal::{Environment, into_environment};
 use beamline_methods::{EntityClient, EntitySet, HostBuilder, Hosting};
 use beamline_node::Node;
-use beamline_node::internal::hosting;
+use beamline_node::internal::{hosting, is_loopback_host};
 
 use crate::admin;
 use crate::entity::StoredEntity;
@@ -104,9 +103,7 @@ impl<E: StoredEntity> StoredBuilder<E> {
     /// Fails if the store is not available or not suitable for this node, or if the kind's name is in use on this node.
     pub async fn start(self) -> Result<EntitySet<E::Client>, StoreError> {
         let StoredBuilder { node, inner, host, store, settings } = self;
-        let address = node.name().host();
-        let is_local = address == "localhost" || address.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-        if store.is_default && !is_local {
+        if store.is_default && !is_loopback_host(node.name().host()) {
             return Err(StoreError::new(Problem::NotLocal(node.name().to_string())));
         }
         let default = E::beamline_new();

@@ -34,6 +34,11 @@ pub mod gate {
 pub const DURATION_BUCKETS: [f64; 14] =
     [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];
 
+/// Returns whether a host is `localhost` or a loopback address, without resolving it.
+pub fn is_loopback_host(host: &str) -> bool {
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+}
+
 /// Completes once a rust-only node has reached a cluster of visible nodes, and has tried to connect to all its members
 /// and rust-only nodes. For any other node, it never completes.
 pub fn joined_as_rust_only(node: &Node) -> impl Future<Output = ()> + Send + use<> {

@@ -125,9 +125,10 @@ impl<Output> Journal<Output> {
         while size < BATCH_SIZE
             && let Some((position, change)) = self.queue.pop_front()
         {
-            self.waiting_bytes -= change.size();
+            let change_size = change.size();
+            self.waiting_bytes -= change_size;
             let Some(session) = self.session(position) else { continue };
-            size += change.size();
+            size += change_size;
             count += 1;
             session.sent = position.change;
             let Fence { shard, stamp: old, .. } = session.fence;

@@ -88,10 +88,11 @@ async fn answer<E: StoredEntity>(
         Err(error) => return Ok(KeyedReply::Invalid(error.to_string())),
     };
     if let Some(row) = look_up(&mut loaded.keys, session, &key.key).await? {
-        let first = row.request.term().and_then(|first| from_term::<Incoming<E, false>>(&first).ok());
+        let first_term = row.request.term();
+        let first = first_term.as_ref().and_then(|first| from_term::<Incoming<E, false>>(first).ok());
         // A parameter such as a pid has no fingerprint.
-        let is_repeat = row.request.term() == Some(term)
-            || first.is_some_and(|first| are_equal(&first.request, &request, Lists::Ordered));
+        let is_repeat =
+            first_term == Some(term) || first.is_some_and(|first| are_equal(&first.request, &request, Lists::Ordered));
         return Ok(match row.reply.bytes().filter(|_| is_repeat) {
             Some(reply) => KeyedReply::Reply(reply.into()),
             None => KeyedReply::Invalid("the idempotency key was already used for another request".to_owned()),

@@ -168,7 +168,7 @@ fn return_refusal<E: StoredEntity>(
 }
 
 fn postpone(session: &mut Session, mut task: Task, error: &str, max_attempts: Option<u32>) {
-    // Tasks that have failed together should not meet again.
+    // Jitter keeps tasks that failed together from retrying in the same commit.
     let jitter = Duration::from_millis(rand::random_range(0..500));
     retry::fail(&mut task, error, session.host.now().after(jitter), max_attempts);
     session.host.telemetry.failed_tasks.increment(1);

@@ -73,8 +73,9 @@ impl Table {
 
     fn crashed(&self, slot: &Slot, was_killed: bool) {
         self.metrics.record_stop("crashed");
-        self.metrics
-            .record_loss(if was_killed { Loss::Killed } else { Loss::Crashed }, (!self.settings.is_stored).into());
+        if !self.settings.is_stored {
+            self.metrics.record_loss(if was_killed { Loss::Killed } else { Loss::Crashed }, 1);
+        }
         if let Some(pid) = slot.state().pid.as_ref() {
             error!(kind = self.kind, id = ?slot.id, ?pid, "an entity {}", if was_killed { "was killed" } else { "has crashed" });
         }
