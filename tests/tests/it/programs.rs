@@ -166,3 +166,18 @@ fn readme_mentions_demo_and_test_commands() {
         assert!(readme.contains(command));
     }
 }
+
+#[test]
+fn examples_print_what_their_comments_say() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples");
+    let files = std::fs::read_dir(&folder).expect("a folder").flatten();
+    let names: Vec<String> =
+        files.filter_map(|file| Some(file.file_name().to_str()?.strip_suffix(".rs")?.to_owned())).collect();
+    assert!(!names.is_empty());
+    for name in names {
+        let source = std::fs::read_to_string(folder.join(format!("{name}.rs"))).expect("a file").replace("//! ", "");
+        let output = Program::run(&format!("examples/{name}"), 1, &[]);
+        assert!(output.status.success(), "{name}: {output:?}");
+        assert_eq!(source.split("```").nth(1), Some(&*format!("text\n{}", String::from_utf8_lossy(&output.stdout))));
+    }
+}
