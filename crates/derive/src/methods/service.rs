@@ -98,6 +98,13 @@ fn client_impl(block: &Block, name: &LitStr) -> TokenStream {
     }
 }
 
+/// Returns a parameter's variable. It does not hide a function of the same name from `#[default(..)]`.
+fn variable(parameter: &Parameter) -> syn::Ident {
+    let mut ident = parameter.ident.clone();
+    ident.set_span(Span::mixed_site().located_at(ident.span()));
+    ident
+}
+
 fn client_method(method: &Method) -> TokenStream {
     let Method { ident, parameters, .. } = method;
     let name = &method.names[0];
@@ -107,20 +114,22 @@ fn client_method(method: &Method) -> TokenStream {
         None => (quote!(ServiceCall), quote!(call), &method.result.value),
     };
     let send = |count: usize| {
-        let arguments = parameters[..count].iter().map(|parameter| &parameter.ident);
+        let arguments = parameters[..count].iter().map(variable);
         quote_spanned!(ident.span()=> __support::#function::<#value, #refusal>(&self.0, #name, (#(#arguments,)*)))
     };
     // Arguments that have their defaults are left out, so that a replica from before they were added understands the call.
     let mut body = send(required(method));
-    for (index, Parameter { ident, default, .. }) in parameters.iter().enumerate().skip(required(method)) {
+    for (index, parameter @ Parameter { default, .. }) in parameters.iter().enumerate().skip(required(method)) {
+        let ident = variable(parameter);
         let with_it = send(index + 1);
         body = quote!(if __support::is_default(&#ident, #default) { #body } else { #with_it });
     }
     let attributes = client::attributes(method);
-    let inputs = method.inputs();
+    let variables = parameters.iter().map(variable);
+    let types = parameters.iter().map(|parameter| &parameter.ty);
     quote_spanned! {ident.span()=>
         #attributes
-        pub fn #ident(&self, #inputs) -> ::beamline::methods::#future<#value, #refusal> {
+        pub fn #ident(&self, #(#variables: #types),*) -> ::beamline::methods::#future<#value, #refusal> {
             #body
         }
     }
@@ -170,8 +179,10 @@ fn export(method: &Method, implementor: &Type) -> Result<TokenStream> {
 /// Adds a function that takes the method's first `count` parameters.
 fn add_function(method: &Method, implementor: &Type, name: &str, count: usize) -> TokenStream {
     let (given, omitted) = method.parameters.split_at(count);
-    let mut inputs: TokenStream = given.iter().map(|Parameter { ident, ty, .. }| quote!(#ident: #ty,)).collect();
-    let mut arguments: TokenStream = given.iter().map(|Parameter { ident, .. }| quote!(#ident,)).collect();
+    let variables: Vec<_> = given.iter().map(variable).collect();
+    let types = given.iter().map(|parameter| &parameter.ty);
+    let mut inputs = quote!(#(#variables: #types,)*);
+    let mut arguments = quote!(#(#variables,)*);
     arguments.extend(omitted.iter().map(|Parameter { default, .. }| quote!(#default,)));
     if let Some(item) = &method.item {
         inputs.extend(quote!(__sink: ::beamline::ItemSink<#item>));

@@ -17,12 +17,14 @@ use crate::refusal::{Refusal, Reply};
 pub struct Named<P>(pub &'static str, pub P);
 
 impl<P: Serialize> Serialize for Named<P> {
+    #[inline]
     fn serialize<S: Serializer>(&self, output: S) -> Result<S::Ok, S::Error> {
         output.serialize_newtype_variant("Request", 0, self.0, &self.1)
     }
 }
 
 /// Reads a method's arguments from a map. A bare name stands for an empty one.
+#[inline]
 pub fn named<'de, P: Deserialize<'de>, A: SeqAccess<'de>>(mut values: A) -> Result<P, A::Error> {
     match values.next_element()? {
         Some(arguments) => Ok(arguments),
@@ -46,6 +48,7 @@ pub enum Handled {
 }
 
 /// Encodes a method's result.
+#[inline]
 pub fn finish_request<T: Serialize, R: Refusal>(outcome: Outcome<T, R>) -> Handled {
     let reply = match outcome {
         Ok(value) => Reply(Ok(value)),
@@ -69,6 +72,7 @@ pub struct Incoming<E: EntityType, const IS_TIMER: bool> {
 }
 
 impl<'de, E: EntityType, const IS_TIMER: bool> Deserialize<'de> for Incoming<E, IS_TIMER> {
+    #[inline]
     fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
         let methods = if IS_TIMER { E::TIMERS } else { E::METHODS };
         let (method, request) =
@@ -86,6 +90,7 @@ impl<'de, E: EntityType> Visitor<'de> for RequestVisitor<E> {
         f.write_str("a request")
     }
 
+    #[inline]
     fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<Self::Value, A::Error> {
         let (method, values) = access.variant_seed(MethodVisitor(self.0))?;
         // Unlike a struct variant, this accepts any number of values.
@@ -98,6 +103,7 @@ struct MethodVisitor(&'static [&'static str]);
 impl<'de> DeserializeSeed<'de> for MethodVisitor {
     type Value = &'static str;
 
+    #[inline]
     fn deserialize<D: Deserializer<'de>>(self, input: D) -> Result<&'static str, D::Error> {
         input.deserialize_identifier(self)
     }
@@ -110,6 +116,7 @@ impl Visitor<'_> for MethodVisitor {
         f.write_str("the name of a method")
     }
 
+    #[inline]
     fn visit_str<Error: de::Error>(self, name: &str) -> Result<&'static str, Error> {
         self.0.iter().copied().find(|method| *method == name).ok_or_else(|| Error::unknown_variant(name, self.0))
     }
@@ -124,6 +131,7 @@ impl<'de, E: EntityType> Visitor<'de> for ValuesVisitor<E> {
         write!(f, "the arguments of {}", self.0)
     }
 
+    #[inline]
     fn visit_seq<A: SeqAccess<'de>>(self, values: A) -> Result<E::Request, A::Error> {
         E::beamline_decode(self.0, values)
     }

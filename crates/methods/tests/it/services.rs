@@ -199,3 +199,24 @@ async fn own_type_can_be_called_outcome() -> Outcome {
     assert_eq!(GameClient::new(&node).play().await?, game::Outcome::Win);
     Ok(())
 }
+
+fn size() -> u64 {
+    20
+}
+
+struct Pages;
+
+#[beamline::service(name = "Elixir.Pages")]
+impl Pages {
+    pub async fn end(&self, #[default(size())] size: u64, #[default(size())] offset: u64) -> u64 {
+        offset + size
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn default_can_call_a_function_that_is_named_like_a_parameter() -> Outcome {
+    let node = testing::node().await?;
+    node.serve(Pages.into()).await?;
+    assert_eq!(PagesClient::new(&node).end(1, 20).await?, 21);
+    Ok(())
+}

@@ -71,9 +71,7 @@ impl<'a> Decoder<'a> {
     pub(crate) fn known_atom(&mut self, names: &[&'static str]) -> Option<&'static str> {
         let [tag::SMALL_ATOM_UTF8, length, after @ ..] = self.remaining else { return None };
         let (text, remaining) = after.split_at_checked(usize::from(*length))?;
-        // The length and the first byte rule out most names without a call to `memcmp`.
-        let is_match = |name: &[u8]| name.len() == text.len() && name.first() == text.first() && name == text;
-        let name = names.iter().find(|name| is_match(name.as_bytes()))?;
+        let name = names.iter().find(|name| is_same_name(name.as_bytes(), text))?;
         self.remaining = remaining;
         Some(name)
     }
@@ -90,6 +88,41 @@ impl<'a> Decoder<'a> {
                 self.take(length)
             }
             tag => Err(self.unexpected(tag, "a binary")),
+        }
+    }
+}
+
+/// Compares two names. Most are so short that calling `memcmp` would take longer than two overlapping loads.
+#[inline(always)]
+fn is_same_name(one: &[u8], other: &[u8]) -> bool {
+    #[inline(always)]
+    fn ends<const N: usize>(name: &[u8]) -> Option<([u8; N], [u8; N])> {
+        Some((*name.first_chunk()?, *name.last_chunk()?))
+    }
+    match one.len() {
+        length if length != other.len() => false,
+        2..=3 => ends::<2>(one) == ends(other),
+        4..=7 => ends::<4>(one) == ends(other),
+        8..=16 => ends::<8>(one) == ends(other),
+        _ => one == other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_differ_in_any_byte() {
+        for length in 0..20 {
+            let name = vec![1; length];
+            assert!(is_same_name(&name, &name));
+            assert!(!is_same_name(&name, &vec![1; length + 1]));
+            for position in 0..length {
+                let mut other = name.clone();
+                other[position] = 2;
+                assert!(!is_same_name(&name, &other));
+            }
         }
     }
 }

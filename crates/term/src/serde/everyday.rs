@@ -38,8 +38,8 @@ impl Everyday {
 
     pub(super) fn from_type_name(name: &str) -> Option<Everyday> {
         let (path, parameters) = name.split_once('<').unwrap_or((name, ""));
-        let (root, _) = path.split_once("::")?;
-        let (_, last) = path.rsplit_once("::")?;
+        let (root, _) = path.split_once(':')?;
+        let (_, last) = path.rsplit_once(':')?;
         Some(match (root, last) {
             ("chrono", "NaiveDate") | ("jiff" | "time", "Date") => Everyday::Date,
             ("chrono", "NaiveTime") | ("jiff" | "time", "Time") => Everyday::Time,

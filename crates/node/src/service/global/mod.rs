@@ -29,6 +29,7 @@ use tokio::sync::oneshot;
 use tokio_stream::wrappers::WatchStream;
 
 use self::registry::{Input, Request};
+use crate::call_failure::{CallFailure, FailureKind};
 use crate::connection;
 use crate::error::SendError;
 use crate::function_name::FunctionName;
@@ -314,4 +315,13 @@ pub enum GlobalSendError {
     /// The message could not be sent to the registered process.
     #[error(transparent)]
     Send(#[from] SendError),
+}
+
+impl CallFailure for GlobalSendError {
+    fn failure_kind(&self) -> FailureKind {
+        match self {
+            GlobalSendError::NoName { .. } => FailureKind::Unavailable,
+            GlobalSendError::Send(error) => error.failure_kind(),
+        }
+    }
 }

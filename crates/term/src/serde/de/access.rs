@@ -301,7 +301,10 @@ impl<'de> de::MapAccess<'de> for FieldAccess<'_, 'de> {
             self.remaining -= 1;
             self.decoder.set_pending_elements(self.outer, 2 * self.remaining + 1);
             self.key = self.decoder.position();
-            if let Some(field) = self.decoder.known_atom(self.fields) {
+            // Rust and packed calls send the fields in their order, so try the expected one first.
+            let expected =
+                self.fields.iter().rev().nth(self.remaining).and_then(|name| self.decoder.known_atom(&[name]));
+            if let Some(field) = expected.or_else(|| self.decoder.known_atom(self.fields)) {
                 let key = seed.deserialize(IntoDeserializer::<Error>::into_deserializer(field));
                 return key.map(Some).map_err(|error| error.at_offset(self.key));
             }

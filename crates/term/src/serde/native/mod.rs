@@ -15,7 +15,7 @@
 //! struct Visit {
 //!     #[serde(with = "beamline::term::serde::native")]
 //!     at: SystemTime,
-//!     #[serde(with = "beamline::term::serde::native")]
+//!     #[serde(with = "beamline::term::serde::native", default)]
 //!     from: Option<IpAddr>,
 //! }
 //!
@@ -32,7 +32,8 @@
 //! | `jiff` | `civil::Date` | `civil::Time` | `civil::DateTime` | `Timestamp` |
 //!
 //! An `IpAddr` becomes a tuple as in `:inet`. With the feature `rust_decimal`, a `Decimal` becomes a `%Decimal{}`, and
-//! with `uuid`, a `Uuid` becomes a string as in Ecto. An `Option` or `Vec` of any of these also works.
+//! with `uuid`, a `Uuid` becomes a string as in Ecto. An `Option` or `Vec` of any of these also works. As with any
+//! `with`, an `Option` needs `default` if its key can be missing.
 //!
 //! A time has no fraction if it is a whole second, and otherwise six digits. Nanoseconds are cut off. The attribute has no
 //! effect in other formats, such as JSON.

@@ -96,13 +96,16 @@ impl<'a> Serializer<'a> {
 /// Writes `text` as an atom after checking its length.
 #[inline]
 fn atom(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
-    if text.len() > 255
-        && let Err(error) = crate::Atom::new(text)
-    {
-        return Err(ser::Error::custom(error));
+    if text.len() > 255 {
+        return long_atom(out, text);
     }
     encode::atom_str(out, text);
     Ok(())
+}
+
+#[cold]
+fn long_atom(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
+    crate::Atom::new(text).map(|atom| encode::atom(out, &atom)).map_err(ser::Error::custom)
 }
 
 fn check_size(size: usize) -> Result<(), Error> {
