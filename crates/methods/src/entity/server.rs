@@ -1,5 +1,10 @@
 //! The `GenServer` that runs an entity's methods.
 
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::pin::pin;
+use std::task::Poll;
+
 use beamline_node::internal::hosting;
 use beamline_node::{Answer, Caller, GenServer, Next, Process};
 use beamline_term::{Term, escape_controls};
@@ -53,11 +58,24 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         let Some(caller) = hosting::reply_handle(caller) else {
             return Err("call an entity by its id, not by its pid").into();
         };
-        match self.state.beamline_handle(call.request, &mut self.cx).await {
-            Handled::Done(reply) | Handled::Refused(reply) => caller.reply(&reply),
-            Handled::Fault(fault) => {
+        let handled = {
+            let mut method = pin!(self.state.beamline_handle(call.request, &mut self.cx));
+            poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| method.as_mut().poll(context))) {
+                Ok(poll) => poll.map(Ok),
+                Err(panic) => Poll::Ready(Err(panic)),
+            })
+            .await
+        };
+        match handled {
+            Ok(Handled::Done(reply) | Handled::Refused(reply)) => caller.reply(&reply),
+            Ok(Handled::Fault(fault)) => {
                 self.log_fault(call.method, &fault);
                 caller.fail(&fault.into());
+            }
+            // The entity still crashes, but its caller learns why.
+            Err(panic) => {
+                caller.fail(&hosting::describe_panic(panic.as_ref()).into());
+                resume_unwind(panic);
             }
         }
         Answer::later().then(self.next())

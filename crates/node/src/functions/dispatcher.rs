@@ -1,16 +1,20 @@
 //! Runs calls that arrive in the frames of a port or a service. The rules for where a call runs are the same.
 
+use std::any::Any;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
+use beamline_term::codec::Decoder;
 use beamline_term::{Atom, Term};
 use bytes::Bytes;
 
 use super::{
     CallerInfo, FunctionNameRef, FunctionTable, MAX_INLINE_ARGUMENTS, Module, Raise, RunningCall, UNKNOWN_CALLER,
 };
-use crate::process::catch_panic_as_term;
+use crate::process::{Mfa, panic_line, panic_reason, record_locations};
 
 pub use super::blocking_pool::is_cancelled;
 
@@ -23,6 +27,7 @@ pub struct Dispatcher {
 impl Dispatcher {
     /// Creates the table.
     pub fn new(module: Module) -> Dispatcher {
+        record_locations();
         let dispatcher = Dispatcher { table: FunctionTable::default(), module: module.name };
         dispatcher.table.add(module);
         dispatcher
@@ -64,7 +69,7 @@ impl DispatchedCall {
         let RunningCall { future, function } = &mut self.call;
         let function = function.as_ref().filter(|found| found.runs_inline() && self.size <= MAX_INLINE_ARGUMENTS)?;
         let started_at = Instant::now();
-        let polled = pin!(exit_on_panic(future)).poll(&mut Context::from_waker(Waker::noop()));
+        let polled = pin!(exit_on_panic(future, Some(&function.mfa))).poll(&mut Context::from_waker(Waker::noop()));
         function.record_inline(started_at.elapsed(), polled.is_ready());
         let Poll::Ready(outcome) = polled else { return None };
         Some(outcome.inspect_err(|raise| function.warn_of_bad_argument(raise)))
@@ -72,10 +77,29 @@ impl DispatchedCall {
 
     /// Runs the call to its end.
     pub async fn run(self) -> Result<Vec<u8>, Raise> {
-        exit_on_panic(self.call.run()).await
+        let mfa = self.call.function.as_ref().map(|function| function.mfa);
+        exit_on_panic(self.call.run(), mfa.as_ref()).await
     }
 }
 
-async fn exit_on_panic(call: impl Future<Output = Result<Vec<u8>, Raise>>) -> Result<Vec<u8>, Raise> {
-    catch_panic_as_term(pin!(call)).await.map_err(Raise::exit)?
+async fn exit_on_panic(
+    call: impl Future<Output = Result<Vec<u8>, Raise>>,
+    mfa: Option<&Mfa>,
+) -> Result<Vec<u8>, Raise> {
+    let mut call = pin!(call);
+    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(context))) {
+        Ok(poll) => poll,
+        Err(panic) => Poll::Ready(Err(panic_exit(panic.as_ref(), mfa))),
+    })
+    .await
+}
+
+#[cold]
+fn panic_exit(panic: &(dyn Any + Send), mfa: Option<&Mfa>) -> Raise {
+    let line = panic_line(panic);
+    let exit = Raise::exit(Decoder::new(&panic_reason(panic)).term().unwrap_or_else(|_| Term::atom("panic")));
+    match mfa.zip(line) {
+        Some((mfa, (file, line))) => exit.at_line(*mfa, &file, line),
+        None => exit,
+    }
 }

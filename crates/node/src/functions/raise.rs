@@ -129,6 +129,14 @@ impl Raise {
         Raise { stack: Stack::Overloaded(Box::new((mfa, cause))), ..Raise::error(Term::atom("overloaded")) }
     }
 
+    /// Sets the stack trace to one frame with a line of Rust.
+    pub(super) fn at_line(self, Mfa { module, function, arity }: Mfa, file: &str, line: u32) -> Raise {
+        let file = Term::list(file.chars().map(|character| Term::from(u32::from(character))));
+        let location = Term::list([Term::from((Term::atom("file"), file)), (Term::atom("line"), line).into()]);
+        let frame: Term = (Term::atom(module), Term::atom(function), arity as i64, location).into();
+        Raise { stack: Stack::Forwarded(Term::list([frame])), ..self }
+    }
+
     /// Returns why the function did not run. Only the function table creates these stacks, so an error that the function
     /// raises or passes on never counts.
     pub(crate) fn refusal(&self) -> Option<Refusal> {

@@ -26,6 +26,7 @@ use crate::metrics::ElapsedSince;
 use crate::node::Node;
 pub use crate::node::participants::Participant;
 use crate::node::participants::Participants;
+pub use crate::process::describe_panic;
 use crate::process::{EntryPoint, ProcessState, Processes, StartMode};
 use crate::supervisor::{self, ChildSpec, Shutdown};
 use crate::tool_name;

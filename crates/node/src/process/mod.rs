@@ -52,7 +52,8 @@ pub(crate) use mailbox::PrivateQueue;
 pub use message::{Down, Exit, Message};
 pub(crate) use message::{detached, encoded, reason, reason_term};
 pub use options::{AliasKind, MonitorOptions};
-pub(crate) use panic::{CaughtPanic, catch_panic, catch_panic_as_term, panic_reason};
+pub use panic::describe_panic;
+pub(crate) use panic::{CaughtPanic, catch_panic, catch_panic_as_term, panic_line, panic_reason, record_locations};
 pub(crate) use pending_calls::{Completer, MIN_SWEPT_TIMEOUT, Outcome, PendingCall, PendingCalls};
 pub(crate) use send::{alias, build_reply};
 pub use state::ProcessInfo;
@@ -74,7 +75,7 @@ pub(crate) struct Processes {
 
 impl Processes {
     pub(crate) fn new(connections: Arc<Connections>) -> Processes {
-        panic::record_locations();
+        record_locations();
         let context = Arc::clone(connections.context());
         let caller = context.ids().pid();
         let spawn_info = SpawnInfo {

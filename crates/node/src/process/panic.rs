@@ -14,6 +14,7 @@ use bytes::Bytes;
 
 use super::ProcessState;
 
+#[derive(Clone)]
 struct RecordedPanic {
     message: String,
     location: String,
@@ -25,7 +26,7 @@ thread_local! {
 
 /// Installs a panic hook that records the source location, which a caught panic does not include. The previous hook
 /// still runs.
-pub(super) fn record_locations() {
+pub(crate) fn record_locations() {
     static INSTALL: Once = Once::new();
     // A panicking thread cannot change the hook.
     if std::thread::panicking() {
@@ -75,6 +76,23 @@ pub(crate) async fn catch_panic<T>(
 /// Like [`catch_panic`], for a function that has no process. Returns the reason as a term.
 pub(crate) async fn catch_panic_as_term<T>(future: Pin<&mut impl Future<Output = T>>) -> Result<T, Term> {
     catch_panic(future, None).await.map_err(|panic| Decoder::new(&panic).term().unwrap_or_else(|_| Term::atom("panic")))
+}
+
+/// Returns the file and the line of a panic that this thread has just caught.
+pub(crate) fn panic_line(panic: &(dyn Any + Send)) -> Option<(String, u32)> {
+    let record = LAST_PANIC.take().filter(|last| last.message == message(panic))?;
+    LAST_PANIC.set(Some(record.clone()));
+    let (rest, _column) = record.location.rsplit_once(':')?;
+    let (file, line) = rest.rsplit_once(':')?;
+    Some((file.to_owned(), line.parse().ok()?))
+}
+
+/// Describes a panic that this thread has just caught, for the caller of the code that panicked.
+pub fn describe_panic(panic: &(dyn Any + Send)) -> String {
+    match panic_line(panic) {
+        Some((file, line)) => format!("it panicked: {} ({file}:{line})", message(panic)),
+        None => format!("it panicked: {}", message(panic)),
+    }
 }
 
 /// Like [`report_panic`], for a function that has no process.

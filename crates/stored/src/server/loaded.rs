@@ -1,6 +1,5 @@
 //! An entity in memory. It runs a method, and then either stores all that the method has done, or undoes it.
 
-use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use beamline_methods::Context;
 use beamline_methods::internal::{Environment, Handled, finish_request, new_context, storage_mut};
 use beamline_node::internal::gate::Gate;
+use beamline_node::internal::hosting::describe_panic;
 use beamline_term::escape_controls;
 use futures_util::FutureExt;
 use tokio::sync::watch;
@@ -60,7 +60,7 @@ impl<E: StoredEntity> Loaded<E> {
         });
         let read = || row.state.as_ref().map_or_else(fresh, |text| Snapshot::load(&row, text, E::VERSION, E::MIGRATE));
         let read = catch_unwind(AssertUnwindSafe(read))
-            .unwrap_or_else(|panic| Err(ValueError::Unreadable(describe_panic(panic))));
+            .unwrap_or_else(|panic| Err(ValueError::Unreadable(describe_panic(panic.as_ref()))));
         let (state, snapshot) = read.map_err(Obstacle::not_understood)?;
         let mut loaded =
             Loaded { state, cx: new_context(environment, id, token), snapshot, row, keys: None, readers: None };
@@ -190,12 +190,7 @@ async fn guard(session: &Session, method: impl Future<Output = Handled>) -> Resu
             }
         }
     };
-    Ok(result.unwrap_or_else(|panic| Handled::Fault(describe_panic(panic))))
-}
-
-pub(super) fn describe_panic(panic: Box<dyn Any + Send>) -> String {
-    let message = panic.downcast_ref::<String>().map(String::as_str).or_else(|| panic.downcast_ref().copied());
-    format!("it panicked: {}", message.unwrap_or("no message"))
+    Ok(result.unwrap_or_else(|panic| Handled::Fault(describe_panic(panic.as_ref()))))
 }
 
 /// What a request's effects mean for its entity's row. The highest one counts.

@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use beamline_methods::internal::{Handled, Incoming, storage};
 use beamline_node::internal::hosting;
+use beamline_node::internal::hosting::describe_panic;
 use beamline_term::escape_controls;
 use beamline_term::serde::from_term;
 use futures_util::FutureExt;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument, error, warn};
 
-use super::loaded::{Loaded, describe_panic, message};
+use super::loaded::{Loaded, message};
 use super::{LazyEntity, Obstacle, Session};
 use crate::context::{Effect, StoredCall, encode};
 use crate::entity::StoredEntity;
@@ -104,7 +105,7 @@ async fn isolated_attempt<E: StoredEntity>(
     }
     result.unwrap_or_else(|panic| {
         entity.loaded = None;
-        Ok(Attempt::Failed(describe_panic(panic)))
+        Ok(Attempt::Failed(describe_panic(panic.as_ref())))
     })
 }
 
