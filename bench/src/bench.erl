@@ -145,7 +145,38 @@ call(service, Node) -> with_service(Node, fun() -> 42 = 'Elixir.Beamline':call(b
 call(service_users, Node) ->
     Users = users(),
     with_service(Node, fun() -> [_ | _] = 'Elixir.Beamline':call(bench, echo_users, [Users]) end);
+call(erpc_orders, Node) ->
+    Orders = orders(),
+    fun() -> [_ | _] = erpc:call(Node, bench, echo, [Orders]) end;
+call(generated, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':echo/1, 42);
+call(generated_users, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':users/1, users());
+call(generated_orders, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':orders/1, orders());
+call(generated_entity, Node) -> with_generated(Node, fun(Value) -> 'Elixir.Bench.Room':echo(0, Value) end, 42);
 call(_, _) -> none.
+
+with_generated(Node, Echo, Value) ->
+    case load_package() of
+        true ->
+            erlang:module_loaded('Elixir.Bench.Rows') orelse start_generated(Node),
+            Value = Echo(Value),
+            fun() -> Echo(Value) end;
+        false -> none
+    end.
+
+start_generated(Node) ->
+    erpc:call(Node, bench, generated, []),
+    'Elixir.Code':compile_string(<<"defmodule Bench.Order, do: defstruct ~w(id sku quantity total inserted_at)a">>),
+    'Elixir.Code':compile_string(erpc:call(Node, bench, sources, [])),
+    ['Elixir.Beamline.Service':start_link([{name, Name}]) || Name <- [rows, room]].
+
+%% The same as in generated.rs.
+orders() ->
+    [#{'__struct__' => 'Elixir.Bench.Order', id => Id, sku => <<"green-tea">>, quantity => 2,
+       total => #{'__struct__' => 'Elixir.Decimal', sign => 1, coef => 1999 + Id, exp => -2},
+       inserted_at => #{'__struct__' => 'Elixir.DateTime', calendar => 'Elixir.Calendar.ISO', year => 2026, month => 3,
+                        day => 14, hour => 9, minute => 26, second => Id, microsecond => {535897, 6},
+                        time_zone => <<"Etc/UTC">>, zone_abbr => <<"UTC">>, utc_offset => 0, std_offset => 0}}
+     || Id <- lists:seq(0, 19)].
 
 with_service(Node, Call) ->
     case load_package() of

@@ -4,14 +4,33 @@ defmodule Beamline.MixProject do
   def project do
     [
       app: :beamline,
-      version: "0.1.1",
+      version: "0.1.2",
       elixir: "~> 1.14",
       xref: xref(),
+      name: "Beamline",
+      package: package(),
+      docs: docs(),
       description: "Calls Rust like a module, under an Elixir supervisor or as a service on other nodes"
     ]
   end
 
   def application, do: [extra_applications: [:logger]]
+
+  defp package do
+    [
+      licenses: ["MIT", "Apache-2.0"],
+      links: %{},
+      files: ~w(lib templates mix.exs README.md LICENSE-MIT LICENSE-APACHE)
+    ]
+  end
+
+  defp docs do
+    [
+      main: "readme",
+      extras: ["README.md"],
+      groups_for_modules: [Clusters: [Beamline.Service, Beamline.Entity, Beamline.Replica], Testing: [Beamline.Test]]
+    ]
+  end
 
   # Only the compiler task uses these modules. Newer versions honour its `:no_warn_undefined` attribute instead.
   defp xref do

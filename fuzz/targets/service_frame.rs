@@ -1,7 +1,7 @@
 //! Splits arbitrary batches into the frames of services and ports, and reads each payload as a call and as a term.
 #![no_main]
 
-use beamline_service::internal::Inbox;
+use beamline_service::internal::{Inbox, Unpacker};
 use beamline_service::internal::frame::{self, CallHeader, Frame, HEADER_SIZE};
 use beamline_term::Term;
 use bytes::Bytes;
@@ -17,6 +17,10 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
                 && let Ok((_, arguments)) = frame::read_request(payload.clone())
             {
                 assert!(payload.ends_with(&arguments));
+                if let Some((arguments, form)) = Unpacker::default().read(arguments) {
+                    // The first argument stands in for a reply.
+                    assert!(form.apply(Ok(arguments.get(5..).unwrap_or_default().to_vec())).is_ok());
+                }
             }
             Ok(())
         });

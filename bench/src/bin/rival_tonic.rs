@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use beamline_bench::asynchronous::{self, Commands};
 use beamline_bench::protocol::{Command, Error, print_line, print_result};
+use beamline_bench::user;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::tokio_stream::wrappers::TcpListenerStream;
 use tonic::codegen::{Body, BoxFuture, Service, StdError, http};
@@ -21,13 +22,50 @@ struct Number {
     value: i64,
 }
 
+#[derive(Clone, PartialEq, prost::Message)]
+struct User {
+    #[prost(int64, tag = "1")]
+    id: i64,
+    #[prost(string, tag = "2")]
+    name: String,
+    #[prost(string, tag = "3")]
+    email: String,
+    #[prost(uint32, tag = "4")]
+    age: u32,
+    #[prost(double, tag = "5")]
+    score: f64,
+    #[prost(int64, tag = "6")]
+    balance: i64,
+    #[prost(bool, tag = "7")]
+    active: bool,
+    #[prost(bool, tag = "8")]
+    admin: bool,
+    #[prost(int64, optional, tag = "9")]
+    team_id: Option<i64>,
+    #[prost(int64, tag = "10")]
+    inserted_at: i64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Users {
+    #[prost(message, repeated, tag = "1")]
+    users: Vec<User>,
+}
+
+fn user(id: i64) -> User {
+    let user::User { id, name, email, age, score, balance, active, admin, team_id, inserted_at } = user::user(id);
+    User { id, name, email, age: age.into(), score, balance, active, admin, team_id, inserted_at }
+}
+
+const USERS_PATH: &str = "/bench.Bench/Users";
+
 struct Echo;
 
-impl tonic::server::UnaryService<Number> for Echo {
-    type Response = Number;
-    type Future = Ready<Result<Response<Number>, Status>>;
+impl<T> tonic::server::UnaryService<T> for Echo {
+    type Response = T;
+    type Future = Ready<Result<Response<T>, Status>>;
 
-    fn call(&mut self, request: Request<Number>) -> Self::Future {
+    fn call(&mut self, request: Request<T>) -> Self::Future {
         ready(Ok(Response::new(request.into_inner())))
     }
 }
@@ -54,6 +92,9 @@ where
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
         Box::pin(async move {
+            if request.uri().path() == USERS_PATH {
+                return Ok(tonic::server::Grpc::new(ProstCodec::<Users, Users>::default()).unary(Echo, request).await);
+            }
             let mut grpc = tonic::server::Grpc::new(ProstCodec::<Number, Number>::default());
             Ok(grpc.unary(Echo, request).await)
         })
@@ -93,6 +134,11 @@ async fn client(address: String, mut commands: Commands) -> Result<(), Error> {
     print_line("ready");
     while let Some(command) = commands.next().await {
         print_result(match command {
+            Command::Calls { kind, callers, limit } if kind == "users" => {
+                let channel = channel.clone();
+                let users = Users { users: (0..20).map(user).collect() };
+                asynchronous::calls(callers, limit, move || call_users(channel.clone(), users.clone())).await
+            }
             Command::Calls { callers, limit, .. } => {
                 let channel = channel.clone();
                 asynchronous::calls(callers, limit, move || call(channel.clone())).await
@@ -110,4 +156,12 @@ async fn call(channel: Channel) -> Result<(), Error> {
     let request = Request::new(Number { value: 42 });
     let reply: Response<Number> = grpc.unary(request, path, ProstCodec::default()).await?;
     if reply.get_ref().value == 42 { Ok(()) } else { Err("the reply does not match the request".into()) }
+}
+
+async fn call_users(channel: Channel, users: Users) -> Result<(), Error> {
+    let mut grpc = tonic::client::Grpc::new(channel);
+    grpc.ready().await?;
+    let path = PathAndQuery::from_static(USERS_PATH);
+    let reply: Response<Users> = grpc.unary(Request::new(users), path, ProstCodec::default()).await?;
+    if reply.get_ref().users.len() == 20 { Ok(()) } else { Err("users are missing".into()) }
 }

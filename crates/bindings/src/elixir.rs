@@ -11,7 +11,7 @@ use crate::{Function, Interface, elixir_client};
 
 /// The names that a generated function or variable cannot have.
 pub(crate) const RESERVED: &str = "after and catch do else end false fn in nil not or rescue true when def defp unquote \
-    unquote_splicing module_info record_info beamline_call beamline_target";
+    unquote_splicing module_info record_info beamline_call beamline_target behaviour_info beamline_method";
 
 /// The function that configures the module.
 const TARGET: &str = r#"
@@ -105,6 +105,7 @@ fn function(Function { name, doc, parameters, result, .. }: &Function, is_stream
         "
 {doc}  @spec {name}({types}) :: {result}
   def {name}({variables}), do: {call}:{name}, [{variables}])
+  @callback {name}({types}) :: {result}
 "
     ))
 }
@@ -157,8 +158,8 @@ fn map_spec(module: Option<&Atom>, fields: &[Field]) -> Code {
     }
     if let Some(module) = module {
         pairs.push((":__struct__".into(), atom(module).into()));
-        pairs.push(("optional(atom())".into(), "term()".into()));
     }
+    pairs.push(("optional(atom())".into(), "term()".into()));
     Code::map(pairs)
 }
 
@@ -216,7 +217,7 @@ mod tests {
         let function = |name, method| Function { name, doc: None, parameters: Vec::new(), result: Shape::Any, method };
         let functions = vec![function(name("count"), Some(method)), function(name("extra"), None)];
         let source = port_module(&Interface { module: name("Elixir.Stock"), doc: None, functions });
-        assert!(source.contains("Beamline.call(Stock, :recount, [], opts)"), "{source}");
+        assert!(source.contains(":sent_as => :recount"), "{source}");
         assert!(source.contains("def extra(), do: beamline_call(:extra, [])"), "{source}");
     }
 }

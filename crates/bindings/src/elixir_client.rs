@@ -1,31 +1,15 @@
 //! Writes the Elixir module for the methods of a service or an entity.
 //!
 //! A parameter with a default is an option, so adding one breaks no caller. The code calls no imported function, because a
-//! method could have the same name.
+//! method could have the same name. Each function passes a description of its method to `Beamline.Generated`.
 
 use beamline_term::Atom;
+use beamline_term::serde::shape::Shape;
 
 use crate::declaration::{Declaration, Method, Mode, Parameter, Subject};
 use crate::elixir::{RESERVED, atom, doc_attribute, spec};
 use crate::layout::Code;
 use crate::names::{Namespace, is_plain, snake_case};
-
-/// Takes a service's optional arguments from the options. They travel by position, so none can be skipped.
-const SERVICE_OPTIONS: &str = "
-  defp beamline_options(opts, names) do
-    {given, opts} = Keyword.split(opts, names)
-    names = Enum.take(names, Enum.count(given))
-    {Enum.map(names, &Keyword.fetch!(given, &1)), opts}
-  end
-";
-
-/// Takes an entity's optional parameters from the options, and gives them the names that they travel under.
-const ENTITY_OPTIONS: &str = "
-  defp beamline_options(opts, names) do
-    {given, opts} = Keyword.split(opts, Map.keys(names))
-    {Map.new(given, fn {name, value} -> {names[name], value} end), opts}
-  end
-";
 
 /// Returns the source of the module `name`.
 pub fn module(declaration: &Declaration, name: &Atom, generator: &str) -> String {
@@ -40,8 +24,12 @@ pub(crate) fn functions(declaration: &Declaration) -> String {
     for method in &declaration.methods {
         code += &function(declaration, method);
     }
-    if declaration.methods.iter().flat_map(|method| &method.parameters).any(|parameter| parameter.has_default) {
-        code += if declaration.subject == Subject::Service { SERVICE_OPTIONS } else { ENTITY_OPTIONS };
+    if !declaration.methods.is_empty() {
+        let entry = |method: &Method| {
+            (format!(":{}", function_name(method.name.as_str())).into(), description(declaration, method))
+        };
+        let methods = Code::map(declaration.methods.iter().map(entry)).broken(2, 0);
+        code += &format!("\n  @before_compile Beamline.Generated\n  @beamline_v1 {methods}\n");
     }
     code
 }
@@ -61,7 +49,7 @@ impl Arguments<'_> {
 
 fn function(declaration: &Declaration, method: &Method) -> String {
     let is_entity = declaration.subject != Subject::Service;
-    let mut names = Namespace::reserving(&format!("{RESERVED} opts given {}", if is_entity { "id" } else { "" }));
+    let mut names = Namespace::reserving(&format!("{RESERVED} opts {}", if is_entity { "id" } else { "" }));
     let mut arguments = Arguments { required: Vec::new(), optional: Vec::new() };
     for parameter in &method.parameters {
         if parameter.has_default {
@@ -72,28 +60,27 @@ fn function(declaration: &Declaration, method: &Method) -> String {
     }
     let name = function_name(method.name.as_str());
     let doc = if method.doc.is_empty() { String::new() } else { doc_attribute("doc", &method.doc) };
-    let spec = signature(&name, declaration.subject, method, &arguments);
-    let variables = is_entity.then(|| "id".into()).into_iter().chain(arguments.variables());
-    let head = Code::call(&name, variables.chain([r"opts \\ []".into()])).lines("  def ".len(), " do".len());
-    let (options, call) = match declaration.subject {
-        Subject::Service => service_call(&declaration.name, method, &arguments),
-        Subject::Entity(_) | Subject::Stored(_) => entity_call(&declaration.name, method, &arguments),
-    };
-    let mut body = call.lines(4, 0);
-    if !arguments.optional.is_empty() {
-        let split = Code::call("beamline_options", ["opts".into(), options]).after("{given, opts} =", 4, 0);
-        body = format!("{split}\n\n    {body}");
-    }
-    format!("\n{doc}  @spec {spec}\n  def {head} do\n    {body}\n  end\n")
+    let variables = || is_entity.then(|| "id".into()).into_iter().chain(arguments.variables());
+    let head = Code::call(&name, variables().chain([r"opts \\ []".into()])).lines("  def ".len(), " do".len());
+    let call = [format!("beamline_method(:{name})").into(), Code::list(variables()), "opts".into()];
+    let body = Code::call("Beamline.Generated.call", call).lines(4, 0);
+    let [spec, short, long] =
+        [("spec", true), ("callback", false), ("callback", true)].map(|(attribute, has_options)| {
+            let head = Code::call(&name, parameter_types(declaration.subject, &arguments, has_options));
+            let indent = "  @ ".len() + attribute.len();
+            let head = format!("{} ::", head.lines(indent, " :: %{".len()));
+            format!("  @{attribute} {}\n", result_type(method, has_options).after(&head, indent, 0))
+        });
+    format!("\n{doc}{spec}  def {head} do\n    {body}\n  end\n\n{short}{long}")
 }
 
 /// Returns a name that `def` can define.
 fn function_name(name: &str) -> String {
     let name = if is_plain(name) { name.to_owned() } else { snake_case(name) };
-    if RESERVED.split(' ').chain(["beamline_options"]).any(|word| word == name) { name + "_" } else { name }
+    if RESERVED.split(' ').any(|word| word == name) { name + "_" } else { name }
 }
 
-fn signature(name: &str, subject: Subject, method: &Method, arguments: &Arguments<'_>) -> String {
+fn parameter_types(subject: Subject, arguments: &Arguments<'_>, has_options: bool) -> Vec<Code> {
     let (id, call_option) = match subject {
         Subject::Service => (None, "Beamline.option()"),
         Subject::Entity(_) => (Some("String.Chars.t()".into()), "Beamline.Entity.option()"),
@@ -102,36 +89,67 @@ fn signature(name: &str, subject: Subject, method: &Method, arguments: &Argument
     let option = |parameter: &&Parameter| Code::tuple([atom(&parameter.name).into(), spec(&parameter.shape)]);
     let options = Code::list([Code::union(arguments.optional.iter().map(option).chain([call_option.into()]))]);
     let types = arguments.required.iter().map(|(parameter, _)| spec(&parameter.shape));
-    let head = Code::call(name, id.into_iter().chain(types).chain([options]));
-    let result = if method.mode == Mode::Stream { "Enumerable.t()".into() } else { spec(&method.reply()) };
-    let indent = "  @spec ".len();
-    result.after(&format!("{} ::", head.lines(indent, " :: %{".len())), indent, 0)
+    id.into_iter().chain(types).chain(has_options.then_some(options)).collect()
 }
 
-/// Returns the argument of `beamline_options`, and the call.
-fn service_call(service: &Atom, method: &Method, arguments: &Arguments<'_>) -> (Code, Code) {
-    let mut list = Code::list(arguments.variables());
-    if !arguments.optional.is_empty() {
-        list = Code::call("Enum.concat", [list, "given".into()]);
+fn result_type(method: &Method, has_options: bool) -> Code {
+    if method.mode == Mode::Stream {
+        return "Enumerable.t()".into();
     }
-    let function = if method.mode == Mode::Stream { "Beamline.stream" } else { "Beamline.call" };
-    let options = Code::list(arguments.optional.iter().map(|parameter| atom(&parameter.name).into()));
-    (options, Code::call(function, [atom(service).into(), atom(&method.wire_name).into(), list, "opts".into()]))
+    let failure = has_options.then(|| Code::tuple([":error".into(), "Beamline.Error.t()".into()]));
+    Code::union([spec(&method.reply())].into_iter().chain(failure))
 }
 
-/// Returns the argument of `beamline_options`, and the call.
-fn entity_call(kind: &Atom, method: &Method, arguments: &Arguments<'_>) -> (Code, Code) {
-    let tag = Code::from(atom(&method.wire_name));
-    let keys = arguments.required.iter().map(|(parameter, _)| atom(&parameter.wire_name).into());
-    let map = Code::map(keys.zip(arguments.variables()));
-    let request = match method.is_positional {
-        true if method.parameters.is_empty() => tag,
-        true => Code::tuple([tag].into_iter().chain(arguments.variables())),
-        false if arguments.optional.is_empty() => Code::tuple([tag, map]),
-        false => Code::tuple([tag, Code::call("Map.merge", [map, "given".into()])]),
+/// Describes how a method is called. Keys that have their usual values are left out.
+fn description(declaration: &Declaration, method: &Method) -> Code {
+    let mut required = Vec::new();
+    let mut optional = Vec::new();
+    for Parameter { name, wire_name, shape, has_default } in &method.parameters {
+        if *has_default {
+            optional.push(Code::tuple([atom(name).into(), atom(wire_name).into()]));
+        } else {
+            required.push(Code::tuple([atom(wire_name).into(), type_term(shape)]));
+        }
+    }
+    let (mode, reply) = match method.mode {
+        Mode::Call => (None, method.reply()),
+        Mode::OneWay => (Some(":cast".into()), method.reply()),
+        Mode::Stream => (Some(":stream".into()), method.value.clone()),
     };
-    let function = if method.mode == Mode::OneWay { "Beamline.Entity.cast" } else { "Beamline.Entity.call" };
-    let names = |parameter: &&Parameter| (atom(&parameter.name).into(), atom(&parameter.wire_name).into());
-    let options = Code::map(arguments.optional.iter().map(names));
-    (options, Code::call(function, [atom(kind).into(), "id".into(), request, "opts".into()]))
+    let is_renamed = method.wire_name.as_str() != function_name(method.name.as_str());
+    let entries = [
+        (":subject", Some(if declaration.subject == Subject::Service { ":service" } else { ":entity" }.into())),
+        (":target", Some(atom(&declaration.name).into())),
+        (":sent_as", is_renamed.then(|| atom(&method.wire_name).into())),
+        (":mode", mode),
+        (":positional", method.is_positional.then(|| "true".into())),
+        (":parameters", Some(Code::list(required))),
+        (":optional", (!optional.is_empty()).then(|| Code::list(optional))),
+        (":reply", Some(type_term(&reply))),
+    ];
+    Code::map(entries.into_iter().filter_map(|(key, value)| Some((key.into(), value?))))
+}
+
+/// Returns a `Beamline.Layout.type()`.
+fn type_term(shape: &Shape) -> Code {
+    let tagged = |tag: &str, value| Code::tuple([tag.into(), value]);
+    match shape.unnamed() {
+        Shape::Boolean => ":boolean".into(),
+        Shape::Integer | Shape::Unsigned => ":integer".into(),
+        Shape::Float => ":float".into(),
+        Shape::Text | Shape::Binary => ":binary".into(),
+        Shape::Literal(name) => tagged(":atom", atom(name).into()),
+        Shape::List(element) => tagged(":list", type_term(element)),
+        Shape::Map(_, value) => tagged(":values", type_term(value)),
+        Shape::Tuple(elements) => tagged(":tuple", Code::list(elements.iter().map(type_term))),
+        Shape::Union(members) => tagged(":union", Code::list(members.iter().map(type_term))),
+        Shape::Struct(module, fields) => {
+            let fields = Code::list(fields.iter().map(|field| tagged(&atom(&field.name), type_term(&field.shape))));
+            match module {
+                Some(module) => Code::tuple([":struct".into(), atom(module).into(), fields]),
+                None => tagged(":map", fields),
+            }
+        }
+        _ => ":any".into(),
+    }
 }

@@ -74,6 +74,9 @@ impl Code {
             Code::Brackets(open, items, ")") if let [only @ Code::Brackets(.., "]" | "}")] = &items[..] => {
                 format!("{open}{})", only.broken(indent, 0))
             }
+            Code::Brackets(open, items, ")") if let [only @ Code::Union(_)] = &items[..] => {
+                format!("{open}\n{margin}  {}\n{margin})", only.broken(indent + 2, 0))
+            }
             Code::Brackets(open, items, close) => {
                 let mut text = open.clone();
                 for (index, item) in items.iter().enumerate() {

@@ -4,12 +4,14 @@
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Barrier};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
+use beamline::methods::Hosting;
 use beamline_node::{FunctionName, Module, Node, Raise};
 use beamline_port::{Resource, Sink, call, is_cancelled, send, serve_all};
 use beamline_service::Services;
 use beamline_term::{Atom, Pid, Term, atom};
+use serde::{Deserialize, Serialize};
 use tokio::runtime::{Handle, Runtime};
 
 /// Sends `:started` to a process, and `:stopped` when it is dropped.
@@ -90,6 +92,49 @@ async fn count(observer: Pid, sink: Sink) -> Result<(), Raise> {
     Ok(())
 }
 
+#[derive(Deserialize, Serialize)]
+#[serde(rename = "Elixir.Fixture.Order")]
+struct Order {
+    id: u64,
+    note: Option<String>,
+    #[serde(with = "beamline::term::serde::native")]
+    at: SystemTime,
+    parts: Vec<Order>,
+}
+
+struct Orders;
+
+#[beamline::service(name = "Elixir.Fixture.Orders")]
+impl Orders {
+    #[alias = "take"]
+    pub async fn first(&self, orders: Vec<Order>, #[default(1)] count: usize) -> Result<Vec<Order>, Atom> {
+        if orders.len() < count { Err(atom("too_few")) } else { Ok(orders.into_iter().take(count).collect()) }
+    }
+
+    pub async fn once(&self, order: Order, sink: beamline::ItemSink<Order>) -> beamline::Outcome {
+        Ok(sink.send(order).await?)
+    }
+}
+
+#[derive(Default)]
+struct Total(i64);
+
+#[beamline::entity(kind = "total")]
+impl Total {
+    pub async fn add_share(&mut self, parts: i64) -> i64 {
+        self.0 += 12 / parts;
+        self.0
+    }
+}
+
+/// Serves a service and an entity on a node that waits to be connected.
+async fn run_as_node() -> beamline::Result<()> {
+    let node = Node::from_env()?.start().await?;
+    node.serve(Orders.into()).await?;
+    node.host::<Total>().join_timeout(Duration::ZERO).start().await?;
+    std::future::pending().await
+}
+
 /// Serves the module on a node that the environment describes, until that node's input closes or it gets SIGTERM.
 async fn run_as_service(module: Module, parent: &str) -> Result<(), Box<dyn std::error::Error>> {
     std::thread::spawn(|| {
@@ -147,8 +192,15 @@ fn main() {
         let runtime = Runtime::new().expect("a runtime");
         return runtime.block_on(run_as_service(module, &parent)).expect("the node runs");
     }
+    if std::env::args().len() == 1 {
+        return Runtime::new().expect("a runtime").block_on(run_as_node()).expect("the node runs");
+    }
+    // This child inherits both pipes, and lives for as long as the file exists.
+    if let Ok(file) = std::env::var("EARLY_CHILD") {
+        drop(Command::new("sh").args(["-c", r#"while [ -e "$0" ]; do sleep 0.1; done"#, &file]).spawn());
+    }
     let second = Module::new("Elixir.Fixture.Second").function("name", async || Ok(atom("second")));
-    serve_all([module, second], async |_| {
+    serve_all([module, second, Orders.into()], async |_| {
         if std::env::var_os("INIT_CALLS").is_some() {
             call::<()>(("Elixir.Kernel", "self"), ()).await.map_err(|raise| raise.reason.to_string())?;
         }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use beamline_node::internal::hosting::argument_list;
 use beamline_node::{FunctionName, Raise};
-use beamline_service::internal::lock;
+use beamline_service::internal::{call_id, lock};
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::internal::read_reply;
 use beamline_term::serde::from_bytes;
@@ -41,6 +41,10 @@ impl Drop for PendingCall {
 /// Encodes a call. This happens before the future runs, so that the arguments need not be `Send`.
 pub(crate) fn request(name: &FunctionName, arguments: &impl Serialize) -> Result<Vec<u8>, Raise> {
     let mut term = Vec::new();
+    if let Some(call) = call_id().filter(|_| pipes::protocol() >= 3) {
+        term.push(0);
+        term.extend(call.to_be_bytes());
+    }
     encode::tuple_header(&mut term, 3);
     encode::atom(&mut term, &name.module);
     encode::atom(&mut term, &name.function);
@@ -50,7 +54,7 @@ pub(crate) fn request(name: &FunctionName, arguments: &impl Serialize) -> Result
 }
 
 pub(crate) async fn call<T: DeserializeOwned>(request: Vec<u8>) -> Result<T, Raise> {
-    if !pipes::is_current() {
+    if pipes::protocol() < 2 {
         return Err(Raise::runtime_error("cannot call Elixir: the program does not run under a current Mix package"));
     }
     if IN_INIT.try_with(|()| ()).is_ok() {

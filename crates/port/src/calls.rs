@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use beamline_node::Raise;
 use beamline_node::dispatcher::Dispatcher;
-use beamline_service::internal::{Holder, Inbox, RunningCalls};
+use beamline_service::internal::{Holder, Inbox, RunningCalls, Unpacker};
 use beamline_term::serde::from_bytes;
 
 use crate::frame::{self, Frame};
@@ -15,13 +15,19 @@ struct Server<'a> {
     /// There is at least one. The first gets the calls that name no module.
     modules: &'a [Dispatcher],
     calls: RunningCalls,
+    unpacker: Unpacker,
     /// The replies to one batch of requests, which go out in one write.
     replies: Vec<u8>,
 }
 
 /// Serves requests until the VM stops the program.
 pub(crate) fn serve(input: &mut Input, modules: &[Dispatcher], holder: Option<Holder>) -> Result<(), BoxError> {
-    let mut server = Server { modules, calls: RunningCalls::new(Arc::new(Pipe), holder), replies: Vec::new() };
+    let mut server = Server {
+        modules,
+        calls: RunningCalls::new(Arc::new(Pipe), holder),
+        unpacker: Unpacker::default(),
+        replies: Vec::new(),
+    };
     let mut inbox = Inbox::new(frame::MAX_TERM_SIZE);
     loop {
         let frame = input.read()?;
@@ -62,11 +68,14 @@ impl Server<'_> {
                     self.reply(id, Err(Raise::error(beamline_term::atom("undef"))));
                     return Ok(());
                 };
+                let (arguments, form) = self.unpacker.read(arguments).ok_or("the VM sent an invalid packed call")?;
                 let call = dispatcher.dispatch(function.as_str(), arguments);
                 let mut job = self.calls.prepare(id, call, kind == frame::STREAM);
                 match job.try_inline() {
-                    Some(outcome) => self.reply(id, outcome),
-                    None => self.calls.spawn(job, None, move |outcome| write_reply(id, outcome)),
+                    Some(outcome) => self.reply(id, form.apply(outcome)),
+                    None => self
+                        .calls
+                        .spawn(job, None, move |outcome| write_reply(id, outcome.map(|outcome| form.apply(outcome)))),
                 }
             }
             frame::DEMAND => self.calls.add_demand(id, from_bytes(&payload)?),

@@ -8,7 +8,8 @@ use beamline_term::{Atom, DecodeError};
 use bytes::{Buf, Bytes};
 
 /// The version that both ends name in `START` and `READY`. Version 1 has no parts, resources, callbacks or second module.
-pub(crate) const PROTOCOL: u32 = 2;
+/// In version 2, a callback does not name its call.
+pub(crate) const PROTOCOL: u32 = 3;
 
 /// Separates the frames from anything that the program printed earlier. The last byte is the oldest version that it speaks.
 pub(crate) const GREETING: &[u8] = b"\0beamline\0\x01";

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use beamline_service::internal::call_id;
 use beamline_term::{Atom, Term, atom};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
@@ -30,7 +31,7 @@ impl Subscriber for Logger {
         event.record(&mut fields);
         let location = (source.file().unwrap_or_default(), source.line().unwrap_or_default());
         // A failure to log cannot be logged.
-        let _ = pipes::send(frame::LOG, 0, &(atom(level), location, fields.0));
+        let _ = pipes::send(frame::LOG, call_id().unwrap_or(0), &(atom(level), location, fields.0));
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {

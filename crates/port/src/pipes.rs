@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, IoSlice, Write};
 use std::os::fd::AsFd;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 use std::{process, thread};
@@ -26,8 +26,8 @@ const YIELD_TIME: Duration = Duration::from_micros(20);
 
 static OUTPUT: OnceLock<Mutex<File>> = OnceLock::new();
 static MESSENGER: LazyLock<Arc<Pipe>> = LazyLock::new(|| Arc::new(Pipe));
-/// Whether the VM speaks [`frame::PROTOCOL`].
-static IS_CURRENT: AtomicBool = AtomicBool::new(false);
+/// The newest version that the VM speaks.
+static VM_PROTOCOL: AtomicU32 = AtomicU32::new(1);
 /// The number of threads that wait to write small frames.
 static SMALL_WRITERS: AtomicUsize = AtomicUsize::new(0);
 static LAST_TRANSFER: AtomicU64 = AtomicU64::new(0);
@@ -77,11 +77,11 @@ fn watch() {
 }
 
 pub(crate) fn set_protocol(version: u32) {
-    IS_CURRENT.store(version >= frame::PROTOCOL, Ordering::Relaxed);
+    VM_PROTOCOL.store(version, Ordering::Relaxed);
 }
 
-pub(crate) fn is_current() -> bool {
-    IS_CURRENT.load(Ordering::Relaxed)
+pub(crate) fn protocol() -> u32 {
+    VM_PROTOCOL.load(Ordering::Relaxed)
 }
 
 /// Writes whole frames. This blocks only briefly, because the VM reads a port without waiting for its owner.
@@ -96,7 +96,7 @@ pub(crate) fn write(frames: &[u8]) {
 /// Writes one frame, whose term has no version byte. A large one goes in parts, and lets small ones pass in between.
 pub(crate) fn write_frame(kind: u8, call: u64, term: &[u8]) {
     let mut start = Vec::new();
-    if term.len() <= frame::MAX_SMALL_SIZE || !is_current() {
+    if term.len() <= frame::MAX_SMALL_SIZE || protocol() < 2 {
         frame::append(&mut start, kind, call, term);
         return write(&start);
     }

@@ -68,6 +68,12 @@ impl CallContext {
     }
 }
 
+/// Returns the id of the running call, if it came through the pipe of a port.
+pub fn call_id() -> Option<u64> {
+    let call = CallContext::current()?;
+    call.caller.holder.as_ref()?.is_port().then_some(call.id)
+}
+
 /// Returns how much longer the caller of the running service call was going to wait when the call arrived.
 pub fn call_timeout() -> Option<Duration> {
     CallContext::current()?.timeout

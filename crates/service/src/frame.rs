@@ -135,7 +135,12 @@ pub fn read_request(mut term: Bytes) -> Result<(Atom, Bytes), DecodeError> {
 
 /// Returns whether a term is the atom `name`, or a tuple that starts with it.
 pub(crate) fn is_tagged(term: &[u8], name: &str) -> bool {
-    let ([_, tag::SMALL_TUPLE, _, first @ ..] | [_, first @ ..]) = term else { return false };
+    starts_with_tag(term.get(1..).unwrap_or_default(), name)
+}
+
+/// Like [`is_tagged`], for a term without its version byte.
+pub(crate) fn starts_with_tag(term: &[u8], name: &str) -> bool {
+    let ([tag::SMALL_TUPLE, _, first @ ..] | first) = term;
     match first {
         [tag::SMALL_ATOM_UTF8, size, text @ ..] | [tag::ATOM, 0, size, text @ ..] => {
             text.get(..usize::from(*size)) == Some(name.as_bytes())

@@ -35,6 +35,7 @@ mod channel;
 mod client;
 mod context;
 mod frame;
+mod packing;
 mod replica;
 mod resource;
 mod running;
@@ -56,7 +57,8 @@ pub mod internal {
     use std::sync::{Mutex, MutexGuard, PoisonError};
 
     pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, ProtocolError, Role, listen};
-    pub use crate::context::{Messenger, Output, add_messenger, call_timeout};
+    pub use crate::context::{Messenger, Output, add_messenger, call_id, call_timeout};
+    pub use crate::packing::{Unpacker, VERSION as PACKING};
     pub use crate::resource::Holder;
     pub use crate::running::{Job, RunningCalls};
     pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, empty_if_missing, replicas_on};

@@ -62,6 +62,19 @@ struct Handle {
     id: u64,
 }
 
+impl Handle {
+    fn why_missing(&self) -> &'static str {
+        let call = CallContext::current();
+        match call.as_ref().and_then(|call| call.caller.holder.as_ref()) {
+            Some(holder) if holder.node != self.node || (holder.is_port() && holder.pid != self.holder) => {
+                "the resource is in another program or replica than the one that got this call; \
+                 open related resources with the option `to: first_resource`"
+            }
+            _ => "the resource was closed, its owner has exited, or its program has restarted",
+        }
+    }
+}
+
 impl<T: Send + Sync + 'static> Resource<T> {
     /// Wraps a value. It only gets a handle once a function returns it.
     pub fn new(value: T) -> Resource<T> {
@@ -74,7 +87,7 @@ impl<T: Send + Sync + 'static> TryFrom<Handle> for Resource<T> {
 
     fn try_from(handle: Handle) -> Result<Resource<T>, String> {
         let value = lock(&VALUES).get(&handle.id).cloned();
-        let value = value.ok_or("the resource was closed, its owner has exited, or its program has restarted")?;
+        let value = value.ok_or_else(|| handle.why_missing())?;
         let value = value.downcast().map_err(|_| format!("the resource is not a {}", type_name::<T>()))?;
         Ok(Resource { value, handle: Some(handle) })
     }
@@ -127,6 +140,10 @@ impl Holder {
     /// Describes the process at the other end. `node` is this node, if the calls come to a replica.
     pub fn new(pid: Pid, node: Option<Atom>) -> Holder {
         Holder { pid, node, ids: Mutex::new(Some(BTreeSet::new())) }
+    }
+
+    pub(crate) fn is_port(&self) -> bool {
+        self.node.is_none()
     }
 
     fn open(&self, value: Value) -> Result<Handle, &'static str> {

@@ -13,14 +13,19 @@ defmodule Beamline do
   If the module runs on other nodes instead, start `Beamline.Service` in place of this child. The calls stay the same.
   """
 
-  alias Beamline.{Callbacks, Frame, NodeSettings, Pool, Reply, Resource, Route, Server, Telemetry}
-  alias Beamline.Service.Request
+  alias Beamline.{Call, Callbacks, Failure, Instances, NodeSettings, Options, Pool, Resource, Route}
+  alias Beamline.{Server, Service, Stubs, TestMode}
 
-  # A stream asks for this many items at a time, and stays at most two batches ahead of its consumer.
-  @batch 16
+  @typedoc "How a call reports its failure. See `Beamline.Error`."
+  @type on_failure :: :exit | :raise | :return
 
   @typedoc "An option of `call/4` or `stream/4`."
-  @type option :: {:timeout, timeout()} | {:key, String.Chars.t()} | {:to, GenServer.name() | Resource.t()}
+  @type option ::
+          {:timeout, timeout()}
+          | {:on_failure, on_failure()}
+          | {:key, String.Chars.t()}
+          | {:to, GenServer.name() | Resource.t()}
+          | {:owner, pid()}
 
   @doc "Returns a child spec for `start_link/1`."
   @spec child_spec(keyword()) :: Supervisor.child_spec()
@@ -58,9 +63,24 @@ defmodule Beamline do
   """
   @spec start_link(keyword()) :: GenServer.on_start()
   def start_link(options) do
+    validate!(options)
+    TestMode.start_child(fn -> start_program(options) end)
+  end
+
+  @doc false
+  @spec start_program(keyword()) :: GenServer.on_start()
+  def start_program(options) do
+    case validate!(options) do
+      %{pool_size: 1} = options -> GenServer.start_link(Server, options, name: options.name)
+      options -> Supervisor.start_link(Pool, options, name: options.name)
+    end
+  end
+
+  defp validate!(options) do
+    Failure.default_mode!()
     times = [timeout: 5000, start_timeout: 30_000, cancel_timeout: 5000, max_backoff: 5000]
     defaults = [env: [], node: nil, erl_flags: "", pool_size: 1, callbacks: [], restart_program: true] ++ times
-    options = Keyword.validate!(options, [:name, :module, :crate, :program | defaults])
+    options = Options.validate!(options, [:name, :module, :crate, :program | defaults])
     name = Keyword.fetch!(options, :name)
     module = Keyword.get(options, :module, name)
     NodeSettings.validate!(options[:node])
@@ -71,15 +91,30 @@ defmodule Beamline do
       raise ArgumentError, "#{inspect(option)} must be an integer of at least #{least}, not #{inspect(options[option])}"
     end
 
-    options = Map.merge(Map.new(options), %{module: module, member: nil, callbacks: Callbacks.new(options[:callbacks])})
-
-    if options.pool_size == 1,
-      do: GenServer.start_link(Server, options, name: name),
-      else: Supervisor.start_link(Pool, options, name: name)
+    Map.merge(Map.new(options), %{module: module, member: nil, callbacks: Callbacks.new(options[:callbacks])})
   end
 
   @doc """
-  Runs `work`, and sends this process's calls to the instance's modules to that instance. Other processes are not affected.
+  Returns whether a program is running, or a service or a kind of entity has a replica that takes calls. Use it in a
+  readiness probe. It waits for at most 100 ms, and is `true` for a child that `Beamline.Test` has replaced.
+  """
+  @spec ready?(GenServer.name()) :: boolean()
+  def ready?(name) do
+    {config, _timeout, _target} = Route.read(name, [], [])
+
+    cond do
+      not Route.started?(name, []) -> TestMode.enabled?()
+      config.service -> Service.replicas(name) != []
+      config.pool -> Pool.ready?(config.pool)
+      true -> GenServer.call(config.name, :ready?, 100)
+    end
+  catch
+    :exit, _stopped_or_starting -> false
+  end
+
+  @doc """
+  Runs `work`, and sends this process's calls to the instance's modules to that instance. Tasks and callbacks that start
+  inside it keep the instance, for as long as that child lives.
 
       start_supervised!({Beamline, name: :tenant_a, module: Pricing, crate: "native/pricing"})
       Beamline.with_instance(:tenant_a, fn -> Pricing.quote(order) end)
@@ -87,7 +122,7 @@ defmodule Beamline do
   It exits with `:noproc` if there is no such instance.
   """
   @spec with_instance(GenServer.name(), (() -> result)) :: result when result: var
-  defdelegate with_instance(name, work), to: Route
+  defdelegate with_instance(name, work), to: Instances
 
   @doc """
   Calls a function of a program or a service. The generated module does this for you; call it directly to pass options.
@@ -100,21 +135,21 @@ defmodule Beamline do
   ## Options
 
     * `:timeout` - replaces the child's timeout.
+    * `:on_failure` - `:raise` raises a `Beamline.Error` for any failure, and `:return` returns `{:error, error}`.
+      Defaults to `:exit`, as described above, unless the application has `config :beamline, on_failure: :raise`.
+    * `:owner` - the process that owns the resources in the result. Defaults to the caller.
     * `:key` - sends all calls with this key to the same replica of a service, or the same program of a pool.
     * `:to` - the name of an instance, or a `Beamline.Resource` whose program or replica gets the call.
   """
   @spec call(module(), atom(), list(), [option()]) :: term()
   def call(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
-    {config, timeout, target} = Route.read(name, arguments, options)
     location = {name, function, length(arguments)}
+    options = Call.validate!(options)
 
-    Telemetry.span(config.telemetry?, :call, location, fn ->
-      {handle, event} = start(config, :call, location, arguments, timeout, target)
-      # The result may be on its way, with resources that would stay open until this process exits.
-      if event == {:timeout, nil}, do: send(elem(handle, 0), {:abandon, elem(handle, 1)})
-      {:return, value} = Reply.value(event, handle, location)
-      value
-    end)
+    case Stubs.find(location, name, options) do
+      nil -> Call.call(location, arguments, options, nil)
+      stub -> Stubs.call(stub, :service, location, arguments, options)
+    end
   end
 
   @doc """
@@ -127,76 +162,11 @@ defmodule Beamline do
   @spec stream(module(), atom(), list(), [option()]) :: Enumerable.t()
   def stream(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
     location = {name, function, length(arguments)}
+    options = Call.validate!(options)
 
-    # The instance is the one that is chosen now, not when the stream runs.
-    options = Route.pin(name, options)
-
-    open = fn ->
-      {config, timeout, target} = Route.read(name, arguments, options)
-      first = fn -> start(config, :stream, location, arguments, timeout, target) end
-      span = Telemetry.start(config.telemetry?, :stream, location)
-      %{first: first, handle: nil, position: 1, timeout: timeout, span: span}
+    case Stubs.find(location, name, options) do
+      nil -> Call.stream(location, arguments, options)
+      stub -> Stubs.stream(stub, :service, location, arguments, options)
     end
-
-    Stream.resource(open, &next_item(&1, location), &close_stream/1)
-  end
-
-  # Sends a call, and returns its handle and its first event.
-  defp start(%{service: nil} = config, kind, {name, function, _arity} = location, arguments, timeout, target) do
-    server = Route.server(config, target)
-    resource? = is_struct(target, Resource)
-    id = if resource?, do: Resource.call_id(server), else: System.unique_integer([:positive])
-    {arguments, demand} = with_sink(kind, id, arguments)
-    # A program with one module may be too old to read a module's name.
-    short? = name == config.module and not resource?
-    term = Frame.term(if short?, do: {function, arguments}, else: {name, function, arguments})
-    short? or resource? or name in config.modules or exit({:noproc, location})
-
-    frame = Frame.wrap(kind, id, term)
-
-    case Reply.request(server, id, if(demand == [], do: frame, else: [frame, demand]), timeout) do
-      {_handle, {:down, reason}} when resource? and (reason == :noproc or elem(reason, 0) == :program_down) ->
-        Route.gone!()
-
-      reply ->
-        reply
-    end
-  end
-
-  defp start(config, kind, {_name, function, _arity} = location, arguments, timeout, target) do
-    id = System.unique_integer([:positive])
-    {arguments, demand} = with_sink(kind, id, arguments)
-    term = Frame.term({function, arguments})
-    request = %Request{service: config.service, location: location, id: id, kind: kind, term: term, demand: demand}
-    Request.send(request, timeout, Route.replicas(config, target, location), Telemetry.carrier(config.traces?))
-  end
-
-  defp with_sink(:call, _id, arguments), do: {arguments, []}
-
-  defp with_sink(:stream, id, arguments),
-    do: {arguments ++ [%{beamline_sink: id}], Frame.encode(:demand, id, 2 * @batch)}
-
-  defp next_item(%{handle: nil} = stream, location) do
-    {handle, event} = stream.first.()
-    emit(event, %{stream | handle: handle, first: nil}, location)
-  end
-
-  defp next_item(stream, location), do: emit(Reply.await(stream.handle, stream.timeout), stream, location)
-
-  defp emit(event, %{handle: {server, id, _ref}, position: position} = stream, location) do
-    case Reply.value(event, stream.handle, location) do
-      {:item, item} ->
-        if rem(position, @batch) == 0, do: send(server, {:write, id, Frame.encode(:demand, id, @batch)})
-        {[item], %{stream | position: position + 1}}
-
-      {:return, result} ->
-        Reply.check_stream!(result)
-        {:halt, stream}
-    end
-  end
-
-  defp close_stream(stream) do
-    if stream.handle, do: Reply.cancel(stream.handle)
-    Telemetry.stop(stream.span)
   end
 end

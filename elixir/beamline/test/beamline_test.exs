@@ -28,8 +28,11 @@ defmodule BeamlineTest do
   test "logs with level and metadata", %{me: me} do
     :logger.add_primary_filter(:test, {fn event, _ -> send(me, event) end, nil})
     on_exit(fn -> :logger.remove_primary_filter(:test) end)
+    Logger.metadata(request_id: "F1", sku: "the caller's")
     call(:log)
-    assert_receive %{level: :warning, msg: {:string, "low stock"}, meta: metadata}
+    assert_receive %{level: :warning, msg: {:string, "low stock" <> fields}, meta: metadata}
+    assert fields == ~s( sku="tea" left=2 time="noon")
+    assert metadata.request_id == "F1"
     assert %{beamline: Fixture, sku: "tea", left: 2, rust_time: "noon", target: "port_fixture"} = metadata
   end
 

@@ -8,6 +8,54 @@ defmodule Beamline.CallTests do
 
       defp call(function, arguments \\ [], options \\ []), do: Beamline.call(Fixture, function, arguments, options)
 
+      defp failure(function, arguments, options \\ []) do
+        assert {:error, %Beamline.Error{} = error} = call(function, arguments, [on_failure: :return] ++ options)
+        error
+      end
+
+      test "a failure can be one exception, which says whether the call ran", %{me: me} do
+        assert %{kind: :not_understood, did_run: :no} = failure(:missing, [])
+        assert %{kind: :not_understood, message: message} = failure(:divide, [1, "two"])
+        assert message =~ "argument 2"
+        assert %{kind: :timeout, did_run: :maybe} = failure(:wait, [me], timeout: 1)
+        assert %{kind: :fault, node: node, message: message} = failure(:divide, [1, 0])
+        assert message =~ ~r/Fixture.divide\/2: it panicked on #{node} at .*port_fixture.rs:\d+: attempt to divide/
+        stream = Beamline.stream(Fixture, :fail_stream, [], on_failure: :raise)
+        assert %Beamline.Error{kind: :refused, reason: {:error, :disk_failed}} = catch_error(Stream.run(stream))
+        assert_raise ArgumentError, ~r/:timeout must be/, fn -> failure(:echo, [1], timeout: "5s") end
+        assert %{kind: :node_down, did_run: :maybe} = failure(:abort, [])
+      end
+
+      test "a resource outlives a task that chooses another owner", %{me: me} do
+        give = fn owner -> tap(call(:open, [me]), &(:ok = Beamline.Resource.give_away(&1, owner))) end
+
+        for open <- [&call(:open, [me], owner: &1), give] do
+          owner = spawn(fn -> Process.sleep(:infinity) end)
+          {_task, ref} = spawn_monitor(fn -> exit(open.(owner)) end)
+          assert_receive {:DOWN, ^ref, _, _, counter}
+          assert call(:add, [counter]) + call(:add, [counter]) == 3
+          Process.exit(owner, :kill)
+          assert_receive :stopped
+          assert Beamline.Resource.give_away(counter, me) == {:error, :closed}
+        end
+      end
+
+      test "a scoped resource is closed after an error", %{me: me} do
+        assert catch_throw(Beamline.Resource.using(call(:open, [me]), &throw(call(:add, [&1])))) == 1
+        assert_receive :stopped
+      end
+
+      test "an owner of very many resources gets one warning" do
+        open = fn count -> ExUnit.CaptureLog.capture_log(fn -> for _ <- 1..count, do: call(:open_text) end) end
+        Beamline.Resource.close(call(:open_text))
+        refute open.(999) =~ "owns"
+        assert open.(1) =~ "#{inspect(self())} owns 1000"
+        refute open.(1) =~ "owns"
+      end
+
+      test "packed calls give the same results as plain ones", do: Beamline.PackingTests.check_random_values()
+      test "large packed calls keep their values", do: Beamline.PackingTests.check_large_values()
+
       test "passes terms and large binaries" do
         for term <- [{self(), make_ref(), %{a: [1.5, 2 ** 80]}}, 7, :binary.copy("0123456", 5_000_000)] do
           assert call(:echo, [term]) == term
@@ -99,6 +147,7 @@ defmodule Beamline.CallTests do
         caller = spawn(fn -> call(:wait_alone, [me]) end)
         assert_receive :started
         assert catch_exit(call(:wait_alone, [me])) == {:overloaded, {Fixture, :wait_alone, 1}}
+        assert %{kind: :overloaded, did_run: :no, plug_status: 503} = failure(:wait_alone, [me])
         refute_received :started
         Process.exit(caller, :kill)
       end

@@ -10,6 +10,8 @@ defmodule Beamline.CallbackTest do
       {:erlang, :exit, 1},
       &__MODULE__.half/1,
       &__MODULE__.wait/1,
+      &__MODULE__.context/1,
+      &__MODULE__.missing/1,
       &Agent.start_link/1
     ]
 
@@ -18,6 +20,10 @@ defmodule Beamline.CallbackTest do
   end
 
   def half(number), do: Beamline.call(Fixture, :divide, [number, 2])
+
+  def context(_large), do: {Process.get(:"$callers"), Logger.metadata()}
+
+  def missing(mode), do: Beamline.call(Missing, :function, [], on_failure: mode)
 
   def wait(observer) do
     send(observer, {:waiting, self()})
@@ -36,6 +42,27 @@ defmodule Beamline.CallbackTest do
   test "a process that the function has linked ends with it" do
     {:ok, agent} = call_back(Agent, :start_link, &Map.new/0)
     wait_until(fn -> not Process.alive?(agent) end)
+  end
+
+  test "the function has its caller's $callers and metadata" do
+    for size <- [1, 100_000] do
+      task =
+        Task.async(fn ->
+          Logger.metadata(request_id: "F1")
+          call_back(__MODULE__, :context, :binary.copy("a", size))
+        end)
+
+      assert Task.await(task, :infinity) == {[task.pid, self()], [request_id: "F1"]}
+    end
+  end
+
+  test "a function that has run does not pass on that another has not" do
+    for mode <- [:exit, :raise] do
+      {:error, error} = Beamline.call(Fixture, :call_back, [__MODULE__, :missing, mode], on_failure: :return)
+      assert {error.kind, error.did_run} == {:fault, :maybe}
+    end
+
+    assert catch_error(call_back(__MODULE__, :missing, :raise)).did_run == :maybe
   end
 
   test "any other function is refused" do

@@ -24,7 +24,7 @@ defmodule Beamline.InstanceTest do
       assert os_pid() == a
       assert Beamline.with_instance(tenant, &os_pid/0) == b
       assert Beamline.call(Fixture.Second, :name, []) == :second
-      assert Task.await(Task.async(&os_pid/0), :infinity) == own
+      assert Task.await(Task.async(&os_pid/0), :infinity) == a
     end)
 
     assert os_pid() == own
@@ -34,6 +34,55 @@ defmodule Beamline.InstanceTest do
     stop_supervised!(:a)
     assert {:noproc, _} = catch_exit(os_pid(to: :a))
     assert {:noproc, _} = catch_exit(Beamline.with_instance(:a, &os_pid/0))
+  end
+
+  test "a task keeps the instance that it was started under, while its parent uses another" do
+    :persistent_term.erase(Beamline.TestMode)
+    for name <- [Fixture, :a, :b], do: start(name: name, module: Fixture)
+    later = fn -> Task.async(fn -> receive do: (:go -> Task.await(Task.async(&os_pid/0), :infinity)) end) end
+    tasks = [later.(), Beamline.with_instance(:b, fn -> Beamline.with_instance(:a, later) end)]
+    expected = [os_pid(), os_pid(to: :a)]
+
+    Beamline.with_instance(:b, fn ->
+      for task <- tasks, do: send(task.pid, :go)
+      assert Task.await_many(tasks, :infinity) == expected
+    end)
+
+    assert Process.get(:"$callers") == nil
+  end
+
+  test "resources of two programs in one call get advice" do
+    start(name: Fixture, pool_size: 2)
+    open = &Beamline.call(Fixture, :open, [self()], &1)
+    [one, other] = for key <- Enum.uniq_by(1..50, &os_pid(key: &1)), do: open.(key: key)
+    add = &Beamline.call(Fixture, :add_all, [[one, &1]], to: one)
+    assert_raise ArgumentError, ~r/in another program/, fn -> add.(other) end
+    assert add.(open.(to: one)) == 2
+  end
+
+  @tag :tmp_dir
+  test "a crash is noticed while another process holds the pipes", %{tmp_dir: folder} do
+    on_exit(fn -> File.rm_rf!(folder) end)
+    start(name: Fixture, env: [{"EARLY_CHILD", folder}])
+    assert {{:program_exited, _status}, _mfa} = catch_exit(Beamline.call(Fixture, :abort, []))
+    assert is_integer(os_pid())
+  end
+
+  @tag :tmp_dir
+  test "a child is ready while any of its programs runs", %{tmp_dir: folder} do
+    for size <- [1, 2] do
+      refute Beamline.ready?(Fixture)
+      start(name: Fixture, pool_size: size, env: [{"INIT_ERROR_FILE", "#{folder}/#{size}"}])
+      File.write!("#{folder}/#{size}", "no database")
+
+      for os_pid <- Enum.uniq(for key <- 1..50, do: os_pid(key: key)) do
+        wait_until(fn -> Beamline.ready?(Fixture) end)
+        signal(os_pid, 9)
+      end
+
+      wait_until(fn -> not Beamline.ready?(Fixture) end)
+      stop_supervised!(Fixture)
+    end
   end
 
   test "a crash in a pool only fails the calls of one program" do
@@ -60,6 +109,9 @@ defmodule Beamline.InstanceTest do
   test "refuses invalid options" do
     for {options, message} <- [
           {[name: {:global, :a}], ~r/needs the option :module/},
+          {[name: Fixture, timeout: "5s"], ~r/:timeout must be a number of milliseconds/},
+          {[name: Fixture, cancel_timeout: -1], ~r/:cancel_timeout must be/},
+          {[name: Fixture, env: ["TOKEN=secret"]], ~r/^(?!.*secret):env must/},
           {[name: Fixture, pool_size: 0], ~r/:pool_size must be/},
           {[name: Fixture, callbacks: [fn -> :ok end]], ~r/named functions/}
         ] do

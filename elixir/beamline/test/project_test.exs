@@ -32,7 +32,7 @@ defmodule Beamline.ProjectTest do
   defp new_project(project, vendor, config) do
     Mix.Tasks.New.run([project, "--sup"])
     File.mkdir_p!("#{vendor}/elixir/beamline")
-    for name <- ~w(mix.exs lib templates), do: File.cp_r!(name, "#{vendor}/elixir/beamline/#{name}")
+    for name <- Mix.Project.config()[:package][:files], do: File.cp_r!(name, "#{vendor}/elixir/beamline/#{name}")
     depth = length(Path.split(project)) - length(Path.split(Path.dirname(vendor)))
     package = String.duplicate("../", depth) <> "vendor/elixir/beamline"
     edit("#{project}/mix.exs", "deps: deps()", "#{config}deps: [{:beamline, path: #{inspect(package)}} | deps()]")
@@ -81,11 +81,35 @@ defmodule Beamline.ProjectTest do
     end
   end
 
+  test "the packaged files create a crate, test it without Rust, and let it move out", %{folder: folder} do
+    project = new_project("#{folder}/shop", "#{folder}/vendor", "")
+    mix(project, ~w(beamline.new fixture))
+    assert File.read!("#{project}/native/fixture/Cargo.toml") =~ ~s(version = "=#{Mix.Project.config()[:version]}")
+    mix(project, ~w(compile --warnings-as-errors))
+
+    paths = String.split(Process.get(:path), ":")
+    Process.put(:path, paths |> Enum.reject(&File.exists?("#{&1}/cargo")) |> Enum.join(":"))
+    assert mix(project, ~w(compile), 1) =~ "cargo is not on the PATH"
+    File.mkdir_p!("#{project}/config")
+    File.write!("#{project}/config/config.exs", "import Config\nconfig :beamline, testing: true\n")
+    code = "Beamline.Test.stub(Fixture, :os_pid, fn -> :stubbed end); IO.inspect(Fixture.os_pid())"
+    assert mix(project, ["run", "-e", code]) =~ ":stubbed"
+
+    File.rm_rf!("#{project}/native")
+    File.write!("#{project}/priv/beamline/own", "")
+    edit("#{project}/mix.exs", "deps: [", "beamline: [crates: []], deps: [")
+    assert mix(project, ~w(compile), 1) =~ "start Beamline.Service"
+    edit("#{project}/lib/shop/application.ex", ~r/\{Beamline, .*\}/, "{Beamline.Service, name: Fixture}")
+    mix(project, ~w(compile))
+    assert File.ls!("#{project}/priv/beamline") == ["own"]
+  end
+
   test "an umbrella can move, and its release runs the program under eval", %{folder: folder} do
     Mix.Tasks.New.run(["#{folder}/old", "--umbrella"])
     releases = "releases: [all: [version: \"1\", include_erts: false, applications: [shop: :permanent]]], "
     edit("#{folder}/old/mix.exs", "deps: deps()", releases <> "deps: deps()")
     project = new_project("#{folder}/old/apps/shop", "#{folder}/old/vendor", "")
+    File.mkdir_p!("#{folder}/old/vendor/crates/beamline")
     mix(project, ~w(beamline.new fixture))
     assert File.read!("#{project}/native/fixture/Cargo.toml") =~ ~s(path = "../../../../vendor/crates/beamline")
 

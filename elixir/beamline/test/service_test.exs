@@ -41,6 +41,8 @@ defmodule Beamline.ServiceTest do
   test "a caller waits for a replica until its timeout", %{first: first} do
     signal(first.os_pid, 9)
     wait_until(fn -> Service.replicas(Fixture) == [] end)
+    refute Beamline.ready?(Fixture)
+    assert %{kind: :unavailable, did_run: :no} = failure(:echo, [1], timeout: 20)
     assert catch_exit(call(:echo, [1], timeout: 20)) == {:no_replica, {Fixture, :echo, 1}}
     assert catch_exit(Service.call_all(Fixture, :echo, [1], timeout: 20)) == {:no_replica, {Fixture, :echo, 1}}
     caller = Task.async(fn -> call(:os_pid) end)

@@ -27,5 +27,14 @@ defmodule Beamline.TestHelper do
   def signal(os_pid, signal), do: :os.cmd(~c"kill -#{signal} #{os_pid}") == []
 end
 
+# This has more fields than Rust's.
+defmodule Fixture.Order, do: defstruct([:id, :note, at: ~U[2026-03-14 09:26:53Z], parts: [], __meta__: :built])
+
+bindings = Path.join(System.tmp_dir!(), "beamline-bindings-#{System.pid()}.ex")
+{_output, 0} = System.cmd(Beamline.TestHelper.fixture(), ["--beamline-bindings", bindings])
+Code.require_file(bindings)
+File.rm!(bindings)
+
+Code.require_file("packing_tests_helper.exs", __DIR__)
 Code.require_file("call_tests_helper.exs", __DIR__)
 ExUnit.start(assert_receive_timeout: 30_000, capture_log: true, exclude: [:cargo, :cluster, :example, :old_program])

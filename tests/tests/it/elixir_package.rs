@@ -15,7 +15,9 @@ fn mix(otp: Otp) -> (TempDir, Command) {
     let copy = tempfile::tempdir_in(root.join("tmp")).expect("a temporary directory");
     let package = repository().join("elixir/beamline");
     let mut cp = Command::new("cp");
-    cp.current_dir(package).args(["-R", "mix.exs", "lib", "templates", "test"]).arg(path("examples/port_fixture"));
+    cp.current_dir(package)
+        .args(["-R", "mix.exs", "lib", "templates", "test", "README.md", "LICENSE-MIT", "LICENSE-APACHE"])
+        .arg(path("examples/port_fixture"));
     assert!(cp.arg(copy.path()).status().expect("cp should run").success());
 
     let directory = Path::new("/").join(copy.path().strip_prefix(root).expect("the copy is under the root"));

@@ -15,28 +15,45 @@ const RUST_STRUCTS: &str = "Rust to Rust, 20 structs";
 const TO_ELIXIR_STRUCTS: &str = "Rust to Elixir, 20 structs";
 const TO_RUST_STRUCTS: &str = "Elixir to Rust, 20 structs";
 const OTP_STRUCTS: &str = "OTP `erpc`, 20 structs";
+const GENERATED: &str = "Elixir to Rust, generated";
+const GENERATED_STRUCTS: &str = "Elixir to Rust, generated, 20 structs";
+const GENERATED_DATES: &str = "Elixir to Rust, generated, 20 structs with `DateTime` and `Decimal`";
+const OTP_DATES: &str = "OTP `erpc`, 20 structs with `DateTime` and `Decimal`";
+const TO_ENTITY: &str = "Elixir to a Rust entity";
+const TONIC_STRUCTS: &str = "tonic, 20 structs";
 
-const ROWS: [Row; 10] = [
+const ROWS: [Row; 16] = [
     Row::new(BASELINE, Program::Tokio, "echo"),
     Row::new(RUST, Program::Beamline, "service"),
     Row::new(BEAMLINE, Program::Beamline, "erpc"),
     Row::to(TO_ELIXIR, Program::Beamline, Program::Otp, "service"),
     Row::to(TO_RUST, Program::Otp, Program::Beamline, "service"),
     Row::new(OTP, Program::Otp, "erpc"),
+    Row::to(GENERATED, Program::Otp, Program::Beamline, "generated"),
+    Row::to(TO_ENTITY, Program::Otp, Program::Beamline, "generated_entity"),
     Row::new(RUST_STRUCTS, Program::Beamline, "service_users"),
     Row::to(TO_ELIXIR_STRUCTS, Program::Beamline, Program::Otp, "service_users"),
     Row::to(TO_RUST_STRUCTS, Program::Otp, Program::Beamline, "service_users"),
     Row::new(OTP_STRUCTS, Program::Otp, "erpc_users"),
+    Row::to(GENERATED_STRUCTS, Program::Otp, Program::Beamline, "generated_users"),
+    Row::new(TONIC_STRUCTS, Program::Tonic, "users"),
+    Row::to(GENERATED_DATES, Program::Otp, Program::Beamline, "generated_orders"),
+    Row::new(OTP_DATES, Program::Otp, "erpc_orders"),
 ];
 
 /// Each row, and the one that it is compared with.
-const COMPARISONS: [(&str, &str); 6] = [
+const COMPARISONS: [(&str, &str); 11] = [
+    (GENERATED, OTP),
+    (GENERATED_STRUCTS, OTP_STRUCTS),
+    (GENERATED_DATES, OTP_DATES),
+    (TO_ENTITY, OTP),
     (TO_RUST, OTP),
     (TO_ELIXIR, OTP),
     (RUST, OTP),
     (TO_RUST_STRUCTS, OTP_STRUCTS),
     (TO_ELIXIR_STRUCTS, OTP_STRUCTS),
     (RUST_STRUCTS, OTP_STRUCTS),
+    (TONIC_STRUCTS, OTP_STRUCTS),
 ];
 
 const PACED: [Row; 2] = [
@@ -89,11 +106,13 @@ fn targets(one_core: &Measurements, lone: &Measurements, many: &Measurements, pa
     let mut targets = Targets::new(many.noisy);
     let mut at_least =
         |label: &str, value, goal| targets.check(label, value, Bound::AtLeast(goal), Bound::AtLeast(goal));
-    for (row, other, goal) in [(TO_RUST, OTP, 5.0), (TO_ELIXIR, OTP, 4.0), (RUST, BASELINE, 0.75)] {
+    for (row, other, goal) in
+        [(TO_RUST, OTP, 5.0), (TO_ELIXIR, OTP, 4.0), (RUST, BASELINE, 0.75), (GENERATED_STRUCTS, OTP_STRUCTS, 2.0)]
+    {
         at_least(&format!("{row} vs {other}"), many.ratio(row, other, Sample::rate), goal);
     }
-    for row in [TO_RUST, TO_ELIXIR] {
-        at_least(&format!("a lone call, {row} vs {OTP}"), lone.ratio(row, OTP, Sample::rate), 1.0);
+    for (row, other) in [(TO_RUST, OTP), (TO_ELIXIR, OTP), (GENERATED_STRUCTS, OTP_STRUCTS)] {
+        at_least(&format!("a lone call, {row} vs {other}"), lone.ratio(row, other, Sample::rate), 1.0);
     }
     let rates = many.median(RUST, Sample::rate).zip(one_core.median(RUST, Sample::rate));
     at_least("two cores vs one", rates.map(|(two, one)| two / one), 1.0);

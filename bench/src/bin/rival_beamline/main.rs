@@ -6,6 +6,7 @@
 #[path = "../terms/allocations.rs"]
 mod allocations;
 mod entities;
+mod generated;
 mod methods;
 mod processes;
 mod pubsub;
@@ -62,6 +63,7 @@ async fn serve() -> Result<(String, Node), Error> {
         // A later round finds the host running.
         async move { Ok(entities::host(&node, Duration::ZERO).await.is_ok()) }
     }));
+    node.export(generated::starter(&node));
     node.export(methods::starter(&node));
     let taken = |_| "the name is already registered";
     node.register("server", &node.spawn(serve_requests)).map_err(taken)?;

@@ -19,7 +19,7 @@ use self::statistics::FunctionStatistics;
 use crate::channel::listen;
 use crate::context::{Messenger, add_messenger};
 use crate::status::{self, ReplicaStatus};
-use crate::{HashMap, SCOPE, frame, lock};
+use crate::{HashMap, SCOPE, frame, lock, packing};
 
 /// The number of sessions that a replica keeps. Further clients ask again until there is room.
 const MAX_CLIENTS: u64 = 10_000;
@@ -107,7 +107,10 @@ impl Replica {
             };
             functions.insert((name, arity), statistics);
         }
-        let description = frame::encoded(&Term::map([(Term::atom("idempotent"), Term::list(idempotent))]));
+        let description = frame::encoded(&Term::map([
+            (Term::atom("idempotent"), Term::list(idempotent)),
+            (Term::atom("packing"), packing::VERSION.into()),
+        ]));
         self.exports.store(Arc::new(Exports { functions, description }));
     }
 

@@ -16,6 +16,7 @@ use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
 use crate::context::Output;
 use crate::frame::{self, CallHeader, Frame};
 use crate::lock;
+use crate::packing::Unpacker;
 use crate::resource::Holder;
 use crate::running::{FinishedJob, RunningCalls};
 
@@ -30,6 +31,7 @@ pub(super) struct Session {
     calls: RunningCalls,
     /// The exports that the client knows.
     announced: Mutex<Arc<Exports>>,
+    unpacker: Mutex<Unpacker>,
 }
 
 /// What the calls that arrive together have in common.
@@ -40,6 +42,7 @@ struct Batch<'a> {
     /// The name and arity in the previous call, which the next one often repeats.
     last_function: Option<((Atom, usize), &'a Arc<FunctionStatistics>)>,
     finished: Option<FinishedJob>,
+    unpacker: &'a mut Unpacker,
 }
 
 impl Session {
@@ -48,7 +51,7 @@ impl Session {
         let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
         let holder = Holder::new(client.clone(), Some(replica.node.name().to_atom()));
         let calls = RunningCalls::new(Arc::clone(&outbox) as _, Some(holder));
-        Session { replica, client, outbox, calls, announced: Mutex::default() }
+        Session { replica, client, outbox, calls, announced: Mutex::default(), unpacker: Mutex::default() }
     }
 
     pub(super) async fn run(self, me: Process) {
@@ -75,6 +78,8 @@ impl Session {
         let size = payload.len();
         let header = CallHeader::split(&mut payload).ok_or(ProtocolError("a call without a header"))?;
         let (function, arguments) = frame::read_request(payload).map_err(|_| ProtocolError("an invalid call"))?;
+        let (arguments, form) = batch.unpacker.read(arguments).ok_or(ProtocolError("an invalid packed call"))?;
+        let size = size.max(arguments.len());
         let started = batch.arrived;
         let key = (function, hosting::arity(&arguments));
         let statistics = match &batch.last_function {
@@ -93,7 +98,7 @@ impl Session {
         let mut job = self.calls.prepare_after(batch.finished.take(), id, call, is_stream, header.timeout);
         if let Some(outcome) = job.try_inline() {
             batch.finished = Some(job.finish());
-            statistics.record(reply(&self.outbox, id, outcome), started);
+            statistics.record(reply(&self.outbox, id, form.apply(outcome)), started);
             return Ok(());
         }
         let guards = (DrainGuard::new(node), hosting::count_call(node, size));
@@ -101,7 +106,7 @@ impl Session {
         let outbox = Arc::clone(&self.outbox);
         self.calls.spawn(job, header.timeout, move |outcome| {
             let ending = match outcome {
-                Some(outcome) => reply(&outbox, id, outcome),
+                Some(outcome) => reply(&outbox, id, form.apply(outcome)),
                 None if is_stream => Ending::Ok,
                 None => Ending::Cancelled,
             };
@@ -143,8 +148,15 @@ impl Endpoint for Session {
         }
         let exports = exports.load();
         self.announce(&exports);
-        let mut batch =
-            Batch { arrived: Instant::now(), exports: &exports, undefined, last_function: None, finished: None };
+        let unpacker = &mut lock(&self.unpacker);
+        let mut batch = Batch {
+            arrived: Instant::now(),
+            exports: &exports,
+            undefined,
+            last_function: None,
+            finished: None,
+            unpacker,
+        };
         // Take the guard first, so that a drain either waits for a call or has already refused it.
         let _drain_guard = DrainGuard::new(node);
         for frame in frames {

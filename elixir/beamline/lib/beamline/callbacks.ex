@@ -2,7 +2,7 @@ defmodule Beamline.Callbacks do
   @moduledoc false
   # The calls that a program makes to Elixir. Each runs in a process that is linked to the server, and sends it the reply.
 
-  alias Beamline.Frame
+  alias Beamline.{Callers, Frame}
 
   @max_running 10_000
 
@@ -25,19 +25,29 @@ defmodule Beamline.Callbacks do
     {info[:module], info[:name], info[:arity]}
   end
 
+  @doc "Returns the id of the call that a callback belongs to, or 0, and its term. This copies no large term."
+  @spec split(iodata()) :: {non_neg_integer(), iodata()}
+  def split(payload) do
+    case :erlang.iolist_to_iovec(payload) do
+      [<<131, 0, call::64, first::binary>> | parts] -> {call, [131, first | parts]}
+      _term -> {0, payload}
+    end
+  end
+
   @doc "Starts a call. Returns a reply if it cannot run."
-  @spec start(t(), non_neg_integer(), iodata()) :: {iodata(), t()}
-  def start(callbacks, id, _term) when map_size(callbacks.running) >= @max_running,
+  @spec start(t(), non_neg_integer(), iodata(), pid() | nil) :: {iodata(), t()}
+  def start(callbacks, id, _term, _caller) when map_size(callbacks.running) >= @max_running,
     do: {Frame.encode(:raise, id, {:error, :system_limit}), callbacks}
 
-  def start(%{allowed: allowed} = callbacks, id, term) do
-    pid = spawn_link(__MODULE__, :serve, [self(), allowed, id, term])
+  def start(%{allowed: allowed} = callbacks, id, term, caller) do
+    pid = spawn_link(__MODULE__, :serve, [self(), allowed, id, term, caller])
     {[], %{callbacks | running: Map.put(callbacks.running, id, pid), ids: Map.put(callbacks.ids, pid, id)}}
   end
 
   @doc "Runs a call. Its exit also ends the processes that the function has linked."
-  @spec serve(pid(), [mfa()], non_neg_integer(), iodata()) :: no_return()
-  def serve(server, allowed, id, term) do
+  @spec serve(pid(), [mfa()], non_neg_integer(), iodata(), pid() | nil) :: no_return()
+  def serve(server, allowed, id, term, caller) do
+    if caller, do: Callers.inherit(caller)
     send(server, {:called_back, self(), run(allowed, id, term)})
     exit(:shutdown)
   end

@@ -18,6 +18,33 @@ defmodule Beamline.Callers do
   @spec down(t(), pid()) :: t()
   def down(watched, pid), do: Map.replace(watched, pid, :gone)
 
+  @doc "Returns a caller's `Logger` metadata. Reading it on demand keeps it out of every request."
+  @spec metadata(pid() | nil) :: map()
+  def metadata(caller), do: read(caller, :"$logger_metadata$") || %{}
+
+  @doc "Makes this process act for a caller, as its task would, and with its `Logger` metadata."
+  @spec inherit(pid()) :: :ok
+  def inherit(caller) do
+    Process.put(:"$callers", [caller | List.wrap(read(caller, :"$callers"))])
+    :logger.set_process_metadata(metadata(caller))
+  end
+
+  defp read(pid, key) when is_pid(pid) and node(pid) == node(), do: read_local(pid, key)
+  defp read(_remote_or_gone, _key), do: nil
+
+  if String.to_integer(System.otp_release()) >= 27 do
+    defp read_local(pid, key) do
+      case :erlang.process_info(pid, {:dictionary, key}) do
+        {_item, value} when value != :undefined -> value
+        _missing -> nil
+      end
+    end
+  else
+    defp read_local(pid, key) do
+      with {:dictionary, entries} <- Process.info(pid, :dictionary), do: :proplists.get_value(key, entries, nil)
+    end
+  end
+
   # A monitor would dial a node that has left.
   defp monitor(pid) do
     if node(pid) in Node.list(:connected), do: :erlang.monitor(:process, pid, tag: :caller_down), else: :gone

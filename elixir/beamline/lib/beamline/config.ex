@@ -3,8 +3,19 @@ defmodule Beamline.Config do
   # What a caller needs to know about a name. Reading it copies nothing and asks no process.
 
   # A service has `service`. A program has its `name`, the `module` that its child names, all its `modules`, and perhaps a
-  # `pool`. The flags say whether the application has `:telemetry` and OpenTelemetry.
-  defstruct [:service, :name, :module, :pool, modules: [], timeout: 5000, telemetry?: false, traces?: false]
+  # `pool`; `packs?` says whether it reads packed calls.
+  # The other flags say whether the application has `:telemetry` and OpenTelemetry.
+  defstruct [
+    :service,
+    :name,
+    :module,
+    :pool,
+    modules: [],
+    timeout: 5000,
+    packs?: false,
+    telemetry?: false,
+    traces?: false
+  ]
 
   @type t :: %__MODULE__{}
 

@@ -12,13 +12,14 @@ defmodule Beamline.Entity do
 
   A call exits like any call to a `Beamline.Service`. If the host cannot reach the entity, the call raises the Erlang error
   `{:entity, kind, message}`. It did not run if `kind` is `:unavailable`, `:overloaded`, `:not_understood`, `:start_failed`
-  or `:invalid_request`. A call that has not started shortly before its timeout is dropped.
+  or `:invalid_request`. A call that has not started shortly before its timeout is dropped. With `:on_failure`, all of
+  these are a `Beamline.Error`.
   """
 
-  alias Beamline.StoredCall
+  alias Beamline.{EntityCall, Stubs}
 
   @typedoc "An option of `call/4` or `cast/4`."
-  @type option :: {:timeout, timeout()}
+  @type option :: {:timeout, timeout()} | {:on_failure, Beamline.on_failure()}
 
   @typedoc "An option of a call to a stored entity."
   @type stored_option :: option() | {:idempotency_key, String.Chars.t() | nil}
@@ -32,25 +33,16 @@ defmodule Beamline.Entity do
   ## Options
 
     * `:timeout` - replaces that of the service's child. With a key, it defaults to 30 000 ms.
+    * `:on_failure` - as for `Beamline.call/4`.
     * `:idempotency_key` - lets a request to a stored entity take effect at most once, and retries it through a failover. A
       repeat gets the first reply, and another request with the same key raises `{:entity, :invalid_request, message}`.
   """
   @spec call(atom(), String.Chars.t(), term(), [stored_option()]) :: term()
-  def call(kind, id, request, options \\ []) do
-    id = id!(kind, id)
-
-    case options |> Keyword.validate!([:timeout, :idempotency_key]) |> Keyword.pop(:idempotency_key) do
-      {nil, options} -> Beamline.call(kind, :call, [id, request], [{:key, id} | options])
-      {key, options} -> StoredCall.call(kind, id, request, to_string(key), options)
-    end
-  end
+  def call(kind, id, request, options \\ []), do: request(kind, :call, id, request, options)
 
   @doc "Sends a message to an entity's `cast` callback, and returns once its node has queued it."
-  @spec cast(atom(), String.Chars.t(), term(), [option()]) :: :ok
-  def cast(kind, id, message, options \\ []) do
-    id = id!(kind, id)
-    Beamline.call(kind, :cast, [id, message], [{:key, id} | Keyword.validate!(options, [:timeout])])
-  end
+  @spec cast(atom(), String.Chars.t(), term(), [option()]) :: :ok | {:error, Beamline.Error.t()}
+  def cast(kind, id, message, options \\ []), do: request(kind, :cast, id, message, options)
 
   @doc """
   Returns an endless stream of a stored entity's `t:event/0`s, in order and without a gap.
@@ -65,14 +57,24 @@ defmodule Beamline.Entity do
   """
   @spec events(atom(), String.Chars.t(), [option() | {:after, String.t() | non_neg_integer()}]) :: Enumerable.t()
   def events(kind, id, options \\ []) do
-    {cursor, options} = options |> Keyword.validate!([:timeout, :after]) |> Keyword.pop(:after)
-    StoredCall.events(kind, id!(kind, id), to_string(cursor || 0), options)
+    text = EntityCall.id!(kind, id)
+    options = EntityCall.validate!(:events, options)
+    mfa = {kind, :events, 1}
+
+    case Stubs.find(mfa, kind, options) do
+      nil -> EntityCall.events(kind, text, options)
+      stub -> Stubs.stream(stub, :entity, mfa, [id], options)
+    end
   end
 
-  defp id!(kind, id) when is_nil(id) or is_list(id) do
-    found = if id, do: "a list", else: "nil"
-    raise ArgumentError, "the id of a #{inspect(kind)} entity cannot be #{found}; pass a string or a number"
-  end
+  defp request(kind, function, id, request, options) do
+    text = EntityCall.id!(kind, id)
+    options = EntityCall.validate!(function, options)
+    mfa = {kind, function, 2}
 
-  defp id!(_kind, id), do: to_string(id)
+    case Stubs.find(mfa, kind, options) do
+      nil -> EntityCall.run(mfa, [text, request], options, nil, mfa)
+      stub -> Stubs.call(stub, :entity, mfa, [id, request], options)
+    end
+  end
 end

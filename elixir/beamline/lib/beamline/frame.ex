@@ -51,6 +51,7 @@ defmodule Beamline.Frame do
   @spec tagged?(binary(), String.t()) :: boolean()
   def tagged?(<<131, 104, _arity, first::binary>>, name), do: atom?(first, name)
   def tagged?(<<131, first::binary>>, name), do: atom?(first, name)
+  def tagged?(_invalid, _name), do: false
 
   defp atom?(<<119, size, text::binary-size(size), _::binary>>, name), do: text == name
   defp atom?(<<100, size::16, text::binary-size(size), _::binary>>, name), do: text == name

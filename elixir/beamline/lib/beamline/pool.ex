@@ -43,6 +43,10 @@ defmodule Beamline.Pool do
   @spec put_failures(t(), pos_integer(), Failures.t()) :: :ok
   def put_failures(pool, index, failures), do: Choice.put_failures(elem(pool.failures, index - 1), failures)
 
+  @doc "Returns whether any member's program is running."
+  @spec ready?(t()) :: boolean()
+  def ready?(pool), do: Enum.any?(1..pool.size, &(:atomics.get(pool.loads, &1) < @down))
+
   @doc "Returns the member with the fewest calls, or the one for a key while that runs. Returns `nil` if the pool is gone."
   @spec choose(t(), :any | {:key, binary()}) :: pid() | nil
   def choose(pool, target) do

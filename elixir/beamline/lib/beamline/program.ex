@@ -2,17 +2,14 @@ defmodule Beamline.Program do
   @moduledoc false
   # Starts and stops the OS process. Failures are thrown as `{:stop, reason}`, which `Beamline.Server` handles.
 
-  alias Beamline.{Frame, NodeSettings}
+  alias Beamline.{Frame, NodeSettings, ProgramWatch}
 
   # The greeting ends in the oldest version that a program speaks. Both ends name their newest in `:start` and `:ready`.
   @greeting "\0beamline\0"
   @version 1
-  @protocol 2
+  @protocol 3
   @max_early_output 64 * 1024
   @stop_timeout 1000
-  # Logger's handlers expect particular types under these keys.
-  @reserved_metadata ~w(time pid gl mfa file line module function application domain report_cb crash_reason
-                        initial_call registered_name ansi_color erl_level)a
 
   @doc "Starts the program and sends its settings. Returns the port, the timer for the start, and the first frames."
   @spec start(map()) :: {port(), reference() | nil, binary()}
@@ -22,6 +19,7 @@ defmodule Beamline.Program do
     node = with {:error, reason} <- NodeSettings.read(options), do: fail(reason)
     settings = %{name: options.module, log_level: log_level(), node: node, protocol: @protocol, server: self()}
     port = open(path, options.env)
+    ProgramWatch.start(port)
     write(port, Frame.encode(:start, 0, settings))
     timer = if options.start_timeout != :infinity, do: :erlang.start_timer(options.start_timeout, self(), :start)
 
@@ -110,14 +108,6 @@ defmodule Beamline.Program do
     after
       @stop_timeout -> false
     end
-  end
-
-  @doc "Logs a `tracing` event of the program with this name."
-  @spec log(term(), tuple()) :: :ok
-  def log(name, {level, {file, line}, fields}) do
-    {message, fields} = Keyword.pop(fields, :message, "")
-    fields = for {key, value} <- fields, do: {if(key in @reserved_metadata, do: :"rust_#{key}", else: key), value}
-    Logger.bare_log(level, "#{message}", [beamline: name, file: to_charlist(file), line: line] ++ fields)
   end
 
   defp path(%{program: program}), do: Path.expand(program)

@@ -15,7 +15,7 @@ defmodule Beamline.Replica do
 
   use GenServer
 
-  alias Beamline.{Channel, Config, Scope}
+  alias Beamline.{Channel, Config, Options, Scope}
   alias Beamline.Replica.{Limiter, Session, Statistics}
 
   @max_clients 10_000
@@ -42,7 +42,7 @@ defmodule Beamline.Replica do
   """
   @spec start_link(keyword()) :: GenServer.on_start()
   def start_link(options) do
-    options = Keyword.validate!(options, [:module, :functions, :shutdown, idempotent: [], limits: []])
+    options = Options.validate!(options, [:module, :functions, :shutdown, idempotent: [], limits: []])
     module = Code.ensure_loaded!(Keyword.fetch!(options, :module))
     functions = Keyword.fetch!(options, :functions)
 

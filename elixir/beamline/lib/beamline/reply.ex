@@ -33,32 +33,39 @@ defmodule Beamline.Reply do
     end
   end
 
-  @doc "Returns the value in an event, or raises or exits with its failure."
-  @spec value(event(), handle(), mfa()) :: {:return | :item, term()}
-  def value({kind, term}, _handle, _location) when kind in [:return, :item], do: {kind, Beamline.Frame.value(term)}
-  def value({:raise, term}, _handle, location), do: fail(Beamline.Frame.value(term), location)
-  def value({:down, reason}, _handle, location), do: exit({reason, location})
-  def value({:lost, {node, _description}}, _handle, location), do: exit({{:replica_down, node}, location})
+  @doc "Raises or exits with the failure in an event."
+  @spec fail(event(), handle() | nil, mfa()) :: no_return()
+  def fail({:raise, {_node, term}}, _handle, location), do: fail(Beamline.Frame.value(term), location)
+  def fail({:raise, term}, _handle, location), do: fail(Beamline.Frame.value(term), location)
+  def fail({:not_understood, exception}, _handle, location), do: fail(exception, location)
+  def fail({:down, reason}, _handle, location), do: exit({reason, location})
+  def fail({:lost, {node, _description}}, _handle, location), do: exit({{:replica_down, node}, location})
 
-  def value({:timeout, nil}, handle, location) do
+  def fail({:timeout, nil}, handle, location) do
     cancel(handle)
     exit({:timeout, location})
   end
 
-  @doc "Raises a function's exception in the caller."
   @spec fail({atom(), term(), list()}, mfa()) :: no_return()
-  def fail({:error, :function_clause, [{_, _, _, [error_info: %{cause: cause}]}]}, _location),
+  defp fail({:error, :function_clause, [{_, _, _, [error_info: %{cause: cause}]}]}, _location),
     do: raise(ArgumentError, cause)
 
-  def fail({:error, :overloaded, [{name, function, _, [error_info: _]}]}, {name, function, _arity} = location),
+  defp fail({:error, :overloaded, [{name, function, _, [error_info: _]}]}, {name, function, _arity} = location),
     do: exit({:overloaded, location})
 
   # The function has run, and a call of its own has not. Passed on as it is, that exit would be taken for this call's.
-  def fail({:exit, {why, {_module, _function, arity}} = reason, _stack}, location)
-      when is_integer(arity) and (why in [:overloaded, :no_replica, :noproc] or elem(why, 0) == :program_down),
-      do: exit({reason, location})
+  defp fail({:exit, {why, {_module, _function, arity}} = reason, _stack}, location)
+       when is_integer(arity) and (why in [:overloaded, :no_replica, :noproc] or elem(why, 0) == :program_down),
+       do: exit({reason, location})
 
-  def fail({class, reason, remote_stack}, _location) do
+  defp fail({:error, %{__struct__: Beamline.Error, kind: kind} = error, stack}, location) when kind != :fault,
+    do:
+      fail(
+        {:error, Beamline.Error.exception(kind: :fault, message: error.message, reason: error, mfa: location), stack},
+        location
+      )
+
+  defp fail({class, reason, remote_stack}, _location) do
     {:current_stacktrace, [_process_info, _fail | stack]} = Process.info(self(), :current_stacktrace)
     :erlang.raise(class, reason, remote_stack ++ stack)
   end

@@ -2,51 +2,40 @@ defmodule Beamline.Route do
   @moduledoc false
   # Decides where a call goes: to a module's own child, to a named instance, or to whichever has a resource.
 
-  alias Beamline.{Config, Pool, Resource}
+  alias Beamline.{Config, Instances, Pool, Resource}
   alias Beamline.Service.Pool, as: Links
-
-  @instances {__MODULE__, :instances}
 
   @type target :: :any | {:key, binary()} | Resource.t()
 
-  @spec with_instance(GenServer.name(), (() -> result)) :: result when result: var
-  def with_instance(name, work) do
-    Config.get(name).modules != [] || exit({:noproc, {Beamline, :with_instance, 2}})
-    before = Process.get(@instances, [])
-    Process.put(@instances, [{name, Config.get(name).modules} | before])
-
-    try do
-      work.()
-    after
-      Process.put(@instances, before)
+  @doc "Returns whether a child is running that would get a call with these options."
+  @spec started?(module(), keyword()) :: boolean()
+  def started?(module, options) do
+    case Config.get(child(module, options[:to])) do
+      %{service: %{pool: pool}} -> Process.alive?(pool)
+      %{name: name} -> name != nil and GenServer.whereis(name) != nil
     end
   end
 
   @doc "Returns the configuration, the timeout and the target of a call."
   @spec read(module(), list(), keyword()) :: {Config.t(), timeout(), target()}
   def read(module, arguments, []) do
-    config = config(module, instance(module))
+    config = config(module, Instances.current(module))
     {config, config.timeout, resource(arguments) || :any}
   end
 
   def read(module, arguments, options) do
-    options = Keyword.validate!(options, [:key, :timeout, :to])
     to = options[:to]
-    config = config(module, if(to == nil or is_struct(to, Resource), do: instance(module), else: to))
+    config = config(module, child(module, to))
     key = if Keyword.has_key?(options, :key), do: {:key, to_string(options[:key])}
     {config, Keyword.get(options, :timeout, config.timeout), resource([to | arguments]) || key || :any}
   end
 
   @doc "Adds the current instance to the options of a call that runs later."
   @spec pin(module(), keyword()) :: keyword()
-  def pin(module, options), do: Keyword.put_new(options, :to, instance(module))
+  def pin(module, options), do: Keyword.put_new(options, :to, Instances.current(module))
 
-  defp instance(module) do
-    case Process.get(@instances) do
-      nil -> module
-      instances -> Enum.find_value(instances, module, fn {name, modules} -> if module in modules, do: name end)
-    end
-  end
+  defp child(module, to) when to == nil or is_struct(to, Resource), do: Instances.current(module)
+  defp child(_module, to), do: to
 
   # A name that nothing has started under gets a server that does not exist.
   defp config(module, name) do

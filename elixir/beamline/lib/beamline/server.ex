@@ -7,7 +7,7 @@ defmodule Beamline.Server do
 
   require Logger
 
-  alias Beamline.{Callbacks, Callers, Config, Frame, Owners, Pipe, Pool, Program}
+  alias Beamline.{Callbacks, Callers, Config, Frame, Owners, Packing, Pipe, Pool, Program, ProgramLog}
   alias Beamline.Service.Failures
 
   @max_batch 128
@@ -22,8 +22,8 @@ defmodule Beamline.Server do
   # `pending` maps a call's id to `{caller, alias}`, or to `{:cancelled, time}` until the program confirms that it ended.
   # While no program runs, `pipe` is `nil` and `failure` says why.
   @derive {Inspect, only: [:port, :failure]}
-  defstruct [:options, :modules, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
-              [pending: %{}, owners: %{}, callers: %{}, failures: %Failures{}, backoff: 0, sweeping: false]
+  defstruct [:options, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
+              [pending: %{}, owners: Owners.new(), callers: %{}, failures: %Failures{}, backoff: 0, sweeping: false]
 
   @doc "Restarts every program in this VM whose file has changed, and waits for that."
   @spec reload_all() :: :ok
@@ -44,7 +44,7 @@ defmodule Beamline.Server do
     Process.flag(:trap_exit, true)
     with {pool, index} <- options.member, do: Pool.join(pool, index)
     # Callers that arrive during the start wait in the mailbox.
-    if options.member == nil, do: publish(options, [options.module])
+    if options.member == nil, do: publish(options, [options.module], false)
 
     case start(%__MODULE__{options: options, callbacks: options.callbacks}) do
       {:ok, state} -> {:ok, state, 0}
@@ -58,6 +58,11 @@ defmodule Beamline.Server do
     result = if Program.version(state.options) == state.version, do: continue(state), else: reload(state)
     GenServer.reply(from, :ok)
     result
+  end
+
+  def handle_call(:ready?, from, state) do
+    GenServer.reply(from, state.pipe != nil)
+    continue(state)
   end
 
   @impl true
@@ -91,6 +96,15 @@ defmodule Beamline.Server do
   def handle_info({:caller_down, _ref, _, pid, _reason}, state),
     do: continue(%{state | callers: Callers.down(state.callers, pid)})
 
+  def handle_info({:give_away, ref, resource, pid}, state) do
+    {result, owners} = Owners.give_away(state.owners, resource, pid)
+    send(ref, {ref, result, nil})
+    continue(%{state | owners: owners})
+  end
+
+  def handle_info({:give_resources, id, pid}, state),
+    do: continue(%{state | owners: Owners.give_all(state.owners, id, pid)})
+
   def handle_info(_stale, %{pipe: nil} = state), do: {:noreply, state}
 
   def handle_info({:write, id, frames}, state), do: state |> push(id, frames) |> continue()
@@ -98,8 +112,8 @@ defmodule Beamline.Server do
   def handle_info({:abandon, id}, state), do: state.owners |> Owners.abandon(id) |> put_owners(state) |> continue()
   def handle_info(:timeout, state), do: {:noreply, flush(state)}
 
-  def handle_info({{:owner_down, resource}, _ref, _, _, _}, state),
-    do: state.owners |> Owners.close(resource, 0) |> put_owners(state) |> continue()
+  def handle_info({{:owner_down, resource}, ref, _, _, _}, state),
+    do: state.owners |> Owners.owner_down(resource, ref) |> put_owners(state) |> continue()
 
   def handle_info(:sweep, state) do
     state = %{state | sweeping: false}
@@ -142,8 +156,8 @@ defmodule Beamline.Server do
       if timer, do: :erlang.cancel_timer(timer)
       # A program that only knows version 1 describes nothing.
       modules = ready[:modules] || [options.module]
-      if modules != state.modules, do: publish(options, modules)
-      {:ok, put_load(%{state | modules: modules, pipe: %{state.pipe | parts?: ready != nil}})}
+      publish(options, modules, Packing.offered?(ready))
+      {:ok, put_load(%{state | pipe: %{state.pipe | parts?: ready != nil}})}
     catch
       {:stop, reason} ->
         Program.stop(port)
@@ -163,9 +177,9 @@ defmodule Beamline.Server do
     end
   end
 
-  defp publish(%{name: name, module: module} = options, modules) do
+  defp publish(%{name: name, module: module} = options, modules, packs?) do
     pool = with {pool, _index} <- options.member, do: pool
-    fields = [name: name, module: module, modules: modules, pool: pool, timeout: options.timeout]
+    fields = [name: name, module: module, modules: modules, pool: pool, timeout: options.timeout, packs?: packs?]
     # A named instance only gets the calls that ask for it.
     for name <- if(name == module, do: modules, else: [name]), do: Config.put(name, fields)
   end
@@ -253,8 +267,7 @@ defmodule Beamline.Server do
   end
 
   defp handle_frame({:resource, id, term}, state) do
-    caller = with {caller, _ref} <- state.pending[id], do: caller
-    state.owners |> Owners.add(id, term, caller) |> put_owners(state)
+    state.owners |> Owners.add(id, term, caller(state, id)) |> put_owners(state)
   end
 
   defp handle_frame({:message, _id, term}, state) do
@@ -264,18 +277,26 @@ defmodule Beamline.Server do
   end
 
   defp handle_frame({:callback, id, term}, state) do
-    {frames, callbacks} = Callbacks.start(state.callbacks, id, term)
+    {call, term} = Callbacks.split(term)
+    {frames, callbacks} = Callbacks.start(state.callbacks, id, term, caller(state, call))
     push(%{state | callbacks: callbacks}, id + @callback_offset, frames)
   end
 
-  defp handle_frame({:log, _id, term}, state) do
-    Program.log(state.options.name, Frame.value(term))
+  defp handle_frame({:log, id, term}, state) do
+    ProgramLog.log(state.options.name, Frame.value(term), Callers.metadata(caller(state, id)))
     state
   end
 
   defp handle_frame({:cancel, id, _term}, state), do: %{state | callbacks: Callbacks.cancel(state.callbacks, id)}
   defp handle_frame({:failed, _id, term}, _state), do: throw({:stop, {:program_failed, Frame.value(term)}})
   defp handle_frame(_probe_or_unknown, state), do: state
+
+  defp caller(state, id) do
+    case state.pending do
+      %{^id => {caller, _ref}} when is_pid(caller) -> caller
+      _ended -> nil
+    end
+  end
 
   defp answer_callback(state, pid, reply) do
     {id, callbacks} = Callbacks.finish(state.callbacks, pid)

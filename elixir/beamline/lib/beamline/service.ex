@@ -19,7 +19,7 @@ defmodule Beamline.Service do
   To offer an Elixir module as a service, use `Beamline.Replica`.
   """
 
-  alias Beamline.{Config, Frame, Reply, Telemetry}
+  alias Beamline.{Config, Failure, Frame, Instances, Options, Reply, Stubs, Telemetry, TestMode}
   alias Beamline.Service.{Pool, Request}
 
   @limits [freeze_time: 1500, max_repeats: 2, retry_budget: 1000, calls_per_retry: 5, max_queued_bytes: 1024 ** 3]
@@ -43,34 +43,64 @@ defmodule Beamline.Service do
   """
   @spec start_link(keyword()) :: GenServer.on_start()
   def start_link(options) do
-    options = Keyword.validate!(options, [:name, timeout: 5000] ++ @limits)
+    Failure.default_mode!()
+    options = Options.validate!(options, [:name, timeout: 5000] ++ @limits)
 
     for {option, _default} <- @limits, not (is_integer(options[option]) and options[option] >= 0) do
       raise ArgumentError, "#{inspect(option)} must be an integer of at least 0, not #{inspect(options[option])}"
     end
 
-    GenServer.start_link(Pool, Map.new(options), name: Keyword.fetch!(options, :name))
+    options = [group: Keyword.fetch!(options, :name), node: :any] ++ options
+    TestMode.start_child(fn -> start_pool(options) end)
   end
+
+  @doc false
+  @spec start_for_node(atom(), atom(), node(), timeout()) :: GenServer.on_start()
+  def start_for_node(name, service, node, timeout),
+    do: start_pool([name: name, group: service, node: node, timeout: timeout] ++ @limits)
+
+  defp start_pool(options), do: GenServer.start_link(Pool, Map.new(options), name: options[:name])
 
   @doc "Returns the nodes whose replicas take calls now, sorted by name."
   @spec replicas(module()) :: [node()]
   def replicas(name) do
     location = {__MODULE__, :replicas, 1}
-    {_version, links} = Pool.links(service!(Config.get(name), location), location)
-    for %{status: :ready, node: node} <- links, do: node
+    config = Config.get(Instances.current(name))
+
+    if config.service == nil and TestMode.enabled?() do
+      [node()]
+    else
+      {_version, links} = Pool.links(service!(config, location), location)
+      for %{status: :ready, node: node} <- links, do: node
+    end
   end
 
   @doc """
   Calls a function on every replica at once, without retries, and returns the results sorted by node.
 
-  A failure is `{:error, {kind, reason}}`, with what `catch kind, reason` would get from `Beamline.call/4`. This exits
-  with `:no_replica` if it finds no replica within the `:timeout`.
+  A failure is `{:error, {kind, reason}}`, with what `catch kind, reason` would get from `Beamline.call/4` under
+  `on_failure: :exit`. This exits with `:no_replica` if it finds no replica within the `:timeout`.
   """
   @spec call_all(module(), atom(), list(), timeout: timeout()) :: [{node(), {:ok, term()} | {:error, {atom(), term()}}}]
   def call_all(name, function, arguments, options \\ []) when is_atom(function) and is_list(arguments) do
-    config = Config.get(name)
-    timeout = Keyword.validate!(options, timeout: config.timeout)[:timeout]
+    options = Options.validate!(options, [:timeout])
     location = {name, function, length(arguments)}
+
+    case Stubs.find(location, name, options) do
+      nil -> call_replicas(location, arguments, options)
+      stub -> [{node(), call_stub(stub, location, arguments, options)}]
+    end
+  end
+
+  defp call_stub(stub, location, arguments, options) do
+    {:ok, Stubs.call(stub, :service, location, arguments, [on_failure: :exit] ++ options)}
+  catch
+    kind, reason -> {:error, {kind, reason}}
+  end
+
+  defp call_replicas({name, function, _arity} = location, arguments, options) do
+    config = Config.get(Instances.current(name))
+    timeout = Keyword.get(options, :timeout, config.timeout)
     id = System.unique_integer([:positive])
     term = Frame.term({function, arguments})
     request = %Request{service: service!(config, location), location: location, id: id, kind: :call, term: term}
@@ -87,9 +117,10 @@ defmodule Beamline.Service do
 
   defp call_one(config, request, timeout, link, carrier) do
     Telemetry.span(config.telemetry?, :call, request.location, fn ->
-      {handle, event} = Request.send(request, timeout, {:only, link.pid}, carrier)
-      {:return, value} = Reply.value(event, handle, request.location)
-      {:ok, value}
+      case Request.send(request, timeout, {:only, link.pid}, carrier) do
+        {_handle, {:return, term}} -> {:ok, Frame.value(term)}
+        {handle, event} -> Reply.fail(event, handle, request.location)
+      end
     end)
   catch
     kind, reason -> {:error, {kind, reason}}

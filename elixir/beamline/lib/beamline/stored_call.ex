@@ -2,6 +2,8 @@ defmodule Beamline.StoredCall do
   @moduledoc false
   # The requests to a stored entity that can be repeated. Rust's client has the same rules.
 
+  alias Beamline.Call
+
   @timeout 30_000
   # The first attempt waits this long, since its host may be frozen. Each timeout adds as much.
   @patience 2000
@@ -18,14 +20,11 @@ defmodule Beamline.StoredCall do
     end
   end
 
-  @doc "Returns the stream of the events after a cursor."
-  @spec events(atom(), String.t(), String.t(), keyword()) :: Enumerable.t()
-  def events(kind, id, cursor, options) do
+  @doc "Returns the next events after a cursor, and the new cursor."
+  @spec page(atom(), String.t(), String.t(), keyword()) :: {[map()], String.t()}
+  def page(kind, id, cursor, options) do
     timeout = max(Keyword.get(options, :timeout, @timeout), @patience)
-    Stream.resource(fn -> cursor end, &next_page(kind, id, &1, timeout), fn _cursor -> :ok end)
-  end
 
-  defp next_page(kind, id, cursor, timeout) do
     case repeat(kind, id, {:events, cursor, :terms}, timeout) do
       {:ok, []} -> {[], cursor}
       {:ok, events} -> {events, List.last(events).cursor}
@@ -34,7 +33,7 @@ defmodule Beamline.StoredCall do
   end
 
   defp repeat(kind, id, request, timeout) do
-    call = &Beamline.call(kind, :call, [id, {:beamline_stored_v1, request}], timeout: &1)
+    call = &Call.call({kind, :call, 2}, [id, {:beamline_stored_v1, request}], [timeout: &1, on_failure: :exit], nil)
     deadline = if timeout == :infinity, do: :infinity, else: now() + timeout
     attempt(call, %{deadline: deadline, patience: @patience, pause: @first_pause, uncertain: nil})
   end

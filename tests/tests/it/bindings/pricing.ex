@@ -11,15 +11,18 @@ defmodule Pricing do
 
   @spec known?(pid(), %{optional(String.t()) => {term(), boolean()}}) :: :ok | {:error, [{String.t(), non_neg_integer() | nil}]}
   def known?(arg1, arg2), do: beamline_call(:known?, [arg1, arg2])
+  @callback known?(pid(), %{optional(String.t()) => {term(), boolean()}}) :: :ok | {:error, [{String.t(), non_neg_integer() | nil}]}
 
   @spec length(String.t()) :: integer()
   def length(arg1), do: beamline_call(:length, [arg1])
+  @callback length(String.t()) :: integer()
 
   @doc """
   Returns the price of an order.
   """
-  @spec quote(%{:sku => String.t(), :qty => non_neg_integer(), optional(:extras) => [term()], optional(:discount) => {:percent, float()} | {:bundle, non_neg_integer(), atom()} | {:until, %{:day => Date.t()}} | :"\"\#{raise ~s(atom)}" | nil}) :: {:ok, %{:total => non_neg_integer()}} | {:error, atom()}
+  @spec quote(%{:sku => String.t(), :qty => non_neg_integer(), optional(:extras) => [term()], optional(:discount) => {:percent, float()} | {:bundle, non_neg_integer(), atom()} | {:until, %{:day => Date.t(), optional(atom()) => term()}} | :"\"\#{raise ~s(atom)}" | nil, optional(atom()) => term()}) :: {:ok, %{:total => non_neg_integer(), optional(atom()) => term()}} | {:error, atom()}
   def quote(order), do: beamline_call(:quote, [order])
+  @callback quote(%{:sku => String.t(), :qty => non_neg_integer(), optional(:extras) => [term()], optional(:discount) => {:percent, float()} | {:bundle, non_neg_integer(), atom()} | {:until, %{:day => Date.t(), optional(atom()) => term()}} | :"\"\#{raise ~s(atom)}" | nil, optional(atom()) => term()}) :: {:ok, %{:total => non_neg_integer(), optional(atom()) => term()}} | {:error, atom()}
 
   @doc "Sets the node that this module calls, and the timeout of each call."
   @spec beamline_target(node(), timeout()) :: :ok

@@ -211,7 +211,10 @@ fn bindings_name_elixirs_types() {
     let elixir = generate("elixir");
     let rust = generate("rust");
     for (code, expected) in [
-        (&elixir, ":id => String.t(), :placed => Date.t() | nil, :total => Decimal.t(), :from => :inet.ip_address()})"),
+        (
+            &elixir,
+            ":id => String.t(), :placed => Date.t() | nil, :total => Decimal.t(), :from => :inet.ip_address(), optional(atom()) => term()})",
+        ),
         (&elixir, ") :: Date.t() | nil\n"),
         (
             &elixir,

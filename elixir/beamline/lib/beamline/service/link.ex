@@ -10,7 +10,7 @@ defmodule Beamline.Service.Link do
 
   require Logger
 
-  alias Beamline.{Callers, Channel, Frame, Owners}
+  alias Beamline.{Callers, Channel, Frame, Owners, Packing}
   alias Beamline.Service.{Choice, Failures}
 
   @tick 100
@@ -21,7 +21,14 @@ defmodule Beamline.Service.Link do
   # `:streaming` after the first item.
   @derive {Inspect, only: [:replica, :status]}
   defstruct [:pool, :replica, :load, :channel, :options, status: :opening, pending: %{}, description: %{idempotent: []}] ++
-              [owners: %{}, silent_ticks: 0, samples: {0, 0, 0}, failures: %Failures{}, callers: %{}, full?: false]
+              [
+                owners: Owners.new(),
+                silent_ticks: 0,
+                samples: {0, 0, 0},
+                failures: %Failures{},
+                callers: %{},
+                full?: false
+              ]
 
   @doc "Sends no more calls to the replica. The link exits when its calls have ended."
   @spec retire(pid()) :: term()
@@ -83,11 +90,20 @@ defmodule Beamline.Service.Link do
   def handle_info({:cancel, id}, state), do: id |> cancel(state) |> Channel.continue()
   def handle_info(:retire, state), do: state |> put_status(:retiring) |> Channel.continue()
 
+  def handle_info({:give_away, ref, resource, pid}, state) do
+    {result, owners} = Owners.give_away(state.owners, resource, pid)
+    send(ref, {ref, result, nil})
+    Channel.continue(%{state | owners: owners})
+  end
+
+  def handle_info({:give_resources, id, pid}, state),
+    do: Channel.continue(%{state | owners: Owners.give_all(state.owners, id, pid)})
+
   def handle_info({:abandon, id}, state),
     do: state.owners |> Owners.abandon(id) |> put_owners(state) |> Channel.continue()
 
-  def handle_info({{:owner_down, resource}, _ref, _, _, _}, state),
-    do: state.owners |> Owners.close(resource, 0) |> put_owners(state) |> Channel.continue()
+  def handle_info({{:owner_down, resource}, ref, _, _, _}, state),
+    do: state.owners |> Owners.owner_down(resource, ref) |> put_owners(state) |> Channel.continue()
 
   def handle_info({:beamline_session, 1, session, token}, %{channel: %{peer: nil}} = state) do
     Process.monitor(session)
@@ -144,6 +160,7 @@ defmodule Beamline.Service.Link do
         failed? = Failures.failure?(kind, term)
         # A quick failure must not make the replica look fast.
         phase = if failed?, do: :failed, else: phase
+        term = if kind == :raise, do: {node(state.replica), term}, else: term
         handle_frames(frames, record_outcome(state, failed?, now), pending, [{phase, {ref, kind, term}} | ended], now)
 
       :error ->
@@ -203,8 +220,11 @@ defmodule Beamline.Service.Link do
     state
   end
 
-  defp handle_frame({:ready, _id, term}, state),
-    do: %{state | description: :erlang.binary_to_term(term)}
+  defp handle_frame({:ready, _id, term}, state) do
+    description = :erlang.binary_to_term(term)
+    send(state.pool, {:packs?, self(), Packing.offered?(description)})
+    %{state | description: description}
+  end
 
   defp handle_frame(_probe_or_unknown, state), do: state
 

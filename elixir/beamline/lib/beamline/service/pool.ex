@@ -15,7 +15,7 @@ defmodule Beamline.Service.Pool do
 
   # `debt` is the number of calls that it takes to refill the retry budget.
   @type service :: %{pool: pid(), table: :ets.tid(), debt: :atomics.atomics_ref(), options: map()}
-  @type link :: %{pid: pid(), node: node(), status: :opening | :ready | :frozen, load: Choice.load()}
+  @type link :: %{pid: pid(), node: node(), status: :opening | :ready | :frozen, load: Choice.load(), packs?: boolean()}
 
   @doc "Returns the links, sorted by node, with a number that grows when they change."
   @spec links(service(), mfa()) :: {non_neg_integer(), [link()]}
@@ -51,7 +51,8 @@ defmodule Beamline.Service.Pool do
     Process.flag(:trap_exit, true)
     table = :ets.new(__MODULE__, read_concurrency: true)
     # `links` maps each member to its link. A link that is retiring is in neither that map nor the table.
-    state = publish(%{name: name, options: options, table: table, scope: nil, links: %{}, version: 0, waiting: []})
+    state =
+      publish(%{name: options.group, options: options, table: table, scope: nil, links: %{}, version: 0, waiting: []})
 
     Config.put(name,
       timeout: timeout,
@@ -73,11 +74,8 @@ defmodule Beamline.Service.Pool do
   def handle_info({:status, pid, :retiring}, state), do: {:noreply, remove(state, pid)}
   def handle_info({:EXIT, pid, _reason}, state), do: {:noreply, remove(state, pid)}
 
-  def handle_info({:status, pid, status}, state) do
-    update = fn link -> if link.pid == pid, do: %{link | status: status}, else: link end
-    {:noreply, put_links(state, Map.new(state.links, fn {member, link} -> {member, update.(link)} end))}
-  end
-
+  def handle_info({:status, pid, status}, state), do: {:noreply, update_link(state, pid, :status, status)}
+  def handle_info({:packs?, pid, packs?}, state), do: {:noreply, update_link(state, pid, :packs?, packs?)}
   def handle_info(_other, state), do: {:noreply, state}
 
   # Waking the callers keeps those that have timed out from piling up.
@@ -101,6 +99,7 @@ defmodule Beamline.Service.Pool do
     new =
       for member <- members,
           not is_map_key(kept, member),
+          state.options.node in [:any, node(member)],
           connected?(node(member)),
           do: {member, open(member, state.options)}
 
@@ -112,7 +111,12 @@ defmodule Beamline.Service.Pool do
   defp open(member, options) do
     load = Choice.new_load()
     {:ok, pid} = GenServer.start_link(Link, {self(), member, load, options})
-    %{pid: pid, node: node(member), status: :opening, load: load}
+    %{pid: pid, node: node(member), status: :opening, load: load, packs?: false}
+  end
+
+  defp update_link(state, pid, key, value) do
+    update = fn link -> if link.pid == pid, do: %{link | key => value}, else: link end
+    put_links(state, Map.new(state.links, fn {member, link} -> {member, update.(link)} end))
   end
 
   defp remove(state, pid), do: put_links(state, Map.reject(state.links, fn {_member, link} -> link.pid == pid end))

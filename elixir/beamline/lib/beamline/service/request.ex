@@ -3,14 +3,14 @@ defmodule Beamline.Service.Request do
   # One call on its way through the replicas. It runs in the caller, and has the same rules for retries as
   # `crates/service/src/client/request.rs`.
 
-  alias Beamline.{Frame, Reply}
+  alias Beamline.{Frame, Packing, Reply}
   alias Beamline.Service.{Choice, Link, Pool}
 
   @max_milliseconds 0xFFFFFFFF
 
   # `tried` has the links that refused the call or failed during it. `refusal` is the failure to report if no other link
   # is left: `:overloaded`, or the exception of a replica that did not understand the call. `ran_on` is the last node
-  # where it may have run.
+  # where it may have run. `term` is encoded, or is `{codec, request}` if its form depends on the replica.
   defstruct [:service, :location, :id, :kind, :term, :deadline, :carrier, :refusal, :ran_on] ++
               [target: :any, demand: [], tried: [], repeats: 0]
 
@@ -18,7 +18,7 @@ defmodule Beamline.Service.Request do
   @type target :: :any | {:key, binary()} | {:only, pid()}
 
   @doc "Sends the call until a replica runs it, and returns its handle and first event."
-  @spec send(t(), timeout(), target(), binary()) :: {Reply.handle(), Reply.event()}
+  @spec send(t(), timeout(), target(), binary()) :: {Reply.handle() | nil, Reply.event()}
   def send(request, timeout, target, carrier) do
     Pool.earn_retries(request.service)
     now = now()
@@ -31,8 +31,11 @@ defmodule Beamline.Service.Request do
 
   defp await_links(request) do
     case links(request) do
-      {version, []} -> request |> await_change(version) |> await_links()
-      {_version, links} -> {links, remaining(request, now())}
+      {version, []} ->
+        if await_change(request, version) == :ok, do: await_links(request), else: exit({:no_replica, request.location})
+
+      {_version, links} ->
+        {links, remaining(request, now())}
     end
   end
 
@@ -42,7 +45,7 @@ defmodule Beamline.Service.Request do
     case choose(request, links, now) do
       %{status: :ready} = link -> attempt(request, link, version, now)
       nil when request.refusal != nil or elem(request.target, 0) == :only -> wait_if_expected(request, links, version)
-      _ -> request |> await_change(version) |> retry()
+      _ -> retry_after_change(request, version)
     end
   end
 
@@ -64,7 +67,7 @@ defmodule Beamline.Service.Request do
 
   defp wait_if_expected(request, links, version) do
     cond do
-      alternatives(request, links) != [] -> request |> await_change(version) |> retry()
+      alternatives(request, links) != [] -> retry_after_change(request, version)
       request.refusal -> refuse(request)
       true -> give_up(request)
     end
@@ -74,13 +77,17 @@ defmodule Beamline.Service.Request do
     timeout = remaining(request, now)
     # A stream's timeout applies to each item, so the replica has no deadline for it.
     limit = if request.kind == :call and timeout < @max_milliseconds, do: timeout + 1, else: 0
-    frame = Frame.call(request.kind, request.id, limit, request.carrier, request.term)
+    frame = Frame.call(request.kind, request.id, limit, request.carrier, encode(request.term, link))
     frames = if request.demand == [], do: frame, else: [frame, request.demand]
     phase = if request.kind == :call, do: now, else: :stream
     Choice.add_calls(link.load, 1)
     {handle, event} = Reply.request(link.pid, request.id, {phase, frames}, timeout)
     handle_event(event, handle, request, version)
   end
+
+  defp encode({codec, request}, %{packs?: true}), do: Packing.request(request, codec)
+  defp encode({_codec, request}, _link), do: Frame.term(request)
+  defp encode(term, _link), do: term
 
   defp handle_event({:refused, term}, {link, _id, _ref}, request, _version) do
     request = %{request | tried: [link | request.tried]}
@@ -115,7 +122,7 @@ defmodule Beamline.Service.Request do
 
   # The link did not send the call, and the pool is about to publish why.
   defp handle_event(event, _handle, request, version) when event in [unavailable: nil, down: :normal, down: :noproc],
-    do: request |> await_change(version) |> retry()
+    do: retry_after_change(request, version)
 
   defp handle_event(event, handle, _request, _version), do: {handle, event}
 
@@ -137,12 +144,15 @@ defmodule Beamline.Service.Request do
     if remaining(request, now) == 0, do: give_up(request), else: route(request, now)
   end
 
-  defp await_change(request, version) do
-    case Pool.await_change(request.service, version, remaining(request, now()), request.location) do
-      :ok -> request
+  defp retry_after_change(request, version) do
+    case await_change(request, version) do
+      :ok -> retry(request)
       :timeout -> give_up(request)
     end
   end
+
+  defp await_change(request, version),
+    do: Pool.await_change(request.service, version, remaining(request, now()), request.location)
 
   defp give_up(request) do
     cond do
@@ -154,7 +164,7 @@ defmodule Beamline.Service.Request do
 
   defp refuse(%{ran_on: node} = request) when node != nil, do: exit({{:replica_down, node}, request.location})
   defp refuse(%{refusal: :overloaded} = request), do: exit({:overloaded, request.location})
-  defp refuse(request), do: Reply.fail(request.refusal, request.location)
+  defp refuse(request), do: {nil, {:not_understood, request.refusal}}
 
   defp links(request), do: Pool.links(request.service, request.location)
 

@@ -12,6 +12,7 @@ defmodule Mix.Tasks.Beamline.New do
   use Mix.Task
 
   @package Path.expand("../../..", __DIR__)
+  @version Mix.Project.config()[:version]
 
   @impl true
   def run([name]) do
@@ -43,10 +44,14 @@ defmodule Mix.Tasks.Beamline.New do
 
   def run(_arguments), do: Mix.raise("expected one name, as in: mix beamline.new pricing")
 
-  # The Rust library comes from the same checkout as this package, so their versions always match. Its path is relative, so
-  # that the project can move, unless `mix.exs` itself names the package by an absolute one.
+  # The Rust library comes from the same checkout or release as this package, so their versions always match.
   defp library(crate) do
     library = Path.expand("../../crates/beamline", Mix.Project.deps_paths()[:beamline] || @package)
+    if File.dir?(library), do: "path = #{inspect(path(library, crate))}", else: ~s(version = "=#{@version}")
+  end
+
+  # The path is relative, so that the project can move, unless `mix.exs` itself names the package by an absolute one.
+  defp path(library, crate) do
     declared = List.keyfind(Mix.Project.config()[:deps], :beamline, 0, {[]})
     options = declared |> Tuple.to_list() |> List.last()
     absolute? = is_list(options) and Path.type(options[:path] || "") == :absolute

@@ -2,7 +2,7 @@ defmodule Mix.Tasks.Compile.Beamline do
   @shortdoc "Builds Rust programs and generates their modules"
   @moduledoc """
   Builds each crate into `priv/beamline/NAME`, and writes its modules to `lib/beamline/NAME.ex`. A program that
-  runs in this VM is restarted if it has changed.
+  runs in this VM is restarted if it has changed. The program of a crate that has left the project is deleted.
 
       compilers: [:beamline] ++ Mix.compilers(),
       beamline: [crates: ["native/pricing"]]
@@ -26,7 +26,8 @@ defmodule Mix.Tasks.Compile.Beamline do
   @impl true
   def run(arguments) do
     config = config()
-    Missing.check!(names(config))
+    Missing.check!(names(config), Mix.Project.config()[:beamline][:crates] != nil)
+    Enum.each(Missing.stale_programs(names(config)), &remove/1)
 
     {statuses, diagnostics} =
       config |> names() |> Enum.map(&compile(&1, config, "--force" in arguments)) |> Enum.unzip()
@@ -40,6 +41,11 @@ defmodule Mix.Tasks.Compile.Beamline do
 
   @impl true
   def clean, do: Enum.each(names(config()), &File.rm(program_path(&1)))
+
+  defp remove(name) do
+    File.rm!(program_path(name))
+    Mix.shell().info("Removed #{program_path(name)}, because this project no longer builds it")
+  end
 
   defp config do
     defaults = [crates: default_crates(), profile: "release", prebuilt: [], cacertfile: nil]
@@ -62,6 +68,9 @@ defmodule Mix.Tasks.Compile.Beamline do
       source = config.prebuilt[name][config.platform] ->
         {install(name, Prebuilt.fetch(source, program_path(name), config.cacertfile), config, force?), []}
 
+      stubs_only?(name) ->
+        {:noop, []}
+
       crate = config.crates[name] ->
         with {:ok, executable, diagnostics} <- Cargo.build(crate, config.profile, config.target) do
           {install(name, File.read!(executable), config, force?), diagnostics}
@@ -71,6 +80,9 @@ defmodule Mix.Tasks.Compile.Beamline do
         Mix.raise("cannot find #{name} for #{config.platform}; add that platform to :prebuilt in mix.exs")
     end
   end
+
+  defp stubs_only?(name),
+    do: Beamline.TestMode.enabled?() and System.find_executable("cargo") == nil and File.exists?(module_path(name))
 
   defp install(name, contents, config, force?) do
     program = program_path(name)

@@ -1,0 +1,143 @@
+//! Packs an encoded reply. Each function returns `None` if the term does not fit its layout exactly.
+
+use beamline_term::codec::{Decoder, tag};
+
+use super::PACKED;
+use super::layout::{Field, Layout, Union, take, take_size};
+
+pub(super) fn reply(layout: &Layout, mut term: &[u8]) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(term.len());
+    out.push(PACKED);
+    value(layout, &mut term, &mut out)?;
+    Some(out)
+}
+
+/// Only containers cost a call.
+#[inline(always)]
+fn value(layout: &Layout, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match layout {
+        Layout::Any => {
+            let bytes = skip(term)?;
+            out.extend_from_slice(&u16::try_from(1 + bytes.len()).ok()?.to_be_bytes());
+            out.push(tag::VERSION);
+            out.extend_from_slice(bytes);
+        }
+        Layout::Integer => out.extend_from_slice(&integer(term)?.to_be_bytes()),
+        Layout::Float => {
+            expect(term, &[tag::NEW_FLOAT])?;
+            out.extend_from_slice(&take::<8>(term)?);
+        }
+        Layout::Binary => {
+            expect(term, &[tag::BINARY])?;
+            let size = take_size(term)?;
+            out.extend_from_slice(&u16::try_from(size).ok()?.to_be_bytes());
+            out.extend_from_slice(term.split_off(..size)?);
+        }
+        Layout::Atom(atom) => atom.expect(term)?,
+        Layout::List(element) => with_size(out, |out| list(element, term, out))?,
+        Layout::Tuple(elements) => tuple(elements, term, out)?,
+        Layout::Map(fields) => map(fields, term, out)?,
+        Layout::Union(members) => union(members, term, out)?,
+    }
+    Some(())
+}
+
+#[inline]
+fn expect(term: &mut &[u8], bytes: &[u8]) -> Option<()> {
+    *term = term.strip_prefix(bytes)?;
+    Some(())
+}
+
+fn skip<'a>(term: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let mut decoder = Decoder::from_slice(term);
+    decoder.discard().ok()?;
+    term.split_off(..decoder.position())
+}
+
+#[inline(always)]
+fn integer(term: &mut &[u8]) -> Option<i64> {
+    match take(term)? {
+        [tag::SMALL_INTEGER] => Some(u8::from_be_bytes(take(term)?).into()),
+        [tag::INTEGER] => Some(i32::from_be_bytes(take(term)?).into()),
+        [tag::SMALL_BIG] => {
+            let [size, sign] = take(term)?.map(usize::from);
+            let mut digits = [0; 8];
+            digits.get_mut(..size)?.copy_from_slice(term.split_off(..size)?);
+            let magnitude = i128::from(u64::from_le_bytes(digits));
+            i64::try_from(if sign == 0 { magnitude } else { -magnitude }).ok()
+        }
+        _ => None,
+    }
+}
+
+fn with_size(out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> Option<()>) -> Option<()> {
+    out.extend_from_slice(&[0; 4]);
+    let start = out.len();
+    write(out)?;
+    let size = u32::try_from(out.len() - start).ok()?;
+    out[start - 4..start].copy_from_slice(&size.to_be_bytes());
+    Some(())
+}
+
+fn list(element: &Layout, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    if expect(term, &[tag::LIST]).is_some() {
+        for _ in 0..take_size(term)? {
+            value(element, term, out)?;
+            out.push(0);
+        }
+    }
+    expect(term, &[tag::NIL])
+}
+
+fn tuple(elements: &[Layout], term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    expect(term, &[tag::SMALL_TUPLE, u8::try_from(elements.len()).ok()?])?;
+    for element in elements {
+        value(element, term, out)?;
+    }
+    Some(())
+}
+
+fn map(fields: &[Field], term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    expect(term, &[tag::MAP])?;
+    if take_size(term)? != fields.len() {
+        return None;
+    }
+    for (index, field) in fields.iter().enumerate() {
+        if field.key.expect(term).is_none() {
+            return unordered(&fields[index..], term, out);
+        }
+        value(&field.layout, term, out)?;
+    }
+    Some(())
+}
+
+/// Packs the rest of a map whose keys have another order than the layout's.
+fn unordered(fields: &[Field], term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    let mut pairs = Vec::with_capacity(fields.len());
+    for _ in fields {
+        pairs.push((skip(term)?, skip(term)?));
+    }
+    for field in fields {
+        let position = pairs.iter().position(|(key, _)| *key == field.key.bytes)?;
+        value(&field.layout, &mut pairs.swap_remove(position).1, out)?;
+    }
+    Some(())
+}
+
+fn union(union: &Union, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    let start = out.len();
+    for (index, member) in union.members.iter().enumerate() {
+        let mut rest = *term;
+        out.push(u8::try_from(index).ok()?);
+        let packed = match member {
+            Layout::Atom(atom) if !union.has_values => atom.expect(&mut rest),
+            _ => with_size(out, |out| value(member, &mut rest, out)),
+        };
+        if packed.is_some() {
+            *term = rest;
+            return packed;
+        }
+        out.truncate(start);
+    }
+    None
+}

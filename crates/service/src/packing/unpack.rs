@@ -1,0 +1,92 @@
+//! Turns packed arguments into an encoded list. The input is untrusted, and the function's decoder checks the output.
+
+use beamline_term::codec::{encode, tag};
+
+use super::layout::{Field, Layout, Union, take, take_size};
+
+/// Arguments cannot expand beyond this size.
+const MAX_SIZE: usize = 64 << 20;
+
+pub(super) fn arguments(layouts: &[Layout], mut input: &[u8]) -> Option<Vec<u8>> {
+    let mut out = Vec::with_capacity(MAX_SIZE.min(3 * input.len() + 128));
+    if !layouts.is_empty() {
+        encode::list_header(&mut out, layouts.len());
+    }
+    for layout in layouts {
+        value(layout, &mut input, &mut out)?;
+    }
+    encode::nil(&mut out);
+    input.is_empty().then_some(out)
+}
+
+/// Only containers cost a call.
+#[inline(always)]
+fn value(layout: &Layout, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match layout {
+        Layout::Any => out.extend_from_slice(leaf(input)?.strip_prefix(&[tag::VERSION])?),
+        Layout::Integer => encode::integer(out, i64::from_be_bytes(take(input)?)),
+        Layout::Float => {
+            out.push(tag::NEW_FLOAT);
+            out.extend_from_slice(&take::<8>(input)?);
+        }
+        Layout::Binary => encode::binary(out, leaf(input)?),
+        Layout::Atom(atom) => atom.write(out),
+        Layout::List(element) => {
+            let size = take_size(input)?;
+            list(element, input.split_off(..size)?, out)?;
+        }
+        Layout::Tuple(elements) => tuple(elements, input, out)?,
+        Layout::Map(fields) => map(fields, input, out)?,
+        Layout::Union(members) => union(members, input, out)?,
+    }
+    Some(())
+}
+
+fn tuple(elements: &[Layout], input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    encode::tuple_header(out, elements.len());
+    for element in elements {
+        value(element, input, out)?;
+    }
+    Some(())
+}
+
+fn map(fields: &[Field], input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    encode::map_header(out, fields.len());
+    for field in fields {
+        field.key.write(out);
+        value(&field.layout, input, out)?;
+    }
+    Some(())
+}
+
+fn union(union: &Union, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    let [index] = take(input)?;
+    if union.has_values {
+        // Only Elixir needs the size.
+        take_size(input)?;
+    }
+    value(union.members.get(usize::from(index))?, input, out)
+}
+
+fn leaf<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let size = u16::from_be_bytes(take(input)?);
+    input.split_off(..usize::from(size))
+}
+
+fn list(element: &Layout, mut input: &[u8], out: &mut Vec<u8>) -> Option<()> {
+    if !input.is_empty() {
+        encode::list_header(out, 0);
+        let start = out.len();
+        let mut count = 0_u32;
+        while !input.is_empty() {
+            value(element, &mut input, out)?;
+            if take(&mut input)? != [0] || out.len() > MAX_SIZE {
+                return None;
+            }
+            count += 1;
+        }
+        out[start - 4..start].copy_from_slice(&count.to_be_bytes());
+    }
+    encode::nil(out);
+    Some(())
+}

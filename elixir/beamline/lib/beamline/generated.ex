@@ -1,0 +1,95 @@
+defmodule Beamline.Generated do
+  @moduledoc false
+  # What generated modules run. Users commit those, so `@beamline_v1` and `call/3` must keep their forms;
+  # `crates/bindings/src/elixir_client.rs` writes both.
+
+  alias Beamline.{Call, EntityCall, Layout, Packing, StructDefaults, Stubs}
+
+  # The compiled code has a module of its own, because a method can have the name of any import.
+  defmacro __before_compile__(%{module: module} = env) do
+    methods = Module.get_attribute(module, :beamline_v1)
+    codecs = Module.concat(module, BeamlineCodecs)
+    {methods, code} = methods |> Enum.map(&compile(&1, module, codecs)) |> Enum.unzip()
+
+    if Enum.any?(code) do
+      Module.create(codecs, [quote(do: @moduledoc(false)) | code], Macro.Env.location(env))
+    end
+
+    for {name, method} <- methods do
+      quote do
+        defp beamline_method(unquote(name)), do: unquote(Macro.escape(method))
+      end
+    end
+  end
+
+  @doc "Calls a method. A parameter that has a default is among the options."
+  @spec call(map(), list(), keyword()) :: term()
+  def call(method, arguments, all_options) do
+    {given, options} = split_options(method, all_options)
+    {location, sent, options} = request(method, arguments, given, options)
+
+    case {Stubs.find(method.mfa, method.target, options), method.mode} do
+      {nil, _mode} -> run(method, location, sent, options)
+      {stub, :stream} -> Stubs.stream(stub, method.subject, method.mfa, arguments, all_options)
+      {stub, _mode} -> Stubs.call(stub, method.subject, method.mfa, arguments, all_options)
+    end
+  end
+
+  defp split_options(_method, []), do: {[], []}
+  defp split_options(method, options), do: Keyword.split(options, Keyword.keys(method.optional))
+
+  defp request(%{subject: :service} = method, arguments, given, options) do
+    arguments = arguments ++ in_order(method.optional, given)
+    {{method.target, method.sent_as, length(arguments)}, arguments, Call.validate!(options)}
+  end
+
+  defp request(method, [id | values], given, options) do
+    arguments = [EntityCall.id!(method.target, id), entity_request(method, values, given)]
+    {{method.target, method.mode, 2}, arguments, EntityCall.validate!(method.mode, options)}
+  end
+
+  defp in_order(_optional, []), do: []
+
+  defp in_order([{name, _sent_as} | optional], [{other, _value} | _given] = given) do
+    case Keyword.fetch(given, name) do
+      {:ok, value} -> [value | in_order(optional, Keyword.delete(given, name))]
+      :error -> raise ArgumentError, "#{inspect(other)} needs #{inspect(name)}, because arguments travel in order"
+    end
+  end
+
+  defp entity_request(%{positional: true} = method, [], _given), do: method.sent_as
+  defp entity_request(%{positional: true} = method, values, _given), do: List.to_tuple([method.sent_as | values])
+
+  defp entity_request(method, values, given) do
+    optional = for {name, value} <- given, do: {method.optional[name], value}
+    {method.sent_as, Map.new(Enum.zip(method.keys, values) ++ optional)}
+  end
+
+  defp run(%{mode: :stream} = method, location, arguments, options),
+    do: location |> Call.stream(arguments, options) |> Stream.map(&StructDefaults.fill(&1, method.structs))
+
+  defp run(%{subject: :service} = method, location, arguments, options),
+    do: location |> Call.call(arguments, options, method.codec) |> StructDefaults.fill(method.structs)
+
+  defp run(method, location, arguments, options),
+    do: location |> EntityCall.run(arguments, options, method.codec, method.mfa) |> StructDefaults.fill(method.structs)
+
+  defp compile({name, description}, module, codecs) do
+    method = Map.merge(%{sent_as: name, mode: :call, positional: false, optional: []}, description)
+    {keys, types} = Enum.unzip(method.parameters)
+    arity = if method.subject == :entity, do: 1 + length(keys), else: length(keys)
+
+    {codec, code} =
+      if method.mode != :stream and Layout.has_map?({:tuple, [method.reply | types]}),
+        do: Packing.compile(codecs, name, argument_types(method, types), method.reply),
+        else: {nil, nil}
+
+    compiled = %{mfa: {module, name, arity}, keys: keys, codec: codec, structs: StructDefaults.plan(method.reply)}
+    {{name, method |> Map.drop([:parameters, :reply]) |> Map.merge(compiled)}, code}
+  end
+
+  defp argument_types(%{subject: :service}, types), do: types
+  defp argument_types(%{positional: true} = method, []), do: [:binary, {:atom, method.sent_as}]
+  defp argument_types(%{positional: true} = method, types), do: [:binary, {:tuple, [{:atom, method.sent_as} | types]}]
+  defp argument_types(method, _types), do: [:binary, {:tuple, [{:atom, method.sent_as}, {:map, method.parameters}]}]
+end

@@ -1,0 +1,50 @@
+defmodule Beamline.Options do
+  @moduledoc false
+  # Checks the values of options where they are given, instead of where they are first used.
+
+  @timeouts [:timeout, :start_timeout, :cancel_timeout]
+
+  @doc "Works like `Keyword.validate!/2`, and also raises for an invalid value."
+  @spec validate!(keyword(), [atom() | {atom(), term()}]) :: keyword()
+  def validate!(options, allowed) do
+    options = Keyword.validate!(options, allowed)
+    Enum.each(options, &check!/1)
+    options
+  end
+
+  @doc "Raises if the value of one option is invalid."
+  @spec check!({atom(), term()}) :: :ok
+  def check!({:env, env}) do
+    # The values can be secrets.
+    if Enumerable.impl_for(env) && Enum.all?(env, &variable?/1),
+      do: :ok,
+      else: raise(ArgumentError, ~s(:env must have pairs of strings, as in [{"RUST_LOG", "info"}]))
+  end
+
+  def check!({name, value}) do
+    case expected(name, value) do
+      nil -> :ok
+      text -> raise ArgumentError, "#{inspect(name)} must be #{text}, not #{inspect(value)}"
+    end
+  end
+
+  defp expected(:shutdown, value) when value != :brutal_kill, do: expected(:timeout, value)
+  defp expected(name, :infinity) when name in @timeouts, do: nil
+
+  defp expected(name, value) when name in @timeouts and (not is_integer(value) or value < 0),
+    do: "a number of milliseconds or :infinity"
+
+  defp expected(:on_failure, value) when value not in [:exit, :raise, :return],
+    do: ":exit, :raise or :return"
+
+  defp expected(name, value) when name in [:crate, :program] and not is_binary(value) and not is_list(value),
+    do: "a path"
+
+  defp expected(:restart_program, value) when not is_boolean(value), do: "true or false"
+  defp expected(:callbacks, value) when is_function(value), do: "a list of functions"
+  defp expected(:owner, value) when not is_pid(value), do: "a pid"
+  defp expected(_name, _value), do: nil
+
+  defp variable?({name, value}), do: List.Chars.impl_for(name) && List.Chars.impl_for(value)
+  defp variable?(_other), do: false
+end

@@ -1,0 +1,74 @@
+defmodule Beamline.Packing.Reader do
+  @moduledoc false
+  # Compiles a layout into bit syntax that reads it. Each layout becomes the segments of a pattern and an
+  # expression, so a whole struct takes one match.
+
+  alias Beamline.Layout
+
+  # A longer binary would point into its message, and keep all of that in memory.
+  @max_heap_binary 64
+
+  @spec define(atom(), Layout.t()) :: Macro.t()
+  def define(name, layout) do
+    {segments, value} = read(layout)
+
+    quote generated: true do
+      def unquote(name)(<<unquote_splicing(segments)>>), do: unquote(value)
+    end
+  end
+
+  defp read(layout), do: read(layout, variable())
+
+  defp read({:atom, name}, _var), do: {[], name}
+  defp read(:integer, var), do: {[quote(do: unquote(var) :: signed - 64)], var}
+  defp read(:float, var), do: {[quote(do: unquote(var) :: float)], var}
+  defp read(:any, var), do: {sized(var, 16), quote(do: :erlang.binary_to_term(unquote(var)))}
+
+  defp read(:binary, var) do
+    long? = quote(do: byte_size(unquote(var)) > unquote(@max_heap_binary))
+    {sized(var, 16), quote(do: if(unquote(long?), do: :binary.copy(unquote(var)), else: unquote(var)))}
+  end
+
+  defp read({:tuple, layouts}, _var) do
+    {segments, values} = read_all(layouts)
+    {segments, {:{}, [], values}}
+  end
+
+  defp read({:map, fields}, _var) do
+    {keys, layouts} = Enum.unzip(fields)
+    {segments, values} = read_all(layouts)
+    {segments, {:%{}, [], Enum.zip(keys, values)}}
+  end
+
+  defp read({:list, layout}, var) do
+    {segments, value} = read(layout)
+    {sized(var, 32), quote(do: for(<<unquote_splicing(segments), _end <- unquote(var)>>, do: unquote(value)))}
+  end
+
+  defp read({:union, members}, tag) do
+    if Layout.atoms?(members) do
+      {[tag], quote(do: elem({unquote_splicing(Keyword.values(members))}, unquote(tag)))}
+    else
+      bytes = variable()
+      clauses = members |> Enum.with_index(&clause/2) |> Enum.concat()
+      {[tag | sized(bytes, 32)], quote(do: case({unquote(tag), unquote(bytes)}, do: unquote(clauses)))}
+    end
+  end
+
+  defp clause(layout, tag) do
+    {segments, value} = read(layout)
+    quote(generated: true, do: ({unquote(tag), <<unquote_splicing(segments)>>} -> unquote(value)))
+  end
+
+  defp read_all(layouts) do
+    {segments, values} = layouts |> Enum.map(&read/1) |> Enum.unzip()
+    {Enum.concat(segments), values}
+  end
+
+  defp sized(var, bits) do
+    size = variable()
+    [quote(do: unquote(size) :: unquote(bits)), quote(do: unquote(var) :: binary - size(unquote(size)))]
+  end
+
+  defp variable, do: Macro.unique_var(:value, __MODULE__)
+end

@@ -1,0 +1,126 @@
+defmodule Beamline.Packing.Writer do
+  @moduledoc false
+  # Compiles a layout into bit syntax that writes it. Each layout becomes a pattern with guards, the steps
+  # that write its lists and unions, and segments. A value that does not fit matches no clause.
+
+  alias Beamline.Layout
+
+  # Rust unpacks on the thread that reads other calls too.
+  @max_size 256 * 1024
+  @max_leaf_size 0xFFFF
+  # Larger integers are bignums, which are slow to compare with.
+  @max_integer 2 ** 59 - 1
+
+  defstruct [:pattern, guards: [], steps: [], segments: []]
+
+  @doc "Defines a function that returns the bytes, or `nil` if its argument does not fit."
+  @spec define(atom(), Layout.t()) :: Macro.t()
+  def define(name, layout) do
+    part = write(layout)
+
+    quote generated: true do
+      def unquote(name)(value) do
+        bytes = case(value, do: unquote(clause(part, binary(part.segments))))
+        if byte_size(bytes) <= unquote(@max_size), do: bytes
+      rescue
+        _mismatch in [CaseClauseError, FunctionClauseError] -> nil
+      end
+    end
+  end
+
+  @doc "Appends each element of a list, for the compiled code."
+  @spec list(list(), binary(), (term(), binary() -> binary())) :: binary()
+  def list([], bytes, _append), do: bytes
+
+  def list([element | rest], bytes, append) when byte_size(bytes) <= @max_size,
+    do: list(rest, append.(element, bytes), append)
+
+  @doc "Encodes a value of an unknown type, for the compiled code."
+  @spec any(term()) :: binary()
+  def any(value), do: any(value, :erlang.external_size(value))
+
+  defp any(value, size) when size <= @max_leaf_size, do: :erlang.term_to_binary(value)
+
+  defp write(layout), do: write(layout, variable())
+
+  defp write({:atom, name}, _var), do: %__MODULE__{pattern: name}
+  defp write(:any, var), do: in_step(var, quote(do: unquote(__MODULE__).any(unquote(var))), &sized(&1, 16))
+  defp write(:float, var), do: leaf(var, quote(do: is_float(unquote(var))), [quote(do: unquote(var) :: float)])
+
+  defp write(:integer, var),
+    do:
+      leaf(var, quote(do: unquote(var) in unquote(-@max_integer)..unquote(@max_integer)), [
+        quote(do: unquote(var) :: 64)
+      ])
+
+  defp write(:binary, var),
+    do:
+      leaf(
+        var,
+        quote(do: is_binary(unquote(var)) and byte_size(unquote(var)) <= unquote(@max_leaf_size)),
+        sized(var, 16)
+      )
+
+  defp write({:tuple, layouts}, _var), do: write_all(layouts, &{:{}, [], &1})
+
+  defp write({:map, fields}, var) do
+    {keys, layouts} = Enum.unzip(fields)
+    part = write_all(layouts, &quote(do: %{unquote_splicing(Enum.zip(keys, &1))} = unquote(var)))
+    %{part | guards: [quote(do: map_size(unquote(var)) == unquote(length(keys))) | part.guards]}
+  end
+
+  defp write({:list, layout}, var) do
+    element = write(layout)
+    bytes = variable()
+    clause = clause(element, binary(whole(bytes) ++ element.segments ++ [0]))
+    append = quote(generated: true, do: fn element, unquote(bytes) -> case(element, do: unquote(clause)) end)
+    part = in_step(var, quote(do: unquote(__MODULE__).list(unquote(var), <<>>, unquote(append))), &sized(&1, 32))
+    %{part | guards: [quote(do: is_list(unquote(var)))]}
+  end
+
+  defp write({:union, members}, var) do
+    {member, segments} = if Layout.atoms?(members), do: {&clause/2, &[&1]}, else: {&tagged_clause/2, &whole/1}
+    clauses = members |> Enum.map(&write/1) |> Enum.with_index(member) |> Enum.concat()
+    in_step(var, quote(generated: true, do: case(unquote(var), do: unquote(clauses))), segments)
+  end
+
+  defp write_all(layouts, pattern) do
+    parts = Enum.map(layouts, &write/1)
+
+    %__MODULE__{
+      pattern: pattern.(Enum.map(parts, & &1.pattern)),
+      guards: Enum.flat_map(parts, & &1.guards),
+      steps: Enum.flat_map(parts, & &1.steps),
+      segments: Enum.flat_map(parts, & &1.segments)
+    }
+  end
+
+  defp leaf(var, guard, segments), do: %__MODULE__{pattern: var, guards: [guard], segments: segments}
+
+  defp in_step(var, expression, segments) do
+    result = variable()
+    %__MODULE__{pattern: var, steps: [quote(do: unquote(result) = unquote(expression))], segments: segments.(result)}
+  end
+
+  # A member whose size is known takes one binary instead of two.
+  defp tagged_clause(%{segments: []} = part, tag), do: clause(part, <<tag, 0::32>>)
+
+  defp tagged_clause(%{segments: [{:"::", _meta, [_integer, 64]}]} = part, tag),
+    do: clause(part, binary([<<tag, 8::32>> | part.segments]))
+
+  defp tagged_clause(part, tag) do
+    payload = in_step(part.pattern, binary(part.segments), &sized(&1, 32))
+    clause(%{part | steps: part.steps ++ payload.steps}, binary([tag | payload.segments]))
+  end
+
+  defp clause(part, result) do
+    guard = Enum.reduce(part.guards, true, &quote(do: unquote(&1) and unquote(&2)))
+    body = {:__block__, [], part.steps ++ [result]}
+    quote(generated: true, do: (unquote(part.pattern) when unquote(guard) -> unquote(body)))
+  end
+
+  defp binary(segments), do: {:<<>>, [], segments}
+  defp whole(var), do: [quote(do: unquote(var) :: binary)]
+  defp sized(var, bits), do: [quote(do: byte_size(unquote(var)) :: unquote(bits)) | whole(var)]
+  defp variable, do: Macro.unique_var(:value, __MODULE__)
+end

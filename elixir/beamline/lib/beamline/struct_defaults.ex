@@ -1,0 +1,71 @@
+defmodule Beamline.StructDefaults do
+  @moduledoc false
+  # Adds the fields that Rust does not know, such as Ecto's `__meta__`, to the structs in a reply. The
+  # defaults are read at run time, so a schema can call the generated module and need not exist at all.
+
+  alias Beamline.Layout
+
+  @typedoc "The structs that a type names, each with the keys under which there can be further ones."
+  @type plan :: [{module(), [atom()] | :all}]
+
+  @spec plan(Layout.type()) :: plan()
+  def plan(type) do
+    for {module, versions} <- Enum.group_by(structs(type), &elem(&1, 0), &elem(&1, 1)) do
+      keys = for fields <- versions, {key, type} <- fields, nests?(type), uniq: true, do: key
+      {module, if([] in versions, do: :all, else: keys)}
+    end
+  end
+
+  @spec fill(term(), plan()) :: term()
+  def fill(value, []), do: value
+  def fill(value, plan), do: walk(value, Map.new(plan, fn {module, keys} -> {module, {defaults(module), keys}} end))
+
+  defp structs({:struct, module, fields}) do
+    if Layout.known?(module), do: [], else: [{module, fields} | structs({:map, fields})]
+  end
+
+  defp structs(type), do: Enum.flat_map(Layout.children(type), &structs/1)
+
+  # The recursive part of a type is `:any`.
+  defp nests?(:any), do: true
+  defp nests?({:struct, module, _fields}), do: not Layout.known?(module)
+  defp nests?(type), do: Enum.any?(Layout.children(type), &nests?/1)
+
+  defp defaults(module) do
+    if function_exported?(module, :__struct__, 0) or load(module), do: module.__struct__(), else: %{}
+  end
+
+  # Searching for a missing module on every call would hold up the code server.
+  defp load(module) do
+    cond do
+      :persistent_term.get({__MODULE__, module}, nil) == :missing ->
+        false
+
+      Code.ensure_loaded?(module) ->
+        function_exported?(module, :__struct__, 0)
+
+      true ->
+        :persistent_term.put({__MODULE__, module}, :missing)
+        false
+    end
+  end
+
+  defp walk([head | tail], structs), do: [walk(head, structs) | walk(tail, structs)]
+  defp walk(tuple, structs) when is_tuple(tuple), do: tuple |> Tuple.to_list() |> walk(structs) |> List.to_tuple()
+
+  defp walk(%{__struct__: module} = struct, structs) do
+    case structs do
+      %{^module => {defaults, keys}} -> Map.merge(defaults, walk_fields(struct, keys, structs))
+      _other -> struct
+    end
+  end
+
+  defp walk(map, structs) when is_map(map), do: walk_fields(map, :all, structs)
+  defp walk(leaf, _structs), do: leaf
+
+  defp walk_fields(map, :all, structs), do: :maps.map(fn _key, value -> walk(value, structs) end, map)
+  defp walk_fields(map, [], _structs), do: map
+
+  defp walk_fields(map, [key | keys], structs),
+    do: map |> Map.replace_lazy(key, &walk(&1, structs)) |> walk_fields(keys, structs)
+end

@@ -1,0 +1,122 @@
+defmodule Beamline.TestNode do
+  @moduledoc false
+  # Runs a Rust node for one test, with clients that call only that node.
+
+  use GenServer, restart: :temporary
+
+  require Logger
+
+  alias Beamline.{Config, Options, Service}
+  alias Mix.Beamline.Cargo
+
+  @poll_interval 20
+  # The program is killed once the port sends a line or closes, even if the VM crashes.
+  @launcher ~S(exec 3<&0; "$0" 3<&- & program=$!; { read _ <&3; kill -9 $program; } >/dev/null 2>&1 & ) <>
+              ~S(wait $program 2>/dev/null; status=$?; kill $! 2>/dev/null; exit $status)
+
+  @doc "Checks the options, and builds the program."
+  @spec prepare!(keyword()) :: map()
+  def prepare!(options) do
+    options = Options.validate!(options, [:crate, :program, env: [], start_timeout: 30_000, timeout: 5000])
+    options |> Map.new() |> build!()
+  end
+
+  @spec start_link({[{atom(), atom()}], map()}) :: GenServer.on_start()
+  def start_link(arguments), do: GenServer.start_link(__MODULE__, arguments)
+
+  @impl true
+  def init({clients, options}) do
+    Process.flag(:trap_exit, true)
+    start_distribution()
+    {node, port} = launch(options)
+    for {service, name} <- clients, do: {:ok, _pid} = Service.start_for_node(name, service, node, options.timeout)
+    if options.start_timeout != :infinity, do: Process.send_after(self(), :start_timeout, options.start_timeout)
+    await_ready(%{node: node, port: port, clients: clients}, "")
+  end
+
+  @impl true
+  def handle_info({port, {:data, text}}, %{port: port} = state) do
+    Logger.warning(text |> printable() |> String.trim_trailing())
+    {:noreply, state}
+  end
+
+  def handle_info({port, {:exit_status, _status}}, %{port: port} = state), do: {:noreply, %{state | port: nil}}
+  def handle_info(_other, state), do: {:noreply, state}
+
+  @impl true
+  def terminate(_reason, %{port: port} = state) do
+    for {_service, name} <- state.clients, do: Config.delete(name)
+
+    if port do
+      send(port, {self(), {:command, "\n"}})
+      receive do: ({:EXIT, ^port, _reason} -> :ok)
+    end
+  end
+
+  defp build!(%{program: program} = options), do: %{options | program: Path.expand(program)}
+
+  defp build!(%{crate: crate} = options) do
+    case Cargo.build(crate, "dev") do
+      {:ok, program, _warnings} -> Map.put(options, :program, program)
+      {:error, _diagnostics} -> raise "cannot build #{crate}; see Cargo's output"
+    end
+  end
+
+  defp build!(_options), do: raise(ArgumentError, "a node needs the option :crate or :program")
+
+  defp start_distribution do
+    if not Node.alive?() do
+      # Otherwise the first Rust node would stand in for epmd, and only until its test ends.
+      if not match?({:ok, _names}, :erl_epmd.names({127, 0, 0, 1})), do: System.cmd("epmd", ["-daemon"])
+      name = :"beamline_test_#{System.pid()}@127.0.0.1"
+
+      case :net_kernel.start(name, %{name_domain: :longnames, dist_listen: false}) do
+        {:ok, _pid} -> :ok
+        {:error, {:already_started, _by_another_test}} -> :ok
+      end
+    end
+  end
+
+  defp launch(options) do
+    {distribution, host} = if :net_kernel.longnames(), do: {:name, "127.0.0.1"}, else: {:sname, "localhost"}
+    node = :"beamline_test_#{System.pid()}_#{System.unique_integer([:positive])}@#{host}"
+    cookie = "/dev/urandom" |> File.open!([:raw], &IO.binread(&1, 20)) |> Base.encode32()
+    Node.set_cookie(node, String.to_atom(cookie))
+
+    own = [
+      RELEASE_NODE: node,
+      RELEASE_DISTRIBUTION: distribution,
+      BEAMLINE_COOKIE: cookie,
+      BEAMLINE_VISIBILITY: :hidden,
+      BEAMLINE_HTTP_ADDRESS: "127.0.0.1",
+      ERL_FLAGS: "-kernel inet_dist_use_interface {127,0,0,1}",
+      PORT: 0,
+      RUST_LOG: :warn
+    ]
+
+    env = own |> Enum.concat(options.env) |> Map.new(fn {name, value} -> {to_charlist(name), to_charlist(value)} end)
+    flags = [:binary, :exit_status, :stderr_to_stdout, args: ["-c", @launcher, options.program], env: Map.to_list(env)]
+    {node, Port.open({:spawn_executable, "/bin/sh"}, flags)}
+  end
+
+  defp await_ready(state, output) do
+    Node.connect(state.node)
+
+    case for {service, name} <- state.clients, Service.replicas(name) == [], do: service do
+      [] -> {:ok, state}
+      missing -> await_output(state, output, missing)
+    end
+  end
+
+  defp await_output(%{port: port} = state, output, missing) do
+    receive do
+      {^port, {:data, text}} -> await_ready(state, output <> text)
+      {^port, {:exit_status, status}} -> {:stop, "the node exited with status #{status}: #{printable(output)}"}
+      :start_timeout -> {:stop, "the node did not serve #{inspect(missing)} in time: #{printable(output)}"}
+    after
+      @poll_interval -> await_ready(state, output)
+    end
+  end
+
+  defp printable(text), do: if(String.valid?(text), do: text, else: inspect(text, binaries: :as_strings))
+end

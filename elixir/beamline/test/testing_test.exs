@@ -1,0 +1,127 @@
+defmodule Beamline.TestingTest do
+  use ExUnit.Case
+
+  import Beamline.TestHelper
+
+  alias Beamline.{Entity, Error, Test}
+  alias Fixture.{Order, Orders}
+
+  setup do
+    Application.put_env(:beamline, :testing, true)
+    on_exit(fn -> for key <- [:testing, :on_failure], do: Application.delete_env(:beamline, key) end)
+    assert Beamline.start_link(name: Fixture, crate: "native/missing") == :ignore
+    assert Beamline.Service.start_link(name: :total) == :ignore
+    :ok
+  end
+
+  # `Phoenix.LiveViewTest` starts a LiveView like this.
+  defp in_live_view(work) do
+    test = self()
+    {:ok, view} = Agent.start_link(fn -> Process.put(:"$callers", [test]) end)
+    Agent.get(view, fn _state -> work.() end, :infinity)
+  end
+
+  test "concurrent tests have their own stubs, which their tasks and LiveViews share" do
+    tests =
+      for number <- 1..20 do
+        {:ok, test} = Agent.start_link(fn -> Test.stub(Fixture, :os_pid, fn -> number end) end)
+        {number, test}
+      end
+
+    call = fn _state -> in_live_view(fn -> Task.await(Task.async(&Fixture.os_pid/0)) end) end
+    for {number, test} <- tests, do: assert(Agent.get(test, call) == number)
+    assert_raise RuntimeError, ~r/no stub/, &Fixture.os_pid/0
+  end
+
+  test "a call without a stub fails with advice, even if it would wait for ever and return its error" do
+    options = [timeout: :infinity, on_failure: :return]
+    assert_raise RuntimeError, ~r/stub\(Fixture.Orders, :first, fn _ -> /, fn -> Orders.first([], options) end
+    assert_raise RuntimeError, ~r/stub\(:total, :call, fn _, _ -> /, fn -> Entity.call(:total, 1, :get, options) end
+    Test.stub(Orders, :first, fn -> :ok end)
+    assert_raise ArgumentError, ~r/arity 1/, fn -> Orders.first([]) end
+  end
+
+  test "another process needs to be allowed, by one test at a time" do
+    server = start_supervised!({Agent, fn -> Process.delete(:"$callers") end})
+    Test.stub(Fixture, :os_pid, fn -> 7 end)
+    assert Agent.get(server, fn _state -> catch_error(Fixture.os_pid()) end).message =~ "allow/1"
+    {:ok, other} = Agent.start_link(fn -> Test.allow(server) end)
+    assert_raise ArgumentError, ~r/another test/, fn -> Test.allow(server) end
+    Agent.stop(other)
+    Test.allow(server)
+    assert Agent.get(server, fn _state -> Fixture.os_pid() end) == 7
+  end
+
+  test "stubs replace streams, entities and resources, and get checked options" do
+    Test.stub(Orders, :first, fn _orders, options -> options end)
+    assert Orders.first([], count: 2) == [count: 2]
+    assert_raise ArgumentError, ~r/cuont/, fn -> Orders.first([], cuont: 2) end
+    Test.stub(Orders, :once, &[&1, Test.failure(:timeout)])
+    assert Enum.take(Orders.once(1), 1) == [1]
+    assert {:timeout, _mfa} = catch_exit(Stream.run(Orders.once(1)))
+    Test.stub(:total, :call, &{&1, &2})
+    assert Entity.call(:total, 1, :get, idempotency_key: "a") == {1, :get}
+    Test.stub(:total, :events, &[&1])
+    assert Enum.to_list(Entity.events(:total, 1)) == [1]
+    Test.stub(Fixture, :open_text, fn -> %Beamline.Resource{} end)
+    assert Beamline.Resource.using(Fixture.open_text(), fn _text -> :used end) == :used
+    assert [{_node, {:ok, %Beamline.Resource{}}}] = Beamline.Service.call_all(Fixture, :open_text, [])
+    assert Beamline.ready?(:total)
+  end
+
+  test "a stub can fail like a service or an entity" do
+    Test.stub(Fixture, :echo, &Test.failure/1)
+    Test.stub(:total, :cast, fn _id, kind -> Test.failure(kind) end)
+    assert catch_exit(Fixture.echo(:overloaded)) == {:overloaded, {Fixture, :echo, 1}}
+    assert {:entity, :overloaded, _message} = catch_error(Entity.cast(:total, 1, :overloaded))
+    Application.put_env(:beamline, :on_failure, :raise)
+
+    for kind <- [:unavailable, :overloaded, :timeout, :node_down, :fault] do
+      assert %Error{kind: ^kind} = catch_error(Fixture.echo(kind))
+      assert {:error, %Error{kind: ^kind}} = Entity.cast(:total, 1, kind, on_failure: :return)
+    end
+  end
+
+  test "a real program gets the calls that have no stub, and its callbacks get the stubs" do
+    Test.start_program!(Fixture, program: fixture(), timeout: 30_000, callbacks: [&Fixture.echo/1])
+    Test.stub(Fixture, :echo, fn _term -> :stubbed end)
+    assert in_live_view(fn -> Fixture.call_back(Fixture, :echo, 1) end) == :stubbed
+  end
+
+  test "a generated module is a behaviour, and fills in the fields that Rust does not know" do
+    assert Enum.sort(Orders.behaviour_info(:callbacks)) == [first: 1, first: 2, once: 1, once: 2]
+    assert {:divide, 2} in Fixture.behaviour_info(:callbacks)
+    Test.start_program!(Orders, program: fixture(), timeout: 30_000)
+    order = %Order{id: 1, note: "gift", parts: [%Order{id: 2}]}
+    assert Orders.first([Map.delete(order, :__meta__)]) == {:ok, [order]}
+    assert Orders.first([order, order], count: 2) == {:ok, [order, order]}
+    assert Orders.first([%{order | id: 2 ** 63}]) == {:ok, [%{order | id: 2 ** 63}]}
+    assert Orders.first([]) == {:error, :too_few}
+    assert Enum.to_list(Orders.once(order)) == [order]
+    invalid = %{order | id: -1}
+    assert catch_error(Orders.first([Map.delete(invalid, :__meta__)])) == catch_error(Orders.first([invalid]))
+  end
+
+  @tag :cluster
+  test "each real node has its own entities, and stops with its test" do
+    on_exit(fn ->
+      wait_until(fn -> Node.list(:connected) == [] end)
+      Node.stop()
+      wait_until(fn -> not Node.alive?() end)
+    end)
+
+    add = &Entity.call(:total, "a", &1, on_failure: :return)
+
+    for _node <- 1..2 do
+      Test.start_node!([Orders, :total], program: fixture(), timeout: 30_000)
+      assert add.({:add_share, %{parts: 2}}) == 6
+    end
+
+    assert Node.list() == []
+    assert in_live_view(fn -> Orders.first([%Order{id: 1}]) end) == {:ok, [%Order{id: 1}]}
+    assert {:error, %Error{kind: :not_understood}} = add.(:unknown)
+    assert {:error, %Error{kind: :fault, message: message}} = add.({:add_share, %{parts: 0}})
+    assert message =~ ~r/@127.0.0.1.*divide by zero.*port_fixture.rs:\d+/
+    assert_raise RuntimeError, ~r/exited with status 12/, fn -> Test.start_node!(:total, program: "/missing") end
+  end
+end
