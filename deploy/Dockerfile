@@ -25,6 +25,11 @@ COPY app_b /bin/
 EXPOSE 4001 4369 9000
 CMD ["app_b", "--help"]
 
+FROM beamline AS bank
+COPY bank /bin/
+EXPOSE 4000 4369
+CMD ["bank"]
+
 # The notebook server. Cells run on the node that a notebook is attached to. Signing in requires BEAMLINE_PASSWORD.
 FROM ${BASE} AS notebook
 COPY passwd group /etc/

@@ -1,6 +1,7 @@
-# Runs Dialyzer on the compiled Mix package, and fails on any finding that is not in its baseline.
+# Runs Dialyzer on the compiled Mix package and an application that uses it, and
+# fails on any finding that is not in its baseline.
 [folder, baseline] = System.argv()
-beams = folder |> Path.join("lib/beamline/ebin/*.beam") |> Path.wildcard() |> Enum.map(&String.to_charlist/1)
+beams = folder |> Path.join("lib/*/ebin/*.beam") |> Path.wildcard() |> Enum.map(&String.to_charlist/1)
 
 # A PLT of only the modules that the package calls takes a fraction of the time of a whole one.
 called =
@@ -10,7 +11,7 @@ called =
       do: module
 
 libraries =
-  for module <- Enum.uniq(called ++ [GenServer, Supervisor, Exception, Inspect, Mix.Task, Mix.Task.Compiler]),
+  for module <- Enum.uniq(called ++ [Application, GenServer, Supervisor, Exception, Inspect, Mix.Task, Mix.Task.Compiler]),
       path = :code.where_is_file(~c"#{module}.beam"),
       is_list(path),
       do: path

@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 use crate::{Terminal, skip};
 
 /// The required images, built by `cargo xtask image`.
-const IMAGES: [&str; 3] = ["app-a", "app-b", "notebook"];
+const IMAGES: [&str; 4] = ["app-a", "app-b", "bank", "notebook"];
 
 /// A running compose project. It is taken down when dropped.
 pub struct Compose {
@@ -18,6 +18,13 @@ pub struct Compose {
 impl Compose {
     /// Starts the project from `files`. Records a skip and returns `None` if a prerequisite is missing.
     pub fn up(test: &str, files: &[&Path]) -> Option<Self> {
+        let compose = Self::new(test, files)?;
+        compose.compose(&["up", "--detach"]);
+        Some(compose)
+    }
+
+    /// Like [`up`](Self::up), but starts nothing.
+    pub fn new(test: &str, files: &[&Path]) -> Option<Self> {
         let program = match compose_program() {
             Ok(program) => program,
             Err(needs) => {
@@ -26,9 +33,7 @@ impl Compose {
             }
         };
         let files = files.iter().map(|file| file.to_path_buf()).collect();
-        let compose = Self { program, files, project: format!("beamline{}", std::process::id()) };
-        compose.compose(&["up", "--detach"]);
-        Some(compose)
+        Some(Self { program, files, project: format!("beamline{}", std::process::id()) })
     }
 
     /// Runs a compose command and returns its stdout. Panics if it fails.

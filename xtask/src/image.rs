@@ -8,7 +8,7 @@ use std::process::{Command, ExitCode, Stdio};
 use crate::run::{cargo, output, root, succeeds, target_folder};
 
 const USAGE: &str = "\
-Build the app-a, app-b, beamline and notebook images from deploy/Dockerfile, with static binaries.
+Build the app-a, app-b, bank, beamline and notebook images from deploy/Dockerfile, with static binaries.
 
 Usage: cargo xtask image [--debug]
 
@@ -16,10 +16,15 @@ Usage: cargo xtask image [--debug]
             faster to build, but the images are several times larger";
 
 /// The Dockerfile targets, which are also the image names.
-const IMAGES: [&str; 4] = ["beamline", "app-a", "app-b", "notebook"];
+const IMAGES: [&str; 5] = ["beamline", "app-a", "app-b", "bank", "notebook"];
 /// The binaries and their names in the build context. `beamline` is built twice, with different features.
-const PROGRAMS: [(&str, &str); 4] =
-    [("beamline", "beamline"), ("app_a", "app_a"), ("app_b", "app_b"), ("beamline", "beamline-with-web")];
+const PROGRAMS: [(&str, &str); 5] = [
+    ("beamline", "beamline"),
+    ("app_a", "app_a"),
+    ("app_b", "app_b"),
+    ("bank", "bank"),
+    ("beamline", "beamline-with-web"),
+];
 
 /// The crates that the profile optimises for speed. The `beamline` tool in an application image is rarely used, so all
 /// of it is optimised for size.
@@ -45,6 +50,9 @@ const GROUP: &str = "beamline:x:65532:\n";
 
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     let built = match arguments {
+        [] | ["--debug"] if !cfg!(target_os = "linux") => {
+            Err("the images take this machine's programs, so build them on Linux".to_owned())
+        }
         [] => build(),
         ["--debug"] => build_debug(),
         ["--help" | "-h"] => {
@@ -65,9 +73,10 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     }
 }
 
-/// Returns whether a Docker engine is reachable.
+/// Returns whether a Docker engine is reachable that can run this machine's programs.
 pub(crate) fn has_docker() -> bool {
-    output(Command::new("docker").args(["info", "--format", "{{.ServerVersion}}"])).is_some()
+    cfg!(target_os = "linux")
+        && output(Command::new("docker").args(["info", "--format", "{{.ServerVersion}}"])).is_some()
 }
 
 /// Builds the small, static release images.
@@ -170,7 +179,8 @@ fn build_programs(target: &str, context: &Path) -> Result<(), String> {
     let for_size = HOT_PATH_CRATES.map(|package| format!("--config=profile.image.package.{package}.opt-level='z'"));
     let tool = [&tool[..], &for_size].concat();
     // Build everything else together, so that shared dependencies are compiled once.
-    let rest = ["-p", "app_a", "-p", "app_b", "-p", "beamline", "--features", "beamline/cli"].map(str::to_owned);
+    let rest =
+        ["-p", "app_a", "-p", "app_b", "-p", "bank", "-p", "beamline", "--features", "beamline/cli"].map(str::to_owned);
     let (tool_programs, rest_programs) = PROGRAMS.split_at(1);
     for (packages, flags, programs) in [(&tool[..], &NO_UNWINDING[..], tool_programs), (&rest, &[], rest_programs)] {
         let mut build = cargo();

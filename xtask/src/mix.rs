@@ -1,9 +1,11 @@
-//! The static checks of the Mix package in `elixir/beamline`.
+//! The static checks of the Mix package in `elixir/beamline`, and of the bank's Elixir application.
 
 use std::process::Command;
 
 use crate::report::Report;
 use crate::run::{low_priority, on_path, output, root, succeeds, target_folder};
+
+const TELLER: &str = "apps/bank/teller";
 
 pub(crate) fn format(report: &mut Report) {
     if !on_path("mix") {
@@ -13,6 +15,9 @@ pub(crate) fn format(report: &mut Report) {
         return report.skipped.push("mix format: needs version 1.14 (later ones format types differently)".to_owned());
     }
     report.check("format (mix format)", succeeds(in_package("mix").args(["format", "--check-formatted"])));
+    let mut teller = in_package("mix");
+    teller.current_dir(root().join(TELLER)).args(["format", "--check-formatted"]);
+    report.check(&format!("format (mix format in {TELLER})"), succeeds(&mut teller));
 }
 
 pub(crate) fn dialyzer(report: &mut Report) {
@@ -22,7 +27,10 @@ pub(crate) fn dialyzer(report: &mut Report) {
     }
     let folder = target_folder().join("dialyzer");
     let script = root().join("xtask/dialyzer.exs");
-    let passes = succeeds(in_package("mix").args(["compile", "--warnings-as-errors"]).env("MIX_BUILD_PATH", &folder))
+    let compiles =
+        |mix: &mut Command| succeeds(mix.args(["compile", "--warnings-as-errors"]).env("MIX_BUILD_PATH", &folder));
+    let passes = compiles(&mut in_package("mix"))
+        && compiles(in_package("mix").current_dir(root().join(TELLER)))
         && succeeds(in_package("elixir").arg(script).arg(&folder).arg(".dialyzer_baseline"));
     report.check("Dialyzer (cargo xtask dialyzer)", passes);
 }

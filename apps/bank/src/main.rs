@@ -1,6 +1,9 @@
 //! A bank that runs on any number of nodes. Each account is a stored entity.
 
 mod account;
+mod interest;
+#[cfg(test)]
+mod tests;
 mod web;
 
 use beamline::{App, prelude::*, stored::Store};
@@ -22,6 +25,7 @@ async fn main() -> beamline::Result<()> {
     let (app, Arguments { database_url, lease_time }) = App::start_with().await?;
     let store = Store::from_url(&database_url.unwrap_or_default())?.lease_time(lease_time);
     let accounts = app.host::<account::Account>().store(store).start().await?;
+    app.serve(interest::Interest.into()).await?;
     let routes = web::routes(web::Bank { node: app.weak(), accounts });
     Ok(app.http(routes).run().await?)
 }

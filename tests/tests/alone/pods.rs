@@ -142,7 +142,7 @@ fn node_list(name: &str, address: &str) -> std::io::Result<String> {
     Ok(page.split_once("Node.list: ").map(|(_, list)| list.to_owned()).unwrap_or_default())
 }
 
-struct StopOnDrop<'a>(&'a AtomicBool);
+pub(crate) struct StopOnDrop<'a>(pub(crate) &'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {

@@ -6,7 +6,8 @@ use std::process::Command;
 
 use whole_clusters::{path, skip};
 
-const FOLDERS: [&str; 4] = ["k8s_dns_deployment", "k8s_gossip_deployment", "k8s_gossip_statefulset", "k8s_statefulset"];
+const FOLDERS: [&str; 5] =
+    ["bank/k8s", "k8s_dns_deployment", "k8s_gossip_deployment", "k8s_gossip_statefulset", "k8s_statefulset"];
 const VALIDATOR: &str = "/var/cache/beamline/kubernetes-validate/bin/kubernetes-validate";
 
 fn folder(name: &str) -> PathBuf {
@@ -18,15 +19,6 @@ fn files(name: &str) -> Vec<PathBuf> {
     files.filter(|file| file.extension().is_some_and(|extension| extension == "yaml")).collect()
 }
 
-/// Writes the manifest from `docs/deploy/kubernetes.md` to a file and returns its path.
-fn example() -> PathBuf {
-    let page = fs::read_to_string(folder("../docs/deploy/kubernetes.md")).expect("the page");
-    let manifest = page.split("```yaml\n").nth(1).and_then(|rest| rest.split("```").next()).expect("a manifest");
-    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("deploy.yaml");
-    fs::write(&file, manifest).expect("a file");
-    file
-}
-
 #[test]
 fn manifests_match_strict_schemas() {
     if !Path::new(VALIDATOR).is_file() {
@@ -36,10 +28,9 @@ fn manifests_match_strict_schemas() {
         );
     }
     for version in ["1.34", "1.30"] {
-        let examples = ("docs/deploy/kubernetes.md", vec![example()]);
-        for (name, files) in FOLDERS.into_iter().map(|name| (name, files(name))).chain([examples]) {
+        for name in FOLDERS {
             let mut validate = Command::new(VALIDATOR);
-            validate.args(["--strict", "--kubernetes-version", version]).args(files);
+            validate.args(["--strict", "--kubernetes-version", version]).args(files(name));
             let output = validate.output().expect("should run");
             let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
             assert!(output.status.success(), "{name} on {version}: {printed}");
@@ -75,4 +66,31 @@ fn check_accepts_valid_manifests_and_reports_errors() {
         "{printed}"
     );
     assert_eq!(check(&[Path::new("/nowhere")]).0, 78);
+}
+
+/// `beamline env` reads each platform's settings like the bank, but contacts none of the hosts that they name.
+#[test]
+fn platform_files_configure_a_rust_only_node() {
+    let read = |name: &str| fs::read_to_string(folder("bank").join(name)).expect("a file");
+    let fly =
+        format!("FLY_APP_NAME=bank FLY_IMAGE_REF=bank:deployment-01 FLY_PRIVATE_IP=fdaa::3\n{}", read("fly/env.sh"));
+    let unit = read("systemd/bank.service");
+    let systemd =
+        read("systemd/beam.env") + unit.lines().find_map(|line| line.strip_prefix("Environment=")).expect("a line");
+    let task: serde_json::Value = serde_json::from_str(&read("ecs/bank.json")).expect("JSON");
+    let container = &task["containerDefinitions"][0];
+    let mut ecs = "hostname() { echo 10.0.0.7; }\n".to_owned();
+    for variable in container["environment"].as_array().expect("a list") {
+        ecs += &format!("export {}={}\n", variable["name"], variable["value"]);
+    }
+    ecs += container["command"][2].as_str().expect("a script").trim_end_matches("exec /app/bank");
+    for (script, name) in [(fly, "bank-01@fdaa::3"), (systemd, "bank@10.0.0.3"), (ecs, "bank@10.0.0.7")] {
+        let mut shell = Command::new("/bin/sh");
+        shell.env_clear().args(["-aec", &format!("{script}\n\"$0\" env")]).arg(path("beamline"));
+        let output = shell.output().expect("a shell");
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(text.contains(name), "{output:?}");
+        assert!(text.contains("rust-only"), "{text}");
+    }
+    beamline::cluster::Topologies::from_toml(&read("systemd/beamline.toml"), "beamline.toml").expect("a topology");
 }

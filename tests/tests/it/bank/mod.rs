@@ -2,6 +2,7 @@
 
 mod faults;
 mod load;
+mod teller;
 
 use std::io::{BufRead, BufReader};
 

@@ -1,0 +1,5 @@
+export ERL_AFLAGS="-proto_dist inet6_tcp"
+export RELEASE_DISTRIBUTION="name"
+export RELEASE_NODE="${FLY_APP_NAME}-${FLY_IMAGE_REF##*-}@${FLY_PRIVATE_IP}"
+export DNS_CLUSTER_QUERY="teller.internal,${FLY_APP_NAME}.internal"
+export BEAMLINE_VISIBILITY="rust-only"
