@@ -23,13 +23,21 @@ pub enum Otp {
 impl Otp {
     /// Runs a test with this installation, or records a skip if it is unavailable.
     pub fn run(self, name: &str, test: impl FnOnce(Self)) {
+        if self.is_installed(name) {
+            test(self);
+        }
+    }
+
+    /// Returns whether this release can run. Otherwise it records a skip for the test `name`.
+    pub fn is_installed(self, name: &str) -> bool {
         // Without its own programs, the PATH would lead to those of the host.
         let is_installed = self != Self::Conda || Path::new(CONDA_PROGRAMS).join("elixir").is_file();
         let version = self.command("erl").arg("-version").stdin(Stdio::null()).output();
         if is_installed && version.is_ok_and(|output| output.status.success()) {
-            return test(self);
+            return true;
         }
         skip(name, self.tool());
+        false
     }
 
     /// Returns a command that runs one of this installation's programs.

@@ -139,10 +139,7 @@ impl Program {
 
     /// Returns the program's resident memory in KiB.
     pub fn resident_kib(&self) -> u64 {
-        let path = format!("/proc/{}/status", self.child.id());
-        let status = std::fs::read_to_string(path).expect("should run");
-        let line = status.lines().find(|line| line.starts_with("VmRSS:")).expect("VmRSS");
-        line.split_whitespace().nth(1).and_then(|size| size.parse().ok()).expect("a size")
+        test_support::resident_kib(self.child.id())
     }
 
     /// Returns the sorted node list from an example application's page, or an empty list if it does not respond.

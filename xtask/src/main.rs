@@ -9,12 +9,15 @@ mod checks;
 mod compile_fail;
 mod demo;
 mod dist;
+mod excerpts;
 mod fuzz;
 mod image;
 mod links;
 mod mix;
 mod module_layers;
 mod packages;
+mod platforms;
+mod release;
 mod report;
 mod run;
 mod scope;
@@ -46,6 +49,8 @@ Usage: cargo xtask COMMAND
   fuzz            Fuzz the code that parses untrusted input, for ten minutes per target
   image           Build the images in deploy/ (requires a Docker engine)
   dist            Build static programs, a tar file and a Debian package, with checksums
+  platforms       Compile for macOS and Windows, from Linux
+  package         Package the crates, and check licences, sources and the workflow
   semver          Check that the public API has lost nothing
   tidy            Check the project rules, such as crate layers and module comments
   tools           Install the tools that the tests need (requires Debian and root)
@@ -70,11 +75,19 @@ fn main() -> ExitCode {
         ("clippy", []) => Report::run(|report| checks::lints(report, Packages::All)),
         ("dialyzer", []) => Report::run(mix::dialyzer),
         ("compile-fail", []) => Report::run(compile_fail::check),
+        ("platforms", []) => Report::run(|report| {
+            platforms::check_library(report);
+            platforms::check_workspace(report);
+        }),
+        ("package", []) => Report::run(release::check),
         ("semver", []) => Report::run(semver::check_all),
         ("tidy", []) => tidy::main(),
         ("tools", []) => tools::main(),
         ("help" | "--help" | "-h", _)
-        | ("clippy" | "compile-fail" | "dialyzer" | "semver" | "tidy" | "tools", ["--help" | "-h"]) => {
+        | (
+            "clippy" | "compile-fail" | "dialyzer" | "package" | "platforms" | "semver" | "tidy" | "tools",
+            ["--help" | "-h"],
+        ) => {
             println!("{USAGE}");
             ExitCode::SUCCESS
         }

@@ -8,11 +8,13 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::thread;
 
+use rustix::process::{Resource, getrlimit, setrlimit};
+
 use crate::packages::{Packages, TARGETS};
 use crate::report::{Report, Runner};
 use crate::run::{self, cargo, output, run_and_capture};
 use crate::scope::Scope;
-use crate::{assets, checks, compile_fail, fuzz, image, mix, semver, tools};
+use crate::{assets, checks, compile_fail, fuzz, image, mix, platforms, release, semver, tools};
 
 const USAGE: &str = "\
 Check the formatting and the project rules, then run the workspace's tests, the old programs, and
@@ -26,9 +28,10 @@ Usage: cargo xtask test [--core | --quick | --extended | --long]
   --core       Lint and test only the crates in crates/, without installing anything
   --quick      Try fewer random cases, and skip the tests that must run alone
   --extended   Run the second tier instead: clippy, rustdoc and its tests, Dialyzer, OTP 27 and 29,
-               browsers, images, heavy tests, fuzzing, the public API and the compile errors
+               browsers, images, heavy tests, fuzzing, the public API, the compile errors, and the
+               library for macOS and Windows
   --long       Run only the slow tests, with OTP 28 and the release images, and compare the public API
-               with every earlier release";
+               with every earlier release; also compile everything for macOS, and package the crates";
 
 /// The test binary whose tests must not run in parallel with others.
 const ALONE: &str = "alone";
@@ -68,6 +71,8 @@ fn in_sequence(report: &mut Report, scope: Scope) {
     let installer = thread::spawn(move || install(scope));
     if scope == Scope::Long {
         semver::check_all(report);
+        platforms::check_workspace(report);
+        release::check(report);
     } else {
         checks::style(report);
     }
@@ -110,6 +115,7 @@ fn extended(report: &mut Report) {
             // This comes first, because it leaves Cargo's lock on the build folder to the test runner.
             fuzz::check(report);
             checks::fewer_features(report);
+            platforms::check_library(report);
             checks::documentation(report);
             semver::check_newest(report);
         },
@@ -143,6 +149,7 @@ fn tests(report: &mut Report, scope: Scope) {
     // The previous run's entries must not be counted again.
     let _ = fs::remove_file(skip_log());
     report.stage("tests");
+    allow_more_files();
     if output(cargo().args(["nextest", "--version"])).is_some() {
         let mut command = cargo();
         command.args(["nextest", "run", "--no-fail-fast"]).args(scope.packages().arguments());
@@ -160,6 +167,16 @@ fn tests(report: &mut Report, scope: Scope) {
         doctests(report, scope);
     }
     report.read_skips(&fs::read_to_string(skip_log()).unwrap_or_default());
+}
+
+/// A shell on macOS allows 256 open files, and a test cluster can need more.
+fn allow_more_files() {
+    const WANTED: u64 = 10_240;
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.current.map(|current| current.max(WANTED).min(limit.maximum.unwrap_or(u64::MAX)));
+    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+        println!("cannot raise the limit on open files: {error}");
+    }
 }
 
 fn doctests(report: &mut Report, scope: Scope) {

@@ -5,7 +5,7 @@ use std::fs;
 use std::process::{Command, ExitCode};
 
 use crate::run::{output, root};
-use crate::{links, module_layers};
+use crate::{excerpts, links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
 const LAYERS: [&str; 35] = [
@@ -55,6 +55,7 @@ fn violations(file: &str, text: &str) -> Vec<String> {
     violations.extend(module_layers::violations(file, text));
     // A symlinked page is checked where it really is.
     if !root().join(file).is_symlink() {
+        violations.extend(excerpts::violations(&root(), file, text));
         violations.extend(links::violations(&root(), file, text));
     }
     violations

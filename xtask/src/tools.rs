@@ -52,32 +52,36 @@ const CHROOT_PACKAGES: &str = "erlang-base,erlang-crypto,erlang-parsetools,elixi
 /// The cache folder for chroots and other tools.
 pub(crate) const CACHE: &str = "/var/cache/beamline";
 
-/// The program that validates manifests against the Kubernetes schemas.
-const VALIDATOR: &str = "/var/cache/beamline/kubernetes-validate/bin/kubernetes-validate";
-
-/// Installs the validator from PyPI into a virtual environment. Without it, one test is skipped.
-fn install_validator() {
-    let folder = Path::new(CACHE).join("kubernetes-validate");
-    println!("installing kubernetes-validate from PyPI");
-    let succeeded = succeeds(Command::new("python3").args(["-m", "venv"]).arg(&folder))
-        && succeeds(Command::new(folder.join("bin/pip")).args(["install", "--quiet", "kubernetes-validate"]));
-    if !succeeded {
-        println!("cannot install kubernetes-validate: it requires python3 with venv, and access to PyPI");
-        // A partial installation could be mistaken for a complete one.
-        let _ = fs::remove_dir_all(folder);
+/// Installs packages from PyPI into a folder of the cache, unless it has the first one's program. Returns its `bin`.
+pub(crate) fn from_pypi(name: &str, packages: &[&str]) -> Option<PathBuf> {
+    let folder = writable_cache().join(name);
+    let bin = folder.join("bin");
+    let install = || {
+        succeeds(Command::new("python3").args(["-m", "venv"]).arg(&folder))
+            && succeeds(Command::new(bin.join("pip")).args(["install", "--quiet"]).args(packages))
+    };
+    if bin.join(packages.first()?).is_file() || install() {
+        return Some(bin);
     }
+    println!("cannot install {name}: it requires python3 with venv, and access to PyPI");
+    // A partial installation could be mistaken for a complete one.
+    let _ = fs::remove_dir_all(folder);
+    None
+}
+
+/// Installs packages from conda-forge into a folder of the cache, unless it has the program. Returns its `bin`.
+pub(crate) fn from_conda(name: &str, program: &str, packages: &[&str]) -> Option<PathBuf> {
+    let folder = writable_cache().join(name);
+    let mut micromamba = Command::new("micromamba");
+    micromamba.args(["create", "--yes", "--quiet", "--channel=conda-forge", "--prefix"]).arg(&folder).args(packages);
+    let bin = folder.join("bin");
+    (bin.join(program).is_file() || succeeds(&mut micromamba)).then_some(bin)
 }
 
 /// Installs OTP 28 with Elixir 1.19, for the long tests.
 pub(crate) fn install_otp28() {
-    let folder = Path::new(CACHE).join("otp28");
-    if folder.join("bin/elixir").is_file() {
-        return;
-    }
-    let mut micromamba = Command::new("micromamba");
-    micromamba.args(["create", "--yes", "--channel=conda-forge", "erlang=28", "elixir=1.19", "--prefix"]).arg(&folder);
-    if !succeeds(&mut micromamba) {
-        println!("cannot install OTP 28: it requires micromamba, and permission to write to {CACHE}");
+    if !is_root() || from_conda("otp28", "elixir", &["erlang=28", "elixir=1.19"]).is_none() {
+        println!("cannot install OTP 28 in {CACHE}: it requires micromamba and root");
     }
 }
 
@@ -126,8 +130,8 @@ pub(crate) fn installable(tool: &str) -> bool {
 
 /// Installs missing tools, or with `quick` only those of the first tier. System packages require Debian and root.
 pub(crate) fn install(quick: bool) {
-    if !quick && !Path::new(VALIDATOR).is_file() && on_path("python3") {
-        install_validator();
+    if !quick && is_root() {
+        from_pypi("kubernetes-validate", &["kubernetes-validate"]);
     }
     install_programs(quick);
     if !quick {

@@ -23,19 +23,9 @@ fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)
 }
 
-/// Returns the command lines of the processes that use this epmd port.
+/// Returns the ids of the processes that use this epmd port.
 fn demo_processes(epmd_port: u16) -> Vec<String> {
-    let mark = format!("ERL_EPMD_PORT={epmd_port}");
-    let processes = fs::read_dir("/proc").expect("/proc").flatten();
-    processes
-        .filter(|process| {
-            let environment = fs::read(process.path().join("environ")).unwrap_or_default();
-            environment.split(|byte| *byte == 0).any(|variable| variable == mark.as_bytes())
-        })
-        .filter_map(|process| fs::read(process.path().join("cmdline")).ok())
-        .map(|line| String::from_utf8_lossy(&line).replace('\0', " "))
-        .filter(|line| !line.is_empty())
-        .collect()
+    test_support::processes_with(&format!("ERL_EPMD_PORT={epmd_port}"))
 }
 
 fn wait_for_cleanup(epmd_port: u16) {

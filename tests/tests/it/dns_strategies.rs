@@ -153,6 +153,9 @@ fn hosts_line(host: &str, name: &str) -> String {
 
 #[test]
 fn follows_added_and_removed_addresses() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let all = [hosts_line("127.0.0.11", SERVICE), hosts_line("127.0.0.12", SERVICE)];
     let all: Vec<_> = all.iter().map(String::as_str).collect();
     let Some(server) = DnsServer::dnsmasq("follows_added_and_removed_addresses", &all, &[]) else { return };
@@ -187,6 +190,9 @@ fn follows_added_and_removed_addresses() {
 
 #[test]
 fn removed_nodes_stay_connected_by_default() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let all = [hosts_line("127.0.0.14", SERVICE), hosts_line("127.0.0.15", SERVICE)];
     let all: Vec<_> = all.iter().map(String::as_str).collect();
     let name = "removed_nodes_stay_connected_by_default";
@@ -207,6 +213,9 @@ fn removed_nodes_stay_connected_by_default() {
 
 #[test]
 fn failed_lookup_keeps_the_last_list() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let all = [hosts_line("127.0.0.21", SERVICE), hosts_line("127.0.0.22", SERVICE)];
     let all: Vec<_> = all.iter().map(String::as_str).collect();
     let name = "failed_lookup_keeps_the_last_list";
@@ -249,6 +258,9 @@ fn failed_lookup_keeps_the_last_list() {
 
 #[test]
 fn polling_respects_the_ttl() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let hosts = [hosts_line("127.0.0.31", SERVICE)];
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
     let Some(server) = DnsServer::dnsmasq("polling_respects_the_ttl", &hosts, &["--local-ttl=2"]) else { return };
@@ -269,6 +281,9 @@ fn polling_respects_the_ttl() {
 
 #[test]
 fn discovers_ipv4_and_ipv6_behind_cname() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let hosts = [hosts_line("127.0.0.41", SERVICE), hosts_line("::1", SERVICE)];
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
     let cname = format!("--cname=alias.{DOMAIN},{SERVICE}");
@@ -290,6 +305,9 @@ fn discovers_ipv4_and_ipv6_behind_cname() {
 
 #[test]
 fn discovers_stateful_set_pods_by_name() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let pod = |i: usize| format!("app-a-{i}.{SERVICE}");
     let hosts: Vec<_> = (0..3).map(|i| hosts_line(&format!("127.0.0.5{i}"), &pod(i))).collect();
     let hosts: Vec<_> = hosts.iter().map(String::as_str).collect();
@@ -326,6 +344,9 @@ empty IN TXT \"no addresses\"
 
 #[test]
 fn configured_strategies_read_a_knot_zone() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let Some(mut server) = DnsServer::knot("configured_strategies_read_a_knot_zone", ZONE) else { return };
     let nodes = Nodes::new(&server);
     // Use libcluster's configuration keys, plus the server's address.

@@ -216,6 +216,9 @@ fn own_address() -> IpAddr {
 
 #[test]
 fn reports_epmd_on_loopback_only() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     // This epmd listens on 127.0.0.1.
     let epmd = Epmd::beamline();
     let name = unique("app_b").replace(HOST, &own_address().to_string());

@@ -74,6 +74,9 @@ fn write_package(folder: &Path) {
 
 #[test]
 fn standalone_runtime_installs_packages_in_private() {
+    if !cfg!(target_os = "linux") {
+        return test_support::skip("notebook_runtime::standalone_runtime_installs_packages_in_private", "/proc");
+    }
     Otp::Host.run("notebook_runtime::standalone_runtime_installs_packages_in_private", |_| {
         let file = with_cells(&[
             r#"Mix.install([{:greeter, path: "greeter"}, {:kino, "~> 0.12"}], consolidate_protocols: false)"#,

@@ -13,6 +13,9 @@ fn rpc(epmd_port: u16, arguments: &[&str]) -> Output {
 
 #[test]
 fn evaluates_expression_on_one_node() {
+    if !Otp::Host.is_installed("rpc::evaluates_expression_on_one_node") {
+        return;
+    }
     let epmd = Epmd::erlang(Otp::Host);
     let (rust, elixir) = (unique("app_a"), unique("elixir"));
     let _node = Program::app(epmd.port(), "app_a", &rust);
@@ -68,6 +71,9 @@ fn timeout_covers_the_whole_command(otp: Otp) {
 
 #[test]
 fn evaluates_expression_on_all_nodes() {
+    if !Otp::Host.is_installed("rpc::evaluates_expression_on_all_nodes") {
+        return;
+    }
     let epmd = Epmd::erlang(Otp::Host);
     let (a, b, elixir) = (unique("app_a"), unique("app_b"), unique("elixir"));
     let _nodes = [Program::app(epmd.port(), "app_a", &a), Program::app(epmd.port(), "app_b", &b)];

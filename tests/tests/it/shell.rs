@@ -321,6 +321,9 @@ fn emulates_functions_that_the_node_lacks() {
 /// A shell over the limit is refused with a message, and can connect once another has exited.
 #[test]
 fn limits_concurrent_remote_shells() {
+    if !Otp::Host.is_installed("shell::limits_concurrent_remote_shells") {
+        return;
+    }
     let epmd = Epmd::erlang(Otp::Host);
     let name = unique("app_a");
     let node = Program::app(epmd.port(), "app_a", &name);

@@ -17,6 +17,9 @@ fn start_shell(epmd: &Epmd, variables: &[(&str, String)]) -> (Program, String, T
 /// Input typed during an evaluation appears at the next prompt, including an unfinished line.
 #[test]
 fn keeps_input_typed_ahead() {
+    if !Otp::Host.is_installed("shell_keys::keeps_input_typed_ahead") {
+        return;
+    }
     let epmd = Epmd::erlang(Otp::Host);
     let name = unique("elixir");
     let _beam = Beam::start(Otp::Host, &name, epmd.port(), "c");
@@ -170,6 +173,9 @@ fn opens_line_in_external_editor() {
 /// Covers both local and remote evaluation.
 #[test]
 fn expression_reads_input() {
+    if !Otp::Host.is_installed("shell_keys::expression_reads_input") {
+        return;
+    }
     let epmd = Epmd::erlang(Otp::Host);
     let (rust, elixir, own) = (unique("app_a"), unique("elixir"), unique("own"));
     let _node = Program::app(epmd.port(), "app_a", &rust);
@@ -206,6 +212,9 @@ fn expression_reads_input() {
 /// `v()` returns the last value, or selects one by line number or by negative offset. Only the last 20 are kept.
 #[test]
 fn keeps_recent_values() {
+    if !Otp::Host.is_installed("shell_keys::keeps_recent_values") {
+        return;
+    }
     let epmd = Epmd::erlang(Otp::Host);
     let (rust, elixir) = (unique("app_a"), unique("elixir"));
     let _node = Program::app(epmd.port(), "app_a", &rust);

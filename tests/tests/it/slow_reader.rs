@@ -33,9 +33,7 @@ fn wait_until_stalled(what: &str, mut count: impl FnMut() -> usize) -> usize {
 
 /// Returns the resident memory of this process in bytes.
 fn resident() -> usize {
-    let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a size");
-    line.trim().trim_end_matches(" kB").parse::<usize>().expect("a number") << 10
+    (test_support::resident_kib(std::process::id()) << 10) as usize
 }
 
 fn slow_reader_blocks_senders(otp: Otp) {

@@ -67,6 +67,9 @@ for_each_otp!(; long: navigates_between_views);
 /// Killing a process requires the flag, and typing the pid to confirm.
 #[test]
 fn kills_process_when_allowed() {
+    if !Otp::Host.is_installed("terminal_observer::kills_process_when_allowed") {
+        return;
+    }
     let (epmd, _node, mut beam, _, elixir) = cluster(Otp::Host);
     let pid =
         beam.eval("pid = spawn(fn -> Process.sleep(:infinity) end); Process.register(pid, :victim); inspect(pid)");
@@ -88,6 +91,9 @@ fn kills_process_when_allowed() {
 /// Covers the output and exit codes that scripts rely on.
 #[test]
 fn prints_a_view_once() {
+    if !Otp::Host.is_installed("terminal_observer::prints_a_view_once") {
+        return;
+    }
     let (epmd, _node, _beam, rust, elixir) = cluster(Otp::Host);
     let observer = |arguments: &[&str]| {
         let mut command = Command::new(path("beamline"));

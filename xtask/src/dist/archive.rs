@@ -30,7 +30,8 @@ pub(super) fn pack(
     let prefix = staging.join(&name);
     lay_out(program, platform, &prefix)?;
     let mut tar = Command::new("tar");
-    tar.arg("-czf").arg(packages.join(format!("{name}.tar.gz"))).args(["--owner=0", "--group=0"]);
+    let owner = if cfg!(target_os = "linux") { ["--owner=0", "--group=0"] } else { ["--uid=0", "--gid=0"] };
+    tar.arg("-czf").arg(packages.join(format!("{name}.tar.gz"))).args(owner);
     run(tar.arg("-C").arg(staging).arg(name))?;
 
     let Some(architecture) = platform.debian else { return Ok(()) };

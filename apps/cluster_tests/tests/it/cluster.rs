@@ -117,7 +117,5 @@ async fn panicking_test_leaves_no_processes() -> Result<(), Error> {
 
 /// Counts the OS processes that have `argument` on their command line.
 fn processes_with(argument: &str) -> usize {
-    let processes = std::fs::read_dir("/proc").expect("/proc").flatten();
-    let lines = processes.filter_map(|process| std::fs::read(process.path().join("cmdline")).ok());
-    lines.filter(|line| line.split(|byte| *byte == 0).any(|word| word == argument.as_bytes())).count()
+    test_support::processes_with(argument).len()
 }

@@ -96,6 +96,9 @@ async fn wait_for_nodes(cluster: &Cluster, expected: &[&str]) {
 
 #[tokio::test]
 async fn finds_nodes_with_any_name_through_all_record_types() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let epmds = MockEpmds::start(&["127.0.10.1", "127.0.10.2", "::1"]).await;
     epmds.set(0, Some(&["shop-01", "rpc-1f3a-shop-01"]));
     epmds.set(1, Some(&["billing", "worker"]));
@@ -121,6 +124,9 @@ async fn finds_nodes_with_any_name_through_all_record_types() {
 
 #[tokio::test]
 async fn keeps_nodes_when_an_epmd_or_query_fails() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let epmds = MockEpmds::start(&["127.0.11.1", "127.0.11.2"]).await;
     epmds.set(0, Some(&["a"]));
     epmds.set(1, Some(&["b"]));
@@ -147,6 +153,9 @@ async fn keeps_nodes_when_an_epmd_or_query_fails() {
 
 #[tokio::test]
 async fn only_the_selected_nodes_are_found() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let epmds = MockEpmds::start(&["127.0.12.1"]).await;
     epmds.set(0, Some(&["shop-web", "shop-job", "billing-web"]));
     let server = NameServer::start(|_| Reply::addresses(&["127.0.12.1"])).await;
@@ -173,6 +182,9 @@ async fn basename_needs_no_epmd() {
 
 #[tokio::test]
 async fn pair_joins_one_name_at_the_addresses_of_its_query() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let epmds = MockEpmds::start(&["127.0.14.1", "127.0.14.2"]).await;
     epmds.set(0, Some(&["shop-01"]));
     epmds.set(1, Some(&["billing", "other"]));

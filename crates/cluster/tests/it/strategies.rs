@@ -288,6 +288,9 @@ async fn accepts_only_heartbeats_with_the_same_secret() {
 
 #[tokio::test]
 async fn nodes_with_a_secret_and_broadcast_find_each_other() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let mut config = on_loopback(free_udp_port());
     config.secret = Some(Secret::new(b"somepassword"));
     config.broadcast_only = true;

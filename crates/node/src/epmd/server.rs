@@ -142,7 +142,8 @@ fn addresses_to_bind(given: Option<&[IpAddr]>) -> Vec<IpAddr> {
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    socket.set_reuse_address(true)?;
+    // On Windows, this would let a second epmd take the port.
+    socket.set_reuse_address(cfg!(unix))?;
     if address.is_ipv6() {
         // IPv4 has a separate listener.
         socket.set_only_v6(true)?;
@@ -153,11 +154,19 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
+/// The standard library has no stable kind for this error.
+const EAFNOSUPPORT: i32 = if cfg!(target_os = "linux") {
+    97
+} else if cfg!(windows) {
+    10047
+} else {
+    47
+};
+
 fn no_such_address(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrNotAvailable
         || error.kind() == io::ErrorKind::Unsupported
-        // EAFNOSUPPORT, for which the standard library has no stable kind.
-        || error.raw_os_error() == Some(97)
+        || error.raw_os_error() == Some(EAFNOSUPPORT)
 }
 
 #[derive(Debug)]

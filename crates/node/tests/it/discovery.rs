@@ -114,6 +114,9 @@ impl Resolver for Dns {
 
 #[tokio::test]
 async fn tries_the_address_hint_then_falls_back_to_the_resolver() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let start = |name: &str| Node::builder(name).cookie("secret").epmd(Epmd::None);
     // This node only listens on 127.0.0.1.
     let b = start("b@localhost").start().await.unwrap();

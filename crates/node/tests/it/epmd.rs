@@ -282,6 +282,9 @@ async fn incomplete_request_times_out() {
 
 #[tokio::test]
 async fn loopback_is_always_served() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let mut options = on_loopback(0);
     options.addresses = Some(vec!["127.0.0.2".parse().unwrap()]);
     let server = Server::bind(options).await.unwrap();

@@ -37,9 +37,7 @@ async fn stalled(count: &AtomicUsize) -> usize {
 
 /// Returns the resident memory of the test process, in bytes.
 fn resident() -> usize {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
-    line.trim().strip_suffix(" kB").unwrap().parse::<usize>().unwrap() << 10
+    (test_support::resident_kib(std::process::id()) << 10) as usize
 }
 
 /// Sends `count` messages of the form `{number, binary}`, and counts the sends that complete.

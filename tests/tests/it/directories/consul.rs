@@ -49,6 +49,9 @@ fn setup(server: &MockServer, config: &str, variables: &[(&str, &str)]) -> Setup
 
 #[test]
 fn keeps_nodes_through_errors() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let server = MockServer::start(api);
     let filtered = Response::new(200, "[]").header("X-Consul-Results-Filtered-By-ACLs: true");
     let faults = [
@@ -79,6 +82,9 @@ fn combines_datacenters_and_endpoints() {
 
 #[test]
 fn unhealthy_instance_is_not_dialed_but_keeps_its_connection() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let server = MockServer::start(api);
     server.state().stopping = vec![12];
     let setup = setup(&server, "access_token = 'hush'", &[]);

@@ -84,6 +84,9 @@ fn setup(server: &MockServer, config: &str, variables: &[(&str, &str)]) -> Setup
 
 #[test]
 fn follows_pages_and_keeps_nodes_through_errors() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let server = MockServer::start(describe_instances);
     let faults = [
         (error(503, "RequestLimitExceeded").header("retry-after: 0"), "BL623", "its rate limit is exceeded"),
@@ -141,6 +144,9 @@ fn failed_credential_source_does_not_fall_through_to_the_instances_role() {
 
 #[test]
 fn keeps_the_node_of_an_instance_that_is_shutting_down() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let server = MockServer::start(describe_instances);
     let setup = setup(&server, "ec2_tagvalue = 'a & b'", &KEYS);
     let _nodes = [11, 12, 10].map(|number| setup.node(number));

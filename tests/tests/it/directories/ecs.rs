@@ -67,6 +67,9 @@ fn setup(server: &MockServer, cluster: &str, service: &str) -> Setup {
 
 #[test]
 fn follows_pages_and_keeps_nodes_through_errors() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let server = MockServer::start(api);
     let faults = [
         (error(400, "ThrottlingException").header("retry-after: 0"), "BL623", "its rate limit is exceeded"),
@@ -91,6 +94,9 @@ fn matches_services_by_pattern_and_describes_many_tasks() {
 
 #[test]
 fn keeps_the_node_of_a_task_until_it_has_stopped() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let server = MockServer::start(api);
     let setup = setup(&server, "main", "stack-shop-1A2B");
     let _nodes = [11, 12, 10].map(|number| setup.node(number));

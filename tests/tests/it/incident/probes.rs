@@ -35,6 +35,9 @@ fn reveal(site: &Site, beam: &mut Beam, name: &str, what: &str) -> (String, u64)
 }
 
 fn reveals_large_processes_in_bounded_memory(otp: Otp) {
+    if !cfg!(target_os = "linux") {
+        return test_support::skip("reveals_large_processes_in_bounded_memory", "/proc");
+    }
     let (site, mut beam, _epmd) = start(otp);
     beam.eval(BACKLOG);
     let (text, rise) = reveal(&site, &mut beam, "stuck", "messages");
@@ -59,6 +62,9 @@ fn reveals_large_processes_in_bounded_memory(otp: Otp) {
 }
 
 fn measures_shared_terms_before_copying(otp: Otp) {
+    if !cfg!(target_os = "linux") {
+        return test_support::skip("measures_shared_terms_before_copying", "/proc");
+    }
     let (site, mut beam, _epmd) = start(otp);
     beam.eval("rows = fn -> List.duplicate(Map.new(1..1000, &{&1, Enum.to_list(1..8)}), 500) end");
     beam.eval("Agent.start(rows, name: :rows)");
@@ -84,6 +90,9 @@ fn measures_shared_terms_before_copying(otp: Otp) {
 }
 
 fn reveals_only_what_inspect_shows(otp: Otp) {
+    if !cfg!(target_os = "linux") {
+        return test_support::skip("reveals_only_what_inspect_shows", "/proc");
+    }
     let (site, mut beam, _epmd) = start(otp);
     beam.eval(&format!("Code.eval_string({:?}); :ok", include_str!("../logs_and_traces/secrets.exs")));
     beam.eval("Agent.start(fn -> Process.put(:key, Secrets.all()); Secrets.all() end, name: :keeper)");
