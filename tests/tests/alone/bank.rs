@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use whole_clusters::{Compose, DEADLINE, Kubernetes, Postgres, Program, docker, wait_until};
 
@@ -24,9 +24,12 @@ fn file(name: &str) -> PathBuf {
 
 /// Makes transfers through `entry` while `restart` runs, and compares the database with the clients' books.
 fn under_load(database: &Postgres, entry: &RwLock<(&str, u16)>, restart: impl FnOnce()) {
+    let longest = AtomicUsize::new(0);
     let post = |route: String, body: String| {
         let entry = entry.read().expect("not poisoned");
+        let started = Instant::now();
         let response = Program::request(*entry, &format!("POST /accounts/{route}"), &body, DEADLINE);
+        longest.fetch_max(started.elapsed().as_millis() as usize, Relaxed);
         assert!(response.as_ref().is_ok_and(|(status, _)| status.contains(" 200 ")), "{route}: {response:?}");
     };
     for account in 0..ACCOUNTS {
@@ -61,7 +64,7 @@ fn under_load(database: &Postgres, entry: &RwLock<(&str, u16)>, restart: impl Fn
     });
     let balances = database.execute(&["SELECT state ->> 'balance' FROM beamline_states ORDER BY id::integer"]);
     assert_eq!(balances.lines().collect::<Vec<_>>(), books.map(|balance| balance.into_inner().to_string()));
-    println!("the balances are exact after {count:?} transfers");
+    println!("the balances are exact after {count:?} transfers, and the longest took {longest:?} ms");
     assert!(count.into_inner() > CLIENTS);
 }
 
