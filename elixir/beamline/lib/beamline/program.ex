@@ -128,13 +128,8 @@ defmodule Beamline.Program do
   defp path(_options), do: fail("its child spec has neither :crate nor :program")
 
   defp log_level do
-    case Logger.level() do
-      :all -> "trace"
-      :debug -> "debug"
-      :info -> "info"
-      level when level in [:notice, :warning, :warn] -> "warn"
-      _ -> "error"
-    end
+    levels = %{all: "trace", debug: "debug", info: "info", notice: "warn", warning: "warn", warn: "warn"}
+    Map.get(levels, Logger.level(), "error")
   end
 
   defp fail(reason), do: throw({:stop, {:program_failed, "cannot start the program: " <> reason}})

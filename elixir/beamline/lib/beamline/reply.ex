@@ -58,12 +58,8 @@ defmodule Beamline.Reply do
        when is_integer(arity) and (why in [:overloaded, :no_replica, :noproc] or elem(why, 0) == :program_down),
        do: exit({reason, location})
 
-  defp fail({:error, %{__struct__: Beamline.Error, kind: kind} = error, stack}, location) when kind != :fault,
-    do:
-      fail(
-        {:error, Beamline.Error.exception(kind: :fault, message: error.message, reason: error, mfa: location), stack},
-        location
-      )
+  defp fail({:error, %{__struct__: Beamline.Error} = error, stack}, location),
+    do: reraise(Beamline.Error, [kind: :fault, message: error.message, reason: error, mfa: location], stack)
 
   defp fail({class, reason, remote_stack}, _location) do
     {:current_stacktrace, [_process_info, _fail | stack]} = Process.info(self(), :current_stacktrace)
