@@ -63,18 +63,16 @@ defmodule Beamline do
   """
   @spec start_link(keyword()) :: GenServer.on_start()
   def start_link(options) do
-    validate!(options)
-    TestMode.start_child(fn -> start_program(options) end)
+    options = validate!(options)
+    TestMode.start_child(fn -> start(options) end)
   end
 
   @doc false
   @spec start_program(keyword()) :: GenServer.on_start()
-  def start_program(options) do
-    case validate!(options) do
-      %{pool_size: 1} = options -> GenServer.start_link(Server, options, name: options.name)
-      options -> Supervisor.start_link(Pool, options, name: options.name)
-    end
-  end
+  def start_program(options), do: options |> validate!() |> start()
+
+  defp start(%{pool_size: 1} = options), do: GenServer.start_link(Server, options, name: options.name)
+  defp start(options), do: Supervisor.start_link(Pool, options, name: options.name)
 
   defp validate!(options) do
     Failure.default_mode!()

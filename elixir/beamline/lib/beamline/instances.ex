@@ -25,7 +25,7 @@ defmodule Beamline.Instances do
     end
   end
 
-  @doc "Chooses an instance for all that have `pid` among their callers."
+  @doc "Chooses an instance for a process, and for the processes that have it in `$callers`."
   @spec assign(pid(), module(), GenServer.name() | nil) :: :ok
   def assign(pid, module, name) do
     key = {:instance, module}

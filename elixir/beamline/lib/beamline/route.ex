@@ -7,7 +7,7 @@ defmodule Beamline.Route do
 
   @type target :: :any | {:key, binary()} | Resource.t()
 
-  @doc "Returns whether a child is running that would get a call with these options."
+  @doc "Returns whether the child that would get this call is running."
   @spec started?(module(), keyword()) :: boolean()
   def started?(module, options) do
     case Config.get(child(module, options[:to])) do

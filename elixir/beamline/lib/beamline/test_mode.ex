@@ -2,7 +2,7 @@ defmodule Beamline.TestMode do
   @moduledoc false
   # Whether this VM runs tests. Outside tests, a call only pays for `active?/0`.
 
-  @doc "Returns the setting `:testing`, with which no child starts."
+  @doc "Returns whether `:testing` is set. Children do not start if it is."
   @spec enabled?() :: boolean()
   def enabled? do
     case Application.get_env(:beamline, :testing, false) do
