@@ -105,6 +105,12 @@ fn variable(parameter: &Parameter) -> syn::Ident {
     ident
 }
 
+/// Returns a parameter's value. An error about the bare variable would point at the macro instead of the parameter.
+fn argument(parameter: &Parameter) -> TokenStream {
+    let variable = variable(parameter);
+    quote_spanned!(parameter.ident.span()=> ::core::convert::identity(#variable))
+}
+
 fn client_method(method: &Method) -> TokenStream {
     let Method { ident, parameters, .. } = method;
     let name = &method.names[0];
@@ -114,7 +120,7 @@ fn client_method(method: &Method) -> TokenStream {
         None => (quote!(ServiceCall), quote!(call), &method.result.value),
     };
     let send = |count: usize| {
-        let arguments = parameters[..count].iter().map(variable);
+        let arguments = parameters[..count].iter().map(argument);
         quote_spanned!(ident.span()=> __support::#function::<#value, #refusal>(&self.0, #name, (#(#arguments,)*)))
     };
     // Arguments that have their defaults are left out, so that a replica from before they were added understands the call.
