@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use beamline_cluster::Cluster;
 use beamline_flags::{NodeFlags, TopologyFlags};
+use beamline_node::internal::BoxFuture;
 use beamline_node::{Node, StopReason};
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
@@ -66,19 +67,22 @@ impl App {
         Ok((App::launch(flags).await.map_err(AppError::new)?, own))
     }
 
-    async fn launch(flags: AppFlags) -> Result<App, Problem> {
-        crate::init_logging();
-        let reach = Reach::of(&flags.node)?;
-        #[cfg(feature = "axum")]
-        let http = Http::new(flags.http, reach)?;
-        let topologies = flags.topologies.read(&flags.node)?;
-        let (node, cluster) = launch::start(flags.node, topologies, reach).await?;
-        Ok(App {
-            node,
-            cluster,
-            drain_time: flags.drain_time,
+    /// An `async fn` would be compiled as a part of the application, in each of its builds.
+    fn launch(flags: AppFlags) -> BoxFuture<'static, Result<App, Problem>> {
+        Box::pin(async move {
+            crate::init_logging();
+            let reach = Reach::of(&flags.node)?;
             #[cfg(feature = "axum")]
-            http,
+            let http = Http::new(flags.http, reach)?;
+            let topologies = flags.topologies.read(&flags.node)?;
+            let (node, cluster) = launch::start(flags.node, topologies, reach).await?;
+            Ok(App {
+                node,
+                cluster,
+                drain_time: flags.drain_time,
+                #[cfg(feature = "axum")]
+                http,
+            })
         })
     }
 
@@ -99,7 +103,11 @@ impl App {
     /// # Errors
     /// Fails if an HTTP port is not available, or the node stops by itself.
     pub async fn run(self) -> Result<(), AppError> {
-        self.run_until(pending::<()>()).await
+        self.run_boxed().await
+    }
+
+    fn run_boxed(self) -> BoxFuture<'static, Result<(), AppError>> {
+        Box::pin(self.run_until(pending::<()>()))
     }
 
     /// Like [`run`](App::run), and also drains when `event` completes, such as `supervisor.stopped()`.

@@ -15,6 +15,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 use crate::config::{Limits, Settings};
 use crate::ids::IdAllocator;
 use crate::metrics::NodeMetrics;
+use crate::resolver::BoxFuture;
 use crate::stopped::StopReason;
 
 /// The name, creation and port of a started node.
@@ -108,13 +109,13 @@ impl NodeContext {
 
     /// Spawns a task that is cancelled when the node stops.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-        self.spawn_joined(task).abort_handle()
+        self.spawn_joined(Box::pin(task)).abort_handle()
     }
 
     /// Like [`Self::spawn`], for a task that holds a resource such as the listening port. `Node::stop` waits for it to
     /// finish.
     pub(crate) fn spawn_awaited(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let task = self.spawn_joined(task);
+        let task = self.spawn_joined(Box::pin(task));
         let guard = self.release_guard();
         self.runtime.spawn(async move {
             // A cancelled task has released its resources too.
@@ -123,12 +124,12 @@ impl NodeContext {
         });
     }
 
-    fn spawn_joined(&self, task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
+    /// The box keeps Tokio's code for a task from being compiled again for each type of future.
+    fn spawn_joined(&self, mut task: BoxFuture<'static, ()>) -> JoinHandle<()> {
         let mut stopping = self.stopping.subscribe();
         let stop_flag = self.stopping.subscribe();
         self.runtime.spawn(async move {
             let mut stopped = pin!(stopping.wait_for(Option::is_some));
-            let mut task = pin!(task);
             let mut is_first = true;
             poll_fn(|context| {
                 // A task's waker never changes, so register it once and only check the flag after that.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use beamline_node::internal::BoxFuture;
 use beamline_node::{Epmd, Listen, Node, NodeBuilder};
 use beamline_proto::NodeName;
 
@@ -98,6 +99,15 @@ impl Builder {
     /// # Errors
     /// Fails if any node fails to start. The other nodes are then stopped.
     pub async fn start(self) -> Result<LocalCluster, Error> {
+        self.start_boxed().await
+    }
+
+    /// An `async fn` would be compiled again in each crate that calls it.
+    fn start_boxed(self) -> BoxFuture<'static, Result<LocalCluster, Error>> {
+        Box::pin(self.start_nodes())
+    }
+
+    async fn start_nodes(self) -> Result<LocalCluster, Error> {
         let network = Network::new().await.map_err(Error::Listen)?;
         let cookie = format!("{:032x}", rand::random::<u128>());
         let client = start_client(&network, &cookie).await?;

@@ -219,8 +219,15 @@ impl Processes {
     }
 
     fn drive(self: &Arc<Self>, guard: ExitGuard, future: impl Future<Output = ()> + Send + 'static) {
-        let process = Arc::clone(&guard.process);
         let bytes = size_of_val(&future);
+        // A debug build compiles the task once for all processes, and a release build saves the allocation.
+        #[cfg(debug_assertions)]
+        let future: crate::resolver::BoxFuture<'static, ()> = Box::pin(future);
+        self.spawn_task(guard, future, bytes);
+    }
+
+    fn spawn_task(&self, guard: ExitGuard, future: impl Future<Output = ()> + Send + 'static, bytes: usize) {
+        let process = Arc::clone(&guard.process);
         let task = self.context.runtime().spawn(ProcessTask { code: future, guard });
         process.set_task(task.abort_handle(), bytes);
         if self.context.is_stopping() {
