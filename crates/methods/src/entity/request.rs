@@ -55,7 +55,7 @@ pub fn finish_request<T: Serialize, R: Refusal>(outcome: Outcome<T, R>) -> Handl
         Err(Failure::Refused(refusal)) => Reply(Err(refusal)),
         Err(fault) => return Handled::Fault(fault.to_string()),
     };
-    let mut term = Vec::new();
+    let mut term = Vec::with_capacity(64);
     match write(&reply, &mut term) {
         Ok(()) if reply.0.is_ok() => Handled::Done(term),
         Ok(()) => Handled::Refused(term),

@@ -1,9 +1,7 @@
 //! The `GenServer` that runs an entity's methods.
 
-use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::panic::resume_unwind;
 use std::pin::pin;
-use std::task::Poll;
 
 use beamline_node::internal::hosting;
 use beamline_node::{Answer, Caller, GenServer, Next, Process};
@@ -58,14 +56,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         let Some(caller) = hosting::reply_handle(caller) else {
             return Err("call an entity by its id, not by its pid").into();
         };
-        let handled = {
-            let mut method = pin!(self.state.beamline_handle(call.request, &mut self.cx));
-            poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| method.as_mut().poll(context))) {
-                Ok(poll) => poll.map(Ok),
-                Err(panic) => Poll::Ready(Err(panic)),
-            })
-            .await
-        };
+        let handled = hosting::catch_payload(pin!(self.state.beamline_handle(call.request, &mut self.cx))).await;
         match handled {
             Ok(Handled::Done(reply) | Handled::Refused(reply)) => caller.reply(&reply),
             Ok(Handled::Fault(fault)) => {

@@ -1,8 +1,6 @@
 //! Runs calls that arrive in the frames of a port or a service. The rules for where a call runs are the same.
 
 use std::any::Any;
-use std::future::poll_fn;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
@@ -14,7 +12,7 @@ use bytes::Bytes;
 use super::{
     CallerInfo, FunctionNameRef, FunctionTable, MAX_INLINE_ARGUMENTS, Module, Raise, RunningCall, UNKNOWN_CALLER,
 };
-use crate::process::{Mfa, panic_line, panic_reason, record_locations};
+use crate::process::{Mfa, catch_payload, panic_line, panic_reason, record_locations};
 
 pub use super::blocking_pool::is_cancelled;
 
@@ -86,12 +84,7 @@ async fn exit_on_panic(
     call: impl Future<Output = Result<Vec<u8>, Raise>>,
     mfa: Option<&Mfa>,
 ) -> Result<Vec<u8>, Raise> {
-    let mut call = pin!(call);
-    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| call.as_mut().poll(context))) {
-        Ok(poll) => poll,
-        Err(panic) => Poll::Ready(Err(panic_exit(panic.as_ref(), mfa))),
-    })
-    .await
+    catch_payload(pin!(call)).await.unwrap_or_else(|panic| Err(panic_exit(panic.as_ref(), mfa)))
 }
 
 #[cold]

@@ -6,7 +6,7 @@ use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind, set_hook, take_hook};
 use std::pin::Pin;
 use std::sync::Once;
-use std::task::Poll;
+use std::task::{Context, Poll};
 
 use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Term};
@@ -61,16 +61,21 @@ impl CaughtPanic {
     }
 }
 
+/// Runs a future, and returns the payload if it panics.
+pub fn catch_payload<F: Future>(mut future: Pin<&mut F>) -> impl Future<Output = std::thread::Result<F::Output>> {
+    poll_fn(move |context| poll_caught(future.as_mut(), context))
+}
+
 /// Runs a future, and converts a panic into an exit reason. The log attributes the panic to `process`.
-pub(crate) async fn catch_panic<T>(
+pub(crate) fn catch_panic<T>(
     mut future: Pin<&mut impl Future<Output = T>>,
     process: Option<&ProcessState>,
-) -> Result<T, Bytes> {
-    poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
-        Ok(poll) => poll.map(Ok),
-        Err(panic) => Poll::Ready(Err(report_panic(panic.as_ref(), process))),
-    })
-    .await
+) -> impl Future<Output = Result<T, Bytes>> {
+    poll_fn(move |context| poll_caught(future.as_mut(), context).map_err(|panic| report_panic(panic.as_ref(), process)))
+}
+
+fn poll_caught<F: Future>(future: Pin<&mut F>, context: &mut Context<'_>) -> Poll<std::thread::Result<F::Output>> {
+    catch_unwind(AssertUnwindSafe(|| future.poll(context)))?.map(Ok)
 }
 
 /// Like [`catch_panic`], for a function that has no process. Returns the reason as a term.

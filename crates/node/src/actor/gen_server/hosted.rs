@@ -15,6 +15,7 @@ use beamline_term::codec::Decoder;
 use beamline_term::serde::read;
 use beamline_term::{Pid, Term, atom};
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use tokio::task::coop::poll_proceed;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{Instrument, Span, error};
@@ -134,6 +135,11 @@ pub(crate) fn spawn<S: GenServer, F: Feed<S>>(
     spawn_process(calls, calls.processes().caller_process(), StartMode::None, EntryPoint::server::<S>(), run).0
 }
 
+/// Keeps the decoder out of a request's future. Above 1 KiB, glibc takes much longer to allocate that.
+fn decode<T: DeserializeOwned>(request: Bytes) -> Result<T, beamline_term::serde::Error> {
+    read(&mut Decoder::new(&request))
+}
+
 /// How a server ends.
 enum Stop<S: GenServer> {
     /// It runs `terminate` with this reason, and then sends the reply that waits for that.
@@ -206,14 +212,8 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
     async fn handle(&mut self, event: Event) -> ControlFlow<Option<Stop<S>>> {
         let Hosted { state, me, system, .. } = self;
         let handled = match event {
-            Event::Work(Work::Call { request, trace, reply_to }) => match read(&mut Decoder::new(&request)) {
-                Ok(request) => Some(self.call(request, trace, reply_to).await?),
-                Err(error) => {
-                    reply_to.reject(&ErrorChain(&error).to_string());
-                    None
-                }
-            },
-            Event::Work(Work::Cast(request)) => match read(&mut Decoder::new(&request)) {
+            Event::Work(Work::Call { request, trace, reply_to }) => self.call(request, trace, reply_to).await?,
+            Event::Work(Work::Cast(request)) => match decode(request) {
                 Ok(request) => Some(state.cast(request, me).await.into()),
                 Err(error) => {
                     run::log_dropped(me, &error);
@@ -243,10 +243,17 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
 
     async fn call(
         &mut self,
-        request: S::Call,
+        request: Bytes,
         trace: Option<Bytes>,
         reply_to: Arc<dyn ReplyTo>,
-    ) -> ControlFlow<Option<Stop<S>>, Handled<S>> {
+    ) -> ControlFlow<Option<Stop<S>>, Option<Handled<S>>> {
+        let request = match decode(request) {
+            Ok(request) => request,
+            Err(error) => {
+                reply_to.reject(&ErrorChain(&error).to_string());
+                return Continue(None);
+            }
+        };
         let span = trace.map_or_else(Span::none, |trace| Carrier(trace).server_span(|| type_name::<S>().to_owned()));
         let process = Arc::clone(&self.me.state);
         let caller = Caller::hosted(Arc::clone(&reply_to));
@@ -265,7 +272,7 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
             }
             self.deferred.push(Arc::downgrade(&reply_to));
         }
-        Continue(handled)
+        Continue(Some(handled))
     }
 
     /// Handles messages until the deferred replies have been sent, and returns how to stop.
