@@ -288,15 +288,26 @@ impl<'a> Decoder<'a> {
     /// Calls `read` one nesting level deeper, enforcing the recursion limit.
     #[inline]
     pub(crate) fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let pending_elements = self.descend()?;
+        let result = read(self);
+        self.ascend(pending_elements);
+        result
+    }
+
+    /// Enters a nesting level, and returns the argument for [`Self::ascend`].
+    #[inline]
+    pub(crate) fn descend(&mut self) -> Result<usize> {
         if self.depth >= self.limits.depth.min(MAX_RECURSIVE_DEPTH) {
             return Err(self.limit_exceeded("depth"));
         }
-        let pending_elements = self.pending_elements;
         self.depth += 1;
-        let result = read(self);
+        Ok(self.pending_elements)
+    }
+
+    #[inline]
+    pub(crate) fn ascend(&mut self, pending_elements: usize) {
         self.depth -= 1;
         self.pending_elements = pending_elements;
-        result
     }
 
     /// Reads a tuple header and returns the arity.

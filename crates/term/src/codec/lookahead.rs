@@ -76,6 +76,21 @@ impl<'a> Decoder<'a> {
         Some(name)
     }
 
+    /// Like [`Self::known_atom`], for one name.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    pub(crate) fn take_atom(&mut self, name: &str) -> bool {
+        let Some(([tag::SMALL_ATOM_UTF8, length, text @ ..], remaining)) =
+            self.remaining.split_at_checked(2 + name.len())
+        else {
+            return false;
+        };
+        let is_there = usize::from(*length) == name.len() && is_same_name(name.as_bytes(), text);
+        if is_there {
+            self.remaining = remaining;
+        }
+        is_there
+    }
+
     /// Reads a binary and borrows its bytes from the input.
     ///
     /// # Errors

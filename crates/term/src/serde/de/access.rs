@@ -23,7 +23,10 @@ pub(super) fn nested<'de, T>(
     decoder: &mut Decoder<'de>,
     read: impl FnOnce(&mut Decoder<'de>) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    decoder.nested(|decoder| Ok(read(decoder)))?
+    let pending_elements = decoder.descend()?;
+    let result = read(decoder);
+    decoder.ascend(pending_elements);
+    result
 }
 
 /// Charges the next value to the memory budget. Values of up to 8 bytes are free, because they are not much larger than
@@ -204,6 +207,13 @@ pub(super) struct FieldAccess<'d, 'de> {
     in_rest: bool,
 }
 
+/// What a struct's visitor gets next.
+enum Key<'de> {
+    Text(Cow<'de, str>),
+    Other,
+    End,
+}
+
 impl<'d, 'de> FieldAccess<'d, 'de> {
     pub(super) fn visit<V: Visitor<'de>>(
         decoder: &'d mut Decoder<'de>,
@@ -221,6 +231,46 @@ impl<'d, 'de> FieldAccess<'d, 'de> {
             check_exhausted(pairs.remaining)?;
             Ok(value)
         })
+    }
+
+    /// Reads the next key if it is the next field. Rust and packed calls send the fields in their order.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn expected_field(&mut self) -> Option<&'static str> {
+        let field = self.fields.get(self.fields.len().wrapping_sub(self.remaining))?;
+        let start = self.decoder.position();
+        self.decoder.take_atom(field).then(|| {
+            self.key = start;
+            self.remaining -= 1;
+            *field
+        })
+    }
+
+    fn read_key(&mut self) -> Result<Key<'de>, Error> {
+        while self.remaining > 0 {
+            self.remaining -= 1;
+            self.decoder.set_pending_elements(self.outer, 2 * self.remaining + 1);
+            self.key = self.decoder.position();
+            if let Some(field) = self.decoder.known_atom(self.fields) {
+                return Ok(Key::Text(field.into()));
+            }
+            let text = match self.decoder.peek_tag()? {
+                tag if is_text(tag) => read_text(self.decoder)?,
+                _ => None,
+            };
+            if text.is_none() && self.decoder.position() == self.key {
+                self.decoder.skip()?;
+            }
+            if (self.module.is_some() || self.rest.is_some()) && self.try_skip_entry(text.as_deref())? {
+                continue;
+            }
+            if text.as_deref() == Some(STRUCT) {
+                check_loaded(self.decoder, self.fields)?;
+            }
+            return Ok(text.map_or(Key::Other, Key::Text));
+        }
+        self.in_rest = self.rest.is_some();
+        self.decoder.set_pending_elements(self.outer, 0);
+        Ok(if self.in_rest { Key::Text(REST.into()) } else { Key::End })
     }
 
     /// Consumes the value and returns `true` if `key` is a struct marker or belongs to the `$rest` field.
@@ -297,43 +347,17 @@ impl<'de> de::MapAccess<'de> for FieldAccess<'_, 'de> {
 
     #[inline]
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Error> {
-        while self.remaining > 0 {
-            self.remaining -= 1;
-            self.decoder.set_pending_elements(self.outer, 2 * self.remaining + 1);
-            self.key = self.decoder.position();
-            // Rust and packed calls send the fields in their order, so try the expected one first.
-            let expected =
-                self.fields.iter().rev().nth(self.remaining).and_then(|name| self.decoder.known_atom(&[name]));
-            if let Some(field) = expected.or_else(|| self.decoder.known_atom(self.fields)) {
-                let key = seed.deserialize(IntoDeserializer::<Error>::into_deserializer(field));
-                return key.map(Some).map_err(|error| error.at_offset(self.key));
-            }
-            let text = match self.decoder.peek_tag()? {
-                tag if is_text(tag) => read_text(self.decoder)?,
-                _ => None,
-            };
-            if text.is_none() && self.decoder.position() == self.key {
-                self.decoder.skip()?;
-            }
-            if (self.module.is_some() || self.rest.is_some()) && self.try_skip_entry(text.as_deref())? {
-                continue;
-            }
-            if text.as_deref() == Some(STRUCT) {
-                check_loaded(self.decoder, self.fields)?;
-            }
-            let key = match &text {
-                Some(text) => seed.deserialize(IntoDeserializer::<Error>::into_deserializer(text.as_ref())),
-                // Pass a placeholder name for a key that cannot be a field.
-                None => seed.deserialize(de::value::BytesDeserializer::new(&[tag::NIL])),
-            };
+        if let Some(field) = self.expected_field() {
+            let key = seed.deserialize(IntoDeserializer::<Error>::into_deserializer(field));
             return key.map(Some).map_err(|error| error.at_offset(self.key));
         }
-        self.in_rest = self.rest.is_some();
-        self.decoder.set_pending_elements(self.outer, 0);
-        match self.in_rest {
-            true => seed.deserialize(IntoDeserializer::<Error>::into_deserializer(REST)).map(Some),
-            false => Ok(None),
-        }
+        let key = match self.read_key()? {
+            Key::Text(text) => seed.deserialize(IntoDeserializer::<Error>::into_deserializer(text.as_ref())),
+            // Pass a placeholder name for a key that cannot be a field.
+            Key::Other => seed.deserialize(de::value::BytesDeserializer::new(&[tag::NIL])),
+            Key::End => return Ok(None),
+        };
+        key.map(Some).map_err(|error| error.at_offset(self.key))
     }
 
     #[inline]

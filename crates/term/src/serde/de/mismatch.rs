@@ -20,6 +20,11 @@ const MAX_DESCRIBED_BYTES: usize = 4096;
 
 #[cold]
 pub(super) fn type_mismatch(decoder: &Decoder<'_>, expected: impl std::fmt::Display) -> Error {
+    describe_mismatch(decoder, &expected)
+}
+
+/// This is compiled once, instead of once for each visitor.
+fn describe_mismatch(decoder: &Decoder<'_>, expected: &dyn std::fmt::Display) -> Error {
     let offset = decoder.position();
     Error::mismatch(expected, found(&mut decoder.fork_at(offset))).at_offset(offset)
 }

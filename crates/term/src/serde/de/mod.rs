@@ -192,8 +192,9 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        if let Some(name) = self.decoder.known_atom(&["true", "false"]) {
-            return visitor.visit_bool(name == "true");
+        let is_true = self.decoder.take_atom("true");
+        if is_true || self.decoder.take_atom("false") {
+            return visitor.visit_bool(is_true);
         }
         if let tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM = self.decoder.peek_tag()? {
             let start = self.decoder.position();
@@ -296,7 +297,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.decoder.peek_tag()? {
-            tag::SMALL_ATOM_UTF8 if self.decoder.known_atom(&["nil"]).is_some() => visitor.visit_none(),
+            tag::SMALL_ATOM_UTF8 if self.decoder.take_atom("nil") => visitor.visit_none(),
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
                 if consume_atom_if(self.decoder, is_nil)? { visitor.visit_none() } else { visitor.visit_some(self) }
             }

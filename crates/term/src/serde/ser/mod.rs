@@ -179,7 +179,12 @@ impl<'a> ser::Serializer for Serializer<'a> {
 
     #[inline]
     fn serialize_bool(self, value: bool) -> Result<(), Error> {
-        encode::atom_str(self.out, if value { "true" } else { "false" });
+        // With a constant length, neither branch calls `memcpy`.
+        if value {
+            encode::atom_str(self.out, "true")
+        } else {
+            encode::atom_str(self.out, "false")
+        }
         Ok(())
     }
 
