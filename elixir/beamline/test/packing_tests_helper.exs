@@ -55,8 +55,12 @@ defmodule Beamline.PackingTests do
     {Process.delete(:write) || :plain, Process.delete(:read) || :plain}
   end
 
-  defp type(0),
-    do: Enum.random([:any, :integer, :float, :binary, :boolean, {:atom, Enum.random(@keys)}, {:struct, DateTime, []}])
+  defp type(0) do
+    type =
+      Enum.random([:any, :integer, :float, :binary, :boolean, {:atom, Enum.random(@keys)}, {:struct, DateTime, []}])
+
+    Enum.random([type, {:union, [type, {:atom, nil}]}])
+  end
 
   defp type(depth) do
     fields = for key <- Enum.take_random(@keys, Enum.random(0..3)), do: {key, type(depth - 1)}

@@ -13,12 +13,27 @@ pub(super) enum Layout {
     Integer,
     Float,
     Binary,
+    Boolean,
+    Optional(Scalar),
     Atom(EncodedAtom),
     List(Box<Layout>),
     Tuple(Vec<Layout>),
     Map(Vec<Field>),
     Union(Union),
 }
+
+/// A value that keeps its place if it is `nil`, so that one pattern in Elixir matches both cases.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Scalar {
+    Integer,
+    Float,
+    Binary,
+}
+
+pub(super) const TRUE: &[u8] = b"w\x04true";
+pub(super) const FALSE: &[u8] = b"w\x05false";
+pub(super) const NIL: &[u8] = b"w\x03nil";
 
 #[derive(Deserialize)]
 #[serde(from = "(Atom, Layout)")]

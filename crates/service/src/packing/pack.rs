@@ -3,7 +3,7 @@
 use beamline_term::codec::{Decoder, tag};
 
 use super::PACKED;
-use super::layout::{Field, Layout, Union, take, take_size};
+use super::layout::{FALSE, Field, Layout, NIL, Scalar, TRUE, Union, take, take_size};
 
 pub(super) fn reply(layout: &Layout, mut term: &[u8]) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(term.len());
@@ -22,22 +22,45 @@ fn value(layout: &Layout, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
             out.push(tag::VERSION);
             out.extend_from_slice(bytes);
         }
-        Layout::Integer => out.extend_from_slice(&integer(term)?.to_be_bytes()),
-        Layout::Float => {
-            expect(term, &[tag::NEW_FLOAT])?;
-            out.extend_from_slice(&take::<8>(term)?);
+        Layout::Integer => scalar(Scalar::Integer, term, out)?,
+        Layout::Float => scalar(Scalar::Float, term, out)?,
+        Layout::Binary => scalar(Scalar::Binary, term, out)?,
+        Layout::Boolean if expect(term, TRUE).is_some() => out.push(1),
+        Layout::Boolean => {
+            expect(term, FALSE)?;
+            out.push(0);
         }
-        Layout::Binary => {
-            expect(term, &[tag::BINARY])?;
-            let size = take_size(term)?;
-            out.extend_from_slice(&u16::try_from(size).ok()?.to_be_bytes());
-            out.extend_from_slice(term.split_off(..size)?);
-        }
+        Layout::Optional(kind) => match (expect(term, NIL), kind) {
+            (Some(()), Scalar::Binary) => out.extend_from_slice(&[0; 1 + 2]),
+            (Some(()), Scalar::Integer | Scalar::Float) => out.extend_from_slice(&[0; 1 + 8]),
+            (None, _) => {
+                out.push(1);
+                scalar(*kind, term, out)?;
+            }
+        },
         Layout::Atom(atom) => atom.expect(term)?,
         Layout::List(element) => with_size(out, |out| list(element, term, out))?,
         Layout::Tuple(elements) => tuple(elements, term, out)?,
         Layout::Map(fields) => map(fields, term, out)?,
         Layout::Union(members) => union(members, term, out)?,
+    }
+    Some(())
+}
+
+#[inline(always)]
+fn scalar(kind: Scalar, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match kind {
+        Scalar::Integer => out.extend_from_slice(&integer(term)?.to_be_bytes()),
+        Scalar::Float => {
+            expect(term, &[tag::NEW_FLOAT])?;
+            out.extend_from_slice(&take::<8>(term)?);
+        }
+        Scalar::Binary => {
+            expect(term, &[tag::BINARY])?;
+            let size = take_size(term)?;
+            out.extend_from_slice(&u16::try_from(size).ok()?.to_be_bytes());
+            out.extend_from_slice(term.split_off(..size)?);
+        }
     }
     Some(())
 }

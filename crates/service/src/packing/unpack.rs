@@ -2,7 +2,7 @@
 
 use beamline_term::codec::{encode, tag};
 
-use super::layout::{Field, Layout, Union, take, take_size};
+use super::layout::{FALSE, Field, Layout, NIL, Scalar, TRUE, Union, take, take_size};
 
 /// Arguments cannot expand beyond this size.
 const MAX_SIZE: usize = 64 << 20;
@@ -24,12 +24,22 @@ pub(super) fn arguments(layouts: &[Layout], mut input: &[u8]) -> Option<Vec<u8>>
 fn value(layout: &Layout, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
     match layout {
         Layout::Any => out.extend_from_slice(leaf(input)?.strip_prefix(&[tag::VERSION])?),
-        Layout::Integer => encode::integer(out, i64::from_be_bytes(take(input)?)),
-        Layout::Float => {
-            out.push(tag::NEW_FLOAT);
-            out.extend_from_slice(&take::<8>(input)?);
+        Layout::Integer => scalar(Scalar::Integer, input, out)?,
+        Layout::Float => scalar(Scalar::Float, input, out)?,
+        Layout::Binary => scalar(Scalar::Binary, input, out)?,
+        Layout::Boolean => match take(input)? {
+            [0] => out.extend_from_slice(FALSE),
+            _ => out.extend_from_slice(TRUE),
+        },
+        Layout::Optional(kind) => {
+            let start = out.len();
+            let is_nil = take(input)? == [0];
+            scalar(*kind, input, out)?;
+            if is_nil {
+                out.truncate(start);
+                out.extend_from_slice(NIL);
+            }
         }
-        Layout::Binary => encode::binary(out, leaf(input)?),
         Layout::Atom(atom) => atom.write(out),
         Layout::List(element) => {
             let size = take_size(input)?;
@@ -38,6 +48,19 @@ fn value(layout: &Layout, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
         Layout::Tuple(elements) => tuple(elements, input, out)?,
         Layout::Map(fields) => map(fields, input, out)?,
         Layout::Union(members) => union(members, input, out)?,
+    }
+    Some(())
+}
+
+#[inline(always)]
+fn scalar(kind: Scalar, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match kind {
+        Scalar::Integer => encode::integer(out, i64::from_be_bytes(take(input)?)),
+        Scalar::Float => {
+            out.push(tag::NEW_FLOAT);
+            out.extend_from_slice(&take::<8>(input)?);
+        }
+        Scalar::Binary => encode::binary(out, leaf(input)?),
     }
     Some(())
 }

@@ -8,12 +8,14 @@ defmodule Beamline.Layout do
           | :integer
           | :float
           | :binary
+          | :boolean
+          | {:optional, :integer | :float | :binary}
           | {:atom, atom()}
           | {:list, t()}
           | {:tuple | :union, [t()]}
           | {:map, [{atom(), t()}]}
 
-  @typedoc "A type in a generated module. It can also be `:boolean`, `{:struct, module, fields}` or `{:values, type}`."
+  @typedoc "A type in a generated module. It can also be `{:struct, module, fields}` or `{:values, type}`."
   @type type :: atom() | tuple()
 
   @calendar [calendar: {:atom, Calendar.ISO}]
@@ -33,7 +35,6 @@ defmodule Beamline.Layout do
   }
 
   @spec of(type()) :: t()
-  def of(:boolean), do: {:union, [{:atom, true}, {:atom, false}]}
   def of({:values, _type}), do: :any
   def of({:tuple, types}), do: {:tuple, Enum.map(types, &of/1)}
   def of({:map, fields}), do: {:map, for({key, type} <- Enum.uniq_by(fields, &elem(&1, 0)), do: {key, of(type)})}
@@ -46,8 +47,11 @@ defmodule Beamline.Layout do
   end
 
   def of({:union, types}) do
-    members = types |> Enum.flat_map(&members(of(&1))) |> Enum.uniq() |> Enum.sort_by(&(&1 == :any))
-    if length(members) in 1..255, do: {:union, members}, else: :any
+    case types |> Enum.flat_map(&members(of(&1))) |> Enum.uniq() |> Enum.sort_by(&(&1 == :any)) do
+      [scalar, {:atom, nil}] when scalar in [:integer, :float, :binary] -> {:optional, scalar}
+      members when length(members) in 1..255 -> {:union, members}
+      _members -> :any
+    end
   end
 
   def of({:struct, module, fields}) do
@@ -84,5 +88,7 @@ defmodule Beamline.Layout do
   def atoms?(members), do: Enum.all?(members, &match?({:atom, _name}, &1))
 
   defp members({:union, members}), do: members
+  defp members(:boolean), do: [{:atom, true}, {:atom, false}]
+  defp members({:optional, scalar}), do: [scalar, {:atom, nil}]
   defp members(layout), do: [layout]
 end

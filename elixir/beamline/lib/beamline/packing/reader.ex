@@ -29,6 +29,13 @@ defmodule Beamline.Packing.Reader do
     {sized(var, 16), quote(do: if(unquote(long?), do: :binary.copy(unquote(var)), else: unquote(var)))}
   end
 
+  defp read(:boolean, var), do: {[var], quote(do: unquote(var) === 1)}
+
+  defp read({:optional, scalar}, flag) do
+    {segments, value} = read(scalar)
+    {[flag | segments], quote(do: if(unquote(flag) === 1, do: unquote(value)))}
+  end
+
   defp read({:tuple, layouts}, _var) do
     {segments, values} = read_all(layouts)
     {segments, {:{}, [], values}}

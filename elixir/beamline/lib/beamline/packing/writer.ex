@@ -10,6 +10,7 @@ defmodule Beamline.Packing.Writer do
   @max_leaf_size 0xFFFF
   # Larger integers are bignums, which are slow to compare with.
   @max_integer 2 ** 59 - 1
+  @placeholders %{integer: 0, float: 0.0, binary: ""}
 
   defstruct [:pattern, guards: [], steps: [], segments: []]
 
@@ -60,6 +61,17 @@ defmodule Beamline.Packing.Writer do
         quote(do: is_binary(unquote(var)) and byte_size(unquote(var)) <= unquote(@max_leaf_size)),
         sized(var, 16)
       )
+
+  defp write(:boolean, var), do: write({:union, [{:atom, false}, {:atom, true}]}, var)
+
+  defp write({:optional, scalar}, var) do
+    part = write(scalar)
+    flag = variable()
+    absent = clause(write({:atom, nil}), {0, @placeholders[scalar]})
+    choice = quote(generated: true, do: case(unquote(var), do: unquote(absent ++ clause(part, {1, part.pattern}))))
+    step = quote(do: unquote({flag, part.pattern}) = unquote(choice))
+    %__MODULE__{pattern: var, steps: [step], segments: [flag | part.segments]}
+  end
 
   defp write({:tuple, layouts}, _var), do: write_all(layouts, &{:{}, [], &1})
 
