@@ -11,14 +11,16 @@ defmodule Beamline.Channel do
   # The owner sends when its mailbox is empty, or after this many messages.
   @max_events 128
   @max_delay 100
-  # How often the owner lets other processes add to a batch before it sends that.
-  @max_yields 2
+  # How often the owner lets other processes add to a batch, and after how many microseconds it stops doing so. On a
+  # busy VM, a single yield can take that long.
+  @max_yields 16
+  @max_gather_time 500
   # A sweep for withdrawn calls reads all unsent messages, so withdrawals are collected for this long.
   @sweep_interval 50
 
   # `unsent` holds finished messages, and `transfers` the large frames. `delay` is above zero while the connection
-  # is busy. `incoming` has the incomplete frames of the other end.
-  defstruct [:peer, :token, batch: [], size: 0, events: 0, yields: 0] ++
+  # is busy. `incoming` has the incomplete frames of the other end. `due_at` is when the batch stops gathering frames.
+  defstruct [:peer, :token, :due_at, batch: [], size: 0, events: 0, yields: 0] ++
               [unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}, withdrawn: %{}, swept_at: nil]
 
   @type t :: %__MODULE__{}
@@ -98,30 +100,44 @@ defmodule Beamline.Channel do
     cond do
       channel.peer == nil or idle?(channel) -> {:noreply, state, :infinity}
       channel.events >= @max_events -> continue(%{state | channel: flush(channel)})
-      true -> {:noreply, %{state | channel: %{channel | events: channel.events + 1}}, channel.delay}
+      true -> {:noreply, %{state | channel: count_event(channel)}, channel.delay}
     end
   end
+
+  defp count_event(channel),
+    do: %{channel | events: channel.events + 1, due_at: channel.due_at || now() + @max_gather_time}
+
+  defp now, do: System.monotonic_time(:microsecond)
 
   defp idle?(channel), do: channel.size == 0 and channel.transfers == [] and :queue.is_empty(channel.unsent)
 
   @doc """
-  Flushes, or first lets the processes that are ready run, if other calls are in progress. Their frames can then share
-  the message. This waits for no timer.
+  Flushes, or first lets the processes that are ready run, once for each other call in progress. Their frames can then
+  share the message. This waits for no timer.
   """
-  @spec flush_soon(t(), boolean()) :: t()
-  def flush_soon(%{yields: yields, size: size} = channel, true = _busy?) when yields < @max_yields and size > 0 do
-    :erlang.yield()
-    %{channel | yields: yields + 1}
+  @spec flush_soon(t(), integer()) :: t()
+  def flush_soon(channel, other_calls) do
+    if channel.yields < min(other_calls, @max_yields) and gathering?(channel) do
+      :erlang.yield()
+      %{channel | yields: channel.yields + 1}
+    else
+      flush(channel)
+    end
   end
 
-  def flush_soon(channel, _busy?), do: flush(channel)
+  @doc "Flushes unless the batch is still gathering. Incoming messages could otherwise hold it back."
+  @spec flush_if_due(t()) :: t()
+  def flush_if_due(channel), do: if(gathering?(channel), do: channel, else: flush(channel))
+
+  defp gathering?(%{size: size, transfers: [], due_at: due_at}) when size > 0 and due_at != nil, do: now() < due_at
+  defp gathering?(_channel), do: false
 
   @doc "Sends all small frames and one part, as far as the connection takes them."
   @spec flush(t()) :: t()
   def flush(%{peer: nil} = channel), do: channel
 
   def flush(channel) do
-    channel = %{channel | events: 0, yields: 0} |> close_batch() |> sweep() |> send_unsent()
+    channel = %{channel | events: 0, yields: 0, due_at: nil} |> close_batch() |> sweep() |> send_unsent()
     if channel.delay == 0, do: channel |> take_part() |> send_unsent(), else: channel
   end
 

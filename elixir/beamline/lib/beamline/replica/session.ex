@@ -51,7 +51,7 @@ defmodule Beamline.Replica.Session do
 
   @impl true
   def handle_info({token, batch}, %{channel: %{token: token}} = state) when is_binary(batch) do
-    {frames, channel} = Channel.read(Channel.flush(state.channel), batch)
+    {frames, channel} = Channel.read(Channel.flush_if_due(state.channel), batch)
     now = now()
     state = List.foldl(frames, %{state | channel: channel}, &handle_frame(&1, &2, now))
     state |> schedule_sweep() |> Channel.continue()
@@ -61,7 +61,7 @@ defmodule Beamline.Replica.Session do
     do: state |> finish(id, ending, frame) |> take_results(@max_results) |> Channel.continue()
 
   def handle_info(:timeout, state),
-    do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, state.calls != %{})})
+    do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, map_size(state.calls))})
 
   def handle_info({:EXIT, worker, {:shutdown, worker}}, state), do: Channel.continue(state)
 

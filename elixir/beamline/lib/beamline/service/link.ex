@@ -77,14 +77,14 @@ defmodule Beamline.Service.Link do
   end
 
   def handle_info({token, batch}, %{channel: %{token: token}} = state) when is_binary(batch) do
-    {frames, channel} = Channel.read(Channel.flush(state.channel), batch)
+    {frames, channel} = Channel.read(Channel.flush_if_due(state.channel), batch)
     now = System.monotonic_time(:microsecond)
     state = wake(%{state | channel: channel, silent_ticks: 0})
     frames |> handle_frames(state, state.pending, [], now) |> Channel.continue()
   end
 
   def handle_info(:timeout, state),
-    do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, map_size(state.pending) > 1)})
+    do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, map_size(state.pending) - 1)})
 
   def handle_info({:write, id, frames}, state), do: state |> push(id, frames) |> Channel.continue()
   def handle_info({:cancel, id}, state), do: id |> cancel(state) |> Channel.continue()
