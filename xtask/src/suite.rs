@@ -80,6 +80,9 @@ fn in_sequence(report: &mut Report, scope: Scope) {
         checks::lints(report, Packages::Library);
     }
     let is_built = build(report, scope);
+    if is_built && scope == Scope::Long {
+        images(report, image::build);
+    }
     report.stage("tools");
     if installer.join().is_err() {
         report.check("tool installation", false);
@@ -101,6 +104,7 @@ fn extended(report: &mut Report) {
     }
     compile_fail::check(report);
     let installation = |report: &mut Report| {
+        images(report, image::build_for_tests);
         report.stage("tools");
         install(Scope::Extended);
         mix::dialyzer(report);
@@ -109,17 +113,17 @@ fn extended(report: &mut Report) {
         doctests(report, Scope::Extended);
         checks::lints(report, Packages::All);
     });
-    report.in_parallel(
-        |report| tests(report, Scope::Extended),
-        |report| {
-            // This comes first, because it leaves Cargo's lock on the build folder to the test runner.
-            fuzz::check(report);
-            checks::fewer_features(report);
-            platforms::check_library(report);
-            checks::documentation(report);
-            semver::check_newest(report);
-        },
-    );
+    // Cargo locks its build folder, so only checks with a folder of their own can run next to these.
+    let in_build_folder = |report: &mut Report| {
+        tests(report, Scope::Extended);
+        checks::fewer_features(report);
+        checks::documentation(report);
+        semver::check_newest(report);
+    };
+    report.in_parallel(in_build_folder, |report| {
+        fuzz::check(report);
+        platforms::check_library(report);
+    });
 }
 
 fn install(scope: Scope) {
@@ -131,18 +135,20 @@ fn install(scope: Scope) {
     }
 }
 
-/// Builds the tests, and the binaries and images that cluster tests start.
+/// Builds the tests, and the binaries that cluster tests start.
 fn build(report: &mut Report, scope: Scope) -> bool {
     report.stage("build");
     // Use one command. Binaries built without the tests would get different features and be compiled twice.
     let is_built = run::succeeds(cargo().arg("build").args(TARGETS).args(scope.packages().arguments()));
     report.check("build", is_built);
-    if is_built && !scope.is_first_tier() && image::has_docker() {
-        report.stage("images");
-        let images = if scope == Scope::Long { image::build() } else { image::build_for_tests() };
-        report.check("images", images.inspect_err(|error| println!("cannot build the images: {error}")).is_ok());
-    }
     is_built
+}
+
+fn images(report: &mut Report, build: fn() -> Result<(), String>) {
+    if image::has_docker() {
+        report.stage("images");
+        report.check("images", build().inspect_err(|error| println!("cannot build the images: {error}")).is_ok());
+    }
 }
 
 fn tests(report: &mut Report, scope: Scope) {
@@ -203,6 +209,12 @@ fn cargo_tests(report: &mut Report, scope: Scope) {
 
 fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, scope: Scope) {
     command.env("BEAMLINE_SKIP_LOG", skip_log()).envs(assets::variables());
+    // The default, ChaCha, is slow without optimisation.
+    command.env("PROPTEST_RNG_ALGORITHM", "xs");
+    // An idle scheduler that spins takes the CPU from other tests. Unlike `ERL_FLAGS`, Rust nodes do not read these.
+    for release in 25..=29 {
+        command.env(format!("ERL_OTP{release}_FLAGS"), "+sbwt none +sbwtdcpu none +sbwtdio none");
+    }
     if matches!(scope, Scope::Core | Scope::Quick) {
         command.env("PROPTEST_CASES", "64");
     }

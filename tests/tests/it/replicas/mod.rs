@@ -7,6 +7,7 @@ mod methods;
 mod pricing;
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
 
 use beamline::node::{Epmd as EpmdConfig, Visibility};
@@ -34,8 +35,12 @@ const ORDERS: &str = r#"
 
 /// Compiles Elixir code on the node, which may not see this file system.
 pub(crate) fn compile(beam: &mut Beam, source: &str) {
+    beam.eval(&format!("Code.compile_string({}); :ok", literal(source)));
+}
+
+fn literal(source: &str) -> String {
     let hex: String = source.bytes().map(|byte| format!("{byte:02X}")).collect();
-    beam.eval(&format!(r#"Code.compile_string(Base.decode16!("{hex}")); :ok"#));
+    format!(r#"Base.decode16!("{hex}")"#)
 }
 
 /// Starts an Elixir node with the modules of the Mix package that services need.
@@ -53,8 +58,11 @@ pub(crate) fn start_with_package(otp: Otp, epmd: &Epmd, cookie: &str) -> Beam {
     files.sort_by_key(|file| {
         !["channel.ex", "failures.ex", "owners.ex", "request.ex", "resource.ex"].iter().any(|name| file.ends_with(name))
     });
-    for file in files {
-        compile(&mut beam, &std::fs::read_to_string(file).expect("a source file"));
+    let sources: Vec<_> = files.iter().map(|file| std::fs::read_to_string(file).expect("a source file")).collect();
+    // A file's modules depend on the structs of the others, so any change must compile all of them again.
+    let version = BuildHasherDefault::<DefaultHasher>::new().hash_one(&sources);
+    for source in sources {
+        beam.eval(&format!("load_cached.({}); :ok", literal(&format!("{source}# {version}"))));
     }
     beam
 }
