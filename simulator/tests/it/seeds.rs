@@ -78,7 +78,7 @@ fn heavy_same_seed_gives_the_same_trace() -> Result<(), String> {
 #[test]
 fn heavy_otp_peers_alone_lose_names() {
     // The search starts at a seed that has failed before.
-    let mut failures = (15..215).filter_map(|seed| simulate(&format!("{seed} --nodes 6 --otp 6")).err());
+    let mut failures = (32..232).filter_map(|seed| simulate(&format!("{seed} --nodes 6 --otp 6")).err());
     assert!(failures.any(|failure| failure.contains("the names differ")));
 }
 
