@@ -31,7 +31,9 @@ defmodule Beamline.PackingTests do
 
     for size <- [64, 65] do
       [row | _rows] = Call.call({Fixture, :echo, 1}, [rows.(100, size)], [], codec)
-      assert :binary.referenced_byte_size(row.text) == size
+      assert byte_size(row.text) == size
+      # OTP 27 counts a binary of up to 64 bytes in bits, so compare with one that shares no memory.
+      assert :binary.referenced_byte_size(row.text) == :binary.referenced_byte_size(:binary.copy(row.text))
     end
   end
 
