@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use beamline_cluster::Cluster;
 use beamline_flags::{NodeFlags, TopologyFlags};
-use beamline_node::internal::BoxFuture;
+use beamline_node::transport::BoxFuture;
 use beamline_node::{Node, StopReason};
 use clap::builder::Resettable;
 use clap::error::ErrorKind;

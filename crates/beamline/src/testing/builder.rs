@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use beamline_node::internal::BoxFuture;
+use beamline_node::transport::BoxFuture;
 use beamline_node::{Epmd, Listen, Node, NodeBuilder};
 use beamline_proto::NodeName;
 

@@ -19,7 +19,6 @@ pub use crate::cause::is_timeout_code;
 use crate::environment::{EnvironmentError, ErlFlags, cookie, process_variable, read_visibility};
 use crate::error::CallError;
 use crate::node::Node;
-pub use crate::resolver::BoxFuture;
 use crate::service::mesh;
 pub use crate::signal::shutdown_signal;
 use crate::tls::Tls;

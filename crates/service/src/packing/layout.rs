@@ -31,6 +31,7 @@ pub(super) enum Scalar {
     Binary,
 }
 
+// Encoded atoms: `w` is the tag `SMALL_ATOM_UTF8_EXT`, and the length follows it.
 pub(super) const TRUE: &[u8] = b"w\x04true";
 pub(super) const FALSE: &[u8] = b"w\x05false";
 pub(super) const NIL: &[u8] = b"w\x03nil";

@@ -181,11 +181,10 @@ fn streams_a_gigabyte(otp: Otp, visibility: Visibility) {
     });
     let mut samples: Vec<Vec<u64>> = Vec::new();
     while !reader.is_finished() || cluster.beam.eval("Process.alive?(reader.pid)") == "true" {
-        let status = std::fs::read_to_string("/proc/self/status").expect("this process's status");
-        let own = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next()?.parse().ok());
+        let own = test_support::resident_kib(std::process::id());
         let beam = cluster.beam.eval("div(:erlang.memory(:total), 1024)").parse().expect("a size");
         let replicas = cluster.replicas.iter().map(|(_, program)| program.resident_kib());
-        samples.push([own.expect("a size"), beam].into_iter().chain(replicas).collect());
+        samples.push([own, beam].into_iter().chain(replicas).collect());
         sleep(SECOND / 10);
     }
     assert_eq!(cluster.runtime.block_on(reader).expect("the reader finishes"), 1 << 30);

@@ -37,13 +37,6 @@ async fn rejects_oversized_bodies_and_headers() {
     assert_eq!(raw(site.address, &head(&long)).await.status, 431);
 }
 
-/// Returns the resident memory of this process in bytes.
-fn resident() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("VmRSS");
-    line.trim().trim_end_matches(" kB").trim().parse::<u64>().expect("a number") * 1024
-}
-
 /// The clients trickle bytes and never finish a request. They run in this process, so their memory is counted too.
 #[tokio::test]
 #[cfg(target_os = "linux")]
@@ -54,7 +47,7 @@ async fn thousand_slow_clients_use_little_memory_and_do_not_block_others() {
     // Keep one authenticated connection open throughout.
     let mut page = signed_in.events("/items/one?refresh=pause").await;
     read_until(&mut page, "event: page").await;
-    let before = resident();
+    let before = test_support::resident_kib(std::process::id());
     let mut slow = Vec::new();
     let mut rejected = 0;
     for number in 0..1000 {
@@ -74,9 +67,9 @@ async fn thousand_slow_clients_use_little_memory_and_do_not_block_others() {
         let _ = client.write_all(b"xxxxxxxxxxxxxxxx").await;
     }
     assert_eq!(signed_in.get("/items/one").await.status, 200);
-    let growth = resident().saturating_sub(before);
-    println!("1000 slow clients ({rejected} rejected immediately) added {} KiB", growth / 1024);
-    assert!(growth < 24 * 1024 * 1024, "{growth} bytes");
+    let growth = test_support::resident_kib(std::process::id()).saturating_sub(before);
+    println!("1000 slow clients ({rejected} rejected immediately) added {growth} KiB");
+    assert!(growth < 24 * 1024, "{growth} KiB");
     // The authenticated connection still receives updates.
     super::site::change();
     read_until(&mut page, "event: page").await;
