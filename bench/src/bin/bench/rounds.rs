@@ -172,7 +172,12 @@ impl<'a> Pairs<'a> {
         let (mut quiet, mut noisy) = (Vec::new(), Vec::new());
         for _ in 0..options.rounds * ATTEMPTS {
             machine::wait_for_quiet(MAX_BACKGROUND_LOAD, Duration::from_secs(if options.quick { 1 } else { 3 }));
-            let (round, background_load) = self.round(&mut measured, options, &command);
+            // The first row starts on a CPU that has just been idle, so the rows take turns.
+            let first = (quiet.len() + noisy.len()) % rows.len().max(1);
+            measured.rotate_left(first);
+            let (mut round, background_load) = self.round(&mut measured, options, &command);
+            measured.rotate_right(first);
+            round.rotate_right(first);
             if background_load <= MAX_BACKGROUND_LOAD {
                 quiet.push(round)
             } else {
