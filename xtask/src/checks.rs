@@ -20,14 +20,20 @@ pub(crate) fn lints(report: &mut Report, packages: Packages) {
     report.check("clippy", clippy(&[&["--all-targets"], packages.arguments().as_slice()].concat()));
 }
 
-/// With all features enabled, one feature can hide a dependency that another forgets to declare.
+/// With all features enabled, one feature can hide a dependency that another forgets to declare, or a broken link.
+/// Each selection compiles the dependencies again.
 pub(crate) fn fewer_features(report: &mut Report) {
-    report.stage("clippy with fewer features");
+    report.stage("fewer features");
     let compiles = clippy(&["--package", "beamline", "--features", "tool,dashboard"]);
     report.check("build with only the features `tool` and `dashboard` (cargo clippy)", compiles);
+    let mut without_features = Vec::new();
+    for package in packages::WITHOUT_FEATURES {
+        without_features.extend(["--package", package]);
+    }
+    report.check("documentation without features (cargo doc -p beamline)", rustdoc(&without_features));
 }
 
-/// Builds the documentation with all features, and as a new user does, with none.
+/// Builds the documentation with all features.
 pub(crate) fn documentation(report: &mut Report) {
     report.stage("documentation");
     // The library and the program `beamline` write the same files, so they take turns.
@@ -36,11 +42,6 @@ pub(crate) fn documentation(report: &mut Report) {
         let arguments = [Packages::All.arguments().as_slice(), &[targets, "--example", "render_chart"]].concat();
         report.check(&format!("documentation (cargo doc {targets})"), rustdoc(&arguments));
     }
-    let mut without_features = Vec::new();
-    for package in packages::WITHOUT_FEATURES {
-        without_features.extend(["--package", package]);
-    }
-    report.check("documentation without features (cargo doc -p beamline)", rustdoc(&without_features));
 }
 
 fn clippy(arguments: &[&str]) -> bool {

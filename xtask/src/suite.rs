@@ -31,7 +31,8 @@ Usage: cargo xtask test [--core | --quick | --extended | --long]
                browsers, images, heavy tests, fuzzing, the public API, the compile errors, and the
                library for macOS and Windows
   --long       Run only the slow tests, with OTP 28 and the release images, and compare the public API
-               with every earlier release; also compile everything for macOS, and package the crates";
+               with every earlier release; also compile for macOS and with fewer features, and
+               package the crates";
 
 /// The test binary whose tests must not run in parallel with others.
 const ALONE: &str = "alone";
@@ -71,6 +72,7 @@ fn in_sequence(report: &mut Report, scope: Scope) {
     let installer = thread::spawn(move || install(scope));
     if scope == Scope::Long {
         semver::check_all(report);
+        checks::fewer_features(report);
         platforms::check_workspace(report);
         release::check(report);
     } else {
@@ -116,7 +118,6 @@ fn extended(report: &mut Report) {
     // Cargo locks its build folder, so only checks with a folder of their own can run next to these.
     let in_build_folder = |report: &mut Report| {
         tests(report, Scope::Extended);
-        checks::fewer_features(report);
         checks::documentation(report);
         semver::check_newest(report);
     };
