@@ -236,6 +236,11 @@ fn merging_clusters_resolves_name_conflict(otp: Otp) {
     }
 }
 
+/// `sync` returns before a merge has released its lock. A BEAM node reconnects to answer a late `del_lock`.
+fn wait_for_release_of_global_lock(beam: &mut Beam) {
+    assert_eq!(beam.eval(":global.trans({:global, self()}, fn -> :free end)"), ":free");
+}
+
 fn prevents_overlapping_partitions(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut beams: Vec<Beam> = (0..3).map(|_| Beam::start(otp, &unique("e"), epmd.port(), COOKIE)).collect();
@@ -267,6 +272,7 @@ fn prevents_overlapping_partitions(otp: Otp) {
         rust.iter().for_each(|rust| rust.runtime.block_on(rust.node.global().sync()));
     };
     heal(&mut beams);
+    wait_for_release_of_global_lock(&mut beams[0]);
     // A clean disconnect does not affect the other connections.
     let disconnected = rust[0].runtime.block_on(rust[0].node.disconnect_cleanly(&names[0].parse().expect("a name")));
     assert!(disconnected && rust[0].node.list().len() == 3);
@@ -276,6 +282,7 @@ fn prevents_overlapping_partitions(otp: Otp) {
     assert_eq!(real, ["3", "4", "4"]);
     heal(&mut beams);
     for from_rust in [true, false] {
+        wait_for_release_of_global_lock(&mut beams[0]);
         match from_rust {
             true => assert!(rust[0].node.disconnect(&names[0].parse().expect("a name"))),
             false => assert_eq!(beams[0].eval(&format!("Node.disconnect({})", rust[0].atom())), "true"),
