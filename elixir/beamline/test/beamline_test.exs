@@ -176,7 +176,8 @@ defmodule BeamlineTest do
 
   test "the program exits when its pipes close, even if every thread is stuck", %{me: me, server: server} do
     os_pid = call(:os_pid)
-    spawn(fn -> Stream.run(Stream.repeatedly(fn -> call(:spin, [me]) end)) end)
+    # Only a quick function moves to the reading thread. Unoptimised, a lone call can be too slow for that.
+    for _ <- 1..50, do: spawn(fn -> Stream.run(Stream.repeatedly(fn -> call(:spin, [me]) end)) end)
     assert_receive :started
     Process.exit(server, :kill)
     wait_until(fn -> not signal(os_pid, 0) end)
