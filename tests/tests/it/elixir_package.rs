@@ -83,7 +83,9 @@ fn heavy_program_exits_when_vm_is_killed(otp: Otp) {
     let script = r#"
         {:ok, _} = Beamline.start_link(name: Fixture, program: System.fetch_env!("BEAMLINE_FIXTURE"))
         me = self()
-        spawn(fn -> Stream.run(Stream.repeatedly(fn -> Beamline.call(Fixture, :spin, [me], timeout: :infinity) end)) end)
+        calls = Stream.repeatedly(fn -> Beamline.call(Fixture, :spin, [me], timeout: :infinity) end)
+        # Only a quick function moves to the reading thread. Unoptimised, a lone call can be too slow for that.
+        for _ <- 1..50, do: spawn(fn -> Stream.run(calls) end)
         receive do: (:started -> IO.puts("spinning")), after: (60_000 -> System.halt(1))
         Process.sleep(:infinity)
     "#;
