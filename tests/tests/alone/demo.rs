@@ -4,8 +4,9 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
-use whole_clusters::{DEADLINE, free_port, wait_until};
+use whole_clusters::{DEADLINE, free_port, speed_target, wait_until};
 
 /// Returns a command that runs the demo with a private epmd and only a shell on its PATH.
 fn demo(path: &Path, epmd_port: u16) -> Command {
@@ -60,8 +61,8 @@ fn runs_six_nodes_without_erlang_and_cleans_up() {
     let five = ["app_a2", "app_a3", "app_b1", "app_b2", "app_b3"].map(|name| format!(":\"{name}@127.0.0.1\""));
     assert_eq!(names, five);
     let (_, after) = printed.split_once("connected to the other five, ").expect("the time");
-    let milliseconds: u32 = after.split(' ').next().and_then(|number| number.parse().ok()).expect("a number");
-    assert!(milliseconds <= 500, "it took {milliseconds} ms");
+    let milliseconds: u64 = after.split(' ').next().and_then(|number| number.parse().ok()).expect("a number");
+    speed_target("connecting six nodes", Duration::from_millis(milliseconds), Duration::from_millis(500));
     wait_for_cleanup(port);
 
     // No process is left even if the demo itself is killed.
