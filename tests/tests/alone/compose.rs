@@ -283,9 +283,9 @@ fn check_failure_recovery(compose: &Compose) {
     println!("killed: gone after {gone:?}, back after {:?}", wait_for_mesh(TIMEOUT));
 
     let started = Instant::now();
-    docker(&["stop", "--time", "10", &container("app-a3")]);
+    // Docker kills a program that takes longer, which shows in the exit code.
+    docker(&["stop", "--time", "2", &container("app-a3")]);
     let stopped = started.elapsed();
-    assert!(stopped < Duration::from_secs(2), "stopping took {stopped:?}");
     let gone = wait_until_all_but(&["app-a3"], Duration::from_secs(1));
     assert_eq!(docker(&["inspect", "--format", "{{.State.ExitCode}}", &container("app-a3")]).trim(), "0");
     docker(&["start", &container("app-a3")]);
