@@ -75,7 +75,7 @@ fn top_finds_binaries_behind_a_small_heap(otp: Otp) {
     beam.eval("for _ <- 1..500, do: Agent.start(:lists, :seq, [1, 5000]); :ok");
     // The holder leads in no other measure, because another process creates its binary.
     beam.eval("hold = fn -> spawn(:binary.copy(<<0>>, 100_000_000) |> then(&fn -> receive do _ -> &1 end end)) end");
-    beam.eval("Process.register(Task.await(Task.async(hold)), :holder)");
+    beam.eval("Process.register(Task.await(Task.async(hold), :infinity), :holder)");
     beam.eval("Task.await(Task.async(fn -> :persistent_term.put(:blob, :binary.copy(<<0>>, 52_500_000)) end))");
     let output =
         Program::run("beamline", epmd.port(), &["top", beam.name(), "--sort", "memory", "--json", "--cookie", "c"]);
