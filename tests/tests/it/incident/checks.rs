@@ -76,7 +76,8 @@ fn top_finds_binaries_behind_a_small_heap(otp: Otp) {
     // The holder leads in no other measure, because another process creates its binary.
     beam.eval("hold = fn -> spawn(:binary.copy(<<0>>, 100_000_000) |> then(&fn -> receive do _ -> &1 end end)) end");
     beam.eval("Process.register(Task.await(Task.async(hold), :infinity), :holder)");
-    beam.eval("Task.await(Task.async(fn -> :persistent_term.put(:blob, :binary.copy(<<0>>, 52_500_000)) end))");
+    beam.eval("store = fn -> :persistent_term.put(:blob, :binary.copy(<<0>>, 52_500_000)) end");
+    beam.eval("Task.await(Task.async(store), :infinity)");
     let output =
         Program::run("beamline", epmd.port(), &["top", beam.name(), "--sort", "memory", "--json", "--cookie", "c"]);
     let top: Value = serde_json::from_slice(&output.stdout).expect("JSON");
