@@ -21,7 +21,7 @@ pub(crate) fn lints(report: &mut Report, packages: Packages) {
 }
 
 /// With all features enabled, one feature can hide a dependency that another forgets to declare, or a broken link.
-/// Each selection compiles the dependencies again.
+/// This is slow, because each set of features compiles the dependencies again.
 pub(crate) fn fewer_features(report: &mut Report) {
     report.stage("fewer features");
     let compiles = clippy(&["--package", "beamline", "--features", "tool,dashboard"]);

@@ -109,9 +109,8 @@ pub(crate) fn semver_checks() -> Option<PathBuf> {
 pub(crate) fn main() -> ExitCode {
     install(false);
     install_otp28();
-    let has_semver_checks = semver_checks().is_some();
     let missing = missing_packages(false);
-    if has_semver_checks && missing.is_empty() && CHROOTS.iter().all(|(suite, _)| is_complete(&chroot(suite))) {
+    if missing.is_empty() && CHROOTS.iter().all(|(suite, _)| is_complete(&chroot(suite))) {
         println!("All tools are installed.");
         return ExitCode::SUCCESS;
     }
