@@ -17,18 +17,26 @@ struct Meta {
     version: u32,
 }
 
+/// What all replicas must agree on.
+#[derive(Clone, Copy)]
+struct Options {
+    pool_size: u32,
+    broadcast_period: Duration,
+    down_period: Duration,
+}
+
 struct Member {
     node: Node,
     presence: Presence,
 }
 
 impl Member {
-    fn start(runtime: &Runtime, epmd: &Epmd, visibility: Visibility, pool_size: u32) -> Member {
+    fn start(runtime: &Runtime, epmd: &Epmd, visibility: Visibility, options: Options) -> Member {
         let builder = Node::builder(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
         let node = runtime.block_on(builder.visibility(visibility).start()).expect("the node should start");
         let pubsub = runtime.block_on(PubSub::new(&node, "my_pubsub")).expect("the PubSub should start");
-        let builder = Presence::builder(&pubsub, "Online").pool_size(pool_size);
-        let builder = builder.broadcast_period(Duration::from_millis(100)).down_period(Duration::from_secs(5));
+        let builder = Presence::builder(&pubsub, "Online").pool_size(options.pool_size);
+        let builder = builder.broadcast_period(options.broadcast_period).down_period(options.down_period);
         Member { node, presence: builder.start().expect("valid options") }
     }
 
@@ -72,26 +80,33 @@ fn agree(beams: &mut [Beam], members: &[&Member], expected: &str) {
     }
 }
 
-fn start_tracker(otp: Otp, epmd: &Epmd, folder: &Path, pool_size: u32) -> Beam {
+fn start_tracker(otp: Otp, epmd: &Epmd, folder: &Path, options: Options) -> Beam {
     let mut beam = Beam::start(otp, &unique("shop"), epmd.port(), "secret");
     run_script(&mut beam, folder, "tracker.exs");
-    beam.eval(&format!("Online.start({pool_size})"));
+    beam.eval(&format!(
+        "Online.start(pool_size: {}, broadcast_period: {}, down_period: {})",
+        options.pool_size,
+        options.broadcast_period.as_millis(),
+        options.down_period.as_millis()
+    ));
     beam
 }
 
 fn shares_entries_with_real_trackers(test: &str, pool_size: u32) {
+    let options =
+        Options { pool_size, broadcast_period: Duration::from_millis(100), down_period: Duration::from_secs(5) };
     let Some(folder) = elixir_libraries(test, "phoenix_pubsub") else { return };
     Otp::Host.run(test, |otp| {
         let runtime = Runtime::new().expect("a runtime");
         let doomed_runtime = Runtime::new().expect("a runtime");
         let epmd = Epmd::beamline();
-        let mut beams = [(); 2].map(|()| start_tracker(otp, &epmd, &folder, pool_size));
+        let mut beams = [(); 2].map(|()| start_tracker(otp, &epmd, &folder, options));
         let second = beams[1].atom();
         beams[0].eval(&format!("true = Node.connect({second})"));
         beams[0].eval(&format!(r#"ada = Online.join("ada", {ROOMS})"#));
         beams[1].eval(&format!(r#"Online.join("bob", {ROOMS})"#));
-        let hidden = Member::start(&runtime, &epmd, Visibility::Hidden, pool_size);
-        let doomed = Member::start(&doomed_runtime, &epmd, Visibility::Hidden, pool_size);
+        let hidden = Member::start(&runtime, &epmd, Visibility::Hidden, options);
+        let doomed = Member::start(&doomed_runtime, &epmd, Visibility::Hidden, options);
         let cy = hidden.join("cy");
         let _di = doomed.join("di");
         let names = [beams[0].name(), beams[1].name(), doomed.node.name().as_str()].map(str::to_owned);
@@ -172,12 +187,15 @@ fn real_channel_gets_presence_diffs() {
 #[test]
 fn long_shares_100_000_entries() {
     let test = "phoenix::presence::long_shares_100_000_entries";
+    // These are the defaults. Phoenix scans all entries for each delta, so with a short period it falls behind any peer.
+    let options =
+        Options { pool_size: 1, broadcast_period: Duration::from_millis(1500), down_period: Duration::from_secs(30) };
     let Some(folder) = elixir_libraries(test, "phoenix_pubsub") else { return };
     Otp::Host.run(test, |otp| {
         let runtime = Runtime::new().expect("a runtime");
         let epmd = Epmd::beamline();
-        let mut beam = start_tracker(otp, &epmd, &folder, 1);
-        let member = Member::start(&runtime, &epmd, Visibility::Hidden, 1);
+        let mut beam = start_tracker(otp, &epmd, &folder, options);
+        let member = Member::start(&runtime, &epmd, Visibility::Hidden, options);
         member.connect(&runtime, beam.name());
         let rust = format!("{:?}", member.node.name());
         let mut entries = Vec::new();

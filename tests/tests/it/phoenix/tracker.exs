@@ -6,8 +6,8 @@ Logger.configure(level: :warning)
 defmodule Online do
   use Phoenix.Tracker
 
-  def start(pool_size) do
-    options = [name: Online, pubsub_server: :my_pubsub, pool_size: pool_size, broadcast_period: 100, down_period: 5000]
+  def start(options) do
+    options = [name: Online, pubsub_server: :my_pubsub] ++ options
 
     children = [
       {Phoenix.PubSub, name: :my_pubsub},
