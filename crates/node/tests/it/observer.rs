@@ -126,6 +126,8 @@ async fn reports_memory_and_traffic() {
     let counted = io(rpc(&b, &a, "erlang", "statistics", vec![Term::atom("io")]).await);
     b.disconnect(a.name());
     until("the connection closes", || a.nodes(beamline_node::NodeSet::Connected).is_empty()).await;
+    // A request can run before its own bytes are counted.
+    rpc(&b, &a, "Elixir.Node", "list", vec![]).await;
     let later = io(rpc(&b, &a, "erlang", "statistics", vec![Term::atom("io")]).await);
     assert!(later.0 > counted.0 && later.1 > counted.1, "{counted:?} {later:?}");
 }
