@@ -40,6 +40,9 @@ pub(super) const EXPECTED_HANDSHAKE_TIME: Duration = Duration::from_secs(2);
 /// How long to try an address from discovery before using the resolver. A correct hint is on a nearby network.
 const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How often a dial starts again at a new hint. Anyone who can send a datagram can keep changing it.
+const MAX_HINT_CHANGES: u32 = 2;
+
 /// Connects to a node, or joins the attempt that is already in progress.
 pub(crate) async fn connect(
     connections: &Arc<Connections>,
@@ -94,7 +97,7 @@ async fn join_attempt(connections: &Arc<Connections>, peer: &NodeName, intent: C
 
 async fn dial(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
     for _ in 0..MAX_CLASHES {
-        match attempt(connections, peer, intent).await {
+        match follow_hints(connections, peer, intent).await {
             Err(Cause::NameClash) if is_tool(connections) => sleep(CLOSE_DELAY).await,
             Err(Cause::NameClash) if peer_connects(connections, peer).await => return Ok(()),
             Err(Cause::NameClash) => {}
@@ -125,6 +128,24 @@ struct DialGuard(Arc<Connections>, NodeName);
 impl Drop for DialGuard {
     fn drop(&mut self) {
         self.0.table.end_dial(&self.1);
+    }
+}
+
+/// Repeats an attempt during which discovery found the peer at another address.
+///
+/// A deleted pod's address takes seconds to fail. Its successor may have joined by then, and `global` would answer the
+/// failure by disconnecting the whole cluster from it.
+async fn follow_hints(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
+    let mut changes = 0;
+    loop {
+        let hint = connections.hints.get(peer);
+        let result = attempt(connections, peer, intent).await;
+        let has_answered = matches!(result, Ok(()) | Err(Cause::NameClash | Cause::Restarted { .. }));
+        let has_moved = connections.context.settings().resolver.resolves_hosts() && connections.hints.get(peer) != hint;
+        if has_answered || !has_moved || changes == MAX_HINT_CHANGES {
+            return result;
+        }
+        changes += 1;
     }
 }
 

@@ -43,7 +43,8 @@ impl Node {
 
     /// Records the address at which a peer was discovered.
     ///
-    /// Connection attempts try this address for up to one second, then fall back to the resolver. A node with a custom
+    /// Connection attempts try this address for up to one second, then fall back to the resolver. An attempt that
+    /// fails after the address has changed starts again, at most twice. A node with a custom
     /// [`Resolver`](crate::Resolver) ignores hints.
     pub fn add_address_hint(&self, peer: &NodeName, address: IpAddr) {
         self.connections().hints().insert(peer, address);

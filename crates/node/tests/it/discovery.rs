@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::common::{DEADLINE, until};
 use beamline_node::transport::{BoxFuture, Memory};
 use beamline_node::{Cause, Creation, Epmd, Limits, Listen, Node, NodeName, Resolver, Route};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 /// Resolves a node to the port number in its name, ignoring the host.
@@ -131,6 +132,53 @@ async fn tries_the_address_hint_then_falls_back_to_the_resolver() {
     assert_eq!(dial(Dns::new(u32::MAX, [127, 0, 0, 1]), Some([127, 0, 0, 1])).await, Ok(()));
     assert_eq!(dial(Dns::new(0, [127, 0, 0, 1]), Some([127, 0, 0, 9])).await, Ok(()));
     assert_eq!(dial(Dns::new(0, [127, 0, 0, 9]), Some([127, 0, 0, 9])).await, Err("BL401"));
+}
+
+/// A host resolver that hands out a guard for each lookup, and fails when that is dropped.
+struct StalledDns(mpsc::UnboundedSender<oneshot::Sender<()>>);
+
+impl Resolver for StalledDns {
+    fn resolve<'a>(&'a self, _: &'a NodeName) -> BoxFuture<'a, io::Result<Route>> {
+        let (guard, dropped) = oneshot::channel();
+        let _ = self.0.send(guard);
+        Box::pin(async {
+            let _ = dropped.await;
+            Err(io::ErrorKind::NotFound.into())
+        })
+    }
+
+    fn resolves_hosts(&self) -> bool {
+        true
+    }
+}
+
+/// Dials a node on 127.0.0.1, and reports the next of these addresses during each lookup.
+async fn dial_while_hints_change(hints: &[[u8; 4]]) -> Result<(), &'static str> {
+    let start = |name: &str| Node::builder(name).cookie("secret").epmd(Epmd::None);
+    let (sender, mut lookups) = mpsc::unbounded_channel();
+    let b = start("b@localhost").start().await.unwrap();
+    let a = start("a@localhost").resolver(StalledDns(sender)).peer_port(b.port().unwrap()).start().await.unwrap();
+    let discovery = async {
+        for hint in hints.iter().cycle() {
+            let _lookup = lookups.recv().await.unwrap();
+            a.add_address_hint(b.name(), (*hint).into());
+        }
+    };
+    tokio::select! {
+        result = timeout(DEADLINE, a.connect(b.name())) => result.unwrap().map_err(|error| error.cause().code()),
+        () = discovery => panic!("there are no hints"),
+    }
+}
+
+#[tokio::test]
+async fn tries_hints_that_arrive_during_the_attempt() {
+    assert_eq!(dial_while_hints_change(&[[127, 0, 0, 1]]).await, Ok(()));
+    assert_eq!(dial_while_hints_change(&[[127, 0, 0, 9], [127, 0, 0, 1]]).await, Ok(()));
+}
+
+#[tokio::test]
+async fn attempt_ends_although_hints_keep_changing() {
+    assert_eq!(dial_while_hints_change(&[[127, 0, 0, 8], [127, 0, 0, 9]]).await, Err("BL201"));
 }
 
 /// A restarted pod has a new address, which gossip reports before DNS does.
