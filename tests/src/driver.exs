@@ -122,7 +122,7 @@ defmodule Transfer do
   defp callers(callers) do
     receive do: (:arrived -> for(caller <- callers, do: send(caller, {:arrived, self()})))
     times = for _ <- callers, do: receive(do: ({:times, times} -> times))
-    receive do: ({:times, from} -> send(from, {:times, Enum.concat(times)}))
+    receive do: ({:report, from} -> send(from, {:times, Enum.concat(times)}))
   end
 
   defp call(peer, times) do
@@ -139,7 +139,7 @@ defmodule Transfer do
 
   # Returns the call durations in microseconds, as text.
   def times do
-    send(:caller, {:times, self()})
+    send(:caller, {:report, self()})
     receive do: ({:times, times} -> Enum.join(times, " "))
   end
 
