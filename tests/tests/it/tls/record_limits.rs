@@ -24,11 +24,12 @@ fn tls12(fixture: &Fixture, otp: Otp) -> Credentials {
 
 /// Starts a process that accepts the numbers from 0 in order, and crashes at a gap. It also counts lost connections.
 fn start_counter(fixture: &Fixture, beam: &mut Beam, node: &Node) -> Pid {
+    // On OTP 25, a remote integer leaves garbage behind that does not trigger a collection.
     beam.eval(
         "defmodule Counter do def run(next, downs) do receive do
            {:nodedown, _} -> run(next, downs + 1); {:nodeup, _} -> run(next, downs);
            {:get, from} -> send(from, {:counts, next, downs}); run(next, downs);
-           number -> ^next = number; run(next + 1, downs) end end end;
+           number -> ^next = number; if(rem(next, 10_000) == 0, do: :erlang.garbage_collect()); run(next + 1, downs) end end end;
          counter = spawn(fn -> :net_kernel.monitor_nodes(true); Counter.run(0, 0) end);
          counts = fn -> send(counter, {:get, self()}); receive do {:counts, n, d} -> {n, d} after 5000 -> :gap end end",
     );
