@@ -138,8 +138,7 @@ fn long_reports_why_we_reject_the_peer(otp: Otp) {
         (Fault::OtherHost, Some("BL513"), None),
         (Fault::ServerOnly, None, Some("BL515")),
         (Fault::SelfSigned, Some("BL515"), Some("BL515")),
-        // Without a certificate, OTP 29 closes the socket with no alert, as a plain node does.
-        (Fault::NoCertificate, Some(if otp == Otp::Sid { "BL509" } else { "BL516" }), Some("BL514")),
+        (Fault::NoCertificate, Some("BL516"), Some("BL514")),
     ] {
         let files = faulty(&fixture, otp, fault);
         let mut beam = fixture.beam(&files);
