@@ -40,7 +40,7 @@ pub(super) const EXPECTED_HANDSHAKE_TIME: Duration = Duration::from_secs(2);
 /// How long to try an address from discovery before using the resolver. A correct hint is on a nearby network.
 const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often a dial starts again at a new hint. Anyone who can send a datagram can keep changing it.
+/// The most retries at a new address. Without a limit, forged heartbeats could keep a dial running forever.
 const MAX_HINT_CHANGES: u32 = 2;
 
 /// Connects to a node, or joins the attempt that is already in progress.

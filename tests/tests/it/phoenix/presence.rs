@@ -17,7 +17,7 @@ struct Meta {
     version: u32,
 }
 
-/// What all replicas must agree on.
+/// The options that a test gives to both the Rust and the Elixir replicas.
 #[derive(Clone, Copy)]
 struct Options {
     pool_size: u32,
