@@ -468,12 +468,15 @@ fn signals_to_stale_pids_keep_the_connection_open(otp: Otp) {
         me.receive_down(&monitor).await.expect("a DOWN");
         let monitor = me.monitor(&old);
         assert!(me.receive_down(&monitor).await.expect("a DOWN").reason.is_atom("noproc"));
-        me.demonitor(&me.monitor(&old));
+        // The DOWN message can arrive before the monitor is removed.
+        let monitor = me.monitor(&old);
+        me.demonitor_flush(&monitor).await;
         me.set_group_leader(me.pid(), &old);
         me.send_exit(&old, atom("oops"));
         me.send(&old, &1).await.expect("the send should succeed");
         node.ping(&peer).await.expect("the ping should succeed");
-        assert!(me.receive_within(Duration::ZERO).await.is_none(), "the live process's monitor should not fire");
+        let message = me.receive_within(Duration::ZERO).await;
+        assert!(message.is_none(), "the live process's monitor should not fire: {message:?}");
     });
 }
 
