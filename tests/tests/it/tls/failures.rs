@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::io::Read;
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::thread;
 use std::time::Instant;
 
 use beamline::prelude::*;
@@ -202,6 +203,28 @@ fn rust_nodes_reject_each_other() {
     for (fault, code) in [(Fault::OtherCa, "BL511"), (Fault::NoCertificate, "BL514"), (Fault::ServerOnly, "BL515")] {
         assert_dial_fails(&fixture, &faulty(&fixture, Otp::Host, fault).flags(), good.name().as_str(), code);
     }
+}
+
+/// Since OTP 26, a node without a certificate closes each connection without reading from it or sending an alert.
+#[test]
+fn peer_that_closes_unasked_is_not_reported_as_plain() {
+    let fixture = Fixture::new();
+    let own = fixture.issue(Otp::Host);
+    let listener = TcpListener::bind((HOST, 0)).expect("a port");
+    let port = listener.local_addr().expect("an address").port();
+    thread::spawn(move || {
+        let mut streams = Vec::new();
+        for stream in listener.incoming().flatten() {
+            // Dropping a stream with unread data would reset it.
+            stream.shutdown(Shutdown::Write).expect("a connected stream");
+            streams.push(stream);
+        }
+    });
+    let node =
+        fixture.start(Node::builder(unique("rust")).erl_flags(own.flags().parse().expect("flags")).peer_port(port));
+    let peer = unique("beam").parse().expect("a name");
+    let error = fixture.runtime.block_on(node.connect(&peer)).expect_err("the peer should close");
+    assert_eq!(error.cause().code(), "BL516");
 }
 
 #[test]

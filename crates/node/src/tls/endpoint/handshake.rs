@@ -20,6 +20,9 @@ const EXPECTED_REPLY_TIME: Duration = Duration::from_secs(1);
 /// How long a rejected peer gets to read our alert.
 const LINGER_TIME: Duration = Duration::from_millis(200);
 
+/// How long a peer gets to close a connection on which we have sent nothing.
+const UNASKED_CLOSE_TIME: Duration = Duration::from_millis(200);
+
 /// Five bytes that are both an invalid handshake packet and an invalid TLS record header.
 const INVALID_PACKET: &[u8] = b"\0\x03???";
 
@@ -53,6 +56,11 @@ pub(super) async fn connect(mut stream: TlsStream, peer: &NodeName, transport: &
 /// Sends an invalid packet on a second connection. A TLS node replies with an alert, and a plain node just closes.
 async fn closes_without_alert(transport: &dyn Transport, peer: &NodeName, address: SocketAddr) -> io::Result<bool> {
     let mut channel = transport.connect(peer, address).await?;
+    // A TLS node without a certificate also sends no alert, but it does not wait for the packet. If it closes later, the
+    // unread packet makes that a reset.
+    if timeout(UNASKED_CLOSE_TIME, channel.read.read(&mut [0])).await.is_ok() {
+        return Ok(false);
+    }
     channel.write.write_all(INVALID_PACKET).await?;
     channel.write.flush().await?;
     Ok(channel.read.read(&mut [0]).await? == 0)
