@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use beamline_proto::NodeName;
@@ -13,7 +14,10 @@ use beamline_proto::NodeName;
 const MAX_HINTS: usize = 4096;
 
 #[derive(Default)]
-pub(crate) struct AddressHints(Mutex<HashMap<NodeName, IpAddr>>);
+pub(crate) struct AddressHints {
+    addresses: Mutex<HashMap<NodeName, IpAddr>>,
+    has_discovery: AtomicBool,
+}
 
 impl AddressHints {
     /// Sets the hint for a peer. A full table is cleared first, since discovery repeats the hints that matter.
@@ -22,22 +26,27 @@ impl AddressHints {
         if peer.host().parse::<IpAddr>().is_ok() {
             return;
         }
-        let mut hints = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        self.expect();
+        let mut hints = self.addresses.lock().unwrap_or_else(PoisonError::into_inner);
         if hints.len() >= MAX_HINTS && !hints.contains_key(peer) {
             hints.clear();
         }
         hints.insert(peer.clone(), address);
     }
 
-    /// Returns whether discovery may yet report an address for this peer: it has reported others, and the name contains
-    /// no IP address.
+    /// Records that discovery has started. A peer can connect before its first report.
+    pub(crate) fn expect(&self) {
+        self.has_discovery.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether discovery may yet report an address for this peer: it has started, and the name contains no IP
+    /// address.
     pub(crate) fn may_have(&self, peer: &NodeName) -> bool {
-        let has_any = !self.0.lock().unwrap_or_else(PoisonError::into_inner).is_empty();
-        has_any && peer.host().parse::<IpAddr>().is_err()
+        self.has_discovery.load(Ordering::Relaxed) && peer.host().parse::<IpAddr>().is_err()
     }
 
     pub(crate) fn get(&self, peer: &NodeName) -> Option<IpAddr> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(peer).copied()
+        self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(peer).copied()
     }
 }
 
@@ -56,7 +65,7 @@ mod tests {
         for number in 0..MAX_HINTS * 2 {
             hints.insert(&format!("n{number}@host").parse().unwrap(), IpAddr::from([10, 0, 0, 3]));
         }
-        assert!(hints.0.lock().unwrap().len() <= MAX_HINTS);
+        assert!(hints.addresses.lock().unwrap().len() <= MAX_HINTS);
     }
 
     #[test]

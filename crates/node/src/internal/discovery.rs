@@ -8,8 +8,9 @@ use crate::node::Node;
 #[derive(Default)]
 struct Searches(Arc<()>);
 
-/// Returns a guard that marks the node as still looking for its peers.
+/// Returns a guard that marks the node as still looking for its peers. From now on, the node expects address hints.
 pub fn begin(node: &Node) -> impl Send + use<> {
+    node.connections().hints().expect();
     Arc::clone(&node.extensions().get::<Searches>().0)
 }
 

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use crate::common::{DEADLINE, until};
+use beamline_node::internal::discovery;
 use beamline_node::transport::{BoxFuture, Memory};
 use beamline_node::{Cause, Creation, Epmd, Limits, Listen, Node, NodeName, Resolver, Route};
 use tokio::sync::{mpsc, oneshot};
@@ -181,18 +182,27 @@ async fn attempt_ends_although_hints_keep_changing() {
     assert_eq!(dial_while_hints_change(&[[127, 0, 0, 8], [127, 0, 0, 9]]).await, Err("BL201"));
 }
 
-/// A restarted pod has a new address, which gossip reports before DNS does.
 #[tokio::test]
 async fn unresolvable_member_is_connected_once_a_hint_arrives() {
+    let another = "another@localhost".parse().unwrap();
+    connects_member_at_a_late_hint(|node| node.add_address_hint(&another, Ipv4Addr::LOCALHOST.into())).await;
+}
+
+/// A new pod can learn of a member before it has heard any heartbeat.
+#[tokio::test]
+async fn unresolvable_member_is_connected_at_the_first_hint_of_all() {
+    connects_member_at_a_late_hint(|node| drop(discovery::begin(node))).await;
+}
+
+/// A restarted pod has a new address, which gossip reports before DNS does.
+async fn connects_member_at_a_late_hint(start_discovery: impl Fn(&Node)) {
     let start = |name: &str| Node::builder(name).cookie("secret").epmd(Epmd::None);
     let dns = Dns::new(u32::MAX, [127, 0, 0, 1]);
     let restarted = start("restarted@localhost").resolver(Dns::new(u32::MAX, [127, 0, 0, 1])).start().await.unwrap();
     let member = start("member@localhost").resolver(dns.clone()).peer_port(restarted.port().unwrap());
     let member = member.start().await.unwrap();
-    // Discovery is reporting addresses, but not for these nodes yet.
-    let another = "another@localhost".parse().unwrap();
-    member.add_address_hint(&another, Ipv4Addr::LOCALHOST.into());
-    restarted.add_address_hint(&another, Ipv4Addr::LOCALHOST.into());
+    start_discovery(&member);
+    start_discovery(&restarted);
     let ports = [&restarted, &member].map(|node| (node.name().clone(), node.port().unwrap()));
     let first = start("first@localhost").resolver(move |peer: NodeName| {
         let port = ports.iter().find(|(name, _)| *name == peer).map(|(_, port)| *port);

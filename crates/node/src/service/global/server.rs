@@ -37,30 +37,37 @@ const NEW_ADDRESS_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Connects to a node that another member is connected to.
 ///
-/// DNS may still have a restarted pod's old address. If the attempt fails and discovery reports addresses, this retries
-/// at the next one that it finds, because the whole cluster disconnects from a member that is reported as unreachable.
+/// DNS may still have a restarted pod's old address, or none. If the attempt fails and discovery is running, this tries
+/// each address that it finds in time, because the whole cluster disconnects from a member that is reported as
+/// unreachable.
 async fn connect_member(
     connections: &Arc<Connections>,
     peer: &NodeName,
     intent: ConnectIntent,
 ) -> Result<(), ConnectError> {
-    let address = connections.hints().get(peer);
-    let dialed = connections.connect(peer, intent).await;
-    let is_final = matches!(
-        dialed.as_ref().map_err(ConnectError::cause),
-        Ok(()) | Err(Cause::Restarted { .. } | Cause::Quarantined { .. } | Cause::Stopped)
-    );
-    if is_final || !connections.hints().may_have(peer) {
-        return dialed;
-    }
-    let deadline = Instant::now() + NEW_ADDRESS_TIMEOUT;
-    while Instant::now() < deadline && connections.get(peer.as_atom()).is_none() {
-        if connections.hints().get(peer) != address {
-            return connections.connect(peer, intent).await;
+    let mut deadline = None;
+    loop {
+        // Read it before the attempt, which may have been another caller's and have missed a late change.
+        let address = connections.hints().get(peer);
+        let dialed = connections.connect(peer, intent).await;
+        let is_final = matches!(
+            dialed.as_ref().map_err(ConnectError::cause),
+            Ok(()) | Err(Cause::Restarted { .. } | Cause::Quarantined { .. } | Cause::Stopped)
+        );
+        if is_final || !connections.hints().may_have(peer) {
+            return dialed;
         }
-        sleep(Duration::from_millis(50)).await;
+        let deadline = *deadline.get_or_insert_with(|| Instant::now() + NEW_ADDRESS_TIMEOUT);
+        loop {
+            if Instant::now() >= deadline || connections.get(peer.as_atom()).is_some() {
+                return dialed;
+            }
+            if connections.hints().get(peer) != address {
+                break;
+            }
+            sleep(Duration::from_millis(50)).await;
+        }
     }
-    dialed
 }
 
 /// Starts the name server.
