@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 /// The default time limit for waits. It is generous so that tests also pass on a heavily loaded machine.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
+const MIN_PAUSE: Duration = Duration::from_millis(10);
+const MAX_PAUSE: Duration = Duration::from_millis(100);
+
 /// Polls `condition` until it returns `Ok`, and returns the time taken. Panics with the last `Err` once `limit` has
 /// passed.
 #[track_caller]
@@ -20,7 +23,8 @@ pub fn wait_until<E: std::fmt::Display>(
             Err(state) if started.elapsed() > limit => {
                 panic!("timed out after {limit:?} waiting for: {what}; last state: {state}")
             }
-            Err(_) => std::thread::sleep(Duration::from_millis(10)),
+            // A poll can start a program or compile an expression, so a long wait polls less often.
+            Err(_) => std::thread::sleep((started.elapsed() / 10).clamp(MIN_PAUSE, MAX_PAUSE)),
         }
     }
 }
