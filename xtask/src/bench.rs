@@ -4,7 +4,7 @@ use std::process::{Command, ExitCode};
 
 use crate::assets;
 use crate::packages::{Packages, TARGETS};
-use crate::run::{cargo, output, root, succeeds};
+use crate::run::{ALLOCATOR_SETTINGS, cargo, output, root, succeeds};
 
 const MANIFEST: &str = "bench/Cargo.toml";
 
@@ -56,7 +56,8 @@ fn network(arguments: &[&str]) -> bool {
     feature.is_some_and(|feature| {
         let mut run = cargo();
         run.args(["run", "--release", "--manifest-path", MANIFEST, "--bin", "bench", "--features", feature, "--"]);
-        succeeds(run.args(arguments))
+        // The suite `build` measures the compiler as users run it.
+        succeeds(run.args(arguments).env_remove(ALLOCATOR_SETTINGS))
     })
 }
 
