@@ -85,7 +85,8 @@ pub(crate) fn check(report: &mut Report) {
                 while let Some(target) = queue.lock().ok().and_then(|mut queue| queue.pop()) {
                     let replayed = replay(&target);
                     println!("{target}: corpus {}", if replayed { "passed" } else { "FAILED" });
-                    let time = [format!("-max_total_time={SHORT_RUN_SECONDS}")];
+                    // libFuzzer stops a whole second after its limit.
+                    let time = [format!("-max_total_time={}", SHORT_RUN_SECONDS - 1)];
                     // If the corpus fails, fuzzing would only find the same failure again.
                     let passed = replayed.then(|| run(Profile::Short, &target, &time, Stdio::null()));
                     if let Some(passed) = passed {
