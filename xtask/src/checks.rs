@@ -1,5 +1,8 @@
 //! Static checks: formatting, project rules, lints and documentation.
 
+use std::path::Path;
+use std::process::Command;
+
 use crate::packages::{self, Packages};
 use crate::report::Report;
 use crate::run::{background_cargo, cargo, output, succeeds};
@@ -17,7 +20,7 @@ pub(crate) fn style(report: &mut Report) {
 pub(crate) fn lints(report: &mut Report, packages: Packages) {
     ensure_components();
     report.stage("clippy");
-    report.check("clippy", clippy(&[&["--all-targets"], packages.arguments().as_slice()].concat()));
+    report.check("clippy", clippy(&[&packages::TARGETS, packages.arguments().as_slice()].concat()));
 }
 
 /// With all features enabled, one feature can hide a dependency that another forgets to declare, or a broken link.
@@ -33,15 +36,14 @@ pub(crate) fn fewer_features(report: &mut Report) {
     report.check("documentation without features (cargo doc -p beamline)", rustdoc(&without_features));
 }
 
-/// Builds the documentation with all features.
-pub(crate) fn documentation(report: &mut Report) {
+/// Builds the documentation of the programs. The API comparison builds that of the libraries.
+pub(crate) fn program_documentation(report: &mut Report) {
     report.stage("documentation");
-    // The library and the program `beamline` write the same files, so they take turns.
-    for targets in ["--bins", "--lib"] {
-        // With an example, the dependencies have the features that clippy has already checked them with.
-        let arguments = [Packages::All.arguments().as_slice(), &[targets, "--example", "render_chart"]].concat();
-        report.check(&format!("documentation (cargo doc {targets})"), rustdoc(&arguments));
-    }
+    // With an example, the dependencies have the features that clippy has already checked them with.
+    let mut arguments = [Packages::All.arguments().as_slice(), &["--bins", "--example", "render_chart"]].concat();
+    // The old programs must not be edited.
+    arguments.push("--exclude=compat");
+    report.check("documentation (cargo doc --bins)", rustdoc(&arguments));
 }
 
 fn clippy(arguments: &[&str]) -> bool {
@@ -49,7 +51,20 @@ fn clippy(arguments: &[&str]) -> bool {
 }
 
 fn rustdoc(arguments: &[&str]) -> bool {
-    succeeds(background_cargo().env("RUSTDOCFLAGS", "-D warnings").args(["doc", "--no-deps"]).args(arguments))
+    succeeds(cargo_doc().args(arguments))
+}
+
+/// Returns `cargo doc` with warnings as errors.
+pub(crate) fn cargo_doc() -> Command {
+    let mut doc = background_cargo();
+    doc.args(["doc", "--no-deps"]).env("RUSTDOCFLAGS", "-D warnings");
+    // With the variables that `cargo clippy` sets, Cargo reuses the crates that it has checked.
+    let sysroot = output(Command::new("rustc").args(["--print", "sysroot"])).unwrap_or_default();
+    let driver = Path::new(sysroot.trim()).join("bin/clippy-driver");
+    if driver.is_file() {
+        doc.env("RUSTC_WORKSPACE_WRAPPER", driver).env("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__");
+    }
+    doc
 }
 
 /// Installs clippy and rustfmt with rustup if the toolchain lacks them.
@@ -57,7 +72,7 @@ fn ensure_components() {
     for component in ["clippy", "rustfmt"] {
         let subcommand = if component == "clippy" { "clippy" } else { "fmt" };
         if output(cargo().args([subcommand, "--version"])).is_none() {
-            succeeds(std::process::Command::new("rustup").args(["component", "add", component]));
+            succeeds(Command::new("rustup").args(["component", "add", component]));
         }
     }
 }

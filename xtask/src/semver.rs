@@ -1,6 +1,7 @@
 //! Checks with `cargo-semver-checks` that the public API still has everything that it offered at the baseline.
 //!
-//! The tool would build each crate's dependencies separately, so this module gives it rustdoc's JSON instead.
+//! The tool would build each crate's dependencies separately, so this module gives it rustdoc's JSON instead. The same run of
+//! rustdoc checks the documentation of every library.
 
 use std::fs;
 use std::io::Error;
@@ -10,7 +11,7 @@ use std::process::Command;
 
 use crate::report::Report;
 use crate::run::{background_cargo, cargo, low_priority, output, root, run_and_capture, succeeds, target_folder};
-use crate::tools;
+use crate::{checks, tools};
 
 /// The commits whose API is promised, oldest first, with the crates that each made reachable through `beamline`. The tool
 /// cannot follow a re-export from another crate, so each is checked by itself.
@@ -43,15 +44,19 @@ const BASELINES: [(&str, &[&str]); 2] = [
 const MOVED: [&str; 4] =
     ["beamline::flags", "beamline_port::Sink", "strategy::service::ServiceError", "strategy::service::SslOptions"];
 
-/// Runs rustdoc for the crates in `CRATES` only. JSON is an unstable format, and allowing that for cargo instead would
-/// rebuild every dependency.
+/// Writes JSON for the crates in `CRATES`, and runs the command in `OTHERS` for the rest. JSON is an unstable format, and
+/// allowing that for cargo instead would rebuild every dependency.
 const RUSTDOC: &str = r#"#!/bin/sh
+JSON="-Zunstable-options --output-format=json --document-private-items --document-hidden-items"
 for name in $CRATES; do
-    case "$*" in *"--crate-name $name "*) RUSTC_BOOTSTRAP=1 exec rustdoc "$@" ;; esac
+    case "$*" in *"--crate-name $name "*) RUSTC_BOOTSTRAP=1 exec rustdoc "$@" $JSON ;; esac
 done
+exec "$OTHERS" "$@"
 "#;
-const RUSTDOC_FLAGS: &str =
-    "-Zunstable-options --output-format=json --document-private-items --document-hidden-items --cap-lints=allow";
+
+/// The features that today's workspace adds to dependencies from which most others are built.
+const ADDED_FEATURES: [(&str, &str); 4] =
+    [("rustix", "time"), ("rustix", "use-libc-auxv"), ("serde", "rc"), ("serde_json", "float_roundtrip")];
 
 /// Compares with the newest baseline. It has all items of the older ones, except those that were hidden in between.
 pub(crate) fn check_newest(report: &mut Report) {
@@ -63,18 +68,24 @@ pub(crate) fn check_all(report: &mut Report) {
 }
 
 fn check_from(report: &mut Report, first: usize) {
+    report.stage("documentation of the libraries");
+    let current = target_folder().join("semver/current");
+    let mut doc = checks::cargo_doc();
+    let described = describe(doc.env("OTHERS", "rustdoc"), &crates_of(BASELINES.len() - 1), &current);
+    report.check("documentation and public API (cargo xtask semver)", described.is_ok());
+    if let Err(error) = described {
+        return println!("cannot build the documentation: {error}");
+    }
     report.stage("installing cargo-semver-checks");
     let Some(tool) = tools::semver_checks() else { return report.check("public API (installing the tool)", false) };
     report.stage("public API");
-    if let Err(error) = compare(report, &tool, first) {
+    if let Err(error) = compare(report, &tool, &current, first) {
         println!("cannot build the API descriptions: {error}");
         report.check("public API (cargo xtask semver)", false);
     }
 }
 
-fn compare(report: &mut Report, tool: &Path, first: usize) -> std::io::Result<()> {
-    let current = target_folder().join("semver/current");
-    describe(&root(), &crates_of(BASELINES.len() - 1), &current)?;
+fn compare(report: &mut Report, tool: &Path, current: &Path, first: usize) -> std::io::Result<()> {
     for (index, (commit, _)) in BASELINES.iter().enumerate().skip(first) {
         let crates = crates_of(index);
         let baseline = describe_commit(commit, &crates)?;
@@ -110,11 +121,13 @@ fn describe_commit(commit: &str, crates: &[&str]) -> std::io::Result<PathBuf> {
     run(Command::new("git").current_dir(root()).args(["archive", commit, "--output"]).arg(&archive))?;
     run(Command::new("tar").current_dir(&source).arg("-xf").arg(&archive))?;
     share_dependencies(&source.join("Cargo.toml"), commit)?;
-    describe(&source, crates, &folder)?;
+    let mut doc = background_cargo();
+    doc.current_dir(source).args(["doc", "--no-deps"]).env("RUSTDOCFLAGS", "--cap-lints=allow");
+    describe(doc.env("OTHERS", "true"), crates, &folder)?;
     Ok(folder)
 }
 
-/// Gives an old workspace today's profile, so that it can use the dependencies that are already built.
+/// Gives an old workspace today's profile and features, so that it can use the dependencies that are already built.
 fn share_dependencies(manifest: &Path, commit: &str) -> std::io::Result<()> {
     let text = fs::read_to_string(manifest)?;
     let (workspace, _) = text.split_once("[profile.").ok_or(Error::other("no profile"))?;
@@ -123,23 +136,27 @@ fn share_dependencies(manifest: &Path, commit: &str) -> std::io::Result<()> {
     let marked = format!("\n{}+{commit}\"", version.trim_end_matches('"'));
     let today = fs::read_to_string(root().join("Cargo.toml"))?;
     let mut shared = workspace.replacen(&format!("\n{version}"), &marked, 1);
+    for (name, feature) in ADDED_FEATURES {
+        if let Some(line) = shared.lines().find(|line| line.starts_with(&format!("{name} = "))) {
+            shared =
+                shared.replacen(line, &line.replacen(" features = [", &format!(" features = [{feature:?}, "), 1), 1);
+        }
+    }
     for table in today.split("[profile.").filter(|table| table.starts_with("dev")) {
         shared.extend(["[profile.", table]);
     }
     fs::write(manifest, shared)
 }
 
-/// Writes rustdoc's JSON for these crates into `folder`.
-fn describe(workspace: &Path, crates: &[&str], folder: &Path) -> std::io::Result<()> {
+/// Runs a `cargo doc` command, and writes rustdoc's JSON for these crates into `folder`.
+fn describe(doc: &mut Command, crates: &[&str], folder: &Path) -> std::io::Result<()> {
     fs::create_dir_all(folder)?;
     let rustdoc = target_folder().join("semver/rustdoc");
     fs::write(&rustdoc, RUSTDOC)?;
     fs::set_permissions(&rustdoc, fs::Permissions::from_mode(0o755))?;
-    let mut doc = background_cargo();
-    // With the examples, the dependencies have the features that clippy has already checked them with.
-    doc.current_dir(workspace).args(["doc", "--workspace", "--all-features", "--no-deps", "--lib", "--examples"]);
-    doc.env("CRATES", crates.join(" "));
-    run(doc.env("RUSTDOC", &rustdoc).env("RUSTDOCFLAGS", RUSTDOC_FLAGS).env("CARGO_TARGET_DIR", target_folder()))?;
+    // With an example, the dependencies have the features that clippy has already checked them with.
+    doc.args(["--keep-going", "--workspace", "--all-features", "--lib", "--example", "render_chart"]);
+    run(doc.env("CRATES", crates.join(" ")).env("RUSTDOC", &rustdoc).env("CARGO_TARGET_DIR", target_folder()))?;
     for name in crates {
         let built = target_folder().join(format!("doc/{name}.json"));
         fs::copy(&built, folder.join(format!("{name}.json")))?;
@@ -150,7 +167,11 @@ fn describe(workspace: &Path, crates: &[&str], folder: &Path) -> std::io::Result
 }
 
 fn run(command: &mut Command) -> std::io::Result<()> {
-    if succeeds(command) { Ok(()) } else { Err(Error::other(format!("{command:?} failed"))) }
+    if succeeds(command) {
+        Ok(())
+    } else {
+        Err(Error::other(format!("{:?} failed", command.get_args().collect::<Vec<_>>().join(" ".as_ref()))))
+    }
 }
 
 /// One item that failed a lint.

@@ -118,7 +118,7 @@ fn extended(report: &mut Report) {
     // Cargo locks its build folder, so only checks with a folder of their own can run next to these.
     let in_build_folder = |report: &mut Report| {
         tests(report, Scope::Extended);
-        checks::documentation(report);
+        checks::program_documentation(report);
         semver::check_newest(report);
     };
     report.in_parallel(in_build_folder, |report| {
@@ -162,7 +162,9 @@ fn tests(report: &mut Report, scope: Scope) {
         command.args(["nextest", "run", "--no-fail-fast"]).args(scope.packages().arguments());
         command.args(["--color=never", "--status-level=pass", "--final-status-level=fail"]);
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        command.arg(format!("--test-threads={}", cores * if scope.is_first_tier() { TESTS_PER_CORE } else { 2 }));
+        // The first tier has one more thread, for the test group `computing`.
+        let threads = if scope.is_first_tier() { cores * TESTS_PER_CORE + 1 } else { cores * 2 };
+        command.arg(format!("--test-threads={threads}"));
         if scope == Scope::Quick {
             command.args(["-E", &format!("not binary({ALONE})")]);
         }

@@ -31,7 +31,7 @@
 //! this crate for a driver on a simulated network.
 //!
 //! The driver owns two processes for its whole lifetime, the name server and the locker. Peers monitor both. Peers also
-//! call `global:resolve_it/4` by RPC, which the driver implements with [`resolve`].
+//! call `global:resolve_it/4` by RPC, which the driver implements with [`resolve()`].
 //!
 //! Call [`Global::prepare_shutdown`] before the node stops, so that its closing connections are not reported as lost.
 

@@ -93,7 +93,7 @@ helper! {
 helper! {
     /// Serializes a value as an Erlang property list.
     ///
-    /// This works like [`keyword`](super::keyword), but also reads a bare atom as a key with the value `true`. For
+    /// This works like [keyword lists](super::keyword), but also reads a bare atom as a key with the value `true`. For
     /// example, `[binary, {active, false}]` fits a struct with the fields `binary: bool` and `active: bool`.
     proplist: PROPLIST,
     /// Serializes a value as a property list. Bare atoms are never written.

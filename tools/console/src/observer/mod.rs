@@ -1,7 +1,7 @@
 //! A terminal UI for a cluster: [`Observer`].
 //!
 //! `beamline-observe` supplies the data, and each module in [`views`] turns it into a [`sheet`]. [`table`] sorts and
-//! filters a sheet, [`app`] handles keys, and [`draw`] renders the screen. Only this module uses the terminal and the
+//! filters a sheet, [`app`] handles keys, and [`draw`](mod@draw) renders the screen. Only this module uses the terminal and the
 //! clock.
 
 mod app;

@@ -2,7 +2,7 @@
 //!
 //! serde reads such a type from its own copy of the input, which has no tuples, no struct names, and either text or bytes. Our
 //! deserializer takes no part in that. So it leaves [`Notes`] while it fills the buffer. A `Term` finds its original through
-//! them, and [`second_look`] reads the input again, with another [`View`], if they cast doubt on the result.
+//! them, and [`second_look()`] reads the input again, with another [`View`], if they cast doubt on the result.
 
 mod originals;
 mod second_look;
