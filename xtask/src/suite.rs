@@ -162,9 +162,7 @@ fn tests(report: &mut Report, scope: Scope) {
         command.args(["nextest", "run", "--no-fail-fast"]).args(scope.packages().arguments());
         command.args(["--color=never", "--status-level=pass", "--final-status-level=fail"]);
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        // The first tier has one more thread, for the test group `computing`.
-        let threads = if scope.is_first_tier() { cores * TESTS_PER_CORE + 1 } else { cores * 2 };
-        command.arg(format!("--test-threads={threads}"));
+        command.arg(format!("--test-threads={}", cores * if scope.is_first_tier() { TESTS_PER_CORE } else { 2 }));
         if scope == Scope::Quick {
             command.args(["-E", &format!("not binary({ALONE})")]);
         }
