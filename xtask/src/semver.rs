@@ -154,6 +154,10 @@ fn describe(doc: &mut Command, crates: &[&str], folder: &Path) -> std::io::Resul
     let rustdoc = target_folder().join("semver/rustdoc");
     fs::write(&rustdoc, RUSTDOC)?;
     fs::set_permissions(&rustdoc, fs::Permissions::from_mode(0o755))?;
+    for name in crates {
+        // Cargo does not run rustdoc while this page is up to date. It is usually missing.
+        let _ = fs::remove_file(target_folder().join(format!("doc/{name}/index.html")));
+    }
     // With an example, the dependencies have the features that clippy has already checked them with.
     doc.args(["--keep-going", "--workspace", "--all-features", "--lib", "--example", "render_chart"]);
     run(doc.env("CRATES", crates.join(" ")).env("RUSTDOC", &rustdoc).env("CARGO_TARGET_DIR", target_folder()))?;
