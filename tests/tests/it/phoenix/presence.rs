@@ -219,11 +219,10 @@ fn long_shares_100_000_entries() {
             println!("{total} entries on each side: {}", beam.eval(&usage));
         }
         // Once both agree, only empty heartbeats remain.
-        let quiet = format!(
-            "written = fn -> elem(elem(:erpc.call({rust}, :erlang, :statistics, [:io]), 1), 1) end;
-            Process.sleep(5000); before = written.(); Process.sleep(5000); written.() - before < 10_000"
-        );
-        assert_eq!(beam.eval(&quiet), "true");
+        beam.eval(&format!("written = fn -> elem(elem(:erpc.call({rust}, :erlang, :statistics, [:io]), 1), 1) end"));
+        beam.eval("Process.sleep(5000); before = written.()");
+        std::thread::sleep(options.broadcast_period * 50);
+        assert_eq!(beam.eval("written.() - before < 10_000"), "true");
         drop(entries);
         beam.eval_until(r#"length(Phoenix.Tracker.list(Online, "rust"))"#, "0");
     });
