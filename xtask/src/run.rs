@@ -27,7 +27,7 @@ pub(crate) fn cargo() -> Command {
     in_root(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
-/// The settings of jemalloc, which the compiler uses. Huge pages save it about a tenth of its time.
+/// The settings of jemalloc, which the compiler uses. With huge pages, it has fewer page faults.
 pub(crate) const ALLOCATOR_SETTINGS: &str = "MALLOC_CONF";
 
 /// Returns a command without the variables that `cargo run` has set for this program. The build script of `ring` watches

@@ -155,7 +155,7 @@ fn describe(doc: &mut Command, crates: &[&str], folder: &Path) -> std::io::Resul
     fs::write(&rustdoc, RUSTDOC)?;
     fs::set_permissions(&rustdoc, fs::Permissions::from_mode(0o755))?;
     for name in crates {
-        // Cargo does not run rustdoc while this page is up to date. It is usually missing.
+        // Cargo skips rustdoc if this page is up to date, and we would then get no JSON.
         let _ = fs::remove_file(target_folder().join(format!("doc/{name}/index.html")));
     }
     // With an example, the dependencies have the features that clippy has already checked them with.

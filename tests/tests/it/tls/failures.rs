@@ -205,7 +205,7 @@ fn rust_nodes_reject_each_other() {
     }
 }
 
-/// Since OTP 26, a node without a certificate closes each connection without reading from it or sending an alert.
+/// On OTP 27 to 29, a node without a certificate closes the connection and sends no alert.
 #[test]
 fn peer_that_closes_unasked_is_not_reported_as_plain() {
     let fixture = Fixture::new();

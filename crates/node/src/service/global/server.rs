@@ -47,7 +47,7 @@ async fn connect_member(
 ) -> Result<(), ConnectError> {
     let mut deadline = None;
     loop {
-        // Read it before the attempt, which may have been another caller's and have missed a late change.
+        // Read the address first. We may join an attempt that misses a late change.
         let address = connections.hints().get(peer);
         let dialed = connections.connect(peer, intent).await;
         let is_final = matches!(
