@@ -1,6 +1,7 @@
 //! The `global_name_server` process. It feeds events to the protocol's state machine and carries out the effects.
 
 use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,16 +59,21 @@ async fn connect_member(
             return dialed;
         }
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + NEW_ADDRESS_TIMEOUT);
-        loop {
-            if Instant::now() >= deadline || connections.get(peer.as_atom()).is_some() {
-                return dialed;
-            }
-            if connections.hints().get(peer) != address {
-                break;
-            }
-            sleep(Duration::from_millis(50)).await;
+        if !address_changes(connections, peer, address, deadline).await {
+            return dialed;
         }
     }
+}
+
+/// Waits until discovery replaces the address `tried`. Returns false at the deadline, or once the peer is connected.
+async fn address_changes(connections: &Connections, peer: &NodeName, tried: Option<IpAddr>, deadline: Instant) -> bool {
+    while Instant::now() < deadline && connections.get(peer.as_atom()).is_none() {
+        if connections.hints().get(peer) != tried {
+            return true;
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+    false
 }
 
 /// Starts the name server.
