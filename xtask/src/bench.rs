@@ -35,34 +35,42 @@ const SUITES: [&str; 16] = [
 pub(crate) fn main(rest: &[&str]) -> ExitCode {
     let success = match rest {
         [name @ ("terms" | "serde")] => terms(name),
-        ["stored", parts @ ..] => stored(parts),
+        ["stored", parts @ ..] => stored("network", parts),
         ["targets", filters @ ..] => speed_targets(filters),
-        _ => {
+        _ => build().is_some_and(|feature| {
             let has_selection = rest.iter().any(|word| *word == "--help" || SUITES.contains(word));
-            network(rest) && (has_selection || (terms("terms") && terms("serde") && stored(&[])))
-        }
+            driver(feature, rest) && (has_selection || other_benchmarks(feature))
+        }),
     };
     if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Builds all implementations under comparison and runs the driver.
-fn network(arguments: &[&str]) -> bool {
+/// Builds all implementations under comparison, and returns the feature that selects them.
+fn build() -> Option<&'static str> {
     // Skip an implementation whose C library does not build on this machine. The driver reports the omission.
-    let feature = ["ractor", "network"].into_iter().find(|feature| {
+    ["ractor", "network"].into_iter().find(|feature| {
         let mut build = cargo();
         build.args(["build", "--release", "--manifest-path", MANIFEST, "--bins", "--features", feature]);
         succeeds(&mut build)
-    });
-    feature.is_some_and(|feature| {
-        let mut run = cargo();
-        run.args(["run", "--release", "--manifest-path", MANIFEST, "--bin", "bench", "--features", feature, "--"]);
-        // The suite `build` measures the compiler as users run it.
-        succeeds(run.args(arguments).env_remove(ALLOCATOR_SETTINGS))
     })
 }
 
-fn stored(parts: &[&str]) -> bool {
-    let arguments = ["run", "--release", "--manifest-path", MANIFEST, "--bin", "stored", "--features", "network", "--"];
+fn driver(feature: &str, arguments: &[&str]) -> bool {
+    let mut run = cargo();
+    run.args(["run", "--release", "--manifest-path", MANIFEST, "--bin", "bench", "--features", feature, "--"]);
+    // The suite `build` measures the compiler as users run it.
+    succeeds(run.args(arguments).env_remove(ALLOCATOR_SETTINGS))
+}
+
+/// Runs each benchmark that is not one of the driver's suites, even if an earlier one has missed its target.
+fn other_benchmarks(feature: &str) -> bool {
+    let results = [terms("terms"), terms("serde"), stored(feature, &[])];
+    !results.contains(&false)
+}
+
+/// Another feature than that of an earlier build would compile Beamline again.
+fn stored(feature: &str, parts: &[&str]) -> bool {
+    let arguments = ["run", "--release", "--manifest-path", MANIFEST, "--bin", "stored", "--features", feature, "--"];
     succeeds(cargo().args(arguments).args(parts))
 }
 
