@@ -5,7 +5,7 @@ use crate::run::{cargo, low_priority, succeeds};
 use crate::tools;
 
 /// The workspace's packages that have `publish = false`.
-const UNPUBLISHED: [&str; 13] = [
+const UNPUBLISHED: [&str; 14] = [
     "app_a",
     "app_b",
     "article",
@@ -17,6 +17,7 @@ const UNPUBLISHED: [&str; 13] = [
     "pricing",
     "simulator",
     "test-support",
+    "tls-records",
     "whole-clusters",
     "xtask",
 ];

@@ -1,18 +1,12 @@
 //! TLS 1.2 connections that reach a record limit. `renegotiate_at` lowers the limits.
 
-use std::io;
-use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use beamline::node::transport::{BoxFuture, Channel, Listener, Tcp, Transport};
 use beamline::prelude::*;
-use tokio::io::AsyncWrite;
-use whole_clusters::{Beam, DEADLINE, Otp, for_each_otp, unique};
+use whole_clusters::{Beam, Otp, Program, for_each_otp, unique, wait_until};
 
-use super::{Credentials, Fixture, name_of};
+use super::{COOKIE, Credentials, Fixture, name_of};
 use crate::common::remote_pid;
 
 const ONLY_AES: &str = r#"{ciphers, "ECDHE-ECDSA-AES256-GCM-SHA384"}"#;
@@ -23,7 +17,7 @@ fn tls12(fixture: &Fixture, otp: Otp) -> Credentials {
 }
 
 /// Starts a process that accepts the numbers from 0 in order, and crashes at a gap. It also counts lost connections.
-fn start_counter(fixture: &Fixture, beam: &mut Beam, node: &Node) -> Pid {
+fn spawn_counter(beam: &mut Beam) {
     // On OTP 25, a remote integer leaves garbage behind that does not trigger a collection.
     beam.eval(
         "defmodule Counter do def run(next, downs) do receive do
@@ -33,6 +27,10 @@ fn start_counter(fixture: &Fixture, beam: &mut Beam, node: &Node) -> Pid {
          counter = spawn(fn -> :net_kernel.monitor_nodes(true); Counter.run(0, 0) end);
          counts = fn -> send(counter, {:get, self()}); receive do {:counts, n, d} -> {n, d} after 5000 -> :gap end end",
     );
+}
+
+fn start_counter(fixture: &Fixture, beam: &mut Beam, node: &Node) -> Pid {
+    spawn_counter(beam);
     remote_pid(beam, "counter", &fixture.runtime, node)
 }
 
@@ -98,45 +96,13 @@ fn rust_nodes_have_no_limit() {
     });
 }
 
-/// A TCP transport that counts the application records that it sends, and batches them to save system calls.
-#[derive(Clone, Default)]
-struct CountingTcp(Arc<AtomicU64>);
-
-/// The write half. It does not support vectored writes, so it gets one record at a time.
-struct CountingWriter {
-    pipe: tokio::io::DuplexStream,
-    records: Arc<AtomicU64>,
-}
-
-impl Transport for CountingTcp {
-    fn connect<'a>(&'a self, node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>> {
-        Box::pin(async move {
-            let Channel { read, mut write, local, peer, .. } = Tcp.connect(node, address).await?;
-            let (pipe, mut output) = tokio::io::duplex(64 << 10);
-            tokio::spawn(async move { tokio::io::copy(&mut output, &mut write).await });
-            Ok(Channel::new(read, CountingWriter { pipe, records: Arc::clone(&self.0) }, local, peer))
-        })
-    }
-
-    fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
-        Tcp.listen(address)
-    }
-}
-
-impl AsyncWrite for CountingWriter {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let count = ready!(Pin::new(&mut self.pipe).poll_write(context, bytes))?;
-        self.records.fetch_add(u64::from(bytes.starts_with(&[23, 3, 3])), Ordering::Relaxed);
-        Poll::Ready(Ok(count))
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.pipe).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.pipe).poll_shutdown(context)
-    }
+/// Builds `tests/records` with an optimised message path. Without that, the test below takes almost an hour.
+fn build_sender() -> PathBuf {
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).join("records");
+    let mut build = Command::new(env!("CARGO"));
+    build.args(["build", "--profile", "quick", "--package", "tls-records", "--target-dir"]).arg(&target);
+    assert!(build.status().expect("cargo should run").success(), "the sender should build");
+    target.join("quick/tls-records")
 }
 
 /// Crosses the real limit of AES-GCM, which is 2^24 records.
@@ -144,27 +110,23 @@ impl AsyncWrite for CountingWriter {
 fn long_twenty_million_records_arrive() {
     const COUNT: u64 = 20_000_000;
     Otp::Host.run("long_twenty_million_records_arrive", |otp| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-        let (fixture, transport) = (Fixture { runtime, ..Fixture::new() }, CountingTcp::default());
+        let mut command = Command::new(build_sender());
+        let fixture = Fixture::new();
         let files = tls12(&fixture, otp).option(ONLY_AES);
         let mut beam = fixture.beam(&files);
-        let builder = Node::builder(unique("rust")).erl_flags(files.flags().parse().expect("flags"));
-        let node = fixture.start(builder.transport(transport.clone()));
-        let counter = start_counter(&fixture, &mut beam, &node);
-        let records = || transport.0.load(Ordering::Relaxed);
-        fixture.runtime.block_on(async {
-            for number in 0..COUNT {
-                let before = records();
-                node.send(&counter, &number).await.expect("the message should be accepted");
-                // The next message must not join this record.
-                while records() == before {
-                    tokio::task::yield_now().await;
-                }
-            }
-            node.call::<Atom>(&name_of(&beam), ("erlang", "node"), ()).timeout(DEADLINE).await.expect("a reply");
+        spawn_counter(&mut beam);
+        beam.eval("Process.register(counter, :counter)");
+        command.args([&unique("rust"), COOKIE, beam.name(), &COUNT.to_string()]);
+        command.env("ERL_AFLAGS", files.flags()).env("ERL_EPMD_PORT", fixture.epmd.port().to_string());
+        let mut sender = Program::spawn(command);
+        let mut records = 0;
+        wait_until("all messages are sent", Duration::from_secs(1200), || {
+            sender.assert_running();
+            let log = sender.log();
+            records = log.trim().strip_prefix("records: ").and_then(|count| count.parse().ok()).ok_or(log.clone())?;
+            Ok::<_, String>(())
         });
-        println!("{} records", records());
-        assert!(records() >= COUNT);
+        assert!(records >= COUNT, "{records}");
         beam.eval_until("counts.()", &format!("{{{COUNT}, 1}}"));
     });
 }
