@@ -51,6 +51,8 @@ fn restart_all_folders(test: &str, dns_cache: Option<u32>) {
 /// Restarts all pods while clients send requests to a service.
 fn restart(cluster: &Kubernetes, folder: &str, kind: &str) {
     let address = cluster.kubectl(&["get", "service", "app-a", "--output", "jsonpath={.spec.clusterIP}"]);
+    // The pods can be connected before kube-proxy has routed their new service.
+    wait_until("the service is routed", LIMIT, || Program::get_from(&address, 4001, "/").map(drop));
     let (stop, answered, lost) = (AtomicBool::new(false), AtomicUsize::new(0), Mutex::new(Vec::new()));
     let started = Instant::now();
     let send_requests = || {
