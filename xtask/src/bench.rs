@@ -68,7 +68,7 @@ fn other_benchmarks(feature: &str) -> bool {
     !results.contains(&false)
 }
 
-/// Another feature than that of an earlier build would compile Beamline again.
+/// Runs the benchmark of stored entities. Pass the feature of the last build, or Cargo compiles Beamline again.
 fn stored(feature: &str, parts: &[&str]) -> bool {
     let arguments = ["run", "--release", "--manifest-path", MANIFEST, "--bin", "stored", "--features", feature, "--"];
     succeeds(cargo().args(arguments).args(parts))

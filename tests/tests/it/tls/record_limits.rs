@@ -29,6 +29,7 @@ fn spawn_counter(beam: &mut Beam) {
     );
 }
 
+/// Starts the counter, and returns its pid.
 fn start_counter(fixture: &Fixture, beam: &mut Beam, node: &Node) -> Pid {
     spawn_counter(beam);
     remote_pid(beam, "counter", &fixture.runtime, node)
