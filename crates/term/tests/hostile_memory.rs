@@ -32,11 +32,15 @@ fn header(tag: u8, length: u32) -> Vec<u8> {
     [&[tag][..], &length.to_be_bytes()].concat()
 }
 
-fn compressed(bytes: &[u8], claimed: u32) -> Vec<u8> {
+fn deflate(bytes: &[u8]) -> Vec<u8> {
     use std::io::Write;
     let mut encoder = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::best());
     encoder.write_all(bytes).expect("writing to a Vec succeeds");
-    [header(tag::COMPRESSED, claimed), encoder.finish().expect("writing to a Vec succeeds")].concat()
+    encoder.finish().expect("writing to a Vec succeeds")
+}
+
+fn compressed(deflated: &[u8], claimed: u32) -> Vec<u8> {
+    [&header(tag::COMPRESSED, claimed), deflated].concat()
 }
 
 fn inputs() -> Vec<Input> {
@@ -44,7 +48,7 @@ fn inputs() -> Vec<Input> {
     let nested = |opening: &[u8]| opening.repeat(depth).into_iter().chain([tag::NIL]);
     let claims: Vec<u8> = (0..100_000_u32).flat_map(|level| header(tag::LIST, 500_000 - 5 * (level + 1))).collect();
     let atom = [&[tag::ATOM_UTF8, 0, 255][..], &[b'a'; 255]].concat();
-    let zeros = vec![0; 50 << 20];
+    let zeros = deflate(&vec![0; 50 << 20]);
     let bytes_as_list: Vec<u8> =
         [tag::LIST, 0, 0, 0xff, 0xff].into_iter().chain([97, 7].repeat(0xffff)).chain([106]).collect();
     vec![
@@ -77,7 +81,7 @@ fn inputs() -> Vec<Input> {
         input("100 000 lists that each claim all remaining input", claims, 24 << 20),
         input("50 MB of zeros compressed to 50 kB: erltf inflates all of it", compressed(&zeros, 50 << 20), 160 << 20),
         input("50 MB of zeros that claim to be one byte", compressed(&zeros, 1), 128 << 10),
-        input("a compressed term that claims to be 4 GB", compressed(&[tag::NIL], u32::MAX), 128 << 10),
+        input("a compressed term that claims to be 4 GB", compressed(&deflate(&[tag::NIL]), u32::MAX), 128 << 10),
         // These inputs are valid, but expensive in other decoders.
         input(
             "a string of 65535 bytes: erltf allocates 80 bytes per element",
