@@ -151,6 +151,15 @@ impl Program {
         nodes
     }
 
+    /// Waits until the program that serves this port reports that it is ready.
+    #[track_caller]
+    pub fn wait_until_ready(host: &str, port: u16) {
+        wait_until("the program is ready", DEADLINE, || match Self::get_from(host, port, "/readyz") {
+            Ok((status, _)) if status.contains(" 200 ") => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+    }
+
     /// Sends `GET path` to a local port and returns the status line and the body.
     pub fn get(port: u16, path: &str) -> std::io::Result<(String, String)> {
         Self::get_from(HOST, port, path)

@@ -68,13 +68,6 @@ fn under_load(database: &Postgres, entry: &RwLock<(&str, u16)>, restart: impl Fn
     assert!(count.into_inner() > CLIENTS);
 }
 
-fn wait_until_ready(host: &str, port: u16) {
-    wait_until("the bank is ready", DEADLINE, || match Program::get_from(host, port, "/readyz") {
-        Ok((status, _)) if status.contains(" 200 ") => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
-}
-
 #[test]
 fn long_pods_roll_with_exact_balances() {
     const NAME: &str = "long_pods_roll_with_exact_balances";
@@ -102,7 +95,7 @@ fn long_pods_roll_with_exact_balances() {
     };
     wait_for_rollout();
     let address = cluster.kubectl(&["get", "service", "bank", "--output", "jsonpath={.spec.clusterIP}"]);
-    wait_until_ready(&address, 80);
+    Program::wait_until_ready(&address, 80);
     under_load(&database, &RwLock::new((&address, 80)), || {
         for _ in 0..2 {
             cluster.kubectl(&["rollout", "restart", "deployment/bank"]);
@@ -129,7 +122,7 @@ fn heavy_containers_roll_with_exact_balances() {
     let Some(compose) = Compose::new(NAME, &[&copy, &changes]) else { return };
     compose.compose(&["up", "--detach", "--no-deps", "bank1", "bank2", "bank3"]);
     for port in 4001..=4003 {
-        wait_until_ready("127.0.0.1", port);
+        Program::wait_until_ready("127.0.0.1", port);
     }
     let entry = RwLock::new(("127.0.0.1", 4001));
     under_load(&database, &entry, || {
@@ -137,7 +130,7 @@ fn heavy_containers_roll_with_exact_balances() {
             // As a load balancer would, use a node that stays up.
             entry.write().expect("not poisoned").1 = 4001 + number % 3;
             compose.compose(&["restart", &format!("bank{number}")]);
-            wait_until_ready("127.0.0.1", 4000 + number);
+            Program::wait_until_ready("127.0.0.1", 4000 + number);
         }
     });
     wait_until("a container is healthy", DEADLINE, || {

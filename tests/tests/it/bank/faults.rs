@@ -8,7 +8,7 @@ use std::time::Duration;
 use whole_clusters::{DEADLINE, Epmd, HOST, Network, Program, Proxy, free_port, skip, unique, wait_until};
 
 use super::load::Load;
-use super::{start, wait_until_ready};
+use super::start;
 use crate::stored::Database;
 
 const BEYOND_LEASE: Duration = Duration::from_secs(5);
@@ -40,7 +40,7 @@ fn long_balances_are_exact_with_postgres() {
     };
     let mut nodes = [0, 1, 2].map(|index| start(index, "bank"));
     let replace = |nodes: &mut [Program], index: usize, release| {
-        wait_until_ready(&network.address(index + 1), 4000);
+        Program::wait_until_ready(&network.address(index + 1), 4000);
         nodes[index].signal("TERM");
         nodes[index].wait_for_success();
         nodes[index] = start(index, release);
@@ -60,7 +60,7 @@ fn long_balances_are_exact_with_postgres() {
 
     println!("a deployment, with a partition and a restart of the database");
     replace(&mut nodes, 0, "examples/next_bank");
-    wait_until_ready(&network.address(1), 4000);
+    Program::wait_until_ready(&network.address(1), 4000);
     load.wait_for_progress();
     network.cut(&[3]);
     server.stop();
@@ -72,7 +72,7 @@ fn long_balances_are_exact_with_postgres() {
 
     println!("its rollback, with a broken link and resets");
     replace(&mut nodes, 0, "bank");
-    wait_until_ready(&network.address(1), 4000);
+    Program::wait_until_ready(&network.address(1), 4000);
     network.set_link_broken(2, 3, true);
     for (host, other) in [(1, 254), (1, 2), (2, 254), (3, 254), (1, 3)] {
         network.disconnect(host, other);

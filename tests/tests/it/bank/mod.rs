@@ -17,13 +17,6 @@ fn start(epmd: &Epmd, database: &Database, name: &str, port: u16) -> Program {
     Program::start("bank", epmd.port(), &["--name", name, "--cookie", "c", "--lease-time", "3s"], &variables)
 }
 
-fn wait_until_ready(host: &str, port: u16) {
-    wait_until("the bank is ready", DEADLINE, || match Program::get_from(host, port, "/readyz") {
-        Ok((status, _)) if status.contains("200") => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
-}
-
 #[test]
 fn api_moves_money_once_and_resumes_events() -> beamline::Result<()> {
     let epmd = Epmd::beamline();
@@ -31,7 +24,7 @@ fn api_moves_money_once_and_resumes_events() -> beamline::Result<()> {
     let name = unique("bank");
     let port = free_port();
     let _bank = start(&epmd, &database, &name, port);
-    wait_until_ready(HOST, port);
+    Program::wait_until_ready(HOST, port);
     let address = format!("{HOST}:{port}");
     for (route, key, body, status, reply) in [
         ("ada/deposits", "1", r#"{"cents": 500}"#, 200, r#"{"balance":500}"#),
@@ -80,7 +73,7 @@ fn page_outlasts_a_crash_in_a_browser() {
     let database = Database::Sqlite(tempfile::tempdir().expect("a folder"));
     let port = free_port();
     let mut bank = start(&epmd, &database, &unique("bank"), port);
-    wait_until_ready(HOST, port);
+    Program::wait_until_ready(HOST, port);
     chrome.open(&format!("http://{HOST}:{port}/?account=%3Ci%3Eada"));
     chrome.click("#transfers button");
     chrome.wait_for("too little");
