@@ -7,6 +7,7 @@ mod methods;
 mod pricing;
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::Path;
 
@@ -61,6 +62,10 @@ pub(crate) fn start_with_package(otp: Otp, epmd: &Epmd, cookie: &str) -> Beam {
     let sources: Vec<_> = files.iter().map(|file| std::fs::read_to_string(file).expect("a source file")).collect();
     // A file's modules depend on the structs of the others, so any change must compile all of them again.
     let version = BuildHasherDefault::<DefaultHasher>::new().hash_one(&sources);
+    // Tests that start together would all miss the cache.
+    let lock = File::create(Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("package-{otp:?}.lock")));
+    let lock = lock.expect("a file");
+    lock.lock().expect("the file should be locked");
     for source in sources {
         beam.eval(&format!("load_cached.({}); :ok", literal(&format!("{source}# {version}"))));
     }
