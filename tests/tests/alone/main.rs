@@ -1,5 +1,4 @@
-//! Tests that need the machine to themselves, because they use fixed ports or assert on timing. They form one binary,
-//! which runs on a single thread.
+//! Tests that use fixed ports, or need the machine to themselves. They form one binary, which runs on a single thread.
 
 mod bank;
 mod compose;
