@@ -157,7 +157,7 @@ fn p99(caller: &str, mut times: Vec<Duration>, took: Duration) -> Duration {
     if count > 20 && worst < took / 2 { percentile } else { Duration::MAX }
 }
 
-fn small_calls_stay_fast_during_large_transfer(otp: Otp) {
+fn heavy_small_calls_stay_fast_during_large_transfer(otp: Otp) {
     let mut pair = Pair::start(otp, Duration::from_secs(60), None);
     // The results by transfer direction, then by calling side.
     let mut rounds = [[Vec::new(), Vec::new()], [Vec::new(), Vec::new()]];
@@ -193,7 +193,7 @@ fn small_calls_stay_fast_during_large_transfer(otp: Otp) {
 }
 
 /// Throttles the connection so that the transfer takes more than twice the tick time.
-fn ticks_continue_during_large_transfer(otp: Otp) {
+fn heavy_ticks_continue_during_large_transfer(otp: Otp) {
     let tick_time = Duration::from_secs(2);
     let mut pair = Pair::start(otp, tick_time, Some(40 << 20));
     let mut events = pair.node.events();
@@ -207,4 +207,4 @@ fn ticks_continue_during_large_transfer(otp: Otp) {
     assert_eq!(pair.beam.eval("receive do other -> other after 0 -> :silence end"), ":silence");
 }
 
-for_each_otp!(; long: small_calls_stay_fast_during_large_transfer, ticks_continue_during_large_transfer);
+for_each_otp!(; long: heavy_small_calls_stay_fast_during_large_transfer, heavy_ticks_continue_during_large_transfer);

@@ -62,8 +62,8 @@ const ALL: [usize; 6] = [1, 2, 3, 4, 5, 6];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn six_hosts_recover_from_partitions() {
-    let Some(network) = Network::new("six_hosts_recover_from_partitions", 71, 6) else { return };
+fn heavy_six_hosts_recover_from_partitions() {
+    let Some(network) = Network::new("heavy_six_hosts_recover_from_partitions", 71, 6) else { return };
     let mut times = Vec::new();
     for _ in 0..4 {
         let cluster = Cluster::start(&network);

@@ -102,8 +102,8 @@ fn standalone_runtime_installs_packages_in_private() {
 }
 
 #[test]
-fn standalone_runtime_never_outlives_its_notebook() {
-    Otp::Host.run("notebook_runtime::standalone_runtime_never_outlives_its_notebook", |_| {
+fn heavy_standalone_runtime_never_outlives_its_notebook() {
+    Otp::Host.run("notebook_runtime::heavy_standalone_runtime_never_outlives_its_notebook", |_| {
         let file = with_cells(&["File.write!(\"pid\", System.pid())\nProcess.sleep(:infinity)"]);
         fs::copy(&file, file.with_file_name("other.livemd")).unwrap();
         let epmd = Epmd::beamline();

@@ -5,7 +5,7 @@ use std::process::Output;
 use serde_json::{Value, json};
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, unique, wait_until};
 
-for_each_otp!(; long: timeout_covers_the_whole_command, remembers_that_a_node_has_no_elixir);
+for_each_otp!(; long: heavy_timeout_covers_the_whole_command, remembers_that_a_node_has_no_elixir);
 
 fn rpc(epmd_port: u16, arguments: &[&str]) -> Output {
     Program::run("beamline", epmd_port, &[&["rpc", "--cookie", "c"], arguments].concat())
@@ -50,7 +50,7 @@ fn evaluates_expression_on_one_node() {
 }
 
 /// The timeout covers both connecting and evaluating. When it expires, the node also stops evaluating.
-fn timeout_covers_the_whole_command(otp: Otp) {
+fn heavy_timeout_covers_the_whole_command(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let (rust, elixir) = (unique("app_a"), unique("elixir"));
     let _node = Program::app(epmd.port(), "app_a", &rust);

@@ -320,8 +320,8 @@ fn emulates_functions_that_the_node_lacks() {
 
 /// A shell over the limit is refused with a message, and can connect once another has exited.
 #[test]
-fn limits_concurrent_remote_shells() {
-    if !Otp::Host.is_installed("shell::limits_concurrent_remote_shells") {
+fn heavy_limits_concurrent_remote_shells() {
+    if !Otp::Host.is_installed("shell::heavy_limits_concurrent_remote_shells") {
         return;
     }
     let epmd = Epmd::erlang(Otp::Host);

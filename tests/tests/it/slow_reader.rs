@@ -36,7 +36,7 @@ fn resident() -> usize {
     (test_support::resident_kib(std::process::id()) << 10) as usize
 }
 
-fn slow_reader_blocks_senders(otp: Otp) {
+fn heavy_slow_reader_blocks_senders(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
     let mut beam = Beam::start_with(otp, &unique("a"), epmd.port(), COOKIE, "-start_epmd false");
     let peer: NodeName = beam.name().parse().expect("a name");
@@ -112,4 +112,4 @@ fn slow_reader_blocks_senders(otp: Otp) {
     assert!(node.is_connected(&peer));
 }
 
-for_each_otp!(; long: slow_reader_blocks_senders);
+for_each_otp!(; long: heavy_slow_reader_blocks_senders);

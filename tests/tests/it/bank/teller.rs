@@ -30,8 +30,8 @@ fn mix_test(otp: Otp, arguments: &[&str], has_cargo: bool, summary: &str) {
 }
 
 #[test]
-fn stubs_need_no_rust() {
-    Otp::Host.run("stubs_need_no_rust", |otp| mix_test(otp, &["test/teller_test.exs"], false, "2 tests"));
+fn heavy_stubs_need_no_rust() {
+    Otp::Host.run("heavy_stubs_need_no_rust", |otp| mix_test(otp, &["test/teller_test.exs"], false, "2 tests"));
 }
 
 #[test]

@@ -47,8 +47,8 @@ fn chat_works_behind_a_pooler_and_leaves_no_gap_after_a_restore() {
 }
 
 #[test]
-fn lease_store_finds_the_primary_commits_durably_and_keeps_its_connection() {
-    let test = "lease_store_finds_the_primary_commits_durably_and_keeps_its_connection";
+fn heavy_lease_store_finds_the_primary_commits_durably_and_keeps_its_connection() {
+    let test = "heavy_lease_store_finds_the_primary_commits_durably_and_keeps_its_connection";
     let [Some(standby), Some(primary)] = [(); 2].map(|()| Postgres::start(test)) else { return };
     create_account(&standby);
     create_account(&primary);

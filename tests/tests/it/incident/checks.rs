@@ -95,8 +95,8 @@ fn isolate_first(network: &Network, hosts: usize) {
 }
 
 #[test]
-fn silently_isolated_node_is_one_finding() {
-    const NAME: &str = "incident::checks::silently_isolated_node_is_one_finding";
+fn heavy_silently_isolated_node_is_one_finding() {
+    const NAME: &str = "incident::checks::heavy_silently_isolated_node_is_one_finding";
     let Some(network) = Network::new(NAME, 63, 4) else { return };
     Otp::Host.run(NAME, |_| {
         let name = |host| format!("n@{}", network.address(host));

@@ -15,7 +15,7 @@ use whole_clusters::{Beam, Epmd, Otp, for_each_otp, unique};
 
 use super::{COOKIE, start_rust, start_with_package};
 
-for_each_otp!(; long: elixir_calls_methods, any_signature_passes_the_formatter);
+for_each_otp!(; long: elixir_calls_methods, heavy_any_signature_passes_the_formatter);
 
 #[derive(Debug, Deserialize, Serialize)]
 struct Full;
@@ -150,7 +150,7 @@ fn method() -> impl Strategy<Value = Method> {
     )
 }
 
-fn any_signature_passes_the_formatter(otp: Otp) {
+fn heavy_any_signature_passes_the_formatter(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut beam = Beam::start(otp, &unique("formatter"), epmd.port(), COOKIE);
     let mut runner = TestRunner::deterministic();

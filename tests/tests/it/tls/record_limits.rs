@@ -67,7 +67,7 @@ fn loses_no_message_at_our_limit_and_keeps_the_cluster(otp: Otp) {
     assert!(event.is_err(), "{event:?}");
 }
 
-fn reconnects_before_the_peer_renegotiates(otp: Otp) {
+fn heavy_reconnects_before_the_peer_renegotiates(otp: Otp) {
     let fixture = Fixture::new();
     let [files, own] = [otp, Otp::Host].map(|otp| tls12(&fixture, otp).option(LOW_LIMIT));
     let (mut beam, node) = (fixture.beam(&files), fixture.rust(&own));
@@ -132,4 +132,4 @@ fn long_twenty_million_records_arrive() {
     });
 }
 
-for_each_otp!(loses_no_message_at_our_limit_and_keeps_the_cluster; long: reconnects_before_the_peer_renegotiates);
+for_each_otp!(loses_no_message_at_our_limit_and_keeps_the_cluster; long: heavy_reconnects_before_the_peer_renegotiates);
