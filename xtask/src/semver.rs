@@ -8,6 +8,7 @@ use std::io::Error;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::thread;
 
 use crate::report::Report;
 use crate::run::{background_cargo, cargo, low_priority, output, root, run_and_capture, succeeds, target_folder};
@@ -76,31 +77,32 @@ fn check_from(report: &mut Report, first: usize) {
     if let Err(error) = described {
         return println!("cannot build the documentation: {error}");
     }
-    report.stage("installing cargo-semver-checks");
-    let Some(tool) = tools::semver_checks() else { return report.check("public API (installing the tool)", false) };
     report.stage("public API");
-    if let Err(error) = compare(report, &tool, &current, first) {
-        println!("cannot build the API descriptions: {error}");
-        report.check("public API (cargo xtask semver)", false);
+    for (index, (commit, _)) in BASELINES.iter().enumerate().skip(first) {
+        let crates = crates_of(index);
+        // Each of these builds leaves a core idle at times.
+        let installer = thread::spawn(tools::semver_checks);
+        let baseline = describe_commit(commit, &crates);
+        let Ok(Some(tool)) = installer.join() else { return report.check("public API (installing the tool)", false) };
+        let Ok(baseline) = baseline.inspect_err(|error| println!("cannot build the API descriptions: {error}")) else {
+            return report.check("public API (cargo xtask semver)", false);
+        };
+        for name in crates {
+            let file = format!("{name}.json");
+            let passes = is_compatible(&tool, &baseline.join(&file), &current.join(&file));
+            report.check(&format!("public API of {name} at {commit} (cargo xtask semver)"), passes);
+        }
     }
 }
 
-fn compare(report: &mut Report, tool: &Path, current: &Path, first: usize) -> std::io::Result<()> {
-    for (index, (commit, _)) in BASELINES.iter().enumerate().skip(first) {
-        let crates = crates_of(index);
-        let baseline = describe_commit(commit, &crates)?;
-        for name in crates {
-            let mut command = low_priority(tool);
-            command.args(["semver-checks", "--release-type=minor", "--color=never"]);
-            command.arg("--baseline-rustdoc").arg(baseline.join(format!("{name}.json")));
-            command.arg("--current-rustdoc").arg(current.join(format!("{name}.json")));
-            let outcome = run_and_capture(&mut command);
-            let findings = findings(&outcome.lines);
-            let is_compatible = outcome.success || (!findings.is_empty() && findings.iter().all(is_accepted));
-            report.check(&format!("public API of {name} at {commit} (cargo xtask semver)"), is_compatible);
-        }
-    }
-    Ok(())
+fn is_compatible(tool: &Path, baseline: &Path, current: &Path) -> bool {
+    let mut command = low_priority(tool);
+    command.args(["semver-checks", "--release-type=minor", "--color=never"]);
+    command.arg("--baseline-rustdoc").arg(baseline);
+    command.arg("--current-rustdoc").arg(current);
+    let outcome = run_and_capture(&mut command);
+    let findings = findings(&outcome.lines);
+    outcome.success || (!findings.is_empty() && findings.iter().all(is_accepted))
 }
 
 fn crates_of(baseline: usize) -> Vec<&'static str> {
