@@ -26,6 +26,7 @@ mod simulate;
 mod suite;
 mod tidy;
 mod tools;
+mod unchanged;
 
 use std::process::ExitCode;
 

@@ -19,6 +19,8 @@ pub(crate) struct Report {
     pub(crate) passed: usize,
     pub(crate) failed: Vec<String>,
     pub(crate) skipped: Vec<String>,
+    /// The test binaries that were left out, because they have passed before.
+    pub(crate) unchanged: Vec<String>,
     /// The name and start time of each stage. A stage ends when the next one starts.
     stages: Vec<(&'static str, Instant)>,
     /// The stages that ran next to those, and how long they took.
@@ -37,19 +39,27 @@ impl Report {
     }
 
     /// Runs `background` on another thread during `foreground`, and records the results of both.
-    pub(crate) fn in_parallel(&mut self, foreground: impl FnOnce(&mut Report), background: fn(&mut Report)) {
+    pub(crate) fn in_parallel<T>(
+        &mut self,
+        foreground: impl FnOnce(&mut Report) -> T,
+        background: fn(&mut Report),
+    ) -> T {
         let thread = std::thread::spawn(move || {
             let mut report = Report::default();
             background(&mut report);
             (report.stage_times(), report)
         });
-        foreground(self);
+        let result = foreground(self);
         self.stage("waiting for the background stages");
-        let Ok((stages, other)) = thread.join() else { return self.check("the background stages", false) };
+        let Ok((stages, other)) = thread.join() else {
+            self.check("the background stages", false);
+            return result;
+        };
         self.background_stages.extend(stages);
         self.passed += other.passed;
         self.failed.extend(other.failed);
         self.skipped.extend(other.skipped);
+        result
     }
 
     /// Starts a new stage and ends the previous one.
@@ -122,6 +132,9 @@ impl Report {
     fn print(&mut self) {
         self.print_times();
         println!();
+        if !self.unchanged.is_empty() {
+            println!("Left out, because they have not changed since they passed:\n  {}", self.unchanged.join(" "));
+        }
         for (title, lines) in [("Skipped:", &self.skipped), ("Failed:", &self.failed)] {
             if !lines.is_empty() {
                 println!("{title}");

@@ -14,11 +14,15 @@ use crate::packages::{Packages, TARGETS};
 use crate::report::{Report, Runner};
 use crate::run::{self, cargo, output, run_and_capture};
 use crate::scope::Scope;
+use crate::unchanged::Inputs;
 use crate::{assets, checks, compile_fail, fuzz, image, mix, platforms, release, semver, tools};
 
 const USAGE: &str = "\
 Check the formatting and the project rules, then run the workspace's tests, the old programs, and
 the tests with this machine's Erlang, Elixir and PostgreSQL.
+
+After a change to Rust code alone, a crate's tests are left out if their binary is the same as in
+the last green run. Run the command again to have all tests.
 
 When run as root on Debian, this also installs any missing tools. With CI=true, a test that is
 skipped for a tool that apt can install counts as failed.
@@ -26,7 +30,7 @@ skipped for a tool that apt can install counts as failed.
 Usage: cargo xtask test [--core | --quick | --extended | --long]
 
   --core       Lint and test only the crates in crates/, without installing anything
-  --quick      Try fewer random cases, and skip the tests that must run alone
+  --quick      Try fewer random cases, and skip the tests with fixed ports
   --extended   Run the second tier instead: clippy, rustdoc and its tests, Dialyzer, OTP 27 and 29,
                browsers, images, heavy tests, fuzzing, the public API, the compile errors, and the
                library for macOS and Windows
@@ -34,11 +38,11 @@ Usage: cargo xtask test [--core | --quick | --extended | --long]
                with every earlier release; also compile for macOS and with fewer features, and
                package the crates";
 
-/// The test binary whose tests must not run in parallel with others.
+/// The test binary whose tests must not run in parallel with each other.
 const ALONE: &str = "alone";
 
 /// Most tests spend their time waiting for other nodes.
-const TESTS_PER_CORE: usize = 3;
+const TESTS_PER_CORE: usize = 4;
 
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     let scope = match arguments {
@@ -61,27 +65,32 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
             Scope::Extended => extended(report),
             _ => in_sequence(report, scope),
         }
-        if scope != Scope::Core && std::env::var("CI").is_ok_and(|value| value == "true" || value == "1") {
+        if scope != Scope::Core && is_ci() {
             report.forbid_skips(tools::installable);
         }
     })
 }
 
+fn is_ci() -> bool {
+    std::env::var("CI").is_ok_and(|value| value == "true" || value == "1")
+}
+
 fn in_sequence(report: &mut Report, scope: Scope) {
     // Installing is mostly waiting for the network and the disk, and only the tests need the tools.
     let installer = thread::spawn(move || install(scope));
-    if scope == Scope::Long {
+    let is_built = if scope == Scope::Long {
         semver::check_all(report);
         checks::fewer_features(report);
         platforms::check_workspace(report);
         release::check(report);
+        build(report, scope)
     } else {
-        checks::style(report);
-    }
+        // After a small change, the build starts with one crate at a time.
+        report.in_parallel(|report| build(report, scope), checks::style)
+    };
     if scope == Scope::Core {
         checks::lints(report, Packages::Library);
     }
-    let is_built = build(report, scope);
     if is_built && scope == Scope::Long {
         images(report, image::build);
     }
@@ -158,15 +167,7 @@ fn tests(report: &mut Report, scope: Scope) {
     report.stage("tests");
     allow_more_files();
     if output(cargo().args(["nextest", "--version"])).is_some() {
-        let mut command = cargo();
-        command.args(["nextest", "run", "--no-fail-fast"]).args(scope.packages().arguments());
-        command.args(["--color=never", "--status-level=pass", "--final-status-level=fail"]);
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        command.arg(format!("--test-threads={}", cores * if scope.is_first_tier() { TESTS_PER_CORE } else { 2 }));
-        if scope == Scope::Quick {
-            command.args(["-E", &format!("not binary({ALONE})")]);
-        }
-        run_tests(report, Runner::Nextest, command.arg("--").args(scope.filters()), scope);
+        nextest(report, scope);
     } else {
         cargo_tests(report, scope);
     }
@@ -174,6 +175,28 @@ fn tests(report: &mut Report, scope: Scope) {
         doctests(report, scope);
     }
     report.read_skips(&fs::read_to_string(skip_log()).unwrap_or_default());
+}
+
+fn nextest(report: &mut Report, scope: Scope) {
+    let mut command = cargo();
+    command.args(["nextest", "run", "--no-fail-fast"]).args(scope.packages().arguments());
+    command.args(["--color=never", "--status-level=pass", "--final-status-level=fail"]);
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    command.arg(format!("--test-threads={}", cores * if scope.is_first_tier() { TESTS_PER_CORE } else { 2 }));
+    if scope == Scope::Quick {
+        command.args(["-E", &format!("not binary({ALONE})")]);
+    }
+    let inputs = if scope == Scope::First && !is_ci() { Inputs::current() } else { None };
+    let unchanged = inputs.as_ref().map(Inputs::take_unchanged).unwrap_or_default();
+    if !unchanged.is_empty() {
+        let filters: Vec<String> = unchanged.iter().map(|id| format!("binary_id(={id})")).collect();
+        command.args(["-E", &format!("not ({})", filters.join(" | "))]);
+        report.unchanged = unchanged.into_iter().map(str::to_owned).collect();
+    }
+    run_tests(report, Runner::Nextest, command.arg("--").args(scope.filters()), scope);
+    if let Some(inputs) = inputs.filter(|_| report.failed.is_empty()) {
+        inputs.save();
+    }
 }
 
 /// A shell on macOS allows 256 open files, and a test cluster can need more.
