@@ -429,8 +429,8 @@ impl Planner {
                     peer.dial_at =
                         if peer.announced { now } else { restart.seen.saturating_add(self.restarts.delay(name)) };
                 } else {
-                    // An unlisted node is only known to be ready once it announces itself.
-                    peer.membership = Membership::Dormant;
+                    // An unlisted node is only known to be ready once it announces itself, maybe during this dial.
+                    peer.membership = if peer.announced { Membership::Announced } else { Membership::Dormant };
                     peer.dial_at = now;
                 }
             }

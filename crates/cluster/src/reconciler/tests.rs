@@ -482,6 +482,23 @@ fn restarted_node_is_dialed_when_it_announces_itself() {
 }
 
 #[test]
+fn announcement_during_the_dial_that_finds_a_restart_is_kept() {
+    for is_listed in [true, false] {
+        let mut sim = Simulation::new(true);
+        if is_listed {
+            sim.answer(&["a"]);
+        } else {
+            sim.announce("a@there");
+        }
+        lose_connection(&mut sim);
+        sim.announce("a@there");
+        sim.finish_dials(Err(restarted(2)));
+        assert_eq!(sim.dialing, [name("a@there")], "listed: {is_listed}");
+        assert_eq!(sim.incarnation, Some(Incarnation::Any));
+    }
+}
+
+#[test]
 fn announcement_from_before_the_loss_does_not_admit_a_restarted_node() {
     let mut sim = Simulation::new(true);
     sim.announce("a@there");
