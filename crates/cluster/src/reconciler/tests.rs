@@ -454,16 +454,22 @@ fn dials_restarted_node_after_restart_delay() {
     assert_eq!(sim.planner.peer_counts(), (1, 1));
 }
 
+/// Returns a simulation that has lost a listed or an announced peer, and is dialing it again.
+fn redialing_lost_peer(is_listed: bool) -> Simulation {
+    let mut sim = Simulation::new(true);
+    if is_listed {
+        sim.answer(&["a"]);
+    } else {
+        sim.announce("a@there");
+    }
+    lose_connection(&mut sim);
+    sim
+}
+
 #[test]
 fn restarted_node_is_dialed_when_it_announces_itself() {
     for is_listed in [true, false] {
-        let mut sim = Simulation::new(true);
-        if is_listed {
-            sim.answer(&["a"]);
-        } else {
-            sim.announce("a@there");
-        }
-        lose_connection(&mut sim);
+        let mut sim = redialing_lost_peer(is_listed);
         assert_eq!(sim.finish_dials(Err(restarted(2))), [FailureClass::Restarted]);
         sim.advance(Duration::from_secs(20));
         assert!(sim.dialing.is_empty());
@@ -484,13 +490,7 @@ fn restarted_node_is_dialed_when_it_announces_itself() {
 #[test]
 fn announcement_during_the_dial_that_finds_a_restart_is_kept() {
     for is_listed in [true, false] {
-        let mut sim = Simulation::new(true);
-        if is_listed {
-            sim.answer(&["a"]);
-        } else {
-            sim.announce("a@there");
-        }
-        lose_connection(&mut sim);
+        let mut sim = redialing_lost_peer(is_listed);
         sim.announce("a@there");
         sim.finish_dials(Err(restarted(2)));
         assert_eq!(sim.dialing, [name("a@there")], "listed: {is_listed}");
