@@ -22,7 +22,7 @@ Check the formatting and the project rules, then run the workspace's tests, the 
 the tests with this machine's Erlang, Elixir and PostgreSQL.
 
 After a change to Rust code alone, a crate's tests are left out if their binary is the same as in
-the last green run. Run the command again to have all tests.
+the last green run. To run all tests, repeat the command.
 
 When run as root on Debian, this also installs any missing tools. With CI=true, a test that is
 skipped for a tool that apt can install counts as failed.

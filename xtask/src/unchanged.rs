@@ -48,11 +48,11 @@ impl Inputs {
 
     /// Records that the tests have passed with these inputs.
     pub(crate) fn save(&self) {
-        // Without the record, the next run has all tests.
+        // Without the record, all tests run next time.
         let _ = fs::write(record(), format!("{}\0{}", self.shared, self.binaries));
     }
 
-    /// Returns the ids of the binaries that need not run. It removes the record, so the run after a failure has all tests.
+    /// Returns the ids of the binaries that need not run. It removes the record, so that all tests run after a failure.
     pub(crate) fn take_unchanged(&self) -> Vec<&str> {
         let passed = fs::read_to_string(record()).unwrap_or_default();
         let _ = fs::remove_file(record());
