@@ -127,5 +127,28 @@ impl Drop for Proxy {
             // The socket may be closed already.
             let _ = socket.shutdown(Shutdown::Both);
         }
+        // Paused relays would go on polling, and slow down the later tests of this process.
+        self.resume();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{DEADLINE, wait_until};
+
+    #[test]
+    fn dropping_a_paused_proxy_ends_its_relays() {
+        let server = TcpListener::bind((HOST, 0)).expect("a free port");
+        let proxy = Proxy::pausable(server.local_addr().expect("an address").port());
+        proxy.pause();
+        let mut client = TcpStream::connect((HOST, proxy.port())).expect("a connection");
+        client.write_all(b"held").expect("a write");
+        let open = Arc::clone(&proxy.open);
+        let threads = |count| if Arc::strong_count(&open) == count { Ok(()) } else { Err("other threads".to_owned()) };
+        // The proxy, its listener and this test have the flag too.
+        wait_until("both relays run", DEADLINE, || threads(5));
+        drop(proxy);
+        wait_until("the relays have ended", DEADLINE, || threads(2));
     }
 }
