@@ -16,7 +16,8 @@ defmodule Beamline.Dev.Runner do
 
   # `built_at` is the second in which the last build began. `version` identifies the file of the last good one.
   # `node` is `{:running, port, since}`, `{:stopping, port}` or `{:stopped, until}`.
-  defstruct [:crate, :env, :peers, :build, :program, :version, :node, built_at: 0, sources: [], pause: @first_pause]
+  defstruct [:crate, :env, :peers, :build, :program, :version, :node, :connector] ++
+              [built_at: 0, sources: [], pause: @first_pause]
 
   @spec run(Path.t() | nil, (() -> list()), [node()]) :: no_return()
   def run(crate, env, peers) do
@@ -32,9 +33,7 @@ defmodule Beamline.Dev.Runner do
 
   defp handle(:tick, state) do
     Process.send_after(self(), :tick, @interval)
-    # Connecting to a frozen node takes seconds.
-    spawn(fn -> connect(state) end)
-    state |> build_if_changed() |> start_if_due()
+    state |> connect_unless_busy() |> build_if_changed() |> start_if_due()
   end
 
   defp handle({ref, result}, %{build: %Task{ref: ref}} = state) do
@@ -106,6 +105,11 @@ defmodule Beamline.Dev.Runner do
   end
 
   defp prefix(state), do: state.program |> Path.basename() |> String.replace(~r/[^a-zA-Z0-9]/u, "_")
+
+  # Connecting to a frozen node takes seconds.
+  defp connect_unless_busy(%{connector: connector} = state) do
+    if connector && Process.alive?(connector), do: state, else: %{state | connector: spawn(fn -> connect(state) end)}
+  end
 
   defp connect(state), do: Enum.each((copies(state) ++ state.peers) -- Node.list(:connected), &Node.connect/1)
 
