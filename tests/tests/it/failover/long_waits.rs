@@ -40,7 +40,11 @@ fn finish(clients: Clients, since: Duration) -> Duration {
 /// The clients only call the other hosts, so that the figure does not depend on their own timeout.
 fn lose_first_host(hosts: &mut [Host], fault: impl FnOnce(&mut Host)) -> Duration {
     let clients = Clients::start(&hosts[1..]);
-    assert_ne!(hosts[0].metric("beamline_entities"), Some(0), "the host should have some of the accounts");
+    // The gauge is only updated from time to time.
+    wait_until("the host has some of the accounts", DEADLINE, || match hosts[0].metric("beamline_entities") {
+        Some(1..) => Ok(()),
+        count => Err(format!("{count:?}")),
+    });
     let since = clients.now();
     fault(&mut hosts[0]);
     finish(clients, since)

@@ -56,8 +56,10 @@ impl Operator {
             ("the services page", &|| self.dashboard.get("/services", "text/html").1),
             ("the checks", &|| Value::from(self.findings()).to_string()),
         ];
+        // After a slow query, a host pauses its counts for up to two minutes.
+        let limit = DEADLINE + Duration::from_secs(120);
         for (tool, read) in tools {
-            wait_until(&format!("{tool} shows {texts:?}"), DEADLINE, || {
+            wait_until(&format!("{tool} shows {texts:?}"), limit, || {
                 let output = read();
                 if texts.iter().all(|text| output.contains(text)) { Ok(()) } else { Err(output) }
             });
