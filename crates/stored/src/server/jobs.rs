@@ -1,84 +1,18 @@
 //! Moves an entity's jobs from one stage to the next. None of this needs its state.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::future::try_join_all;
 use tracing::{error, warn};
 
+use super::known_jobs::{find, learn_names};
 use super::loaded::task;
 use super::{Obstacle, Session};
 use crate::context::{Effect, Effects, JobEffect};
 use crate::protocol::ValueError;
 use crate::protocol::jobs::{Assignment, Circumstances, JobKey, PendingJob, Report, Runner, sender_kind};
-use crate::protocol::journal::Position;
-use crate::protocol::queries::Query;
-use crate::protocol::rows::{Origin, PAGE, Queue, Task, TaskStep, Time};
+use crate::protocol::rows::{Queue, Task, TaskStep, Time};
 use crate::protocol::wire::Verdict;
-
-/// How many changed names an entity remembers.
-const MAX_CHANGED: usize = 64;
-
-/// What an entity knows about its jobs without asking the store.
-#[derive(Clone, Default)]
-pub(super) struct KnownJobs {
-    /// The rows of those that it has marked as running, by name.
-    running: BTreeMap<String, Task>,
-    /// The names that it has changed last. The store is right about a name once that position is committed.
-    changed: VecDeque<(String, Position)>,
-    /// The same for all other names.
-    earlier: Option<Position>,
-}
-
-/// Returns the names of the jobs that these steps change.
-pub(super) fn changed_names(steps: &[TaskStep]) -> Vec<String> {
-    let mut names = Vec::new();
-    for step in steps {
-        // A job's `Cancel` is always followed by its next row.
-        if let TaskStep::Put(Task { queue, .. }) | TaskStep::Finish { queue, .. } = step
-            && queue.origin() == Origin::Job
-        {
-            names.push(queue.name.clone());
-        }
-    }
-    names
-}
-
-impl KnownJobs {
-    pub(super) fn record(&mut self, name: String, position: Position) {
-        self.running.remove(&name);
-        if self.changed.len() == MAX_CHANGED {
-            self.earlier = self.changed.pop_front().map(|(_, position)| position);
-        }
-        self.changed.push_back((name, position));
-    }
-
-    fn last_change(&self, names: &[String]) -> Option<Position> {
-        self.changed.iter().rfind(|(name, _)| names.contains(name)).map(|(_, position)| *position).or(self.earlier)
-    }
-}
-
-/// Returns the current rows of the jobs with these names.
-async fn find(session: &Session, mut names: Vec<String>) -> Result<BTreeMap<String, Task>, Obstacle> {
-    let Session { host, id, .. } = session;
-    let mut found = BTreeMap::new();
-    if let Some(known) = &session.jobs {
-        found.extend(names.iter().filter_map(|name| Some((name.clone(), known.running.get(name)?.clone()))));
-        names.retain(|name| !found.contains_key(name));
-        if let Some(position) = known.last_change(&names).filter(|_| !names.is_empty())
-            && !host.committed(position).await
-        {
-            return Err(Obstacle::Lost);
-        }
-    }
-    let ask = |names: &[String]| {
-        host.read::<Task>(Query::NamedJobs { sender_kind: sender_kind(host.kind, id), names: names.to_vec() })
-    };
-    for task in try_join_all(names.chunks(PAGE).map(ask)).await?.into_iter().flatten() {
-        found.insert(task.queue.name.clone(), task);
-    }
-    Ok(found)
-}
 
 fn take_pending(found: &mut BTreeMap<String, Task>, key: &JobKey) -> Option<PendingJob> {
     found.get(&key.name).filter(|task| task.delivery_id == key.id)?;
@@ -90,10 +24,11 @@ fn circumstances(session: &Session) -> Circumstances {
 }
 
 /// Turns the jobs that a method has started or cancelled into an effect.
-pub(super) async fn resolve(session: &Session, effects: &mut Effects) -> Result<(), Obstacle> {
+pub(super) async fn resolve(session: &mut Session, effects: &mut Effects) -> Result<(), Obstacle> {
     let wanted = std::mem::take(&mut effects.jobs);
     let names = wanted.iter().flatten().map(|(name, _)| name.clone()).collect();
     // The method has run, so its entity must load again.
+    learn_names(session).await.map_err(|_| Obstacle::Lost)?;
     let mut found = find(session, names).await.map_err(|_| Obstacle::Lost)?;
     // The method that gets a job's result can use its name again.
     found.retain(|_, task| Some(&task.delivery_id) != effects.delivery_id.as_ref());
@@ -151,7 +86,6 @@ pub(super) async fn start(
                 let removal = job.removal();
                 job.start(runner, circumstances(session));
                 session.write_steps(vec![removal, TaskStep::Put(job.task.clone())]);
-                session.known_jobs().running.insert(key.name.clone(), job.task.clone());
             }
             _ => continue,
         }

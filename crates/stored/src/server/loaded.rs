@@ -113,7 +113,7 @@ impl<E: StoredEntity> Loaded<E> {
     /// Runs a method. It must be followed by [`save`](Loaded::save) or [`roll_back`](Loaded::roll_back).
     pub(super) async fn run(
         &mut self,
-        session: &Session,
+        session: &mut Session,
         work: Work<E::Request>,
         task: Option<&Task>,
     ) -> Result<Handled, Obstacle> {
@@ -134,7 +134,7 @@ impl<E: StoredEntity> Loaded<E> {
         self.resolve_jobs(session, handled).await
     }
 
-    async fn resolve_jobs(&mut self, session: &Session, handled: Handled) -> Result<Handled, Obstacle> {
+    async fn resolve_jobs(&mut self, session: &mut Session, handled: Handled) -> Result<Handled, Obstacle> {
         let effects = storage_mut(&mut self.cx);
         if matches!(handled, Handled::Done(_)) && !effects.jobs.is_empty() {
             Box::pin(jobs::resolve(session, effects)).await?;

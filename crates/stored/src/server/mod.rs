@@ -9,6 +9,7 @@ mod gate;
 mod inbox;
 mod jobs;
 mod keys;
+mod known_jobs;
 mod known_keys;
 mod loaded;
 mod tasks;
@@ -26,7 +27,7 @@ use serde::Serialize;
 
 use self::casts::CastReport;
 use self::inbox::Inbox;
-use self::jobs::KnownJobs;
+use self::known_jobs::{JobChange, KnownJobs};
 use self::loaded::Loaded;
 pub(crate) use self::tasks::TASK_TIMEOUT;
 use crate::entity::StoredEntity;
@@ -95,11 +96,11 @@ impl Session {
             }
         }
         self.has_written |= change.size() > 0;
-        let changed_jobs = jobs::changed_names(&change.steps);
+        let changed_jobs = Vec::from_iter(change.steps.iter().filter_map(|step| JobChange::of(&self.host, step)));
         self.host.write(&mut self.position, &self.id, change);
         let position = self.position;
-        for name in changed_jobs {
-            self.known_jobs().record(name, position);
+        for change in changed_jobs {
+            self.known_jobs().record(change, position);
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use beamline::prelude::*;
 use beamline::stored::internal::{Backend, Claim, Fence, Query, Question};
-use beamline::stored::{EventError, EventStream, Store};
+use beamline::stored::{EventError, EventStream, Job, JobError, Store};
 use beamline::{Context, EntitySet, Outcome, testing};
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize, Serializer};
@@ -60,6 +60,20 @@ impl Ledger {
         for number in first..first + count {
             cx.send::<Ledger>(to).receive(number);
         }
+    }
+
+    pub async fn order(&mut self, cx: &mut Context<Self>, name: u64, time: Duration) {
+        cx.job(name).work(time, |ledger| ledger.worked());
+    }
+
+    #[job]
+    async fn work(_job: Job<Self>, time: Duration) {
+        sleep(time).await;
+    }
+
+    #[on_result]
+    async fn worked(&mut self, result: Result<(), JobError>) {
+        self.total += u64::from(result.is_ok());
     }
 
     /// Only counts the numbers that arrive in order.
@@ -266,5 +280,43 @@ async fn erased_events_are_gone_from_memory_too() -> Outcome {
     ledgers.get(0).add(1).await?;
     ledgers.erase(0).await?;
     assert!(matches!(ledgers.events(0, 0).next().await, Some(Err(EventError::Expired))));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn entity_with_few_jobs_starts_them_without_looking_them_up() -> Outcome {
+    let (valve, store) = valve();
+    let (_node, ledgers) = start(store).await?;
+    for round in 1..=10 {
+        try_join_all((0..20).map(|name| ledgers.get(0).order(name, Duration::ZERO))).await?;
+        sleep(SECOND).await;
+        assert_eq!(ledgers.get(0).total().await?, 20 * round);
+    }
+    assert_eq!(valve.count(|query| matches!(query, Query::Jobs { .. } | Query::NamedJobs { .. })), 1);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_of_jobs_stay_in_use_through_a_reload_and_beyond_the_memory() -> Outcome {
+    const TIME: Duration = Duration::from_secs(60);
+    for (before, after) in [(3, 3), (60, 10), (70, 3)] {
+        let (valve, store) = valve();
+        let (_node, ledgers) = start(store).await?;
+        let order = |name: u64| ledgers.get(0).order(name, TIME);
+        try_join_all((0..before).map(order)).await?;
+        sleep(SECOND).await;
+        valve.memory.take("ledger", &own_claims(&valve).await?).await?;
+        order(before).await.expect_err("its stamp was replaced");
+
+        // The second order of each name arrives before the first is committed.
+        let names = (before..before + after).chain(0..before + after);
+        let replies = join_all(names.map(order)).await;
+        for (place, reply) in (0..).zip(replies) {
+            assert_eq!(reply.is_ok(), place < after, "{place} of {before} and {after}: {reply:?}");
+        }
+        sleep(2 * TIME).await;
+        assert_eq!(ledgers.get(0).total().await?, before + after);
+        try_join_all((0..before + after).map(order)).await?;
+    }
     Ok(())
 }

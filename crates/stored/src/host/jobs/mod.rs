@@ -16,7 +16,7 @@ use beamline_node::Node;
 use beamline_node::internal::hosting::{self, DrainGuard, Participant};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::attempt::Executor;
@@ -37,6 +37,11 @@ use crate::protocol::wire::Builtin;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const CALL_PAUSE: Duration = Duration::from_secs(1);
 
+/// The bytes in which all entities of a kind remember the rows of waiting jobs, which spares each start a query.
+const WAITING_ROWS_SIZE: usize = 8 << 20;
+/// What such a row takes besides its terms, with short names.
+const ROW_OVERHEAD: usize = 600;
+
 /// Runs one attempt, for the entity with this id.
 pub(crate) type Function = Box<dyn Fn(&str, &Assignment) -> BoxFuture<'static, Report> + Send + Sync>;
 
@@ -48,6 +53,7 @@ pub(crate) struct Jobs {
     /// The jobs that this host has taken, by id: from before it asks their entities, until those have its reports.
     taken: Mutex<HashMap<String, Taken>>,
     orphans: Orphans,
+    waiting_rows: Arc<Semaphore>,
     /// Whether the store may have jobs for this host that none of its commits has shown it.
     pub(super) must_search: AtomicBool,
     drain_limit: watch::Sender<Option<Duration>>,
@@ -72,6 +78,7 @@ impl Jobs {
             lanes,
             taken: Mutex::default(),
             orphans: Orphans::default(),
+            waiting_rows: Arc::new(Semaphore::new(WAITING_ROWS_SIZE)),
             must_search: AtomicBool::new(false),
             drain_limit: watch::Sender::new(None),
         }
@@ -87,6 +94,12 @@ impl Jobs {
 
     pub(crate) fn max_attempts(&self, method: &str) -> Option<u32> {
         self.lane(method)?.executor.limits.attempts
+    }
+
+    /// Returns room to remember a waiting job's row, if any is left.
+    pub(crate) fn reserve_memory(&self, task: &Task) -> Option<OwnedSemaphorePermit> {
+        let size = u32::try_from(task.size() + ROW_OVERHEAD).ok()?;
+        Arc::clone(&self.waiting_rows).try_acquire_many_owned(size).ok()
     }
 
     /// Acts on a job's row that has just been committed.

@@ -1,0 +1,156 @@
+//! Finds an entity's jobs by name, with as few queries as its memory allows.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{Obstacle, Session};
+use crate::host::Host;
+use crate::protocol::jobs::sender_kind;
+use crate::protocol::journal::Position;
+use crate::protocol::queries::{Name, Query};
+use crate::protocol::rows::{Origin, PAGE, Task, TaskStep};
+
+/// How many names an entity remembers as changed, and how many as in use.
+const MAX_NAMES: usize = 64;
+
+/// What an entity has learned about its jobs in its session. Only it changes them, so that stays true.
+#[derive(Clone, Default)]
+pub(super) struct KnownJobs {
+    /// The rows of those that it has marked as running, and of some that wait.
+    rows: BTreeMap<String, KnownRow>,
+    in_use: Names,
+    /// The names that it has changed last. The store is right about a name once that position is committed.
+    changed: VecDeque<(String, Position)>,
+    /// The same for all other names.
+    earlier: Option<Position>,
+}
+
+#[derive(Clone)]
+struct KnownRow {
+    task: Task,
+    /// A waiting job's share of the host's memory for these rows.
+    _share: Option<Arc<OwnedSemaphorePermit>>,
+}
+
+/// The names of an entity's jobs, in any stage.
+#[derive(Clone, Default)]
+enum Names {
+    #[default]
+    Unread,
+    All(BTreeSet<String>),
+    TooMany,
+}
+
+/// What a step does to a job.
+pub(super) struct JobChange {
+    name: String,
+    exists: bool,
+    row: Option<KnownRow>,
+}
+
+impl JobChange {
+    pub(super) fn of(host: &Host, step: &TaskStep) -> Option<JobChange> {
+        // A job's `Cancel` is always followed by its next row.
+        match step {
+            TaskStep::Put(task) if task.queue.origin() == Origin::Job => {
+                Some(JobChange { name: task.queue.name.clone(), exists: true, row: KnownRow::of(host, task) })
+            }
+            TaskStep::Finish { queue, .. } if queue.origin() == Origin::Job => {
+                Some(JobChange { name: queue.name.clone(), exists: false, row: None })
+            }
+            _ => None,
+        }
+    }
+}
+
+impl KnownRow {
+    fn of(host: &Host, task: &Task) -> Option<KnownRow> {
+        let share = if task.queue.kind == host.jobs.lists.running {
+            None
+        } else if task.queue.kind == host.jobs.lists.waiting && task.attempts == 0 {
+            Some(Arc::new(host.jobs.reserve_memory(task)?))
+        } else {
+            return None;
+        };
+        Some(KnownRow { task: task.clone(), _share: share })
+    }
+}
+
+impl Names {
+    fn of(names: BTreeSet<String>) -> Names {
+        if names.len() <= MAX_NAMES { Names::All(names) } else { Names::TooMany }
+    }
+
+    fn may_have(&self, name: &str) -> bool {
+        match self {
+            Names::All(names) => names.contains(name),
+            Names::Unread | Names::TooMany => true,
+        }
+    }
+}
+
+impl KnownJobs {
+    pub(super) fn record(&mut self, JobChange { name, exists, row }: JobChange, position: Position) {
+        match row {
+            Some(row) => self.rows.insert(name.clone(), row),
+            None => self.rows.remove(&name),
+        };
+        if let Names::All(names) = &mut self.in_use {
+            if exists {
+                names.insert(name.clone());
+            } else {
+                names.remove(&name);
+            }
+            self.in_use = Names::of(std::mem::take(names));
+        }
+        if self.changed.len() == MAX_NAMES {
+            self.earlier = self.changed.pop_front().map(|(_, position)| position);
+        }
+        self.changed.push_back((name, position));
+    }
+
+    fn last_change(&self, names: &[String]) -> Option<Position> {
+        self.changed.iter().rfind(|(name, _)| names.contains(name)).map(|(_, position)| *position).or(self.earlier)
+    }
+}
+
+/// Reads which names are in use, once in a session. An entity with few jobs then starts another without a query.
+pub(super) async fn learn_names(session: &mut Session) -> Result<(), Obstacle> {
+    let known = session.known_jobs();
+    if !matches!(known.in_use, Names::Unread) {
+        return Ok(());
+    }
+    if !known.changed.is_empty() {
+        session.committed().await?;
+    }
+    let query = Query::Jobs { sender_kind: sender_kind(session.host.kind, &session.id) };
+    let stored: Vec<Name> = session.host.read(query).await?;
+    session.known_jobs().in_use = Names::of(stored.into_iter().map(|row| row.name).collect());
+    Ok(())
+}
+
+/// Returns the current rows of the jobs with these names.
+pub(super) async fn find(session: &Session, mut names: Vec<String>) -> Result<BTreeMap<String, Task>, Obstacle> {
+    let Session { host, id, .. } = session;
+    let mut found = BTreeMap::new();
+    if let Some(known) = &session.jobs {
+        found.extend(names.iter().filter_map(|name| Some((name.clone(), known.rows.get(name)?.task.clone()))));
+        names.retain(|name| !found.contains_key(name) && known.in_use.may_have(name));
+        if !names.is_empty()
+            && let Some(position) = known.last_change(&names)
+            && !host.committed(position).await
+        {
+            return Err(Obstacle::Lost);
+        }
+    }
+    let ask = |names: &[String]| {
+        host.read::<Task>(Query::NamedJobs { sender_kind: sender_kind(host.kind, id), names: names.to_vec() })
+    };
+    for task in try_join_all(names.chunks(PAGE).map(ask)).await?.into_iter().flatten() {
+        found.insert(task.queue.name.clone(), task);
+    }
+    Ok(found)
+}
