@@ -4,6 +4,7 @@ use ::serde::Deserialize;
 use ::serde::de::DeserializeOwned;
 
 use crate::codec::Decoder;
+pub use crate::codec::fragment::Fragment;
 pub use crate::codec::template::{DATE, DECIMAL, NAIVE_DATE_TIME, TIME, Template, UTC_DATE_TIME, read_integer};
 use crate::serde::Error;
 pub use crate::serde::passthrough::is_native_format;

@@ -2,6 +2,7 @@
 
 use beamline_term::Atom;
 use beamline_term::codec::encode;
+use beamline_term::internal::Fragment;
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -48,60 +49,27 @@ pub(super) const FALSE: &[u8] = b"w\x05false";
 pub(super) const NIL: &[u8] = b"w\x03nil";
 
 #[derive(Deserialize)]
-#[serde(from = "(Atom, Layout)")]
+#[serde(from = "(EncodedAtom, Layout)")]
 pub(super) struct Field {
-    pub(super) key: EncodedAtom,
+    pub(super) key: Fragment<Vec<u8>>,
     pub(super) layout: Layout,
 }
 
-impl From<(Atom, Layout)> for Field {
-    fn from((key, layout): (Atom, Layout)) -> Field {
-        Field { key: key.into(), layout }
+impl From<(EncodedAtom, Layout)> for Field {
+    fn from((EncodedAtom(key), layout): (EncodedAtom, Layout)) -> Field {
+        Field { key, layout }
     }
 }
 
 #[derive(Deserialize)]
 #[serde(from = "Atom")]
-pub(super) struct EncodedAtom {
-    pub(super) bytes: Vec<u8>,
-    /// The first bytes, and which of these bits they fill. Most atoms fit, so copying or comparing one is a single step.
-    start: u128,
-    mask: u128,
-}
-
-const WORD_SIZE: usize = size_of::<u128>();
-
-impl EncodedAtom {
-    #[inline(always)]
-    pub(super) fn write(&self, out: &mut Vec<u8>) {
-        if self.bytes.len() <= WORD_SIZE {
-            let end = out.len() + self.bytes.len();
-            out.extend_from_slice(&self.start.to_le_bytes());
-            out.truncate(end);
-        } else {
-            out.extend_from_slice(&self.bytes);
-        }
-    }
-
-    /// Removes this atom from the start of a term, if it is there.
-    #[inline(always)]
-    pub(super) fn expect(&self, term: &mut &[u8]) -> Option<()> {
-        let is_there = match term.first_chunk() {
-            Some(start) if self.bytes.len() <= WORD_SIZE => u128::from_le_bytes(*start) & self.mask == self.start,
-            _ => term.starts_with(&self.bytes),
-        };
-        is_there.then(|| *term = &term[self.bytes.len()..])
-    }
-}
+pub(super) struct EncodedAtom(pub(super) Fragment<Vec<u8>>);
 
 impl From<Atom> for EncodedAtom {
     fn from(atom: Atom) -> EncodedAtom {
         let mut bytes = Vec::new();
         encode::atom(&mut bytes, &atom);
-        let size = bytes.len().min(WORD_SIZE);
-        let mut start = [0; WORD_SIZE];
-        start[..size].copy_from_slice(&bytes[..size]);
-        EncodedAtom { bytes, start: u128::from_le_bytes(start), mask: u128::MAX >> (8 * (WORD_SIZE - size)) }
+        EncodedAtom(bytes.into())
     }
 }
 

@@ -5,8 +5,8 @@ use beamline_term::internal::{DATE, DECIMAL, NAIVE_DATE_TIME, TIME, Template, UT
 
 use super::PACKED;
 use super::layout::{
-    DATE_SIZES, DATE_TIME_SIZES, DECIMAL_SIZES, FALSE, Field, Layout, NIL, Scalar, TIME_SIZES, TRUE, Union, take,
-    take_size,
+    DATE_SIZES, DATE_TIME_SIZES, DECIMAL_SIZES, EncodedAtom, FALSE, Field, Layout, NIL, Scalar, TIME_SIZES, TRUE,
+    Union, take, take_size,
 };
 
 pub(super) fn reply(layout: &Layout, mut term: &[u8]) -> Option<Vec<u8>> {
@@ -42,7 +42,7 @@ fn value(layout: &Layout, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
                 scalar(*kind, term, out)?;
             }
         },
-        Layout::Atom(atom) => atom.expect(term)?,
+        Layout::Atom(EncodedAtom(atom)) => atom.expect(term)?,
         Layout::List(element) => with_size(out, |out| list(element, term, out))?,
         Layout::Tuple(elements) => tuple(elements, term, out)?,
         Layout::Map(fields) => map(fields, term, out)?,
@@ -153,7 +153,7 @@ fn unordered(fields: &[Field], term: &mut &[u8], out: &mut Vec<u8>) -> Option<()
         pairs.push((skip(term)?, skip(term)?));
     }
     for field in fields {
-        let position = pairs.iter().position(|(key, _)| *key == field.key.bytes)?;
+        let position = pairs.iter().position(|(key, _)| *key == field.key.bytes())?;
         value(&field.layout, &mut pairs.swap_remove(position).1, out)?;
     }
     Some(())
@@ -165,7 +165,7 @@ fn union(union: &Union, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
         let mut rest = *term;
         out.push(u8::try_from(index).ok()?);
         let packed = match member {
-            Layout::Atom(atom) if !union.has_values => atom.expect(&mut rest),
+            Layout::Atom(EncodedAtom(atom)) if !union.has_values => atom.expect(&mut rest),
             _ => with_size(out, |out| value(member, &mut rest, out)),
         };
         if packed.is_some() {

@@ -4,8 +4,8 @@ use beamline_term::codec::{encode, tag};
 use beamline_term::internal::{DATE, DECIMAL, NAIVE_DATE_TIME, TIME, Template, UTC_DATE_TIME};
 
 use super::layout::{
-    DATE_SIZES, DATE_TIME_SIZES, DECIMAL_SIZES, FALSE, Field, Layout, NIL, Scalar, TIME_SIZES, TRUE, Union, take,
-    take_size,
+    DATE_SIZES, DATE_TIME_SIZES, DECIMAL_SIZES, EncodedAtom, FALSE, Field, Layout, NIL, Scalar, TIME_SIZES, TRUE,
+    Union, take, take_size,
 };
 
 /// Arguments cannot expand beyond this size.
@@ -44,7 +44,7 @@ fn value(layout: &Layout, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
                 out.extend_from_slice(NIL);
             }
         }
-        Layout::Atom(atom) => atom.write(out),
+        Layout::Atom(EncodedAtom(atom)) => atom.write(out),
         Layout::List(element) => {
             let size = take_size(input)?;
             list(element, input.split_off(..size)?, out)?;

@@ -103,6 +103,19 @@ impl<'a> Decoder<'a> {
         is_there
     }
 
+    /// Like [`Self::take_atom`], for a name in two parts.
+    #[inline]
+    pub(crate) fn take_joined_atom(&mut self, [prefix, name]: [&str; 2]) -> bool {
+        let [tag::SMALL_ATOM_UTF8, length, after @ ..] = self.remaining else { return false };
+        let Some((text, remaining)) = after.split_at_checked(usize::from(*length)) else { return false };
+        let Some((start, end)) = text.split_at_checked(prefix.len()) else { return false };
+        let is_there = is_same_name(prefix.as_bytes(), start) && is_same_name(name.as_bytes(), end);
+        if is_there {
+            self.remaining = remaining;
+        }
+        is_there
+    }
+
     /// Reads a binary and borrows its bytes from the input.
     ///
     /// # Errors

@@ -2,13 +2,14 @@
 //!
 //! Packed calls carry just those integers. A struct in any other order matches no template, and is read like any map.
 
+use super::fragment::Fragment;
 use super::{encode, tag};
 
 /// The encoding of a struct that consists of `N` integers.
 pub struct Template<const N: usize> {
     /// The bytes before each integer.
-    before: [&'static [u8]; N],
-    after: &'static [u8],
+    before: [Fragment<&'static [u8]>; N],
+    after: Fragment<&'static [u8]>,
 }
 
 // `t` is the tag of a map, `w` of an atom, `h` of a tuple, `m` of a binary and `a` of a byte. A size or the byte follows each.
@@ -21,22 +22,22 @@ const MICROSECOND: &[u8] = b"w\x0bmicrosecondh\x02";
 const PRECISION: &[u8] = b"";
 
 /// A `Date`: its year, month and day.
-pub const DATE: Template<3> = Template {
-    before: [b"t\0\0\0\x05w\x0a__struct__w\x0bElixir.Datew\x08calendarw\x13Elixir.Calendar.ISOw\x04year", MONTH, DAY],
-    after: b"",
-};
+pub const DATE: Template<3> = Template::new(
+    [b"t\0\0\0\x05w\x0a__struct__w\x0bElixir.Datew\x08calendarw\x13Elixir.Calendar.ISOw\x04year", MONTH, DAY],
+    b"",
+);
 
 /// A `Time`: its hour, minute, second, microsecond and precision.
-pub const TIME: Template<5> = Template {
-    before: [
+pub const TIME: Template<5> = Template::new(
+    [
         b"t\0\0\0\x06w\x0a__struct__w\x0bElixir.Timew\x08calendarw\x13Elixir.Calendar.ISOw\x04hour",
         MINUTE,
         SECOND,
         MICROSECOND,
         PRECISION,
     ],
-    after: b"",
-};
+    b"",
+);
 
 /// A `NaiveDateTime`: the integers of its date, and those of its time.
 pub const NAIVE_DATE_TIME: Template<8> = date_and_time(
@@ -51,36 +52,44 @@ pub const UTC_DATE_TIME: Template<8> = date_and_time(
 );
 
 /// A `Decimal`: its sign, coefficient and exponent.
-pub const DECIMAL: Template<3> = Template {
-    before: [b"t\0\0\0\x04w\x0a__struct__w\x0eElixir.Decimalw\x04sign", b"w\x04coef", b"w\x03exp"],
-    after: b"",
-};
+pub const DECIMAL: Template<3> =
+    Template::new([b"t\0\0\0\x04w\x0a__struct__w\x0eElixir.Decimalw\x04sign", b"w\x04coef", b"w\x03exp"], b"");
 
 const fn date_and_time(start: &'static [u8], after: &'static [u8]) -> Template<8> {
-    Template { before: [start, MONTH, DAY, HOUR, MINUTE, SECOND, MICROSECOND, PRECISION], after }
+    Template::new([start, MONTH, DAY, HOUR, MINUTE, SECOND, MICROSECOND, PRECISION], after)
 }
 
 impl<const N: usize> Template<N> {
+    const fn new(pieces: [&'static [u8]; N], after: &'static [u8]) -> Template<N> {
+        let mut before = [Fragment::constant(b""); N];
+        let mut place = 0;
+        while place < N {
+            before[place] = Fragment::constant(pieces[place]);
+            place += 1;
+        }
+        Template { before, after: Fragment::constant(after) }
+    }
+
     /// Removes such a struct from the start of `term`, and returns its integers. After `None`, a part of it may be gone.
     #[inline(always)]
     pub fn read(&self, term: &mut &[u8]) -> Option<[i64; N]> {
         let mut numbers = [0; N];
-        for (number, before) in numbers.iter_mut().zip(self.before) {
-            *term = term.strip_prefix(before)?;
+        for (number, before) in numbers.iter_mut().zip(&self.before) {
+            before.expect(term)?;
             *number = read_integer(term)?;
         }
-        *term = term.strip_prefix(self.after)?;
+        self.after.expect(term)?;
         Some(numbers)
     }
 
     /// Writes the struct with these integers.
     #[inline(always)]
     pub fn write(&self, out: &mut Vec<u8>, numbers: [i64; N]) {
-        for (number, before) in numbers.into_iter().zip(self.before) {
-            out.extend_from_slice(before);
+        for (number, before) in numbers.into_iter().zip(&self.before) {
+            before.write(out);
             encode::integer(out, number);
         }
-        out.extend_from_slice(self.after);
+        self.after.write(out);
     }
 }
 

@@ -36,8 +36,16 @@ pub(super) enum Everyday {
 }
 
 impl Everyday {
+    #[inline]
     pub(super) fn of<T>() -> Option<Everyday> {
-        Everyday::from_type_name(type_name::<T>())
+        // The compiler decides these comparisons, so the fields of a usual row need no parsing of their types' names.
+        match type_name::<T>() {
+            "uuid::Uuid" => Some(Everyday::Uuid),
+            "rust_decimal::decimal::Decimal" => Some(Everyday::Decimal),
+            "chrono::naive::datetime::NaiveDateTime" => Some(Everyday::NaiveDateTime),
+            name if name.starts_with("chrono::datetime::DateTime<") => Some(Everyday::DateTime),
+            name => Everyday::from_type_name(name),
+        }
     }
 
     /// Returns whether Elixir has a struct for the type, which can be given to it as text.

@@ -44,6 +44,7 @@ impl StructModule {
         name.strip_prefix('%').map(StructModule::parse)
     }
 
+    #[inline]
     fn parse(name: &'static str) -> StructModule {
         let (name, exception) = exception(name);
         match name.strip_prefix(':') {
@@ -53,6 +54,7 @@ impl StructModule {
     }
 
     /// Returns the prefix and the name that make up the module atom.
+    #[inline]
     pub(super) fn parts(&self) -> [&'static str; 2] {
         [if self.prefixed { "Elixir." } else { "" }, self.name]
     }
@@ -71,6 +73,7 @@ impl StructModule {
     }
 }
 
+#[inline]
 fn exception(name: &'static str) -> (&'static str, bool) {
     match name.strip_suffix(EXCEPTION_SUFFIX) {
         Some(module) => (module, true),

@@ -225,8 +225,11 @@ impl<'d, 'de> FieldAccess<'d, 'de> {
         nested(decoder, |decoder| {
             let outer = decoder.pending_elements();
             let rest = fields.contains(&REST).then(Vec::new);
-            let mut pairs =
-                FieldAccess { decoder, remaining: count, outer, key: 0, module, fields, rest, in_rest: false };
+            let mut remaining = count;
+            if count > 0 && !fields.contains(&STRUCT) && module.is_some_and(|module| take_module(decoder, module)) {
+                remaining -= 1;
+            }
+            let mut pairs = FieldAccess { decoder, remaining, outer, key: 0, module, fields, rest, in_rest: false };
             let value = visitor.visit_map(&mut pairs)?;
             check_exhausted(pairs.remaining)?;
             Ok(value)
@@ -298,6 +301,17 @@ impl<'d, 'de> FieldAccess<'d, 'de> {
             }
         }
     }
+}
+
+/// Consumes the next entry if it is `__struct__` with this module. Rust and packed calls send that first.
+#[inline]
+fn take_module(decoder: &mut Decoder<'_>, module: StructModule) -> bool {
+    let start = decoder.position();
+    let is_there = decoder.take_atom(STRUCT) && decoder.take_joined_atom(module.parts());
+    if !is_there {
+        decoder.seek(start);
+    }
+    is_there
 }
 
 /// Reads the value of `__struct__` and checks that it is `module`.

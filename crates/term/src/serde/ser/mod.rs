@@ -84,6 +84,7 @@ impl<'a> Serializer<'a> {
         Ok(())
     }
 
+    #[inline]
     fn fields(self, module: Option<StructModule>, length: usize) -> Result<Compound<'a>, Error> {
         let mut fields = Compound::map(self.out, self.style, length);
         if let Some(module) = module {
