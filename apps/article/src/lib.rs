@@ -40,7 +40,7 @@ pub fn log(level: &str) {
     let filter = chosen.unwrap_or_else(|| EnvFilter::new(level));
     let colours = std::io::stderr().is_terminal() && env::var_os("NO_COLOR").unwrap_or_default().is_empty();
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_target(false).with_ansi(colours);
-    log.with_writer(std::io::stderr).finish().with(beamline::logs::layer()).init();
+    log.log_internal_errors(false).with_writer(std::io::stderr).finish().with(beamline::logs::layer()).init();
 }
 
 /// Returns `POSTFIX`, or 8 random Base32 characters if it is not set.

@@ -52,7 +52,7 @@ impl Counter {
     #[on_stop]
     async fn save(&mut self) {
         sleep(WORK_TIME).await;
-        eprintln!("the entity has stopped");
+        report("the entity has stopped");
     }
 }
 
@@ -77,9 +77,9 @@ impl Work {
     }
 
     pub async fn nest(&self) {
-        eprintln!("working");
+        report("working");
         wind_up(&self.0).await;
-        eprintln!("nested: {:?}", WorkClient::new(&self.0).echo(7).await);
+        report(&format!("nested: {:?}", WorkClient::new(&self.0).echo(7).await));
     }
 
     #[blocking]
@@ -101,7 +101,7 @@ impl GenServer for Poller {
     }
 
     async fn terminate(&mut self, _: &Term, _: &mut Process) {
-        eprintln!("the singleton has stopped");
+        report("the singleton has stopped");
     }
 }
 
@@ -123,7 +123,7 @@ impl Web {
 
     /// Returns what a client gets during the drain. With `never`, it ignores the drain.
     async fn last_words(&self, when: &str) -> String {
-        eprintln!("working");
+        report("working");
         if when == "never" {
             pending::<()>().await;
         }
@@ -138,7 +138,7 @@ async fn wind_up(node: &Node) {
 }
 
 fn block() {
-    eprintln!("working");
+    report("working");
     loop {
         std::thread::park();
     }
@@ -173,7 +173,7 @@ async fn start(State(web): State<Web>, Path(job): Path<String>) {
                 tokio::spawn(async move { while work.echo(0).await.is_ok() {} });
                 sleep(Duration::from_millis(3)).await;
             }
-            eprintln!("working");
+            report("working");
         }
     }
 }
@@ -195,13 +195,13 @@ async fn main() -> beamline::Result<()> {
 
     match scenario {
         Scenario::EndlessSetUp => {
-            eprintln!("set up");
+            report("set up");
             pending().await
         }
         Scenario::OwnHandler => {
-            eprintln!("set up");
+            report("set up");
             app.draining().await;
-            eprintln!("drained: {}", app.drain(Duration::from_secs(60)).await);
+            report(&format!("drained: {}", app.drain(Duration::from_secs(60)).await));
             return Ok(());
         }
         Scenario::NoSignal => {
@@ -217,12 +217,17 @@ async fn main() -> beamline::Result<()> {
         .route("/start/{job}", get(start))
         .with_state(web);
     app.http(routes).run().await?;
-    eprintln!("cleaning up");
+    report("cleaning up");
     match scenario {
         Scenario::SlowCleanUp => sleep(Duration::from_secs(3)).await,
         Scenario::EndlessCleanUp => block(),
         _ => {}
     }
-    eprintln!("main returns");
+    report("main returns");
     Ok(())
+}
+
+/// Prints a line for the test. Unlike `eprintln!`, this does not panic once the test has closed the pipe.
+fn report(line: &str) {
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("{line}\n").as_bytes());
 }

@@ -62,5 +62,5 @@ fn start_logging(command: &Command) {
     let filter = chosen.unwrap_or_else(|| EnvFilter::new(command.default_log_filter()));
     let ansi = is_terminal && output::allows_colour();
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(ansi).with_writer(std::io::stderr);
-    log.finish().with(beamline_logs::layer()).init();
+    log.log_internal_errors(false).finish().with(beamline_logs::layer()).init();
 }

@@ -16,6 +16,11 @@ pub(crate) struct Fixture {
 impl Fixture {
     /// Starts the program. Its drain outlasts every wait of a test, unless the variables say otherwise.
     pub(crate) fn start(variables: &[(&str, &str)]) -> Fixture {
+        Fixture::start_and_read_until(variables, None)
+    }
+
+    /// Closes the program's standard error after the line with this text.
+    pub(crate) fn start_and_read_until(variables: &[(&str, &str)], last: Option<&'static str>) -> Fixture {
         let test = std::env::current_exe().expect("the path of this test");
         let mut command =
             Command::new(test.ancestors().nth(2).expect("the profile folder").join("examples/app_fixture"));
@@ -36,7 +41,11 @@ impl Fixture {
         let (sender, lines) = channel();
         std::thread::spawn(move || {
             for line in BufReader::new(pipe).lines().map_while(Result::ok) {
+                let is_last = last.is_some_and(|text| line.contains(text));
                 let _ = sender.send(line);
+                if is_last {
+                    break;
+                }
             }
         });
         Fixture { child, lines, log: String::new() }
@@ -103,8 +112,13 @@ impl Fixture {
     }
 
     #[track_caller]
-    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
+    pub(crate) fn read_to_end(&mut self) {
         while self.read_line() {}
+    }
+
+    #[track_caller]
+    pub(crate) fn wait_for_exit(&mut self) -> ExitStatus {
+        self.read_to_end();
         self.child.wait().expect("a status")
     }
 }

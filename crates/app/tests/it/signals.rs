@@ -14,6 +14,14 @@ fn signal_during_set_up_drains_and_ends_the_program() {
 }
 
 #[test]
+fn drain_finishes_although_nobody_reads_the_log() {
+    let mut app = Fixture::start_and_read_until(&[], Some("serving HTTP"));
+    app.read_to_end();
+    app.signal("TERM");
+    assert_eq!(app.wait_for_exit().code(), Some(0), "{}", app.log);
+}
+
+#[test]
 fn programs_own_drain_joins_that_of_the_signal() {
     let mut app = Fixture::start(&[("SCENARIO", "own-handler")]);
     app.wait_for("set up");
