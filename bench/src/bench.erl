@@ -145,11 +145,15 @@ call(service, Node) -> with_service(Node, fun() -> 42 = 'Elixir.Beamline':call(b
 call(service_users, Node) ->
     Users = users(),
     with_service(Node, fun() -> [_ | _] = 'Elixir.Beamline':call(bench, echo_users, [Users]) end);
+call(erpc_members, Node) ->
+    Members = members(),
+    fun() -> [_ | _] = erpc:call(Node, bench, echo, [Members]) end;
 call(erpc_orders, Node) ->
     Orders = orders(),
     fun() -> [_ | _] = erpc:call(Node, bench, echo, [Orders]) end;
 call(generated, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':echo/1, 42);
 call(generated_users, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':users/1, users());
+call(generated_members, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':members/1, members());
 call(generated_orders, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':orders/1, orders());
 call(generated_entity, Node) -> with_generated(Node, fun(Value) -> 'Elixir.Bench.Room':echo(0, Value) end, 42);
 call(_, _) -> none.
@@ -165,18 +169,37 @@ with_generated(Node, Echo, Value) ->
 
 start_generated(Node) ->
     erpc:call(Node, bench, generated, []),
-    'Elixir.Code':compile_string(<<"defmodule Bench.Order, do: defstruct ~w(id sku quantity total inserted_at)a">>),
+    define_struct(hd(members())),
+    define_struct(hd(orders())),
     'Elixir.Code':compile_string(erpc:call(Node, bench, sources, [])),
     ['Elixir.Beamline.Service':start_link([{name, Name}]) || Name <- [rows, room]].
 
+%% The example's fields become the defaults, so a reply gets its __meta__ back.
+define_struct(Example) ->
+    {Module, Fields} = maps:take('__struct__', Example),
+    Body = {defstruct, [], ['Elixir.Macro':escape(maps:to_list(Fields))]},
+    'Elixir.Code':eval_quoted({defmodule, [], [Module, [{do, Body}]]}).
+
 %% The same as in generated.rs.
+members() -> [User#{'__struct__' => 'Elixir.Bench.Member'} || User <- users()].
+
 orders() ->
-    [#{'__struct__' => 'Elixir.Bench.Order', id => Id, sku => <<"green-tea">>, quantity => 2,
+    Meta = #{'__struct__' => 'Elixir.Ecto.Schema.Metadata', state => loaded, source => <<"orders">>, context => nil,
+             schema => 'Elixir.Bench.Order', prefix => nil},
+    [#{'__struct__' => 'Elixir.Bench.Order', '__meta__' => Meta, id => uuid(Id), title => <<"Green tea, loose">>,
+       email => Email, quantity => 2, weight => 1.5, paid => true, team_id => Team,
        total => #{'__struct__' => 'Elixir.Decimal', sign => 1, coef => 1999 + Id, exp => -2},
-       inserted_at => #{'__struct__' => 'Elixir.DateTime', calendar => 'Elixir.Calendar.ISO', year => 2026, month => 3,
-                        day => 14, hour => 9, minute => 26, second => Id, microsecond => {535897, 6},
-                        time_zone => <<"Etc/UTC">>, zone_abbr => <<"UTC">>, utc_offset => 0, std_offset => 0}}
-     || Id <- lists:seq(0, 19)].
+       inserted_at => date_time(Id), updated_at => date_time(Id + 20)}
+     || #{id := Id, email := Email, team_id := Team} <- users()].
+
+uuid(Seed) ->
+    <<A:32, B:16, C:16, D:16, E:48>> = erlang:md5(<<Seed>>),
+    iolist_to_binary(io_lib:format("~8.16.0b-~4.16.0b-~4.16.0b-~4.16.0b-~12.16.0b", [A, B, C, D, E])).
+
+date_time(Second) ->
+    #{'__struct__' => 'Elixir.DateTime', calendar => 'Elixir.Calendar.ISO', year => 2026, month => 3, day => 14,
+      hour => 9, minute => 26, second => Second, microsecond => {535897, 6}, time_zone => <<"Etc/UTC">>,
+      zone_abbr => <<"UTC">>, utc_offset => 0, std_offset => 0}.
 
 with_service(Node, Call) ->
     case load_package() of

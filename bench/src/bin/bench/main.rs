@@ -49,7 +49,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   costs     Instructions, atomic operations and allocations per call
   structs   Decoding into Rust structs, compared with OTP, eetf and erltf_serde
   build     The time of a first build of the library
-  stored    Stored entities, compared with plain SQL; add `writes` or `alarms` for one part
+  stored    Stored entities, compared with plain SQL; add `transfers`, `costs`, `jobs`, `backlog` or `alarms` for one part
   failover  How long a client of stored entities waits when a host or the database is lost
   terms     Encoding and decoding, compared with OTP, eetf and erltf
   serde     serde, compared with plain terms and erltf_serde

@@ -11,18 +11,20 @@ use crate::{Error, Options};
 const RUST: &str = "Rust to Rust";
 const TO_ELIXIR: &str = "Rust to Elixir";
 const TO_RUST: &str = "Elixir to Rust";
-const RUST_STRUCTS: &str = "Rust to Rust, 20 maps";
-const TO_ELIXIR_STRUCTS: &str = "Rust to Elixir, 20 maps";
-const TO_RUST_STRUCTS: &str = "Elixir to Rust, 20 maps";
-const OTP_STRUCTS: &str = "OTP `erpc`, 20 maps";
+const RUST_MAPS: &str = "Rust to Rust, 20 maps";
+const TO_ELIXIR_MAPS: &str = "Rust to Elixir, 20 maps";
+const TO_RUST_MAPS: &str = "Elixir to Rust, 20 maps";
+const OTP_MAPS: &str = "OTP `erpc`, 20 maps";
 const GENERATED: &str = "Elixir to Rust, generated";
-const GENERATED_STRUCTS: &str = "Elixir to Rust, generated, 20 maps";
-const GENERATED_DATES: &str = "Elixir to Rust, generated, 20 structs with `DateTime` and `Decimal`";
-const OTP_DATES: &str = "OTP `erpc`, 20 structs with `DateTime` and `Decimal`";
+const GENERATED_MAPS: &str = "Elixir to Rust, generated, 20 maps";
+const GENERATED_STRUCTS: &str = "Elixir to Rust, generated, 20 structs";
+const OTP_STRUCTS: &str = "OTP `erpc`, 20 structs";
+const GENERATED_ECTO: &str = "Elixir to Rust, generated, 20 Ecto rows";
+const OTP_ECTO: &str = "OTP `erpc`, 20 Ecto rows";
 const TO_ENTITY: &str = "Elixir to a Rust entity";
-const TONIC_STRUCTS: &str = "tonic, 20 maps";
+const TONIC_MAPS: &str = "tonic, 20 maps";
 
-const ROWS: [Row; 16] = [
+const ROWS: [Row; 18] = [
     Row::new(BASELINE, Program::Tokio, "echo"),
     Row::new(RUST, Program::Beamline, "service"),
     Row::new(BEAMLINE, Program::Beamline, "erpc"),
@@ -31,29 +33,32 @@ const ROWS: [Row; 16] = [
     Row::new(OTP, Program::Otp, "erpc"),
     Row::to(GENERATED, Program::Otp, Program::Beamline, "generated"),
     Row::to(TO_ENTITY, Program::Otp, Program::Beamline, "generated_entity"),
-    Row::new(RUST_STRUCTS, Program::Beamline, "service_users"),
-    Row::to(TO_ELIXIR_STRUCTS, Program::Beamline, Program::Otp, "service_users"),
-    Row::to(TO_RUST_STRUCTS, Program::Otp, Program::Beamline, "service_users"),
-    Row::new(OTP_STRUCTS, Program::Otp, "erpc_users"),
-    Row::to(GENERATED_STRUCTS, Program::Otp, Program::Beamline, "generated_users"),
-    Row::new(TONIC_STRUCTS, Program::Tonic, "users"),
-    Row::to(GENERATED_DATES, Program::Otp, Program::Beamline, "generated_orders"),
-    Row::new(OTP_DATES, Program::Otp, "erpc_orders"),
+    Row::new(RUST_MAPS, Program::Beamline, "service_users"),
+    Row::to(TO_ELIXIR_MAPS, Program::Beamline, Program::Otp, "service_users"),
+    Row::to(TO_RUST_MAPS, Program::Otp, Program::Beamline, "service_users"),
+    Row::new(OTP_MAPS, Program::Otp, "erpc_users"),
+    Row::to(GENERATED_MAPS, Program::Otp, Program::Beamline, "generated_users"),
+    Row::new(TONIC_MAPS, Program::Tonic, "users"),
+    Row::to(GENERATED_STRUCTS, Program::Otp, Program::Beamline, "generated_members"),
+    Row::new(OTP_STRUCTS, Program::Otp, "erpc_members"),
+    Row::to(GENERATED_ECTO, Program::Otp, Program::Beamline, "generated_orders"),
+    Row::new(OTP_ECTO, Program::Otp, "erpc_orders"),
 ];
 
 /// Each row, and the one that it is compared with.
-const COMPARISONS: [(&str, &str); 11] = [
+const COMPARISONS: [(&str, &str); 12] = [
     (GENERATED, OTP),
+    (GENERATED_MAPS, OTP_MAPS),
     (GENERATED_STRUCTS, OTP_STRUCTS),
-    (GENERATED_DATES, OTP_DATES),
+    (GENERATED_ECTO, OTP_ECTO),
     (TO_ENTITY, OTP),
     (TO_RUST, OTP),
     (TO_ELIXIR, OTP),
     (RUST, OTP),
-    (TO_RUST_STRUCTS, OTP_STRUCTS),
-    (TO_ELIXIR_STRUCTS, OTP_STRUCTS),
-    (RUST_STRUCTS, OTP_STRUCTS),
-    (TONIC_STRUCTS, OTP_STRUCTS),
+    (TO_RUST_MAPS, OTP_MAPS),
+    (TO_ELIXIR_MAPS, OTP_MAPS),
+    (RUST_MAPS, OTP_MAPS),
+    (TONIC_MAPS, OTP_MAPS),
 ];
 
 const PACED: [Row; 2] = [
@@ -106,8 +111,8 @@ fn measure_paced(testbed: &Testbed, options: &Options, results: &mut ResultsSect
 fn check_floors(one_core: &Measurements, lone: &Measurements, many: &Measurements, results: &mut ResultsSection) {
     for (row, other, recorded) in [
         (GENERATED, OTP, 3.95),
-        (GENERATED_STRUCTS, OTP_STRUCTS, 2.02),
-        (GENERATED_DATES, OTP_DATES, 0.93),
+        (GENERATED_MAPS, OTP_MAPS, 2.02),
+        (GENERATED_ECTO, OTP_ECTO, 0.93),
         (TO_ENTITY, OTP, 1.67),
         (TO_RUST, OTP, 4.15),
         (TO_ELIXIR, OTP, 3.10),
@@ -115,8 +120,7 @@ fn check_floors(one_core: &Measurements, lone: &Measurements, many: &Measurement
     ] {
         results.compare("concurrency 64", many, [row, other], Sample::rate, recorded);
     }
-    for (row, other, recorded) in [(TO_RUST, OTP, 1.19), (TO_ELIXIR, OTP, 1.15), (GENERATED_STRUCTS, OTP_STRUCTS, 1.13)]
-    {
+    for (row, other, recorded) in [(TO_RUST, OTP, 1.19), (TO_ELIXIR, OTP, 1.15), (GENERATED_MAPS, OTP_MAPS, 1.13)] {
         results.compare("a lone call", lone, [row, other], Sample::rate, recorded);
     }
     let rates = many.median(RUST, Sample::rate).zip(one_core.median(RUST, Sample::rate));

@@ -8,18 +8,42 @@ use beamline_bench::user::User;
 use chrono::{DateTime, Utc};
 use rust_decimal::Decimal;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
-/// `bench.erl` builds the same struct.
+/// A [`User`] as a struct. `bench.erl` builds the same.
 #[derive(Deserialize, Serialize)]
-#[serde(rename = "Elixir.Bench.Order")]
-struct Order {
+#[serde(rename = "%Bench.Member")]
+struct Member {
     id: i64,
-    sku: String,
+    name: String,
+    email: String,
+    age: u8,
+    score: f64,
+    balance: i64,
+    active: bool,
+    admin: bool,
+    team_id: Option<i64>,
+    inserted_at: i64,
+}
+
+/// An Ecto row, which also has `__meta__` in `bench.erl`.
+#[derive(Deserialize, Serialize)]
+#[serde(rename = "%Bench.Order")]
+struct Order {
+    #[serde(with = "native")]
+    id: Uuid,
+    title: String,
+    email: String,
     quantity: u32,
+    weight: f64,
     #[serde(with = "native")]
     total: Decimal,
+    paid: bool,
+    team_id: Option<i64>,
     #[serde(with = "native")]
     inserted_at: DateTime<Utc>,
+    #[serde(with = "native")]
+    updated_at: DateTime<Utc>,
 }
 
 struct Rows;
@@ -32,6 +56,10 @@ impl Rows {
 
     pub async fn users(&self, users: Vec<User>) -> Vec<User> {
         users
+    }
+
+    pub async fn members(&self, members: Vec<Member>) -> Vec<Member> {
+        members
     }
 
     pub async fn orders(&self, orders: Vec<Order>) -> Vec<Order> {
