@@ -112,7 +112,8 @@ fn check_floors(one_core: &Measurements, lone: &Measurements, many: &Measurement
     for (row, other, recorded) in [
         (GENERATED, OTP, 3.95),
         (GENERATED_MAPS, OTP_MAPS, 2.02),
-        (GENERATED_ECTO, OTP_ECTO, 0.93),
+        (GENERATED_STRUCTS, OTP_STRUCTS, 1.86),
+        (GENERATED_ECTO, OTP_ECTO, 2.52),
         (TO_ENTITY, OTP, 1.67),
         (TO_RUST, OTP, 4.15),
         (TO_ELIXIR, OTP, 3.10),

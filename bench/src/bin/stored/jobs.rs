@@ -75,7 +75,7 @@ pub async fn run(database: &Database, floors: &mut Floors) -> Result<(), Error> 
     println!(
         "\n| empty jobs a second | with SKIP LOCKED | times |\n| --- | --- | --- |\n| {jobs:.0} | {queue:.0} | {ratio:.1} |"
     );
-    floors.check("empty jobs, against SKIP LOCKED", Some(ratio), 1.0);
+    floors.check("empty jobs, against SKIP LOCKED", Some(ratio), 1.2);
     Ok(())
 }
 
