@@ -4,7 +4,7 @@
 //! use tracing_subscriber::prelude::*;
 //!
 //! # fn example(node: beamline::node::Node) {
-//! tracing_subscriber::fmt().finish().with(beamline::logs::layer()).init();
+//! tracing_subscriber::fmt().log_internal_errors(false).finish().with(beamline::logs::layer()).init();
 //! node.export(beamline::logs::module(&node));
 //! # }
 //! ```

@@ -33,7 +33,7 @@ Examples:
 const LAYER_ADVICE: &str = "\
 the program does not export them; enable Beamline's feature `logs`, and add:
     use tracing_subscriber::prelude::*;
-    tracing_subscriber::fmt().finish().with(beamline::logs::layer()).init();
+    tracing_subscriber::fmt().log_internal_errors(false).finish().with(beamline::logs::layer()).init();
     node.export(beamline::logs::module(&node));";
 
 #[derive(Debug, Args)]
