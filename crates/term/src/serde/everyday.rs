@@ -38,7 +38,7 @@ pub(super) enum Everyday {
 impl Everyday {
     #[inline]
     pub(super) fn of<T>() -> Option<Everyday> {
-        // The compiler decides these comparisons, so the fields of a usual row need no parsing of their types' names.
+        // These cases repeat `from_type_name`. The optimiser resolves them, so common types skip its parsing.
         match type_name::<T>() {
             "uuid::Uuid" => Some(Everyday::Uuid),
             "rust_decimal::decimal::Decimal" => Some(Everyday::Decimal),

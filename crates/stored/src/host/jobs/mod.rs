@@ -37,9 +37,9 @@ use crate::protocol::wire::Builtin;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const CALL_PAUSE: Duration = Duration::from_secs(1);
 
-/// The bytes in which all entities of a kind remember the rows of waiting jobs, which spares each start a query.
+/// How many bytes of waiting jobs' rows a host caches for each kind. A cached job starts without a query.
 const WAITING_ROWS_SIZE: usize = 8 << 20;
-/// What such a row takes besides its terms, with short names.
+/// The size of a cached row without its terms, assuming short names.
 const ROW_OVERHEAD: usize = 600;
 
 /// Runs one attempt, for the entity with this id.
