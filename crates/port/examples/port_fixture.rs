@@ -237,7 +237,11 @@ fn main() {
         drop(Command::new("sh").args(["-c", r#"while [ -e "$0" ]; do sleep 0.1; done"#, &file]).spawn());
     }
     let second = Module::new("Elixir.Fixture.Second").function("name", async || Ok(atom("second")));
-    serve_all([module, second, Orders.into()], async |_| {
+    let mut modules = vec![module, Orders.into()];
+    if std::env::var_os("WITHOUT_SECOND").is_none() {
+        modules.insert(1, second);
+    }
+    serve_all(modules, async |_| {
         if std::env::var_os("INIT_CALLS").is_some() {
             call::<()>(("Elixir.Kernel", "self"), ()).await.map_err(|raise| raise.reason.to_string())?;
         }

@@ -13,6 +13,32 @@ defmodule Beamline.InstanceTest do
     assert_raise UndefinedFunctionError, fn -> Beamline.call(Fixture.Second, :divide, [6, 3]) end
   end
 
+  test "a service that takes a killed program's name gets no calls to its other modules" do
+    spec = {Beamline, name: Fixture, program: fixture()}
+    server = start_supervised!(spec, id: :program, restart: :temporary)
+    Process.exit(server, :kill)
+    wait_until(fn -> Process.whereis(Fixture) == nil end)
+    client = start_supervised!({Beamline.Service, name: Fixture})
+
+    refute Beamline.ready?(Fixture.Second)
+    assert Process.alive?(client)
+    assert catch_exit(Beamline.call(Fixture.Second, :name, [])) == {:noproc, {Fixture.Second, :name, 0}}
+  end
+
+  test "a module that has left its program is not ready" do
+    for size <- [1, 2] do
+      start(name: Fixture, pool_size: size)
+      assert Beamline.ready?(Fixture.Second)
+      stop_supervised!(Fixture)
+
+      start(name: Fixture, pool_size: size, env: [{"WITHOUT_SECOND", "1"}])
+      assert Beamline.ready?(Fixture.Orders)
+      refute Beamline.ready?(Fixture.Second)
+      assert catch_exit(Beamline.call(Fixture.Second, :name, [])) == {:noproc, {Fixture.Second, :name, 0}}
+      stop_supervised!(Fixture)
+    end
+  end
+
   test "an instance only gets the calls that ask for it" do
     start_supervised!({Registry, keys: :unique, name: Tenants})
     tenant = {:via, Registry, {Tenants, "b"}}

@@ -28,6 +28,19 @@ defmodule Beamline.Config do
   @spec delete(term()) :: boolean()
   def delete(name), do: :persistent_term.erase({__MODULE__, name})
 
+  @doc """
+  Forgets the modules that an earlier program under this name served, except `kept`. A program leaves its entries behind
+  for its restart, so their calls would reach whichever child has its name now.
+  """
+  @spec forget_modules(term(), [module()]) :: :ok
+  def forget_modules(name, kept) do
+    for {{__MODULE__, module}, _config} <- :persistent_term.get(), module not in [name | kept] do
+      if get(module).name == name, do: delete(module)
+    end
+
+    :ok
+  end
+
   @doc "Returns the defaults, with the flags set."
   @spec detect() :: t()
   def detect,

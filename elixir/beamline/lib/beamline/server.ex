@@ -157,6 +157,7 @@ defmodule Beamline.Server do
       # A program that only knows version 1 describes nothing.
       modules = ready[:modules] || [options.module]
       publish(options, modules, Packing.version(ready))
+      if options.name == options.module, do: Config.forget_modules(options.name, modules)
       {:ok, put_load(%{state | pipe: %{state.pipe | parts?: ready != nil}})}
     catch
       {:stop, reason} ->

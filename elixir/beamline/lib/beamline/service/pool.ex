@@ -61,6 +61,8 @@ defmodule Beamline.Service.Pool do
     state =
       publish(%{name: options.group, options: options, table: table, scope: nil, links: %{}, version: 0, waiting: []})
 
+    Config.forget_modules(name, [])
+
     Config.put(name,
       timeout: timeout,
       service: %{pool: self(), table: table, debt: :atomics.new(1, []), options: options}
