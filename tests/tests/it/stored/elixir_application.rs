@@ -174,9 +174,9 @@ fn message_from_a_transaction_arrives(otp: Otp) {
         let statement = format!("convert_from('\\x{}', 'UTF8')", hex.trim_matches('"'));
         let run = format!("DO $$ BEGIN EXECUTE {statement}; END $$");
         database.sql(&format!("BEGIN; {run}; ROLLBACK"));
-        let shard = database.sql(&format!(
-            "BEGIN; {run}; SELECT 'shard ' || shard FROM beamline_tasks_v1 WHERE number = lastval(); COMMIT"
-        ));
+        // The statements of one command share a transaction. Before version 15, psql only prints the last result.
+        let shard =
+            database.sql(&format!("{run}; SELECT 'shard ' || shard FROM beamline_tasks_v1 WHERE number = lastval()"));
         beam.eval_until(&format!("Till.sell({id}, 1, count: 0)"), "2");
         let text = beam.eval(&format!("Base.encode16(to_string({id}))"));
         let bytes = (1..text.len() - 1).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).expect("hex"));
