@@ -25,7 +25,9 @@ defmodule Beamline.ReadinessTest do
   defp answer_until_known(answer) do
     wait_until(fn ->
       receive do
-        {:asked, worker} -> send(worker, {:answer, answer}) && false
+        {:asked, worker} ->
+          send(worker, {:answer, answer})
+          false
       after
         0 -> Beamline.ready?(Host) == answer
       end
