@@ -5,7 +5,7 @@ use beamline::stored::Store;
 use beamline::stored::internal::{Memory, custom_store};
 use rusqlite::types::Value;
 use tempfile::TempDir;
-use whole_clusters::{HOST, Postgres, Program};
+use whole_clusters::{DEADLINE, HOST, Postgres, Program};
 
 const TABLES: [&str; 6] = ["leases", "fences", "states", "events", "keys", "tasks"];
 
@@ -84,6 +84,8 @@ fn start_postgres(test: &str) -> Option<Postgres> {
 
 fn run_sqlite(folder: &TempDir, statements: &str) -> rusqlite::Result<Vec<String>> {
     let connection = rusqlite::Connection::open(folder.path().join("test.db"))?;
+    // SQLite does not queue its writers, so hosts under load can keep the lock among them for more than the default 5 s.
+    connection.busy_timeout(DEADLINE)?;
     let mut lines = Vec::new();
     for statement in statements.split(';') {
         for value in connection.prepare(statement)?.query_map([], |row| row.get(0))? {
