@@ -8,6 +8,9 @@ use tokio::time::Instant;
 /// A counter must rise for this long.
 pub(super) const WINDOW: Duration = Duration::from_secs(24);
 
+/// How long a counter's earlier values count as its normal range. Returning to that range is no leak.
+const MEMORY: Duration = Duration::from_secs(120);
+
 /// The low point must rise from each of this many parts of the window to the next.
 const PARTS: usize = 4;
 
@@ -24,6 +27,8 @@ pub(super) enum Verdict {
 #[derive(Default)]
 pub(super) struct Series {
     samples: VecDeque<(Instant, u64)>,
+    /// The samples that have left the window, and are younger than [`MEMORY`].
+    earlier: Vec<(Instant, u64)>,
     is_rising: bool,
 }
 
@@ -34,8 +39,9 @@ impl Series {
             self.samples.push_back((at, value));
         }
         while self.samples.len() > 2 * PARTS && at - self.samples[1].0 >= WINDOW {
-            self.samples.pop_front();
+            self.earlier.extend(self.samples.pop_front());
         }
+        self.earlier.retain(|(sampled_at, _)| at - *sampled_at < MEMORY);
         let samples: &[_] = self.samples.make_contiguous();
         if samples.len() < PARTS {
             return Verdict::Suspect;
@@ -44,7 +50,7 @@ impl Series {
         let rate = |from: usize, to: usize| per_minute(part(from), part(to));
         let overall = rate(0, PARTS - 1);
         let is_measured = at - samples[0].0 >= WINDOW;
-        let is_clear_of_noise = part(0).iter().all(|(_, value)| *value < low(part(PARTS - 1)));
+        let is_clear_of_noise = self.earlier.iter().chain(part(0)).all(|(_, value)| *value < low(part(PARTS - 1)));
         let is_steady = is_clear_of_noise && (1..PARTS).all(|index| rate(index - 1, index) >= limit / 2);
         // A leak that pauses for a moment has not ended.
         let continues = self.is_rising && rate(1, PARTS - 1) >= limit / 2;
@@ -94,6 +100,19 @@ mod tests {
         assert_eq!(first_rise(&verdicts(60, |second| second / 5 * 50)), Some(24));
         assert_eq!(first_rise(&verdicts(60, |second| 10 * second + second % 3 * 40)), Some(24));
         assert!(matches!(first_rise(&verdicts(200, |second| 10 * second.saturating_sub(100))), Some(115..=124)));
+    }
+
+    #[test]
+    fn recovery_from_a_dip_is_no_leak_until_it_passes_the_earlier_level() {
+        let dip = |second: u64| if second < 60 { 100 } else { 2 * (second - 60) };
+        assert_eq!(first_rise(&verdicts(300, |second| dip(second).min(100))), None);
+        assert!(matches!(first_rise(&verdicts(300, dip)), Some(111..=120)));
+    }
+
+    #[test]
+    fn spike_hides_a_leak_for_two_minutes() {
+        let verdicts = verdicts(300, |second| if second == 0 { 9000 } else { 10 * second });
+        assert_eq!(first_rise(&verdicts), Some(120));
     }
 
     #[test]
