@@ -84,7 +84,7 @@ fn start_postgres(test: &str) -> Option<Postgres> {
 
 fn run_sqlite(folder: &TempDir, statements: &str) -> rusqlite::Result<Vec<String>> {
     let connection = rusqlite::Connection::open(folder.path().join("test.db"))?;
-    // SQLite does not queue its writers, so hosts under load can keep the lock among them for more than the default 5 s.
+    // Hosts of d994f9c7 leave no gaps, so under load they can keep the lock among them for more than the default 5 s.
     connection.busy_timeout(DEADLINE)?;
     let mut lines = Vec::new();
     for statement in statements.split(';') {

@@ -3,12 +3,13 @@
 use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
-use rusqlite::{Connection, ErrorCode, TransactionBehavior};
+use rusqlite::{Connection, ErrorCode, Transaction, TransactionBehavior};
 use tokio::sync::Mutex;
 use tracing::warn;
 
+use super::gap::WriteLoad;
 use crate::error::{Cause, Problem, StoreError};
 
 /// How often and how long a write waits for another process. SQLite's own pauses grow, so a busy host would starve the others.
@@ -24,6 +25,29 @@ struct Opened {
     connection: Connection,
     /// The file that the path led to.
     inode: Option<u64>,
+    load: WriteLoad,
+}
+
+impl Opened {
+    fn new(path: Option<&Path>) -> rusqlite::Result<Opened> {
+        Ok(Opened { connection: connect(path)?, inode: path.and_then(inode_of), load: WriteLoad::new(Instant::now()) })
+    }
+
+    fn transaction<T>(
+        &self,
+        behavior: TransactionBehavior,
+        work: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        let mut transaction = Transaction::new_unchecked(&self.connection, behavior)?;
+        // Check with the lock held, because a gap can begin during the wait for it.
+        if let Some(pause) = self.load.pause_at(SystemTime::now()) {
+            transaction.rollback()?;
+            std::thread::sleep(pause);
+            transaction = Transaction::new_unchecked(&self.connection, behavior)?;
+        }
+        let value = work(&transaction)?;
+        transaction.commit().map(|()| value)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -86,11 +110,15 @@ impl File {
             let run = || {
                 let opened = match &mut *slot {
                     Some(opened) => opened,
-                    empty => empty.insert(Opened { connection: connect(path)?, inode: path.and_then(inode_of) }),
+                    empty => empty.insert(Opened::new(path)?),
                 };
-                let transaction = opened.connection.transaction_with_behavior(behavior)?;
-                let value = work(&transaction)?;
-                transaction.commit().map(|()| value)
+                if access == Access::Read || path.is_none() {
+                    return opened.transaction(behavior, work);
+                }
+                opened.load.begin_write(Instant::now());
+                let result = opened.transaction(behavior, work);
+                opened.load.end_write(Instant::now());
+                result
             };
             run().map_err(|error| describe(&error, path))
         });
@@ -144,4 +172,43 @@ fn connect(path: Option<&Path>) -> rusqlite::Result<Connection> {
         std::thread::sleep(50 * BUSY_PAUSE);
     }
     Ok(connection)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use super::*;
+
+    /// The longest sleep between the attempts of a writer that uses SQLite's own `busy_timeout`.
+    const RETRY: Duration = Duration::from_millis(100);
+
+    #[tokio::test]
+    async fn busy_hosts_on_a_slow_disk_leave_gaps_for_other_writers() {
+        let folder = tempfile::tempdir().unwrap();
+        let last_write = Arc::new(Mutex::new(None::<Instant>));
+        let gaps = Arc::new(AtomicUsize::new(0));
+        let counter = Arc::clone(&gaps);
+        let slow_write = move |_: &Connection| {
+            let mut last_write = last_write.blocking_lock();
+            if last_write.is_some_and(|end| end.elapsed() > RETRY) {
+                counter.fetch_add(1, Relaxed);
+            }
+            std::thread::sleep(RETRY / 2);
+            *last_write = Some(Instant::now());
+            Ok(())
+        };
+        let mut hosts = tokio::task::JoinSet::new();
+        for _ in 0..4 {
+            let file = File::new(folder.path().join("test.db").to_str().unwrap()).unwrap();
+            let slow_write = slow_write.clone();
+            hosts.spawn(async move {
+                loop {
+                    // Like a host, try again after a timeout.
+                    let _ = file.transaction(Access::Create, slow_write.clone()).await;
+                }
+            });
+        }
+        test_support::until("the hosts have left two gaps", || gaps.load(Relaxed) >= 2).await;
+    }
 }

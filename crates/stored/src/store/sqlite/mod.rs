@@ -2,6 +2,7 @@
 
 mod commit;
 mod file;
+mod gap;
 mod queries;
 
 use beamline_entities::LeaseStore;
