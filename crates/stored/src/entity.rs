@@ -92,6 +92,14 @@ pub trait Receiver {
     type Target: EntityClient;
     /// What `send` returns in the entity `Sender`. It has the receiver's exported methods.
     type Messages<'a, Sender: StoredEntity>: From<MessageSender<'a>>;
-    /// What [`Statement::to`](crate::Statement::to) returns. It has the same methods.
+}
+
+/// A stored entity or its generated client, as the receiver of a [`Statement`](crate::Statement). Only the macro can implement this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is not a stored entity",
+    note = "add `stored` to `#[beamline::entity(..)]`"
+)]
+pub trait StatementReceiver: Receiver {
+    /// What [`Statement::to`](crate::Statement::to) returns. It has the receiver's exported methods.
     type Statements: From<StatementBuilder>;
 }

@@ -62,7 +62,7 @@ pub use client::{
     Erase, EraseError, EraseErrorKind, EraseRequest, Event, EventError, EventStream, StoredRequest, StoredSet,
 };
 pub use context::{AlarmTime, RefusalHandler, StoredContext};
-pub use entity::{NamedEvent, Receiver, StoredEntity};
+pub use entity::{NamedEvent, Receiver, StatementReceiver, StoredEntity};
 pub use error::StoreError;
 pub use job::{Job, JobError, JobErrorKind, ResultHandler};
 pub use protocol::cursor::Cursor;

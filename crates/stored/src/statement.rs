@@ -7,7 +7,7 @@ use beamline_methods::EntityClient;
 use serde::Serialize;
 
 use crate::context::sealed::IdOf;
-use crate::entity::Receiver;
+use crate::entity::StatementReceiver;
 use crate::protocol::rows::OutboxMessage;
 use crate::protocol::{MAX_ID_SIZE, SHARDS, ValueError, check_name};
 use crate::stored_call::{Arguments, StoredCall};
@@ -36,7 +36,7 @@ pub struct Statement {
 
 impl Statement {
     /// Begins a message to this entity. The result has the entity's `pub` methods, and each returns the statement.
-    pub fn to<R: Receiver>(id: impl IdOf<R::Target>) -> R::Statements {
+    pub fn to<R: StatementReceiver>(id: impl IdOf<R::Target>) -> R::Statements {
         StatementBuilder { kind: R::Target::KIND, id: id.to_string() }.into()
     }
 

@@ -112,6 +112,9 @@ pub(super) fn expand(
         #(impl ::beamline::stored::Receiver for #receivers {
             type Target = #client;
             type Messages<'a, __Sender: __StoredEntity> = #messages<'a, __Sender>;
+        }
+
+        impl ::beamline::stored::StatementReceiver for #receivers {
             type Statements = #statements;
         })*
 
