@@ -10,10 +10,7 @@ use beamline::cluster::{Gossip, Topology};
 use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, free_port, skip, unique, wait_until};
-
-/// The variable that names the `ERL_LIBS` folder with the compiled libcluster and its dependencies.
-const LIBRARIES: &str = "BEAMLINE_ELIXIR_LIBS";
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, elixir_libraries, free_port, unique, wait_until};
 
 /// Elixir code that repeatedly calls the application on every connected Elixir node, counting replies and `undef`
 /// errors.
@@ -137,8 +134,6 @@ fn check_rolling_restart(libraries: &Path) {
 #[test]
 fn no_call_fails_with_undef_during_a_rolling_restart() {
     let name = "no_call_fails_with_undef_during_a_rolling_restart";
-    Otp::Host.run(name, |_| match std::env::var_os(LIBRARIES) {
-        Some(libraries) => check_rolling_restart(Path::new(&libraries)),
-        None => skip(name, "libcluster (compiled Elixir libraries in the folder that BEAMLINE_ELIXIR_LIBS names)"),
-    });
+    let Some(libraries) = elixir_libraries(name, "libcluster") else { return };
+    Otp::Host.run(name, |_| check_rolling_restart(&libraries));
 }

@@ -1,6 +1,6 @@
 //! Text from a peer must not control the terminal or forge a line.
 
-use whole_clusters::{Beam, Epmd, Otp, Program, Terminal, for_each_otp, skip, unique};
+use whole_clusters::{Beam, Epmd, Otp, Program, Terminal, elixir_libraries, for_each_otp, unique};
 
 use super::run;
 use crate::doctor::register;
@@ -59,9 +59,8 @@ fn escapes_errors_output_and_values(otp: Otp) {
 #[test]
 fn cluster_status_shows_libcluster_topologies() {
     let test = "peer_text::controls::cluster_status_shows_libcluster_topologies";
-    let Ok(libraries) = std::env::var("BEAMLINE_ELIXIR_LIBS") else {
-        return skip(test, "libcluster (test assets that are not in the repository)");
-    };
+    let Some(libraries) = elixir_libraries(test, "libcluster") else { return };
+    let libraries = libraries.display();
     Otp::Host.run(test, |otp| {
         let (epmd, rust) = (Epmd::beamline(), unique("app"));
         let _app = Program::app(epmd.port(), "app_a", &rust);
