@@ -14,12 +14,14 @@ defmodule Beamline.DevTest do
   end
 
   # This builds a node that runs the fixture, unless the source says otherwise.
+  # It reads the source once, because the test can edit it during a build.
   @cargo ~S"""
   #!/bin/sh
   [ "$1" = build ] || exit 1
-  grep -q endless src/main.rs && { sleep 600 & echo $! > rustc; wait; }
-  grep -q mistake src/main.rs && { echo "error: a mistake"; exit 101; }
-  cmp -s src/main.rs built || { rm -f shop; cp launcher shop; cat src/main.rs >> shop; cp src/main.rs built; }
+  cat src/main.rs > source
+  grep -q endless source && { sleep 600 & echo $! > rustc; wait; }
+  grep -q mistake source && { echo "error: a mistake"; exit 101; }
+  cmp -s source built || { rm -f shop; cp launcher shop; cat source >> shop; cp source built; }
   echo "{\"reason\":\"\",\"executable\":\"$PWD/shop\"}"
   """
 
@@ -55,7 +57,12 @@ defmodule Beamline.DevTest do
 
     File.write!("#{crate}/Cargo.toml", "")
     File.mkdir!("#{crate}/src")
-    edit = &File.write!("#{crate}/src/main.rs", "# #{&1}\n")
+
+    edit = fn text ->
+      File.write!("#{crate}/draft", "# #{text}\n")
+      File.rename!("#{crate}/draft", "#{crate}/src/main.rs")
+    end
+
     edit.("first")
 
     {:ok, terminal} = StringIO.open("")
