@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::{env, fs};
 
-use whole_clusters::{Epmd, HOST, Otp, Postgres, elixir_libraries, path, skip};
+use whole_clusters::{Epmd, HOST, Otp, Postgres, elixir_libraries, path};
 
 /// Runs `mix test`. A script can stand in for Cargo, which would build the bank again with other features.
 fn mix_test(otp: Otp, arguments: &[&str], has_cargo: bool, summary: &str) {
@@ -47,8 +47,8 @@ fn heavy_real_bank_runs_next_to_stubs() {
 #[test]
 fn phoenix_answers_an_overload_with_503() {
     const NAME: &str = "phoenix_answers_an_overload_with_503";
-    if env::var_os("BEAMLINE_ELIXIR_LIBS").is_none_or(|folder| !Path::new(&folder).join("phoenix").is_dir()) {
-        return skip(NAME, "phoenix in BEAMLINE_ELIXIR_LIBS");
+    if elixir_libraries(NAME, "phoenix").is_none() {
+        return;
     }
     Otp::Host.run(NAME, |otp| mix_test(otp, &["phoenix/account_controller_test.exs"], false, "1 test"));
 }
