@@ -94,7 +94,7 @@ pub trait Receiver {
     type Messages<'a, Sender: StoredEntity>: From<MessageSender<'a>>;
 }
 
-/// A stored entity or its generated client, as the receiver of a [`Statement`](crate::Statement). Only the macro can implement this trait.
+/// A stored entity or its generated client, as the receiver of a [`Statement`](crate::Statement). The `entity` macro implements it.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a stored entity",
     note = "add `stored` to `#[beamline::entity(..)]`"

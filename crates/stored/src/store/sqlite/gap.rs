@@ -11,10 +11,10 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// Half of it is for the write that is under way, and half for the next attempt of a waiting writer.
 const GAP: Duration = Duration::from_millis(200);
 
-/// Idle time counts this many times, so load only builds up in a host that is idle for less than a quarter of its time.
+/// Idle time lowers the load three times as fast as writing raises it, so the load only grows above 75 % utilisation.
 const IDLE_WEIGHT: u32 = 3;
 
-/// A host keeps the gaps from this load on.
+/// A host with at least this load pauses during the gaps.
 const BUSY: Duration = Duration::from_millis(500);
 
 /// How long a connection has lately held the write lock or waited for it, less its idle time.
@@ -38,7 +38,7 @@ impl WriteLoad {
         self.updated = now;
     }
 
-    /// Returns the rest of the current gap, if the host must keep it.
+    /// Returns the rest of the current gap, if the host is busy enough to pause.
     pub(super) fn pause_at(&self, time: SystemTime) -> Option<Duration> {
         if self.level < BUSY {
             return None;
