@@ -16,7 +16,7 @@ use crate::{checks, tools};
 
 /// The commits whose API is promised, oldest first, with the crates that each made reachable through `beamline`. The tool
 /// cannot follow a re-export from another crate, so each is checked by itself.
-const BASELINES: [(&str, &[&str]); 3] = [
+const BASELINES: [(&str, &[&str]); 4] = [
     (
         "621c334",
         &[
@@ -40,6 +40,7 @@ const BASELINES: [(&str, &[&str]); 3] = [
     ),
     ("3f16e63", &["beamline_entities", "beamline_flags", "beamline_presence", "beamline_service"]),
     ("d994f9c7", &["beamline_app", "beamline_methods", "beamline_stored"]),
+    ("6bcbdaee", &[]),
 ];
 
 /// The paths that are now re-exports from another crate. The programs in `tests/compat` check them instead.

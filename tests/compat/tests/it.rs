@@ -1,4 +1,4 @@
-//! Checks that programs written against the commits 12b1cd0, 621c334, 3f16e63 and d994f9c7 still run.
+//! Checks that programs written against earlier commits still run.
 
 use std::process::Command;
 use std::time::Duration;
@@ -41,6 +41,11 @@ fn moved_and_hidden_items() {
 #[test]
 fn macros_and_stored_entities() {
     succeeds(env!("CARGO_BIN_EXE_bank_d994f9c7"));
+}
+
+#[test]
+fn jobs_schedules_and_http() {
+    succeeds(env!("CARGO_BIN_EXE_bank_6bcbdaee"));
 }
 
 #[tokio::test]

@@ -1,10 +1,11 @@
-//! Calls the bank in `tests/compat` through the Elixir modules that commit d994f9c7 generated, with today's Mix package.
+//! Calls the banks in `tests/compat` through the Elixir modules that their commits generated, with today's Mix package.
 
-use whole_clusters::{Epmd, Otp, Program, for_each_otp, unique};
+use whole_clusters::{Beam, Epmd, HOST, Otp, Program, for_each_otp, free_port, unique};
 
 use crate::replicas::{compile, start_with_package};
+use crate::stored::Database;
 
-for_each_otp!(; long: modules_of_d994f9c7_still_call_their_bank);
+for_each_otp!(; long: modules_of_d994f9c7_still_call_their_bank, modules_of_6bcbdaee_still_call_their_bank);
 
 fn modules_of_d994f9c7_still_call_their_bank(otp: Otp) {
     let epmd = Epmd::beamline();
@@ -13,6 +14,35 @@ fn modules_of_d994f9c7_still_call_their_bank(otp: Otp) {
     let mut beam = start_with_package(otp, &epmd, "c");
     compile(&mut beam, include_str!("../../../compat/src/bin/bank_d994f9c7/account.ex"));
     compile(&mut beam, include_str!("../../../compat/src/bin/bank_d994f9c7/interest.ex"));
+    call_bank(&mut beam, &name);
+}
+
+fn modules_of_6bcbdaee_still_call_their_bank(otp: Otp) {
+    let epmd = Epmd::beamline();
+    let name = unique("bank");
+    let port = free_port();
+    let database = Database::Sqlite(tempfile::tempdir().expect("a folder"));
+    let arguments = ["--name", &name, "--cookie", "c", "--http-address", HOST, "--http-port", &port.to_string()];
+    let _bank = Program::start("bank_6bcbdaee", epmd.port(), &arguments, &[("DATABASE_URL", &database.url())]);
+    Program::wait_until_ready(HOST, port);
+    let mut beam = start_with_package(otp, &epmd, "c");
+    compile(&mut beam, include_str!("../../../compat/src/bin/bank_6bcbdaee/account.ex"));
+    compile(&mut beam, include_str!("../../../compat/src/bin/bank_6bcbdaee/interest.ex"));
+    call_bank(&mut beam, &name);
+
+    assert_eq!(beam.eval(r#"Bank.Account.snapshot("bob") == %{balance: 200, last_event: 1}"#), "true");
+    assert_eq!(beam.eval(r#"Bank.Account.withdraw("bob", 50)"#), "{:ok, 150}");
+    beam.eval(r#"{:ok, _} = Beamline.Entity.subscribe(Bank.Account, "bob", after: 2)"#);
+    assert_eq!(beam.eval("receive do: (%Beamline.Event{number: 3, data: data} -> data.cents)"), "50");
+
+    compile(&mut beam, "defmodule Repo, do: def(query!(sql, [message]), do: send(self(), {:query, sql, message}))");
+    assert_eq!(beam.eval(r#"Bank.Account.deposit("carol", 9, outbox: Repo)"#), "{:ok, :sent}");
+    let statement = beam.eval(r#"receive do: ({:query, sql, message} -> String.replace(sql, "$1", "'#{message}'"))"#);
+    database.sql(&serde_json::from_str::<String>(&statement).expect("a string"));
+    beam.eval_until(r#"Bank.Account.balance("carol")"#, "9");
+}
+
+fn call_bank(beam: &mut Beam, name: &str) {
     beam.eval(&format!(r#"true = Node.connect(:"{name}")"#));
     beam.eval("for name <- [:account, Bank.Interest], do: {:ok, _} = Beamline.Service.start_link(name: name, timeout: 30_000)");
     for (code, result) in [
