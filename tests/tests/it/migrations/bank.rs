@@ -22,10 +22,14 @@ impl Bank {
     }
 
     pub(super) fn spawn_in(folder: &Path, url: &str) -> Bank {
+        Bank::spawn_program("bank", folder, url)
+    }
+
+    pub(super) fn spawn_program(program: &str, folder: &Path, url: &str) -> Bank {
         let epmd = Epmd::beamline();
         let name = unique("bank");
         let port = free_port();
-        let mut command = Command::new(path("bank"));
+        let mut command = Command::new(path(program));
         command.current_dir(folder).env_clear().env("DATABASE_URL", url).env("BEAMLINE_HTTP_ADDRESS", HOST);
         command.env("ERL_EPMD_PORT", epmd.port().to_string()).env("PORT", port.to_string());
         command.args(["--name", &name, "--cookie", "c"]);

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::{Duration, SystemTime};
 
 use beamline::ErrorChain;
 use beamline::stored::Store;
@@ -125,6 +126,23 @@ impl Engine {
         database
     }
 
+    /// Returns a copy of the store that commit 6bcbdaee has written.
+    pub(super) fn fixture_with_jobs(&self) -> Database<'_> {
+        const DUMP: &str = include_str!("6bcbdaee/postgres.sql");
+        const LZ4: &str =
+            "SELECT 1 FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)";
+        let database = self.empty();
+        match self {
+            // Step 2 leaves this setting out on such a server.
+            Engine::Postgres(_) if database.rows(LZ4).is_empty() => {
+                database.run(&DUMP.replace("SET default_toast_compression TO 'lz4'", ""));
+            }
+            Engine::Postgres(_) => database.run(DUMP),
+            Engine::Sqlite => std::fs::write(database.file(), include_bytes!("6bcbdaee/bank.sqlite")).expect("a copy"),
+        }
+        database
+    }
+
     /// Returns the schema that a host gives to an empty database.
     pub(super) fn current_schema(&self) -> Vec<String> {
         let database = self.empty();
@@ -167,6 +185,15 @@ impl Database<'_> {
     pub(super) fn run_as_admin(&self, statements: &str) {
         let Database::Postgres { server, name } = self else { panic!("SQLite has no users") };
         server.execute(&[&format!(r"\connect {name}"), statements]);
+    }
+
+    /// Moves the times of a fixture's keys and tasks, as if its node had been killed this long ago.
+    pub(super) fn set_age(&self, age: Duration) {
+        let killed = (SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970") - age).as_millis();
+        let shift = format!("({killed} - (SELECT max(created) FROM beamline_events_v1))");
+        self.run(&format!(
+            "UPDATE beamline_keys_v1 SET expires = expires + {shift}; UPDATE beamline_tasks_v1 SET due = due + {shift}"
+        ));
     }
 
     /// Leaves what `pg_dump --table 'beamline*'` saves: the tables and the views with their comments, but no function.

@@ -1,6 +1,6 @@
 //! Opens the stores that commit d994f9c7 has written. `d994f9c7/README.md` says what they contain.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use whole_clusters::{DEADLINE, wait_until};
 
@@ -60,11 +60,7 @@ fn upgrade_keeps_every_row_column_and_view(engine: &Engine) {
 /// Returns the fixture as if its node had been killed this long ago.
 fn fixture_of_age(engine: &Engine, age: Duration) -> Database<'_> {
     let database = engine.fixture();
-    let killed = (SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970") - age).as_millis();
-    let shift = format!("({killed} - (SELECT max(created) FROM beamline_events_v1))");
-    database.run(&format!(
-        "UPDATE beamline_keys_v1 SET expires = expires + {shift}; UPDATE beamline_tasks_v1 SET due = due + {shift}"
-    ));
+    database.set_age(age);
     database
 }
 

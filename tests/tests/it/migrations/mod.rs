@@ -24,6 +24,7 @@ macro_rules! for_each_engine {
 mod bank;
 mod database;
 mod fixtures;
+mod fixtures_with_jobs;
 mod hosts;
 mod locks;
 mod printed;
