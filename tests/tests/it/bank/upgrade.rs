@@ -1,4 +1,4 @@
-//! Runs the bank of commit d994f9c7 next to today's.
+//! Runs the banks of earlier commits next to today's.
 
 use std::time::SystemTime;
 
@@ -18,17 +18,48 @@ fn sqlite() -> Database {
 #[test]
 fn long_upgrade_from_d994f9c7_and_back_with_postgres() {
     let Some(database) = Database::postgres("long_upgrade_from_d994f9c7_and_back_with_postgres") else { return };
-    upgrade_and_roll_back(&database);
+    upgrade_and_roll_back("d994f9c7", &database);
 }
 
 #[test]
 fn long_upgrade_from_d994f9c7_and_back_with_sqlite() {
-    upgrade_and_roll_back(&sqlite());
+    upgrade_and_roll_back("d994f9c7", &sqlite());
+}
+
+#[test]
+fn long_upgrade_from_6bcbdaee_and_back_with_postgres() {
+    let Some(database) = Database::postgres("long_upgrade_from_6bcbdaee_and_back_with_postgres") else { return };
+    upgrade_and_roll_back("6bcbdaee", &database);
+}
+
+#[test]
+fn long_upgrade_from_6bcbdaee_and_back_with_sqlite() {
+    upgrade_and_roll_back("6bcbdaee", &sqlite());
 }
 
 #[test]
 fn long_host_on_a_copy_forwards_to_d994f9c7_with_postgres() {
-    let Some(database) = Database::postgres("long_host_on_a_copy_forwards_to_d994f9c7_with_postgres") else { return };
+    forwards_with_postgres("d994f9c7");
+}
+
+#[test]
+fn long_host_on_a_copy_forwards_to_d994f9c7_with_sqlite() {
+    forwards_with_sqlite("d994f9c7");
+}
+
+#[test]
+fn long_host_on_a_copy_forwards_to_6bcbdaee_with_postgres() {
+    forwards_with_postgres("6bcbdaee");
+}
+
+#[test]
+fn long_host_on_a_copy_forwards_to_6bcbdaee_with_sqlite() {
+    forwards_with_sqlite("6bcbdaee");
+}
+
+fn forwards_with_postgres(commit: &str) {
+    let test = format!("long_host_on_a_copy_forwards_to_{commit}_with_postgres");
+    let Some(database) = Database::postgres(&test) else { return };
     let Database::Postgres { server, .. } = &database else { unreachable!() };
     let copy = || {
         // A template must have no other sessions.
@@ -40,16 +71,15 @@ fn long_host_on_a_copy_forwards_to_d994f9c7_with_postgres() {
         ]);
         format!("postgres://app:hunter2@{HOST}:{}/copy", server.port())
     };
-    host_on_a_copy_only_forwards(&database, copy);
+    host_on_a_copy_only_forwards(commit, &database, copy);
     let states = server.execute(&[r"\set QUIET on", r"\connect copy", "SELECT count(*) FROM beamline_states"]);
     assert_eq!(states.trim(), "0");
 }
 
-#[test]
-fn long_host_on_a_copy_forwards_to_d994f9c7_with_sqlite() {
+fn forwards_with_sqlite(commit: &str) {
     let database = sqlite();
     let copy = sqlite();
-    host_on_a_copy_only_forwards(&database, || {
+    host_on_a_copy_only_forwards(commit, &database, || {
         database.sql(&format!("VACUUM INTO '{}'", copy.url().trim_start_matches("sqlite:")));
         copy.url()
     });
@@ -114,8 +144,8 @@ impl Slot<'_> {
     }
 }
 
-fn upgrade_and_roll_back(database: &Database) {
-    let old = old_bank();
+fn upgrade_and_roll_back(commit: &str, database: &Database) {
+    let old = old_bank(commit);
     let epmd = Epmd::beamline();
     let slots = [(); 3].map(|()| Slot::new(&epmd));
     let mut programs = slots.each_ref().map(|slot| slot.start(&old, &database.url()));
@@ -199,10 +229,10 @@ impl<'a> PendingWork<'a> {
     }
 }
 
-fn host_on_a_copy_only_forwards(database: &Database, copy: impl FnOnce() -> String) {
+fn host_on_a_copy_only_forwards(commit: &str, database: &Database, copy: impl FnOnce() -> String) {
     let epmd = Epmd::beamline();
     let original = Slot::new(&epmd);
-    let _old = original.start(&old_bank(), &database.url());
+    let _old = original.start(&old_bank(commit), &database.url());
     original.wait_for_even_shares(1);
 
     // The copy has the store's identity, and the old host's lease.

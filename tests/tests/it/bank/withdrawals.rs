@@ -169,7 +169,7 @@ fn long_books_are_exact_after_kills_and_a_deployment() -> beamline::Result<()> {
 fn long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7() -> beamline::Result<()> {
     let test = "long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7";
     let Some(database) = Database::postgres(test) else { return Ok(()) };
-    let old_release = old_bank();
+    let old_release = old_bank("d994f9c7");
     let mut bank = Bank::new(database)?;
     let port = free_port();
     let mut first = bank.start("bank", port);
@@ -190,6 +190,23 @@ fn long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7() -> beamline::Result
     assert_eq!(bank.sql(jobs), before);
     let _new = bank.start("bank", port);
     bank.finish(port)
+}
+
+#[test]
+fn long_upgrade_from_6bcbdaee_and_back_keeps_jobs() -> beamline::Result<()> {
+    let Some(database) = Database::postgres("long_upgrade_from_6bcbdaee_and_back_keeps_jobs") else { return Ok(()) };
+    let old_release = old_bank("6bcbdaee");
+    let mut bank = Bank::new(database)?;
+    let ports = [(); 2].map(|()| free_port());
+    let mut nodes = ports.map(|port| bank.start(&old_release, port));
+    for release in ["bank", &old_release] {
+        for (node, port) in nodes.iter_mut().zip(ports) {
+            bank.withdraw(port);
+            stop(node);
+            *node = bank.start(release, port);
+        }
+    }
+    bank.finish(ports[0])
 }
 
 #[test]

@@ -44,8 +44,8 @@ pub(crate) fn build_at(commit: &str, cargo_arguments: &str, program: &str) -> st
     program
 }
 
-/// Returns the bank of commit d994f9c7. `BEAMLINE_OLD_BANK` can name that program, which saves building it.
-pub(crate) fn old_bank() -> String {
-    std::env::var("BEAMLINE_OLD_BANK")
-        .unwrap_or_else(|_| build_at("d994f9c7", "--package bank", "bank").display().to_string())
+/// Returns the bank of an earlier commit. A variable such as `BEAMLINE_BANK_6BCBDAEE` can name it, which saves building it.
+pub(crate) fn old_bank(commit: &str) -> String {
+    std::env::var(format!("BEAMLINE_BANK_{}", commit.to_uppercase()))
+        .unwrap_or_else(|_| build_at(commit, "--package bank", "bank").display().to_string())
 }

@@ -34,6 +34,6 @@ fn heavy_host_with_the_option_is_not_evicted() {
 
 #[test]
 fn long_host_of_d994f9c7_is_not_evicted() {
-    let old = crate::common::old_bank();
+    let old = crate::common::old_bank("d994f9c7");
     keeps_whole_lease("failover::whole_leases::long_host_of_d994f9c7_is_not_evicted", &old, &[]);
 }
