@@ -6,14 +6,15 @@ use crate::packages::Packages;
 /// The path fragment that marks a test as too slow for either tier.
 const LONG: &str = "::long_";
 
-/// The path fragments of the second tier: other OTP releases, browsers, images, a Kubernetes API server, and
-/// tests that take much CPU time.
-const EXTENDED: [&str; 9] = [
+/// The path fragments of the second tier: other OTP releases, browsers, Erlang's observer, images, a Kubernetes API
+/// server, and tests that take much CPU time.
+const EXTENDED: [&str; 10] = [
     "otp27",
     "otp29",
     "browser::",
     "browser_notebook::",
     "in_a_browser",
+    "observer_gui",
     "compose::",
     "strict_schemas",
     "kubernetes_proxy::",

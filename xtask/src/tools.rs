@@ -16,7 +16,7 @@ const APT: &str = "apt-get";
 const TIME_TO_CANCEL: Duration = Duration::from_secs(10);
 
 /// Each required program and the Debian package that provides it.
-const PACKAGES: [(&str, &str); 15] = [
+const PACKAGES: [(&str, &str); 16] = [
     ("erl", "erlang-base"),
     ("epmd", "erlang-base"),
     ("erlc", "erlang-dev"),
@@ -30,6 +30,7 @@ const PACKAGES: [(&str, &str); 15] = [
     ("sqlite3", "sqlite3"),
     ("chromium", "chromium"),
     ("chromedriver", "chromium-driver"),
+    ("Xvfb", "xvfb"),
     // For libFuzzer.
     ("g++", "g++"),
     // For the Java node.
@@ -37,13 +38,15 @@ const PACKAGES: [(&str, &str); 15] = [
 ];
 
 /// The packages that the first tier of tests does not need.
-const EXTENDED_PACKAGES: [&str; 5] = ["chromium", "chromium-driver", "debootstrap", "erlang-dialyzer", "g++"];
+const EXTENDED_PACKAGES: [&str; 7] =
+    ["chromium", "chromium-driver", "debootstrap", "erlang-dialyzer", "erlang-observer", "g++", "xvfb"];
 
 /// Each required library: its name in the skip log, its Debian package, and a path that the package installs.
-const LIBRARIES: [(&str, &str, &str); 5] = [
+const LIBRARIES: [(&str, &str, &str); 6] = [
     ("libei", "erlang-dev", "/usr/lib/libei.a"),
     ("jinterface", "erlang-jinterface", "/usr/share/java/OtpErlang.jar"),
     ("mnesia", "erlang-mnesia", "/usr/share/doc/erlang-mnesia"),
+    ("observer", "erlang-observer", "/usr/share/doc/erlang-observer"),
     // Debian keeps the server's programs out of the PATH.
     ("postgres", "postgresql", "/usr/share/doc/postgresql"),
     ("pgbouncer", "pgbouncer", "/usr/sbin/pgbouncer"),
@@ -137,6 +140,7 @@ pub(crate) fn installable(tool: &str) -> bool {
     programs.any(|(program, _)| *program == word)
         || LIBRARIES.iter().any(|(name, ..)| *name == word)
         || CHROOTS.iter().any(|(_, name)| *name == word)
+        || word == "pg_repack"
 }
 
 /// Prints what [`install`] will install with apt. Call it before the build, whose output would bury the notice.
@@ -181,14 +185,15 @@ fn install_programs(quick: bool) {
         println!("all required packages are installed");
         return;
     }
-    println!("missing: {}", [missing.as_slice(), chroots.as_slice()].concat().join(", "));
+    println!("missing: {}", Vec::from_iter(missing.iter().map(String::as_str).chain(chroots.clone())).join(", "));
     if !can_install() {
         println!("cannot install them without apt and root, so tests that need them will be skipped");
         return;
     }
     if !missing.is_empty() {
         succeeds(apt().arg("update"));
-        succeeds(apt().args(["install", "--yes", "--no-install-recommends"]).args(&missing));
+        // Before the update, apt may not have known the version of PostgreSQL.
+        succeeds(apt().args(["install", "--yes", "--no-install-recommends"]).args(missing_packages(quick)));
     }
     for suite in chroots {
         if let Err(reason) = create_chroot(suite) {
@@ -197,7 +202,7 @@ fn install_programs(quick: bool) {
     }
 }
 
-fn missing_packages(quick: bool) -> Vec<&'static str> {
+fn missing_packages(quick: bool) -> Vec<String> {
     let assets = if quick { &[] } else { assets::packages() };
     let all = PACKAGES.iter().chain(assets);
     let mut packages: Vec<_> = all.filter(|(program, _)| !on_path(program)).map(|(_, package)| *package).collect();
@@ -205,7 +210,17 @@ fn missing_packages(quick: bool) -> Vec<&'static str> {
     packages.retain(|package| !quick || !EXTENDED_PACKAGES.contains(package));
     packages.sort_unstable();
     packages.dedup();
-    packages
+    let repack = if quick { None } else { missing_repack() };
+    packages.into_iter().map(str::to_owned).chain(repack).collect()
+}
+
+/// Returns the package of `pg_repack` unless it is installed. Its name has the version of Debian's PostgreSQL.
+fn missing_repack() -> Option<String> {
+    let dependencies = output(Command::new("apt-cache").args(["depends", "postgresql"]))?;
+    let version: u8 =
+        dependencies.split_whitespace().find_map(|word| word.strip_prefix("postgresql-")?.parse().ok())?;
+    let is_installed = Path::new(&format!("/usr/lib/postgresql/{version}/bin/pg_repack")).is_file();
+    (!is_installed).then(|| format!("postgresql-{version}-repack"))
 }
 
 fn apt() -> Command {
@@ -305,6 +320,9 @@ mod tests {
         assert!(installable("erl"));
         assert!(installable("otp29 (sid tree)"));
         assert!(installable("jinterface"));
+        assert!(installable("Xvfb (Debian's xvfb)"));
+        assert!(installable("observer (Debian's erlang-observer)"));
+        assert!(installable("pg_repack for one of its operations"));
         assert!(!installable("docker"));
     }
 

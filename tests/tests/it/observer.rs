@@ -258,7 +258,7 @@ fn observer_gui_shows_every_tab() {
     }
     fixture.eval("Gui.open_process(:rpc.call(rust, :erlang, :whereis, [:counter]))");
     let window = "texts = Gui.process_window(:rpc.call(rust, :erlang, :whereis, [:counter])); \
-         Enum.all?([\"Registered Name:\", \"counter\", \"observer::Counter:init/1\"], & &1 in texts)";
+         Enum.all?([\"Registered Name:\", \"counter\", \"it::observer::Counter:init/1\"], & &1 in texts)";
     fixture.beam.eval_until_within(TAB_TIMEOUT, window, "true");
     fixture.eval("Process.sleep(300)");
     println!("{}", display.screenshot("observer-8-process").display());
