@@ -6,5 +6,6 @@ mod host;
 mod leases;
 mod primaries;
 mod replication;
+mod routine_work;
 mod servers;
 mod silence;
