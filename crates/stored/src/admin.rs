@@ -19,6 +19,7 @@ use crate::protocol::jobs::{entity_id, sender_kind};
 use crate::protocol::queries::Query;
 use crate::protocol::rows::{Id, LIST, StateRow, TRANSACTION, Time};
 use crate::protocol::wire::{Builtin, Erasure, Verdict};
+use crate::store::Roles;
 
 #[derive(Default)]
 struct Hosts(Mutex<BTreeMap<&'static str, Arc<Host>>>);
@@ -80,6 +81,11 @@ pub async fn statuses_on(node: &Node, peer: &NodeName, timeout: Duration) -> Res
     empty_if_missing(node.call(peer, (MODULE, "statuses"), ()).timeout(timeout).await)
 }
 
+/// Returns who has access to the store of `peer`, unless it has none with roles, or runs a release that does not report them.
+pub async fn roles_on(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Option<Roles>, CallError> {
+    empty_if_missing(node.call(peer, (MODULE, "roles"), ()).timeout(timeout).await)
+}
+
 pub(crate) fn register(host: &Arc<Host>) {
     let hosts = hosting::extension::<Hosts>(&host.node);
     lock(&hosts.0).insert(host.kind, Arc::clone(host));
@@ -93,10 +99,12 @@ pub(crate) fn register(host: &Arc<Host>) {
                 .ok_or_else(|| Raise::runtime_error(format!("this node hosts no stored kind {kind:?}")))
         }
     });
+    let for_roles = all.clone();
     let status = |host: &Arc<Host>| Status { running_jobs: host.jobs.running(), ..host.telemetry.status() };
     let statuses = move || std::future::ready(Ok(all().values().map(status).collect::<Vec<_>>()));
     let module = Module::new(MODULE)
         .function("statuses", statuses)
+        .function("roles", move || roles(for_roles().into_values().next()))
         .function("ids", move |kind, after| ids(for_ids(kind), after))
         .function("show", move |kind, id, with_state| show(for_show(kind), id, with_state))
         .function("parked", move |kind| parked(for_parked(kind)))
@@ -108,6 +116,12 @@ pub(crate) fn register(host: &Arc<Host>) {
 }
 
 type Found = Result<Arc<Host>, Raise>;
+
+/// All kinds of a node have the same store, so any of their hosts can answer.
+async fn roles(host: Option<Arc<Host>>) -> Result<Option<Roles>, Raise> {
+    let Some(host) = host else { return Ok(None) };
+    host.store.backend.roles().await.map_err(Raise::from_error)
+}
 
 async fn ids(host: Found, after: Option<String>) -> Result<Vec<String>, Raise> {
     let host = host?;

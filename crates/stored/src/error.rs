@@ -34,7 +34,7 @@ pub(crate) enum Problem {
     #[cfg(feature = "postgres")]
     #[error(
         "cannot run step {} of the store's schema: {reason}; run the output of `beamline stored schema postgres --after {done}` \
-         as the owner of its tables",
+         as the owner of its tables and functions",
         done + 1
     )]
     MissingStep { done: usize, reason: String },

@@ -74,7 +74,7 @@ pub use store::Store;
 /// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admin::{EntityReport, TaskReport, statuses_on};
+    pub use crate::admin::{EntityReport, TaskReport, roles_on, statuses_on};
     pub use crate::builder::with_shards;
     pub use crate::client::request;
     pub use crate::concern::{Concern, concerns_on};
@@ -92,7 +92,7 @@ pub mod internal {
     pub use crate::protocol::wire::{Erasure, Verdict};
     pub use crate::statement::StatementBuilder;
     pub use crate::store::{
-        Backend, IfMissing, Memory, POSTGRES_STEPS, SQLITE_STEPS, StoreFuture, backend, custom_store,
+        Backend, IfMissing, Memory, POSTGRES_STEPS, Roles, SQLITE_STEPS, StoreFuture, backend, custom_store,
     };
     pub use crate::stored_call::{Arguments, LossyArgument, check_argument};
 }

@@ -1,5 +1,5 @@
 defmodule Teller.Repo.Migrations.AddBeamline do
   use Ecto.Migration
 
-  def change, do: Beamline.Migration.up(version: 2)
+  def change, do: Beamline.Migration.up(version: 3)
 end

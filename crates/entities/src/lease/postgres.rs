@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_external::postgres::{Database, Failure, Limits, Pool, Statement};
+use beamline_external::ServiceError;
+use beamline_external::postgres::{Database, Failure, Limits, Pool, SERVICE, Statement};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 use tokio_postgres::error::SqlState;
@@ -16,7 +17,14 @@ use crate::lock;
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS beamline_leases_v1 (name text PRIMARY KEY, record text NOT NULL)";
 
-const READ: &str = "SELECT (SELECT coalesce(json_object_agg(name, record), '{}') FROM beamline_leases_v1 WHERE name = ANY ($1))::text FROM server";
+/// Under REPEATABLE READ, a statement that has waited while the table was rebuilt sees none of its rows, or older ones. It then
+/// also sees the table's former file in `pg_class`, and returns an empty text. So it does while a restore has yet to add the rows
+/// and, after them, the index. A write needs no such check, because it then fails or finds nothing, and the record is read again.
+const READ: &str = "SELECT coalesce((
+    SELECT (SELECT coalesce(json_object_agg(name, record), '{}') FROM beamline_leases_v1 WHERE name = ANY ($1))::text
+    FROM pg_class WHERE oid = to_regclass('beamline_leases_v1') AND relname = 'beamline_leases_v1'
+        AND relfilenode = coalesce(pg_relation_filenode(oid), 0) AND EXISTS (SELECT FROM pg_index WHERE indrelid = pg_class.oid)
+), '') FROM server";
 
 /// The rows are locked in the order of their names, so that two nodes cannot deadlock.
 const SWAP: &str = ", swaps AS (
@@ -45,6 +53,9 @@ const RENEW: &str = ", renewals AS (
 /// The second connection serves while the first one hangs.
 const LIMITS: Limits =
     Limits { connections: 2, statement_time: Duration::from_millis(3750), lock_time: Duration::from_secs(2) };
+
+/// How often a statement is sent while its snapshot is outdated. Under REPEATABLE READ, another node's write causes that too.
+const ATTEMPTS: usize = 5;
 
 /// How long a request waits for others. A node renews all of its leases at the same moment.
 const GATHER_TIME: Duration = Duration::from_millis(2);
@@ -182,6 +193,18 @@ impl Shared {
     }
 
     async fn run(&self, statement: impl Fn() -> Statement) -> Result<String, Failure> {
+        for attempt in 1..=ATTEMPTS {
+            match self.run_once(&statement).await {
+                Ok(text) if text.is_empty() => {}
+                Err(failure) if failure.code() == SqlState::T_R_SERIALIZATION_FAILURE.code() && attempt < ATTEMPTS => {}
+                result => return result,
+            }
+        }
+        let reason = "the table beamline_leases_v1 is being rebuilt or restored, or lacks its primary key".to_owned();
+        Err(Failure::NoAnswer(ServiceError::Query { service: SERVICE, reason }))
+    }
+
+    async fn run_once(&self, statement: impl Fn() -> Statement) -> Result<String, Failure> {
         let result = self.pool.run(statement()).await;
         let is_missing = result.as_ref().is_err_and(|failure| failure.code() == SqlState::UNDEFINED_TABLE.code());
         if !is_missing || self.table == LeaseTable::Migrated {

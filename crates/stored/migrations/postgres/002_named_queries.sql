@@ -7,6 +7,9 @@ DECLARE
     caller_path text := current_setting('search_path');
     caller_lock_timeout text := current_setting('lock_timeout');
     addition record;
+    old_relations oid[];
+    old_functions oid[];
+    command text;
 BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('beamline_store_v1'));
 
@@ -22,7 +25,7 @@ END IF;
 -- The type json keeps the exact text, but cannot be compared, which Ecto and most reports need. Hosts do not read the views, so
 -- the step does not wait for a report that has one open. Its next run adds that column.
 FOR addition IN
-    SELECT relname AS view, definition FROM pg_class JOIN (VALUES
+    SELECT relname AS view, 'WITH (' || array_to_string(reloptions, ', ') || ')' AS options, definition FROM pg_class JOIN (VALUES
         ('beamline_states', 'version, encoding, state, state::jsonb AS data
             FROM %1$s.beamline_states_v1, (SELECT) AS read_only WHERE state IS NOT NULL'),
         ('beamline_events', 'number, name, encoding, event, to_timestamp(created / 1000.0) AS created, event::jsonb AS data
@@ -32,16 +35,27 @@ FOR addition IN
 LOOP
     BEGIN
         PERFORM set_config('lock_timeout', '100ms', true);
-        EXECUTE format('CREATE OR REPLACE VIEW %s.%I AS SELECT kind, id, ' || addition.definition, store.schema::regnamespace, addition.view);
+        -- Replacing a view resets the options that are not repeated, such as security_invoker.
+        EXECUTE format('CREATE OR REPLACE VIEW %s.%I %s AS SELECT kind, id, ' || addition.definition,
+            store.schema::regnamespace, addition.view, addition.options);
         PERFORM set_config('lock_timeout', caller_lock_timeout, true);
     EXCEPTION WHEN lock_not_available THEN
         RAISE WARNING 'the view % is in use, so it has no column data yet; run this step again', addition.view;
     END;
 END LOOP;
 
-IF store.number >= 2 AND EXISTS (SELECT FROM pg_proc WHERE proname = 'beamline_commit_v2' AND pronamespace = store.schema) THEN
+IF store.number < 2 THEN
+    EXECUTE format('COMMENT ON TABLE %s.beamline_store_v1 IS %L', store.schema::regnamespace,
+        concat_ws('; ', 'Beamline schema 2', obj_description(to_regclass('beamline_store_v1'), 'pg_class')));
+END IF;
+
+-- They also remain when a backup of step 1 is restored. Replacing them would reset an operator's settings.
+IF EXISTS (SELECT FROM pg_proc WHERE proname = 'beamline_commit_v2' AND pronamespace = store.schema) THEN
     RETURN;
 END IF;
+
+old_relations := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = store.schema AND relname ~ 'beamline');
+old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = store.schema AND proname ~ 'beamline');
 
 -- The functions belong next to the tables.
 PERFORM set_config('search_path', store.schema::regnamespace::text, true);
@@ -544,8 +558,49 @@ IF EXISTS (SELECT FROM pg_settings WHERE name = 'default_toast_compression' AND 
     ALTER FUNCTION beamline_commit_v2 SET default_toast_compression = lz4;
 END IF;
 
-IF store.number < 2 THEN
-    COMMENT ON TABLE beamline_store_v1 IS 'Beamline schema 2';
-END IF;
+-- Rights -------------------------------------------------------------------------------------------------------------------
+--
+-- Default privileges do not count. Each new object takes its owner and its rights from a predecessor: the outbox and its sequence
+-- from the table of tasks, and a function from the one that did its work in step 1.
+
+FOR addition IN
+    SELECT CASE added.relkind WHEN 'S' THEN 'SEQUENCE ' ELSE 'TABLE ' END || added.oid::regclass AS name,
+        added.relowner AS creator, added.relacl AS defaults,
+        model.relowner AS owner, coalesce(model.relacl, acldefault('r', model.relowner)) AS rights, model.relrowsecurity AS has_policies
+    FROM pg_class added JOIN pg_class model ON model.oid = to_regclass('beamline_tasks_v1')
+    WHERE added.oid IN (to_regclass('outbox_to_beamline_v1'), to_regclass('beamline_outbox_numbers_v1')) AND added.oid <> ALL (old_relations)
+    UNION ALL
+    SELECT 'FUNCTION ' || added.oid::regprocedure, added.proowner, coalesce(added.proacl, acldefault('f', added.proowner)),
+        model.proowner, coalesce(model.proacl, acldefault('f', model.proowner)), false
+    FROM pg_proc added JOIN pg_proc model ON model.pronamespace = store.schema AND model.proname = CASE
+        WHEN added.provolatile = 's' THEN 'beamline_read_v1'
+        WHEN added.proname = 'beamline_take_v2' THEN 'beamline_take_v1'
+        ELSE 'beamline_commit_v1'
+    END
+    WHERE added.pronamespace = store.schema AND added.proname ~ '^beamline_(send_v1|\w+_v2)$' AND added.oid <> ALL (old_functions)
+LOOP
+    FOR command IN
+        SELECT DISTINCT format('REVOKE ALL ON %s FROM %s', addition.name, CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END)
+        FROM aclexplode(addition.defaults) WHERE grantee <> addition.creator
+    LOOP
+        EXECUTE command;
+    END LOOP;
+    BEGIN
+        EXECUTE format('ALTER %s OWNER TO %s', addition.name, addition.owner::regrole);
+    EXCEPTION WHEN insufficient_privilege THEN
+        -- That owner cannot create anything in this schema, so it only gets the rights below.
+    END;
+    FOR command IN
+        SELECT format('GRANT %s ON %s TO %s %s', privilege_type, addition.name,
+            CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END, CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END)
+        FROM aclexplode(addition.rights) LEFT JOIN pg_roles ON pg_roles.oid = grantee
+        WHERE (addition.name NOT LIKE 'SEQUENCE %' OR privilege_type IN ('SELECT', 'UPDATE'))
+            -- The outbox bypasses row security, so it stays closed to the roles that are subject to that. A backup only needs SELECT.
+            AND (NOT addition.has_policies OR privilege_type = 'SELECT' OR grantee = addition.owner OR rolbypassrls)
+    LOOP
+        EXECUTE command;
+    END LOOP;
+END LOOP;
+
 PERFORM set_config('search_path', caller_path, true);
 END $step$;

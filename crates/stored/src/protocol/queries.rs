@@ -19,7 +19,7 @@ pub struct Question {
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 pub enum Query {
-    /// The store's identity as a [`Name`], unless a restore is under way.
+    /// The store's identity as a [`Name`], unless a restore is under way or has just ended.
     Identity {},
     Fences {},
     State {

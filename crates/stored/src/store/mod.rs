@@ -17,6 +17,7 @@ use beamline_entities::Leases;
 use beamline_methods::EntityClient;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::memory::Memory;
@@ -40,8 +41,17 @@ pub enum IfMissing {
     Fail,
 }
 
-/// What a store does. Each request is atomic, and ends in a bounded time. A write only succeeds once it is durable, together
-/// with all that could be read before it.
+/// The roles of a database that have access to its store, apart from superusers.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Roles {
+    /// Those that can read states or events.
+    pub readers: Vec<String>,
+    /// Those that can send messages to entities.
+    pub senders: Vec<String>,
+}
+
+/// What a store does. Each write and each answer is atomic, and a request ends in a bounded time. A write only succeeds once it is
+/// durable, together with all that could be read before it.
 pub trait Backend: Send + Sync {
     /// Brings the schema up to date, and returns the store's identity.
     fn open(&self, if_missing: IfMissing) -> StoreFuture<'_, String>;
@@ -57,6 +67,11 @@ pub trait Backend: Send + Sync {
 
     /// Removes some keys and events that have expired in this period. Returns the time from which others may be left.
     fn expire(&self, since: Time, until: Time) -> StoreFuture<'_, Option<Time>>;
+
+    /// Returns who has access, if the database has roles.
+    fn roles(&self) -> StoreFuture<'_, Option<Roles>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// Returns the time for alarms and expiry.
     fn now(&self) -> Time {

@@ -5,7 +5,7 @@ defmodule Beamline.Migration do
       defmodule Shop.Repo.Migrations.AddBeamline do
         use Ecto.Migration
 
-        def change, do: Beamline.Migration.up(version: 2)
+        def change, do: Beamline.Migration.up(version: 3)
       end
 
   It runs the same SQL as the hosts do when they start, so it works before and after them, and while they run. With it, the
@@ -17,7 +17,7 @@ defmodule Beamline.Migration do
 
   @compile {:no_warn_undefined, Ecto.Migration}
 
-  @steps ~w(001_tables.sql 002_named_queries.sql)
+  @steps ~w(001_tables.sql 002_named_queries.sql 003_checked_answers.sql)
 
   @doc """
   Runs the steps of the schema that the database lacks, up to `:version`. The latest is #{length(@steps)}.

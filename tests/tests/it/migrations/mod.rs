@@ -21,11 +21,13 @@ macro_rules! for_each_engine {
     };
 }
 
+mod access;
 mod bank;
 mod database;
 mod fixtures;
 mod fixtures_with_jobs;
 mod hosts;
 mod locks;
+mod outbox;
 mod printed;
 mod start;

@@ -11,6 +11,7 @@ use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{DEADLINE, Epmd, Postgres, unique, wait_until};
 
+use super::rebuilds::{REBUILDS, during_rebuild, set_level};
 use super::servers::{self, CANCEL, MAIN, TERMINATE, keep_interrupting, url};
 
 /// A node with one child that runs under a lease.
@@ -128,5 +129,27 @@ fn heavy_lease_follows_a_promotion_and_does_not_return() -> Outcome {
     new.resume();
     singleton.wait_until_running();
     assert_eq!(record(&old), abandoned);
+    Ok(())
+}
+
+#[test]
+fn lease_outlasts_a_rebuild_of_its_table_under_repeatable_read() -> Outcome {
+    let test = "lease_outlasts_a_rebuild_of_its_table_under_repeatable_read";
+    let Some(server) = servers::start(test) else { return Ok(()) };
+    set_level(&server, "repeatable read");
+    server.execute(&["ALTER USER app SET log_statement = 'all'"]);
+    let _singleton = Singleton::start(&url(&[server.port()], MAIN))?;
+    // The second parameter of a swap has the records that the node has read.
+    let log = || std::fs::read_to_string(server.folder().join("log")).expect("a log");
+    let empty_reads = || log().matches("$2 = '{NULL}'").count();
+    let at_start = empty_reads();
+    assert!(at_start > 0);
+    for rebuild in REBUILDS {
+        during_rebuild(&server, rebuild, "beamline_leases_v1", || ());
+        let record = || server.execute(&["TABLE beamline_leases_v1"]);
+        let before = record();
+        wait_until("the lease is renewed", DEADLINE, || (record() != before).then_some(()).ok_or("not yet"));
+        assert_eq!(empty_reads(), at_start, "{rebuild}");
+    }
     Ok(())
 }

@@ -5,6 +5,7 @@ mod dropped;
 mod host;
 mod leases;
 mod primaries;
+mod rebuilds;
 mod replication;
 mod routine_work;
 mod servers;

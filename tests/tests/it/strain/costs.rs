@@ -27,6 +27,7 @@ fn calls() -> Vec<String> {
     let mut calls = Vec::from_iter(
         [
             "take_v2('k', '[{\"shard\": 1, \"token\": 0}]')",
+            "checked_v3(NULL)",
             "state_v2('k', 'r')",
             "key_v2('k', 'r', '1000005', 0)",
             "used_keys_v2('k', 'r', '{1000005, 1002900, none}')",

@@ -40,7 +40,12 @@ impl Call {
     }
 
     /// Adds an array with one value of each row.
-    pub(super) fn column<'a, Row, T: Element>(&mut self, name: &'static str, rows: &'a [Row], value: fn(&'a Row) -> T) {
+    pub(super) fn column<'a, Row, T: Element>(
+        &mut self,
+        name: &'static str,
+        rows: &'a [Row],
+        value: impl Fn(&'a Row) -> T,
+    ) {
         self.value(name, Vec::from_iter(rows.iter().map(value)), T::ARRAY);
     }
 
@@ -50,7 +55,7 @@ impl Call {
     }
 
     pub(super) fn write(self, function: &str) -> Statement {
-        let text = format!("SELECT {function}({})::text FROM server", self.arguments.join(", "));
+        let text = format!("SELECT beamline_checked_v3({function}({}))::text FROM server", self.arguments.join(", "));
         Statement::write(text).bind_all(self.parameters)
     }
 }

@@ -6,10 +6,11 @@ use tokio_postgres::types::Type;
 
 use super::call::Call;
 use super::json;
+use super::restores::Mask;
 use crate::protocol::rows::{Encoded, EventRow, KeyRow, ShardWrite, StateRow, Task};
 use crate::protocol::task_sets::{Entity, Owned, Place, TaskSets};
 
-pub(super) fn statement(kind: &'static str, writes: &[ShardWrite]) -> Statement {
+pub(super) fn statement(kind: &'static str, writes: &[ShardWrite], mask: Mask) -> Statement {
     let mut states = Vec::new();
     let mut events = Vec::new();
     let mut keys = Vec::new();
@@ -27,8 +28,9 @@ pub(super) fn statement(kind: &'static str, writes: &[ShardWrite]) -> Statement 
     let mut call = Call::default();
     call.value("the_kind", kind, Type::TEXT);
     call.column("shards", writes, |write| i32::from(write.shard));
-    call.column("old_stamps", writes, |write| write.old.0);
-    call.value("new_stamp", writes.iter().find(|write| write.new != write.old).map(|write| write.new.0), Type::INT8);
+    call.column("old_stamps", writes, |write| mask.apply(write.old).0);
+    let restamping = writes.iter().find(|write| write.new != write.old);
+    call.value("new_stamp", restamping.map(|write| mask.apply(write.new).0), Type::INT8);
 
     // A batch that changes nothing tests whether the store takes writes, so it must reach every table.
     let keeps_empty = writes.iter().all(|write| write.entities.is_empty() && write.new == write.old);

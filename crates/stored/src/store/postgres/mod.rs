@@ -1,11 +1,15 @@
 //! The store in PostgreSQL. Each request is one statement that calls the schema's functions, with its data as parameters.
+//!
+//! Each result passes through `beamline_checked_v3`, which fails the statement if a table was rebuilt after its snapshot.
 
+mod access;
 mod call;
 mod commit;
 mod open;
 mod read;
+mod restores;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_entities::internal::{LeaseTable, postgres_leases};
@@ -17,8 +21,10 @@ use serde_json::Value;
 use tokio_postgres::types::Type;
 
 use self::call::Call;
-use super::{Backend, IfMissing, Store, StoreFuture, custom_store};
+use self::restores::Restores;
+use super::{Backend, IfMissing, Roles, Store, StoreFuture, custom_store};
 use crate::error::{Cause, Problem, StoreError};
+use crate::lock;
 use crate::protocol::queries::Question;
 use crate::protocol::rows::{Claim, Fence, Shard, ShardWrite, Time};
 
@@ -35,21 +41,35 @@ const OUTAGES: [&str; 5] = ["25", "53100", "53300", "57P", "58"];
 /// The class of deadlocks and serialisation failures.
 const COLLISIONS: &str = "40";
 
+/// How often a statement is sent while it collides. The server has rolled it back, and the next one gets a new snapshot.
+const ATTEMPTS: usize = 3;
+
 /// Slow reads must not hold up the commits.
 struct Postgres {
     writes: Arc<Pool>,
     reads: Arc<Pool>,
+    restores: Mutex<Restores>,
 }
 
 pub(super) fn store(url: &str) -> Result<Store, StoreError> {
     let database = Database::new(url).map_err(StoreError::unavailable)?;
-    let postgres = Postgres { writes: Pool::new(&database, LIMITS), reads: Pool::new(&database, LIMITS) };
+    let postgres = Postgres {
+        writes: Pool::new(&database, LIMITS),
+        reads: Pool::new(&database, LIMITS),
+        restores: Mutex::default(),
+    };
     Ok(custom_store(postgres, postgres_leases(&database, LeaseTable::Migrated)))
 }
 
 /// Runs a statement that returns JSON.
-async fn query<T: DeserializeOwned>(pool: &Arc<Pool>, statement: Statement) -> Result<T, StoreError> {
-    serde_json::from_str(&pool.run(statement).await?).map_err(StoreError::unavailable)
+async fn query<T: DeserializeOwned>(pool: &Arc<Pool>, statement: impl Fn() -> Statement) -> Result<T, StoreError> {
+    let mut attempts = 1;
+    loop {
+        match pool.run(statement()).await {
+            Err(failure) if failure.code().starts_with(COLLISIONS) && attempts < ATTEMPTS => attempts += 1,
+            result => return serde_json::from_str(&result?).map_err(StoreError::unavailable),
+        }
+    }
 }
 
 fn json(value: &(impl Serialize + ?Sized)) -> String {
@@ -82,12 +102,18 @@ impl Backend for Postgres {
     }
 
     fn take<'a>(&'a self, kind: &'static str, claims: &'a [Claim]) -> StoreFuture<'a, Vec<Fence>> {
-        let mut call = Call::default();
-        call.value("the_kind", kind, Type::TEXT);
-        call.json("claims", &json(claims));
-        let statement = call.write("beamline_take_v2");
+        let mask = lock(&self.restores).mask();
+        let statement = move || {
+            let mut call = Call::default();
+            call.value("the_kind", kind, Type::TEXT);
+            call.json("claims", &json(claims));
+            call.write("beamline_take_v2")
+        };
         Box::pin(async move {
-            let taken: Vec<Fence> = query(&self.writes, statement).await?;
+            let mut taken: Vec<Fence> = query(&self.writes, statement).await?;
+            for fence in &mut taken {
+                fence.stamp = mask.apply(fence.stamp);
+            }
             if taken.len() < claims.len() {
                 self.writes.end_abandoned_backends().await;
             }
@@ -96,17 +122,24 @@ impl Backend for Postgres {
     }
 
     fn commit<'a>(&'a self, kind: &'static str, writes: &'a [ShardWrite]) -> StoreFuture<'a, Vec<Shard>> {
-        Box::pin(query(&self.writes, commit::statement(kind, writes)))
+        let mask = lock(&self.restores).mask();
+        Box::pin(query(&self.writes, move || commit::statement(kind, writes, mask)))
     }
 
     fn read<'a>(&'a self, questions: &'a [Question]) -> StoreFuture<'a, Vec<Value>> {
-        Box::pin(read::read(&self.reads, questions))
+        Box::pin(read::read(&self.reads, &self.restores, questions))
     }
 
     fn expire(&self, Time(since): Time, Time(until): Time) -> StoreFuture<'_, Option<Time>> {
-        let mut call = Call::default();
-        call.value("since", since, Type::INT8);
-        call.value("until", until, Type::INT8);
-        Box::pin(query(&self.reads, call.write("beamline_expire_v2")))
+        Box::pin(query(&self.reads, move || {
+            let mut call = Call::default();
+            call.value("since", since, Type::INT8);
+            call.value("until", until, Type::INT8);
+            call.write("beamline_expire_v2")
+        }))
+    }
+
+    fn roles(&self) -> StoreFuture<'_, Option<Roles>> {
+        Box::pin(access::roles(&self.reads))
     }
 }

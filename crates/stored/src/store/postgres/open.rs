@@ -22,7 +22,9 @@ const INSPECT: &str = r"SELECT json_build_object(
     'steps', CASE
         WHEN to_regclass('beamline_store_v1') IS NULL OR to_regproc('beamline_read_v1') IS NULL THEN 0
         WHEN to_regproc('beamline_commit_v2') IS NULL THEN 1
-        ELSE coalesce(substring(obj_description(to_regclass('beamline_store_v1'), 'pg_class') FROM 'Beamline schema ([0-9]+)')::integer, 1)
+        ELSE least(
+            coalesce(substring(obj_description(to_regclass('beamline_store_v1'), 'pg_class') FROM '^Beamline schema ([0-9]+)')::integer, 1),
+            CASE WHEN to_regproc('beamline_checked_v3') IS NULL THEN 2 END)
     END
 )::text FROM server";
 
@@ -39,7 +41,7 @@ struct Schema {
 }
 
 pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<String, StoreError> {
-    let schema: Schema = query(pool, Statement::read(INSPECT)).await?;
+    let schema: Schema = query(pool, || Statement::read(INSPECT)).await?;
     let found = if schema.has_tables { read_identity(pool).await? } else { None };
     let identity = match (&found, if_missing) {
         (Some(identity), IfMissing::Fail) => identity.clone(),
@@ -72,7 +74,12 @@ pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<Stri
 }
 
 async fn read_identity(pool: &Arc<Pool>) -> Result<Option<String>, StoreError> {
-    query(pool, Statement::read(READ_IDENTITY)).await
+    let read = || query(pool, || Statement::read(READ_IDENTITY));
+    match read().await? {
+        // Under REPEATABLE READ, a statement that has waited for a restore finds no row.
+        None => read().await,
+        found => Ok(found),
+    }
 }
 
 fn check_encoding(encoding: &str, has_store: bool) -> Result<(), StoreError> {

@@ -1,18 +1,24 @@
 //! Sends questions in one statement, which calls each question's function once for every set of arguments.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use beamline_external::postgres::{Pool, Statement};
 use serde_json::Value;
 use tokio_postgres::types::Type;
 
+use super::restores::{Mask, Restores};
 use super::{json, query};
 use crate::error::StoreError;
+use crate::lock;
 use crate::protocol::queries::{Query, Question};
+use crate::protocol::rows::Stamp;
 
 /// A function's name, and its arguments with their types.
 type Signature = (&'static str, &'static [(&'static str, &'static str)]);
+
+/// The rows for each question to one function.
+type Group = Vec<Option<Vec<Value>>>;
 
 /// This function takes the whole list of questions.
 const NEXT_TASKS: Signature = ("next_tasks", &[]);
@@ -67,20 +73,47 @@ fn call((name, arguments): Signature, parameter: usize) -> String {
     )
 }
 
-pub(super) async fn read(pool: &Arc<Pool>, questions: &[Question]) -> Result<Vec<Value>, StoreError> {
+pub(super) async fn read(
+    pool: &Arc<Pool>,
+    restores: &Mutex<Restores>,
+    questions: &[Question],
+) -> Result<Vec<Value>, StoreError> {
     let mut places = BTreeMap::<Signature, Vec<usize>>::new();
     for (place, question) in questions.iter().enumerate() {
         places.entry(signature(&question.query)).or_default().push(place);
     }
     let calls = Vec::from_iter(places.keys().zip(1..).map(|(signature, parameter)| call(*signature, parameter)));
-    let mut statement = Statement::read(format!("SELECT json_build_array({})::text FROM server", calls.join(", ")));
-    for group in places.values() {
-        statement = statement.bind(json(&Vec::from_iter(group.iter().map(|place| &questions[*place]))), Type::TEXT);
-    }
-    let groups: Vec<Vec<Option<Vec<Value>>>> = query(pool, statement).await?;
+    let text = format!(
+        "SELECT beamline_checked_v3(json_build_array(
+            (SELECT tableoid::bigint FROM beamline_store_v1 LIMIT 1), json_build_array({})))::text FROM server",
+        calls.join(", ")
+    );
+    let statement = || {
+        let mut statement = Statement::read(&text);
+        for group in places.values() {
+            statement = statement.bind(json(&Vec::from_iter(group.iter().map(|place| &questions[*place]))), Type::TEXT);
+        }
+        statement
+    };
+    let (table, groups): (Option<u32>, Vec<Group>) = query(pool, statement).await?;
+    let mut restores = lock(restores);
+    restores.observe(table)?;
     let mut answers = vec![Value::Null; questions.len()];
     for (place, rows) in places.into_values().flatten().zip(groups.into_iter().flatten()) {
-        answers[place] = Value::Array(rows.unwrap_or_default());
+        let mut rows = rows.unwrap_or_default();
+        match questions[place].query {
+            Query::Fences {} => mask_stamps(&mut rows, restores.mask()),
+            // The host then opens the store again, and so upgrades the schema of an older backup.
+            Query::Identity {} if restores.take_report() => rows.clear(),
+            _ => {}
+        }
+        answers[place] = Value::Array(rows);
     }
     Ok(answers)
+}
+
+fn mask_stamps(fences: &mut [Value], mask: Mask) {
+    for stamp in fences.iter_mut().filter_map(|fence| fence.get_mut("stamp")) {
+        *stamp = stamp.as_i64().map(|stamp| mask.apply(Stamp(stamp)).0).into();
+    }
 }

@@ -1,0 +1,30 @@
+//! Asks the catalog which roles can read states or send messages.
+
+use std::sync::Arc;
+
+use beamline_external::postgres::{Pool, Statement};
+
+use super::query;
+use crate::error::StoreError;
+use crate::store::Roles;
+
+/// Only rights count, because the views and the outbox bypass row security. The functions take `public` for every role.
+const ROLES: &str = ", candidates AS (
+    SELECT rolname AS name FROM pg_roles WHERE NOT rolsuper AND NOT starts_with(rolname, 'pg_') UNION ALL SELECT 'public'
+), allowed AS (
+    SELECT DISTINCT name, privilege FROM candidates, (VALUES
+        ('beamline_states', 'SELECT'), ('beamline_states_v1', 'SELECT'), ('beamline_events', 'SELECT'), ('beamline_events_v1', 'SELECT'),
+        ('outbox_to_beamline_v1', 'INSERT'), ('beamline_tasks_v1', 'INSERT')
+    ) AS way (relation, privilege) JOIN pg_class ON oid = to_regclass(relation)
+    WHERE has_schema_privilege(name, relnamespace, 'USAGE') AND has_any_column_privilege(name, oid, privilege)
+), listed AS (
+    SELECT CASE name WHEN 'public' THEN 'PUBLIC (every role)' ELSE quote_ident(name) END AS name, privilege FROM allowed
+    WHERE name = 'public' OR privilege NOT IN (SELECT privilege FROM allowed WHERE name = 'public')
+) SELECT json_build_object(
+    'readers', ARRAY(SELECT name FROM listed WHERE privilege = 'SELECT' ORDER BY name),
+    'senders', ARRAY(SELECT name FROM listed WHERE privilege = 'INSERT' ORDER BY name)
+)::text FROM server";
+
+pub(super) async fn roles(pool: &Arc<Pool>) -> Result<Option<Roles>, StoreError> {
+    query(pool, || Statement::read(ROLES)).await
+}

@@ -1,0 +1,139 @@
+//! A step keeps what an operator has granted, revoked or set, and new objects take their rights from their predecessors.
+
+use std::collections::BTreeSet;
+
+use beamline::stored::internal::POSTGRES_STEPS;
+
+use super::bank::Bank;
+use super::database::{Database, Engine, open};
+
+const ROLES: &str = "CREATE ROLE visitor; CREATE ROLE backup; CREATE ROLE \"Report; Team\"";
+
+/// Returns a line for each owner, right and setting.
+const CATALOG: &str = "
+    WITH objects (name, owner, rights, settings) AS (
+        SELECT relname::text, relowner, coalesce(relacl, acldefault(CASE relkind WHEN 'S' THEN 's' ELSE 'r' END::\"char\", relowner)),
+            reloptions || ('policies=' || relrowsecurity)
+        FROM pg_class WHERE relname ~ 'beamline' AND relkind <> 'i'
+        UNION ALL SELECT attrelid::regclass || '.' || attname, NULL, attacl, NULL FROM pg_attribute WHERE attrelid::regclass::text ~ 'beamline'
+        UNION ALL SELECT proname, proowner, coalesce(proacl, acldefault('f', proowner)), proconfig || ('definer=' || prosecdef)
+        FROM pg_proc WHERE proname ~ 'beamline'
+    )
+    SELECT name || ' owner ' || owner::regrole FROM objects WHERE owner IS NOT NULL
+    UNION ALL SELECT name || ' right ' || unnest(rights) FROM objects
+    UNION ALL SELECT name || ' setting ' || unnest(settings) FROM objects";
+
+/// The defaults open everything to `visitor`, and the operator has taken that back. The hosts' role is `guest`.
+const LOCK_DOWN: &str = "
+    ALTER DEFAULT PRIVILEGES FOR ROLE app, admin GRANT ALL ON TABLES TO visitor;
+    ALTER DEFAULT PRIVILEGES FOR ROLE app, admin GRANT ALL ON SEQUENCES TO visitor, PUBLIC;
+    ALTER DEFAULT PRIVILEGES FOR ROLE app, admin GRANT ALL ON FUNCTIONS TO visitor;
+    REVOKE ALL ON ALL FUNCTIONS IN SCHEMA public FROM PUBLIC;
+    GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO guest;
+    GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO guest;
+    GRANT SELECT ON ALL TABLES IN SCHEMA public TO backup WITH GRANT OPTION;
+    GRANT SELECT (kind, id) ON beamline_states TO \"Report; Team\";
+    GRANT EXECUTE ON FUNCTION beamline_read_v1 TO \"Report; Team\";
+    ALTER VIEW beamline_states SET (security_barrier);
+    ALTER FUNCTION beamline_read_v1 SECURITY DEFINER SET work_mem = '9MB'";
+
+const TUNE_STEP_2: &str = "
+    REVOKE ALL ON outbox_to_beamline_v1 FROM guest;
+    ALTER VIEW outbox_to_beamline_v1 SET (security_barrier);
+    ALTER FUNCTION beamline_send_v1 SECURITY INVOKER SET lock_timeout = '3s';
+    ALTER FUNCTION beamline_state_v2 SET jit = on SET work_mem = '8MB'";
+
+fn catalog(database: &Database) -> BTreeSet<String> {
+    BTreeSet::from_iter(database.rows(CATALOG))
+}
+
+/// Returns an object's owner and rights.
+fn access<'a>(catalog: &'a BTreeSet<String>, name: &str) -> Vec<&'a str> {
+    let lines = catalog.iter().filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    lines.filter(|line| !line.starts_with("setting")).collect()
+}
+
+fn names(catalog: &BTreeSet<String>) -> BTreeSet<&str> {
+    catalog.iter().filter_map(|line| line.split(' ').next()).collect()
+}
+
+fn predecessor(name: &str) -> &'static str {
+    match name {
+        "outbox_to_beamline_v1" => "beamline_tasks_v1",
+        "beamline_take_v2" => "beamline_take_v1",
+        "beamline_commit_v2" | "beamline_expire_v2" | "beamline_send_v1" => "beamline_commit_v1",
+        _ => "beamline_read_v1",
+    }
+}
+
+#[track_caller]
+fn assert_kept(before: &BTreeSet<String>, after: &BTreeSet<String>) {
+    assert_eq!(Vec::from_iter(before.difference(after)), [""; 0]);
+    for name in names(after) {
+        let expected = match name {
+            _ if names(before).contains(name) => access(before, name),
+            "beamline_outbox_numbers_v1" => {
+                vec!["owner app", "right app=rwU/app", "right backup=r*/app", "right guest=rw/app"]
+            }
+            _ => access(before, predecessor(name)),
+        };
+        assert_eq!(access(after, name), expected, "{name}");
+    }
+}
+
+#[test]
+fn steps_change_nobodys_access() {
+    let Some(engine) = Engine::postgres("steps_change_nobodys_access") else { return };
+    engine.server().execute(&[ROLES]);
+    for (done, by_superuser) in [(1, false), (1, true), (2, false), (2, true)] {
+        println!("after step {done}, by a superuser: {by_superuser}");
+        let database = engine.empty();
+        database.run(&POSTGRES_STEPS[..done].concat());
+        database.run_as_admin(LOCK_DOWN);
+        if done == 2 {
+            database.run(TUNE_STEP_2);
+        }
+        let before = catalog(&database);
+        if by_superuser {
+            database.run_as_admin(&engine.printed_steps(done));
+        } else {
+            open(&database.url()).expect("the store should open");
+        }
+        assert_eq!(database.number(), engine.last_step());
+        assert_kept(&before, &catalog(&database));
+        Bank::start(&database.url_of("guest")).assert_commits("ada");
+    }
+}
+
+/// A backup of step 1 resets the number, and leaves the later objects.
+#[test]
+fn steps_that_run_again_keep_settings_and_comments() {
+    let Some(engine) = Engine::postgres("steps_that_run_again_keep_settings_and_comments") else { return };
+    engine.server().execute(&[ROLES]);
+    let database = engine.empty();
+    open(&database.url()).expect("the store should open");
+    database.run_as_admin(LOCK_DOWN);
+    database.run(TUNE_STEP_2);
+    database.run("COMMENT ON TABLE beamline_store_v1 IS 'team 7''s'");
+    let before = catalog(&database);
+    let schema = database.schema();
+    open(&database.url()).expect("the store should open");
+    assert_eq!(catalog(&database), before);
+    assert_eq!(database.schema(), schema);
+    let comment = format!("Beamline schema {}; team 7's", engine.last_step());
+    assert_eq!(database.rows("SELECT obj_description('beamline_store_v1'::regclass)"), [comment]);
+}
+
+#[test]
+fn outbox_stays_closed_to_a_role_that_row_security_shuts_out() {
+    let Some(engine) = Engine::postgres("outbox_stays_closed_to_a_role_that_row_security_shuts_out") else { return };
+    engine.server().execute(&[ROLES, "ALTER ROLE guest BYPASSRLS"]);
+    let database = engine.empty();
+    database.run("ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO visitor, guest");
+    database.run(engine.first_step());
+    database.run("ALTER TABLE beamline_tasks_v1 ENABLE ROW LEVEL SECURITY");
+    open(&database.url()).expect("the store should open");
+    let senders = "SELECT name FROM unnest(ARRAY['app', 'guest', 'visitor']) AS name
+        WHERE has_table_privilege(name, 'outbox_to_beamline_v1', 'INSERT')";
+    assert_eq!(database.rows(senders), ["app", "guest"]);
+}
