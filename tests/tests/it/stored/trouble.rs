@@ -118,6 +118,26 @@ async fn tools_show_why_commits_fail() -> Outcome {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn doctor_lists_who_can_read_states_or_send_messages() -> Outcome {
+    let Some(database) = Database::postgres("doctor_lists_who_can_read_states_or_send_messages") else { return Ok(()) };
+    let operator = Operator::start(&database).await?;
+    let assert_roles = |readers: &str, senders: &str| {
+        let (code, report) = operator.doctor();
+        assert_eq!(code, Some(0), "{report}");
+        assert!(report.contains(&format!("read states or events, besides superusers: {readers}\n")), "{report}");
+        assert!(report.contains(&format!("send messages, besides superusers: {senders}\n")), "{report}");
+    };
+    server(&database).execute(&["CREATE ROLE reports; CREATE ROLE ada IN ROLE reports; CREATE ROLE \"Web API\""]);
+    assert_roles("app", "app");
+    database
+        .sql("GRANT SELECT (data) ON beamline_states TO reports; GRANT INSERT ON outbox_to_beamline_v1 TO \"Web API\"");
+    assert_roles("ada, app, reports", "\"Web API\", app");
+    database.sql("GRANT INSERT ON beamline_tasks_v1 TO PUBLIC");
+    assert_roles("ada, app, reports", "PUBLIC (every role)");
+    Ok(())
+}
+
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Courier;
 

@@ -1,10 +1,13 @@
 //! Checks that a Rust node can run its entities and commit their changes. The node reports this, so the doctor needs no database.
 
 use beamline_node::{CallError, ErrorChain, NodeName};
-use beamline_stored::internal::{Concern, concerns_on};
+use beamline_stored::internal::{Concern, concerns_on, roles_on};
 
 use super::{Context, Outcome};
 use crate::Finding;
+
+/// The start of the facts about who has access to the store. The report always shows them.
+pub(crate) const ROLES: &str = "database roles that can";
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
     if !context.supports_calls {
@@ -29,7 +32,23 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
     for concern in &concerns {
         outcome.findings.push(finding(target, concern));
     }
+    // A host in trouble may not reach its database.
+    if hosts.iter().any(|host| host.is_leased && host.trouble.is_none()) {
+        match roles_on(&guest, target, context.options.step_timeout()).await {
+            Ok(Some(roles)) => {
+                outcome.facts.push(roles_that_can("read states or events", &roles.readers));
+                outcome.facts.push(roles_that_can("send messages", &roles.senders));
+            }
+            Ok(None) | Err(CallError::Refused { .. }) => {}
+            Err(error) => outcome.findings.push(not_checked(target, &ErrorChain(&error).to_string())),
+        }
+    }
     outcome
+}
+
+fn roles_that_can(action: &str, roles: &[String]) -> String {
+    let names = if roles.is_empty() { "none".to_owned() } else { roles.join(", ") };
+    format!("{ROLES} {action}, besides superusers: {names}")
 }
 
 fn finding(target: &NodeName, concern: &Concern) -> Finding {

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use super::counts;
+use crate::check::entities::ROLES;
 use crate::check::impact::BLIND_SPOT;
 use crate::{CheckResult, Examination, Finding, Severity, State, Summary};
 
@@ -91,9 +92,14 @@ fn write_examination(out: &mut String, examination: &Examination, style: TextSty
         }
     }
     flush_passed(out, &mut passed, style);
-    // Verbose mode has already shown this with the other details.
+    // Verbose mode has already shown these notes with the other details.
     if !style.verbose && examination.rungs.iter().flat_map(|result| &result.facts).any(|fact| fact == BLIND_SPOT) {
         let _ = writeln!(out, "  note: {BLIND_SPOT}");
+    }
+    for fact in examination.rungs.iter().flat_map(|result| &result.facts) {
+        if !style.verbose && fact.starts_with(ROLES) {
+            let _ = writeln!(out, "  note: {fact}");
+        }
     }
     let skipped = |check_result: &CheckResult| match check_result.state {
         State::Skipped(root) => Some((root, check_result.rung.name())),
