@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use beamline::stored::internal::POSTGRES_STEPS;
 use tempfile::TempDir;
@@ -167,7 +168,7 @@ fn sqlite_backup_is_restored_after_a_kill() {
     let epmd = Epmd::beamline();
     let mut host = Host::start(&epmd, &url);
     assert_eq!(host.deposit("ada", "before", 1), 1);
-    run(command(".backup "));
+    run(command("VACUUM INTO"));
     assert_eq!(host.deposit("ada", "after", 100), 101);
     for account in 0..50 {
         host.deposit(&format!("a{account}"), "after", 1);
@@ -180,6 +181,31 @@ fn sqlite_backup_is_restored_after_a_kill() {
     assert_restored(&Host::start(&epmd, &url));
     assert_eq!(first_text(&file, "SELECT group_concat(id) FROM beamline_states"), "ada");
     assert_eq!(first_text(&file, "PRAGMA integrity_check"), "ok");
+}
+
+#[test]
+fn sqlite_backup_ends_next_to_a_steady_writer() -> rusqlite::Result<()> {
+    if Command::new("sqlite3").arg("-version").output().is_err() {
+        skip("sqlite_backup_ends_next_to_a_steady_writer", "sqlite3");
+        return Ok(());
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let writer = rusqlite::Connection::open(folder.path().join("bank.db"))?;
+    writer.execute_batch(
+        "PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;
+        CREATE TABLE history AS SELECT zeroblob(50000000) AS bytes; CREATE TABLE counter AS SELECT 0 AS count",
+    )?;
+    let mut shell = Command::new("sh");
+    let mut backup = shell.args(["-ec", command("VACUUM INTO")]).current_dir(&folder).spawn().expect("a shell");
+    let started = Instant::now();
+    while backup.try_wait().expect("a status").is_none() {
+        assert!(started.elapsed() < DEADLINE, "the backup does not end");
+        writer.execute_batch("UPDATE counter SET count = count + 1")?;
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    assert!(backup.wait().expect("a status").success());
+    assert_eq!(first_text(&folder.path().join("bank.backup"), "SELECT length(bytes) || '' FROM history"), "50000000");
+    Ok(())
 }
 
 pub(super) fn first_text(file: &Path, query: &str) -> String {
