@@ -106,7 +106,8 @@ impl Primaries {
         }
         // An upgrade creates a new system. The old one stays superseded when it restarts.
         let system = |server: &Primary| server.timeline.map(|timeline| timeline.system);
-        let is_other_system = system(&server).is_some() && system(&server) != self.written.as_ref().and_then(system);
+        let systems = system(&server).zip(self.written.as_ref().and_then(system));
+        let is_other_system = systems.is_some_and(|(own, written)| own != written);
         for former in &self.left {
             if former.started == server.started || (is_other_system && system(former) == system(&server)) {
                 return Err(Refusal::Left);
@@ -128,7 +129,7 @@ impl Primaries {
         self.current = Some((server, now));
         if has_written
             && let Some(former) = self.written.replace(server)
-            && former != server
+            && former.started != server.started
         {
             self.left.truncate(MEMORY - 1);
             self.left.push_front(former);
@@ -219,6 +220,15 @@ mod tests {
         assert_eq!(primaries.admit(second, 2 * SECOND), Err(Refusal::SecondServer));
         let mut primaries = after_writes_to(&[first, second]);
         assert_eq!(primaries.admit(first, 60 * SECOND), Err(Refusal::Left));
+    }
+
+    #[test]
+    fn timeline_can_be_hidden_for_a_while() {
+        let hidden = |started| Primary { started, timeline: None };
+        let mut restarted = after_writes_to(&[server(1, 7, 1), hidden(2)]);
+        assert_eq!(restarted.admit(server(3, 7, 1), 60 * SECOND), Ok(()));
+        let mut running = after_writes_to(&[server(1, 7, 1), hidden(1)]);
+        assert_eq!(running.admit(hidden(1), 60 * SECOND), Ok(()));
     }
 
     #[test]
