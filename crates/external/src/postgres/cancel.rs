@@ -1,6 +1,6 @@
 //! Cancels a running statement through a second connection.
 //!
-//! Like libpq, this leaves it to the server to close that connection. PgBouncer drops the request if the client closes first.
+//! Like libpq, this leaves it to the server to close that connection. It has then signalled the backend.
 
 use std::future::{self, Ready};
 use std::io;

@@ -12,6 +12,7 @@ use tokio_postgres::{AsyncMessage, Client, Error, Row, Statement};
 
 use super::Parameter;
 use super::connect::{Opened, Route};
+use super::orphans::Tag;
 
 /// The server's function that waits for a synchronous standby. Unlike its messages, this name is not translated.
 const STANDBY_WAIT: &str = "SyncRepWaitForLSN";
@@ -19,15 +20,27 @@ const STANDBY_WAIT: &str = "SyncRepWaitForLSN";
 /// The most statements that a connection prepares. Each takes some of the server's memory.
 const MAX_PREPARED: usize = 64;
 
+/// What stands between a connection and its backend.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Link {
+    /// The server itself takes a cancel request, and confirms it.
+    Direct,
+    /// The connection keeps its backend, but a cancel request can be lost or late.
+    Proxy,
+    /// The backend also serves other clients. A late cancel request could hit their statements, and the name of a prepared
+    /// statement could stand for theirs.
+    Pooler,
+}
+
 pub(super) struct Connection {
     pub(super) client: Client,
     pub(super) route: Route,
-    /// Behind a pooler, the name of a prepared statement could stand for another client's.
-    pub(super) has_own_backend: bool,
+    pub(super) link: Link,
+    pub(super) tag: Tag,
     prepared: Mutex<HashMap<String, Statement>>,
     has_skipped_standby: Arc<AtomicBool>,
     /// Dropping this closes the socket, even during a statement.
-    _reader: JoinSet<()>,
+    reader: JoinSet<()>,
 }
 
 impl Connection {
@@ -45,10 +58,11 @@ impl Connection {
         Connection {
             client,
             route,
-            has_own_backend: false,
+            link: Link::Pooler,
+            tag: Tag::random(),
             prepared: Mutex::default(),
             has_skipped_standby,
-            _reader: reader,
+            reader,
         }
     }
 
@@ -57,7 +71,7 @@ impl Connection {
         let values = Vec::from_iter(parameters.iter().map(|parameter| *parameter as &(dyn ToSql + Sync)));
         let kinds = || parameters.iter().map(|parameter| parameter.kind.clone());
         let mut prepared = self.prepared.lock().await;
-        if self.has_own_backend && prepared.len() < MAX_PREPARED && !prepared.contains_key(&text) {
+        if self.link != Link::Pooler && prepared.len() < MAX_PREPARED && !prepared.contains_key(&text) {
             let statement = self.client.prepare_typed(&text, &Vec::from_iter(kinds())).await?;
             prepared.insert(text.clone(), statement);
         }
@@ -65,6 +79,11 @@ impl Connection {
             Some(statement) => self.client.query(statement, &values).await,
             None => self.client.query_typed(&text, &Vec::from_iter(values.into_iter().zip(kinds()))).await,
         }
+    }
+
+    /// Closes the socket. After a mere drop, it stays open for a moment.
+    pub(super) async fn close(mut self) {
+        self.reader.shutdown().await;
     }
 
     /// Returns whether the last commit has stopped waiting for its standby. The server reports success then, after a warning.

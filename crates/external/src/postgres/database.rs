@@ -100,7 +100,7 @@ impl Database {
             let mut connection = Connection::new(opened, route);
             let description = self.describe(&connection).await?;
             self.admit(description, &connection.route.address)?;
-            connection.has_own_backend = description.has_own_backend;
+            connection.link = description.link;
             Ok((connection, description.primary))
         })
         .await

@@ -4,11 +4,11 @@ use std::net::IpAddr;
 use std::time::SystemTime;
 
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Error};
+use tokio_postgres::{Client, Error, Row};
 
 use super::cancel::announced_process;
 use super::connect::Address;
-use super::connection::Connection;
+use super::connection::{Connection, Link};
 use super::{Server, with_deadline};
 use crate::ServiceError;
 use crate::primaries::{Primary, Timeline};
@@ -17,7 +17,11 @@ const DESCRIBE_PROCESS: &str =
     "SELECT pg_postmaster_start_time(), pg_is_in_recovery(), inet_server_addr(), inet_server_port(), pg_backend_pid()";
 
 /// A pooler can send each statement to another server, so this names the process again.
-const DESCRIBE_TIMELINE: &str = "SELECT pg_postmaster_start_time(), system_identifier, pg_walfile_name(pg_current_wal_lsn()) FROM pg_control_system()";
+///
+/// Neon and Aurora get no row. Their storage decides which server writes, and the timeline does not tell a successor: a Neon
+/// server starts on timeline 1, also after one that was on timeline 2.
+const DESCRIBE_TIMELINE: &str = "SELECT pg_postmaster_start_time(), system_identifier, pg_walfile_name(pg_current_wal_lsn())
+FROM pg_control_system() WHERE current_setting('neon.timeline_id', true) IS NULL AND to_regproc('aurora_version') IS NULL";
 
 /// The classes of errors that can pass: a lost connection, a lack of resources, and a cancellation or a shutdown. With any other,
 /// the server refuses to reveal its timeline.
@@ -29,8 +33,7 @@ pub(super) struct Description {
     pub(super) primary: Primary,
     /// Whether the connection's address is the server's own, and not that of a pooler or a proxy.
     pub(super) is_direct: bool,
-    /// Whether the connection keeps its backend. A pooler makes up the process id that it announces, and a mere proxy does not.
-    pub(super) has_own_backend: bool,
+    pub(super) link: Link,
 }
 
 /// Returns `None` for a standby. The timeline of the `known` server is not read again.
@@ -56,22 +59,33 @@ pub(super) async fn describe(
             #[cfg(unix)]
             Address::Unix(_) => ip.is_none(),
         };
+        // A pooler makes up the process id that it announces, and a mere proxy does not.
         let has_own_backend = announced_process(&connection.client).await == Some(row.try_get(4)?);
-        Ok(Some(Description { primary, is_direct, has_own_backend }))
+        let link = match (has_own_backend, is_direct) {
+            (true, true) => Link::Direct,
+            (true, false) => Link::Proxy,
+            (false, _) => Link::Pooler,
+        };
+        Ok(Some(Description { primary, is_direct, link }))
     })
     .await
 }
 
 async fn read_timeline(client: &Client, started: u64) -> Result<Primary, Error> {
-    let row = match client.query_typed_one(DESCRIBE_TIMELINE, &[]).await {
-        Ok(row) => row,
-        Err(error) if error.code().is_some_and(is_lasting) => return Ok(Primary { started, timeline: None }),
-        Err(error) => return Err(error),
+    let rows = match client.query_typed(DESCRIBE_TIMELINE, &[]).await {
+        Err(error) if error.code().is_some_and(is_lasting) => Vec::new(),
+        result => result?,
     };
-    let system = row.try_get(1)?;
+    match rows.first() {
+        Some(row) => Ok(Primary { started: micros(row.try_get(0)?), timeline: timeline_in(row) }),
+        None => Ok(Primary { started, timeline: None }),
+    }
+}
+
+fn timeline_in(row: &Row) -> Option<Timeline> {
     // The name of a WAL file starts with its timeline.
-    let number = row.try_get::<_, &str>(2)?.get(..8).and_then(|digits| u32::from_str_radix(digits, 16).ok());
-    Ok(Primary { started: micros(row.try_get(0)?), timeline: number.map(|number| Timeline { system, number }) })
+    let digits = row.try_get::<_, &str>(2).ok()?.get(..8)?;
+    Some(Timeline { system: row.try_get(1).ok()?, number: u32::from_str_radix(digits, 16).ok()? })
 }
 
 fn is_lasting(code: &SqlState) -> bool {

@@ -9,6 +9,7 @@ mod encryption;
 mod errors;
 mod failure;
 mod ignored;
+mod orphans;
 mod parameter;
 mod password_file;
 mod pool;

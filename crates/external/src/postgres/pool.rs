@@ -7,14 +7,15 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::Error;
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 use tracing::warn;
 
-use super::connection::Connection;
+use super::connection::{Connection, Link};
+use super::orphans::{self, Tag};
 use super::{Database, Failure, Parameter, SERVICE, cancel, classify, unreachable};
 use crate::ServiceError;
 use crate::primaries::Primary;
@@ -38,6 +39,8 @@ pub struct Pool {
     permits: Arc<Semaphore>,
     /// The connections that run no statement, with the last one that was used at the end.
     idle: Mutex<Vec<Idle>>,
+    /// The closed connections whose statements may still run. Those are ended before another starts, so they cannot pile up.
+    orphans: Mutex<Vec<Tag>>,
 }
 
 /// The limits of a [`Pool`].
@@ -45,7 +48,8 @@ pub struct Pool {
 pub struct Limits {
     /// How many connections it opens.
     pub connections: usize,
-    /// How long a statement can run before it is cancelled. After another third of that, its connection is closed.
+    /// How long a statement can run before it is cancelled. After another third of that, or at once behind a pooler,
+    /// its connection is closed and its backend is ended.
     pub statement_time: Duration,
     /// How long a statement can wait for one lock.
     pub lock_time: Duration,
@@ -103,21 +107,19 @@ impl Pool {
     /// Creates a pool, without connecting.
     pub fn new(database: &Arc<Database>, limits: Limits) -> Arc<Pool> {
         let permits = Arc::new(Semaphore::new(limits.connections));
-        Arc::new(Pool { database: Arc::clone(database), limits, permits, idle: Mutex::default() })
+        Arc::new(Pool {
+            database: Arc::clone(database),
+            limits,
+            permits,
+            idle: Mutex::default(),
+            orphans: Mutex::default(),
+        })
     }
 
     /// Runs a statement as one durable transaction, and returns its text. If the future is dropped, it may still run.
     pub async fn run(self: &Arc<Self>, statement: Statement) -> Result<String, Failure> {
-        let permit = Arc::clone(&self.permits).acquire_owned().await;
-        let pool = Arc::clone(self);
-        let task = tokio::spawn(async move {
-            let _permit = permit;
-            let result = pool.exchange(&statement).await;
-            if result.as_ref().is_err_and(|failure| failure.code() == SqlState::LOCK_NOT_AVAILABLE.code()) {
-                log_ended(pool.exchange(&Statement::read(END_ABANDONED)).await);
-            }
-            result
-        });
+        let permit = Arc::clone(&self.permits).acquire_owned().await.expect("the semaphore is never closed");
+        let task = tokio::spawn(Arc::clone(self).run_and_clean_up(statement, permit));
         task.await.map_err(|error| Failure::NoAnswer(unreachable(&self.database.server, error.to_string())))?
     }
 
@@ -126,15 +128,89 @@ impl Pool {
         log_ended(self.run(Statement::read(END_ABANDONED)).await);
     }
 
+    async fn run_and_clean_up(
+        self: Arc<Self>,
+        statement: Statement,
+        permit: OwnedSemaphorePermit,
+    ) -> Result<String, Failure> {
+        self.end_orphans().await?;
+        let (connection, primary) = self.check_out().await?;
+        let tag = connection.tag;
+        let result = self.exchange_on(connection, primary, &statement).await;
+        match &result {
+            Err(Failure::NoAnswer(ServiceError::TimedOut { .. })) => {
+                let patience = self.limits.statement_time / 3;
+                if let Ok(Ok(true)) = timeout(patience, tokio::spawn(self.end_overdue(tag, permit))).await {
+                    return Err(Failure::Unreplicated);
+                }
+            }
+            Err(Failure::NoAnswer(_)) => self.orphans().push(tag),
+            Err(failure) if failure.code() == SqlState::LOCK_NOT_AVAILABLE.code() => {
+                log_ended(self.exchange(&Statement::read(END_ABANDONED)).await);
+            }
+            _ => {}
+        }
+        result
+    }
+
+    /// Ends a statement that has timed out, and returns whether it was waiting for a standby.
+    async fn end_overdue(self: Arc<Self>, tag: Tag, _permit: OwnedSemaphorePermit) -> bool {
+        let result = self.exchange(&orphans::end(&[tag])).await;
+        // Even after a success, the statement may still have been in a pooler's queue.
+        self.orphans().push(tag);
+        result.is_ok_and(|text| text == "true")
+    }
+
+    async fn end_orphans(&self) -> Result<(), Failure> {
+        let tags = self.orphans().clone();
+        if tags.is_empty() {
+            return Ok(());
+        }
+        match self.exchange(&orphans::end(&tags)).await {
+            Ok(_) => {}
+            // A server that forbids this must stay usable.
+            Err(Failure::Refused { error, .. }) => warn!(
+                "cannot end a statement that got no answer: {error}; let the role use pg_stat_activity and pg_terminate_backend"
+            ),
+            Err(failure) => return Err(failure),
+        }
+        self.orphans().retain(|tag| !tags.contains(tag));
+        Ok(())
+    }
+
+    async fn check_out(&self) -> Result<(Connection, Primary), Failure> {
+        match self.take_idle() {
+            Some(idle) => Ok((idle.connection, idle.primary)),
+            None => self.database.connect().await.map_err(Failure::NoServer),
+        }
+    }
+
+    /// Runs one of the pool's own statements. The box keeps its large future out of the task of every request.
     async fn exchange(&self, statement: &Statement) -> Result<String, Failure> {
-        let (connection, primary) = match self.take_idle() {
-            Some(idle) => (idle.connection, idle.primary),
-            None => self.database.connect().await.map_err(Failure::NoServer)?,
-        };
-        let response = self.wait(&connection, self.send(&connection, primary, statement));
+        Box::pin(async {
+            let (connection, primary) = self.check_out().await?;
+            self.exchange_on(connection, primary, statement).await
+        })
+        .await
+    }
+
+    async fn exchange_on(
+        &self,
+        connection: Connection,
+        primary: Primary,
+        statement: &Statement,
+    ) -> Result<String, Failure> {
+        let sent = Instant::now();
+        let response = self.wait(&connection, statement.form, self.send(&connection, primary, statement));
         // The answer of a server that has been replaced would not count.
         let is_replaced = || self.database.primaries().current() != Some(primary);
-        let response = self.database.unless_replaced(response, is_replaced).await.ok_or(Failure::ServerChanged)??;
+        let response = match self.database.unless_replaced(response, is_replaced).await.ok_or(Failure::ServerChanged)? {
+            Ok(response) => response,
+            Err(failure) => {
+                connection.close().await;
+                return Err(failure);
+            }
+        };
         let result = match response {
             Ok(None) => return Err(Failure::ServerChanged),
             Ok(Some(_)) if connection.has_skipped_standby() => Err(Failure::Unreplicated),
@@ -155,7 +231,10 @@ impl Pool {
         };
         if is_usable {
             self.database.silence().record_answer();
-            self.idle().push(Idle { connection, primary, since: Instant::now() });
+            let may_get_late_cancel = connection.link == Link::Proxy && sent.elapsed() >= self.limits.statement_time;
+            if !may_get_late_cancel {
+                self.idle().push(Idle { connection, primary, since: Instant::now() });
+            }
         }
         result
     }
@@ -168,41 +247,48 @@ impl Pool {
         statement: &Statement,
     ) -> Result<Option<String>, Error> {
         let Statement { text, parameters, form } = statement;
+        let tag = connection.tag;
         if *form == Form::Script {
             let limit = self.limits.statement_time.as_millis();
-            connection.client.batch_execute(&format!("SET LOCAL statement_timeout = {limit}; {text}")).await?;
+            connection.client.batch_execute(&format!("{tag} SET LOCAL statement_timeout = {limit}; {text}")).await?;
             return Ok(Some(String::new()));
         }
         let started = SystemTime::UNIX_EPOCH + Duration::from_micros(primary.started);
         let started = Parameter::new(started, Type::TIMESTAMPTZ);
         let values = Vec::from_iter(parameters.iter().chain([&started]));
-        let text = format!("{}\n{text}", prelude(self.limits.lock_time, values.len()));
+        let text = format!("{tag} {}\n{text}", prelude(self.limits.lock_time, values.len()));
         match connection.query(text, &values).await?.first() {
             Some(row) => row.try_get(0).map(Some),
             None => Ok(None),
         }
     }
 
-    /// Waits for a response, and cancels a statement that takes too long. The server has then processed that request, so it
-    /// cannot hit the connection's next statement.
+    /// Waits for a response, and tries to cancel a statement that takes too long, since that needs no free slot on the server.
     ///
-    /// The server's own timeout cannot be set from inside a statement, and does not end a wait for a standby. Closing the
-    /// connection does not either, so each attempt would leave a backend behind.
-    async fn wait<T>(&self, connection: &Connection, response: impl Future<Output = T>) -> Result<T, Failure> {
-        let server = &self.database.server;
+    /// The server's own timeout cannot be set from inside a statement, and does not end a wait for a standby.
+    async fn wait<T>(
+        &self,
+        connection: &Connection,
+        form: Form,
+        response: impl Future<Output = T>,
+    ) -> Result<T, Failure> {
         let limit = self.limits.statement_time;
         let mut response = pin!(response);
         if let Ok(response) = timeout(limit, &mut response).await {
             return Ok(response);
         }
-        let cancelled = async { tokio::join!(response, cancel(&connection.client, &connection.route)).0 };
-        match timeout(limit / 3, cancelled).await {
-            Ok(response) => Ok(response),
-            Err(_) => {
-                let address = server.address.clone();
-                Err(Failure::NoAnswer(ServiceError::TimedOut { service: SERVICE, address, after: limit + limit / 3 }))
+        let address = self.database.server.address.clone();
+        let timed_out = |after| Failure::NoAnswer(ServiceError::TimedOut { service: SERVICE, address, after });
+        let late = match (connection.link, form) {
+            (Link::Direct | Link::Proxy, _) => {
+                timeout(limit / 3, async { tokio::join!(response, cancel(&connection.client, &connection.route)).0 })
+                    .await
             }
-        }
+            // A script has set the server's timeout, which is about to expire.
+            (Link::Pooler, Form::Script) => timeout(limit / 3, response).await,
+            (Link::Pooler, Form::Read | Form::Write) => return Err(timed_out(limit)),
+        };
+        late.map_err(|_| timed_out(limit + limit / 3))
     }
 
     fn describe(&self, error: &Error) -> Failure {
@@ -227,6 +313,10 @@ impl Pool {
         last
     }
 
+    fn orphans(&self) -> MutexGuard<'_, Vec<Tag>> {
+        self.orphans.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn idle(&self) -> MutexGuard<'_, Vec<Idle>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -237,7 +327,7 @@ impl Pool {
 /// A commit must wait at least for the disk and for a synchronous standby, and we must get the warning if it stops waiting.
 fn prelude(lock_time: Duration, parameter: usize) -> String {
     format!(
-        "/* beamline */ WITH server AS MATERIALIZED (
+        "WITH server AS MATERIALIZED (
     SELECT set_config('lock_timeout', '{}', true), set_config('client_min_messages', 'warning', true),
         CASE WHEN current_setting('synchronous_commit') <> 'remote_apply' THEN set_config('synchronous_commit', 'on', true) END
     WHERE pg_postmaster_start_time() = ${parameter})",

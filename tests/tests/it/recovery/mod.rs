@@ -4,6 +4,7 @@ mod backups;
 mod dropped;
 mod host;
 mod leases;
+mod poolers;
 mod primaries;
 mod rebuilds;
 mod replication;
