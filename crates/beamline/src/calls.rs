@@ -35,7 +35,8 @@
 //!
 //! - A call times out after 5 seconds, unless you set a [`timeout`](Call::timeout). The function may still be running.
 //! - Retry only if [`CallError::is_safe_to_retry`] returns `true`, or if the function can safely run twice.
-//! - Peers can call only what you export. [`Access`] limits which peers can.
+//! - Peers can call what you export, and the functions that Beamline exports for its tools. [`Access`] limits which peers
+//!   can call a module of yours.
 
 #[doc(inline)]
 pub use beamline_node::{

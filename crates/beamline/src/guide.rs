@@ -72,7 +72,9 @@ pub mod discovery {}
 #[cfg(any(not(doctest), feature = "app"))]
 pub mod shutdown {}
 
+/// [jobs]: crate::guide::jobs
 /// [methods]: crate::guide::methods
+/// [state]: crate::guide::stored_entities#changing-the-state
 /// [storage]: crate::guide
 /// [stored]: crate::guide::stored_entities
 ///
