@@ -81,6 +81,8 @@ pub mod shutdown {}
 #[doc = include_str!("../docs/guide/upgrades.md")]
 pub mod upgrades {}
 
+/// [access rules]: crate::guide::calls#access-rules
+///
 #[doc = include_str!("../docs/guide/tracing.md")]
 #[cfg(any(not(doctest), feature = "opentelemetry"))]
 pub mod tracing {}
