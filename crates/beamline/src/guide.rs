@@ -43,7 +43,6 @@ pub mod processes {}
 pub mod names_and_groups {}
 
 /// [mix]: crate::guide
-/// [service]: crate::guide::services
 /// [metrics]: crate::guide
 /// [trace]: crate::guide::tracing
 /// [methods]: crate::guide::methods

@@ -57,6 +57,12 @@ impl<S: GenServer> EntitiesBuilder<S> {
     ///
     /// `save` runs after `terminate`. The successor reads its result with [`EntityContext::inherited`]. It can run a newer
     /// release, so change the type only in ways that can read the old form.
+    ///
+    /// A state waits on the new host for the entity's next request, for at most the idle timeout.
+    ///
+    /// A draining host that has states and no successor waits for one, for three quarters of the drain's limit. It
+    /// stops its entities one [`stop_timeout`](EntitiesBuilder::stop_timeout) before that. A node that has no
+    /// connections and has never met another host does not wait. If a state is lost, `drain` returns `false`.
     pub fn hand_over<T: Serialize>(mut self, save: impl Fn(S) -> T + Send + Sync + 'static) -> EntitiesBuilder<S> {
         self.behaviour.save = Some(Box::new(move |server| {
             let mut state = Vec::new();
@@ -68,6 +74,22 @@ impl<S: GenServer> EntitiesBuilder<S> {
 
     /// Runs each shard on at most one node, even during a partition. Every host of the kind must use the same store.
     /// `None` means no store, which is the default.
+    ///
+    /// | event | what happens, with the default `lease_time` of 10 s |
+    /// | --- | --- |
+    /// | a host crashes or freezes | Its entities are unavailable until its lease has expired. They answer again within the lease time and 2 s. |
+    /// | a host cannot reach the store | It stops its entities 6 s after its last renewal, and kills them after 9 s. With `hand_over`, their states go to a host that has a lease, or wait until the store is back. |
+    /// | hosts reach the store but not each other | After about 5 s, the smaller side gives its shards to the larger one, and is not ready until it reaches that again. |
+    /// | a new host has another store, or a copy | It takes no shards, logs an error after up to 15 s, and passes requests on. |
+    ///
+    /// The store holds one record per kind. Each host reads and writes it five times per lease time, and when shards
+    /// move. It reads the record four times a second while it waits for another host. A PostgreSQL store uses up to two
+    /// connections, commits with `synchronous_commit`, and its renewals do not collide. In Kubernetes or a store of
+    /// your own, hosts take turns at writing, so a round trip times the number of hosts must stay well below a fifth of
+    /// the lease time.
+    ///
+    /// A new host that reaches none of the hosts in the record logs an error, and is not ready until their leases have
+    /// expired. Adding or removing a store works like changing the number of [`shards`](EntitiesBuilder::shards).
     pub fn leases(mut self, leases: impl Into<Option<Leases>>) -> EntitiesBuilder<S> {
         self.settings.leases = leases.into();
         self
@@ -76,6 +98,9 @@ impl<S: GenServer> EntitiesBuilder<S> {
     /// Sets the number of shards, from 1 to 4096. Every host of the kind must use the same one.
     ///
     /// Choose at least ten times the largest number of hosts. The default is 256.
+    ///
+    /// A host whose number differs from that of the running hosts logs an error, and only passes requests on until they
+    /// are gone. So you can change the number in a rolling restart, but all entities then start afresh.
     pub fn shards(mut self, shards: u16) -> EntitiesBuilder<S> {
         self.settings.shards = shards;
         self
@@ -106,6 +131,9 @@ impl<S: GenServer> EntitiesBuilder<S> {
     ///
     /// The default is 3 s. The node also waits up to 30 s for a `Cluster` that has started. If you connect it in another
     /// way, this must cover that time, or a restarted node runs second copies of the cluster's entities.
+    ///
+    /// The wait for a `Cluster` ends once discovery has answered, and each listed node has connected or refused. Gossip
+    /// and PostgreSQL have no list, so raise this timeout if they can take longer.
     pub fn join_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
         self.settings.join_timeout = timeout;
         self

@@ -74,6 +74,7 @@ impl<E: EntityType<Storage: InMemory>> HostBuilder<E> {
     /// Passes each entity's state to its successor when its shard moves, after `#[on_stop]` and before `#[on_start]`.
     ///
     /// The successor can run another release, so change the type only in ways that can read the other form.
+    /// See [`EntitiesBuilder::hand_over`] for how long a state waits for its successor.
     pub fn hand_over(mut self) -> HostBuilder<E>
     where
         E: Serialize + DeserializeOwned,
