@@ -4,6 +4,9 @@
 
 // This module only exists in the documentation. A link definition here overrides the page's own, which names a file.
 
+/// [access]: crate::guide::calls#access-rules
+/// [resources]: crate::service::Resource
+/// [telemetry]: crate::guide
 /// [mix]: crate::guide
 /// [bindings]: crate::guide
 /// [entities]: crate::guide::entities

@@ -28,6 +28,14 @@ use syn::{DeriveInput, Error, Result};
 /// | `#[default(_)]` | an `Option` in a trait | Only the service knows the default. `None` leaves it out, and is never sent. |
 ///
 /// The guide in `beamline::guide::services` has examples.
+///
+/// # Names
+///
+/// Methods, parameters and types can have any name, except that generated code reserves types whose names start with
+/// two underscores. If a service has a method called `new`, create its client with `PricingClient::from(&node)`.
+///
+/// The macro recognises `Outcome<..>`, `Result<..>` and `ItemSink<..>` by their names, if they have type arguments.
+/// Write a generic `Outcome` of your own with its path, as in `game::Outcome<T>`.
 #[proc_macro_attribute]
 pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
     methods::expand(options.into(), item.into(), methods::service::expand).into()
@@ -68,6 +76,7 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
 /// | `#[import]` | a private method | It fills in the state of an entity that was never stored. |
 ///
 /// The guides in `beamline::guide::entities`, `stored_entities` and `jobs` have examples.
+/// The rules for names are those of [`macro@service`].
 #[proc_macro_attribute]
 pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
     methods::expand(options.into(), item.into(), methods::entity::expand).into()

@@ -51,6 +51,11 @@ pub enum BindingsError {
 impl Bindings {
     /// Returns an Elixir module with this name, such as `"Shop.Cart"`. It needs the Mix package.
     ///
+    /// A parameter with a default is one of the function's options, and hides a call option of the same name. For a
+    /// service, give such parameters without skipping one. A method that is named like a reserved word gets an
+    /// underscore, as in `end_`, and a number if another method has that name. The code passes `mix format` with the
+    /// default line length.
+    ///
     /// # Panics
     /// Panics if the name is too long for an atom.
     pub fn elixir<C: GeneratedClient>(module: &'static str) -> Bindings {
@@ -60,6 +65,15 @@ impl Bindings {
     }
 
     /// Returns a Rust module with the same client, and with types of its own. It needs `beamline` and `serde`.
+    ///
+    /// The module declares the methods as a trait, which the macro replaces with the client. A parameter with a default
+    /// is an `Option` there, and `None` leaves it out. If the parameter is itself an `Option` whose default is not
+    /// `None`, pass `Some(None)` for no value. A struct's `None` is always sent as `nil`, whatever the field's default
+    /// is.
+    ///
+    /// A service's parameter cannot be skipped: unless its default is `None`, the call fails if you give a later one.
+    /// Where the method would accept `nil` in its place, the file marks the parameter with `#[default(_)]`, and the
+    /// client refuses the call as an `InvalidRequest`. To avoid that, write the trait yourself.
     pub fn rust<C: GeneratedClient>() -> Bindings {
         let client = type_name::<C>().rsplit("::").next().unwrap_or_default();
         Bindings(rust_client::module(&C::beamline_declaration(), client.strip_suffix("Client").unwrap_or(client)))

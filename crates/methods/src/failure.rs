@@ -30,6 +30,7 @@ pub type Outcome<T = (), R = NoRefusal> = Result<T, Failure<R>>;
 ///
 /// `?` turns any error into a fault, including `anyhow::Error`, `beamline::Error` and `Raise`. The exceptions are an `R`
 /// that implements `Error`, and another method's refusal of the type `R`: those stay refusals.
+/// So does an `R` that is a `String`. A `&str` is a fault, and so is a refusal that another error type has wrapped.
 pub enum Failure<R = NoRefusal> {
     /// The method's own error. A Rust caller gets it as [`ClientError::Refused`], and Elixir as `{:error, reason}`.
     Refused(R),

@@ -22,6 +22,19 @@
 //! ```
 //!
 //! The guide in `beamline::guide::services` has the rules, and the Elixir side.
+//!
+//! # Limits
+//!
+//! A request, result, item or message can have up to 512 MiB. Large ones travel in parts, so they hold up no other
+//! call. A replica accepts 10 000 clients. A Rust replica drops a client whose unread replies exceed the node's
+//! `backlog_bytes`. A drain waits for running streams, and returns `false` if its limit cuts one off.
+//!
+//! # Calling a replica in Elixir
+//!
+//! If no clause of the function matches the arguments, the call counts as not understood, also behind a constant
+//! default argument or `defdelegate`. If any other code may have run, it is a fault. So if the function passes on the
+//! overload of a call of its own, an Elixir caller exits with `{{:overloaded, inner}, outer}`. A stream that is
+//! cancelled after its first item has 1 s to halt and clean up.
 
 // | Module | Contents |
 // | --- | --- |

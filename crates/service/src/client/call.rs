@@ -60,6 +60,9 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
     /// on the replica if their keys have the same text.
     ///
     /// If that replica cannot take the call, the key's next replica gets it. A key therefore is not a lock.
+    ///
+    /// The replica depends on the key's text and the nodes' names. When a replica joins or leaves, only its own keys
+    /// move. They also move while it is frozen or overloaded, but stay with a replica whose calls fail.
     pub fn key(mut self, key: impl Display) -> Call<T> {
         if let State::New(Ok(request)) = &mut self.0 {
             request.target = Target::Key(key.to_string());

@@ -37,6 +37,32 @@ pub use self::stream::CallStream;
 ///
 /// It is cheap to clone, and does not keep its node running. It is also a `tower::Service` for every typed request. As
 /// such it is always ready, because a call waits for a replica by itself.
+///
+/// # Choosing a replica
+///
+/// A call without a key goes to the less busy of two random replicas. *Busy* means the calls that this client is
+/// waiting for. If a replica's last three calls took over four times as long as the other's, plus 1 ms, it counts as
+/// four times as busy. That is forgotten after 1 to 10 s.
+///
+/// A replica that fails much more often than the other loses the comparison, however idle it is. The client counts the
+/// failures in the last 20 calls, and the threshold is twice the other's count, plus five. An exception, an
+/// `{:error, ..}` result and an overload are failures. Bad input fails everywhere, so it changes nothing. The replica
+/// is tried again after 1 s, and after twice as long each time that fails, up to 30 s.
+///
+/// The client probes a replica that has been silent for a third of [`ClientOptions::freeze_time`]. After all of that
+/// time, the replica gets no calls until it responds. A Rust replica also responds while it is receiving data, so a
+/// large call on a slow link does not make it look frozen.
+///
+/// Between a rust-only or hidden node and its peer, a new replica or client can take a second to be found.
+///
+/// # Retries and cancellation
+///
+/// Retries share the call's timeout. Those after an overload or a lost replica also need the client's
+/// [budget](ClientOptions::retry_budget). An idempotent call that may have run reports `NodeDown` or `Timeout`, even if
+/// the next replica refuses it.
+///
+/// The replica knows each call's deadline, and cancels a client's calls when it disconnects. A cancelled request or
+/// reply that is still queued is dropped, so an overloaded link recovers within about one timeout.
 #[derive(Clone)]
 pub struct Client {
     pool: Arc<Pool>,

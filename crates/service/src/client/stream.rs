@@ -23,6 +23,9 @@ const SHARED_WINDOW: usize = 256 << 10;
 ///
 /// The call is sent when you ask for the first item, and the replica stays at most 32 items ahead of you. An error is the
 /// last item. Dropping the stream cancels the function.
+///
+/// Replies wait behind the items that are in transit. While the client also makes calls to the same replica, its
+/// streams therefore stay at most 256 KiB or two items ahead.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct CallStream<T>(State<T>);
 
