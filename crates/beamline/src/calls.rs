@@ -37,6 +37,10 @@
 //! - Retry only if [`CallError::is_safe_to_retry`] returns `true`, or if the function can safely run twice.
 //! - Peers can call what you export, and the functions that Beamline exports for its tools. [`Access`] limits which peers
 //!   can call a module of yours.
+//! - Only [`Module::blocking`] and [`Module::cpu_bound`] are safe for code that blocks. A task that blocks can stall a
+//!   quiet runtime however many workers it has, because the idle workers are asleep and none of them polls the sockets.
+//!   The node [moves a slow function](Module::function) to the blocking pool, but its first slow call still delays
+//!   others, and the node does not detect blocking after a wait.
 
 #[doc(inline)]
 pub use beamline_node::{

@@ -38,6 +38,8 @@
 //! - Messages from one process to another arrive in order. A message to a process that has exited is dropped.
 //! - A [monitor](Process::monitor) sends you one [`Down`] when its target exits or becomes unreachable.
 //! - A [link](Process::link) makes two processes fail together, unless one [traps exits](Process::trap_exit).
+//! - A panic is logged with its pid, name and source location. The first node installs a panic hook for that, which
+//!   calls the previous one. If you set your own hook, do so before that.
 
 #[doc(inline)]
 pub use beamline_node::{

@@ -2,6 +2,7 @@
 //!
 //! The same definitions work for a client of an Elixir server, a client of a Rust server, and the Rust server itself.
 //! The [`Request`](macro@Request) macro lists the terms that are sent.
+//! The derives need the dependency to be named `beamline`.
 //!
 //! ```
 //! use beamline::prelude::*;

@@ -65,6 +65,24 @@
 //!
 //! [`Options::undefined`] writes every `None` as `undefined`.
 //!
+//! # What can change on the way
+//!
+//! A value arrives as it was sent or is refused. These are the exceptions, together with those of [`flatten`,
+//! `untagged` and `tag`](#arbitrary-terms-and-extra-fields):
+//!
+//! - A struct ignores unknown fields, and the later pairs with the same key in a keyword list.
+//! - `Some` of a value that is `nil` arrives as `None`. That includes `Some(None)` and `Some(Value::Null)`.
+//! - A float becomes the nearest `f32`, unless that is zero or infinite. An integer that a float would round is
+//!   refused.
+//! - [`native`] cuts a time to the microsecond, as Elixir has no nanoseconds.
+//! - With its feature `serde-float`, `rust_decimal` writes a `Decimal` as the nearest float. `native` writes every
+//!   digit.
+//! - JSON has no atoms and no tuples, so a `serde_json::Value` gets strings and lists.
+//!
+//! The feature `arbitrary_precision` of `serde_json` does not change how a number is written, unless it has more digits
+//! than a float or a 128-bit integer. Such a number is written as a map with its text, which a Rust node with that
+//! feature reads back.
+//!
 //! # Failures
 //!
 //! A tuple that starts with `:error`, `:badrpc` or `:EXIT` is never read as ordinary data. It only fits a type that keeps
@@ -250,6 +268,7 @@
 //! - Sixteen bytes fit a `Uuid` before they fit a `String` if they have a UUID's version and variant, or are not printable.
 //! - A [failure](#failures) is only recognised if it is the whole input, and it then also fits a `Vec<Atom>` or
 //!   `Vec<Term>`.
+//! - A record's tag, an association that is not loaded, and the keys `:id` and `"id"` in one map are not noticed.
 //! - Elixir's dates, decimals, sets and binaries only fit the types of other crates with the helper that writes them.
 //! - serde converts a number to an `f32` or `f64` without a check, and a time can lose digits after the ninth.
 //! - `keyword` and `proplist` only read lists of pairs, and the module of a type named `%MyApp.User` is not checked.

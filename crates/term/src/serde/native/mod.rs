@@ -37,6 +37,10 @@
 //!
 //! A time has no fraction if it is a whole second, and otherwise six digits. Nanoseconds are cut off. The attribute has no
 //! effect in other formats, such as JSON.
+//!
+//! A `Decimal` also accepts a string, an integer or a float. A value that `rust_decimal` would have to round is an
+//! error, unless you read it as a `Rounded<Decimal>`. A `SystemTime` before 1970 is an error, and so is a string with a
+//! fraction of a nanosecond.
 
 #[cfg(feature = "chrono")]
 mod chrono;
