@@ -31,6 +31,29 @@
 //! - Children start in the order that you list them, and stop in reverse.
 //! - A supervisor that gives up stops only itself and its children. To end the program too, pass
 //!   [`SupervisorHandle::stopped`] to [`Node::drain_on_signal_or`](crate::Node::drain_on_signal_or).
+//!
+//! # Singletons
+//!
+//! The node that runs a [singleton](ChildSpec::singleton) is its *holder*, and the others stand by.
+//!
+//! | event | result |
+//! | --- | --- |
+//! | a node joins | It waits for the cluster, finds the name and stands by. |
+//! | the holder drains, or its supervisor stops | The child stops first. Then another node starts it. |
+//! | the holder's node goes down | Another node takes over once it notices. A silent failure takes about `net_ticktime`. |
+//! | the child exits | The supervisor applies the child's restart policy, and all nodes compete again. |
+//! | the network splits | Each side runs the child. |
+//! | two holders meet | The newer child is shut down and its node stands by. This does not count as a restart. |
+//!
+//! Rust nodes compare holders through `Beamline.Singleton.age/1`. An Elixir holder counts as old as its node, and a
+//! node that does not reply within 2 s loses.
+//!
+//! When two holders meet, only one side's rule runs. If `a@host` and `b@host` make the connection that joins the two
+//! sides, it is the rule of the holder on `a`'s side. An Elixir holder's rule ignores age:
+//!
+//! - Highlander yields, even to a Rust node that has only just started. Give `joined` more time than discovery needs.
+//! - Plain `:global` keeps the holder whose node name sorts first. Connect and call `:global.sync/0` before you
+//!   register.
 
 #[doc(inline)]
 pub use beamline_node::{

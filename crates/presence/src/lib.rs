@@ -26,6 +26,21 @@
 //! ```
 //!
 //! Nodes agree eventually, not at once, so do not use an entry as a lock. A global name is unique.
+//!
+//! | event | the other nodes |
+//! | --- | --- |
+//! | a join, update or leave | see it within `broadcast_period`, which is 1.5 s by default |
+//! | a node connects | exchange entries with it within a few such periods |
+//! | a node drains, or drops its last handle | remove its entries at once |
+//! | a node crashes or is cut off | remove its entries after `down_period`, which is 30 s by default, and restore them if it returns |
+//!
+//! A node lists no entries of a node that it is not connected to. Elixir nodes that disagree on the members keep asking
+//! each other for their state.
+//!
+//! # Limits
+//!
+//! In each shard of the pool, a node's own entries can take 128 MiB. It keeps up to 1 GiB of entries from up to 10 000
+//! other nodes, and logs a warning if it ignores more. An entry counts as its encoded size plus 256 bytes.
 
 mod entry;
 mod error;

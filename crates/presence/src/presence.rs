@@ -83,6 +83,9 @@ impl PresenceBuilder {
     }
 
     /// Sets how often changes are sent to the other nodes. Defaults to 1.5 s.
+    ///
+    /// Phoenix scans a whole shard for each broadcast with changes. With tens of thousands of entries in a shard, a
+    /// short period can make calls to its tracker time out. All entries of a topic are in one shard.
     pub fn broadcast_period(mut self, period: Duration) -> PresenceBuilder {
         self.broadcast_period = period;
         self

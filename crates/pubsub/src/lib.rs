@@ -28,6 +28,17 @@
 //! The message format is up to your applications. A Rust tuple becomes an Elixir tuple, a `&str` becomes a binary, and
 //! a struct becomes a map with atom keys. As in Phoenix, messages only reach connected nodes. For Phoenix.Presence,
 //! see `beamline::presence`.
+//!
+//! # Delivery
+//!
+//! A broadcast reaches the nodes whose PubSub is known at that moment. A rust-only or hidden node finds one that starts
+//! late or restarts within 2 s.
+//!
+//! A broadcast waits for a slow node, but only briefly for a frozen one. Once a node's send queue is full and it has
+//! read nothing for 100 ms, its messages are buffered, up to half of `Limits::queue_reserve` (large ones: half of
+//! `max_message`). Once that is full too and the node has read nothing for 2.5 s, it misses them.
+//! `beamline_pubsub_missed_total` counts those. An event that is not plain JSON needs a check on each node. A node
+//! whose check times out misses such events until it responds.
 
 mod broadcast;
 mod channel;

@@ -41,6 +41,7 @@
 //!
 //! Nodes are named `BASE1@127.0.0.1`, `BASE2@127.0.0.1` and so on. Each cluster has a separate cookie and ports, so
 //! tests can run in parallel. The test must choose any other ports that a program uses, such as an HTTP port.
+//! Clusters that use gossip share its port, so they receive each other's heartbeats and log cookie mismatches.
 //!
 //! # Simulating failures
 //!
