@@ -37,7 +37,7 @@
 //!
 //! **During a network partition, each side runs its own copy of an entity**, unless the hosts use [`Leases`]. The guide in
 //! `beamline::guide::entities` introduces entities, and shows how to save one with SQL. The sections below have the
-//! exact rules, which also apply to `#[beamline::entity]`. Its hooks run in `init` and `terminate`.
+//! exact rules, which also apply to `#[beamline::entity]` without `stored`. Its hooks run in `init` and `terminate`.
 //!
 //! # Requests
 //!
