@@ -11,6 +11,9 @@
 //!
 //! The list of subscriptions is global, like the `tracing` subscriber. If a program runs several nodes, each one that
 //! exports the module serves the events of the whole program.
+//!
+//! Without `log_internal_errors(false)`, the subscriber panics if it can write to neither output stream, as after a
+//! pipe has closed.
 
 #[doc(hidden)]
 pub mod internal;

@@ -1,6 +1,6 @@
 //! The process that sends a subscription's events to its owner, one batch per request.
 //!
-//! The `beamline` program defines the protocol in `cli/watch/agent.rs`. It uses plain messages, which a draining node
+//! The crate `beamline-agents` defines the protocol. It uses plain messages, which a draining node
 //! still accepts.
 
 use std::time::Duration;

@@ -15,6 +15,10 @@
 //! number once in 1024 times. If they also have different targets, both keep the name, and each gets a name clash (BL503)
 //! from the nodes that the other reached first. After a network failure, a tool reconnects once the node has dropped the
 //! old connection, which takes at most the node's tick time.
+//!
+//! Two kinds of names are outside the shared pool. With `--visible`, the host is this machine's, so each machine has
+//! its own 1024 names. A notebook's standalone runtime is `rem-standalone-` and a random number, and only reaches a
+//! cluster if a cell connects it.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::{fs, io};

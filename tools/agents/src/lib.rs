@@ -8,6 +8,11 @@
 //!   It sends no other batch, so a stalled tool cannot fill the node's buffers.
 //! - After `stop`, or when its job ends, it cleans up and sends `{done, Outcome, List}`.
 //! - It also cleans up if its owner exits, disconnects, or sends no `next` during the lease.
+//!
+//! On a BEAM node, an agent is two processes. One is registered as `beamline_logs_N` or `beamline_trace`, and the log
+//! agent also creates an ETS table. A node that loads code on demand may load the traced module, and parts of the
+//! standard library. While a tool is stalled, a bounded number of events is queued, and no process of the application
+//! waits.
 
 mod client;
 mod function;

@@ -7,6 +7,21 @@
 //!
 //! A program only needs [`Sampler`] and [`recording`], to pass them to the dashboard. The other modules serve
 //! Beamline's own tools, and are hidden.
+//!
+//! # Cost to the nodes
+//!
+//! - A sample only calls functions that return at once. The process count and a BEAM node's run queue are read
+//!   separately, so that they do not count the other calls. Process lists omit the processes that answer those calls.
+//! - A scan makes one `process_info` call per process. One tool runs at most one scan of processes, ports, tables or a
+//!   tree on a node at a time, and repeats a query only after five times its duration.
+//! - After their first 15 scans, the checks scan once per refresh or per 10 s, for at most a twentieth of the time.
+//!   Each scan adds one `sys:get_state` for each supervisor that did some work. A BEAM node also pings each peer every
+//!   5 s, or ten peers a second in a large cluster, which never opens a connection.
+//! - A query's process is killed when the query times out, or when the viewer leaves. The checks run on for 35 s after
+//!   that. The process is also linked to the tool. If the tool is suspended or the network fails silently, the node
+//!   notices that after its `net_ticktime`.
+//! - While a viewer shows a BEAM node, one process there holds the `scheduler_wall_time` flag, which the node resets
+//!   when its last holder exits. No other system flag is changed.
 
 // | Module | Contents |
 // | --- | --- |

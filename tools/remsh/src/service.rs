@@ -31,6 +31,9 @@ use crate::prompt::{InputStatus, Outcome, Prompt};
 /// beamline::remsh::Remsh::new().sessions(2).serve(&node);
 /// # }
 /// ```
+///
+/// The evaluator has no I/O, and refuses `:rpc.call` to other nodes. The logged hash is the first half of the code's
+/// SHA-256; the code itself is not logged. `erl -remsh` gets a message that the node cannot evaluate Erlang.
 #[derive(Debug, Clone)]
 pub struct Remsh {
     sessions: usize,

@@ -245,6 +245,8 @@ impl Web {
     ///
     /// `render` must return the Prometheus text format. With `metrics-exporter-prometheus`, pass
     /// `move || handle.render()`.
+    ///
+    /// If your application has no recorder, use `MetricsRecorder::install()`.
     pub fn metrics(mut self, render: impl Fn() -> String + Send + Sync + 'static) -> Self {
         self.metrics = Some(Arc::new(render));
         self
@@ -298,6 +300,8 @@ impl Web {
     ///
     /// Notebooks autosave after a few seconds, so the most recent edits are lost when the application exits.
     /// [`serve`](Web::serve) also saves them at shutdown.
+    ///
+    /// Unlike `serve`, the router does not limit connections or slow clients, so your application must do that.
     pub fn router(self) -> Router {
         self.build().0
     }

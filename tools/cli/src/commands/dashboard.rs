@@ -36,9 +36,51 @@ Exit codes:
   77  Cookie rejected
   78  Local configuration error, such as a port that is in use";
 
+const DASHBOARD_DETAILS: &str = "\
+Pages:
+  /                            Problems, nodes and their connections
+  /top                         Top processes of all nodes
+  /services                    Replicas, hosts of entities, the owner of an id
+  /names?from=NODE             Global names and NodeRegistry services
+  /events                      The last 1000 node and discovery events
+  /doctor?node=NODE&peer=NODE  The doctor's checks, at most once in 15 s
+  /snapshot, /snapshot.json    The whole cluster in one document
+  /n/NODE                      System information, limits, peers, topologies
+  /n/NODE/charts               Up to 15 minutes of memory, load and traffic
+  /n/NODE/processes            The top 50 to 1000 processes
+  /n/NODE/processes/0.123.0    One process, with its links, monitors and stack
+  /n/NODE/applications?app=A   Applications, and the process tree of one
+  /n/NODE/ports                Ports and sockets
+  /n/NODE/ets                  ETS tables; ?all=true adds system and private
+                               ones
+  /n/NODE/memory               Memory by category, and allocators
+  /n/NODE/distribution         Traffic and queue size for each peer
+  /n/NODE/functions?module=M   Modules and their exported functions
+  /n/NODE/stored/KIND          Failing and parked work
+
+  NODE can omit the host if the name is unique. Process lists take the
+  parameters sort, dir, limit and q, which searches pids, names and functions.
+  They sort by memory, queue or reductions per second (reductions). /top also
+  sorts by growth, and a node's list by total reductions (total).
+
+  On a process's page, ?creation= identifies the node's incarnation. With
+  --reveal, ?reveal=messages, dictionary or state shows a snapshot.
+
+Old data:
+  The 256 most recently opened pages are kept for when their node stops
+  responding. JSON requests for such a node's lists fail instead of returning
+  old data. If a query times out while its node still responds, the page reports
+  a slow query and shows the last result.
+
+Sessions:
+  A session expires after 8 hours without a request or an open page, and after 7
+  days at the latest. After five wrong tokens or passwords, the client's address
+  must wait. The delay doubles with each failure, up to a minute.";
+
 /// The arguments of `beamline dashboard`.
 #[derive(Debug, Args)]
 #[command(after_help = DASHBOARD_HELP)]
+#[command(after_long_help = format!("{DASHBOARD_HELP}\n\n{DASHBOARD_DETAILS}"))]
 pub(super) struct DashboardArguments {
     /// Nodes whose cluster to monitor, as NAME@HOST or just NAME for a local node [default: all nodes registered with
     /// the local epmd]

@@ -39,9 +39,71 @@ Exit codes:
   2  Invalid arguments
   3  The checks could not finish";
 
+const DOCTOR_DETAILS: &str = "\
+Connection problems are findings, so they exit with 1.
+
+A check passes if:
+  config     The cookie and topologies on this machine are valid.
+  name       The local and remote node names are compatible.
+  dns        The host resolves to an address.
+  epmd       epmd has a port for the node.
+  tcp        That port accepts connections.
+  handshake  The node has the expected name and distribution flags.
+  cookie     The node accepts the cookie.
+  mesh       Every reachable node lists the others as peers. C and Java nodes
+             cannot be asked for theirs.
+  strategy   Each local topology finds the node when run once, and the node
+             reports no discovery errors.
+  impact     No hash ring would give keys to a Rust node or a tool, and no Horde
+             quorum would count a Rust node.
+  entities   The node can run its entities and commit their changes.
+
+Names and epmd:
+  BL202 also covers listed nodes that mix short and long names, and a BEAM node
+  that was started with --name app@web1, whose host has no dot. For the doctor's
+  own --name, such a host is only a warning if the target's name is short too.
+
+  If epmd does not know a local node, the doctor looks for a process with that
+  name on its command line, and reports the epmd port that it uses. This needs
+  Linux, and either the node's user or root.
+
+Discovery:
+  The doctor listens for heartbeats, but sends none. For gossip, it waits up to
+  5.5 s if the node has no peers. For postgres, it waits for one heartbeat
+  interval.
+
+Impact:
+  - libring 1.7 is reported with monitor_nodes: true, if the name passes
+    node_whitelist or node_blacklist. node_type: :visible is no fix, because a
+    ring starts with every connected node, even a hidden one.
+  - Cachex 4's Ring router is reported with monitor: true, if the name passes
+    monitor_includes or monitor_excludes. Setting both monitor_type: :visible
+    and :nodes also keeps a hidden node out.
+  - Horde 0.10 is reported with members: :auto and UniformQuorumDistribution.
+    The doctor does not know the Rust node's visibility, so it reports this even
+    if your nodes are hidden.
+
+  Without --rust-node, the doctor tests the name rust_app on the node's host. It
+  reads the libraries' start options, lists no processes, and changes nothing.
+  Only the names of rings and supervisors, and a pattern that admits a tested
+  name, leave the node.
+
+Entities:
+  BL701  The node's requests to its store have failed for 3 s, it has no lease,
+         or its store or settings differ from those of the other hosts.
+  BL702  The node is on standby, and reports no cause. An older release shows
+         only this when its database is down.
+  BL703  The database rejected an entity's change, or could not finish it,
+         within the last minute.
+  BL704  Messages wait for a kind that no connected node hosts.
+
+  Only BL701 is an error. The `beamline stored` commands print the problems of
+  their kind to stderr before they run.";
+
 /// The arguments of `beamline doctor`.
 #[derive(Debug, Args)]
 #[command(after_help = DOCTOR_HELP)]
+#[command(after_long_help = format!("{DOCTOR_HELP}\n\n{DOCTOR_DETAILS}"))]
 pub(super) struct DoctorArguments {
     /// Nodes to check, as NAME@HOST or just NAME for a local node. If you list several, they must be connected to each
     /// other [default: all nodes registered with the local epmd]

@@ -10,9 +10,64 @@ use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::print;
 
+const DETAILS: &str = "\
+Errors:
+  K01       A workload's selector does not match its pods
+  K03       A service does not select the pods
+  K04, K05  A service is missing or is not headless, its DNS name is malformed,
+            or the pods do not use the cluster's DNS
+  K06       The host in the node name does not resolve to the pod
+  K07, K08  The strategy expects another base name or host format, or a release
+            lacks RELEASE_DISTRIBUTION=name
+  K09, K10  The service account has no role, the pods do not get its token, or
+            the role does not allow `list`
+  K11       Namespaces differ
+  K17       The strategy is missing or unsuitable
+  K18       A cookie is missing, or cookies differ
+  K19       The strategy's selector does not match the pods or, for endpoints,
+            their service's labels
+  K20       The node or its epmd only listens on loopback
+  K21       The nodes disagree about epmd, its port or TLS, or a node has no
+            epmd or does not listen
+
+Warnings:
+  K02       Two workloads select the same pods
+  K12, K13  The distribution port is random, or is not declared
+  K14       Discovery finds a pod that runs no node
+  K15       A headless service has no ports
+  K16       Gossip needs multicast
+
+  K21 reads the flags in the manifests. It is a warning if the image may have
+  further ones, or if the nodes can still connect in one direction.
+
+Nodes:
+  A container counts as a node if it has a node name, port 4369, or a variable
+  such as RELEASE_COOKIE or PHX_HOST. If none does, the command checks the
+  containers that get their pod's IP address. Failing that, it checks those
+  behind a headless service, or all containers if it has found a topology. It
+  exits with 78 if the manifests contain no node or cannot be read.
+
+Settings:
+  The node name comes from --name, --sname, RELEASE_NODE or -name in ERL_AFLAGS,
+  or from the project's rel/env.sh.eex, rel/vm.args.eex or rel/vm.args.
+
+  Discovery comes from DNS_CLUSTER_QUERY, LIBCLUSTER_STRATEGY or
+  LIVEBOOK_CLUSTER, or from the project's
+  config/{runtime,releases,prod,config}.exs and the top two levels of lib/, also
+  under apps/.
+
+  If exactly one ConfigMap has an env.sh, vm.args or runtime.exs, that file
+  takes precedence over the project's.
+
+Limits:
+  Variables over 4096 bytes and selectors with operators other than = are not
+  checked. A file can be nested 100 levels deep, and its anchors and aliases can
+  expand to 64 MiB.";
+
 #[derive(Debug, Subcommand)]
 pub(super) enum K8sCommand {
     /// Find mistakes that would prevent nodes from connecting (exits with 1 on errors)
+    #[command(after_long_help = DETAILS)]
     Check(K8sCheckArguments),
 }
 

@@ -30,6 +30,42 @@ Examples:
   beamline logs @all --via app_a -f -l warning   Follow a cluster's warnings
   beamline logs --for 1m --grep 'order 4[0-9]'   Search for one minute";
 
+const DETAILS: &str = "\
+Output:
+  Events go to stdout, and status lines to stderr. --json prints objects with
+  time, node, level, source and message. Times come from each node's clock. A
+  line waits 250 ms for earlier lines from other nodes, so a slower node's lines
+  can appear out of order.
+
+  Span fields are not shown, and Logger metadata only if a custom formatter
+  prints it. A Rust node's TRACE events appear as debug.
+
+Formatting on a BEAM node:
+  An event passes the primary filters, and then goes to the first handler whose
+  filters accept it, starting with the console. The handler's level is ignored.
+  If every handler rejects the event, it is not shown.
+
+  - Elixir's formatter applies inspect, the translators,
+    :translator_inspect_opts and :truncate.
+  - Erlang's applies depth, chars_limit, max_size and report_cb.
+  - A custom formatter's whole output is shown, including any time and metadata.
+
+  If a filter or formatter raises, the message is \"(cannot format this event)\".
+  Filters, formatters and Inspect implementations run once more in the process
+  that logs, so a slow one delays that process.
+
+Limits:
+  Messages are cut at 8192 characters (bytes on Rust nodes), and on Elixir nodes
+  after 1000 terms of one value. Up to 8 commands can read one node at a time.
+
+  If a level exceeds --rate by 100 events, a BEAM node skips that level and
+  those below it for the rest of the second.
+
+Failures:
+  With a group, a node that lacks the logs layer is skipped, and the command
+  fails if all do. Any other failure on a node fails the command, except with
+  --follow, which retries.";
+
 const LAYER_ADVICE: &str = "\
 the program does not export them; enable Beamline's feature `logs`, and add:
     use tracing_subscriber::prelude::*;
@@ -38,6 +74,7 @@ the program does not export them; enable Beamline's feature `logs`, and add:
 
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
+#[command(after_long_help = format!("{HELP}\n\n{DETAILS}"))]
 pub(super) struct LogsArguments {
     /// Run until Ctrl-C, and include nodes that join or restart
     #[arg(short, long, conflicts_with = "duration")]

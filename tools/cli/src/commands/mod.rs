@@ -53,17 +53,40 @@ Examples:
   beamline env                                  Show environment settings
 
 Exit codes:
-  0   Success
-  1   The expression failed
-  2   Invalid arguments
-  69  Node unreachable
+  0   Success, possibly with warnings
+  1   An expression, a cell or a check failed, or no node matched
+  2   Invalid arguments, an invalid expression, or an unreadable notebook
+  3   The doctor timed out, or could not run a selected check
+  69  Node unreachable or connection lost
+  74  A notebook could not be saved
   75  Timed out
   77  Cookie rejected
-  78  Local configuration error";
+  78  Local configuration error, such as a port in use or no terminal
+  130 `notebook run` was interrupted";
+
+const MAIN_DETAILS: &str = "\
+The exit code does not depend on the output format. A closed pipe, as in `|
+head`, counts as success.
+
+Targets:
+  You can paste a node's name with the quotes in which `rpc` prints it. For
+  @app=NAME, the application of a Rust node with observer(true) is the program's
+  file name.
+
+Control characters:
+  Control characters from a node are printed as escapes, such as \\e and \\r, even
+  into a pipe. To get a string unchanged, return it with `rpc -o json`.
+
+  - In names, log lines and status reports, line breaks and colours are escaped.
+  - Errors from an expression keep their line breaks, with the following lines
+    indented, and lose their colours.
+  - Values and printed text keep their line breaks. Only an interactive shell
+    shows their colours, until the end of that write.";
 
 /// Inspect, debug and join clusters of Rust, Elixir and Erlang nodes
 #[derive(Debug, Parser)]
 #[command(name = "beamline", version, after_help = MAIN_HELP, arg_required_else_help = true)]
+#[command(after_long_help = format!("{MAIN_HELP}\n\n{MAIN_DETAILS}"))]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     pub(crate) command: Command,

@@ -29,8 +29,26 @@ Examples:
   beamline rpc @all 'Node.self()' --via app_a   Evaluate on every node
   beamline rpc @app=shop 'node()' --via app_a   Evaluate wherever shop runs";
 
+const RPC_DETAILS: &str = "\
+Output:
+  Anything that the expression prints goes to stdout before the value. On an
+  Elixir node, a timeout or a closed pipe, as in `| head -1`, stops the
+  expression.
+
+  -o json writes atoms and binaries as strings, tuples and sets as arrays,
+  keyword lists and maps as objects, and dates and times in ISO 8601. It leaves
+  out the fields that inspect hides. A struct whose Inspect shows no fields
+  becomes its inspected text.
+
+Several nodes:
+  The command prints one line per node, sorted by name, and exits with the code
+  of the first node that failed. Errors and printed text go to stderr, prefixed
+  with the node's name. With -o json, an error also produces a line:
+  {\"node\":..,\"error\":..}.";
+
 #[derive(Debug, Args)]
 #[command(after_help = RPC_HELP)]
+#[command(after_long_help = format!("{RPC_HELP}\n\n{RPC_DETAILS}"))]
 pub(super) struct RpcArguments {
     /// Target node, as NAME@HOST or just NAME for a local node. For several nodes, use @all, @elixir, @rust or
     /// @app=NAME

@@ -17,9 +17,50 @@ Examples:
   beamline shell --remsh app@db1       Open a shell on a running node
   beamline shell --name me@127.0.0.1   Start a new node with a shell";
 
+const SHELL_DETAILS: &str = "\
+Keys:
+  Tab        Complete a module, function, variable or node name
+  Ctrl-R     Search the history
+  Alt-Enter  Start a new line
+  Ctrl-O     Edit in $VISUAL or $EDITOR
+  Ctrl-C     Cancel the running expression, also at a prompt of IO.gets
+  Ctrl-D     Exit, or return :eof at a prompt of IO.gets
+
+  A line that starts with an operator, such as |> Enum.sort(), continues from
+  the last value. A line with only #iex:break discards an incomplete expression.
+  If stdin is not a terminal, the shell evaluates the expressions from it in
+  order. It respects NO_COLOR and TERM=dumb.
+
+History:
+  The history is in $XDG_STATE_HOME/beamline/history, by default under
+  ~/.local/state, in a folder that only you can read. Lines that start with a
+  space are not saved.
+
+On an Elixir node:
+  Variables, imports and v() are stored in a process that exits with the shell.
+  If the node has IEx, that provides completion and the helpers. From Elixir
+  1.15, compiler warnings and errors appear with the result. Elixir 1.14 prints
+  them to the node's stderr.
+
+On a Rust or Erlang node:
+  h lists the helpers, such as v(), i, flush(), exports and pid. The shell keeps
+  the last 20 values and 1000 messages.
+
+  On an Erlang node, you can also use GenServer.call and the functions in Node,
+  Process, Port and System that wrap an Erlang function. The node searches its
+  disk for the Elixir module only on the first call to each function in a
+  session.
+
+Without --remsh:
+  A node's own shell can also use functions that peers cannot call:
+  Node.connect, Node.disconnect, Node.ping, send and :global.whereis_name.
+  :rpc.call and :erpc.call go directly from the shell to any node. The node
+  stops when its shell exits.";
+
 /// The arguments of `beamline shell`, which match the flags of `iex`.
 #[derive(Debug, Args)]
 #[command(after_help = SHELL_HELP)]
+#[command(after_long_help = format!("{SHELL_HELP}\n\n{SHELL_DETAILS}"))]
 pub(super) struct ShellArguments {
     /// Open the shell on this node, given as NAME@HOST or just NAME for a local node
     #[arg(long, value_name = "NODE")]

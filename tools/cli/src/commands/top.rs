@@ -21,9 +21,22 @@ Examples:
   beamline top app_a --sort queue     Find the longest message queues
   beamline top app_a --json -n 5      Print the top five as JSON";
 
+const TOP_DETAILS: &str = "\
+What is measured:
+  - The list has each node's top 50 in each measure, and a search covers only
+    the list. Rates cover up to 250 000 processes per node.
+  - Memory includes the large binaries that a process refers to, so a shared
+    binary counts for each holder.
+  - If the listed processes leave 16 MiB of a node's binaries unexplained, each
+    scan asks up to 100 000 other processes for theirs. A note gives the rest,
+    which is usually in ETS tables or persistent terms.
+  - Growth compares the low points of the last minute, to discount garbage, and
+    ignores a rise under 32 KiB.";
+
 /// The arguments of `beamline top`.
 #[derive(Debug, Args)]
 #[command(after_help = TOP_HELP)]
+#[command(after_long_help = format!("{TOP_HELP}\n\n{TOP_DETAILS}"))]
 pub(super) struct TopArguments {
     #[command(flatten)]
     cluster: ClusterArguments,

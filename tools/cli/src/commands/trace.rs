@@ -30,6 +30,39 @@ Examples:
   beamline trace Shop.Cart.add @all --via shop1   Any arity, on every node
   beamline trace ets:delete/1 rabbit --for 10m    Wait for a rare call";
 
+const DETAILS: &str = "\
+Output:
+  --json prints objects with time, node, pid, function and event. A call adds
+  arguments and caller. A return, error, exit or throw adds value and
+  duration_ns. After a tail call, the VM reports the function that will receive
+  the result as the caller.
+
+  Each value is shown with up to 1000 characters. An Elixir node formats it with
+  inspect, also for Erlang functions. If an Inspect implementation raises, the
+  struct appears as #Account<inspect failed>. If it hangs, the trace shows
+  nothing more and ends on time.
+
+Limits:
+  - --max is at most 1000. Calls beyond --rate run untraced.
+  - Without --burst, a call that never returns blocks the trace until its
+    process exits. With it, up to --rate calls can be copied before the first is
+    measured.
+  - If a process has a heap of over 8 MiB when the trace starts, its calls are
+    shown without values. With --rate N or --max N below 8, the limit is 64 MiB
+    / N.
+  - The trace stops at the first call whose copies exceed 64 MiB. The tracer's
+    own heap can take another 192 MiB. Large binaries are not copied.
+
+Other tracers:
+  A node runs one `beamline trace` at a time, because the limits use its only
+  trace control word. From OTP 27, the trace works alongside dbg or recon_trace.
+  On older releases, the command fails if it finds another tool's tracer or
+  patterns, and leaves them unchanged.
+
+Failures:
+  With a group, a node that lacks the function is skipped, and the command fails
+  if all do. Any other failure on a node fails the command.";
+
 const MAX_DURATION: Duration = Duration::from_secs(3600);
 
 /// The node ends the trace. The tool only steps in if the node is this late.
@@ -37,6 +70,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
+#[command(after_long_help = format!("{HELP}\n\n{DETAILS}"))]
 pub(super) struct TraceArguments {
     /// Public or private function, such as Shop.Cart.add/2 or lists:seq/2. The arity is optional
     function: Function,

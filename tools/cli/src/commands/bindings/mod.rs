@@ -29,8 +29,49 @@ Examples:
   beamline bindings rust shop Shop.Stock > src/stock.rs
   beamline bindings elixir pricing Pricing > lib/pricing.ex";
 
+const DETAILS: &str = "\
+Types in a Rust client:
+  integer(), non_neg_integer(), ranges   i64, u64
+  float(), boolean(), String.t()         f64, bool, String
+  binary(), atom(), pid(), reference()   Binary, Atom, Pid, Reference
+  Lists, and tuples of up to 12          Vec, tuples
+  Maps by string, atom or integer        BTreeMap
+  Structs, and maps with fixed keys      A generated struct
+  Date, Time, (Naive)DateTime, Range     The types in beamline::term::elixir
+  t | nil                                Option
+  {:ok, t} | {:error, e}                 Result
+  Other unions of atoms, tagged tuples   A generated enum
+
+  Anything else is a Term in a reply, and impl Serialize as an argument. That
+  includes opaque types, the recursive part of a type, and functions without a
+  spec. An integer in a reply that does not fit is an error. None is sent as
+  nil, also under an optional key.
+
+  The command follows types into at most 64 other modules. It expands a spec to
+  at most 32 levels and 5000 types.
+
+Functions in a Rust client:
+  fresh? becomes is_fresh, and new! becomes new_or_raise. The lowest arity gets
+  the plain name, and the others a suffix: take, take_2. Macros, functions with
+  @doc false and functions with more than 12 arguments are left out.
+
+  Comments keep only their first paragraph, so they contain no doctests. If the
+  module has no documentation, the command warns. The client then lacks
+  comments, parameter names and the types of calls that use default arguments.
+
+Types in an Elixir module:
+  Argument types come from their Deserialize implementations. Untagged enums and
+  the recursive part of a type are term(). Fields with the charlist or undefined
+  helper are described as if they had none. A function whose name `def` cannot
+  define is skipped with a warning.
+
+  A date, decimal, address or set with its serde helper is Date.t() or the like.
+  Without the helper, an argument is the union of that and the Rust type's own
+  form.";
+
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
+#[command(after_long_help = format!("{HELP}\n\n{DETAILS}"))]
 pub(super) struct BindingsArguments {
     /// Language to write
     language: Language,

@@ -21,6 +21,17 @@ Exit codes:
   78  Local configuration error
   130 Stopped by Ctrl-C or SIGTERM; the report is still printed";
 
+const NOTEBOOK_RUN_DETAILS: &str = "\
+Cells run in order, and branches run concurrently. The command fails if a cell
+does, even one that is set to continue on error. --timeout cancels the cells
+that are still running.
+
+The run is not interactive. Reads such as IO.gets return {:error, :enotsup},
+Kino inputs have their default values, and the event streams of controls end
+immediately.
+
+The rustdoc of beamline::web::headless::Report::json lists the JSON fields.";
+
 const NOTEBOOK_HELP: &str = "\
 Opening a notebook does not run its cells. Anyone with the printed link can run
 code on every node that accepts the cookie.
@@ -39,10 +50,92 @@ Exit codes:
   77  Cookie rejected
   78  Local configuration error";
 
+const NOTEBOOK_DETAILS: &str = "\
+Kino:
+  Outputs    DataTable, Tree, Markdown, Text, Mermaid, Image, Shorts, render,
+             inspect, nothing, interrupt!
+  Layout     Layout.grid, Layout.tabs, Frame
+  Input      text, textarea, password, number, range, select, checkbox, url,
+             color, date, utc_time, utc_datetime
+  Control    button, form, keyboard, interval, stream, tagged_stream, subscribe
+  Listeners  listen, async_listen, animate, periodically
+  Process    sup_tree, app_tree and their render_ forms
+
+  Only Elixir nodes have Process.seq_trace and render_seq_trace, start_child,
+  terminate_child, tmp_dir, Kino.ETS, Kino.RPC and a table's :formatter.
+
+  Audio, Video, Download, JS, JS.Live and SmartCell are not supported, nor are
+  file, image and audio inputs. Kino.HTML is shown as source. The options to:
+  and temporary: are ignored. Tab, Esc and shortcuts cause no keyboard events.
+  An unsupported function fails with an error that names its package, unless an
+  Elixir node has that package.
+
+  All viewers share the inputs, and changing one outdates the cells that have
+  read it. Passwords of at least four characters are masked in output, unless
+  the code transforms them. A cell's listeners and children stop when it is
+  rerun or deleted.
+
+VegaLite:
+  Marks       line, bar, area, point, circle, square, rule, tick, text, rect,
+              arc
+  Encodings   Position, colour, size, shape, opacity, dashes, tooltips, time and
+              log axes, stacks, bins, aggregates
+  Views       Layers, facets, concat, repeat, Kino.VegaLite.push
+  Transforms  filter, calculate, fold, aggregate, joinaggregate, bin, timeUnit
+
+  Other marks and transforms, interactive selections, data from a URL and
+  VegaLite.Convert are not supported. An unsupported chart becomes a table of
+  its data, with the name of the missing feature. Times are in UTC.
+
+Mermaid:
+  Flowcharts, sequence diagrams and state diagrams are drawn, also in text
+  cells. Other kinds are shown as source. Colours are ignored.
+
+Cells:
+  - Erlang cells run on Erlang and Elixir nodes, and can define modules. They
+    share variables with Elixir cells: count is Count. Python cells do not run.
+  - A branch section sees the variables at the end of its parent. It runs
+    concurrently with later sections, which do not see its variables.
+  - A failed cell aborts the queued cells below it, unless it is set to continue
+    on error. Those cells see the variables bound above it.
+  - Cancelling a cell kills its process on an Elixir node, and otherwise cancels
+    its pending call. The variables of other cells are kept. A node that does
+    not confirm this within 5 s is considered lost.
+  - Smart cells show their code. Editing one makes it an ordinary cell.
+  - On a Rust or Erlang node, a call result over 64 MiB closes the connection.
+
+Saving:
+  Set autosave_interval_s in a notebook's metadata to change the delay of 5 s,
+  or to null to disable autosave. Ctrl+S, \"Close\", Ctrl-C, SIGTERM and SIGHUP
+  also save. The file keeps its owner, group, mode, ACL and links. A read-only
+  file is never changed, even by root.
+
+  If a notebook cannot be saved at exit, a private copy goes to the first of
+  these folders that has room: $XDG_STATE_HOME/beamline/recovered (by default
+  under ~/.local/state), $TMPDIR, /var/tmp, /dev/shm.
+
+  In an edited text cell, a # or ## heading becomes ###, because it would start
+  a section. \"Save outputs\" writes outputs without colours. The first edit
+  removes Livebook's signature, so Livebook will ask again for access to the
+  notebook's secrets and remote files.
+
+Security:
+  Only .livemd files inside the opened folder are accessible, up to 16 MiB each.
+  In text cells, HTML is escaped and images become links. Links can only point
+  to this site, or to http, https and mailto URLs.
+
+  A cookie that you enter in the sidebar stays in memory. It is used only for
+  that node, and only until the notebook detaches.
+
+  Attaching, running a cell and sending input are logged to the target
+  beamline::audit, with the session and the node. A run adds the first 12 hex
+  digits of the code's SHA-256. Code and input are never logged.";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum NotebookCommand {
     /// Run every cell of a notebook without a browser
     #[command(after_help = NOTEBOOK_RUN_HELP)]
+    #[command(after_long_help = format!("{NOTEBOOK_RUN_HELP}\n\n{NOTEBOOK_RUN_DETAILS}"))]
     Run(Box<NotebookRunArguments>),
 }
 
@@ -106,6 +199,7 @@ fn parse_binding(text: &str) -> Result<(String, String), String> {
 /// The arguments of `beamline notebook`.
 #[derive(Debug, Args)]
 #[command(after_help = NOTEBOOK_HELP, args_conflicts_with_subcommands = true)]
+#[command(after_long_help = format!("{NOTEBOOK_HELP}\n\n{NOTEBOOK_DETAILS}"))]
 pub(crate) struct NotebookArguments {
     #[command(subcommand)]
     pub(crate) command: Option<NotebookCommand>,

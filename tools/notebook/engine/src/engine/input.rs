@@ -1,4 +1,8 @@
 //! Input requests from cells, such as `IO.gets`, and the viewers' replies.
+//!
+//! Anyone who can run cells can reply, and the first reply wins. The prompt and the reply are then added to the output,
+//! as in a terminal, where `:eof` appears as `^D`. Processes that a cell has spawned can still read after it has
+//! finished. Cancelling the cell removes the prompt.
 
 use std::sync::{Arc, Weak};
 

@@ -1,4 +1,7 @@
 //! Saving a notebook, and resolving conflicts with changes on disk.
+//!
+//! After another program has changed or deleted the file, the notebook cannot be saved or closed until a visitor
+//! chooses a version. On reload, cells that exist in both versions keep their output.
 
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};

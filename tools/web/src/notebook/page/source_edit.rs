@@ -1,4 +1,7 @@
 //! Applies a visitor's edit to a cell's source, without overwriting concurrent edits that their page has not shown yet.
+//!
+//! If two visitors edit the same cell, the page shows both versions to choose from. If a sign-in expires or the program
+//! restarts, the page keeps its text, and sends it once the visitor has signed in again in another tab.
 
 use beamline_livemd::Id;
 use data_encoding::HEXLOWER;
