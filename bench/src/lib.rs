@@ -12,6 +12,20 @@
 //!
 //! `LIMIT` is a duration (`400ms`) or a count (`1000x`). A rival that cannot execute a command replies with
 //! `failed REASON`. `bench.erl` implements the same protocol.
+//!
+//! # Profiling
+//!
+//! Counting instructions or system calls needs a fixed number of calls, which you can request through this protocol:
+//!
+//! ```text
+//! $ export ERL_EPMD_PORT=14369
+//! $ bench/target/release/rival_beamline serve        # prints: ready NODE
+//! $ echo "calls erpc 1 10000x" | valgrind --tool=callgrind bench/target/release/rival_beamline client NODE
+//! $ echo "calls erpc 64 64000x" | strace -c -f bench/target/release/rival_beamline client NODE
+//! ```
+//!
+//! To see where the time goes, attach `perf record -e cpu-clock -p PID` to either end. For the codec, run
+//! `bench/target/terms/terms encode|decode NAME TIMES`.
 
 #[cfg(feature = "network")]
 pub mod asynchronous;

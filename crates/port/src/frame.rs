@@ -1,4 +1,21 @@
 //! Reading frames from the pipe. The service crate defines their format and their kinds.
+//!
+//! # How a pipe differs from a service
+//!
+//! A call is only the term, and `{Module, Function, Arguments}` selects another module than the child's. The program
+//! first writes `\0beamline\0\x01`. Each end then names its newest version under the key `protocol`, in `START` and
+//! `READY`. An end that names none has version 1, and gets no `PART`, `RESOURCE`, `CALLBACK` or module name. Version 2
+//! adds:
+//!
+//! | kind | from | payload |
+//! | --- | --- | --- |
+//! | 19 `CALLBACK` | program | `{Module, Function, Arguments}`, under an id of the program's. The VM answers with `RETURN` or `RAISE`, unless it gets `CANCEL`. |
+//! | 20 `TAKEN` | program | empty. It has read one `PART`. The VM stays at most three parts ahead, since nothing can overtake what is in a port's queue. |
+//!
+//! The payload of `STOP` is the number of milliseconds for which the program's node can drain, or `nil`.
+//!
+//! In version 3, a callback from a method has `<<0, Call:64>>` after its version byte. A `LOG` frame has that call's id
+//! in its header.
 
 use std::io::{self, Read};
 

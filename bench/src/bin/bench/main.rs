@@ -2,6 +2,43 @@
 //! results.
 //!
 //! `cargo xtask bench` builds and runs it. See `docs/internals/benchmarks.md`.
+//!
+//! # Suites
+//!
+//! | suite | measures |
+//! | --- | --- |
+//! | `services` | echoing one integer, or 20 bare maps, structs or Ecto rows of 10 fields, through a service. A row has a UUID, two `DateTime`s, a `Decimal` and `__meta__`. The *generated* rows use the Elixir modules from `Bindings`, and the others `Beamline.call`. It also calls at a fixed rate, alone and next to a stream; each latency counts from the time at which the call was due. |
+//! | `calls`, `mixed`, `tls` | echoing one integer over one connection. erl_rpc stalls on delayed ACKs, so it also runs with `quickack 1`. |
+//! | `oneway` | sending binaries until the receiver confirms all of them |
+//! | `connect` | the epmd lookup and the handshake, with a cold and a warm CPU |
+//! | `memory`, `processes` | the resident memory of a node, a connection and a process, and a message around a ring |
+//! | `mesh`, `names`, `pubsub` | connecting all nodes at once, registering a global name, and broadcasting to 10 000 subscribers |
+//! | `methods` | calls to `#[service]` and `#[entity]` through their clients, next to closures and a `GenServer` that get the same terms |
+//! | `stored` | on a private PostgreSQL with fsync: `transfers` next to three forms of SQL, with all balances and events checked; the `costs` of a lone message, a large state and many readers; empty `jobs` next to a `SKIP LOCKED` queue; and a host with a `backlog` of a million jobs, or up to a million `alarms`. Name parts to run only those. It prints its tables, and does not record them. |
+//! | `entities` | calls to a running entity next to `call_server`, starting entities next to registering global names, and the resident memory of an entity without state |
+//! | `costs` | instructions and allocations under Valgrind, where `call` includes a task that a quick function does not need |
+//! | `structs`, `build` | decoding into Rust structs, and compiling the library |
+//!
+//! epmd runs in its own session, like a daemon. Otherwise it would compete with each of 200 nodes for the CPU.
+//!
+//! OTP's schedulers spin before they sleep, which lowers its latency and raises its CPU time. `edp_client` is missing
+//! because it only implements a handshake that OTP 25 rejects.
+//!
+//! # Failover
+//!
+//! `failover` and `flapping` run the tests in `tests/tests/it/failover`. The long tests also run both, with a debug
+//! build, in which a hand-over takes much more CPU time. `BEAMLINE_FLAPPING_SECONDS` sets the duration of
+//! `failover::long_flapping` there.
+//!
+//! | event | how it is measured |
+//! | --- | --- |
+//! | a host is killed, freezes or vanishes | One of three hosts gets `SIGKILL` or `SIGSTOP`, or its network namespace loses all packets. The clients call the other two. |
+//! | a rolling deployment | Each of three hosts drains and starts again, and the next follows as soon as it is ready. The clients call all three. |
+//! | a lone node starts | The time counts from the start of the process until a deposit is acknowledged. |
+//! | the primary vanishes | A proxy holds back all of its traffic, and closes no connection. A synchronous standby is promoted at once, or 20 s later, when the leases have lapsed. |
+//!
+//! `flapping` runs ten hosts with five kinds under load, next to two spinning threads for each core. It fails if any
+//! shard changes its owner. On a larger machine, start it with `taskset -c 0,1`.
 
 mod build;
 mod calls;

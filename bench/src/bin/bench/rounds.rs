@@ -1,6 +1,8 @@
 //! Runs measurements in rounds. Each round measures every row once, so background load affects all rows equally.
 //!
 //! A round is discarded if other processes used more than 0.4 of a core.
+//!
+//! In tables of calls, the rows take turns to go first, because the first one starts on an idle CPU.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Server calls: monitor the server, send the request, and receive the reply through an alias.
+//!
+//! The monitor and the request are queued together. The demonitor waits for the writer task, so it can share a write
+//! with the caller's next request.
 
 use std::future::poll_fn;
 use std::pin::Pin;

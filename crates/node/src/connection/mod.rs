@@ -2,6 +2,14 @@
 //!
 //! Outgoing signals go through [`send_state`] and [`queue`]. The [`reader`] passes incoming frames to a
 //! [`ConnectionHandler`], so this module knows nothing about processes or calls.
+//!
+//! # When a peer stops reading
+//!
+//! - Messages and calls fill its send queue, and their senders wait in turn. Large messages have a separate budget.
+//! - Replies from functions and timers wait in tasks. A server buffers 1 MiB of replies, and then stops receiving.
+//! - Signals that cannot wait, such as `DOWN` and ticks, use a reserve. Exit notifications use only half of it and then
+//!   wait like replies, so the exit of a process with thousands of monitors does not close a connection.
+//! - Once the reserve or the waiting replies exceed their limit, the peer is disconnected as `Flooded`.
 
 pub(crate) mod accept;
 mod backpressure;

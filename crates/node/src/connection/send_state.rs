@@ -6,6 +6,8 @@
 //! A single signal is written by its sender, which saves a wake-up. Under load, signals accumulate and the writer task
 //! is woken once to write them all. Signals that the reader produces while handling a batch go out in one write after
 //! it.
+//!
+//! With a single caller, neither end waits for more signals to batch, because yielding wakes another worker.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;

@@ -1,4 +1,7 @@
 //! The parts of higher crates that a drain waits for: clients with pending calls, hosts with state, and HTTP servers.
+//!
+//! Until their work has finished, a replica still takes calls from its own node, whose clients use it if no other is
+//! left.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;

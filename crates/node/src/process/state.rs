@@ -1,4 +1,8 @@
 //! The shared state of a local process: its mailbox, links, monitors, flags and exit reason.
+//!
+//! Senders of messages lock only the mailbox. A second lock protects the links, monitors, aliases and `trap_exit`. The
+//! signals that a change causes, including those to the process itself, are queued under that lock, so they go out in
+//! the order of the changes.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -1,4 +1,14 @@
 //! The infrastructure shared by every page: the HTTP server, access control, layout and live updates.
+//!
+//! A request passes through these modules:
+//!
+//! - `server` enforces the limits on clients.
+//! - `access/guard` checks the host name, the session or token, and the form's origin.
+//! - `page` has the route's `Page` load its view, and renders that as HTML inside `layout`, as JSON or as events.
+//! - For events, `live` sends the `<main>` element and then its changed parts, which `assets/live.js` merges in.
+//!
+//! A request that changes state is an `Action`. Its route exists only if the site grants the permission, and its
+//! handler takes a `Permit` as proof.
 
 pub(crate) mod access;
 mod action;

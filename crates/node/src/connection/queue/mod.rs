@@ -2,6 +2,9 @@
 //!
 //! Small messages go first, then fragments of large messages in round-robin order. A signal never overtakes an earlier
 //! one between the same pair of processes. This module knows nothing about time, sockets or tasks.
+//!
+//! A message over 72 KiB is large, and is sent in fragments of 64 KiB if the peer supports them.
+//! `Control::may_overtake` decides which signals must wait for it.
 
 mod batch;
 #[cfg(test)]

@@ -2,6 +2,10 @@
 //!
 //! `beamline_proto::global::audit` compares the nodes; this task does the I/O. Only the Beamline node whose name sorts
 //! first runs the audit, so the number of requests grows linearly with the cluster.
+//!
+//! A delayed message can do damage later, so the rounds go on for 1.25 tick times. Names are only compared if all
+//! members reply and are connected to each other. A BEAM node's tables `global_names` and `global_locks` are read by
+//! RPC.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

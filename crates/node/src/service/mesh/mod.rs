@@ -3,6 +3,9 @@
 //! `global` builds the mesh of visible nodes, but it never introduces a hidden one. So this task polls one member for
 //! its peers, and dials the other members and the rust-only nodes among the hidden peers. It never dials any other
 //! hidden node, and never disconnects.
+//!
+//! A hidden peer counts as rust-only if it says so when it is asked through the member's `erpc`. For the same lack of
+//! introductions, `service/pg` repeats its `discover` message to each hidden peer until that peer's scope replies.
 
 mod survey;
 

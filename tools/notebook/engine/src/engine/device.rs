@@ -1,4 +1,9 @@
 //! The I/O device that cells print to, read from and call Kino through.
+//!
+//! Nodes do not need Kino. On an Elixir node, the scripts in `tools/scripts/elixir` rewrite each call to Kino or
+//! VegaLite into a request to the cell's group leader, and the local evaluator passes such calls to the same device.
+//! The engine answers from the notebook's Kino store. Only functions that need funs or processes, such as
+//! `Kino.listen`, are implemented in both evaluators.
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
