@@ -60,6 +60,12 @@ impl Topology {
     ///
     /// A connection makes the node a member of the cluster, even if its application is still starting. The delay ends
     /// early if the node connects to us or announces itself.
+    ///
+    /// It also ends if another member is connected to the node. There is no delay for a peer that has not restarted, a
+    /// node with a new name, or one that your program calls or connects to.
+    ///
+    /// For two minutes after the loss of a hidden connection, the peer is dialed twice a second. The DNS and epmd
+    /// strategies then poll as often, or with 0.5 s more between polls for every 20 peers.
     pub fn restart_delay(self, delay: Duration) -> Self {
         Self { restart_delay: Some(delay), ..self }
     }

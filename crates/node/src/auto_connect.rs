@@ -11,6 +11,12 @@
 ///
 /// let builder = Node::builder("app_a@127.0.0.1").auto_connect(AutoConnect::Once);
 /// ```
+///
+/// Unlike in OTP, a visible node connects to the nodes that `global` learns about under every policy, because OTP
+/// splits an incomplete mesh. A rust-only node likewise connects to the nodes that its BEAM peers list. Hidden nodes
+/// and nodes with `connect_all(false)` do neither.
+///
+/// Also unlike in OTP, a client with a lost peer's name and a wrong cookie does not lift the block of `Once`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AutoConnect {

@@ -77,6 +77,8 @@ pub struct Limits {
     /// The maximum size of one process's mailbox, in bytes.
     pub mailbox_bytes: usize,
     /// The maximum number of concurrent calls from peers.
+    ///
+    /// This counts spawn requests, calls through `rex`, and queued `block_call`s.
     pub running_calls: usize,
     /// The maximum total size of those calls' arguments, in bytes.
     pub running_bytes: usize,

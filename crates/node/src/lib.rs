@@ -17,6 +17,48 @@
 //! ```
 //!
 //! The `beamline` crate also groups the types for calls, processes, servers, supervisors, names and groups by topic.
+//!
+//! # Wrong calls
+//!
+//! A peer that calls a function wrongly gets Erlang's error reasons. The explanation is in the first stack frame, as
+//! `[error_info: %{cause: text}]`.
+//!
+//! | mistake | reason | text |
+//! | --- | --- | --- |
+//! | an argument of the wrong type | `:function_clause` | `Pricing.quote/1 argument 1 .qty: expected u64, found a binary` |
+//! | a misspelt name or the wrong arity | `:undef` | `did you mean Pricing.quote/1?` |
+//!
+//! The Rust node also logs a wrong argument, at most once in 10 seconds per function. The path and the description are
+//! each cut off after 200 characters. A suggestion only names a function that the caller is allowed to call.
+//!
+//! # Funs
+//!
+//! A capture such as `&Prices.version/0` only names a function. It works with `:erpc`, `Node.spawn`, `:proc_lib.spawn`
+//! and `apply`, under the same access rules as a direct call. An anonymous function (`fn -> .. end`, `&(&1 + 1)`) or a
+//! capture without a module (`&version/0`) is code, which a Rust node never runs.
+//!
+//! | the fun is | error reason |
+//! | --- | --- |
+//! | anonymous | `{:notsup, "cannot run an anonymous function: .."}`; after a cast or a plain spawn, the Rust node logs a warning |
+//! | not exported | `:undef` |
+//! | not allowed for the calling node | `:access_denied` |
+//! | given the wrong number of arguments | `{:badarity, {fun, arguments}}` |
+//! | nested in more than 8 calls of `apply` | `:undef` |
+//!
+//! # Log events
+//!
+//! When you call a function on a BEAM node, that node forwards the function's `Logger` and `:logger` events. The Rust
+//! node logs them to the `tracing` target `beamline::remote`.
+//!
+//! | remote level | `tracing` level |
+//! | --- | --- |
+//! | `debug` | `DEBUG` |
+//! | `info`, `notice` | `INFO` |
+//! | `warning` | `WARN` |
+//! | `error`, `critical`, `alert`, `emergency` | `ERROR` |
+//!
+//! The field `severity` holds the remote level. The fields `node`, `pid`, `mfa`, `file` and `line` show the origin, if
+//! the event includes it. Other metadata is dropped, and reports are printed as Erlang terms.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

@@ -69,6 +69,17 @@ const RECEIVES_PER_BUDGET_UNIT: u8 = 8;
 ///
 /// A process runs as a tokio task. When an exit signal terminates it or its node stops, its code is cancelled at the
 /// current `.await`.
+///
+/// Code cannot be interrupted between two `.await` points. A process that is killed there accepts no more messages, but
+/// runs until its next `.await`. Any process that it links to in that time, such as a new child, gets its exit signal.
+///
+/// Links, monitors and exit signals never wait. For a node that is not connected yet, a process queues them in order,
+/// up to [`Limits::queue_reserve`](crate::Limits::queue_reserve). Further links and monitors fire immediately with
+/// `noconnection`.
+///
+/// A process can exit before it receives a message that was sent ahead of the exit signal, which OTP also allows. An
+/// exit reason that exceeds the decoder's limits, such as 512 MiB of decoded terms, is replaced by `unknown`, with a
+/// warning.
 pub struct Process {
     calls: Arc<Calls>,
     state: Arc<ProcessState>,
@@ -315,6 +326,8 @@ impl Process {
     ///
     /// If the send queue to the caller's node is full, the reply is buffered. When too much is buffered, the next
     /// receive waits until it has been sent.
+    ///
+    /// The buffer holds 1 MiB. Later signals of this process, including its exit, follow the buffered replies.
     pub fn reply(&self, request: &Request, reply: impl Into<Term>) {
         // `encoded` would allocate again to make the bytes shareable.
         let mut out = Vec::with_capacity(64);
@@ -349,6 +362,8 @@ impl Process {
     /// }
     /// # }
     /// ```
+    ///
+    /// A name is resolved once, when the monitor is created.
     pub fn monitor(&self, target: impl Into<Destination>) -> Reference {
         self.processes().monitor(&self.state, target.into(), None, None)
     }
@@ -385,11 +400,16 @@ impl Process {
     /// }
     /// # }
     /// ```
+    ///
+    /// Linking twice creates one link. The reason `kill` has no special meaning when it arrives over a link.
     pub fn link(&self, pid: &Pid) {
         self.processes().link(&self.state, pid);
     }
 
     /// Removes a link. After this returns, no further exit signal arrives through it.
+    ///
+    /// An `EXIT` message that is already in the mailbox stays there. Between nodes, each unlink is acknowledged by id,
+    /// so both sides agree on the result even if it races with a new link.
     pub fn unlink(&self, pid: &Pid) {
         self.processes().unlink(&self.state, pid);
     }

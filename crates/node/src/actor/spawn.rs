@@ -68,11 +68,16 @@ impl Process {
     }
 
     /// Returns the group leader, which handles this process's input and output and can be on another node.
+    ///
+    /// A process inherits its parent's group leader, also across nodes. Processes and calls that the program starts
+    /// directly have the node as their group leader, and the node logs their output.
     pub fn group_leader(&self) -> Pid {
         self.state.group_leader()
     }
 
     /// Makes `leader` the group leader of the local or remote process `pid`.
+    ///
+    /// The change is ordered like other signals.
     pub fn set_group_leader(&self, leader: &Pid, pid: &Pid) {
         self.processes().set_group_leader(&self.state, leader, pid);
     }

@@ -16,6 +16,10 @@ use crate::error_chain::ErrorChain;
 use crate::process::{ProcessState, Processes};
 
 /// A handle to a scheduled message. Dropping it does not cancel the message.
+///
+/// A timer fires once and never early. It is removed when its target pid exits or the node stops. A timer for a local
+/// process outlives the process that set it. A timer for a remote process sends on behalf of the process that set it,
+/// and only while that process is alive.
 #[derive(Debug)]
 pub struct Timer {
     due: Instant,

@@ -242,6 +242,24 @@ impl NodeBuilder {
 
     /// Sets whether losing the connection to a node makes other nodes disconnect from it too, so that the cluster
     /// splits into disjoint partitions. Like the `kernel` parameter of the same name. Defaults to `true`.
+    ///
+    /// If a visible node cannot reach a member that it has learned about, it reports the member as lost. DNS can still
+    /// have a restarted pod's old address, so if the member has a host name, a node with discovery first waits up to
+    /// 6 s for a new one.
+    ///
+    /// # One broken link
+    ///
+    /// If two nodes cannot reach each other while both reach the rest, one stays out of the cluster until the link
+    /// works again. That is the node that the other reported first, or else the one with the greater name. It refuses
+    /// the members' connections, and keeps dialing the other end. Its hidden guest, `rem-witness-..`, asks one member
+    /// twice a second whether the other end is still there.
+    ///
+    /// - If the other end is a BEAM node or an older Rust node, the Rust node may stay out only after that node has
+    ///   rejoined once. If the link has never worked, for example after a restart, the cluster splits up to three times
+    ///   first. Each of these splits takes about `Limits::setup_time`.
+    /// - A link between two BEAM nodes is OTP's to handle: the cluster splits whenever discovery has reconnected it.
+    /// - A node does not leave for a peer that has also lost another node within the last half tick time, or that
+    ///   another node has lost.
     pub fn prevent_overlapping_partitions(mut self, prevent: bool) -> NodeBuilder {
         self.settings.prevent_overlapping_partitions = prevent;
         self

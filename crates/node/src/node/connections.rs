@@ -22,6 +22,9 @@ impl Node {
     /// Each step is limited by [`Limits::setup_time`](crate::Limits::setup_time). If you drop the future, the attempt
     /// continues for other callers.
     ///
+    /// If two nodes dial each other simultaneously, both keep the same connection. An incoming connection cannot
+    /// displace a peer until it has proved that it knows the cookie.
+    ///
     /// # Errors
     /// Fails if the connection cannot be established. The error contains the [`Cause`](crate::Cause).
     pub async fn connect(&self, peer: &NodeName) -> Result<(), ConnectError> {
@@ -150,6 +153,9 @@ impl Node {
     ///
     /// During `transition`, the node works with peers that use either the old or the new time. Start the same change on
     /// every node of the cluster within that period. OTP's default period is 60 s.
+    ///
+    /// Until the period ends, the node ticks for the shorter of the two times, and tolerates silence for the longer
+    /// one.
     pub fn set_net_ticktime(&self, time: Duration, transition: Duration) -> TickTimeChange {
         self.connections().set_tick_time(time, transition)
     }

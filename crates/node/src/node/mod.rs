@@ -185,6 +185,9 @@ impl Node {
     ///
     /// A node stops when you call [`stop`](Node::stop), when it is a [guest](Node::guest) and loses its host, or when
     /// one of its essential services exits.
+    ///
+    /// `global_name_server` is essential. It cannot be restarted, because the peers' view of its names is tied to the
+    /// existing connections, and a node that only partly participates in `global` blocks the others.
     pub async fn stopped(&self) -> StopReason {
         let mut stopping = self.context().stop_reason();
         // The node owns the sender, so this always returns a reason.

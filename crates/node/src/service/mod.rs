@@ -1,4 +1,6 @@
 //! The registered processes that peers expect on every node.
+//!
+//! Their mailboxes have room for the largest message that a connection accepts.
 
 pub(crate) mod global;
 mod global_group;

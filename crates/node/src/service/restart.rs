@@ -2,6 +2,10 @@
 //!
 //! A node without its services would stay in the cluster but only partly work. Stateless services are therefore
 //! restarted. If any other service exits, the node stops, like an OTP node when a `kernel` process exits.
+//!
+//! The stateless services are `rex`, `net_kernel`, `global_group`, `logger_proxy` and `user`, which keeps its pid. A
+//! `pg` scope restarts too: local members rejoin, and the other nodes resend theirs. The first restart is immediate,
+//! and further ones back off. Messages to a service that is down are dropped.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -96,6 +96,8 @@ impl Supervisor {
     }
 
     /// Adds a child. Children start in the order in which they were added, and stop in the reverse order.
+    ///
+    /// If a child panics before its process exists, that counts as a failed start and is retried.
     pub fn child(mut self, child: ChildSpec) -> Supervisor {
         self.children.push(child);
         self

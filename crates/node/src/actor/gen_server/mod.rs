@@ -152,6 +152,8 @@ pub trait GenServer: Sized + Send + 'static {
     }
 
     /// Runs when no message has arrived within a [`Next::Timeout`].
+    ///
+    /// A system message or an unrecognised message also restarts that time.
     fn timeout(&mut self, me: &mut Process) -> impl Future<Output = Next> + Send {
         let _ = me;
         ready(Next::Wait)

@@ -138,6 +138,9 @@ impl Resolve {
 /// # Ok(())
 /// # }
 /// ```
+///
+/// If a name belongs to a process on a hidden node that is not connected, a BEAM node connects to monitor it. This node
+/// treats the name as unknown instead, so it can be registered again.
 #[derive(Clone)]
 pub struct Global {
     registry: Arc<NameRegistry>,
