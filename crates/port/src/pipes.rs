@@ -1,4 +1,6 @@
 //! The pipes to the VM. The program exits as soon as either of them closes, whatever its other threads are doing.
+//!
+//! A watchdog thread does that if the main thread is stuck.
 
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, IoSlice, Write};

@@ -97,7 +97,7 @@ impl Supervisor {
 
     /// Adds a child. Children start in the order in which they were added, and stop in the reverse order.
     ///
-    /// If a child panics before its process exists, that counts as a failed start and is retried.
+    /// If a child panics before its process exists, that counts as a failed start. A failed restart is retried.
     pub fn child(mut self, child: ChildSpec) -> Supervisor {
         self.children.push(child);
         self

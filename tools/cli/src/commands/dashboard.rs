@@ -51,8 +51,8 @@ Pages:
   /n/NODE/processes/0.123.0    One process, with its links, monitors and stack
   /n/NODE/applications?app=A   Applications, and the process tree of one
   /n/NODE/ports                Ports and sockets
-  /n/NODE/ets                  ETS tables; ?all=true adds system and private
-                               ones
+  /n/NODE/ets                  ETS tables; ?all=true adds system tables and
+                               private ones
   /n/NODE/memory               Memory by category, and allocators
   /n/NODE/distribution         Traffic and queue size for each peer
   /n/NODE/functions?module=M   Modules and their exported functions

@@ -65,8 +65,8 @@ Exit codes:
   130 `notebook run` was interrupted";
 
 const MAIN_DETAILS: &str = "\
-The exit code does not depend on the output format. A closed pipe, as in `|
-head`, counts as success.
+The exit code does not depend on the output format. A closed pipe, as in
+`| head`, counts as success.
 
 Targets:
   You can paste a node's name with the quotes in which `rpc` prints it. For

@@ -12,9 +12,6 @@
 //!   can extend it to five minutes.
 //! - A response can have 32 MiB, and a listing 1000 pages.
 //! - Redirects are not followed, and `HTTPS_PROXY` is not used.
-//!
-//! `ec2`, `ecs` and `consul` each implement a `Directory`, which this module polls. They and `postgres` implement
-//! `Strategy::probe`, so the doctor can check them without knowing their features.
 
 #[cfg(feature = "__http")]
 pub(super) mod http;

@@ -1,4 +1,7 @@
 //! A single query to a strategy's source, for diagnosis.
+//!
+//! `postgres`, `ec2`, `ecs` and `consul` implement `Strategy::probe`, so the doctor can check them without knowing
+//! their features.
 
 use std::pin::Pin;
 

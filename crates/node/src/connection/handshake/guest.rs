@@ -2,6 +2,8 @@
 //!
 //! A name that the peer assigns is best, because the peer reuses it, while each random name takes up an atom there
 //! forever. But C and Java nodes do not assign names, so the fallback is a random name.
+//!
+//! Because its host assigns the name, a guest dials while its node is still being built.
 
 use beamline_proto::flags::Flags;
 use beamline_proto::handshake::Local;

@@ -2,8 +2,6 @@
 //!
 //! `beamline_proto::global` implements the protocol without I/O. [`server`] is the process that feeds it events and
 //! carries out its effects. Lookups read a lock-free table that the process maintains.
-//!
-//! After a node reconnects to a peer, it releases the locks whose requests got no reply. It remembers the last 10 000.
 
 mod audit;
 mod broken_links;

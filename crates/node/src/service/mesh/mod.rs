@@ -4,8 +4,8 @@
 //! its peers, and dials the other members and the rust-only nodes among the hidden peers. It never dials any other
 //! hidden node, and never disconnects.
 //!
-//! A hidden peer counts as rust-only if it says so when it is asked through the member's `erpc`. For the same lack of
-//! introductions, `service/pg` repeats its `discover` message to each hidden peer until that peer's scope replies.
+//! A hidden peer counts as rust-only if it says so when it is asked through the member's `erpc`. Scopes are not
+//! introduced either, so `service/pg` repeats its `discover` message to each hidden peer until that peer's scope replies.
 
 mod survey;
 
