@@ -1,17 +1,17 @@
 //! The primary that the pools of one store share.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use super::connect::{Address, Order};
-use super::connection::Connection;
+use super::connection::{Connection, Link};
 use super::describe::{Description, describe};
 use super::silence::Silence;
-use super::{Keys, SERVICE, Server, open_where, search};
+use super::{Keys, SERVICE, Server, open_where, search, with_deadline};
 use crate::primaries::{Primaries, Primary, Refusal};
 use crate::{ServiceError, variable};
 
@@ -29,6 +29,7 @@ pub struct Database {
     /// The refusal that was logged last.
     refused: Mutex<Option<(Primary, Refusal)>>,
     silence: Mutex<Silence>,
+    isolation_warning: Once,
 }
 
 impl Database {
@@ -41,6 +42,7 @@ impl Database {
             primaries: Arc::default(),
             refused: Mutex::default(),
             silence: Mutex::default(),
+            isolation_warning: Once::new(),
         }))
     }
 
@@ -101,9 +103,29 @@ impl Database {
             let description = self.describe(&connection).await?;
             self.admit(description, &connection.route.address)?;
             connection.link = description.link;
+            if description.is_strict {
+                self.relax_isolation(&connection).await?;
+            }
             Ok((connection, description.primary))
         })
         .await
+    }
+
+    /// Our statements are correct under any level. Under a strict one, those of different nodes abort each other.
+    async fn relax_isolation(&self, connection: &Connection) -> Result<(), ServiceError> {
+        if connection.link == Link::Pooler {
+            // The setting would stay on a backend that the application uses next.
+            self.isolation_warning.call_once(|| {
+                warn!(
+                    "statements can abort each other behind the pooler at {}, because of its isolation level; give the nodes a \
+                     role of their own with default_transaction_isolation = 'read committed'",
+                    self.server.address
+                );
+            });
+            return Ok(());
+        }
+        let setting = connection.client.batch_execute("SET default_transaction_isolation = 'read committed'");
+        with_deadline(&self.server, setting).await
     }
 
     pub(super) async fn describe(&self, connection: &Connection) -> Result<Description, ServiceError> {

@@ -14,7 +14,8 @@ use crate::ServiceError;
 use crate::primaries::{Primary, Timeline};
 
 const DESCRIBE_PROCESS: &str =
-    "SELECT pg_postmaster_start_time(), pg_is_in_recovery(), inet_server_addr(), inet_server_port(), pg_backend_pid()";
+    "SELECT pg_postmaster_start_time(), pg_is_in_recovery(), inet_server_addr(), inet_server_port(),
+    pg_backend_pid(), current_setting('default_transaction_isolation') <> 'read committed'";
 
 /// A pooler can send each statement to another server, so this names the process again.
 ///
@@ -34,6 +35,8 @@ pub(super) struct Description {
     /// Whether the connection's address is the server's own, and not that of a pooler or a proxy.
     pub(super) is_direct: bool,
     pub(super) link: Link,
+    /// Whether the default isolation level is another than READ COMMITTED.
+    pub(super) is_strict: bool,
 }
 
 /// Returns `None` for a standby. The timeline of the `known` server is not read again.
@@ -66,7 +69,7 @@ pub(super) async fn describe(
             (true, false) => Link::Proxy,
             (false, _) => Link::Pooler,
         };
-        Ok(Some(Description { primary, is_direct, link }))
+        Ok(Some(Description { primary, is_direct, link, is_strict: row.try_get(5)? }))
     })
     .await
 }

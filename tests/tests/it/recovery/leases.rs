@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use whole_clusters::{DEADLINE, Epmd, Postgres, unique, wait_until};
 
 use super::rebuilds::{REBUILDS, during_rebuild, set_level};
-use super::servers::{self, CANCEL, MAIN, TERMINATE, keep_interrupting, url};
+use super::servers::{self, CANCEL, MAIN, PASSWORD, TERMINATE, USER, keep_interrupting, url};
 
 /// A node with one child that runs under a lease.
 struct Singleton {
@@ -138,7 +138,8 @@ fn lease_outlasts_a_rebuild_of_its_table_under_repeatable_read() -> Outcome {
     let Some(server) = servers::start(test) else { return Ok(()) };
     set_level(&server, "repeatable read");
     server.execute(&["ALTER USER app SET log_statement = 'all'"]);
-    let _singleton = Singleton::start(&url(&[server.port()], MAIN))?;
+    let Some((_pooler, port)) = server.start_pooler(test, "transaction", USER, PASSWORD) else { return Ok(()) };
+    let _singleton = Singleton::start(&url(&[port], MAIN))?;
     // The second parameter of a swap has the records that the node has read.
     let log = || std::fs::read_to_string(server.folder().join("log")).expect("a log");
     let empty_reads = || log().matches("$2 = '{NULL}'").count();

@@ -121,6 +121,22 @@ fn heavy_requests_see_the_rows_of_a_rebuilt_table() -> Outcome {
 }
 
 #[test]
+fn isolation_is_only_relaxed_on_a_backend_that_nobody_shares() -> Outcome {
+    let test = "isolation_is_only_relaxed_on_a_backend_that_nobody_shares";
+    let Some(server) = servers::start(test) else { return Ok(()) };
+    set_level(&server, "serializable");
+    let Some((_pooler, pooler_port)) = server.start_pooler(test, "transaction", USER, PASSWORD) else { return Ok(()) };
+    Client::open(server.port())?;
+    server.execute(&["ALTER TABLE beamline_fences_v1 ADD level text DEFAULT current_setting('transaction_isolation')"]);
+    for (port, level) in [(server.port(), "read committed"), (pooler_port, "serializable")] {
+        server.execute(&["DELETE FROM beamline_fences_v1"]);
+        Client::open(port)?.take()?;
+        assert_eq!(server.execute(&["SELECT level FROM beamline_fences_v1"]).trim(), level);
+    }
+    Ok(())
+}
+
+#[test]
 fn functions_of_older_hosts_fail_or_see_the_rows_of_a_rebuilt_table() -> Outcome {
     let test = "functions_of_older_hosts_fail_or_see_the_rows_of_a_rebuilt_table";
     let Some(server) = servers::start(test) else { return Ok(()) };
