@@ -50,7 +50,13 @@ fn upgrade_keeps_every_row_column_and_view(engine: &Engine) {
     };
     let kept: Vec<_> = schema.iter().map(without_additions).collect();
     for object in old_schema {
-        assert!(kept.contains(&object), "this is gone or has changed: {object}");
+        // Step 3 adds its check to these two.
+        let corrected = ["function beamline_read_v1 ", "function beamline_commit_v1 "];
+        let is_kept = match corrected.iter().find(|name| object.starts_with(*name)) {
+            Some(name) => kept.iter().any(|new| new.starts_with(name)),
+            None => kept.contains(&object),
+        };
+        assert!(is_kept, "this is gone or has changed: {object}");
     }
     assert_eq!(schema, engine.current_schema());
     assert_eq!(database.rows("SELECT balance FROM balances WHERE id = 'ada'"), ["665"]);
