@@ -4,6 +4,7 @@ mod backups;
 mod dropped;
 mod host;
 mod leases;
+mod logical;
 mod poolers;
 mod primaries;
 mod rebuilds;

@@ -37,7 +37,8 @@ impl Member {
         }
         needs.heard = Some(self.peers.iter().filter(|(_, peer)| peer.responds()).map(|(id, _)| *id).collect());
         for (id, peer) in &self.peers {
-            if peer.announcement.has_lease() && !peer.announcement.is_member() {
+            let is_missing = self.lease.as_ref().is_some_and(|lease| !lease.entries.contains(id));
+            if peer.announcement.has_lease() && (is_missing || !peer.announcement.is_member()) {
                 needs.newcomers.insert(*id);
             }
         }

@@ -54,6 +54,8 @@ pub(crate) struct Member {
     drain: Option<Drain>,
     lease: Option<Lease>,
     sharing: Sharing,
+    /// The member that has yet to confirm or deny this host. It stays here if it crashes, but not if it drains.
+    awaited_witness: Option<HostId>,
     /// Whether it has been a member, or has waited long enough for a witness.
     is_established: bool,
     /// A node in the lease record, while the host stays out of that.
@@ -117,6 +119,7 @@ impl Member {
             drain: None,
             lease: None,
             sharing: Sharing::Confirmed,
+            awaited_witness: None,
             is_established: false,
             stranger: None,
             outlasted_since: None,

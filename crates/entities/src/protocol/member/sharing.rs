@@ -1,30 +1,32 @@
 //! Whether a host has the same lease store as its peers, and not a copy of it.
 //!
-//! A copy has all the same contents at first. Two hosts only share a store if one can read what the other has just written, so
-//! each host announces whose entries it finds there. The most senior host with a lease is the *witness* for the others.
+//! A copy has all the same contents at first, and a logical replica even keeps receiving the original's writes. Two hosts only
+//! share a store if each can read what the other has just written, so each host announces whose entries it finds there. The most
+//! senior host with a lease is the *witness* for the others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Member, Notice};
+use super::{Member, Notice, Peer};
 use crate::protocol::{Announcement, HostId, Status};
 
 /// How long the witness can take to read the record and to report that, in addition to the time between two renewals. It is
 /// longer than a frozen witness needs to count as silent.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// How many renewal intervals a new host waits for hosts that have lost their store. After that, its own is the replacement.
+/// For how many renewal intervals a witness that cannot read the record still announces its lease.
+const STALE_RENEWALS: u32 = 3;
+
+/// How many renewal intervals a new host waits for a witness to return. After that, its own store is the replacement.
 const OUTAGE_RENEWALS: u32 = 15;
 
 #[derive(Clone, PartialEq)]
 pub(super) enum Sharing {
-    /// The witness has this host's entry, or there is no witness.
+    /// This host and the witness have each other's entries, or there is no witness, or this host has no lease.
     Confirmed,
-    /// The host does not become a member yet. It may have heard nothing only because its entry is new.
-    Awaited,
-    /// The witness's entry is also missing from this host's record, as it is for a moment after a restore.
+    /// One of the two lacks the other's entry, as it does for a moment after a start or a restore.
     Doubted { since: Duration },
-    /// The host is new, and those before it cannot be witnesses because they have lost their leases.
+    /// The host is new, and those before it cannot be witnesses because they have crashed, are silent or have lost their leases.
     Unwitnessed { since: Duration },
     /// The host has another store than this one, which may have left with a drain since.
     Denied { by: HostId, node: String, has_left: bool },
@@ -39,56 +41,65 @@ impl Sharing {
 impl Member {
     pub(super) fn update_sharing(&mut self) {
         self.is_established |= self.own.is_member();
+        if let Some(witness) = self.witness().filter(|witness| witness.is_member()) {
+            self.awaited_witness = Some(witness.id);
+        }
         let valid_lease = self.valid_lease_entries();
         if let Some(entries) = &valid_lease {
             self.sharing = self.next_sharing(entries);
-        } else if !matches!(self.sharing, Sharing::Denied { .. }) {
+            if matches!(self.sharing, Sharing::Confirmed | Sharing::Denied { .. }) {
+                self.awaited_witness = None;
+            }
+        } else if matches!(self.sharing, Sharing::Doubted { .. }) {
+            // There may be no entry for the witness to find, so its time starts over with the next lease.
             self.sharing = Sharing::Confirmed;
         }
         if self.own.layout.is_leased {
-            // A host that may be on a copy is no witness.
-            let is_suspect = matches!(self.sharing, Sharing::Denied { .. } | Sharing::Unwitnessed { .. });
-            self.own.entries = Some(valid_lease.filter(|_| !is_suspect).unwrap_or_default());
+            self.own.entries = Some(match self.sharing {
+                // A host that may be on a copy must not confirm another one there.
+                Sharing::Denied { .. } | Sharing::Unwitnessed { .. } => BTreeSet::new(),
+                // Its own entry prompts the witness to read the record.
+                Sharing::Doubted { .. } if !self.is_established => BTreeSet::from([self.own.id]),
+                Sharing::Doubted { .. } | Sharing::Confirmed => valid_lease.unwrap_or_default(),
+            });
         }
     }
 
     fn next_sharing(&mut self, entries: &BTreeSet<HostId>) -> Sharing {
         let Some(witness) = self.witness() else { return self.without_witness() };
         let denied = Sharing::denied_by(witness);
-        let by = witness.id;
-        let is_confirmed = match &witness.entries {
+        let sees_witness = entries.contains(&witness.id);
+        let is_seen = match &witness.entries {
             Some(theirs) => theirs.contains(&self.own.id),
             // An older release does not announce them, so this host must see it write.
-            None => self.has_seen_renewal(by),
+            None => self.has_seen_renewal(witness.id),
         };
-        match self.sharing.clone() {
-            _ if is_confirmed => Sharing::Confirmed,
-            Sharing::Denied { .. } => denied,
-            _ if entries.contains(&by) => Sharing::Awaited,
-            Sharing::Confirmed | Sharing::Awaited | Sharing::Unwitnessed { .. } => {
-                self.is_due(self.now + self.patience());
-                Sharing::Doubted { since: self.now }
-            }
-            Sharing::Doubted { since } if self.is_due(since + self.patience()) => denied,
-            Sharing::Doubted { since } => Sharing::Doubted { since },
-        }
+        let since = match self.sharing {
+            _ if is_seen && sees_witness => return Sharing::Confirmed,
+            Sharing::Denied { .. } if witness.is_member() => return denied,
+            // This witness may be on the same copy, so its drain must not end the verdict.
+            Sharing::Denied { .. } => return self.sharing.clone(),
+            Sharing::Doubted { since } => since,
+            Sharing::Confirmed | Sharing::Unwitnessed { .. } => self.now,
+        };
+        // A witness that has just lost a shared store looks the same as one across a replication, until its lease lapses.
+        let renewals = if is_seen || sees_witness { STALE_RENEWALS } else { 1 };
+        let is_over = self.is_due(since + PATIENCE + renewals * self.renewal_interval());
+        if is_over { denied } else { Sharing::Doubted { since } }
     }
 
     /// The original's hosts may only have lost their database for a while, or be cut off. That only matters for stored entities:
     /// a copy of the leases alone holds no data, and their states need a host that has a lease.
     fn without_witness(&mut self) -> Sharing {
         let has_data = self.own.layout.requirement.is_some();
-        let mut lapsed = self.peers.values().map(|peer| &peer.announcement).filter(|peer| {
-            // An older release only has the second way to say so.
-            let has_lapsed = peer.awaits_lease || (peer.status == Status::Standby && peer.keeps_states);
-            has_data && has_lapsed && peer.layout == self.own.layout && !self.has_seen_renewal(peer.id)
-        });
-        let lapsed = lapsed.next().map(Sharing::denied_by);
-        match (&self.sharing, lapsed) {
+        let unavailable = self.peers.values().find(|peer| has_data && self.may_return_as_witness(peer));
+        let unavailable = unavailable.map(|peer| Sharing::denied_by(&peer.announcement));
+        let expects_witness = unavailable.is_some() || (has_data && self.awaited_witness.is_some());
+        match (&self.sharing, unavailable) {
             (Sharing::Denied { by, .. }, _) if self.peers.contains_key(by) => self.sharing.clone(),
             (Sharing::Denied { .. }, Some(denied)) => denied,
             (Sharing::Denied { has_left: false, .. }, None) if has_data => self.sharing.clone(),
-            (_, Some(_)) if !self.is_established => {
+            _ if expects_witness && !self.is_established => {
                 let since = if let Sharing::Unwitnessed { since } = self.sharing { since } else { self.now };
                 let is_over = self.is_due(since + OUTAGE_RENEWALS * self.renewal_interval());
                 self.is_established = is_over;
@@ -98,15 +109,26 @@ impl Member {
         }
     }
 
+    fn may_return_as_witness(&self, peer: &Peer) -> bool {
+        let host = &peer.announcement;
+        if host.layout != self.own.layout {
+            return false;
+        }
+        if host.is_member() {
+            let is_silent = !peer.responds() && !peer.is_in_grace_period();
+            return is_silent && self.sharing != Sharing::Confirmed;
+        }
+        // An older release only has the second way to say so.
+        let has_lapsed = host.awaits_lease || (host.status == Status::Standby && host.keeps_states);
+        has_lapsed && !self.has_seen_renewal(host.id)
+    }
+
     /// Records that a peer has disconnected after a drain.
     pub(super) fn observe_drain(&mut self, id: HostId) {
+        self.awaited_witness.take_if(|awaited| *awaited == id);
         if let Sharing::Denied { by, has_left, .. } = &mut self.sharing {
             *has_left |= *by == id;
         }
-    }
-
-    fn patience(&self) -> Duration {
-        PATIENCE + self.renewal_interval()
     }
 
     fn witness(&self) -> Option<&Announcement> {
@@ -117,8 +139,7 @@ impl Member {
 
     /// Returns whether the host must wait for the witness before it becomes a member.
     pub(super) fn awaits_witness(&self) -> bool {
-        !self.own.is_member()
-            && matches!(self.sharing, Sharing::Awaited | Sharing::Doubted { .. } | Sharing::Unwitnessed { .. })
+        !self.own.is_member() && matches!(self.sharing, Sharing::Doubted { .. } | Sharing::Unwitnessed { .. })
     }
 
     pub(super) fn other_store(&self) -> Option<Notice> {
@@ -126,3 +147,6 @@ impl Member {
         Some(Notice::OtherStore(node.clone()))
     }
 }
+
+#[cfg(test)]
+mod tests;
