@@ -64,6 +64,10 @@ impl Member {
                 evidence.silent.insert(*id);
             }
         }
+        if self.may_have_copy() {
+            // An eviction inserts fences. On a replica they collide with the original's, which stops the replication.
+            return Evidence { living: evidence.living, ..Evidence::default() };
+        }
         evidence
     }
 

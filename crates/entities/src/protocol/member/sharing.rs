@@ -142,6 +142,14 @@ impl Member {
         !self.own.is_member() && matches!(self.sharing, Sharing::Doubted { .. } | Sharing::Unwitnessed { .. })
     }
 
+    /// Returns whether the host has been denied, or is new and still expects a verdict.
+    pub(super) fn may_have_copy(&self) -> bool {
+        match self.sharing {
+            Sharing::Denied { .. } | Sharing::Unwitnessed { .. } => true,
+            Sharing::Confirmed | Sharing::Doubted { .. } => !self.is_established && self.awaited_witness.is_some(),
+        }
+    }
+
     pub(super) fn other_store(&self) -> Option<Notice> {
         let Sharing::Denied { node, .. } = &self.sharing else { return None };
         Some(Notice::OtherStore(node.clone()))

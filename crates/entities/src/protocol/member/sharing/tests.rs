@@ -40,7 +40,7 @@ struct Cluster {
     /// The original's writes, each with the time at which it replaces the replica's record.
     replication: VecDeque<(Duration, Record)>,
     lag: Duration,
-    /// The databases on which a shard has run.
+    /// The databases on which a shard has run or has been fenced.
     used: BTreeSet<Database>,
 }
 
@@ -130,6 +130,9 @@ impl Cluster {
         }
         host.member.apply(plan.outcome, now);
         let seized = Vec::from_iter(host.tenancy.unfenced(now).into_iter().map(|(shard, _)| shard));
+        if !seized.is_empty() {
+            self.used.insert(host.database);
+        }
         host.next_read = plan.next_read.min(host.tenancy.fenced(&seized, now));
         host.needs = needs;
     }
