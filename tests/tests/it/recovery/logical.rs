@@ -56,11 +56,14 @@ fn heavy_hosts_on_a_logical_replica_take_over_after_a_drain_but_not_after_a_cras
     let mut witness = Host::start(&epmd, &url_of(&original));
     deposit_to_all(&witness, 1);
     replicate(&original, &replica);
+    replica.execute(&["INSERT INTO beamline_keys_v1 VALUES ('account', 'a0', 'expired', '', '', 1)"]);
     let hosts = [(); 2].map(|()| Host::spawn(&epmd, &url_of(&replica), free_port()));
     for host in &hosts {
         host.wait_for_log(DENIED);
         host.wait_until_ready();
     }
+    // A replica skips the update of a row that it lacks, so it would miss the next use of that key.
+    assert_eq!(replica.execute(&["SELECT key FROM beamline_keys_v1 WHERE expires = 1"]).trim(), "expired");
 
     witness.program.kill();
     for host in &hosts {
@@ -91,11 +94,19 @@ fn heavy_running_hosts_follow_a_pooler_to_a_logical_replica() {
     deposit_to_all(&hosts[0], 1);
     replicate(&original, &replica);
     deposit_to_all(&hosts[1], 2);
+    let send = |server: &Postgres, method: &str| {
+        let message = format!(r#"{{"kind": "unhosted", "id": "a", "shard": 1, "method": "{method}", "request": ""}}"#);
+        server.execute(&[&format!("INSERT INTO outbox_to_beamline_v1 VALUES ('{message}')")]);
+    };
+    send(&original, "first");
 
     original.execute(&[&format!("ALTER ROLE {USER} NOLOGIN")]);
     servers::close_connections(&original);
     replica.execute(&["DROP SUBSCRIPTION move"]);
     original.redirect_pooler(&pooler, "transaction", &replica);
+    send(&replica, "second");
+    let waiting = replica.execute(&["SELECT method FROM beamline_tasks_v1 WHERE kind = 'unhosted' ORDER BY number"]);
+    assert_eq!(waiting, "first\nsecond\n");
     deposit_to_all(&hosts[0], 3);
     wait_until_balanced(&hosts);
     assert_all_have(&original, 2);
