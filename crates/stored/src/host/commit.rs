@@ -136,7 +136,7 @@ impl Committer<'_> {
         while !writes.is_empty() {
             let started = Instant::now();
             let sent_at = host.clock.now();
-            let result = host.store.backend.commit(host.kind, &writes).await;
+            let result = host.timed_commit(&writes).await;
             // Data that is rejected says nothing against the store, and is reported with its entity.
             host.record(
                 Activity::Writing,

@@ -5,6 +5,7 @@ mod commit;
 mod health;
 pub(crate) mod jobs;
 mod kinds;
+mod leeway;
 mod maintenance;
 mod penalties;
 mod poller;
@@ -34,6 +35,7 @@ use tokio::time::Instant;
 use self::health::{Activity, Health};
 use self::jobs::Jobs;
 pub(crate) use self::kinds::Kinds;
+use self::leeway::Pace;
 use self::reader::Reader;
 pub use self::telemetry::Status;
 use self::telemetry::Telemetry;
@@ -113,6 +115,7 @@ pub(crate) struct Host {
     /// The entity for which all shards are about to be confirmed, or have just been.
     refresh: Mutex<Option<(Position, Id)>>,
     needs_refresh: Notify,
+    pace: Mutex<Pace>,
     has_writes: Notify,
     has_turns: Notify,
     /// Whether the store may have other stamps than the journal.
@@ -144,6 +147,7 @@ impl Host {
             event_reader: Reader::new(16),
             refresh: Mutex::default(),
             needs_refresh: Notify::new(),
+            pace: Mutex::default(),
             has_writes: Notify::new(),
             has_turns: Notify::new(),
             doubts_fences: AtomicBool::new(false),

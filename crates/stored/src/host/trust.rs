@@ -9,14 +9,12 @@ use std::time::Duration;
 use beamline_entities::internal::{Fenced, Fencer, TRUST_TIME, has_lease};
 use tokio::time::sleep;
 
+use super::leeway::LEEWAY;
 use super::{Host, Output};
 use crate::lock;
 use crate::protocol::journal::{Position, Progress};
 use crate::protocol::queries::Query;
 use crate::protocol::rows::{Claim, Fence, Id};
-
-/// How long a method can act after confirmations that were too slow to be trusted.
-const LEEWAY: Duration = Duration::from_millis(100);
 
 impl Host {
     /// Returns the state of a position's changes, and until when its shard is confirmed.
@@ -52,6 +50,9 @@ impl Host {
             if now < trusted_until || attempt == 2 {
                 self.refresh_in_time(position, id, trusted_until.saturating_sub(now));
                 return Some(if now < trusted_until { trusted_until } else { now + LEEWAY });
+            }
+            if let Some(until) = self.leeway(position).await {
+                return Some(until);
             }
             let mut next = position;
             lock(&self.journal).move_to_next_batch(&mut next, id);

@@ -155,6 +155,12 @@ impl<Output> Journal<Output> {
         }
     }
 
+    /// Returns whether a position's session goes on, and these fences have its current stamp.
+    pub(crate) fn has_stamp_among(&mut self, position: Position, fences: &[Fence]) -> bool {
+        let Some(session) = self.session(position) else { return false };
+        fences.iter().any(|fence| fence.shard == position.shard && fence.stamp == session.fence.stamp)
+    }
+
     /// Returns whether a position's change is in no batch yet.
     pub(crate) fn is_unsent(&mut self, position: Position) -> bool {
         self.session(position).is_some_and(|session| position.change > session.sent)

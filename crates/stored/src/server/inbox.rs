@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tokio::time::Instant;
+
 use super::{Obstacle, Session};
 use crate::protocol::agenda::{Arrival, Sender, Turn};
 use crate::protocol::queries::{DueQueue, Query, QueueStart};
@@ -21,6 +23,8 @@ pub(super) struct Inbox {
     next_numbers: BTreeMap<Sender, u64>,
     /// Whether its last turn ran all that it had read. Otherwise a large page would be read again and again.
     pub(super) keeps_up: bool,
+    /// When the first method of its turn has started. The wait for a slow store before that must not use up the turn.
+    pub(super) working_since: Option<Instant>,
 }
 
 pub(super) struct Page {

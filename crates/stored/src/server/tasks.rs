@@ -94,6 +94,7 @@ async fn run_page<E: StoredEntity>(
     let started = Instant::now();
     let mut has_more = page.is_full;
     entity.inbox.keeps_up = false;
+    entity.inbox.working_since = None;
     let mut blocked = None;
     let mut are_alarms_stale = false;
     for task in &page.tasks {
@@ -102,7 +103,8 @@ async fn run_page<E: StoredEntity>(
             has_more = true;
             continue;
         }
-        if started.elapsed() >= TIME_SLICE || (are_alarms_stale && task.queue.is_alarm()) {
+        let worked = entity.inbox.working_since.unwrap_or(started).elapsed();
+        if worked >= TIME_SLICE || (are_alarms_stale && task.queue.is_alarm()) {
             return Ok(Some(Isolation::Shared));
         }
         let Some(due) = page.due_part_of(&task.queue) else { continue };
@@ -245,8 +247,10 @@ async fn attempt<E: StoredEntity>(
         Form::Once | Form::Series(_) => Work::Method(decode::<E>(task, &request)?),
     };
     let limit = failures::options::<E>(task, &form).limits.timeout.unwrap_or(TASK_TIMEOUT);
-    let loaded = entity.get(session).await?;
+    entity.get(session).await?;
     session.confirmed().await?;
+    entity.inbox.working_since.get_or_insert_with(Instant::now);
+    let loaded = entity.get(session).await?;
     if let Some(due) = task.due.filter(|_| task.queue.is_alarm()) {
         session.host.telemetry.record_alarm(session.host.now().since(due));
     }

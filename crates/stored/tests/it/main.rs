@@ -3,4 +3,5 @@
 mod commits;
 mod hosts;
 mod shortcuts;
+mod slow;
 mod valve;

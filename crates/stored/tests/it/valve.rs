@@ -1,6 +1,7 @@
 //! A store that the test can hold up, and that records its requests.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use beamline::entities::Leases;
 use beamline::stored::internal::{
@@ -14,12 +15,18 @@ use tokio::sync::Mutex;
 pub(crate) struct Valve {
     pub(crate) memory: Memory,
     pub(crate) commits: Arc<Mutex<u64>>,
+    answer_time: Arc<std::sync::Mutex<Duration>>,
     queries: Arc<std::sync::Mutex<Vec<Query>>>,
     /// Queries for the stamps wait while the test has locked this.
     pub(crate) fence_queries: Arc<Mutex<()>>,
 }
 
 impl Valve {
+    /// Answers each further commit this long after it has applied.
+    pub(crate) fn delay_answers(&self, time: Duration) {
+        *self.answer_time.lock().expect("not poisoned") = time;
+    }
+
     /// Returns how many of the queries so far are of this sort.
     pub(crate) fn count(&self, is_meant: fn(&Query) -> bool) -> usize {
         self.queries.lock().expect("not poisoned").iter().filter(|query| is_meant(query)).count()
@@ -38,7 +45,12 @@ impl Backend for Valve {
     fn commit<'a>(&'a self, kind: &'static str, writes: &'a [ShardWrite]) -> StoreFuture<'a, Vec<u16>> {
         Box::pin(async move {
             *self.commits.lock().await += 1;
-            self.memory.commit(kind, writes).await
+            let answer = self.memory.commit(kind, writes).await;
+            let time = *self.answer_time.lock().expect("not poisoned");
+            if !time.is_zero() {
+                tokio::time::sleep(time).await;
+            }
+            answer
         })
     }
 
