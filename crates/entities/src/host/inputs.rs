@@ -60,7 +60,8 @@ impl Observer for Host {
 
 impl Tenant for Host {
     fn needs(&self) -> Needs {
-        lock(&self.member).needs()
+        let patience_asked_at = self.patience.borrow().asked_at();
+        Needs { patience_asked_at, ..lock(&self.member).needs() }
     }
 
     fn attempt(&self, outcome: &Outcome) {
@@ -72,6 +73,10 @@ impl Tenant for Host {
             lock(&self.abandoned).insert(*shard, (grant.token, self.clock.now()));
         }
         self.input(|member| member.apply(outcome, self.clock.now()));
+    }
+
+    fn recorded(&self, needs: &Needs) {
+        self.patience.send_modify(|requests| requests.recorded = needs.patience_asked_at);
     }
 
     fn set_error(&self, error: Option<&str>) {

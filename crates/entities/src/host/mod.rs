@@ -8,6 +8,7 @@ mod entity;
 mod exports;
 mod inputs;
 mod lru;
+mod patience;
 mod reply;
 mod session;
 mod slot;
@@ -35,6 +36,8 @@ pub use self::builder::{EntitiesBuilder, allow_evictions, mark_stored, require};
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
 pub use self::exports::unready_kinds;
+use self::patience::PatienceRequests;
+pub use self::patience::{PatienceGuard, ask_for_patience};
 use self::reply::Client;
 use self::table::Table;
 use self::trouble::Trouble;
@@ -86,6 +89,7 @@ struct Host {
     changed: Notify,
     /// What the lease store was last asked for.
     needs: watch::Sender<Needs>,
+    patience: watch::Sender<PatienceRequests>,
     audience: Mutex<Audience>,
     /// The shards that it has taken from dead hosts, each with its token and the time.
     abandoned: Mutex<BTreeMap<Shard, (Token, Duration)>>,
@@ -127,6 +131,7 @@ impl Host {
             router: Router::new(node, kind, Some(host.clone())),
             changed: Notify::new(),
             needs: watch::Sender::default(),
+            patience: watch::Sender::default(),
             audience: Mutex::new(Audience { clients: Vec::new(), announcement: member.announcement().clone() }),
             abandoned: Mutex::default(),
             trouble: Mutex::default(),

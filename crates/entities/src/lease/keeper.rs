@@ -28,6 +28,8 @@ pub(crate) trait Tenant: Sync {
     /// Reports what a write will bring, before it is sent.
     fn attempt(&self, _outcome: &Outcome) {}
     fn apply(&self, outcome: Outcome);
+    /// Reports that the whole plan for these needs has been carried out.
+    fn recorded(&self, _needs: &Needs) {}
     /// Reports why the store is failing, or that it works again.
     fn set_error(&self, _error: Option<&str>) {}
 }
@@ -123,8 +125,9 @@ impl Keeper {
             let started = self.clock.now();
             let text = hedged(patience, || store.read(&self.name)).await?;
             let record = text.as_deref().map(Record::parse).transpose()?;
+            let needs = tenant.needs();
             let now = self.clock.now();
-            let plan = self.tenancy.plan(record, &tenant.needs(), now)?;
+            let plan = self.tenancy.plan(record, &needs, now)?;
             if plan.was_evicted {
                 warn!(
                     name = self.name,
@@ -166,6 +169,7 @@ impl Keeper {
                 warn!(name = self.name, peer = %escape_controls(node), "evicting a host that is gone or does not respond");
             }
             tenant.apply(plan.outcome);
+            tenant.recorded(&needs);
             return Ok((!plan.is_done).then_some(plan.next_read));
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use beamline_entities::internal::ask_for_patience;
 use beamline_entities::{Entities, Entity, EntityError};
 use beamline_node::internal::hosting;
 use tokio::sync::{Mutex, RwLock};
@@ -65,7 +66,7 @@ async fn work<P>(host: Arc<Host>, quarantine: Arc<Quarantine>, entity: Entity<P>
                 .timeout(host.settings.longest_task.saturating_add(TURN_MARGIN))
                 .await
         };
-        if quarantine.admit(isolation, call).await.is_err() {
+        if quarantine.admit(&host, isolation, call).await.is_err() {
             sleep(RETRY_DELAY).await;
             if host.has_shard(host.shard_of(&id)) {
                 host.request_turn(&id, Turn::since(since));
@@ -75,8 +76,10 @@ async fn work<P>(host: Arc<Host>, quarantine: Arc<Quarantine>, entity: Entity<P>
 }
 
 impl Quarantine {
+    /// A suspect may only have blocked its hosts until they were evicted, so it now gets a whole lease to finish.
     async fn admit(
         &self,
+        host: &Host,
         isolation: Isolation,
         call: impl Future<Output = Result<bool, EntityError>>,
     ) -> Result<bool, EntityError> {
@@ -86,6 +89,8 @@ impl Quarantine {
                 call.await
             }
             Isolation::Staggered => {
+                // The suspects in this queue share one change of the lease.
+                let _patience = ask_for_patience(&host.node, host.kind).await;
                 let first = self.suspects.lock().await;
                 let _shared = self.everyone.read().await;
                 let mut call = Box::pin(call);
@@ -98,6 +103,7 @@ impl Quarantine {
             }
             Isolation::Alone => {
                 let _alone = self.everyone.write().await;
+                let _patience = ask_for_patience(&host.node, host.kind).await;
                 call.await
             }
         }

@@ -183,7 +183,7 @@ impl Evictor {
         is_isolated: bool,
     ) -> Duration {
         let is_disconnected = evidence.disconnected.contains(&id);
-        let asked = Duration::from_millis(entry.patience.unwrap_or(0)).min(MAX_EXTRA_PATIENCE);
+        let asked = Duration::from_millis(entry.patience.unwrap_or(0));
         let base = if suspicion.has_answered || !(is_disconnected || evidence.silent.contains(&id)) {
             // It only writes when its next renewal is due.
             Duration::from_millis(entry.milliseconds) / 5 + PATIENCE_IF_SILENT + asked

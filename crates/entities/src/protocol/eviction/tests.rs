@@ -79,6 +79,24 @@ fn wait_depends_on_the_evidence() {
 }
 
 #[test]
+fn host_that_may_block_gets_a_whole_lease_unless_it_disconnects() {
+    let mut silent = hearing(&[]);
+    silent.evidence.silent.insert(HostId(1));
+    let asked = Some(Duration::from_millis(1000));
+    for (patience_asked_at, needs, expected) in
+        [(asked, &silent, 11_000), (asked, &disconnected_from(1), 1810), (None, &silent, 2560)]
+    {
+        let mut first = host(1, "n1");
+        let mut second = host(2, "n2");
+        let mut store = Store::with_two_hosts(&mut first, &mut second);
+        store.exchange(&mut first, &Needs { patience_asked_at: Some(Duration::ZERO), ..hearing(&[2]) }, 10);
+        store.exchange(&mut second, &hearing(&[1]), 10);
+        store.exchange(&mut first, &Needs { patience_asked_at, ..hearing(&[2]) }, 1000);
+        assert_eq!(store.time_of_grant(&mut second, needs, 1000), expected);
+    }
+}
+
+#[test]
 fn host_that_does_not_know_the_rule_keeps_its_lease() {
     let longer = Tenancy::new(HostId(1), "n1".to_owned(), 0, 2, 2 * LEASE_TIME).with_evictions(None);
     for (mut first, expected) in [(whole_lease(1, "n1"), 10_000), (longer, 20_000)] {

@@ -58,6 +58,8 @@ pub(crate) struct Needs {
     /// The hosts that wait for this one to find their entries. A new one is a reason to read the record.
     pub(crate) newcomers: BTreeSet<HostId>,
     pub(crate) evidence: Evidence,
+    /// Set while the host may block. It then asks to be waited for during a whole lease, which starts no earlier than this.
+    pub(crate) patience_asked_at: Option<Duration>,
     /// Whether to remove the entry, once it has no seized shards.
     pub(crate) is_done: bool,
 }
@@ -181,7 +183,8 @@ impl Tenancy {
         }
         let active = self.active_hosts(&record, now);
 
-        let is_due = self.renewed_at.is_none_or(|renewed| now >= self.next_renewal(renewed));
+        let is_due = self.renewed_at.is_none_or(|renewed| now >= self.next_renewal(renewed))
+            || self.renewed_at < needs.patience_asked_at;
         let has_changes = record != read;
         let must_write = has_changes || is_due && !is_done;
         let renewed_at = self.renewed_at.filter(|_| !must_write).unwrap_or(now);
@@ -283,13 +286,17 @@ impl Tenancy {
     /// Returns this host's entry without new shards. `others` has the remaining hosts.
     fn entry(&self, old: Option<Entry>, others: &Record, needs: &Needs, now: Duration) -> Entry {
         let is_unheard = |id: &HostId| needs.heard.as_ref().is_some_and(|heard| !heard.contains(id));
+        let patience = |evictor: &Evictor| match needs.patience_asked_at {
+            Some(_) => self.lease_time,
+            None => evictor.extra_patience(now),
+        };
         Entry {
             node: self.node.clone(),
             renewed: old.as_ref().map_or(0, |old| old.renewed),
             milliseconds: self.lease_time.as_millis() as u64,
             shards: old.as_ref().map(|old| &(&old.shards - &old.seized) & &needs.kept).unwrap_or_default(),
             unheard: others.hosts.keys().copied().filter(is_unheard).collect(),
-            patience: self.evictor.as_ref().map(|evictor| evictor.extra_patience(now).as_millis() as u64),
+            patience: self.evictor.as_ref().map(|evictor| patience(evictor).as_millis() as u64),
             seized: BTreeSet::new(),
             machine: self.evictor.as_ref().and_then(|evictor| evictor.machine),
             unknown: old.map(|old| old.unknown).unwrap_or_default(),

@@ -20,7 +20,7 @@ use tracing::info;
 use self::clients::{Numbers, operate, tallies};
 use self::history::{History, check_effects};
 use self::nemesis::Nemesis;
-use self::tally::{Entry, Tally, Witness};
+use self::tally::{Blocked, Entry, Tally, Witness};
 use super::connection::Connection;
 use super::database::Database;
 use super::{Program, SETTLE_LIMIT, is_calm};
@@ -55,11 +55,12 @@ pub(crate) struct Shared {
     exempt: BTreeSet<Host>,
     histories: Arc<[Mutex<History>; IDS as usize]>,
     numbers: Arc<Mutex<Numbers>>,
+    blocked: Blocked,
 }
 
 impl Shared {
     fn new(database: Database, exempt: BTreeSet<Host>) -> Shared {
-        Shared { database, exempt, histories: Arc::default(), numbers: Arc::default() }
+        Shared { database, exempt, histories: Arc::default(), numbers: Arc::default(), blocked: Blocked::default() }
     }
 
     fn history(&self, id: u8) -> MutexGuard<'_, History> {
@@ -71,7 +72,12 @@ pub(super) async fn start(node: &Node, host: Host, shared: &Shared, ledger: &Led
     shared.database.lease_watch.forget(host);
     let connection = Connection::new(&shared.database, host);
     let store = connection.store_with_default_lease();
-    let witness = Witness { database: shared.database.clone(), connection, ledger: ledger.clone() };
+    let witness = Witness {
+        database: shared.database.clone(),
+        connection,
+        ledger: ledger.clone(),
+        blocked: shared.blocked.clone(),
+    };
     let mut builder = node.host_with::<Tally>(witness).store(store);
     if shared.exempt.contains(&host) {
         builder = builder.whole_lease();

@@ -18,7 +18,7 @@ use crate::fault::{Fault, Faults};
 use crate::network::Host;
 use crate::trace::now;
 use crate::world::World;
-use crate::{Violation, random_millis};
+use crate::{Violation, lock, random_millis};
 
 /// A cluster with default settings, on a database that loses no request.
 struct Cluster {
@@ -207,6 +207,28 @@ fn entities_are_back_within_three_seconds_of_a_freeze() -> Result<(), Violation>
         let gap = cluster.time_to_write(other)?;
         assert!(gap < 3 * SECOND, "{gap:?}");
         cluster.finish(1)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn task_that_blocks_for_less_than_a_lease_finishes() -> Result<(), Violation> {
+    for (is_alarm, length) in [(true, 4 * SECOND), (false, 8 * SECOND)] {
+        let mut cluster = Cluster::start(5, BTreeSet::new())?;
+        cluster.world.spawn(Host(0), move |app| async move { drop(tallies(&app).get(0).order_block(is_alarm).await) });
+        let mut runs = 0;
+        let end = now() + 25 * SECOND;
+        while now() < end {
+            cluster.world.run_for(SECOND / 50)?;
+            cluster.faults.expire(&mut cluster.world, now());
+            let blocked = std::mem::take(&mut *lock(&cluster.shared.blocked));
+            for host in blocked {
+                runs += 1;
+                cluster.faults.inject(&mut cluster.world, Fault::Pause(host), length);
+            }
+        }
+        assert_eq!(runs, 3, "{length:?}");
+        cluster.finish(2)?;
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! The entity of the run with evictions. It counts its entries, and emits each as an event, so that its state stays small.
 
+use std::sync::{Arc, Mutex};
+
 use beamline::Context;
 use beamline::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -9,7 +11,8 @@ use super::IDS;
 use crate::entities::stored::connection::Connection;
 use crate::entities::stored::database::Database;
 use crate::ledger::Ledger;
-use crate::random_millis;
+use crate::network::Host;
+use crate::{lock, random_millis};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(super) enum Entry {
@@ -39,12 +42,16 @@ pub(super) struct View {
     pub(super) last: Option<Entry>,
 }
 
+/// The hosts on which a task has begun to block, and which the script has yet to pause.
+pub(super) type Blocked = Arc<Mutex<Vec<Host>>>;
+
 /// Checks that a host does not act for an entity that has moved on.
 #[derive(Clone)]
 pub(super) struct Witness {
     pub(super) database: Database,
     pub(super) connection: Connection,
     pub(super) ledger: Ledger,
+    pub(super) blocked: Blocked,
 }
 
 #[derive(Default, Deserialize, Serialize)]
@@ -94,6 +101,24 @@ impl Tally {
     pub async fn receive(&mut self, cx: &mut Context<Self>, number: u32) {
         forbid_if(is_superseded(cx), cx, "started a message");
         self.append(cx, Entry::Task(number));
+    }
+
+    pub async fn order_block(&mut self, cx: &mut Context<Self>, is_alarm: bool) {
+        if is_alarm {
+            cx.alarm("block", Duration::ZERO).block_in_alarm();
+        } else {
+            cx.send::<Tally>(1).block();
+        }
+    }
+
+    #[alarm]
+    async fn block_in_alarm(&mut self, cx: &mut Context<Self>) {
+        self.block(cx).await;
+    }
+
+    pub async fn block(&mut self, cx: &mut Context<Self>) {
+        lock(&cx.shared().blocked).push(cx.shared().connection.host);
+        sleep(Duration::from_millis(50)).await;
     }
 
     fn append(&mut self, cx: &mut Context<Self>, entry: Entry) {
