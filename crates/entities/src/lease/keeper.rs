@@ -47,6 +47,17 @@ impl Default for Rhythm {
     }
 }
 
+/// How far an exchange with the store has come.
+enum Exchanged {
+    /// The lease is renewed. The plan's other changes need another write, and that gets its own time limit.
+    Renewal,
+    WholePlan {
+        next_read: Duration,
+    },
+    /// The tenant is done.
+    Last,
+}
+
 pub(crate) struct Keeper {
     leases: Leases,
     name: String,
@@ -57,6 +68,8 @@ pub(crate) struct Keeper {
     evictions: Counter,
     /// Whether its last attempt to replace the record has failed. A renewal that is due then goes first.
     has_collided: bool,
+    /// How long its last successful write has taken.
+    write_time: Duration,
     /// The error that was logged last, while the store is failing.
     last_error: Option<String>,
 }
@@ -75,6 +88,7 @@ impl Keeper {
             evictions: Counter::noop(),
             name,
             has_collided: false,
+            write_time: Duration::ZERO,
             last_error: None,
         }
     }
@@ -98,8 +112,9 @@ impl Keeper {
             let was_working = self.last_error.is_none();
             self.log(tenant, result.as_ref().err());
             match result {
-                Ok(None) => return,
-                Ok(Some(next_read)) => {
+                Ok(Exchanged::Last) => return,
+                Ok(Exchanged::Renewal) => {}
+                Ok(Exchanged::WholePlan { next_read }) => {
                     self.tenancy.record_latency(self.clock.now().saturating_sub(started));
                     let next_read = next_read.min(self.fence().await);
                     tokio::select! {
@@ -117,8 +132,8 @@ impl Keeper {
         }
     }
 
-    /// Reads the record and writes it back if necessary. Returns when to read it again, unless the tenant is done.
-    async fn exchange(&mut self, tenant: &impl Tenant) -> Result<Option<Duration>, StoreError> {
+    /// Reads the record and writes it back if necessary.
+    async fn exchange(&mut self, tenant: &impl Tenant) -> Result<Exchanged, StoreError> {
         let store = Arc::clone(&self.leases.store);
         let patience = self.leases.time / 10;
         loop {
@@ -134,35 +149,39 @@ impl Keeper {
                     "this host's lease is gone, as after an eviction or a restore, so its entities load again"
                 );
             }
+            // A second copy of a write that is only slow would hold up the next request.
+            let write_patience = patience.max(2 * self.write_time);
             let can_renew = |renewal: &Renewal| {
                 (renewal.is_whole_plan || self.has_collided)
                     && text.as_ref().is_some_and(|text| text.contains(&renewal.old))
             };
             if let Some((renewal, renewer)) = plan.renewal.filter(can_renew).zip(self.leases.renewer.clone()) {
-                if !hedged(patience, || renewer.renew(&self.name, &renewal.old, &renewal.new)).await? {
+                if !hedged(write_patience, || renewer.renew(&self.name, &renewal.old, &renewal.new)).await? {
                     sleep(COLLISION_DELAY).await;
                     continue;
                 }
-                self.tenancy.written(now);
-                self.has_collided = false;
+                self.written(now);
                 if !renewal.is_whole_plan {
                     tenant.apply(renewal.outcome);
-                    continue;
+                    return Ok(Exchanged::Renewal);
                 }
             } else if let Some(record) = plan.write {
                 tenant.attempt(&plan.outcome);
                 let new = record.to_text();
                 // A request that is dropped as too slow counts too.
                 self.has_collided = true;
+                let heading = self.tenancy.heading(&record);
+                let renewer = self.leases.renewer.as_deref();
+                let rewrite = || renewer?.rewrite(&self.name, text.as_deref()?, &new, heading.as_deref()?);
+                let write = || rewrite().unwrap_or_else(|| store.swap(&self.name, text.as_deref(), &new));
                 // Of two equal writes only one applies, and the other looks like a collision.
-                if !hedged(patience, || store.swap(&self.name, text.as_deref(), &new)).await? {
+                if !hedged(write_patience, write).await? {
                     // With a pause that is shorter than an attempt, the same hosts would collide again.
                     let limit = COLLISION_DELAY.max(2 * self.clock.now().saturating_sub(started)).min(patience / 4);
                     sleep(limit.mul_f64(rand::random_range(0.1..1.0))).await;
                     continue;
                 }
-                self.tenancy.written(now);
-                self.has_collided = false;
+                self.written(now);
             }
             for node in &plan.evicted {
                 self.evictions.increment(1);
@@ -170,8 +189,14 @@ impl Keeper {
             }
             tenant.apply(plan.outcome);
             tenant.recorded(&needs);
-            return Ok((!plan.is_done).then_some(plan.next_read));
+            return Ok(if plan.is_done { Exchanged::Last } else { Exchanged::WholePlan { next_read: plan.next_read } });
         }
+    }
+
+    fn written(&mut self, planned_at: Duration) {
+        self.tenancy.written(planned_at);
+        self.has_collided = false;
+        self.write_time = self.clock.now().saturating_sub(planned_at);
     }
 
     /// Fences the seized shards that still need it. Returns when to read the record again at the latest.

@@ -10,4 +10,10 @@ pub type Renewed<'a> = Pin<Box<dyn Future<Output = Result<bool, Box<dyn Error + 
 pub trait Renewer: Send + Sync {
     /// Replaces `old` with `new` in the text with this name, in one atomic and durable step. `old` occurs at most once.
     fn renew<'a>(&'a self, name: &'a str, old: &'a str, new: &'a str) -> Renewed<'a>;
+
+    /// Replaces a whole record, if the store has a better way than its `swap`. `heading` is a part of `new` that stays when other
+    /// hosts write, and so shows later that this write was not lost.
+    fn rewrite<'a>(&'a self, _name: &'a str, _old: &'a str, _new: &'a str, _heading: &'a str) -> Option<Renewed<'a>> {
+        None
+    }
 }

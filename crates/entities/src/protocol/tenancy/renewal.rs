@@ -17,6 +17,11 @@ pub(crate) struct Renewal {
 }
 
 impl Tenancy {
+    /// Returns how this host's entry starts in a record's text.
+    pub(crate) fn heading(&self, record: &Record) -> Option<String> {
+        record.hosts.get(&self.id).map(|entry| entry.heading(self.id, entry.renewed))
+    }
+
     /// Returns the part of a plan that keeps the entry as it was read, if there was one.
     pub(super) fn renewal(
         &self,
