@@ -85,6 +85,7 @@ impl Program {
 pub fn run(nodes: Option<u16>, trouble: Option<Trouble>, defect: Option<Defect>) -> Result<String, Violation> {
     let has_standby = match trouble {
         Some(Trouble::Standby | Trouble::OldPrimary) => true,
+        Some(Trouble::Jobs) if defect == Some(Defect::CancelledWait) => true,
         Some(Trouble::Evictions | Trouble::Jobs) => rand::random_ratio(1, 4),
         None | Some(Trouble::Copy | Trouble::Culprits) => false,
     };
