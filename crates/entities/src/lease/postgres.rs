@@ -31,7 +31,7 @@ const SWAP: &str = ", swaps AS (
     SELECT * FROM unnest($1, $2, $3) AS swap (name, expected, replacement) WHERE EXISTS (TABLE server)
 ), locked AS MATERIALIZED (
     SELECT name, replacement FROM beamline_leases_v1 lease JOIN swaps USING (name) WHERE record = expected
-    ORDER BY name FOR UPDATE OF lease
+    ORDER BY name FOR NO KEY UPDATE OF lease
 ), replaced AS (
     UPDATE beamline_leases_v1 lease SET record = replacement FROM locked WHERE lease.name = locked.name RETURNING lease.name
 ), added AS (
@@ -40,15 +40,24 @@ const SWAP: &str = ", swaps AS (
 ) SELECT (SELECT coalesce(json_object_agg(name, ''::text), '{}') FROM (TABLE replaced UNION ALL TABLE added) swapped)::text FROM server";
 
 /// After a wait for a row's lock, both the search and the replacement see the row's newest text.
+///
+/// All hosts share the row, so none may keep its lock while it waits for a slow disk or standby. [`CONFIRM`] does that waiting.
 const RENEW: &str = ", renewals AS (
     SELECT * FROM unnest($1, $2, $3) AS renewal (name, expected, replacement) WHERE EXISTS (TABLE server)
 ), locked AS MATERIALIZED (
     SELECT name, expected, replacement FROM beamline_leases_v1 lease JOIN renewals USING (name) WHERE strpos(record, expected) > 0
-    ORDER BY name FOR UPDATE OF lease
+    ORDER BY name FOR NO KEY UPDATE OF lease
 ), renewed AS (
     UPDATE beamline_leases_v1 lease SET record = replace(record, expected, replacement) FROM locked
     WHERE lease.name = locked.name RETURNING lease.name
-) SELECT (SELECT coalesce(json_object_agg(name, ''::text), '{}') FROM renewed)::text FROM server";
+) SELECT (SELECT coalesce(json_object_agg(name, ''::text), '{}') FROM renewed)::text,
+    set_config('synchronous_commit', 'off', true) FROM server";
+
+/// Finds a text in a record, and makes it durable. The lock holds up no write, but it is logged, so the commit waits for all earlier ones.
+const CONFIRM: &str = ", found AS MATERIALIZED (
+    SELECT name FROM beamline_leases_v1 lease JOIN unnest($1, $2, $3) AS wanted (name, expected, unused) USING (name)
+    WHERE strpos(record, expected) > 0 AND EXISTS (TABLE server) ORDER BY name FOR KEY SHARE OF lease
+) SELECT (SELECT coalesce(json_object_agg(name, ''::text), '{}') FROM found)::text FROM server";
 
 /// The second connection serves while the first one hangs.
 const LIMITS: Limits =
@@ -77,6 +86,7 @@ pub fn postgres_leases(database: &Arc<Database>, table: LeaseTable) -> Leases {
         reads: Mutex::default(),
         swaps: Mutex::default(),
         renewals: Mutex::default(),
+        confirmations: Mutex::default(),
         last_read_was_shared: AtomicBool::new(false),
     };
     with_primaries(renewing_leases(PostgresStore(Arc::new(shared))), Arc::clone(database.primaries_handle()))
@@ -91,6 +101,7 @@ struct Shared {
     reads: Mutex<Vec<Request>>,
     swaps: Mutex<Vec<Request>>,
     renewals: Mutex<Vec<Request>>,
+    confirmations: Mutex<Vec<Request>>,
     last_read_was_shared: AtomicBool,
 }
 
@@ -99,6 +110,7 @@ enum Operation {
     Read,
     Swap,
     Renew,
+    Confirm,
 }
 
 struct Request {
@@ -125,6 +137,16 @@ impl PostgresStore {
         tokio::spawn(Arc::clone(&self.0).send_batch(operation));
         Ok(answered.await??)
     }
+
+    /// Replaces a part of a record or all of it, and waits until that is durable. A crash in between loses `heading` too.
+    fn replace<'a>(&'a self, name: &'a str, old: &'a str, new: &'a str, heading: &'a str) -> Renewed<'a> {
+        Box::pin(async move {
+            let replaced = self.ask(Operation::Renew, name, Some(old), Some(new)).await?;
+            // The second copy of a slow request waits too, or its failure would overtake the success of the first.
+            let confirmed = self.ask(Operation::Confirm, name, Some(heading), None).await?;
+            Ok(replaced.is_some() && confirmed.is_some())
+        })
+    }
 }
 
 impl Shared {
@@ -133,6 +155,7 @@ impl Shared {
             Operation::Read => &self.reads,
             Operation::Swap => &self.swaps,
             Operation::Renew => &self.renewals,
+            Operation::Confirm => &self.confirmations,
         }
     }
 
@@ -151,16 +174,18 @@ impl Shared {
         let names: Vec<String> = batch.iter().map(|request| request.name.clone()).collect();
         let expected: Vec<_> = batch.iter_mut().map(|request| request.expected.take()).collect();
         let replacements: Vec<_> = batch.iter_mut().map(|request| request.replacement.take()).collect();
-        let write = |text| {
-            Statement::write(text)
+        let bind = |statement: Statement| {
+            statement
                 .bind(&names, Type::TEXT_ARRAY)
                 .bind(&expected, Type::TEXT_ARRAY)
                 .bind(&replacements, Type::TEXT_ARRAY)
         };
         let statement = || match operation {
             Operation::Read => Statement::read(READ).bind(&names, Type::TEXT_ARRAY),
-            Operation::Swap => write(SWAP),
-            Operation::Renew => write(RENEW),
+            Operation::Swap => bind(Statement::write(SWAP)),
+            // A deposed primary takes this too, so it must not count as a write there.
+            Operation::Renew => bind(Statement::read(RENEW)),
+            Operation::Confirm => bind(Statement::write(CONFIRM)),
         };
         let result = tokio::select! {
             result = self.run(statement) => result,
@@ -236,6 +261,10 @@ impl LeaseStore for PostgresStore {
 
 impl Renewer for PostgresStore {
     fn renew<'a>(&'a self, name: &'a str, old: &'a str, new: &'a str) -> Renewed<'a> {
-        Box::pin(async move { Ok(self.ask(Operation::Renew, name, Some(old), Some(new)).await?.is_some()) })
+        self.replace(name, old, new, new)
+    }
+
+    fn rewrite<'a>(&'a self, name: &'a str, old: &'a str, new: &'a str, heading: &'a str) -> Option<Renewed<'a>> {
+        Some(self.replace(name, old, new, heading))
     }
 }

@@ -111,6 +111,40 @@ fn heavy_lease_is_neither_renewed_nor_taken_without_the_standby() -> Outcome {
 }
 
 #[test]
+fn heavy_lease_that_waits_for_the_standby_holds_up_no_other_host() -> Outcome {
+    let test = "heavy_lease_that_waits_for_the_standby_holds_up_no_other_host";
+    let Some(primary) = servers::start(test) else { return Ok(()) };
+    let standby = servers::start_synchronous_standby(&primary);
+    let _singleton = Singleton::start(&url(&[primary.port()], MAIN))?;
+    standby.stop();
+    let unlocked = format!(
+        "SELECT set_config('synchronous_commit', 'off', true) FROM beamline_leases_v1
+        WHERE EXISTS (SELECT FROM {}) FOR NO KEY UPDATE SKIP LOCKED",
+        servers::WAITING
+    );
+    for _ in 0..5 {
+        servers::wait_for_row(&primary, MAIN, &unlocked, "off");
+    }
+    Ok(())
+}
+
+#[test]
+fn heavy_lease_write_that_is_lost_before_it_is_durable_does_not_count() -> Outcome {
+    let test = "heavy_lease_write_that_is_lost_before_it_is_durable_does_not_count";
+    let Some(server) = servers::start(test) else { return Ok(()) };
+    let singleton = Singleton::start(&url(&[server.port()], MAIN))?;
+    // Each write succeeds and is then gone, as if the server had crashed.
+    server.execute(&[
+        "CREATE FUNCTION lose() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN OLD; END'",
+        "CREATE TRIGGER lose BEFORE UPDATE ON beamline_leases_v1 FOR EACH ROW EXECUTE FUNCTION lose()",
+    ]);
+    singleton.wait_until_stopped(|| ());
+    server.execute(&["DROP TRIGGER lose ON beamline_leases_v1"]);
+    singleton.wait_until_running();
+    Ok(())
+}
+
+#[test]
 fn heavy_lease_follows_a_promotion_and_does_not_return() -> Outcome {
     let Some(old) = servers::start("heavy_lease_follows_a_promotion_and_does_not_return") else { return Ok(()) };
     let new = old.start_standby();
