@@ -38,7 +38,7 @@ pub(crate) struct Tenancy {
     read_at: Duration,
     /// The last renewal of each other host, and when its lease ends by this host's clock.
     expiries: BTreeMap<HostId, (u64, Duration)>,
-    /// The other hosts whose entries it has seen change.
+    /// The other hosts whose entries it has seen change while its own entry stayed.
     renewing: BTreeSet<HostId>,
     /// Since when each host has been cut off.
     cut_off: BTreeMap<HostId, Duration>,
@@ -149,6 +149,10 @@ impl Tenancy {
         let read = read.unwrap_or_else(|| Record::new(self.shards));
         let mut record = read.clone();
         let old_entry = record.hosts.remove(&self.id);
+        // A replica also shows the renewals of the original's hosts, but each of them erases this host's entry there.
+        if old_entry.is_some() {
+            self.notice_renewals(&record);
+        }
         self.remove_expired(&mut record, now);
         self.check_shards(&mut record)?;
         let was_evicted = old_entry.is_none() && self.notice_own_eviction(now);
@@ -245,6 +249,14 @@ impl Tenancy {
         renewed_at + interval - Duration::from_nanos(into_interval as u64)
     }
 
+    fn notice_renewals(&mut self, others: &Record) {
+        for (id, entry) in &others.hosts {
+            if self.expiries.get(id).is_some_and(|(renewed, _)| *renewed != entry.renewed) {
+                self.renewing.insert(*id);
+            }
+        }
+    }
+
     /// Removes the hosts whose entries have not changed for a whole lease time.
     fn remove_expired(&mut self, record: &mut Record, now: Duration) {
         if now > std::mem::replace(&mut self.read_at, now) + self.lease_time / 2 {
@@ -258,9 +270,6 @@ impl Tenancy {
             let known = self.expiries.get(id).copied().filter(|(renewed, _)| *renewed == entry.renewed);
             let fresh = (entry.renewed, now.saturating_add(Duration::from_millis(entry.milliseconds)));
             expiries.insert(*id, known.unwrap_or(fresh));
-            if known.is_none() && self.expiries.contains_key(id) {
-                self.renewing.insert(*id);
-            }
         }
         for (_, expired) in record.hosts.extract_if(.., |id, _| now >= expiries[id].1) {
             record.abandoned.extend(expired.shards);

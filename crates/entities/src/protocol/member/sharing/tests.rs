@@ -358,3 +358,12 @@ fn host_replaces_a_witness_that_announces_no_entries() {
         assert!(!cluster.hosts["new"].was_denied);
     }
 }
+
+#[test]
+fn replicated_renewals_of_a_witness_that_announces_no_entries_confirm_no_host() {
+    let mut cluster = Cluster::with_lag(0);
+    cluster.host("witness").announces_entries = false;
+    cluster.start("stray", Replica);
+    cluster.start("second stray", Replica);
+    cluster.assert_original_wins();
+}
