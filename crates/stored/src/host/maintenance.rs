@@ -164,6 +164,11 @@ impl Maintenance {
 
     async fn expire(&mut self) {
         let Maintenance { kinds, expiry, .. } = self;
+        // A node without shards may be on a replica, which must keep the same rows as its original.
+        if kinds.hosts().iter().all(|host| running_shards(&host.node, host.kind).is_empty()) {
+            expiry.has_more = false;
+            return;
+        }
         if Instant::now() >= expiry.next_full {
             expiry.since = Time::MIN;
             expiry.next_full = Instant::now() + FULL_EXPIRY_INTERVAL;
