@@ -3,7 +3,7 @@
 //! A write that finds a shard's stamp *confirms* the shard, for `TRUST_TIME` from when it was sent. A host that evicts this one
 //! replaces the stamp, and then waits for longer than that. A query would not do, because a deposed primary still answers.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_entities::internal::{Fenced, Fencer, TRUST_TIME, has_lease};
@@ -38,7 +38,12 @@ impl Host {
     }
 
     /// Waits until a shard is confirmed, and returns until when. Returns `None` if it is lost.
-    pub(crate) async fn confirmed(&self, position: Position, id: &Id) -> Option<Duration> {
+    pub(crate) async fn confirmed(
+        &self,
+        position: Position,
+        id: &Id,
+        leeway_until: &Mutex<Duration>,
+    ) -> Option<Duration> {
         // The host may have been frozen since it sent the first write. If the second is late too, it is the store that is slow.
         for attempt in 0.. {
             let (progress, trusted_until) = self.standing(position);
@@ -47,9 +52,13 @@ impl Host {
             if progress == Progress::Lost || (attempt > 0 && !has_lease(&self.node, self.kind)) {
                 break;
             }
-            if now < trusted_until || attempt == 2 {
+            if attempt == 2 && now >= trusted_until {
+                *lock(leeway_until) = now + LEEWAY;
+            }
+            let until = trusted_until.max(*lock(leeway_until));
+            if now < until {
                 self.refresh_in_time(position, id, trusted_until.saturating_sub(now));
-                return Some(if now < trusted_until { trusted_until } else { now + LEEWAY });
+                return Some(until);
             }
             if let Some(until) = self.leeway(position).await {
                 return Some(until);

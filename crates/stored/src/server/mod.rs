@@ -14,7 +14,7 @@ mod known_keys;
 mod loaded;
 mod tasks;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_entities::internal::time_in_queue;
@@ -83,6 +83,8 @@ struct Session {
     next_alarm: Option<Time>,
     /// Whether the running request has written. Its commit then shows that this host still has the shard.
     has_written: bool,
+    /// The end of the entity's last leeway. With a slow store, its next tasks and methods share that instead of waiting for their own.
+    leeway_until: Arc<Mutex<Duration>>,
     jobs: Option<Arc<KnownJobs>>,
 }
 
@@ -132,7 +134,7 @@ impl Session {
 
     /// Waits until the host can act for the entity, and returns until when.
     async fn confirmed(&self) -> Result<Duration, Obstacle> {
-        self.host.confirmed(self.position, &self.id).await.ok_or(Obstacle::Lost)
+        self.host.confirmed(self.position, &self.id, &self.leeway_until).await.ok_or(Obstacle::Lost)
     }
 
     async fn committed(&self) -> Result<(), Obstacle> {
@@ -209,6 +211,7 @@ impl<E: StoredEntity> StoredServer<E> {
                     position,
                     next_alarm: None,
                     has_written: false,
+                    leeway_until: Arc::default(),
                     jobs: None,
                 })
             }

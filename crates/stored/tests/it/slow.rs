@@ -129,6 +129,24 @@ async fn work_shares_its_commits_however_slow_they_are() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
+async fn work_shares_its_commits_if_queries_are_slow_too() -> Outcome {
+    for work in ALL_WORK {
+        for time in [100, 600, 2000].map(Duration::from_millis) {
+            let rig = Rig::start(time).await?;
+            rig.valve.delay_queries(time);
+            let started = Instant::now();
+            rig.order(work);
+            while rig.effects.load(Relaxed) < COUNT {
+                assert!(started.elapsed() < 20 * time, "{work:?} at {time:?}: {:?}", rig.effects);
+                sleep(10 * MILLISECOND).await;
+            }
+            println!("{work:?} at {time:?}: {:?}", started.elapsed());
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn host_that_is_evicted_during_a_slow_commit_does_not_act() -> Outcome {
     for (work, commits) in ALL_WORK.into_iter().zip([1, 1, 3, 1]) {
         for is_frozen in [false, true] {
@@ -167,18 +185,21 @@ async fn late_answer_and_a_deposed_primary_let_no_host_act() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn slow_commit_confirms_no_reply_and_no_later_action() -> Outcome {
-    let rig = Rig::start(SLOW).await?;
-    let shop = rig.shops.get(0);
-    let acting = tokio::spawn(shop.act());
-    while rig.effects.load(Relaxed) == 0 {
-        sleep(MILLISECOND).await;
+    for query_time in [Duration::ZERO, SLOW] {
+        let rig = Rig::start(SLOW).await?;
+        rig.valve.delay_queries(query_time);
+        let shop = rig.shops.get(0);
+        let acting = tokio::spawn(shop.act());
+        while rig.effects.load(Relaxed) == 0 {
+            sleep(MILLISECOND).await;
+        }
+        rig.evict().await?;
+        let read = tokio::spawn(shop.order(Work::Calls));
+        sleep(100 * MILLISECOND).await;
+        shop.act().await.expect_err("a method that acts");
+        read.await?.expect_err("a read");
+        acting.await??;
+        assert_eq!(rig.effects.load(Relaxed), 1);
     }
-    rig.evict().await?;
-    let read = tokio::spawn(shop.order(Work::Calls));
-    sleep(100 * MILLISECOND).await;
-    shop.act().await.expect_err("a method that acts");
-    read.await?.expect_err("a read");
-    acting.await??;
-    assert_eq!(rig.effects.load(Relaxed), 1);
     Ok(())
 }

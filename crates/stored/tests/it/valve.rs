@@ -16,6 +16,7 @@ pub(crate) struct Valve {
     pub(crate) memory: Memory,
     pub(crate) commits: Arc<Mutex<u64>>,
     answer_time: Arc<std::sync::Mutex<Duration>>,
+    query_time: Arc<std::sync::Mutex<Duration>>,
     queries: Arc<std::sync::Mutex<Vec<Query>>>,
     /// Queries for the stamps wait while the test has locked this.
     pub(crate) fence_queries: Arc<Mutex<()>>,
@@ -25,6 +26,11 @@ impl Valve {
     /// Answers each further commit this long after it has applied.
     pub(crate) fn delay_answers(&self, time: Duration) {
         *self.answer_time.lock().expect("not poisoned") = time;
+    }
+
+    /// Lets each further query take this long.
+    pub(crate) fn delay_queries(&self, time: Duration) {
+        *self.query_time.lock().expect("not poisoned") = time;
     }
 
     /// Returns how many of the queries so far are of this sort.
@@ -59,6 +65,10 @@ impl Backend for Valve {
         Box::pin(async move {
             if questions.iter().any(|question| matches!(question.query, Query::Fences {})) {
                 drop(self.fence_queries.lock().await);
+            }
+            let time = *self.query_time.lock().expect("not poisoned");
+            if !time.is_zero() {
+                tokio::time::sleep(time).await;
             }
             self.memory.read(questions).await
         })
