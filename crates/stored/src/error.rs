@@ -38,6 +38,12 @@ pub(crate) enum Problem {
         done + 1
     )]
     MissingStep { done: usize, reason: String },
+    #[cfg(feature = "postgres")]
+    #[error(
+        "cannot find the store: the search_path is empty, as after pg_dump or pg_restore through a pooler; make the pooler \
+         reconnect, and give those programs the server's own address"
+    )]
+    NoPath,
     #[cfg(any(feature = "postgres", feature = "sqlite"))]
     #[error(
         "cannot use the store: its tables are gone or empty; restore a backup, or restart the nodes to begin a new store"
@@ -99,6 +105,15 @@ impl StoreError {
         match self.0 {
             #[cfg(feature = "postgres")]
             Problem::MissingStep { .. } => true,
+            _ => false,
+        }
+    }
+
+    /// Returns whether the connection looks for the store in no schema.
+    pub(crate) fn lacks_path(&self) -> bool {
+        match self.0 {
+            #[cfg(feature = "postgres")]
+            Problem::NoPath => true,
             _ => false,
         }
     }

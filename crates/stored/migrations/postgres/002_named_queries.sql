@@ -54,8 +54,8 @@ IF EXISTS (SELECT FROM pg_proc WHERE proname = 'beamline_commit_v2' AND pronames
     RETURN;
 END IF;
 
-old_relations := ARRAY(SELECT oid FROM pg_class WHERE relnamespace = store.schema AND relname ~ 'beamline');
-old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = store.schema AND proname ~ 'beamline');
+old_relations := ARRAY(SELECT oid FROM pg_class WHERE relname IN ('outbox_to_beamline_v1', 'beamline_outbox_numbers_v1'));
+old_functions := ARRAY(SELECT oid FROM pg_proc WHERE pronamespace = store.schema AND proname ~ '^beamline_');
 
 -- The functions belong next to the tables.
 PERFORM set_config('search_path', store.schema::regnamespace::text, true);

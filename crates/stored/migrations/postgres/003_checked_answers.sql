@@ -6,6 +6,14 @@ DECLARE
     routine record;
     grantee_name text;
     body text;
+    checked_functions name[] := ARRAY[
+        'beamline_read_v1', 'beamline_commit_v1', 'beamline_take_v2', 'beamline_commit_v2', 'beamline_expire_v2',
+        'beamline_identity_v2', 'beamline_fences_v2', 'beamline_state_v2', 'beamline_key_v2', 'beamline_keys_v2',
+        'beamline_used_keys_v2', 'beamline_events_v2', 'beamline_due_queues_v2', 'beamline_next_tasks_v2',
+        'beamline_next_alarms_v2', 'beamline_due_entities_v2', 'beamline_backlog_v2', 'beamline_unhosted_v2', 'beamline_ids_v2',
+        'beamline_tasks_v2', 'beamline_parked_v2', 'beamline_failed_task_v2', 'beamline_belongings_v2',
+        'beamline_named_jobs_v2', 'beamline_jobs_v2', 'beamline_due_jobs_v2'
+    ];
     caller_path text := current_setting('search_path');
 BEGIN
 PERFORM pg_advisory_xact_lock(hashtext('beamline_store_v1'));
@@ -74,7 +82,7 @@ IF to_regproc('beamline_checked_v3') IS NULL THEN
         SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
             || CASE WHEN bool_or(is_grantable) THEN ' WITH GRANT OPTION' ELSE '' END
         FROM pg_proc, aclexplode(coalesce(proacl, acldefault('f', proowner)))
-        WHERE pronamespace = store.schema AND proname ~ '^beamline_(read_v1|commit_v1|\w+_v2)$' GROUP BY grantee
+        WHERE pronamespace = store.schema AND proname = ANY (checked_functions) GROUP BY grantee
     LOOP
         EXECUTE 'GRANT EXECUTE ON FUNCTION beamline_checked_v3 TO ' || grantee_name;
     END LOOP;
@@ -87,7 +95,7 @@ END IF;
 
 FOR routine IN
     SELECT oid, prosrc, prorettype FROM pg_proc
-    WHERE pronamespace = store.schema AND proname ~ '^beamline_(read_v1|commit_v1|\w+_v2)$' AND strpos(prosrc, 'beamline_checked_v3') = 0
+    WHERE pronamespace = store.schema AND proname = ANY (checked_functions) AND strpos(prosrc, 'beamline_checked_v3') = 0
 LOOP
     body := regexp_replace(routine.prosrc, 'RETURN (NEXT )?([^;]+);', format($$DECLARE unchecked %s := \2;
     BEGIN
@@ -103,7 +111,8 @@ END LOOP;
 -- The outbox ---------------------------------------------------------------------------------------------------------------
 --
 -- Logical replication copies the waiting messages, but not their sequence. So the numbers keep up with the clock, in
--- microseconds: a sequence that is more than a second behind jumps ahead.
+-- microseconds: a sequence that is more than a second behind jumps ahead. If an operator has left the function without the
+-- rights for that, it still sends.
 
 body := $$
 DECLARE
@@ -119,14 +128,14 @@ BEGIN
     the_number := nextval('beamline_outbox_numbers_v1');
 
     -- The former server's clock may have been ahead. Under SERIALIZABLE, this query would make senders fail each other.
-    IF current_setting('transaction_isolation') <> 'serializable' THEN
+    IF current_setting('transaction_isolation') <> 'serializable' AND has_table_privilege('beamline_tasks_v1', 'SELECT') THEN
         least_number := greatest(least_number, (
             SELECT number + 1 FROM beamline_tasks_v1
             WHERE (kind, id, sender_kind, name) = (sent.kind, sent.id, 'a transaction', '') AND number >= the_number
             ORDER BY number DESC LIMIT 1));
     END IF;
 
-    IF the_number < least_number THEN
+    IF the_number < least_number AND has_sequence_privilege('beamline_outbox_numbers_v1', 'UPDATE') THEN
         BEGIN
             -- Two jumps at once could move the sequence back. Other senders go on, so the jump leaves room for their numbers.
             PERFORM pg_advisory_xact_lock(hashtext('beamline_outbox_numbers_v1'));

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use beamline_entities::internal::{hosted_kinds, running_shards};
 use beamline_node::internal::is_loopback_host;
+use beamline_term::escape_controls;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
@@ -107,10 +108,15 @@ impl Maintenance {
         self.missing_since = is_missing.then(|| self.missing_since.unwrap_or(started));
         // A restore can also leave a newer step's functions behind, and the host then works without that step.
         let polls_fail = kinds.hosts().iter().any(|host| host.health.is_failing(Activity::Polling));
-        let is_incomplete = is_missing || (polls_fail && result.as_ref().is_err_and(|error| error.lacks_step()));
+        let is_incomplete =
+            is_missing || (polls_fail && result.as_ref().is_err_and(|error| error.lacks_step() || error.lacks_path()));
         kinds.is_incomplete.store(is_incomplete, Relaxed);
         if is_incomplete {
             return kinds.record(Activity::Polling, started, result.as_ref().err());
+        }
+        // The errors during the restore would keep this one out of the log.
+        if let Some(error) = result.as_ref().err().filter(|error| error.lacks_step()) {
+            return warn!("new hosts will not start: {}", escape_controls(&error.to_string()));
         }
         let Ok(identity) = kinds.observe(result) else { return };
         if creates {

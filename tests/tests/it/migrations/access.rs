@@ -115,6 +115,7 @@ fn steps_that_run_again_keep_settings_and_comments() {
     database.run_as_admin(LOCK_DOWN);
     database.run(TUNE_STEP_2);
     database.run("COMMENT ON TABLE beamline_store_v1 IS 'team 7''s'");
+    database.run("CREATE FUNCTION beamline_theirs_v2() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'");
     let before = catalog(&database);
     let schema = database.schema();
     open(&database.url()).expect("the store should open");

@@ -49,3 +49,15 @@ fn repair_neither_holds_up_nor_fails_another_sender() {
     database.run("COMMIT PREPARED 'b'; COMMIT PREPARED 'a'");
     assert_eq!(queue(&database), "ab");
 }
+
+#[test]
+fn outbox_still_works_with_an_owner_that_can_only_insert() {
+    let Some(engine) = Engine::postgres("outbox_still_works_with_an_owner_that_can_only_insert") else { return };
+    let database = engine.empty();
+    database.run(&POSTGRES_STEPS[..2].concat());
+    database.run("GRANT INSERT ON beamline_tasks_v1 TO guest; GRANT USAGE ON beamline_outbox_numbers_v1 TO guest");
+    database.run_as_admin("ALTER FUNCTION beamline_send_v1 OWNER TO guest");
+    database.run_as_admin(&engine.printed_steps(2));
+    database.run(&["a", "b"].map(send).concat());
+    assert_eq!(queue(&database), "ab");
+}

@@ -157,6 +157,33 @@ fn heavy_running_hosts_adopt_the_backup_of_another_store() {
 }
 
 #[test]
+fn idle_host_names_the_step_that_a_restored_backup_lacks() {
+    let Some(server) = servers::start("idle_host_names_the_step_that_a_restored_backup_lacks") else { return };
+    server.execute(&["CREATE USER guest PASSWORD 'hunter2'", "SET ROLE app", &POSTGRES_STEPS[..2].concat()]);
+    server.execute(&["GRANT ALL ON ALL TABLES IN SCHEMA public TO guest; INSERT INTO beamline_store_v1 VALUES ('x')"]);
+    let backup = Backup::of(&server, MAIN);
+    server.execute(&POSTGRES_STEPS);
+    let epmd = Epmd::beamline();
+    let host = Host::start(&epmd, &url(&[server.port()], MAIN).replace("//app:", "//guest:"));
+    backup.restore(MAIN);
+    host.wait_for_log("`beamline stored schema postgres --after 2`");
+    assert_eq!(host.deposit("ada", "after", 1), 1);
+}
+
+#[test]
+fn dump_through_a_pooler_is_not_taken_for_a_lost_store() {
+    let test = "dump_through_a_pooler_is_not_taken_for_a_lost_store";
+    let Some(server) = servers::start(test) else { return };
+    let Some((_pooler, port)) = server.start_pooler(test, "transaction", servers::USER, servers::PASSWORD) else {
+        return;
+    };
+    let url = url(&[port], MAIN);
+    succeed(servers::shell(&server, r#"pg_dump "$URL""#).env("URL", &url));
+    let epmd = Epmd::beamline();
+    Host::spawn(&epmd, &url, free_port()).wait_for_log("the search_path is empty");
+}
+
+#[test]
 fn sqlite_backup_is_restored_after_a_kill() {
     if Command::new("sqlite3").arg("-version").output().is_err() {
         return skip("sqlite_backup_is_restored_after_a_kill", "sqlite3");

@@ -128,7 +128,8 @@ async fn doctor_lists_who_can_read_states_or_send_messages() -> Outcome {
         assert!(report.contains(&format!("read states or events, besides superusers: {readers}\n")), "{report}");
         assert!(report.contains(&format!("send messages, besides superusers: {senders}\n")), "{report}");
     };
-    server(&database).execute(&["CREATE ROLE reports; CREATE ROLE ada IN ROLE reports; CREATE ROLE \"Web API\""]);
+    server(&database)
+        .execute(&["CREATE ROLE reports; CREATE ROLE ada NOINHERIT IN ROLE reports; CREATE ROLE \"Web API\""]);
     assert_roles("app", "app");
     database
         .sql("GRANT SELECT (data) ON beamline_states TO reports; GRANT INSERT ON outbox_to_beamline_v1 TO \"Web API\"");

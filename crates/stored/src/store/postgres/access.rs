@@ -9,14 +9,18 @@ use crate::error::StoreError;
 use crate::store::Roles;
 
 /// Only rights count, because the views and the outbox bypass row security. The functions take `public` for every role.
+/// A member that inherits nothing can still use `SET ROLE`, and a key's reply can show a state.
 const ROLES: &str = ", candidates AS (
     SELECT rolname AS name FROM pg_roles WHERE NOT rolsuper AND NOT starts_with(rolname, 'pg_') UNION ALL SELECT 'public'
-), allowed AS (
+), granted AS MATERIALIZED (
     SELECT DISTINCT name, privilege FROM candidates, (VALUES
         ('beamline_states', 'SELECT'), ('beamline_states_v1', 'SELECT'), ('beamline_events', 'SELECT'), ('beamline_events_v1', 'SELECT'),
-        ('outbox_to_beamline_v1', 'INSERT'), ('beamline_tasks_v1', 'INSERT')
+        ('beamline_keys_v1', 'SELECT'), ('outbox_to_beamline_v1', 'INSERT'), ('beamline_tasks_v1', 'INSERT')
     ) AS way (relation, privilege) JOIN pg_class ON oid = to_regclass(relation)
     WHERE has_schema_privilege(name, relnamespace, 'USAGE') AND has_any_column_privilege(name, oid, privilege)
+), allowed AS (
+    TABLE granted UNION SELECT member.name, privilege FROM granted, candidates member
+    WHERE pg_has_role(nullif(member.name, 'public'), nullif(granted.name, 'public'), 'MEMBER')
 ), listed AS (
     SELECT CASE name WHEN 'public' THEN 'PUBLIC (every role)' ELSE quote_ident(name) END AS name, privilege FROM allowed
     WHERE name = 'public' OR privilege NOT IN (SELECT privilege FROM allowed WHERE name = 'public')

@@ -14,6 +14,7 @@ use crate::store::{IfMissing, POSTGRES_STEPS};
 /// A backup of the tables alone has their number without the functions, so a step only counts if those exist too.
 const INSPECT: &str = r"SELECT json_build_object(
     'encoding', current_setting('server_encoding'),
+    'has_path', current_setting('search_path') <> '',
     'has_tables', to_regclass('beamline_store_v1') IS NOT NULL,
     'has_old_view', EXISTS (
         SELECT FROM unnest(ARRAY[to_regclass('beamline_states'), to_regclass('beamline_events')]) AS view
@@ -34,6 +35,7 @@ const READ_IDENTITY: &str =
 #[derive(Deserialize)]
 struct Schema {
     encoding: String,
+    has_path: bool,
     has_tables: bool,
     /// Whether step 2 has yet to add its column to a view.
     has_old_view: bool,
@@ -42,6 +44,9 @@ struct Schema {
 
 pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<String, StoreError> {
     let schema: Schema = query(pool, || Statement::read(INSPECT)).await?;
+    if !schema.has_path {
+        return Err(StoreError::new(Problem::NoPath));
+    }
     let found = if schema.has_tables { read_identity(pool).await? } else { None };
     let identity = match (&found, if_missing) {
         (Some(identity), IfMissing::Fail) => identity.clone(),
