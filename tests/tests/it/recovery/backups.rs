@@ -178,7 +178,9 @@ fn dump_through_a_pooler_is_not_taken_for_a_lost_store() {
         return;
     };
     let url = url(&[port], MAIN);
-    succeed(servers::shell(&server, r#"pg_dump "$URL""#).env("URL", &url));
+    // This is pg_dump's first statement. In a busy pooler, its transaction then runs on another backend.
+    let clear_path = r#"psql -Xc "SELECT set_config('search_path', '', false)" "$URL""#;
+    succeed(servers::shell(&server, clear_path).env("URL", &url));
     let epmd = Epmd::beamline();
     Host::spawn(&epmd, &url, free_port()).wait_for_log("the search_path is empty");
 }
