@@ -1,10 +1,12 @@
 //! Registration: maps names to `global` keys, and provides the guard that holds a name.
 
+use beamline_node::internal::hosting::exports;
 use beamline_node::{Node, RegisterError};
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Term, atom};
 
 use crate::NodeRegistry;
+use crate::module::MODULE;
 
 /// A rule for turning a name into its `global` key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -52,6 +54,9 @@ pub(crate) fn name_of(key: &Term) -> Option<&Term> {
 impl NodeRegistry {
     /// Registers this node under a cluster-wide name until the entry is dropped or the node stops.
     ///
+    /// Elixir's `NodeRegistry.info/1` calls each registered node, so this also [exports](NodeRegistry::export) the
+    /// registry's functions, unless the node already has that module.
+    ///
     /// If two partitions that both have the name merge later, only one node keeps it. The other can detect this with
     /// [`Entry::lost`].
     ///
@@ -59,6 +64,9 @@ impl NodeRegistry {
     /// Fails if the name is taken or the cluster-wide lock cannot be acquired.
     pub async fn register(&self, name: impl Into<Term>) -> Result<Entry, RegistryError> {
         let name = self.rule.name(name.into(), self.node.name())?;
+        if exports(&self.node, MODULE).is_empty() {
+            self.export();
+        }
         let (held, lost) = tokio::sync::watch::channel(());
         let holder = self.node.spawn(|mut me| async move {
             while me.receive().await.is_some() {}

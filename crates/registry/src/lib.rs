@@ -6,9 +6,10 @@
 //!
 //! ```no_run
 //! use beamline::registry::{Choice, NodeRegistry};
+//! use beamline::term::atom;
 //! # async fn example(node: beamline::node::Node) -> Result<(), Box<dyn std::error::Error>> {
 //! let registry = NodeRegistry::new(&node);
-//! let _entry = registry.register("service_a_1").await?; // unregistered when dropped
+//! let _entry = registry.register(atom("service_a_1")).await?; // unregistered when dropped
 //!
 //! // Call a node whose name starts with "service_b". If that node fails, try another.
 //! let sum: i64 = registry
@@ -28,8 +29,8 @@
 //! | `node_with_name/1`, `nodes_with_prefix/1`, `random_node_with_prefix/1` | methods with the same names; [`Choice`] adds more policies |
 //! | `NodeRegistry.Remote.remote/4` | [`NodeRegistry::remote`] |
 //!
-//! [`NodeRegistry::export`] lets Elixir nodes call these functions on this node. It leaves out `remote/4`, which would
-//! let a peer make calls through this node. This crate does not do discovery.
+//! Registering, or [`NodeRegistry::export`], lets Elixir nodes call these functions on this node. That leaves out
+//! `remote/4`, which would let a peer make calls through this node. This crate does not do discovery.
 
 mod choose;
 mod entry;

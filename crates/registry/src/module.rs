@@ -7,6 +7,8 @@ use beamline_term::{Atom, Term, atom};
 use crate::NodeRegistry;
 use crate::entry::text;
 
+pub(crate) const MODULE: &str = "Elixir.NodeRegistry";
+
 /// Builds an async closure that owns a clone of the registry: `with!(registry, |own, argument: Type| expression)`.
 macro_rules! with {
     ($registry:expr, |$own:ident $(, $name:ident: $type:ty)*| $body:expr) => {{
@@ -24,7 +26,7 @@ impl NodeRegistry {
     pub fn export(&self) {
         // The node owns its exported functions, so a strong handle would be a reference cycle.
         let own = NodeRegistry { node: self.node.weak(), ..self.clone() };
-        let module = Module::new("Elixir.NodeRegistry")
+        let module = Module::new(MODULE)
             .function("all", with!(own, |own| Ok(own.as_map())))
             .function("list", with!(own, |own| Ok(own.as_map())))
             .function("info", with!(own, |own, target: Atom| own.handle_info(&target).await))

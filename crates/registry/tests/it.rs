@@ -214,3 +214,16 @@ async fn exported_module_does_not_keep_node_alive() {
     drop((b, registry));
     until("b is disconnected from a", || !a.is_connected(&name)).await;
 }
+
+#[tokio::test]
+async fn registering_exports_info_unless_the_program_has() {
+    let epmd = own_epmd();
+    let (_asker, registry) = start("asker", &epmd).await;
+    let node = Node::builder("plain@127.0.0.1").cookie("secret").epmd(epmd).start().await.unwrap();
+    let entry = NodeRegistry::new(&node).register("prices_1").await.unwrap();
+    assert_eq!(&registry.info_of(node.name()).await.unwrap().unwrap().name, entry.name());
+
+    node.export(Module::new("Elixir.NodeRegistry").function("info", async |_: Term| Ok(())));
+    let _second = NodeRegistry::new(&node).register("prices_2").await.unwrap();
+    assert_eq!(registry.info_of(node.name()).await.unwrap(), None);
+}
