@@ -6,6 +6,7 @@ use std::time::Duration;
 use beamline_node::transport::BoxFuture;
 use beamline_node::{Epmd, Listen, Node, NodeBuilder};
 use beamline_proto::NodeName;
+use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::cluster::LocalCluster;
 use super::error::{BoxError, Error};
@@ -108,6 +109,7 @@ impl Builder {
     }
 
     async fn start_nodes(self) -> Result<LocalCluster, Error> {
+        allow_more_files();
         let network = Network::new().await.map_err(Error::Listen)?;
         let cookie = format!("{:032x}", rand::random::<u128>());
         let client = start_client(&network, &cookie).await?;
@@ -126,6 +128,15 @@ impl Builder {
         cluster.start_all().await?;
         Ok(cluster)
     }
+}
+
+/// A shell on macOS allows 256 open files. Six nodes need about 110, and tests run in parallel.
+fn allow_more_files() {
+    const WANTED: u64 = 10_240;
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.current.map(|current| current.max(WANTED).min(limit.maximum.unwrap_or(u64::MAX)));
+    // The cluster may fit in the old limit, and reports the error otherwise.
+    let _ = setrlimit(Resource::Nofile, limit);
 }
 
 pub(super) fn name(base: &str, number: usize) -> Result<NodeName, Error> {

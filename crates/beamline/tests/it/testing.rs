@@ -215,3 +215,11 @@ async fn silent_partition_of_one_link_leaves_one_node_out_until_it_heals() -> Re
     cluster.heal_all();
     cluster.wait_until_connected(DEADLINE).await
 }
+
+#[test]
+fn raises_a_low_limit_on_open_files() -> std::io::Result<()> {
+    let script = r#"ulimit -S -n 20 && exec "$0" names_nodes_like_elixir_local_cluster"#;
+    let output = std::process::Command::new("sh").args(["-c", script]).arg(std::env::current_exe()?).output()?;
+    assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+    Ok(())
+}
