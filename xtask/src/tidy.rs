@@ -11,8 +11,9 @@ use crate::{excerpts, links, module_layers};
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
 const LAYERS: [&str; 35] = [
     "derive", "term", "proto", "external", "node", "cluster", "registry", "pubsub", "presence", "service", "entities",
-    "logs", "flags", "bindings", "methods", "stored", "app", "port", "ansi", "scripts", "agents", "doctor", "observe",
-    "elixir", "k8s", "remsh", "console", "livemd", "chart", "diagram", "kino", "engine", "web", "cli", "beamline",
+    "logs", "flags", "bindings", "methods", "stored", "port", "ansi", "scripts", "agents", "doctor", "observe",
+    "elixir", "k8s", "remsh", "app", "console", "livemd", "chart", "diagram", "kino", "engine", "web", "cli",
+    "beamline",
 ];
 
 /// Crates without I/O and clocks, and identifiers that they must not use.

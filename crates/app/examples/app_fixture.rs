@@ -2,17 +2,20 @@
 
 use std::convert::Infallible;
 use std::future::{pending, ready};
+use std::net::SocketAddr;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Path, Request, State};
+use axum::extract::{ConnectInfo, Path, Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use beamline::names::GlobalName;
+use beamline::node::NodeBuilder;
 use beamline::prelude::*;
 use beamline::stored::Store;
 use beamline::{App, EntitySet};
+use beamline_node::internal::hosting::exports;
 use futures_util::{StreamExt, stream};
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
@@ -37,6 +40,7 @@ enum Scenario {
     SlowCleanUp,
     EndlessCleanUp,
     NoSignal,
+    Configured,
 }
 
 #[derive(Default)]
@@ -178,9 +182,19 @@ async fn start(State(web): State<Web>, Path(job): Path<String>) {
     }
 }
 
+fn configure(node: NodeBuilder, flags: &Flags) -> NodeBuilder {
+    match flags.scenario {
+        Scenario::Configured => node.observer(true).module(Module::new("early").function("one", async || Ok(1))),
+        _ => node,
+    }
+}
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> beamline::Result<()> {
-    let (app, Flags { scenario }) = App::start_with().await?;
+    let (app, Flags { scenario }) = App::start_configured_with(configure).await?;
+    let mut modules = vec!["early", "observer_backend", "iex"];
+    modules.retain(|module| !exports(&app, module).is_empty());
+    report(&format!("modules: {}", modules.join(" ")));
     app.serve(Work(app.weak()).into()).await?;
     let counters = app.host::<Counter>().join_timeout(Duration::ZERO).start().await?;
     let ledgers = app.host::<Ledger>().store(Store::memory()).start().await?;
@@ -208,13 +222,15 @@ async fn main() -> beamline::Result<()> {
             let _ = WorkClient::new(&app).block().timeout(WORK_TIME).await;
             return Ok(app.run_until(ready(())).await?);
         }
-        Scenario::Run | Scenario::SlowCleanUp | Scenario::EndlessCleanUp => {}
+        Scenario::Run | Scenario::Configured | Scenario::SlowCleanUp | Scenario::EndlessCleanUp => {}
     }
     let routes = Router::new()
         .route("/request/{when}", get(respond))
         .route("/stream/{when}", get(feed))
         .route("/upgrade/{when}", get(upgrade))
         .route("/start/{job}", get(start))
+        .route("/large", get(async || "x".repeat(32 << 20) + "end"))
+        .route("/client", get(async |ConnectInfo(client): ConnectInfo<SocketAddr>| client.to_string()))
         .with_state(web);
     app.http(routes).run().await?;
     report("cleaning up");

@@ -1,5 +1,6 @@
 //! Puts the parts together.
 
+use std::convert::identity;
 use std::future::pending;
 use std::ops::Deref;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use beamline_flags::internal::ignore_empty_variables;
 use beamline_flags::{NodeFlags, TopologyFlags};
 use beamline_node::internal::{Watchdog, drain_on_early_signal};
 use beamline_node::transport::BoxFuture;
-use beamline_node::{Node, StopReason};
+use beamline_node::{Node, NodeBuilder, StopReason};
 use clap::builder::Resettable;
 use clap::error::ErrorKind;
 use clap::{Arg, Args, Command, FromArgMatches, Parser};
@@ -17,7 +18,8 @@ use clap::{Arg, Args, Command, FromArgMatches, Parser};
 use crate::error::{AppError, Problem};
 #[cfg(feature = "axum")]
 use crate::http::{Http, HttpFlags};
-use crate::launch::{self, Reach};
+use crate::launch::{self, Configure, Reach};
+use crate::tools::ToolFlags;
 
 #[derive(Args)]
 struct AppFlags {
@@ -25,6 +27,8 @@ struct AppFlags {
     node: NodeFlags,
     #[command(flatten)]
     topologies: TopologyFlags,
+    #[command(flatten)]
+    tools: ToolFlags,
     /// How long the node can take to finish its work after SIGTERM or Ctrl-C
     #[arg(long, value_name = "TIME", env = "BEAMLINE_DRAIN_TIME", default_value = "8s", value_parser = humantime::parse_duration)]
     drain_time: Duration,
@@ -58,7 +62,7 @@ impl App {
     /// From now on, SIGTERM or Ctrl-C drains the node, even if the program has not reached [`run`](App::run).
     ///
     /// # Errors
-    /// Fails if the configuration is invalid, or the node cannot start.
+    /// Fails if the configuration is invalid, the node cannot start, or the metrics port is not available.
     pub async fn start() -> Result<App, AppError> {
         let (app, NoFlags {}) = App::start_with().await?;
         Ok(app)
@@ -67,22 +71,59 @@ impl App {
     /// Like [`start`](App::start), and also parses the program's own flags.
     ///
     /// # Errors
-    /// Fails if the configuration is invalid, or the node cannot start.
+    /// Fails if the configuration is invalid, the node cannot start, or the metrics port is not available.
     pub async fn start_with<Flags: Parser>() -> Result<(App, Flags), AppError> {
         let (flags, own) = parse().unwrap_or_else(|error| error.exit());
-        Ok((App::launch(flags).await.map_err(AppError::new)?, own))
+        Ok((App::launch(flags, &mut identity).await.map_err(AppError::new)?, own))
+    }
+
+    /// Like [`start`](App::start), and lets `configure` add modules, limits or access rules before any peer can connect.
+    ///
+    /// The builder already has the settings from the flags. A node without a name and a cookie from the user stays on
+    /// loopback, whichever address you set. `configure` runs again for each name that such a node tries.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, the node cannot start, or the metrics port is not available.
+    pub async fn start_configured(
+        mut configure: impl FnMut(NodeBuilder) -> NodeBuilder + Send,
+    ) -> Result<App, AppError> {
+        let (app, NoFlags {}) = App::start_configured_with(move |node, _| configure(node)).await?;
+        Ok(app)
+    }
+
+    /// Like [`start_configured`](App::start_configured), and also parses the program's own flags.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, the node cannot start, or the metrics port is not available.
+    pub async fn start_configured_with<Flags: Parser + Sync>(
+        mut configure: impl FnMut(NodeBuilder, &Flags) -> NodeBuilder + Send,
+    ) -> Result<(App, Flags), AppError> {
+        let (flags, own) = parse().unwrap_or_else(|error| error.exit());
+        let app = App::launch(flags, &mut |node| configure(node, &own)).await.map_err(AppError::new)?;
+        Ok((app, own))
     }
 
     /// An `async fn` would be compiled as a part of the application, in each of its builds.
-    fn launch(flags: AppFlags) -> BoxFuture<'static, Result<App, Problem>> {
+    fn launch(flags: AppFlags, configure: Configure<'_>) -> BoxFuture<'_, Result<App, Problem>> {
         Box::pin(async move {
             crate::init_logging();
             let reach = Reach::of(&flags.node)?;
             #[cfg(feature = "axum")]
             let http = Http::new(flags.http, reach)?;
-            let topologies = flags.topologies.read(&flags.node)?;
+            let mut topologies = flags.topologies.read(&flags.node)?;
             let watchdog = Watchdog::start(flags.drain_time);
-            let (node, cluster) = launch::start(flags.node, topologies, reach).await?;
+            let mut configure = |node: NodeBuilder| {
+                let node = configure(node.observer(reach == Reach::Loopback));
+                match flags.tools.observer {
+                    Some(is_on) => node.observer(is_on),
+                    None => node,
+                }
+            };
+            let node = launch::start(&flags.node, &mut topologies, reach, &mut configure).await?;
+            flags.tools.serve_remsh(&node);
+            #[cfg(feature = "axum")]
+            http.serve_metrics(&node).await?;
+            let cluster = Cluster::builder(&node, topologies).start().await?;
             drain_on_early_signal(&node, watchdog.clone());
             beamline_entities::internal::wait_for_store(&node);
             Ok(App {
@@ -112,7 +153,7 @@ impl App {
     /// the program, as with [`Node::drain_on_signal`].
     ///
     /// # Errors
-    /// Fails if an HTTP port is not available, or the node stops by itself.
+    /// Fails if the HTTP port is not available, or the node stops by itself.
     pub async fn run(self) -> Result<(), AppError> {
         self.run_boxed().await
     }
@@ -124,7 +165,7 @@ impl App {
     /// Like [`run`](App::run), and also drains when `event` completes, such as `supervisor.stopped()`.
     ///
     /// # Errors
-    /// Fails if an HTTP port is not available, or the node stops by itself.
+    /// Fails if the HTTP port is not available, or the node stops by itself.
     pub async fn run_until(self, event: impl Future) -> Result<(), AppError> {
         #[cfg(feature = "axum")]
         if !self.node.is_draining()
@@ -153,13 +194,17 @@ impl Deref for App {
 }
 
 fn parse<Flags: Parser>() -> Result<(AppFlags, Flags), clap::Error> {
+    let matches = command::<Flags>()?.try_get_matches()?;
+    Ok((AppFlags::from_arg_matches(&matches)?, Flags::from_arg_matches(&matches)?))
+}
+
+fn command<Flags: Parser>() -> Result<Command, clap::Error> {
     let own = Flags::command();
     check_names(&own)?;
     // Adding a group of flags replaces the program's description with the group's.
     let [about, long_about] = [own.get_about(), own.get_long_about()].map(|text| Resettable::from(text.cloned()));
     let command = ignore_empty_variables(AppFlags::augment_args(own)).about(about).long_about(long_about);
-    let matches = command.mut_arg("name", |name| name.required_unless_present(Resettable::Reset)).try_get_matches()?;
-    Ok((AppFlags::from_arg_matches(&matches)?, Flags::from_arg_matches(&matches)?))
+    Ok(ToolFlags::take_free_names(command).mut_arg("name", |name| name.required_unless_present(Resettable::Reset)))
 }
 
 /// With two flags of one name, clap panics in a debug build, and mixes them up in a release.
@@ -183,6 +228,32 @@ mod tests {
         file: String,
         #[arg(long)]
         config: String,
+    }
+
+    #[test]
+    fn program_keeps_its_own_observer_and_remsh_flags() -> Result<(), clap::Error> {
+        #[derive(Parser)]
+        struct Own {
+            #[arg(long)]
+            observer: String,
+            #[arg(long, alias = "remsh")]
+            shell: String,
+        }
+        let matches = command::<Own>()?.try_get_matches_from([
+            "app",
+            "--observer",
+            "ann",
+            "--remsh",
+            "ssh",
+            "--node-observer=off",
+        ])?;
+        let own = Own::from_arg_matches(&matches)?;
+        assert_eq!([own.observer, own.shell], ["ann", "ssh"]);
+        assert_eq!(AppFlags::from_arg_matches(&matches)?.tools.observer, Some(false));
+
+        let matches = command::<NoFlags>()?.try_get_matches_from(["app", "--observer", "--remsh"])?;
+        assert_eq!(AppFlags::from_arg_matches(&matches)?.tools.observer, Some(true));
+        Ok(())
     }
 
     #[test]

@@ -1,13 +1,17 @@
 //! An application's HTTP ports, and the routes that each of them serves.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
 use beamline_node::Node;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
 use tracing::info;
 
 use crate::error::Problem;
@@ -17,10 +21,20 @@ use crate::server::{serve_http, serve_probes};
 
 const DEFAULT_PORT: u16 = 4000;
 
+/// How long a listener on this machine may take to accept a connection.
+const CONNECT_TIME: Duration = Duration::from_millis(200);
+
 /// **Feature `axum`:** Returns the route `/readyz`, which answers 200 while the node [is ready](crate::is_ready), and 503 otherwise.
 pub fn readiness_route(node: &Node) -> Router {
+    readiness_once_running(node, Arc::new(AtomicBool::new(true)))
+}
+
+fn readiness_once_running(node: &Node, is_running: Arc<AtomicBool>) -> Router {
     let node = node.weak();
-    let status = async move || if crate::is_ready(&node) { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let status = async move || {
+        let is_ready = is_running.load(Ordering::Acquire) && crate::is_ready(&node);
+        if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+    };
     Router::new().route("/readyz", get(status))
 }
 
@@ -44,6 +58,8 @@ pub(crate) struct Http {
     reach: Reach,
     metrics: Router,
     routes: Option<Router>,
+    /// Whether the program has finished its set-up, and its routes are being served.
+    is_running: Arc<AtomicBool>,
 }
 
 impl Http {
@@ -51,18 +67,38 @@ impl Http {
         if let Some(address) = flags.http_address.filter(|address| reach == Reach::Loopback && !address.is_loopback()) {
             return Err(Problem::BeyondLoopback(format!("the address {address}")));
         }
-        Ok(Http { flags, reach, metrics: metrics_route().unwrap_or_default(), routes: None })
+        Ok(Http {
+            flags,
+            reach,
+            metrics: metrics_route().unwrap_or_default(),
+            routes: None,
+            is_running: Arc::default(),
+        })
     }
 
     pub(crate) fn add(&mut self, routes: Router) {
         self.routes = Some(self.routes.take().unwrap_or_default().merge(routes));
     }
 
-    pub(crate) async fn serve(&self, node: &Node) -> Result<(), Problem> {
-        let mut probes = readiness_route(node).merge(self.metrics.clone());
+    /// Opens the metrics port, if there is one. The program's set-up may still take a long time.
+    pub(crate) async fn serve_metrics(&self, node: &Node) -> Result<(), Problem> {
         if let Some(port) = self.flags.metrics_port {
+            let probes = readiness_once_running(node, Arc::clone(&self.is_running)).merge(self.metrics.clone());
             serve_probes(node, self.listen("metrics", port, port).await?, probes);
-            probes = readiness_route(node);
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn serve(&self, node: &Node) -> Result<(), Problem> {
+        self.serve_routes(node).await?;
+        self.is_running.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    async fn serve_routes(&self, node: &Node) -> Result<(), Problem> {
+        let mut probes = readiness_route(node);
+        if self.flags.metrics_port.is_none() {
+            probes = probes.merge(self.metrics.clone());
         }
         let Some(routes) = self.routes.clone() else { return Ok(()) };
         let (first, last) = match (self.flags.http_port, self.reach) {
@@ -80,7 +116,7 @@ impl Http {
         let default = if self.reach == Reach::Network { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
         let mut address = SocketAddr::new(self.flags.http_address.unwrap_or(default.into()), first);
         loop {
-            match TcpListener::bind(address).await {
+            match bind(address).await {
                 Ok(listener) => {
                     info!("serving {purpose} on http://{}/", listener.local_addr().unwrap_or(address));
                     return Ok(listener);
@@ -91,5 +127,36 @@ impl Http {
                 Err(error) => return Err(Problem::Listen(address, error)),
             }
         }
+    }
+}
+
+async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    // Other systems, such as macOS, let one program bind 127.0.0.1 while another has the same port on 0.0.0.0.
+    if !cfg!(target_os = "linux") && address.port() != 0 && has_listener(address).await {
+        return Err(io::ErrorKind::AddrInUse.into());
+    }
+    TcpListener::bind(address).await
+}
+
+async fn has_listener(mut address: SocketAddr) -> bool {
+    if address.ip().is_unspecified() {
+        address.set_ip(if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
+    }
+    matches!(timeout(CONNECT_TIME, TcpStream::connect(address)).await, Ok(Ok(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn finds_a_listener_on_an_overlapping_address() -> io::Result<()> {
+        let socket = tokio::net::TcpSocket::new_v4()?;
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+        let wildcard = SocketAddr::from((Ipv4Addr::UNSPECIFIED, socket.local_addr()?.port()));
+        assert!(!has_listener(wildcard).await);
+        let _listener = socket.listen(1)?;
+        assert!(has_listener(wildcard).await);
+        Ok(())
     }
 }

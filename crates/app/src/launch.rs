@@ -1,13 +1,13 @@
-//! Starts the node and its discovery. Without a name and a cookie from the user, nothing listens beyond loopback.
+//! Starts the node, and chooses its discovery. Without a name and a cookie from the user, nothing listens beyond loopback.
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
-use beamline_cluster::{Cluster, Reports, Running, StartFailure, Strategy, Topologies, Topology};
+use beamline_cluster::{Reports, Running, StartFailure, Strategy, Topologies, Topology};
 use beamline_flags::{CookieError, FlagError, NodeFlags};
-use beamline_node::epmd::{Auto, Client, Daemon, EpmdError};
+use beamline_node::epmd::{Auto, Client, DEFAULT_PORT, Daemon, EpmdError};
 use beamline_node::internal::is_loopback_host;
-use beamline_node::{Environment, Epmd, ErlFlags, Node, NodeName, StartError};
+use beamline_node::{Environment, Epmd, ErlFlags, Family, Node, NodeBuilder, NodeName, StartError};
 use tracing::info;
 
 use crate::cookie::{self, Origin};
@@ -23,6 +23,9 @@ const RELEASE_TIME: Duration = Duration::from_millis(100);
 
 /// The strategies that make sense on one machine.
 const LOCAL_STRATEGIES: [&str; 2] = ["Cluster.Strategy.LocalEpmd", "Cluster.Strategy.Epmd"];
+
+/// The program's changes to its node.
+pub(crate) type Configure<'a> = &'a mut (dyn FnMut(NodeBuilder) -> NodeBuilder + Send);
 
 /// Where a program may listen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,30 +52,59 @@ impl Reach {
 }
 
 pub(crate) async fn start(
-    flags: NodeFlags,
-    mut topologies: Topologies,
+    flags: &NodeFlags,
+    topologies: &mut Topologies,
     reach: Reach,
-) -> Result<(Node, Cluster), Problem> {
-    let node = match (reach, name(&flags)?) {
-        (Reach::Network | Reach::OnRequest, _) => flags.builder()?.start().await?,
+    configure: Configure<'_>,
+) -> Result<Node, Problem> {
+    let node = match (reach, name(flags)?) {
+        (Reach::Network | Reach::OnRequest, _) => configure(flags.builder()?).start().await?,
         (Reach::Loopback, Some(_)) => {
-            prepare_for_loopback(&flags, &topologies)?;
-            start_on_loopback(&flags).await?
+            prepare_for_loopback(flags, topologies)?;
+            start_on_loopback(flags, configure).await?
         }
         (Reach::Loopback, None) => {
-            prepare_for_loopback(&flags, &topologies)?;
+            prepare_for_loopback(flags, topologies)?;
             let program = program_name();
             if topologies.is_empty() {
-                topologies = Topologies::new().with_epmd_port(flags.epmd_port());
+                *topologies = Topologies::new().with_epmd_port(flags.epmd_port());
                 topologies.push(Topology::new("copies", Copies(program.clone())));
             }
-            start_with_free_name(flags, &program).await?
+            start_with_free_name(flags.clone(), &program, configure).await?
         }
     };
     info!("started {}{}", node.name(), if reach == Reach::Loopback { ", for this machine only" } else { "" });
     node.export(beamline_logs::module(&node));
-    let cluster = Cluster::builder(&node, topologies).start().await?;
-    Ok((node, cluster))
+    log_iex_command(&node, flags)?;
+    Ok(node)
+}
+
+/// Shows a developer how to reach a node on this machine. The command must not contain the cookie.
+fn log_iex_command(node: &Node, flags: &NodeFlags) -> Result<(), Problem> {
+    let name = node.name();
+    let host = name.host();
+    let erl = erl_flags(flags)?;
+    let is_in_epmd = node.port().is_some() && flags.peer_port.or(erl.erl_epmd_port).is_none();
+    if !is_in_epmd || !is_loopback_host(host) || loopback_address(host, &erl).is_ipv6() {
+        return Ok(());
+    }
+    let epmd = match flags.epmd_port() {
+        DEFAULT_PORT => String::new(),
+        port => format!("ERL_EPMD_PORT={port} "),
+    };
+    let flag = if name.is_long() { "--name" } else { "--sname" };
+    let advice = match cookie::origin(&flags.find_cookie()?) {
+        Origin::Given => ", add your --cookie to",
+        Origin::Generated | Origin::HomeFile => "",
+    };
+    info!("to connect from Elixir{advice}: {epmd}iex {flag} dev@{host} -e 'Node.connect(:\"{name}\")'");
+    Ok(())
+}
+
+fn loopback_address(host: &str, erl: &ErlFlags) -> IpAddr {
+    let localhost =
+        if erl.family == Some(Family::V6) { Ipv6Addr::LOCALHOST.into() } else { Ipv4Addr::LOCALHOST.into() };
+    host.parse().unwrap_or(localhost)
 }
 
 fn name(flags: &NodeFlags) -> Result<Option<NodeName>, FlagError> {
@@ -105,26 +137,29 @@ fn prepare_for_loopback(flags: &NodeFlags, topologies: &Topologies) -> Result<()
     Ok(())
 }
 
-async fn start_on_loopback(flags: &NodeFlags) -> Result<Node, Problem> {
+async fn start_on_loopback(flags: &NodeFlags, configure: Configure<'_>) -> Result<Node, Problem> {
     let erl = erl_flags(flags)?;
+    let address = erl.listen_address.unwrap_or(loopback_address(flags.node_name()?.host(), &erl));
+    // The program may set the address that it needs in production.
+    let builder = configure(flags.builder()?).listen_address(address);
     if flags.peer_port.or(erl.erl_epmd_port).is_some() || erl.start_epmd == Some(false) {
         // Such a node serves no epmd.
-        return Ok(flags.builder()?.start().await?);
+        return Ok(builder.start().await?);
     }
     let mut epmd = Auto::default();
     epmd.port = flags.epmd_port();
     epmd.addresses = Some(vec![Ipv4Addr::LOCALHOST.into()]);
     // A daemon would outlive the program, and keep the machine's later nodes on loopback too.
     epmd.daemon = Daemon::Never;
-    Ok(flags.builder()?.epmd(Epmd::Auto(epmd)).start().await?)
+    Ok(builder.epmd(Epmd::Auto(epmd)).start().await?)
 }
 
-async fn start_with_free_name(mut flags: NodeFlags, program: &str) -> Result<Node, Problem> {
+async fn start_with_free_name(mut flags: NodeFlags, program: &str, configure: Configure<'_>) -> Result<Node, Problem> {
     let mut number = 1;
     let mut has_waited = false;
     loop {
         flags.name = Some(format!("{program}{number}@127.0.0.1"));
-        match start_on_loopback(&flags).await {
+        match start_on_loopback(&flags, configure).await {
             // Under another name, a host of stored entities would wait for its predecessor.
             Err(Problem::Node(StartError::Epmd(EpmdError::NameTaken { .. }))) if !has_waited => {
                 has_waited = true;
@@ -170,4 +205,26 @@ async fn list_copies(epmd: &Client, program: &str) -> Result<Vec<NodeName>, Epmd
         }
     }
     Ok(copies)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command, FromArgMatches};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn each_copy_is_configured_but_keeps_its_address() -> Result<(), Box<dyn std::error::Error>> {
+        let epmd = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?.port().to_string();
+        let arguments = ["app", "--name", "a@127.0.0.1", "--cookie", "c", "--epmd-port", &epmd];
+        let flags = NodeFlags::from_arg_matches(
+            &NodeFlags::augment_args(Command::new("app")).try_get_matches_from(arguments)?,
+        )?;
+        let module = || beamline_node::Module::new("early").function("one", async || Ok(1));
+        let mut configure = |node: NodeBuilder| node.module(module()).listen_address([127, 0, 0, 2].into());
+        let first = start_with_free_name(flags.clone(), "shop", &mut configure).await?;
+        let second = start_with_free_name(flags, "shop", &mut configure).await?;
+        assert_eq!(first.call::<u8>(second.name(), ("early", "one"), ()).await?, 1);
+        Ok(())
+    }
 }

@@ -19,6 +19,8 @@
 //! `beamline::guide::applications` has the flags and the rules.
 
 mod app;
+#[cfg(feature = "axum")]
+mod connection_limit;
 mod cookie;
 mod error;
 #[cfg(feature = "axum")]
@@ -28,6 +30,9 @@ mod launch;
 mod metrics;
 #[cfg(feature = "axum")]
 mod server;
+#[cfg(feature = "axum")]
+mod socket;
+mod tools;
 
 use std::env;
 use std::io::{IsTerminal, stderr};

@@ -1,32 +1,40 @@
 //! An HTTP server that takes part in its node's drain. It counts its requests and sockets, and the drain decides how long
 //! to wait for them.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
-use std::task::{Context, Poll};
 
 use axum::Router;
-use axum::extract::Request;
-use axum::middleware::{Next, from_fn};
-use axum::serve::{Listener, ListenerExt};
+use axum::body::Body;
+use axum::extract::connect_info::Connected;
+use axum::extract::{ConnectInfo, Request, State};
+use axum::http::header::CONNECTION;
+use axum::http::{HeaderValue, Method, StatusCode, Version};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::Response;
+use axum::serve::{IncomingStream, Listener};
 use beamline_node::Node;
 use beamline_node::internal::hosting::{self, Activity, Participant};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use http_body_util::BodyExt;
+use tokio::net::TcpListener;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tracing::error;
+
+use crate::connection_limit::ConnectionLimit;
+use crate::socket::{Requests, Socket};
 
 /// **Feature `axum`:** Starts serving HTTP in the background, for as long as the node runs.
 ///
 /// A drain closes the listener once the node's entities have moved, and then waits for the running requests and
 /// WebSockets. They can still use the node's entities, services and servers. End a long-lived response or a WebSocket at
 /// [`Node::draining`], or the drain lasts until its limit.
+///
+/// Idle connections time out, and the number of connections stays below the program's limit on open files.
 pub async fn serve_http(node: &Node, listener: TcpListener, routes: Router) {
-    let server = spawn(node, listener, routes);
+    let server = spawn(node, listener, routes, ConnectionLimit::for_routes());
     hosting::add_participant(node, Arc::downgrade(&server) as _);
     if node.is_draining() {
         server.stop_listening();
@@ -35,22 +43,14 @@ pub async fn serve_http(node: &Node, listener: TcpListener, routes: Router) {
 
 /// Serves until the node stops. A drain ignores this server.
 pub(crate) fn serve_probes(node: &Node, listener: TcpListener, routes: Router) {
-    spawn(node, listener, routes);
+    spawn(node, listener, routes, ConnectionLimit::for_probes());
 }
 
-fn spawn(node: &Node, listener: TcpListener, routes: Router) -> Arc<Server> {
+fn spawn(node: &Node, listener: TcpListener, routes: Router, limit: Arc<ConnectionLimit>) -> Arc<Server> {
     let server = Arc::new(Server::default());
-    let counted = Arc::clone(&server);
-    let count_request = from_fn(move |request: Request, next: Next| {
-        let handler = Counted::new(&counted, |server| &server.handlers);
-        async move {
-            let _handler = handler;
-            next.run(request).await
-        }
-    });
-    let service = routes.layer(count_request).into_make_service_with_connect_info::<SocketAddr>();
-    // Among custom listeners, axum only has a `ConnectInfo<SocketAddr>` for the result of `tap_io`.
-    let listener = Sockets { listener, server: Arc::clone(&server) }.tap_io(|_| {});
+    let counter = from_fn_with_state((Arc::clone(&server), Arc::clone(&limit)), count_request);
+    let service = routes.layer(counter).into_make_service_with_connect_info::<Client>();
+    let listener = Sockets { listener, server: Arc::clone(&server), limit };
     let mut is_closed = server.is_closed.subscribe();
     let weak = node.weak();
     let closed = async move {
@@ -67,6 +67,46 @@ fn spawn(node: &Node, listener: TcpListener, routes: Router) -> Arc<Server> {
         drop(running);
     });
     server
+}
+
+/// Counts a request for the drain while its handler runs, and for its socket until the response's body ends.
+async fn count_request(
+    State((server, limit)): State<(Arc<Server>, Arc<ConnectionLimit>)>,
+    ConnectInfo(client): ConnectInfo<Client>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let _handler = Counted::new(&server, |server| &server.handlers);
+    let running = client.requests.start();
+    let is_tunnel = request.method() == Method::CONNECT;
+    let version = request.version();
+    request.extensions_mut().insert(ConnectInfo(client.address));
+    let mut response = next.run(request).await;
+    if response.status() == StatusCode::SWITCHING_PROTOCOLS || (is_tunnel && response.status().is_success()) {
+        client.requests.upgrade();
+    } else if limit.is_exceeded() && version == Version::HTTP_11 {
+        // Otherwise, clients that keep sending requests would lock the others out.
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    // The closure only ties the guard to the body. Unlike `map_frame`, `map_err` keeps the body's length.
+    let hold = move |error: axum::Error| {
+        let _running = &running;
+        error
+    };
+    response.map(|body| Body::new(body.map_err(hold)))
+}
+
+/// The connection that a request has arrived on.
+#[derive(Clone)]
+struct Client {
+    address: SocketAddr,
+    requests: Requests,
+}
+
+impl Connected<IncomingStream<'_, Sockets>> for Client {
+    fn connect_info(stream: IncomingStream<'_, Sockets>) -> Client {
+        Client { address: *stream.remote_addr(), requests: stream.io().requests() }
+    }
 }
 
 #[derive(Default)]
@@ -121,75 +161,21 @@ impl Drop for Counted {
 struct Sockets {
     listener: TcpListener,
     server: Arc<Server>,
+    limit: Arc<ConnectionLimit>,
 }
 
 impl Listener for Sockets {
-    type Io = Socket;
+    type Io = Socket<(OwnedSemaphorePermit, Counted)>;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Socket, SocketAddr) {
+    async fn accept(&mut self) -> (Self::Io, SocketAddr) {
         let (stream, address) = Listener::accept(&mut self.listener).await;
-        // Otherwise the second part of a response would wait for the client's delayed ACK.
-        let _ = stream.set_nodelay(true);
-        (Socket { stream, _counted: Counted::new(&self.server, |server| &server.sockets) }, address)
+        let place = self.limit.admit().await;
+        let counted = Counted::new(&self.server, |server| &server.sockets);
+        (Socket::new(stream, Arc::clone(&self.limit), (place, counted)), address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
-    }
-}
-
-struct Socket {
-    stream: TcpStream,
-    _counted: Counted,
-}
-
-impl AsyncRead for Socket {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for Socket {
-    fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(context, slices)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn accepted_sockets_have_nodelay() -> io::Result<()> {
-        let mut sockets = Sockets { listener: TcpListener::bind("127.0.0.1:0").await?, server: Arc::default() };
-        let _client = TcpStream::connect(sockets.local_addr()?).await?;
-        let (socket, _) = sockets.accept().await;
-        assert!(socket.stream.nodelay()?);
-        Ok(())
     }
 }

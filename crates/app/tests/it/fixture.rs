@@ -1,4 +1,4 @@
-//! A running `app_fixture`, whose node is on its own.
+//! A running `app_fixture`, whose node is on its own. It can open 256 files.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -22,8 +22,9 @@ impl Fixture {
     /// Closes the program's standard error after the line with this text.
     pub(crate) fn start_and_read_until(variables: &[(&str, &str)], last: Option<&'static str>) -> Fixture {
         let test = std::env::current_exe().expect("the path of this test");
-        let mut command =
-            Command::new(test.ancestors().nth(2).expect("the profile folder").join("examples/app_fixture"));
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", r#"ulimit -n 256 && exec "$0" "$@""#]);
+        command.arg(test.ancestors().nth(2).expect("the profile folder").join("examples/app_fixture"));
         command.args([
             "--name",
             "fixture@127.0.0.1",

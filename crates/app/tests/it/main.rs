@@ -3,5 +3,6 @@
 
 mod drain;
 mod fixture;
+mod http;
 mod settings;
 mod signals;

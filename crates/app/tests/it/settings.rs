@@ -6,7 +6,7 @@ use crate::fixture::Fixture;
 fn empty_variables_are_unset() {
     let names = "BEAMLINE_CONFIG BEAMLINE_COOKIE BEAMLINE_DRAIN_TIME BEAMLINE_METRICS_PORT BEAMLINE_VISIBILITY \
         DNS_CLUSTER_QUERY ERL_AFLAGS ERL_DIST_PORT ERL_EPMD_ADDRESS ERL_EPMD_PORT ERL_FLAGS HOME LIBCLUSTER_STRATEGY \
-        RELEASE_COOKIE RELEASE_DISTRIBUTION RELEASE_NODE RUST_LOG SCENARIO";
+        RELEASE_COOKIE RELEASE_DISTRIBUTION RELEASE_NODE RUST_LOG SCENARIO BEAMLINE_OBSERVER BEAMLINE_REMSH";
     let variables: Vec<_> = names.split_whitespace().map(|name| (name, "")).collect();
     let mut app = Fixture::start(&variables);
     app.wait_for("serving HTTP");
@@ -26,5 +26,18 @@ fn elixir_levels_filter_the_log() {
         app.wait_for("set up");
         assert_eq!(app.log.contains("started fixture"), shows_info, "{level}\n{}", app.log);
         assert_eq!(app.log.contains("the disk is full"), shows_errors, "{level}\n{}", app.log);
+    }
+}
+
+#[test]
+fn variables_and_the_program_choose_the_modules() {
+    for (variables, modules) in [
+        (&[][..], ""),
+        (&[("BEAMLINE_OBSERVER", "1"), ("BEAMLINE_REMSH", "false")], "observer_backend"),
+        (&[("BEAMLINE_REMSH", "True")], if cfg!(feature = "remsh") { "iex" } else { "" }),
+        (&[("SCENARIO", "configured")], "early observer_backend"),
+        (&[("SCENARIO", "configured"), ("BEAMLINE_OBSERVER", "false")], "early"),
+    ] {
+        assert_eq!(Fixture::start(variables).wait_for("modules: "), modules, "{variables:?}");
     }
 }

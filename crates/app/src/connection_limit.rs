@@ -1,0 +1,128 @@
+//! Limits the number of HTTP connections, so that files remain for peers and the database. Only an idle connection is
+//! closed to make room.
+
+use std::sync::{Arc, LazyLock, Once};
+use std::time::Duration;
+
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{sleep, timeout};
+use tracing::warn;
+
+/// A connection that has been idle for less time keeps its place, because its request is probably on the way.
+const MIN_IDLE_TIME: Duration = Duration::from_millis(250);
+
+const MAX_PROBE_CONNECTIONS: usize = 32;
+
+pub(crate) struct ConnectionLimit {
+    size: usize,
+    places: Arc<Semaphore>,
+    /// Has a receiver for each new connection that waits for a place.
+    waiting: watch::Sender<()>,
+    /// Wakes the connection that has been idle for the longest time.
+    evict: Notify,
+    warning: Once,
+}
+
+impl ConnectionLimit {
+    fn new(size: usize) -> Arc<ConnectionLimit> {
+        Arc::new(ConnectionLimit {
+            size,
+            places: Arc::new(Semaphore::new(size.min(Semaphore::MAX_PERMITS))),
+            waiting: watch::Sender::default(),
+            evict: Notify::new(),
+            warning: Once::new(),
+        })
+    }
+
+    /// Returns the limit that all of the program's servers share, as they share its files.
+    pub(crate) fn for_routes() -> Arc<ConnectionLimit> {
+        static SHARED: LazyLock<Arc<ConnectionLimit>> = LazyLock::new(|| ConnectionLimit::new(share_of(max_files())));
+        Arc::clone(&SHARED)
+    }
+
+    /// Returns a separate limit, so that a busy program still passes its liveness probe.
+    pub(crate) fn for_probes() -> Arc<ConnectionLimit> {
+        ConnectionLimit::new(MAX_PROBE_CONNECTIONS)
+    }
+
+    /// Waits for a place for a new connection.
+    pub(crate) async fn admit(&self) -> OwnedSemaphorePermit {
+        if let Ok(place) = Arc::clone(&self.places).try_acquire_owned() {
+            return place;
+        }
+        self.warning.call_once(|| {
+            warn!("reached the limit of {} HTTP connections; idle ones will close, and new ones may wait", self.size);
+        });
+        let _waiting = self.waiting.subscribe();
+        loop {
+            self.evict.notify_one();
+            if let Ok(Ok(place)) = timeout(MIN_IDLE_TIME, Arc::clone(&self.places).acquire_owned()).await {
+                return place;
+            }
+        }
+    }
+
+    /// Returns whether a new connection is waiting for a place.
+    pub(crate) fn is_exceeded(&self) -> bool {
+        self.waiting.receiver_count() > 0
+    }
+
+    /// Completes when a connection that is idle from now on must close: after `time`, or when its place is needed.
+    pub(crate) async fn expire(self: Arc<Self>, time: Duration) {
+        sleep(MIN_IDLE_TIME).await;
+        let evicted = async {
+            self.evict.notified().await;
+            while !self.is_exceeded() {
+                self.evict.notified().await;
+            }
+        };
+        let _ = timeout(time.saturating_sub(MIN_IDLE_TIME), evicted).await;
+    }
+}
+
+/// Returns how many of the program's files can be HTTP connections.
+fn share_of(files: usize) -> usize {
+    let reserved = (files / 4).clamp(128, 4096);
+    files.saturating_sub(reserved).max(files / 4)
+}
+
+#[cfg(unix)]
+fn max_files() -> usize {
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
+    limit.current.and_then(|files| files.try_into().ok()).unwrap_or(usize::MAX)
+}
+
+#[cfg(not(unix))]
+fn max_files() -> usize {
+    usize::MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leaves_files_for_the_node() {
+        assert_eq!([64, 256, 1024, 65_536].map(share_of), [16, 128, 768, 61_440]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn evicts_only_the_longest_idle_connection() {
+        let limit = ConnectionLimit::new(3);
+        let _busy = limit.admit().await;
+        let mut idle = Vec::new();
+        for _ in 0..2 {
+            let place = limit.admit().await;
+            let expired = Arc::clone(&limit).expire(Duration::from_secs(600));
+            idle.push(tokio::spawn(async move {
+                expired.await;
+                drop(place);
+            }));
+            sleep(Duration::from_secs(1)).await;
+        }
+        let _new = limit.admit().await;
+        sleep(Duration::from_secs(10)).await;
+        assert!(idle[0].is_finished());
+        assert!(!idle[1].is_finished());
+    }
+}

@@ -1,0 +1,64 @@
+//! The metrics port, and the limit on connections, which is 128 for the fixture.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+
+use test_support::DEADLINE;
+
+use crate::fixture::{Fixture, read_all};
+
+fn request(app: &mut Fixture, port: &str, path: &str) -> io::Result<TcpStream> {
+    let mut stream = TcpStream::connect(app.wait_for(&format!("serving {port} on http://")).trim_end_matches('/'))?;
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes())?;
+    Ok(stream)
+}
+
+#[test]
+fn metrics_port_answers_during_the_set_up() -> io::Result<()> {
+    let mut app = Fixture::start(&[("SCENARIO", "endless-set-up"), ("BEAMLINE_METRICS_PORT", "0")]);
+    app.wait_for("set up");
+    assert!(read_all(request(&mut app, "metrics", "/metrics")?).starts_with("HTTP/1.1 200"));
+    assert!(read_all(request(&mut app, "metrics", "/readyz")?).starts_with("HTTP/1.1 503"));
+    Ok(())
+}
+
+#[test]
+fn only_idle_connections_close_at_the_limit() -> io::Result<()> {
+    let mut app = Fixture::start(&[]);
+    let slow = ["/request/drain", "/stream/drain", "/upgrade/drain"].map(|path| app.get(path));
+    let unread = app.get("/large");
+    let mut used = app.get("/client");
+    used.set_read_timeout(Some(DEADLINE))?;
+    used.peek(&mut [0])?;
+    let mut idle = Vec::new();
+    for _ in 0..300 {
+        idle.push(app.connect()?);
+    }
+    assert!(read_all(request(&mut app, "HTTP", "/readyz")?).starts_with("HTTP/1.1 200"));
+    let mut response = String::new();
+    used.read_to_string(&mut response)?;
+    assert!(response.ends_with(&used.local_addr()?.to_string()), "{response}");
+
+    app.signal("TERM");
+    for stream in slow {
+        let response = read_all(stream);
+        assert!(response.contains(" 3 4]"), "{response}");
+    }
+    assert!(read_all(unread).ends_with("end"));
+    Ok(())
+}
+
+#[test]
+fn probes_answer_while_new_clients_wait_for_busy_ones() -> io::Result<()> {
+    let mut app = Fixture::start(&[("BEAMLINE_METRICS_PORT", "0")]);
+    let mut busy = Vec::new();
+    for _ in 0..128 {
+        busy.push(app.get("/stream/never"));
+    }
+    let waiting = request(&mut app, "HTTP", "/readyz")?;
+    app.wait_for("the limit of 128 HTTP connections");
+    assert!(read_all(request(&mut app, "metrics", "/readyz")?).starts_with("HTTP/1.1 200"));
+    busy.pop();
+    assert!(read_all(waiting).starts_with("HTTP/1.1 200"));
+    Ok(())
+}
