@@ -52,6 +52,8 @@ pub(crate) enum GlobalMode {
 pub(crate) enum Discovery {
     Gossip,
     List(Vec<Host>),
+    #[cfg(test)]
+    Custom(Topology),
 }
 
 pub(crate) struct App {
@@ -93,6 +95,8 @@ impl App {
         }
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
+            #[cfg(test)]
+            Discovery::Custom(topology) => topology,
             Discovery::List(hosts) => {
                 Topology::new("list", beamline_cluster::Epmd::new(hosts.into_iter().map(Host::node_name)))
             }

@@ -138,7 +138,7 @@ fn add_invisible_nodes(configs: &mut Vec<AppConfig>, rust_only: u16, hidden: u16
     {
         let discovery = match configs[0].discovery {
             Discovery::Gossip => Discovery::Gossip,
-            Discovery::List(_) => Discovery::List(hosts),
+            _ => Discovery::List(hosts),
         };
         let config = AppConfig { global: GlobalMode::Beamline, visibility, discovery, ..configs[0].clone() };
         configs.extend(std::iter::repeat_n(config, count.into()));

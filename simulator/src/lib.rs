@@ -126,6 +126,8 @@
 
 mod app;
 mod broken_link;
+#[cfg(test)]
+mod changing_lists;
 pub mod chaos;
 mod check;
 pub mod entities;

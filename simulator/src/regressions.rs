@@ -15,7 +15,7 @@ use crate::{Violation, broken_link, check};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Returns the configuration of a node that discovers the first `known` machines.
-fn config(global: GlobalMode, visibility: Visibility, known: usize) -> AppConfig {
+pub(crate) fn config(global: GlobalMode, visibility: Visibility, known: usize) -> AppConfig {
     let discovery = Discovery::List((0..known as u16).map(Host).collect());
     AppConfig {
         global,
@@ -34,7 +34,7 @@ fn cluster(modes: &[GlobalMode]) -> Result<World, Violation> {
     start(modes.iter().map(|&global| config(global, Visibility::Visible, modes.len())).collect())
 }
 
-fn start(configs: Vec<AppConfig>) -> Result<World, Violation> {
+pub(crate) fn start(configs: Vec<AppConfig>) -> Result<World, Violation> {
     let mut world = World::start(configs);
     world.run_until(60 * SECOND, |world| {
         check::full_mesh(world).and(world.ledger.all_finished()).and(check::names(world))

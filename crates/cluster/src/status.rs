@@ -68,7 +68,7 @@ pub enum PeerState {
     Heard,
     /// The strategy no longer lists the node.
     Leaving {
-        /// The time until the node is disconnected.
+        /// The time until the node is disconnected. It starts again while another member keeps the node.
         disconnect_in: Duration,
     },
 }

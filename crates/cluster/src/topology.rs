@@ -42,7 +42,7 @@ impl Topology {
     /// Sets whether nodes are disconnected when the strategy no longer lists them.
     ///
     /// The default comes from [`Strategy::prunes`]. It is `true`, except for strategies that use DNS, epmd or a fixed
-    /// list.
+    /// list. A node that answers stays connected while another member keeps it: see [`reconciler`](crate::reconciler).
     pub fn prune(self, prune: bool) -> Self {
         Self { prune: Some(prune), ..self }
     }

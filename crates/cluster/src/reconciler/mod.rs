@@ -12,6 +12,8 @@
 //! - It disconnects a node only if a successful answer has dropped it, the topology's grace period has expired, and no
 //!   other topology wants the node or still has a grace period running for it. With a polling strategy, the next answer
 //!   must omit the node too. A failed query changes nothing. Nodes that were connected by other means are left alone.
+//! - Even then, it keeps a node that answers while a member that stays is connected to it and does not prune it. It also
+//!   keeps the nodes that answer if the list has lost all its nodes at once, including this one.
 //! - A single datagram can forge an announcement, so the work that announcements cause is limited to 64
 //!   concurrent dials, a sustained rate of 64 per second, and 1024 tracked names. Repeating
 //!   an announcement does not shorten the backoff. A node that has been connected stays wanted until
@@ -29,14 +31,17 @@
 //!
 //! This module owns the tasks, the clock and the logging. The rules are in `planner` and `peer`, the order of dials is
 //! in `dial_queue`, and the rate limits are in `dial_limits`. `actual_names` corrects names that a strategy has guessed.
+//! `review` asks the other members about an unlisted node, and `disconnect` acts on the result.
 
 mod actual_names;
 mod deprecated;
 mod dial_limits;
 mod dial_queue;
+mod disconnect;
 mod peer;
 mod planner;
 mod restarts;
+mod review;
 mod snapshot;
 
 use std::{
@@ -69,6 +74,7 @@ use self::actual_names::ActualNames;
 use self::planner::{Action, DialFailure, FailureClass, FailureKind, Incarnation, Planner, Pruning};
 use self::restarts::Restarts;
 pub(crate) use self::restarts::SEARCH_INTERVAL;
+use self::review::Verdicts;
 use crate::{
     Connector, Topology,
     events::{ClusterEvent, Publisher},
@@ -150,6 +156,9 @@ pub(crate) struct Reconciler<C: Connector> {
     dial_targets: HashMap<Id, NodeName>,
     actual_names: ActualNames,
     disconnects: JoinSet<DisconnectOutcome<C::Error>>,
+    /// The running review of unlisted nodes. There is at most one.
+    reviews: JoinSet<Verdicts>,
+    last_verdicts: Verdicts,
     metrics: TopologyMetrics,
     publisher: Publisher,
 }
@@ -172,6 +181,8 @@ impl<C: Connector> Reconciler<C> {
             dial_targets: HashMap::new(),
             actual_names: ActualNames::default(),
             disconnects: JoinSet::new(),
+            reviews: JoinSet::new(),
+            last_verdicts: Verdicts::new(),
             publisher,
         }
     }
@@ -201,6 +212,7 @@ impl<C: Connector> Reconciler<C> {
                     Ok((node, result)) => self.on_disconnect_result(node, result),
                     Err(_) => false,
                 },
+                Some(joined) = self.reviews.join_next() => self.on_review(joined.unwrap_or_default()),
                 () = &mut changes => {
                     changes = Box::pin(self.connector.changes());
                     connections_changed = true;
@@ -358,26 +370,7 @@ impl<C: Connector> Reconciler<C> {
                 });
                 self.dial_targets.insert(dial.id(), node);
             }
-            Action::Disconnect(node) => {
-                let all = self.all.get().map_or(&[][..], Vec::as_slice);
-                let still_wants_node = |other: &&Arc<TopologyState>| {
-                    !Arc::ptr_eq(other, &self.shared) && other.lock().planner.wants_connected(other.now(), &node)
-                };
-                if let Some(other) = all.iter().find(still_wants_node) {
-                    debug!(
-                        "[libcluster:{}] keeping {node:?} connected for topology {}",
-                        self.name,
-                        other.topology.name()
-                    );
-                    self.shared.lock().planner.forget(&node);
-                    return;
-                }
-                let connector = self.connector.clone();
-                self.disconnects.spawn(async move {
-                    let result = connector.disconnect(&node).await;
-                    (node, result)
-                });
-            }
+            Action::Disconnect(node) => self.on_disconnect_due(node),
             Action::Connected { node, is_new } => {
                 if is_new {
                     self.publish(|topology| ClusterEvent::Discovered { topology, node: node.clone() });

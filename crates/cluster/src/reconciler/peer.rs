@@ -24,7 +24,7 @@ pub(super) enum Membership {
     Draining,
     /// An answer dropped the node. It is disconnected once `at` has passed and the removal is confirmed.
     Leaving { at: Duration, confirmed: bool },
-    /// A disconnect was started. It is repeated at `retry_at` if the node is still connected.
+    /// The grace period has expired. The node is reviewed again at `retry_at` if it is still connected.
     Disconnecting { retry_at: Duration },
 }
 
@@ -171,6 +171,15 @@ impl Peer {
             Membership::Leaving { at, .. } | Membership::Disconnecting { retry_at: at } => Some(at),
             _ => None,
         }
+    }
+
+    pub(super) fn is_disconnecting(&self) -> bool {
+        matches!(self.membership, Membership::Disconnecting { .. })
+    }
+
+    /// Returns whether the node is neither shutting down nor dropped from the list.
+    pub(super) fn stays(&self) -> bool {
+        self.membership != Membership::Draining && self.disconnect_at().is_none()
     }
 
     pub(super) fn is_listed(&self) -> bool {

@@ -12,7 +12,7 @@ use beamline_proto::{Creation, NodeName};
 use rand::{SeedableRng, rngs::StdRng};
 
 use super::{
-    dial_limits::{COOKIE_MISMATCH_BACKOFF, DIAL_BACKOFF, DialBudget, INITIAL_BACKOFF, MAX_BACKOFF},
+    dial_limits::{COOKIE_MISMATCH_BACKOFF, DIAL_BACKOFF, DialBudget, MAX_BACKOFF},
     dial_queue::{DialQueue, Prospect},
     peer::{Link, Membership, Peer, Restart},
     restarts::{Restarts, SEARCH_INTERVAL},
@@ -34,6 +34,8 @@ pub const RECONNECT_WINDOW: Duration = Duration::from_secs(60);
 const RECONNECT_DELAY: Duration = Duration::from_millis(600);
 /// An announcement that arrives this soon after a connection was lost may come from the node's previous incarnation.
 const LATE_ANNOUNCEMENT: Duration = Duration::from_millis(250);
+/// The time between two attempts to disconnect an unlisted node.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(1);
 /// The maximum number of remembered aliases of the local node's name.
 const MAX_ALIASES: usize = 256;
 
@@ -113,6 +115,10 @@ pub(crate) struct Planner {
     own: NodeName,
     /// Other names that a dial has shown to refer to the local node.
     aliases: HashSet<NodeName>,
+    /// Whether the latest answer has the local node.
+    is_self_listed: bool,
+    /// The peers that the list lost all at once, together with the local node. That points to a fault of the directory.
+    vanished: HashSet<NodeName>,
     pruning: Pruning,
     pub(super) restarts: Restarts,
     /// The first node skipped for a long/short name mismatch, and whether it has been reported.
@@ -136,6 +142,8 @@ impl Planner {
         Self {
             own,
             aliases: HashSet::new(),
+            is_self_listed: false,
+            vanished: HashSet::new(),
             pruning,
             restarts,
             name_kind_mismatch: None,
@@ -174,6 +182,7 @@ impl Planner {
     /// Applies a complete node list from the strategy and returns the newly discovered nodes.
     pub(crate) fn on_answer(&mut self, now: Duration, answer: &Answer) -> Vec<NodeName> {
         self.next_poll = Some(Duration::ZERO);
+        self.track_vanished(answer);
         let mut discovered = Vec::new();
         let mut hosts = HashSet::new();
         for name in &answer.nodes {
@@ -215,6 +224,36 @@ impl Planner {
         });
         self.count_unverified();
         discovered
+    }
+
+    /// Notices when the list loses all its nodes at once, and when any of them returns.
+    fn track_vanished(&mut self, answer: &Answer) {
+        let is_present = |name: &NodeName| answer.nodes.contains(name) || answer.draining.contains(name);
+        let is_self_listed = is_present(&self.own) || self.aliases.iter().any(is_present);
+        let was_self_listed = mem::replace(&mut self.is_self_listed, is_self_listed);
+        if is_self_listed || self.vanished.iter().any(is_present) {
+            // The list may fill up node by node, so those that are still missing start a new grace period.
+            for name in self.vanished.drain() {
+                if let Some(peer) = self.peers.get_mut(&name).filter(|peer| peer.disconnect_at().is_some()) {
+                    peer.membership = Membership::Listed;
+                }
+            }
+        } else if was_self_listed && !self.peers.keys().any(is_present) {
+            let was_present = |peer: &Peer| matches!(peer.membership, Membership::Listed | Membership::Draining);
+            self.vanished.extend(self.peers.iter().filter(|(_, peer)| was_present(peer)).map(|(name, _)| name.clone()));
+        }
+    }
+
+    /// Returns whether `name` left the list together with all other nodes, so that it is kept unless it is silent.
+    pub(super) fn has_vanished(&self, name: &NodeName) -> bool {
+        self.vanished.contains(name)
+    }
+
+    /// Schedules the next review of a node. Returns `false` if the node is no longer due to be disconnected.
+    pub(super) fn on_reviewed(&mut self, now: Duration, name: &NodeName) -> bool {
+        let Some(peer) = self.peers.get_mut(name).filter(|peer| peer.is_disconnecting()) else { return false };
+        peer.membership = Membership::Disconnecting { retry_at: now + REVIEW_INTERVAL };
+        true
     }
 
     /// Records a possibly forged announcement and returns whether the node is new. Call [`Planner::poll_peer`] next.
@@ -325,7 +364,7 @@ impl Planner {
                     if at <= now =>
                 {
                     actions.push(Action::Disconnect(name.clone()));
-                    peer.membership = Membership::Disconnecting { retry_at: now + INITIAL_BACKOFF * 2 };
+                    peer.membership = Membership::Disconnecting { retry_at: now + REVIEW_INTERVAL };
                 }
                 Membership::Verified | Membership::Dormant if peer.expires_at().is_some_and(|at| at <= now) => {
                     return false;
@@ -410,6 +449,7 @@ impl Planner {
         let mut class = FailureClass::Expected;
         match result {
             Err(DialFailure { kind: FailureKind::OwnAlias, .. }) if !is_connected => {
+                self.is_self_listed |= peer.is_listed();
                 self.peers.remove(name);
                 if self.aliases.len() < MAX_ALIASES {
                     self.aliases.insert(name.clone());
@@ -502,6 +542,7 @@ impl Planner {
     /// expires.
     pub(crate) fn wants_connected(&self, now: Duration, name: &NodeName) -> bool {
         self.peers.get(name).is_some_and(|peer| match peer.membership {
+            _ if self.has_vanished(name) => true,
             Membership::Leaving { at, confirmed } => self.pruning.enabled && (at > now || !confirmed),
             Membership::Disconnecting { .. } => false,
             _ => true,

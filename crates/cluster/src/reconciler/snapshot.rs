@@ -42,7 +42,7 @@ impl TopologyState {
             .iter()
             .map(|(node, peer)| PeerStatus {
                 node: node.clone(),
-                state: match peer.disconnect_at() {
+                state: match peer.disconnect_at().filter(|_| !state.planner.has_vanished(node)) {
                     Some(at) => PeerState::Leaving { disconnect_in: at.saturating_sub(elapsed) },
                     None if peer.is_hidden() => PeerState::ConnectedHidden,
                     None if peer.is_up() => PeerState::Connected,

@@ -1,0 +1,169 @@
+//! Asks the cluster whether unlisted nodes can be disconnected.
+//!
+//! If only some members disconnect a running node, they free its global names while the others do not. So a node that
+//! answers stays connected while a *keeper* is connected to it: a member that stays, and that will not prune it.
+//!
+//! A node that is kept for another member must remain `leaving` in the status. Otherwise two pruning members would take
+//! each other for its keeper. The review only calls functions that earlier releases export too.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use beamline_node::{CallError, Node};
+use beamline_proto::NodeName;
+use beamline_term::{Atom, Term, atom};
+use tokio::{task::JoinSet, time::timeout};
+
+use crate::MODULE;
+
+/// A node that takes longer than this to reply is silent.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why an unlisted node stays connected.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum KeepReason {
+    /// The list lost all its nodes at once, including the local one.
+    ListVanished,
+    /// This member keeps the node, or has not said otherwise.
+    Member(NodeName),
+}
+
+/// Unlisted nodes, each with the reason to keep it if there is one.
+pub(super) type Verdicts = BTreeMap<NodeName, Option<KeepReason>>;
+
+/// One round of questions about all nodes whose grace period has expired.
+#[derive(Debug, Default)]
+pub(super) struct Review {
+    pub(super) verdicts: Verdicts,
+    /// The peers that the topologies track, and whether each one stays in the cluster.
+    pub(super) stays: BTreeMap<NodeName, bool>,
+    /// The keepers from the previous review. They are asked first, which usually spares the other members.
+    pub(super) keepers: BTreeSet<NodeName>,
+}
+
+impl Review {
+    pub(super) async fn run(mut self, node: Node) -> Verdicts {
+        let members = self.members(&node).await;
+        let (keepers, others) = members.into_iter().partition(|member| self.keepers.contains(member));
+        self.ask(&node, keepers).await;
+        self.ask(&node, others).await;
+
+        let mut pings = JoinSet::new();
+        for (peer, _) in self.verdicts.iter().filter(|(_, reason)| reason.is_some()) {
+            let node = node.clone();
+            let peer = peer.clone();
+            pings.spawn(async move { is_silent(&node, &peer).await.then_some(peer) });
+        }
+        while let Some(ping) = pings.join_next().await {
+            if let Ok(Some(silent)) = ping {
+                self.verdicts.insert(silent, None);
+            }
+        }
+        self.verdicts
+    }
+
+    /// Returns the members that stay. Hidden peers such as shells are not members, unless a topology lists them.
+    async fn members(&self, node: &Node) -> BTreeSet<NodeName> {
+        let hidden = node.call::<Vec<Atom>>(node.name(), ("erlang", "system_info"), (atom("beamline_hidden_members"),));
+        let hidden = hidden.await.unwrap_or_default();
+        let mut members: BTreeSet<_> = hidden.iter().filter_map(|name| NodeName::from_atom(name).ok()).collect();
+        members.extend(node.list());
+        members.extend(self.stays.keys().cloned());
+        members.retain(|member| self.stays.get(member) != Some(&false));
+        members
+    }
+
+    /// Looks among `members` for a keeper of each node that has none yet.
+    async fn ask(&mut self, node: &Node, members: Vec<NodeName>) {
+        if self.keeps_all() {
+            return;
+        }
+        let mut replies = JoinSet::new();
+        for member in members {
+            let node = node.clone();
+            replies.spawn(async move {
+                let reply = kept_by(&node, &member).await;
+                (member, reply)
+            });
+        }
+        while !self.keeps_all()
+            && let Some(reply) = replies.join_next().await
+        {
+            let Ok((member, reply)) = reply else { continue };
+            for (peer, reason) in self.verdicts.iter_mut().filter(|(_, reason)| reason.is_none()) {
+                let is_kept = match &reply {
+                    Ok(kept) => kept.contains(peer.as_atom()),
+                    // Nothing undoes a disconnect, so wait until a silent member replies or is lost.
+                    Err(error) => is_timeout(error),
+                };
+                *reason = is_kept.then(|| KeepReason::Member(member.clone()));
+            }
+        }
+    }
+
+    fn keeps_all(&self) -> bool {
+        self.verdicts.values().all(Option::is_some)
+    }
+}
+
+async fn is_silent(node: &Node, peer: &NodeName) -> bool {
+    // A ping would dial a node that has disconnected.
+    if !node.is_connected(peer) {
+        return true;
+    }
+    match timeout(REPLY_TIMEOUT, node.ping(peer)).await {
+        Ok(reply) => reply.is_err_and(|error| is_timeout(&error)),
+        Err(_) => true,
+    }
+}
+
+fn is_timeout(error: &CallError) -> bool {
+    matches!(error, CallError::Timeout { .. } | CallError::NotSent { .. })
+}
+
+/// Returns the nodes that `member` is connected to and will not prune.
+async fn kept_by(node: &Node, member: &NodeName) -> Result<Vec<Atom>, CallError> {
+    if !node.is_connected(member) {
+        return Ok(Vec::new());
+    }
+    let topologies = match node.call::<Vec<Term>>(member, (MODULE, "status"), ()).timeout(REPLY_TIMEOUT).await {
+        // A BEAM node, or a Rust node without discovery.
+        Err(CallError::Raised { reason, .. }) if reason.is_atom("undef") => Vec::new(),
+        reply => reply?,
+    };
+    let mut peers: Vec<Atom> =
+        node.call(member, ("erlang", "nodes"), (atom("connected"),)).timeout(REPLY_TIMEOUT).await?;
+    let wanted = wanted_peers(&topologies);
+    // If all topologies prune, an untracked peer can be one that was pruned, and that we have introduced again.
+    let keeps_untracked = topologies.is_empty() || !topologies.iter().all(prunes);
+    peers.retain(|peer| wanted.get(peer).copied().unwrap_or(keeps_untracked));
+    Ok(peers)
+}
+
+/// Returns the peers in a status, and whether any topology still wants each one.
+fn wanted_peers(topologies: &[Term]) -> BTreeMap<Atom, bool> {
+    let mut wanted = BTreeMap::new();
+    for peers in topologies.iter().filter_map(|topology| field(topology, "peers")?.as_list()) {
+        for peer in peers.iter() {
+            if let Some(name) = field(&peer, "node").and_then(Term::as_atom) {
+                *wanted.entry(name.clone()).or_insert(false) |= !has_atom(&peer, "state", "leaving");
+            }
+        }
+    }
+    wanted
+}
+
+/// Returns whether a topology disconnects nodes. One without a list, such as gossip, does not.
+fn prunes(topology: &Term) -> bool {
+    has_atom(topology, "prune", "true") && !has_atom(topology, "last_answer", "nil")
+}
+
+fn field<'t>(map: &'t Term, key: &str) -> Option<&'t Term> {
+    map.as_map()?.get_atom(key)
+}
+
+fn has_atom(map: &Term, key: &str, value: &str) -> bool {
+    field(map, key).is_some_and(|found| found.is_atom(value))
+}

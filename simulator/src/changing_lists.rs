@@ -1,0 +1,160 @@
+//! Scripts in which running nodes leave the list of a directory, among members that prune and members that do not.
+
+use std::time::Duration;
+
+use beamline_cluster::{Reports, Running, StartFailure, Strategy, Topology};
+use beamline_node::Visibility::{self, Hidden, RustOnly, Visible};
+use tokio::sync::watch;
+
+use crate::app::GlobalMode::{Beamline, Otp};
+use crate::app::{AppConfig, Discovery};
+use crate::network::Host;
+use crate::regressions::{config, start};
+use crate::world::World;
+use crate::{Violation, check};
+
+/// Longer than the grace period and a review, and shorter than the tick time.
+const SETTLE: Duration = Duration::from_secs(25);
+
+/// A strategy that polls a list of machines, which the script changes.
+#[derive(Clone, Debug)]
+struct Directory(watch::Sender<Vec<u16>>);
+
+impl Directory {
+    fn new(hosts: &[u16]) -> Directory {
+        Directory(watch::Sender::new(hosts.to_vec()))
+    }
+
+    fn list(&self, hosts: &[u16]) {
+        self.0.send_replace(hosts.to_vec());
+    }
+
+    fn pruner(&self, visibility: Visibility) -> AppConfig {
+        let discovery = Discovery::Custom(Topology::new("directory", self.clone()));
+        AppConfig { discovery, ..config(Beamline, visibility, 0) }
+    }
+
+    fn keeper(&self) -> AppConfig {
+        let discovery = Discovery::Custom(Topology::new("directory", self.clone()).prune(false));
+        AppConfig { discovery, ..config(Beamline, Visible, 0) }
+    }
+}
+
+impl Strategy for Directory {
+    fn name(&self) -> &str {
+        "Directory"
+    }
+
+    fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
+        let hosts = self.0.subscribe();
+        let query = move || {
+            let names = hosts.borrow().iter().map(|host| Host(*host).node_name()).collect();
+            std::future::ready(Ok::<_, String>(names))
+        };
+        Ok(Box::pin(async move { reports.poll(Duration::from_secs(1), query).await }))
+    }
+}
+
+/// A node that dials nobody, so that it does not undo a disconnect.
+fn passive() -> AppConfig {
+    config(Beamline, Visible, 0)
+}
+
+fn peers(world: &World, host: u16) -> Vec<u16> {
+    let node = &world.app(Host(host)).expect("the node runs").node;
+    world.hosts().filter(|peer| node.is_connected(&peer.node_name())).map(|peer| peer.0).collect()
+}
+
+fn stays_whole(world: &mut World) -> Result<(), Violation> {
+    for _ in 0..250 {
+        world.run_for(SETTLE / 250)?;
+        check::full_mesh(world)?;
+    }
+    check::names(world)
+}
+
+#[test]
+fn unlisted_node_stays_until_its_keeper_is_gone() -> Result<(), Violation> {
+    for (visibility, global) in [(Visible, Beamline), (Visible, Otp), (RustOnly, Otp), (Hidden, Beamline)] {
+        let directory = Directory::new(&[0, 1, 2, 3]);
+        let keeper = AppConfig { global, ..directory.keeper() };
+        let mut world = start(vec![directory.pruner(visibility), directory.pruner(visibility), keeper, passive()])?;
+        directory.list(&[0, 1, 2]);
+        stays_whole(&mut world)?;
+        // The two pruning nodes must not keep it for each other.
+        world.set_running(Host(2), false);
+        world.run_for(SETTLE)?;
+        assert_eq!(peers(&world, 0), [1], "{visibility}");
+        assert_eq!(peers(&world, 1), [0], "{visibility}");
+    }
+    Ok(())
+}
+
+#[test]
+fn member_that_was_never_listed_can_be_the_keeper() -> Result<(), Violation> {
+    for visibility in [Visible, RustOnly] {
+        let directory = Directory::new(&[0, 2]);
+        let mut world = start(vec![directory.pruner(visibility), Directory::new(&[2]).keeper(), passive()])?;
+        directory.list(&[0]);
+        stays_whole(&mut world)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn unlisted_nodes_do_not_keep_each_other() -> Result<(), Violation> {
+    let directory = Directory::new(&[0, 1, 2, 3]);
+    let mut world = start(vec![directory.pruner(Visible), directory.pruner(Visible), passive(), passive()])?;
+    directory.list(&[0, 1]);
+    world.run_for(SETTLE)?;
+    assert_eq!(peers(&world, 0), [1]);
+    assert_eq!(peers(&world, 1), [0]);
+    Ok(())
+}
+
+#[test]
+fn unlisted_node_outlasts_a_pause_of_its_keeper_but_not_its_own() -> Result<(), Violation> {
+    let directory = Directory::new(&[0, 1, 2]);
+    let mut world = start(vec![directory.pruner(Visible), directory.keeper(), passive()])?;
+    directory.list(&[0, 1]);
+    world.set_paused(Host(1), true);
+    stays_whole(&mut world)?;
+    world.set_paused(Host(1), false);
+    world.set_paused(Host(2), true);
+    world.run_for(SETTLE)?;
+    assert_eq!(peers(&world, 0), [1]);
+    Ok(())
+}
+
+#[test]
+fn vanished_list_disconnects_only_silent_nodes_until_it_returns() -> Result<(), Violation> {
+    for visibility in [Visible, RustOnly, Hidden] {
+        let directory = Directory::new(&[0, 1, 2, 3]);
+        let mut configs = vec![directory.pruner(visibility); 4];
+        configs[2] = config(Beamline, visibility, 0);
+        let mut world = start(configs)?;
+        directory.list(&[]);
+        stays_whole(&mut world)?;
+        world.set_paused(Host(3), true);
+        world.run_for(SETTLE)?;
+        assert_eq!(peers(&world, 0), [1, 2], "{visibility}");
+        // The list fills up again node by node, so the missing ones get a new grace period.
+        directory.list(&[0]);
+        world.run_for(Duration::from_secs(5))?;
+        assert_eq!(peers(&world, 0), [1, 2], "{visibility}");
+        directory.list(&[0, 1]);
+        world.run_for(SETTLE)?;
+        assert_eq!(peers(&world, 0), [1], "{visibility}");
+    }
+    Ok(())
+}
+
+#[test]
+fn member_whose_list_vanished_is_a_keeper() -> Result<(), Violation> {
+    let working = Directory::new(&[0, 1, 2]);
+    let broken = Directory::new(&[0, 1, 2]);
+    let mut world = start(vec![working.pruner(Visible), broken.pruner(Visible), passive()])?;
+    working.list(&[0, 1]);
+    broken.list(&[]);
+    stays_whole(&mut world)
+}
