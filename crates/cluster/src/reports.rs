@@ -36,6 +36,8 @@ pub(crate) struct Answer {
     pub(crate) names_are_guessed: bool,
     /// The addresses where nodes were found, including nodes that are not members.
     pub(crate) addresses: BTreeMap<NodeName, IpAddr>,
+    /// The nodes' ports, if the strategy lists whatever an epmd has, which can include nodes of other clusters.
+    pub(crate) ports: BTreeMap<NodeName, u16>,
 }
 
 #[cfg(feature = "__http")]

@@ -9,6 +9,7 @@ pub const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// The upper limit of the exponential backoff.
 pub const MAX_BACKOFF: Duration = Duration::from_secs(8);
 /// The backoff after two cookie mismatches in a row, which mean that the node belongs to another cluster.
+/// It only applies to nodes that announced themselves or were found by scanning an epmd.
 pub const COOKIE_MISMATCH_BACKOFF: Duration = Duration::from_secs(60);
 /// The number of dials that can start in a burst before [`DIALS_PER_SECOND`] applies.
 pub const BURST: u32 = 128;

@@ -54,6 +54,8 @@ pub(super) struct Peer {
     pub(super) membership: Membership,
     /// When the node last announced itself or was connected, whichever is later.
     pub(super) last_seen: Duration,
+    /// The node's port in the latest answer. A new port shows that the node has restarted.
+    pub(super) port: Option<u16>,
     pub(super) link: Link,
     pub(super) lost_at: Option<Duration>,
     /// The node's new incarnation, if that is not connected yet.
@@ -78,6 +80,7 @@ impl Peer {
         Self {
             membership,
             last_seen: now,
+            port: None,
             link: Link::Down,
             lost_at: None,
             restart: None,

@@ -189,8 +189,14 @@ impl Planner {
             if !self.is_peer(name) {
                 continue;
             }
+            let port = answer.ports.get(name).copied();
             match self.peers.get_mut(name) {
                 Some(peer) => {
+                    let has_restarted = mem::replace(&mut peer.port, port) != port;
+                    if has_restarted && peer.failure.take_if(|last| last.kind == FailureKind::Foreign).is_some() {
+                        peer.backoff = Duration::ZERO;
+                        peer.dial_at = now;
+                    }
                     if matches!(peer.membership, Membership::Announced | Membership::Dormant) {
                         peer.dial_at = now;
                     }
@@ -201,7 +207,7 @@ impl Planner {
                 }
                 None => {
                     let prospect = if hosts.insert(name.host()) { Prospect::UntriedHost } else { Prospect::Untried };
-                    let peer = Peer { discovery_reported: true, prospect, ..Peer::new(Membership::Listed, now) };
+                    let peer = Peer { discovery_reported: true, prospect, port, ..Peer::new(Membership::Listed, now) };
                     self.peers.insert(name.clone(), peer);
                     discovered.push(name.clone());
                 }
@@ -485,7 +491,9 @@ impl Planner {
                 let has_stopped = !cookie_mismatch
                     && (peer.membership == Membership::Verified
                         || peer.lost_at.is_some_and(|lost| now < lost.saturating_add(RECONNECT_WINDOW)));
-                peer.backoff = if is_foreign {
+                // A node that a directory names is meant to be a member, and only a dial shows that it was corrected.
+                let may_be_stranger = !peer.is_listed() || peer.port.is_some();
+                peer.backoff = if is_foreign && may_be_stranger {
                     COOKIE_MISMATCH_BACKOFF
                 } else if self.restarts.is_searching_for(name, now) {
                     SEARCH_INTERVAL

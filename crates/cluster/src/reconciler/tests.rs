@@ -410,7 +410,7 @@ fn reports_cookie_mismatch_once_per_foreign_cluster_and_listed_node() {
 #[test]
 fn retries_soon_after_a_single_cookie_mismatch() {
     let mut sim = Simulation::new(true);
-    sim.answer(&["a"]);
+    sim.apply_answer(&registered_at(4000));
     // A node that stops during the handshake also looks like a cookie mismatch.
     sim.finish_dials(Err(cookie_mismatch()));
     sim.advance(INITIAL_BACKOFF);
@@ -418,6 +418,37 @@ fn retries_soon_after_a_single_cookie_mismatch() {
     sim.finish_dials(Err(cookie_mismatch()));
     sim.advance(COOKIE_MISMATCH_BACKOFF / 2 - MS);
     assert!(sim.dialing.is_empty(), "a second mismatch starts the long backoff");
+}
+
+/// Returns the answer of an epmd that has one node.
+fn registered_at(port: u16) -> Answer {
+    Answer { nodes: names(&["a"]), ports: [(name("a@there"), port)].into(), ..Answer::default() }
+}
+
+#[test]
+fn node_with_another_cookie_is_redialed_when_its_port_changes() {
+    let mut sim = Simulation::new(false);
+    for port in [4000, 4001] {
+        sim.apply_answer(&registered_at(port));
+        for _ in 0..2 {
+            assert_eq!(sim.dialing, [name("a@there")]);
+            sim.finish_dials(Err(cookie_mismatch()));
+            sim.advance(MAX_BACKOFF);
+        }
+        sim.apply_answer(&registered_at(port));
+        assert!(sim.dialing.is_empty());
+    }
+}
+
+#[test]
+fn named_member_with_a_wrong_cookie_has_the_usual_backoff() {
+    let mut sim = Simulation::new(true);
+    sim.answer(&["a"]);
+    for _ in 0..10 {
+        sim.finish_dials(Err(cookie_mismatch()));
+        sim.advance(MAX_BACKOFF);
+        assert_eq!(sim.dialing, [name("a@there")]);
+    }
 }
 
 /// Connects to a node, drops the connection, and advances to the first redial.
