@@ -197,6 +197,9 @@ impl<C: Connector> ClusterBuilder<C> {
         }
         if let Some(notice) = topologies.notice() {
             warn!("{notice}");
+            if node.as_node().is_some() {
+                notice::print_if_unlogged(&notice.to_string());
+            }
         } else if topologies.is_empty() {
             info!(
                 "no discovery is configured, so this node will not look for other nodes; \
@@ -227,7 +230,7 @@ impl<C: Connector> ClusterBuilder<C> {
         }
         // This is the only writer, so it cannot fail.
         let _ = all.set(shared.clone());
-        node.export(module::module(shared.iter().map(Arc::downgrade).collect()));
+        node.export(module::module(shared.iter().map(Arc::downgrade).collect(), topologies.notice()));
         let progress = JoinProgress::new(shared.clone());
         tasks.spawn(progress.clone().record(node.first_peer()));
         if let Some(node) = node.as_node().filter(|_| !topologies.is_empty()) {

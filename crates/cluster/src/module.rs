@@ -1,12 +1,16 @@
 //! Exports `Beamline.Cluster.status/0` for other nodes and for `beamline cluster status`. The function returns an empty
 //! list once the cluster has been dropped.
+//!
+//! If the requested discovery could not be set up, the list has a failed topology named `configuration` with the cause.
 
 use std::{sync::Weak, time::Duration};
 
 use beamline_node::Module;
 use beamline_term::{Term, atom};
+use tokio::time::Instant;
 
 use crate::{
+    StrategyNotice,
     reconciler::TopologyState,
     status::{PeerState, PeerStatus, TopologyStatus},
 };
@@ -14,11 +18,30 @@ use crate::{
 /// The name of the exported module whose `status/0` returns the cluster status.
 pub const MODULE: &str = "Elixir.Beamline.Cluster";
 
-pub(crate) fn module(all: Vec<Weak<TopologyState>>) -> Module {
+pub(crate) fn module(all: Vec<Weak<TopologyState>>, notice: Option<&StrategyNotice>) -> Module {
+    // A program that adds its own topology does have discovery.
+    let notice = notice.filter(|_| all.is_empty()).cloned();
+    let started_at = Instant::now();
     Module::new(MODULE).function("status", move || {
-        let status = Term::list(all.iter().filter_map(Weak::upgrade).map(|shared| topology(&shared.status())));
+        let running = all.iter().filter_map(Weak::upgrade).map(|shared| shared.status());
+        let failed = notice.as_ref().map(|notice| failed_setup(notice, started_at.elapsed()));
+        let status = Term::list(running.chain(failed).map(|status| topology(&status)));
         async move { Ok(status) }
     })
+}
+
+fn failed_setup(notice: &StrategyNotice, age: Duration) -> TopologyStatus {
+    TopologyStatus {
+        name: "configuration".into(),
+        strategy: "none".into(),
+        prune: false,
+        grace_period: Duration::ZERO,
+        last_answer: None,
+        last_error: Some((notice.to_string().into(), age)),
+        rejected: Vec::new(),
+        last_sighting: None,
+        peers: Vec::new(),
+    }
 }
 
 fn map<const N: usize>(pairs: [(&'static str, Term); N]) -> Term {

@@ -1,6 +1,12 @@
 //! The environment variables that select discovery, and the warnings for a selection that cannot be used.
 
-use std::fmt;
+use std::{
+    fmt,
+    io::{self, Write},
+};
+
+use beamline_term::escape_controls;
+use tracing::{Dispatch, dispatcher, subscriber::NoSubscriber};
 
 /// The environment variable that selects a strategy.
 pub const STRATEGY_VARIABLE: &str = "LIBCLUSTER_STRATEGY";
@@ -86,6 +92,14 @@ pub(crate) const PRESET_NAMES: &[&str] = &[
     #[cfg(feature = "postgres")]
     "postgres",
 ];
+
+/// Prints why discovery cannot work to standard error, if the program has no `tracing` subscriber to log it.
+pub(crate) fn print_if_unlogged(problem: &str) {
+    if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
+        // Unlike `eprintln!`, this does not panic if standard error is closed.
+        let _ = writeln!(io::stderr(), "beamline: {}", escape_controls(problem));
+    }
+}
 
 pub(crate) fn needs_feature(feature: &str) -> String {
     format!("this strategy is not in this build; enable the cargo feature `{feature}`")

@@ -47,7 +47,7 @@ mod snapshot;
 use std::{
     collections::HashMap,
     net::IpAddr,
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError},
     time::Duration,
 };
 
@@ -79,6 +79,7 @@ use crate::{
     Connector, Topology,
     events::{ClusterEvent, Publisher},
     metrics::TopologyMetrics,
+    notice::print_if_unlogged,
     reports::Report,
     status::{LastAnswer, LastError},
 };
@@ -161,6 +162,7 @@ pub(crate) struct Reconciler<C: Connector> {
     last_verdicts: Verdicts,
     metrics: TopologyMetrics,
     publisher: Publisher,
+    first_problem: Once,
 }
 
 impl<C: Connector> Reconciler<C> {
@@ -184,6 +186,7 @@ impl<C: Connector> Reconciler<C> {
             reviews: JoinSet::new(),
             last_verdicts: Verdicts::new(),
             publisher,
+            first_problem: Once::new(),
         }
     }
 
@@ -230,6 +233,16 @@ impl<C: Connector> Reconciler<C> {
         self.publisher.publish(event(self.name.clone()));
     }
 
+    /// Logs a problem that keeps discovery from working. Without a log, a node that is alone prints the first one.
+    fn report_problem(&self, problem: &str) {
+        let line = format!("[libcluster:{}] {}", self.name, escape_controls(problem));
+        warn!("{line}");
+        let is_alone = self.connector.as_node().is_some_and(|node| node.list().is_empty());
+        if is_alone && !self.shared.lock().planner.peers.values().any(|peer| peer.is_up()) {
+            self.first_problem.call_once(|| print_if_unlogged(&line));
+        }
+    }
+
     /// Handles an announcement. Like the other handlers, returns whether other actions may have become due.
     fn on_announcement(&mut self, node: &NodeName, address: Option<IpAddr>) -> bool {
         if let Some(address) = address {
@@ -256,11 +269,10 @@ impl<C: Connector> Reconciler<C> {
         if let Some(node) = node {
             let own = self.connector.name();
             let (kind, other) = if own.is_long() { ("long", "short") } else { ("short", "long") };
-            warn!(
-                "[libcluster:{}] skipping {node:?}: it has a {other} name but this node ({own}) has a {kind} name, \
-                 so they cannot connect (other nodes with {other} names are skipped silently)",
-                self.name
-            );
+            self.report_problem(&format!(
+                "skipping {node:?}: it has a {other} name but this node ({own}) has a {kind} name, \
+                 so they cannot connect (other nodes with {other} names are skipped silently)"
+            ));
         }
     }
 
@@ -300,7 +312,7 @@ impl<C: Connector> Reconciler<C> {
                 if is_repeat {
                     debug!("[libcluster:{}] {}", self.name, escape_controls(&reason));
                 } else {
-                    warn!("[libcluster:{}] {}", self.name, escape_controls(&reason));
+                    self.report_problem(&reason);
                     self.publish(|topology| ClusterEvent::AnswerKept { topology, reason });
                 }
                 false
@@ -312,7 +324,7 @@ impl<C: Connector> Reconciler<C> {
                 false
             }
             Report::Foreign(what) => {
-                warn!("[libcluster:{}] {}", self.name, escape_controls(&what));
+                self.report_problem(&what);
                 let mut state = self.shared.lock();
                 // Built-in strategies report each kind once, but a custom strategy might repeat itself.
                 if state.rejected.len() >= MAX_REJECTED {
@@ -432,8 +444,11 @@ impl<C: Connector> Reconciler<C> {
                     info!("[libcluster:{}] {node:?} has restarted, waiting for its application to start", self.name);
                 }
             }
-            Err(DialFailure { reason, code, .. }) => {
+            Err(DialFailure { reason, code, kind }) => {
                 match class {
+                    FailureClass::New if kind == FailureKind::Foreign => {
+                        self.report_problem(&format!("unable to connect to {node:?}: {reason}"));
+                    }
                     FailureClass::New | FailureClass::Sampled { suppressed: 0 } => {
                         warn!("[libcluster:{}] unable to connect to {node:?}: {reason}", self.name);
                     }

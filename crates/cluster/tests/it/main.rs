@@ -13,3 +13,4 @@ mod name_server;
 mod nodes;
 mod reconciling;
 mod strategies;
+mod unlogged;
