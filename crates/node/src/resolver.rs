@@ -134,7 +134,7 @@ pub struct SystemResolver {
 }
 
 impl SystemResolver {
-    /// Resolves a host to at least one address.
+    /// Resolves a host to at least one address. As in Erlang, this machine's own name falls back to loopback.
     ///
     /// # Errors
     /// Returns the system resolver's error.
@@ -147,16 +147,27 @@ impl SystemResolver {
         // a peer can name thousands of hosts whose lookups hang.
         static PERMITS: Semaphore = Semaphore::const_new(64);
         let permit = PERMITS.acquire().await.map_err(io::Error::other)?;
-        let host = host.to_owned();
+        let name = host.to_owned();
         let look_up = move || {
             let _permit = permit;
-            let found = (host.as_str(), 0).to_socket_addrs()?;
+            let found = (name.as_str(), 0).to_socket_addrs()?;
             io::Result::Ok(found.map(|address| address.ip()).collect())
         };
-        let mut addresses: Vec<IpAddr> = spawn_blocking(look_up).await.map_err(io::Error::other)??;
+        let mut addresses = match spawn_blocking(look_up).await.map_err(io::Error::other)? {
+            Ok(addresses) => addresses,
+            Err(_) if is_own_host(host) => vec![self.family.loopback()],
+            Err(error) => return Err(error),
+        };
         self.family.sort(&mut addresses);
         Ok(addresses)
     }
+}
+
+/// Returns whether `host` is this machine's name, with or without its domain. A laptop often cannot resolve that name.
+pub(crate) fn is_own_host(host: &str) -> bool {
+    let Ok(own) = hostname::get() else { return false };
+    let own = own.to_string_lossy();
+    own.eq_ignore_ascii_case(host) || own.split_once('.').is_some_and(|(short, _)| short.eq_ignore_ascii_case(host))
 }
 
 impl Resolver for SystemResolver {

@@ -8,13 +8,14 @@ use std::{
 
 use beamline_proto::NodeName;
 
-use super::{Answer, Dns, names, query::QueryKind, read};
-use crate::resolver::{BoxFuture, Family, Resolver, Route};
+use super::{Dns, names, query::QueryKind, read};
+use crate::resolver::{BoxFuture, Family, Resolver, Route, is_own_host};
 
 /// A resolver that does not use the C library. The [module documentation](super) explains when you need it.
 ///
 /// An IP address is returned as it is. A name is looked up in the hosts file first. Otherwise `localhost` resolves to
 /// loopback, and any other name is looked up in DNS, for both families and with the search list. Nothing is cached.
+/// As in Erlang, this machine's own name falls back to loopback.
 ///
 /// ```
 /// use beamline::node::{Node, dns::DnsResolver};
@@ -54,8 +55,11 @@ impl DnsResolver {
             addresses = vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
         }
         if addresses.is_empty() {
-            let Answer { records, .. } = self.dns.find(host, QueryKind::Reachable(self.family)).await?.addresses();
-            addresses = records;
+            addresses = match self.dns.find(host, QueryKind::Reachable(self.family)).await {
+                Ok(found) => found.addresses().records,
+                Err(_) if is_own_host(host) => vec![self.family.loopback()],
+                Err(error) => return Err(error.into()),
+            };
         }
         self.family.sort(&mut addresses);
         Ok(addresses)
