@@ -89,6 +89,7 @@ mod host_resolver;
 mod ids;
 #[doc(hidden)]
 pub mod internal;
+mod limited_read;
 pub mod metrics;
 mod node;
 pub mod probe;

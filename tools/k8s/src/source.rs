@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{fs, io};
 
+use beamline_node::internal::limited_read::{self, MAX_DOCUMENT_MIB};
+
 use super::yaml::{Location, Yaml};
 
 /// The path that stands for standard input.
@@ -21,7 +23,11 @@ impl Source {
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let is_stdin = path == Path::new(STDIN);
         let name = if is_stdin { "stdin".into() } else { path.to_string_lossy() };
-        let bytes = if is_stdin { io::read_to_string(io::stdin()).map(String::into_bytes) } else { fs::read(path) };
+        let bytes = if is_stdin {
+            limited_read::stream(io::stdin(), MAX_DOCUMENT_MIB)
+        } else {
+            limited_read::file(path, MAX_DOCUMENT_MIB)
+        };
         let bytes = bytes.map_err(|error| format!("cannot read {name}: {error}"))?;
         let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
             String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())

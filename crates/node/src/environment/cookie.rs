@@ -11,6 +11,7 @@ use beamline_proto::Cookie;
 use tracing::warn;
 
 use super::command_line;
+use crate::limited_read::{self, MAX_SETTINGS_MIB};
 
 /// The error returned when no usable cookie is found.
 #[derive(Debug, thiserror::Error)]
@@ -156,7 +157,7 @@ fn read(path: &Path) -> Result<Cookie, CookieError> {
         let advice = "it is a directory; name the file that holds the cookie";
         return Err(unreadable(std::io::Error::new(std::io::ErrorKind::IsADirectory, advice)));
     }
-    let bytes = std::fs::read(path).map_err(unreadable)?;
+    let bytes = limited_read::file(path, MAX_SETTINGS_MIB).map_err(unreadable)?;
     // Erlang uses the printable prefix, and only allows spaces and line breaks after it.
     let length = bytes.iter().take_while(|byte| (b' '..=b'~').contains(*byte)).count();
     let (cookie, rest) = bytes.split_at(length);

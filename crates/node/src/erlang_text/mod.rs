@@ -2,23 +2,17 @@
 
 mod syntax;
 
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 #[cfg(feature = "tls")]
 pub(crate) use self::syntax::parse;
 pub(crate) use self::syntax::{Expression, LineError, Value, parse_leniently};
-
-const MAX_FILE_SIZE: u64 = 4 << 20;
+use crate::limited_read::{self, MAX_SETTINGS_MIB};
 
 /// Reads a file of up to 4 MiB in UTF-8 or Latin-1. Removes byte order marks, and converts line endings to `\n`.
 pub(crate) fn read_file(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    let size = File::open(path)?.take(MAX_FILE_SIZE + 1).read_to_end(&mut bytes)?;
-    if size as u64 > MAX_FILE_SIZE {
-        return Err(io::ErrorKind::FileTooLarge.into());
-    }
+    let bytes = limited_read::file(path, MAX_SETTINGS_MIB)?;
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
         return Err(io::Error::other("the file is in UTF-16; save it as UTF-8"));
     }

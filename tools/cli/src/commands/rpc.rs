@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use beamline_console::{Device, Format, Oneshot, OneshotError, printable};
+use beamline_node::internal::limited_read::{self, MAX_DOCUMENT_MIB};
 use beamline_node::{CallError, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::escape_controls;
@@ -90,7 +91,8 @@ pub(super) async fn run(rpc: RpcArguments) -> Result<Exit, CliError> {
             let message = format!("{text:?} is not a node name; put the node first: beamline rpc NODE {text:?}");
             return Err(CliError::usage(message));
         }
-        (None, _) => std::io::read_to_string(std::io::stdin())
+        (None, _) => limited_read::stream(std::io::stdin(), MAX_DOCUMENT_MIB)
+            .and_then(limited_read::utf8)
             .map_err(|error| CliError::usage(format!("cannot read the expression from stdin: {error}")))?,
     };
     beamline_console::check(&expression).map_err(|error| CliError::caused_by(Exit::Usage, &error))?;

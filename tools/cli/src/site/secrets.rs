@@ -6,6 +6,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use beamline_node::internal::limited_read::{self, MAX_SETTINGS_MIB};
 use beamline_web::{Password, SecretError, Token, Web};
 
 /// The error returned when a secret cannot be read or saved.
@@ -54,7 +55,7 @@ fn read_private(path: &Path) -> Result<String, FileError> {
     if mode & 0o007 != 0 && !metadata.is_dir() {
         return Err(FileError::WorldReadable { path: path.to_owned(), mode });
     }
-    fs::read_to_string(path).map_err(io_error)
+    limited_read::file(path, MAX_SETTINGS_MIB).and_then(limited_read::utf8).map_err(io_error)
 }
 
 /// Creates a file with mode 600. Fails if the path exists, even as a symlink.

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use beamline_elixir::{Highlight, highlight};
+use beamline_node::internal::limited_read::MAX_DOCUMENT_MIB;
 use beamline_remsh::{InputStatus, Prompt as Expressions};
 use beamline_term::escape_controls;
 use nu_ansi_term::{Color, Style};
@@ -136,13 +137,17 @@ impl LineEditor {
     }
 }
 
-/// Opens a history file that only its owner can read. Returns `None` if it cannot be created.
+/// Opens a history file that only its owner can read. Returns `None` if it cannot be created, or is too large.
 fn open_history(file: PathBuf) -> Option<FileBackedHistory> {
     create_private_folder(file.parent()?).ok()?;
     let mut options = std::fs::OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.append(true).create(true).open(&file).ok()?;
+    let size = options.append(true).create(true).open(&file).ok()?.metadata().ok()?.len();
+    if size > MAX_DOCUMENT_MIB << 20 {
+        tracing::warn!("cannot use the history in {}: it is larger than {MAX_DOCUMENT_MIB} MiB", file.display());
+        return None;
+    }
     FileBackedHistory::with_file(HISTORY_SIZE, file).ok()
 }
 

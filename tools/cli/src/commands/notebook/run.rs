@@ -3,6 +3,7 @@
 use std::pin::pin;
 
 use beamline_flags::{FlagError, NodeFlags};
+use beamline_node::internal::limited_read::{self, MAX_DOCUMENT_MIB};
 use beamline_node::internal::shutdown_signal;
 use beamline_node::tool_name::ToolName;
 use beamline_node::{Epmd, Limits, Listen, Node, NodeBuilder};
@@ -22,9 +23,8 @@ use crate::targets::full_name;
 
 /// Runs the notebook. Progress goes to stderr, and the final report goes to stdout in the requested format.
 pub(super) async fn run(arguments: NotebookRunArguments) -> Result<Exit, CliError> {
-    let notebook = match std::fs::read(&arguments.file).map(String::from_utf8) {
-        Ok(Ok(text)) => Notebook::read(&text),
-        Ok(Err(_)) => return Err(read_failed(&arguments, "the file is not valid UTF-8")),
+    let notebook = match limited_read::file(&arguments.file, MAX_DOCUMENT_MIB).and_then(limited_read::utf8) {
+        Ok(text) => Notebook::read(&text),
         Err(error) => return Err(read_failed(&arguments, &error.to_string())),
     };
     for warning in notebook.warnings() {
