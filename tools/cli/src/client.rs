@@ -11,6 +11,7 @@ use clap::Args;
 
 use crate::connection::{CookieArguments, PortArguments, parse_duration};
 use crate::error::{CliError, call_exit_code, format_call_error};
+use crate::start::start_tool;
 
 /// The settings of a tool's client node. By default, the node is hidden and does not listen.
 #[derive(Debug, Args)]
@@ -63,7 +64,7 @@ pub(crate) async fn start_client(
         if let Some(name) = &tool_name {
             set_name(&mut flags, name, is_long, arguments.visible);
         }
-        let node = client_builder(&flags, arguments.visible)?.start().await?;
+        let node = start_tool(client_builder(&flags, arguments.visible)?).await?;
         let errors = connect_to_all(&node, targets, arguments.timeout).await;
         if errors.iter().any(is_name_clash) && tool_name.as_mut().is_some_and(ToolName::advance) {
             node.stop().await;

@@ -1,10 +1,16 @@
-//! Starts the node of a command that is a guest of another node.
+//! Starts the node of a command.
 
 use beamline_flags::NodeFlags;
+use beamline_node::internal::peer_ticks;
 use beamline_node::tool_name::ToolName;
-use beamline_node::{Cause, Limits, Node, NodeName, StartError};
+use beamline_node::{Cause, Limits, Node, NodeBuilder, NodeName, StartError};
 
 use crate::error::CliError;
+
+/// Starts a node that stays connected to peers with any `net_ticktime`.
+pub(crate) async fn start_tool(builder: NodeBuilder) -> Result<Node, StartError> {
+    builder.start().await.inspect(peer_ticks::follow)
+}
 
 /// Starts a guest of `host`. Without `--name` or `--sname`, it takes the first name of `tool` that the host accepts.
 pub(crate) async fn start_guest(
@@ -16,11 +22,11 @@ pub(crate) async fn start_guest(
     let builder = |name| flags.guest(host).map(|builder| builder.limits(limits.clone()).guest_name(name));
     // Ignore a name from the environment, which usually belongs to the host.
     if flags.name.is_some() || flags.sname.is_some() {
-        return Ok(builder(flags.node_name()?)?.start().await?);
+        return Ok(start_tool(builder(flags.node_name()?)?).await?);
     }
     let mut name = ToolName::reserve(tool);
     loop {
-        match builder(name.node_name(host.is_long()))?.start().await {
+        match start_tool(builder(name.node_name(host.is_long()))?).await {
             Ok(node) => {
                 name.keep();
                 return Ok(node);

@@ -1,5 +1,6 @@
 //! Opens the doctor's connections with a [`ToolName`], and takes the next name if the node is using that one.
 
+use beamline_node::internal::peer_ticks;
 use beamline_node::probe::{Challenge, Probe, ProbeError};
 use beamline_node::tool_name::ToolName;
 use beamline_node::{Cause, Cookie, Epmd, Limits, Node, NodeName, StartError};
@@ -43,7 +44,7 @@ pub(crate) async fn guest(
         if let Some(tls) = &options.tls {
             builder = builder.tls(tls.clone());
         }
-        match builder.start().await {
+        match builder.start().await.inspect(peer_ticks::follow) {
             Err(StartError::Guest(error)) if matches!(error.cause(), Cause::NameClash) && name.advance() => {}
             result => return result,
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tracing::info;
 
-use super::Connections;
+use super::{Connection, Connections};
 use crate::config::{MAX_DURATION, Settings};
 
 /// The shortest tick time.
@@ -74,6 +74,15 @@ impl Connections {
     /// Returns the schedule for a new connection. Install the connection first, so that it misses no change.
     pub(crate) fn tick_schedule(&self) -> TickSchedule {
         self.lock_ticks().schedule()
+    }
+
+    /// Makes one connection work with a peer that has another tick time, in the same way as during a transition.
+    pub(crate) fn adapt_ticks(&self, connection: &Connection, peer_time: Duration) {
+        let ticks = self.lock_ticks();
+        if peer_time != ticks.time {
+            let previous = Some(peer_time.clamp(MIN_TICK_TIME, MAX_DURATION));
+            connection.set_tick_schedule(TickState { previous, ..*ticks }.schedule());
+        }
     }
 
     pub(crate) fn tick_time(&self) -> TickTime {

@@ -4,6 +4,7 @@ mod descendants;
 pub mod discovery;
 pub mod hosting;
 mod lossy_send;
+pub mod peer_ticks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -51,7 +51,7 @@ A check passes if:
   handshake  The node has the expected name and distribution flags.
   cookie     The node accepts the cookie.
   mesh       Every reachable node lists the others as peers. C and Java nodes
-             cannot be asked for theirs.
+             cannot be asked for theirs. The nodes have the same net_ticktime.
   strategy   Each local topology finds the node when run once, and the node
              reports no discovery errors.
   impact     No hash ring would give keys to a Rust node or a tool, and no Horde

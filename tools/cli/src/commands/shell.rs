@@ -9,7 +9,7 @@ use clap::Args;
 use crate::connection::{CookieArguments, PortArguments};
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::start::start_guest;
+use crate::start::{start_guest, start_tool};
 use crate::targets::full_name;
 
 const SHELL_HELP: &str = "\
@@ -109,7 +109,7 @@ pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
     let node = match &target {
         // A guest does not listen or register with epmd.
         Some(target) if is_nameless => start_guest(&flags, target, "shell", Limits::default()).await?,
-        _ => flags.builder()?.start().await?,
+        _ => start_tool(flags.builder()?).await?,
     };
     NodeRegistry::new(&node).export();
     let mut shell = Shell::new();

@@ -12,7 +12,7 @@ use beamline_term::{Atom, Term, atom};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Context, Outcome, name};
+use super::{Context, Outcome, name, tick_time};
 use crate::Finding;
 
 const MAX_QUERIED_NODES: usize = 100;
@@ -88,6 +88,8 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
         if !missing.is_empty() {
             outcome.findings.push(missing_peers_finding(context.target, &missing));
         }
+        let members = peer_lists.into_keys().chain(missing).collect();
+        outcome.findings.extend(tick_time::compare(&guest, members, step_timeout / 4).await);
         return outcome;
     }
 }

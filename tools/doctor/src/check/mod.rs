@@ -12,6 +12,7 @@ pub(crate) mod mesh;
 pub(crate) mod name;
 pub(crate) mod strategy;
 pub(crate) mod tcp;
+mod tick_time;
 mod tls;
 
 use std::net::{IpAddr, SocketAddr};

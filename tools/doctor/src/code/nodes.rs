@@ -184,6 +184,14 @@ pub(super) const CODES: &[Code] = &[
          which would otherwise split again and again. This code only appears in logs and in `beamline cluster status`.",
         "Repair the network between the two nodes, or stop one of them. The node then rejoins by itself.",
     ),
+    warning(
+        "BL607",
+        Mesh,
+        "the nodes have different tick times",
+        "An idle node sends four ticks in its own `net_ticktime`. A peer with a much shorter one does not wait that \
+         long, and disconnects it. With a smaller difference, the nodes notice a failure at different times.",
+        "Start every node with the same `-kernel net_ticktime SECONDS`.",
+    ),
     error(
         "BL621",
         Strategy,

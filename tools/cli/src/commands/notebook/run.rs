@@ -18,7 +18,7 @@ use crate::connection::tool_flags;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{print, print_encoded_json};
-use crate::start::start_guest;
+use crate::start::{start_guest, start_tool};
 use crate::targets::full_name;
 
 /// Runs the notebook. Progress goes to stderr, and the final report goes to stdout in the requested format.
@@ -64,7 +64,7 @@ fn run_failed(error: &RunError) -> CliError {
 async fn connect(arguments: &NotebookRunArguments) -> Result<(Node, Option<NodeName>), CliError> {
     let flags = tool_flags(&arguments.name, &arguments.cookie, &arguments.ports);
     let Some(name) = attached_node(arguments.runtime, arguments.node.as_deref())? else {
-        return Ok((private_builder(flags)?.start().await?, None));
+        return Ok((start_tool(private_builder(flags)?).await?, None));
     };
     let target = full_name(name, &arguments.ports).await.map_err(CliError::usage)?;
     Ok((start_guest(&flags, &target, "notebook", Limits::default()).await?, Some(target)))
