@@ -185,14 +185,19 @@ fn names_only_callee(node: &NodeName, stack: &Term) -> bool {
     failed.is_some_and(|(name, arity)| node.callee() == Some(&name.with_arity(arity)))
 }
 
-/// Returns the explanation that a Rust node adds to the top stack frame: `[error_info: %{cause: text}]`.
+/// Returns the explanation as the end of a message that has already named the function.
 fn cause(node: &NodeName, stack: &Term) -> Option<String> {
+    let cause = explanation(stack)?;
+    Some(format!(": {}", cause.strip_prefix(function(node)).unwrap_or(&cause).trim_start()))
+}
+
+/// Returns the explanation that a Rust node adds to the top stack frame: `[error_info: %{cause: text}]`.
+pub fn explanation(stack: &Term) -> Option<String> {
     let frame = stack.as_list()?.iter().next()?;
     frame.as_tuple()?.get(3)?.as_list()?.iter().find_map(|entry| match entry.as_tuple()? {
         [key, info] if key.is_atom("error_info") => {
             let cause = info.as_map()?.get(&Term::atom("cause"))?.as_str()?;
-            // The message has already named the function.
-            Some(format!(": {}", escape_controls(cause.strip_prefix(function(node)).unwrap_or(cause).trim_start())))
+            Some(escape_controls(cause).into_owned())
         }
         _ => None,
     })

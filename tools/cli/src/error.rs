@@ -4,6 +4,7 @@ use std::error::Error;
 use std::fmt;
 
 use beamline_flags::FlagError;
+use beamline_node::internal::explanation;
 use beamline_node::{CallError, Cause, ErrorChain, StartError};
 use beamline_term::escape_controls;
 
@@ -74,8 +75,8 @@ pub(crate) fn format_call_error(error: &CallError) -> String {
 }
 
 fn describe(error: &CallError) -> String {
-    let reason = match error {
-        CallError::Raised { reason, .. } => reason,
+    let (reason, stack) = match error {
+        CallError::Raised { reason, stack, .. } => (reason, stack),
         CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
             return format!("{}; run: beamline doctor {node}", ErrorChain(error));
         }
@@ -93,7 +94,10 @@ fn describe(error: &CallError) -> String {
         None if reason.is_atom("undef") => {
             "** (UndefinedFunctionError) the node does not export a function with that name and arity".to_owned()
         }
-        None => format!("** (error) {reason}"),
+        None => match explanation(stack) {
+            Some(cause) => format!("** (error) {reason}: {cause}"),
+            None => format!("** (error) {reason}"),
+        },
     }
 }
 

@@ -1,12 +1,16 @@
 //! Dispatches the function calls of a prompt. Each becomes one call to a node's function table, except for a few that
 //! concern the prompt's own node.
 
+mod multicall;
+mod time;
+
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use beamline_elixir::{Call, Exception};
+use beamline_node::internal::explanation;
 use beamline_node::{AliasKind, CallError, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Term, atom};
@@ -119,6 +123,8 @@ impl Dispatcher {
                 return Ok((RandomState::new().hash_one(max) % max.unsigned_abs() + 1).into());
             }
             ("erlang", "make_ref", []) => return self.make_ref().await,
+            ("Elixir.Process", "sleep", [time]) => return time::sleep(time).await,
+            ("Elixir.DateTime", "utc_now", []) => return time::utc_now(self).await,
             // The `self()` process only exists on the local node.
             ("Elixir.Process", "alive?", [Term::Pid(pid)]) | ("erlang", "is_process_alive", [Term::Pid(pid)])
                 if pid == self.mailbox.pid() =>
@@ -182,7 +188,13 @@ impl Dispatcher {
             missing().insert(key);
             return result;
         }
-        Err(self.explain_failure(None, call, error).await)
+        // A Rust node exports none of these, so the prompt runs them itself.
+        match (module.as_str(), call.function.as_str(), call.arguments.len()) {
+            ("rpc", "multicall", 3..=5) if is_undefined(call, &error) => multicall::rpc(self, call).await,
+            ("erpc", "multicall", 4 | 5) if is_undefined(call, &error) => multicall::erpc(self, call).await,
+            ("timer", "sleep", 1) if is_undefined(call, &error) => time::sleep(&call.arguments[0]).await,
+            _ => Err(self.explain_failure(None, call, error).await),
+        }
     }
 
     /// Returns `None` if the Erlang function is undefined too.
@@ -229,20 +241,9 @@ impl Dispatcher {
                 "expected a node, a module, a function and a list of arguments",
             ));
         };
-        let node = NodeName::from_atom(node).map_err(|error| Exception::error("ArgumentError", error.to_string()))?;
-        if matches!(self.scope, CallScope::Guest(_)) && node != *self.node.name() {
-            let message = format!(
-                "a remote shell on {} cannot call other nodes; call {node} from your own node",
-                self.node.name()
-            );
-            return Err(Exception::error("RuntimeError", message));
-        }
+        let node = self.callable_node(node)?;
         let name = (module.clone(), function.clone());
-        let result = match timeout.and_then(Term::as_u64) {
-            // As in OTP, the user's own timeout does not stop the function.
-            Some(millis) => self.new_call(&node, name, list.to_vec()).timeout(Duration::from_millis(millis)).await,
-            None => self.call_on(Some(&node), name, list.to_vec(), None).await,
-        };
+        let result = self.call_within(&node, name, list.to_vec(), timeout.and_then(Term::as_u64)).await;
         match (result, call.module.as_ref().is_some_and(|module| module == "rpc")) {
             (Ok(value), _) => Ok(value),
             (Err(error), true) => Ok(badrpc(error)),
@@ -251,6 +252,33 @@ impl Dispatcher {
                 let call = Call { module, function, arguments: list.to_vec() };
                 Err(self.explain_failure(Some(&node), &call, error).await)
             }
+        }
+    }
+
+    /// Parses a node's name, and checks that this prompt is allowed to call that node.
+    fn callable_node(&self, node: &Atom) -> Result<NodeName, Exception> {
+        let node = NodeName::from_atom(node).map_err(|error| Exception::error("ArgumentError", error.to_string()))?;
+        if matches!(self.scope, CallScope::Guest(_)) && node != *self.node.name() {
+            let message = format!(
+                "a remote shell on {} cannot call other nodes; call {node} from your own node",
+                self.node.name()
+            );
+            return Err(Exception::error("RuntimeError", message));
+        }
+        Ok(node)
+    }
+
+    /// Calls a function with the user's own timeout, if any. As in OTP, that does not stop the function.
+    async fn call_within(
+        &self,
+        node: &NodeName,
+        function: (Atom, Atom),
+        arguments: Vec<Term>,
+        millis: Option<u64>,
+    ) -> Result<Term, CallError> {
+        match millis {
+            Some(millis) => self.new_call(node, function, arguments).timeout(Duration::from_millis(millis)).await,
+            None => self.call_on(Some(node), function, arguments, None).await,
         }
     }
 
@@ -363,7 +391,7 @@ fn is_undefined(call: &Call, error: &CallError) -> bool {
 /// Converts a call error into an exception.
 fn to_exception(call: &Call, error: CallError) -> Exception {
     match error {
-        CallError::Raised { reason, .. } => raised_exception(call, &reason),
+        CallError::Raised { reason, stack, .. } => raised_exception(call, &reason, &stack),
         CallError::Thrown { value, .. } => Exception::Throw(value),
         CallError::Exited { reason, .. } => Exception::Exit(reason),
         other => Exception::error("ErlangError", format!("the call failed: {}", ErrorChain(&other))),
@@ -371,7 +399,7 @@ fn to_exception(call: &Call, error: CallError) -> Exception {
 }
 
 /// Converts an Erlang error reason into the matching Elixir exception.
-fn raised_exception(call: &Call, reason: &Term) -> Exception {
+fn raised_exception(call: &Call, reason: &Term, stack: &Term) -> Exception {
     if let Some(map) = reason.as_map()
         && let Some(name) = map.struct_name()
     {
@@ -383,6 +411,7 @@ fn raised_exception(call: &Call, reason: &Term) -> Exception {
         };
         return Exception::error(name, message);
     }
+    let cause = explanation(stack).map(|cause| format!("\n\n{cause}")).unwrap_or_default();
     match reason.as_atom().map(Atom::as_str) {
         Some("undef") => call.undefined(),
         Some("badarg") => Exception::error("ArgumentError", "argument error"),
@@ -392,11 +421,11 @@ fn raised_exception(call: &Call, reason: &Term) -> Exception {
             let name = format!("{module}.{}/{}", call.function.as_str(), call.arguments.len());
             let given: String = call.arguments.iter().map(|argument| format!("\n    {argument}")).collect();
             let given = if given.is_empty() { given } else { format!("\n\nThe arguments were:\n{given}") };
-            Exception::error("FunctionClauseError", format!("no function clause matching in {name}{given}"))
+            Exception::error("FunctionClauseError", format!("no function clause matching in {name}{cause}{given}"))
         }
         Some("access_denied") => {
             Exception::error("RuntimeError", "you are not allowed to call this function (access_denied)")
         }
-        _ => Exception::error("ErlangError", format!("Erlang error: {reason}")),
+        _ => Exception::error("ErlangError", format!("Erlang error: {reason}{cause}")),
     }
 }
