@@ -39,7 +39,7 @@ pub mod internal {
     };
     pub use crate::failure::IntoOutcome;
     pub use crate::refusal::Reply;
-    pub use crate::service::{call, finish_call, publish, stream};
+    pub use crate::service::{FaultLog, call, finish_call, publish, stream};
     pub use crate::value::{Given, NotResult, Probe, Returned, is_default, is_nil, parameter_shape, value_shape};
 }
 

@@ -109,6 +109,7 @@ mod trace;
 pub mod transport;
 pub mod typed;
 mod visibility;
+mod warning_limit;
 mod watchdog;
 
 pub use actor::gen_server::{

@@ -79,6 +79,11 @@ pub fn call_timeout() -> Option<Duration> {
     CallContext::current()?.timeout
 }
 
+/// Returns whether the running call is a stream whose reader has stopped.
+pub fn stream_has_ended() -> bool {
+    CallContext::current().is_some_and(|call| call.demand.as_ref().is_some_and(Semaphore::is_closed))
+}
+
 /// Sends a message to a process, for example to report progress. It works in a service and under the Mix package.
 ///
 /// If a function sends it, it arrives before the function's result. Any other task or thread can also send, to a process

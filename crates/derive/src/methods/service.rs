@@ -149,7 +149,7 @@ fn client_method(method: &Method) -> TokenStream {
 
 fn module(block: &Block, implementor: &Type, name: &LitStr) -> Result<TokenStream> {
     let doc = documentation(block.attributes.doc());
-    let exports = block.exported().map(|method| export(method, implementor)).collect::<Result<Vec<_>>>()?;
+    let exports = block.exported().map(|method| export(method, implementor, name)).collect::<Result<Vec<_>>>()?;
     Ok(quote! {
         impl ::core::convert::From<#implementor> for ::beamline::Module {
             fn from(__service: #implementor) -> Self {
@@ -167,7 +167,7 @@ fn documentation(text: String) -> Option<TokenStream> {
 }
 
 /// Exports a method under each of its names and arities.
-fn export(method: &Method, implementor: &Type) -> Result<TokenStream> {
+fn export(method: &Method, implementor: &Type, service: &LitStr) -> Result<TokenStream> {
     let own_name = &method.names[method.names.len() - 1];
     let all = method.parameters.len();
     let original = add_function(method, implementor, own_name, all);
@@ -189,7 +189,10 @@ fn export(method: &Method, implementor: &Type) -> Result<TokenStream> {
             code.extend(quote!(__module = __support::mark_alias(#alias, (#own_name, #arity));));
         }
     }
-    Ok(code)
+    Ok(quote!({
+        static __FAULTS: __support::FaultLog = __support::FaultLog::new(#service, #own_name);
+        #code
+    }))
 }
 
 /// Adds a function that takes the method's first `count` parameters.
@@ -211,7 +214,7 @@ fn add_function(method: &Method, implementor: &Type, name: &str, count: usize) -
     // The types are those of the client, so an alias cannot hide a refusal from it.
     let value = &method.result.value;
     let refusal = method.result.refusal();
-    let run = quote_spanned!(ident.span()=> __support::finish_call::<#value, #refusal>(#outcome));
+    let run = quote_spanned!(ident.span()=> __support::finish_call::<#value, #refusal>(#outcome, &__FAULTS));
     let (function, body) = match method.is_async {
         true => ("function", quote!({ #share async move { #run } })),
         false if method.attributes.has("cpu_bound") => ("cpu_bound", run),

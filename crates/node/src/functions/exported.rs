@@ -1,21 +1,20 @@
 //! An exported function: where its calls run, and the warnings about them.
 
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tracing::warn;
 
 use super::{CallFuture, Handler, InlineScore, Raise, blocking_pool};
 use crate::process::Mfa;
+use crate::warning_limit::WarningLimit;
 
 /// A call blocks if its first poll takes longer than this.
 const BLOCKING_TIME: Duration = Duration::from_millis(10);
 /// The number of consecutive calls that must not block before a function leaves the blocking pool.
 const PROBATION_CALLS: u8 = 16;
-/// The minimum time between two warnings of one kind about one function.
-const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 const BLOCKING_ADVICE: &str = "if it blocks or computes for long, export it with `Module::blocking`";
 
 /// The place where a function's calls run.
@@ -124,27 +123,11 @@ impl ExportedFunction {
     }
 }
 
-/// A rate limit for a warning. It holds the time of the last warning and the number suppressed since then.
-#[derive(Default)]
-struct WarningLimit(Mutex<(Option<Instant>, u64)>);
-
-impl WarningLimit {
-    /// Returns the number of suppressed warnings if this one should be logged.
-    fn admit(&self, now: Instant) -> Option<u64> {
-        let (last, suppressed) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if last.is_some_and(|last| now - last < WARNING_INTERVAL) {
-            *suppressed += 1;
-            return None;
-        }
-        *last = Some(now);
-        Some(std::mem::take(suppressed))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::functions::Module;
+    use crate::warning_limit::WARNING_INTERVAL;
 
     #[test]
     fn function_that_holds_the_reader_is_logged_once_and_leaves_it() {

@@ -28,6 +28,7 @@ pub use crate::signal::shutdown_signal;
 use crate::tls::Tls;
 use crate::tool_name;
 use crate::visibility::Visibility;
+pub use crate::warning_limit::WarningLimit;
 pub use crate::watchdog::Watchdog;
 
 /// Holds back the calls and messages of one future.
