@@ -124,8 +124,8 @@ impl Identity {
     }
 }
 
-const BACKEND_DISABLED: &str =
-    "This node does not expose process details. Enable `observer_backend` where the program starts its node.";
+const BACKEND_DISABLED: &str = "This node does not expose process details. Start it with --observer or BEAMLINE_OBSERVER=true. \
+     A program without `App` calls `NodeBuilder::observer(true)`.";
 
 const NO_RUNTIME_TOOLS: &str = "Some metrics are missing because this node lacks the runtime_tools application. \
                                 Add :runtime_tools to extra_applications in mix.exs, or to the release.";

@@ -1,12 +1,15 @@
 //! The `code` module: lists the exported modules and returns their documentation. It refuses to load code.
 
 use std::sync::Weak;
+use std::time::Instant;
 
 use beamline_term::{Atom, Term, atom};
+use tracing::warn;
 
 use super::with_weak;
 use crate::call::Calls;
 use crate::functions::Module;
+use crate::warning_limit::WarningLimit;
 
 pub(super) fn module(calls: &Weak<Calls>) -> Module {
     Module::new("code")
@@ -19,6 +22,7 @@ pub(super) fn module(calls: &Weak<Calls>) -> Module {
             with_weak!(calls, |calls, module: Atom| Ok(if calls.functions().has_module(&module) {
                 (atom("module"), module)
             } else {
+                explain_missing_shell(&module);
                 (atom("error"), atom("nofile"))
             })),
         )
@@ -46,4 +50,15 @@ pub(super) fn module(calls: &Weak<Calls>) -> Module {
         )
         // Describing a module's types takes much longer for some modules than for others.
         .own_task()
+}
+
+/// `iex --remsh` gives up with its own message if its module is missing, so only this node's log can give advice.
+fn explain_missing_shell(module: &Atom) {
+    static LIMIT: WarningLimit = WarningLimit::new();
+    if matches!(module.as_str(), "Elixir.IEx" | "iex") && LIMIT.admit(Instant::now()).is_some() {
+        warn!(
+            "cannot serve `iex --remsh`: the remote shell is off; build with the feature `remsh`, and pass --remsh or \
+             BEAMLINE_REMSH=true to an `App`, or call `Remsh::serve`; `beamline shell --remsh` works without it"
+        );
+    }
 }

@@ -18,7 +18,8 @@ use crate::call::Calls;
 use crate::functions::Module;
 use crate::process::Processes;
 
-const NOT_ENABLED: &str = "To see its data here, start the node with NodeBuilder::observer(true).";
+const NOT_ENABLED: &str =
+    "To see its data here, start the node with NodeBuilder::observer(true), or an App with --observer.";
 
 pub(crate) fn module(calls: &Weak<Calls>, has_observer: bool) -> Module {
     let mut module = Module::new("Elixir.Phoenix.LiveDashboard.SystemInfo")

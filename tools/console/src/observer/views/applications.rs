@@ -14,7 +14,13 @@ const TREE: &[Header] = &[Header::text("process", "Process"), Header::text("pid"
 
 pub(super) async fn applications(observed: &ObservedNode<'_>) -> Result<Sheet, QueryError> {
     let client = observed.client();
-    let cached = observed.query("applications", || read(&client)).await?;
+    let cached = match observed.query("applications", || read(&client)).await {
+        Err(error) if error.is_missing() => {
+            let Some(advice) = observed.identity().backend_advice() else { return Err(error) };
+            return Err(QueryError::Absent { what: format!("{error}. {advice}") });
+        }
+        cached => cached?,
+    };
     let rows = cached.value.iter().map(|application| {
         Row::new(&application.name, cells(COLUMNS, application))
             .with_target(Target::Application(application.name.clone()))

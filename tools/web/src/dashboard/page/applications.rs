@@ -61,7 +61,8 @@ impl Page for Applications {
         let (mut applications, mut note) = match listed {
             Ok(cached) => (cached.value.to_vec(), None),
             Err(QueryError::Missing { .. }) => {
-                (Vec::new(), Some("This node does not report its applications.".to_owned()))
+                let advice = observed.identity().backend_advice();
+                (Vec::new(), Some(advice.unwrap_or("This node does not report its applications.").to_owned()))
             }
             Err(error) => return Err(error.into()),
         };
