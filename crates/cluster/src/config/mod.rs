@@ -33,6 +33,7 @@
 
 use std::{ffi::OsString, path::Path, sync::Arc};
 
+use beamline_node::internal::limited_read::{self, MAX_SETTINGS_MIB};
 use toml::de::{DeTable, DeValue};
 
 pub use crate::notice::{CONFIG_VARIABLE, QUERY_VARIABLE, STRATEGY_VARIABLE, StrategyNotice};
@@ -139,7 +140,8 @@ impl Topologies {
     /// Fails if the file cannot be read or is invalid.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let path = path.as_ref();
-        let text = std::fs::read_to_string(path)
+        let text = limited_read::file(path, MAX_SETTINGS_MIB)
+            .and_then(limited_read::utf8)
             .map_err(|source| ConfigError::Read { path: path.into(), source: Arc::new(source) })?;
         Self::from_toml(&text, &path.display().to_string())
     }
