@@ -137,3 +137,17 @@ async fn doctor_compares_tick_times() -> Outcome {
     }
     Ok(())
 }
+
+#[tokio::test]
+async fn doctor_finds_a_node_with_an_unusable_strategy() -> Outcome {
+    use beamline_cluster::{Cluster, Topologies};
+
+    for (strategy, is_unusable) in [("localepmd", true), ("epmd", true), ("", false)] {
+        let machine = Machine::new().await?;
+        let node = machine.node("a").await?;
+        let _cluster = Cluster::builder(&node, Topologies::from_strategy(strategy, None)).start().await?;
+        let printed = machine.run(&["doctor", "a@127.0.0.1", "--timeout", "60s"]).await?;
+        assert_eq!(printed.contains("BL627"), is_unusable, "{printed}");
+    }
+    Ok(())
+}
