@@ -2,18 +2,20 @@
 
 use beamline_proto::NodeName;
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, StatusCode, Uri};
+use http::{HeaderValue, Request, Response, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
+use tracing::warn;
 
 use super::{
     Consul, Endpoint, NameTemplate, ServiceKey,
     entry::{CatalogEntry, HealthEntry, Instance, Located},
+    settings::{Settings, invalid_url},
 };
 use crate::{
     reports::Answer,
     strategy::service::{
-        ServiceError, SslOptions,
+        ServiceError,
         http::{Attempts, HttpClient, parse_json, status_error},
         poll::Directory,
         variable,
@@ -33,17 +35,12 @@ pub(super) struct Catalog {
 
 impl Catalog {
     pub(super) fn new(config: &Consul, own: &NodeName) -> Result<Self, ServiceError> {
-        let mut tls = config.ssl_opts.clone().unwrap_or_else(|| {
-            let mut tls = SslOptions::default();
-            tls.cacertfile = variable("CONSUL_CACERT").map(Into::into);
-            tls.certfile = variable("CONSUL_CLIENT_CERT").map(Into::into);
-            tls.keyfile = variable("CONSUL_CLIENT_KEY").map(Into::into);
-            tls.server_name_indication = variable("CONSUL_TLS_SERVER_NAME");
-            tls
-        });
-        tls.verify_none |= config.disable_verify_ssl;
+        let Settings { base_url, tls, warnings } = Settings::new(config, &variable)?;
+        for warning in warnings {
+            warn!("connecting to {SERVICE}: {warning}");
+        }
         Ok(Self {
-            base_url: base_url(config)?,
+            base_url,
             template: NameTemplate::new(config, own.alive())?,
             http: HttpClient::new(SERVICE, tls, config.deadline),
             config: config.clone(),
@@ -202,28 +199,9 @@ impl Directory for Catalog {
     }
 }
 
-/// Returns the agent's URL, without a trailing slash. Like Consul's own tools, this accepts `HOST:PORT`.
-fn base_url(config: &Consul) -> Result<String, ServiceError> {
-    let address = config.base_url.clone().or_else(|| variable("CONSUL_HTTP_ADDR"));
-    let address = address.as_deref().unwrap_or("localhost:8500").trim_end_matches('/');
-    let url = match variable("CONSUL_HTTP_SSL").as_deref() {
-        _ if address.contains("://") => address.to_owned(),
-        Some("true" | "1") => format!("https://{address}"),
-        _ => format!("http://{address}"),
-    };
-    match url.parse::<Uri>() {
-        Ok(uri) if matches!(uri.scheme_str(), Some("http" | "https")) && uri.query().is_none() => Ok(url),
-        _ => Err(invalid_url()),
-    }
-}
-
 fn is_health_report(response: &Response<Bytes>) -> bool {
     matches!(response.status(), StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE)
         && response.body().trim_ascii_start().starts_with(b"[")
-}
-
-fn invalid_url() -> ServiceError {
-    ServiceError::Setting { key: "base_url", reason: "it must be an http or https URL without a query".to_owned() }
 }
 
 fn invalid_token(reason: &str) -> ServiceError {

@@ -24,10 +24,13 @@
 //! | `node_basename` | this node's | the part of the node names before the `@` |
 //! | `node_name_template` | `"<%= node_basename %>@<%= ip %>"` | the node names; it can also use `<%= dc %>`, but no other EEx |
 //! | `polling_interval` | 5000 | ms between an answer and the next query |
-//! | `ssl_opts` | `CONSUL_CACERT`, `CONSUL_CLIENT_CERT`, `CONSUL_CLIENT_KEY` | see [`SslOptions`] |
+//! | `ssl_opts` | `CONSUL_CACERT`, `CONSUL_CLIENT_CERT`, `CONSUL_CLIENT_KEY`, `CONSUL_TLS_SERVER_NAME`, `CONSUL_HTTP_SSL_VERIFY` | see [`SslOptions`] |
 //! | `disable_verify_ssl?` | `false` | whether to accept any certificate |
 //! | `async_initial_connection?` | | accepted but ignored; see [`Cluster::joined`](crate::Cluster::joined) |
 //! | `deadline` | 10000 | timeout in ms for one request |
+//!
+//! `CONSUL_HTTP_SSL` turns TLS on if it is `true`, `t` or `1`, in either case, even for an `http://` address. An unclear
+//! value, such as `yes`, stops the start. `CONSUL_CAPATH` and `CONSUL_HTTP_AUTH` are ignored with a warning.
 //!
 //! An instance with a check in the state `warning` or `critical` is not dialed, but keeps its connection until it is
 //! deregistered. The `catalog` endpoint and a lookup by ID report no checks. `CONSUL_NAMESPACE` and `CONSUL_PARTITION`
@@ -43,6 +46,7 @@
 
 mod catalog;
 mod entry;
+mod settings;
 mod template;
 
 use std::{sync::Arc, time::Duration};

@@ -1,0 +1,161 @@
+//! Combines the strategy's keys with the variables of Consul's own client. A request for TLS must never end in plain text.
+
+use http::{Uri, uri::Authority};
+
+use super::Consul;
+use crate::strategy::service::{ServiceError, SslOptions};
+
+const VERIFY: &str = "CONSUL_HTTP_SSL_VERIFY";
+const TLS_VARIABLES: [&str; 4] = ["CONSUL_CACERT", "CONSUL_CLIENT_CERT", "CONSUL_CLIENT_KEY", "CONSUL_TLS_SERVER_NAME"];
+const UNSUPPORTED: [(&str, &str); 2] = [
+    ("CONSUL_CAPATH", "put the CAs in one file, and set CONSUL_CACERT"),
+    ("CONSUL_HTTP_AUTH", "Beamline does not support basic authentication"),
+];
+
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
+/// How to reach the agent.
+pub(super) struct Settings {
+    /// The agent's URL, without a trailing slash.
+    pub(super) base_url: String,
+    pub(super) tls: SslOptions,
+    /// They name settings without showing their values.
+    pub(super) warnings: Vec<String>,
+}
+
+impl Settings {
+    pub(super) fn new(config: &Consul, variable: Variables<'_>) -> Result<Settings, ServiceError> {
+        let base_url = base_url(config, variable)?;
+        let mut warnings = Vec::new();
+        let mut ignore = |name: &str, advice: &str| {
+            if variable(name).is_some() {
+                warnings.push(format!("{name} is ignored; {advice}"));
+            }
+        };
+        for (name, advice) in UNSUPPORTED {
+            ignore(name, advice);
+        }
+        if config.ssl_opts.is_some() {
+            for name in TLS_VARIABLES.into_iter().chain([VERIFY]) {
+                ignore(name, "`ssl_opts` takes precedence");
+            }
+        } else if variable(VERIFY).is_some_and(|text| parse_boolean(&text).is_none()) {
+            ignore(VERIFY, "it must be true or false");
+        }
+        let mut tls = config.ssl_opts.clone().unwrap_or_else(|| tls_from_variables(variable));
+        if base_url.starts_with("http://") {
+            if tls != SslOptions::default() {
+                warnings.push("the TLS settings are ignored; use an https address or set CONSUL_HTTP_SSL=true".into());
+            }
+        } else if tls.verify_none && config.ssl_opts.is_none() {
+            warnings.push(format!("{VERIFY} is false, so anyone on the network path can pose as the agent"));
+        }
+        if tls.keyfile.is_some() && tls.certfile.is_none() {
+            warnings.push("the client's key is ignored; set `certfile` or CONSUL_CLIENT_CERT too".into());
+        }
+        tls.verify_none |= config.disable_verify_ssl;
+        Ok(Settings { base_url, tls, warnings })
+    }
+}
+
+fn tls_from_variables(variable: Variables<'_>) -> SslOptions {
+    let [authority, certificate, key, server_name] = TLS_VARIABLES.map(variable);
+    let mut tls = SslOptions::default();
+    tls.cacertfile = authority.map(Into::into);
+    tls.certfile = certificate.map(Into::into);
+    tls.keyfile = key.map(Into::into);
+    // Consul allows a port after the name.
+    tls.server_name_indication = server_name.map(|name| match name.parse::<Authority>() {
+        Ok(address) => address.host().trim_matches(['[', ']']).to_owned(),
+        Err(_) => name,
+    });
+    tls.verify_none = variable(VERIFY).as_deref().and_then(parse_boolean) == Some(false);
+    tls
+}
+
+/// As in Consul's client, the scheme is optional, and either it or `CONSUL_HTTP_SSL` is enough to turn TLS on.
+fn base_url(config: &Consul, variable: Variables<'_>) -> Result<String, ServiceError> {
+    let address = config.base_url.clone().or_else(|| variable("CONSUL_HTTP_ADDR"));
+    let address = address.as_deref().unwrap_or("localhost:8500");
+    let (scheme, rest) = address.split_once("://").unwrap_or(("http", address));
+    let wants_tls = variable("CONSUL_HTTP_SSL").as_deref().map_or(Some(false), parse_boolean);
+    let scheme = match (scheme.to_ascii_lowercase().as_str(), wants_tls) {
+        ("https", _) | ("http", Some(true)) => "https",
+        ("http", Some(false)) => "http",
+        ("http", None) => {
+            return Err(ServiceError::Setting { key: "CONSUL_HTTP_SSL", reason: "it must be true or false".into() });
+        }
+        _ => return Err(invalid_url()),
+    };
+    let url = format!("{scheme}://{}", rest.trim_end_matches('/'));
+    match url.parse::<Uri>() {
+        Ok(uri) if uri.query().is_none() => Ok(url),
+        _ => Err(invalid_url()),
+    }
+}
+
+/// Accepts the forms of Go's `strconv.ParseBool`. Consul takes anything else for false, which is only safe for a clear no.
+fn parse_boolean(text: &str) -> Option<bool> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "1" | "t" | "true" => Some(true),
+        "0" | "f" | "false" | "no" | "off" => Some(false),
+        _ => None,
+    }
+}
+
+pub(super) fn invalid_url() -> ServiceError {
+    ServiceError::Setting { key: "base_url", reason: "it must be an http or https URL without a query".to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn resolve(config: &Consul, variables: &[(&str, &str)]) -> Result<Settings, ServiceError> {
+        Settings::new(config, &|name| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned()))
+    }
+
+    #[test]
+    fn request_for_tls_is_applied_or_refused() {
+        let url = |ssl, address| {
+            let settings = resolve(&Consul::new("shop"), &[("CONSUL_HTTP_SSL", ssl), ("CONSUL_HTTP_ADDR", address)]);
+            settings.ok().map(|settings| settings.base_url)
+        };
+        for address in ["agent:1", "http://agent:1/", "HTTP://agent:1"] {
+            for ssl in ["1", "t", "T", "true", "True", "TRUE", "true\r"] {
+                assert_eq!(url(ssl, address).unwrap(), "https://agent:1");
+            }
+            for ssl in ["0", "F", "False", "off"] {
+                assert_eq!(url(ssl, address).unwrap(), "http://agent:1");
+            }
+            assert_eq!(url("yes", address), None);
+        }
+        assert_eq!(url("false", "https://agent:1").unwrap(), "https://agent:1");
+        assert_eq!(url("true", "unix:///agent"), None);
+    }
+
+    #[test]
+    fn only_a_clear_no_turns_verification_off() {
+        for (value, verify_none, warnings) in [("False", true, 1), ("True", false, 0), ("yes", false, 1)] {
+            let variables = [("CONSUL_HTTP_SSL", "1"), (VERIFY, value), ("CONSUL_TLS_SERVER_NAME", "agent:8501")];
+            let settings = resolve(&Consul::new("shop"), &variables).unwrap();
+            assert_eq!((settings.tls.verify_none, settings.warnings.len()), (verify_none, warnings), "{value}");
+            assert_eq!(settings.tls.server_name_indication.unwrap(), "agent");
+        }
+    }
+
+    #[test]
+    fn names_ignored_settings_without_their_values() {
+        let mut config = Consul::new("shop");
+        let variables = ["CONSUL_CAPATH", "CONSUL_HTTP_AUTH", "CONSUL_CLIENT_KEY"].map(|name| (name, "hunter2"));
+        let text = resolve(&config, &variables).unwrap().warnings.join("\n");
+        for expected in ["CONSUL_CAPATH", "CONSUL_HTTP_AUTH", "the TLS settings", "the client's key"] {
+            assert!(text.contains(expected), "{text}");
+        }
+        assert!(!text.contains("hunter2"), "{text}");
+        config.ssl_opts = Some(SslOptions::default());
+        let settings = resolve(&config, &[(VERIFY, "false")]).unwrap();
+        assert!(!settings.tls.verify_none);
+        assert_eq!(settings.warnings, ["CONSUL_HTTP_SSL_VERIFY is ignored; `ssl_opts` takes precedence"]);
+    }
+}
