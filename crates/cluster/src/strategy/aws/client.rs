@@ -7,8 +7,9 @@ use http::{Request, Uri, header::CONTENT_TYPE};
 use reqsign_aws_v4::{Credential, IMDSv2RegionProvider, RequestSigner, SharedConfig};
 use reqsign_core::{Context, SignRequest, SigningCredential, hash::hex_sha256};
 use tokio::time::timeout;
+use tracing::warn;
 
-use super::{AwsOptions, context, credentials::CredentialSources, failure};
+use super::{AwsOptions, context, credentials::CredentialSources, failure, settings};
 use crate::strategy::service::{
     ServiceError, SslOptions,
     http::{Attempts, HttpClient},
@@ -58,6 +59,11 @@ impl AwsClient {
         tls.cacertfile = variable("AWS_CA_BUNDLE").map(Into::into);
         let http = Arc::new(HttpClient::new(api.service, tls, options.deadline));
         let context = context::new(http.clone());
+        let path = context.expand_home_dir(variable("AWS_CONFIG_FILE").as_deref().unwrap_or("~/.aws/config"));
+        let config = path.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
+        for warning in settings::warnings(&config, &variable) {
+            warn!("connecting to {}: {warning}", api.service);
+        }
         Self { api, options, http, context, sources: CredentialSources::new(), credential: None, last_code: None }
     }
 
@@ -141,8 +147,7 @@ impl AwsClient {
 
     fn endpoint(&self, region: &str) -> Result<Uri, ServiceError> {
         let url = (self.options.endpoint_url.clone())
-            .or_else(|| variable(&format!("AWS_ENDPOINT_URL_{}", self.api.service)))
-            .or_else(|| variable("AWS_ENDPOINT_URL"))
+            .or_else(|| settings::endpoint(self.api.service, &variable))
             .unwrap_or_else(|| default_endpoint(self.api.id, region));
         url.parse().ok().filter(|uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https"))).ok_or_else(|| {
             ServiceError::Setting { key: "endpoint_url", reason: "it is not an http or https URL".into() }

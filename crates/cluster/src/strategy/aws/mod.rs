@@ -11,12 +11,16 @@
 //! | `endpoint_url` | `AWS_ENDPOINT_URL_EC2` or `_ECS`, else `AWS_ENDPOINT_URL`, else the region's | the API's address, such as a VPC endpoint |
 //! | `deadline` | 10000 | timeout in ms for one request |
 //!
+//! `AWS_CA_BUNDLE` and `AWS_IGNORE_CONFIGURED_ENDPOINT_URLS` apply. `AWS_USE_FIPS_ENDPOINT`, `AWS_USE_DUALSTACK_ENDPOINT`
+//! and a profile's keys for endpoints and CAs are ignored with a warning.
+//!
 //! See [`service`](super::service) for retries and limits.
 
 mod client;
 mod context;
 mod credentials;
 mod failure;
+mod settings;
 
 use std::time::Duration;
 
