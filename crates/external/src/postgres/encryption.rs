@@ -11,7 +11,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::Keys;
 use super::ignored::Ignored;
 use super::server::invalid;
-use super::sources::Sources;
+use super::sources::{Setting, Sources};
 use crate::ServiceError;
 use crate::tls::{self, SslOptions};
 
@@ -43,10 +43,10 @@ impl Mode {
     fn choose(keys: &Keys<'_>, sources: &mut Sources<'_>) -> Result<Mode, ServiceError> {
         let in_url = sources.url.get("ssl").map(str::parse).transpose().map_err(|_| invalid("ssl", UNKNOWN_MODE))?;
         let switched = keys.ssl.or(in_url).map(|is_on| if is_on { Mode::VerifyFull } else { Mode::Disable });
-        let Some(named) = sources.setting("sslmode", "PGSSLMODE") else {
+        let Some(named) = named_mode(sources) else {
             // As in libpq, asking for the system's CAs is asking to verify.
-            let default =
-                if sources.url.get("sslrootcert") == Some("system") { Mode::VerifyFull } else { Mode::Prefer };
+            let authority = sources.value("sslrootcert", "PGSSLROOTCERT");
+            let default = if authority.as_deref() == Some("system") { Mode::VerifyFull } else { Mode::Prefer };
             return Ok(switched.unwrap_or(default));
         };
         let parsed = Mode::parse(&named.value);
@@ -59,6 +59,18 @@ impl Mode {
     fn is_optional(self) -> bool {
         matches!(self, Mode::Allow | Mode::Prefer)
     }
+}
+
+/// Finds `sslmode` or its older form `requiressl`, which libpq reads as `require` if it starts with 1.
+fn named_mode(sources: &mut Sources<'_>) -> Option<Setting> {
+    let mode = sources.setting("sslmode", "PGSSLMODE");
+    let Some(older) = sources.setting("requiressl", "PGREQUIRESSL") else { return mode };
+    let is_only_key = sources.key("requiressl").is_some() && sources.key("sslmode").is_none();
+    if older.value.starts_with('1') && (mode.is_none() || is_only_key) {
+        return Some(Setting { value: "require".to_owned(), ..older });
+    }
+    sources.ignored.push(Ignored::new(older.name, "use only `sslmode`"));
+    mode
 }
 
 /// The TLS settings of a server.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio_postgres::Config;
 
+use super::ignored::Ignored;
 use super::sources::Sources;
 
 /// How long an address can take to accept a TCP connection, unless `connect_timeout` is set.
@@ -38,6 +39,11 @@ pub(super) fn set_keepalive(config: &mut Config, sources: &mut Sources<'_>) {
     };
     if !user_timeout.is_zero() {
         config.tcp_user_timeout(user_timeout.min(Duration::from_millis(i32::MAX as u64)));
+        if !cfg!(target_os = "linux")
+            && let Some(key) = sources.key("tcp_user_timeout")
+        {
+            sources.ignored.push(Ignored::new(key.name, "it only works on Linux"));
+        }
     }
 }
 

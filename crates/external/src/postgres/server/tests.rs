@@ -158,3 +158,23 @@ fn finds_the_first_matching_line_of_the_password_file() {
     }
     assert!(server("postgres://app:given@db/shop", &[("HOME", "/home/app")]).password_file.is_none());
 }
+
+#[test]
+fn requires_tls_where_libpq_does() {
+    for (query, variable, expected) in [
+        ("", ("PGREQUIRESSL", "1"), SslMode::Require),
+        ("", ("PGREQUIRESSL", "0"), SslMode::Prefer),
+        ("", ("PGSSLROOTCERT", "system"), SslMode::Require),
+        ("requiressl=1", ("PGSSLMODE", "disable"), SslMode::Require),
+        ("sslmode=disable", ("PGREQUIRESSL", "1"), SslMode::Disable),
+    ] {
+        let server = server(&format!("postgres://db?{query}"), &[variable]);
+        assert_eq!(server.encryption.attempts().0, expected, "{query} {variable:?}");
+    }
+    assert!(warnings("postgres://db?sslmode=disable", &[("PGREQUIRESSL", "1")]).contains("PGREQUIRESSL"));
+}
+
+#[test]
+fn warns_where_the_user_timeout_has_no_effect() {
+    assert_eq!(warnings("postgres://db?tcp_user_timeout=500", &[]).is_empty(), cfg!(target_os = "linux"));
+}
