@@ -158,10 +158,19 @@ fn kubeconfigs() -> Vec<PathBuf> {
     let named = env::var_os("KUBECONFIG").map(|paths| env::split_paths(&paths).collect::<Vec<_>>()).unwrap_or_default();
     let named: Vec<_> = named.into_iter().filter(|path| !path.as_os_str().is_empty()).collect();
     if !named.is_empty() {
-        return named;
+        return without_missing(named);
     }
     let own = env::var_os("HOME").filter(|home| !home.is_empty()).map(|home| Path::new(&home).join(".kube/config"));
     own.into_iter().filter(|path| path.is_file()).collect()
+}
+
+/// Skips missing files, like `kubectl`. If all are missing, they stay so that the error names one.
+fn without_missing(mut paths: Vec<PathBuf>) -> Vec<PathBuf> {
+    let may_exist = |path: &PathBuf| path.try_exists().unwrap_or(true);
+    if paths.iter().any(may_exist) {
+        paths.retain(may_exist);
+    }
+    paths
 }
 
 fn from_kubeconfig(paths: &[PathBuf]) -> Result<(Config, Option<Proxy>), KubernetesError> {
@@ -366,5 +375,14 @@ mod tests {
     #[test]
     fn displayed_address_omits_credentials() {
         assert_eq!(display_address(&"https://user:hunter2@api:6443/path".parse().unwrap()), "https://api:6443");
+    }
+
+    #[test]
+    fn skips_missing_kubeconfigs_unless_all_are_missing() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name| folder.path().join(name);
+        fs::write(path("present"), "").unwrap();
+        assert_eq!(without_missing(vec![path("missing"), path("present")]), [path("present")]);
+        assert_eq!(without_missing(vec![path("missing")]), [path("missing")]);
     }
 }

@@ -16,6 +16,7 @@ use tokio::{
     task::{JoinHandle, spawn_blocking},
     time::{Instant, timeout, timeout_at},
 };
+use tracing::info;
 
 use super::{
     Kubernetes, KubernetesError, Lookup,
@@ -37,6 +38,8 @@ pub(super) const MAX_RESPONSE_SIZE: usize = 1 << 20;
 /// An API client that follows changes to the credential files.
 pub(super) struct Api {
     config: Kubernetes,
+    /// The resource in use. Endpoint slices can stand in for the configured endpoints.
+    lookup: Lookup,
     files: Option<CredentialFiles>,
     session: Option<Arc<Session>>,
     /// The credential load in progress. It is kept so that a credential plugin that hangs is not started a second time.
@@ -71,6 +74,7 @@ struct GroupVersion {
 impl Api {
     pub(super) fn new(config: Kubernetes) -> Self {
         Self {
+            lookup: config.ip_lookup_mode,
             config,
             files: None,
             session: None,
@@ -134,11 +138,43 @@ impl Api {
         self.target.as_ref().map_or("", |(_, namespace)| namespace)
     }
 
-    /// Lists the objects that match the selector.
+    /// Returns the resource of the latest list, which is also the one to watch.
+    pub(super) fn lookup(&self) -> Lookup {
+        self.lookup
+    }
+
+    /// Lists the objects that match the selector. Endpoints are deprecated, so this changes to endpoint slices, or back, if
+    /// only the other resource has the service.
     pub(super) async fn list(&mut self) -> Result<List, KubernetesError> {
+        let result = self.list_of(self.lookup).await;
+        let is_missing = match &result {
+            Ok(list) => list.items.is_empty(),
+            Err(error) => matches!(
+                error,
+                KubernetesError::Forbidden { .. }
+                    | KubernetesError::Status { code: 404 | 410, .. }
+                    | KubernetesError::NoSlices
+            ),
+        };
+        if !is_missing || self.config.ip_lookup_mode != Lookup::Endpoints {
+            return result;
+        }
+        let other = if self.lookup == Lookup::Endpoints { Lookup::EndpointSlices } else { Lookup::Endpoints };
+        match self.list_of(other).await {
+            // An empty list would turn a failure, which keeps all nodes, into an answer that removes them.
+            Ok(list) if !list.items.is_empty() => {
+                info!("Kubernetes shows no {}, so discovery uses {}", resource_name(self.lookup), resource_name(other));
+                self.lookup = other;
+                Ok(list)
+            }
+            _ => result,
+        }
+    }
+
+    async fn list_of(&mut self, lookup: Lookup) -> Result<List, KubernetesError> {
         let cached = if self.config.use_cached_resources { "resourceVersion=0&" } else { "" };
         let path =
-            format!("{}?{cached}labelSelector={}", self.resource().await?, percent_encode(&self.config.selector));
+            format!("{}?{cached}labelSelector={}", self.resource(lookup).await?, percent_encode(&self.config.selector));
         let list = self.get(&path, MAX_LIST_SIZE).await;
         if let Err(KubernetesError::Status { code: 404, .. }) = list {
             // The server may have been upgraded to a newer API version.
@@ -152,7 +188,7 @@ impl Api {
         let seconds = WATCH_TIMEOUT.mul_f64(rand::random_range(0.9..1.1));
         let path = format!(
             "{}?watch=true&allowWatchBookmarks=true&timeoutSeconds={}&resourceVersion={}&labelSelector={}",
-            self.resource().await?,
+            self.resource(self.lookup).await?,
             seconds.as_secs(),
             percent_encode(version),
             percent_encode(&self.config.selector)
@@ -169,13 +205,13 @@ impl Api {
         matches!(found, Err(KubernetesError::Status { code: 404, .. }))
     }
 
-    async fn resource(&mut self) -> Result<String, KubernetesError> {
-        let group = match self.config.ip_lookup_mode {
+    async fn resource(&mut self, lookup: Lookup) -> Result<String, KubernetesError> {
+        let group = match lookup {
             Lookup::EndpointSlices => format!("/apis/discovery.k8s.io/{}", self.slice_version().await?),
             Lookup::Endpoints | Lookup::Pods => "/api/v1".to_owned(),
         };
         let namespace = percent_encode(self.namespace());
-        Ok(format!("{group}/namespaces/{namespace}/{}", resource_name(self.config.ip_lookup_mode)))
+        Ok(format!("{group}/namespaces/{namespace}/{}", resource_name(lookup)))
     }
 
     /// Returns the EndpointSlice API version: `v1` since Kubernetes 1.21, and `v1beta1` before that.

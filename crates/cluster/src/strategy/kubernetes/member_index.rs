@@ -19,8 +19,10 @@ use crate::reports::Answer;
 pub(super) struct MemberIndex {
     config: Kubernetes,
     own: NodeName,
-    /// Whether the local node's name contains an IPv6 address.
-    is_ipv6: bool,
+    /// The address in the local node's name.
+    own_address: Option<IpAddr>,
+    /// The cluster's domain in node names.
+    domain: String,
     objects: HashMap<String, Vec<Member>>,
     /// The UIDs of running pods that have been ready at some point.
     was_ready: HashSet<String>,
@@ -34,17 +36,22 @@ pub(super) struct MemberIndex {
 
 impl MemberIndex {
     pub(super) fn new(config: Kubernetes, own: NodeName) -> Self {
-        let is_ipv6 = own.host().parse().is_ok_and(|address: IpAddr| address.is_ipv6());
         Self {
+            own_address: names::address_in(&own),
+            domain: names::domain(&config, &own, std::env::var("CLUSTER_DOMAIN").ok().as_deref()),
             config,
             own,
-            is_ipv6,
             objects: HashMap::new(),
             was_ready: HashSet::new(),
             is_self_listed: false,
             is_self_deleted: false,
             last: Answer::default(),
         }
+    }
+
+    /// Sets the kind of the objects that follow.
+    pub(super) fn set_lookup(&mut self, lookup: Lookup) {
+        self.config.ip_lookup_mode = lookup;
     }
 
     pub(super) fn replace_all(&mut self, objects: &[Object]) {
@@ -55,7 +62,13 @@ impl MemberIndex {
     }
 
     pub(super) fn upsert(&mut self, object: &Object) {
-        self.objects.insert(object.metadata.name.clone(), object.members(self.config.ip_lookup_mode));
+        let mut members = object.members(self.config.ip_lookup_mode);
+        if let [pod] = members.as_mut_slice()
+            && let Some(address) = self.own_address.and_then(|own| object.pod_address_like(own))
+        {
+            pod.address = address;
+        }
+        self.objects.insert(object.metadata.name.clone(), members);
     }
 
     pub(super) fn remove(&mut self, object: &Object) {
@@ -78,10 +91,10 @@ impl MemberIndex {
     pub(super) fn answer(&mut self) -> Result<Answer, KubernetesError> {
         let (leaving, running): (Vec<_>, Vec<_>) =
             self.objects.values().flatten().partition(|member| member.state == PodState::Terminating);
-        let is_own = |member: &&Member| names::name(&self.config, member).as_ref() == Some(&self.own);
+        let is_own = |member: &&Member| names::name(&self.config, &self.domain, member).as_ref() == Some(&self.own);
         // Endpoints do not mark a pod as being deleted. They just omit it while still listing the others.
         let was_listed = mem::replace(&mut self.is_self_listed, running.iter().any(is_own));
-        let has_others = || running.iter().any(|member| names::name(&self.config, member).is_some());
+        let has_others = || running.iter().any(|member| names::name(&self.config, &self.domain, member).is_some());
         let is_left_out = self.config.ip_lookup_mode == Lookup::Endpoints && was_listed && has_others();
         self.is_self_deleted =
             !self.is_self_listed && (self.is_self_deleted || is_left_out || leaving.iter().any(is_own));
@@ -97,22 +110,24 @@ impl MemberIndex {
         let members: Vec<_> = running.into_iter().filter(is_member).collect();
         // Addresses that do not belong to a pod have no UID.
         self.was_ready = members.iter().map(|member| member.uid.clone()).filter(|uid| !uid.is_empty()).collect();
-        let is_own_family = |member: &Member| member.address.is_ipv6() == self.is_ipv6;
+        let is_ipv6 = self.own_address.is_some_and(|address| address.is_ipv6());
+        let is_own_family = |member: &Member| member.address.is_ipv6() == is_ipv6;
         // A dual-stack pod appears in one slice per family, but its node has only one name.
         let filter_by_family =
             self.config.ip_lookup_mode == Lookup::EndpointSlices && members.iter().any(|member| is_own_family(member));
         let counted = members.iter().filter(|member| !filter_by_family || is_own_family(member));
-        let nodes: BTreeSet<_> = counted.filter_map(|member| names::name(&self.config, member)).collect();
+        let nodes: BTreeSet<_> = counted.filter_map(|member| names::name(&self.config, &self.domain, member)).collect();
         if nodes.is_empty() && !members.is_empty() && self.config.mode == Mode::Hostname {
             return Err(KubernetesError::NoHostname { count: members.len() });
         }
-        let draining = leaving.iter().filter_map(|member| names::name(&self.config, member));
+        let draining = leaving.iter().filter_map(|member| names::name(&self.config, &self.domain, member));
         let draining = draining.filter(|name| !nodes.contains(name)).collect();
         // Include pods that are not ready yet. Another member may connect to one first, and `global` then makes this
         // node connect too.
         let located = self.objects.values().flatten().filter(|member| member.state != PodState::Terminating);
-        let addresses =
-            located.filter_map(|member| Some((names::name(&self.config, member)?, member.address))).collect();
+        let addresses = located
+            .filter_map(|member| Some((names::name(&self.config, &self.domain, member)?, member.address)))
+            .collect();
         self.last = Answer { nodes, draining, addresses, ..Answer::default() };
         Ok(self.last.clone())
     }
@@ -270,5 +285,22 @@ mod tests {
         assert!(matches!(index.answer(), Err(KubernetesError::NoHostname { count: 2 })));
         index.replace_all(&[slice("a", "IPv4", &[])]);
         assert!(names(&mut index).is_empty() && !index.is_empty());
+    }
+
+    #[test]
+    fn dual_stack_pod_has_the_family_of_the_own_name_or_else_its_first() {
+        for (own, [first, second], expected) in [
+            ("app@fd00::9", ["10.0.0.1", "fd00::1"], "app@fd00::1"),
+            ("app@fd00--9.ns.pod.cluster.local", ["10.0.0.1", "fd00::1"], "app@fd00::1"),
+            ("app@10.0.0.9", ["fd00::1", "10.0.0.1"], "app@10.0.0.1"),
+            ("app@host", ["fd00::1", "10.0.0.1"], "app@fd00::1"),
+        ] {
+            let mut index = index(own);
+            index.set_lookup(Lookup::Pods);
+            index.config.wait_for_ready = false;
+            let status = json!({"phase": "Running", "podIP": first, "podIPs": [{"ip": first}, {"ip": second}]});
+            index.upsert(&serde_json::from_value(json!({"status": status})).unwrap());
+            assert_eq!(names(&mut index), [expected], "{own}");
+        }
     }
 }

@@ -54,8 +54,12 @@
 //! | `deadline` | 15000 | timeout in ms for an API request; the connect timeout is a third of it (not in libcluster) |
 //! | `kubeconfig` | none | a kubeconfig file to use instead of the service account (not in libcluster) |
 //!
-//! Outside a pod there is no service account token, so the strategy uses `KUBECONFIG` or `~/.kube/config`. A
-//! cluster's `proxy-url` can be `http`, `https` or `socks5`, with a user and password. `HTTPS_PROXY` is not used.
+//! `CLUSTER_DOMAIN` replaces `cluster.local` in node names, unless you change `kubernetes_cluster_name` or the local node's
+//! own name has the domain `cluster.local`.
+//!
+//! Outside a pod there is no service account token, so the strategy uses `KUBECONFIG` or `~/.kube/config`. Like
+//! `kubectl`, it skips the files in `KUBECONFIG` that are missing.
+//! A cluster's `proxy-url` can be `http`, `https` or `socks5`, with a user and password. `HTTPS_PROXY` is not used.
 //!
 //! # Which pods are listed
 //!
@@ -67,8 +71,12 @@
 //! Endpoints follow the same rules, except that they omit terminating pods, which are therefore disconnected after the
 //! topology's grace period. Use `pods` or `endpointslices` if your pods take a long time to stop.
 //!
-//! With dual-stack `endpointslices`, the strategy uses the address family in the local node's name, or IPv4 if that
-//! name has no address. In `hostname` mode, pods without a hostname are skipped.
+//! If endpoints are forbidden, gone or match nothing, the lookup mode `endpoints` tries endpoint slices. A Role needs
+//! only one of the two.
+//!
+//! For dual-stack pods, `pods` and `endpointslices` use the address family in the local node's name. If that name has no
+//! address, `pods` uses a pod's first address, and `endpointslices` IPv4. In `hostname` mode, pods without a hostname are
+//! skipped.
 //!
 //! # Watching and polling
 //!

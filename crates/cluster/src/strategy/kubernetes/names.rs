@@ -12,19 +12,41 @@ pub(super) fn is_basename(text: &str) -> bool {
 }
 
 /// Returns the name of the node in a pod, or `None` if the pod has no valid name in the configured mode.
-pub(super) fn name(config: &Kubernetes, member: &Member) -> Option<NodeName> {
-    let Kubernetes { node_basename: base, cluster_name: cluster, .. } = config;
+pub(super) fn name(config: &Kubernetes, domain: &str, member: &Member) -> Option<NodeName> {
+    let base = &config.node_basename;
     let Member { address, hostname, namespace, .. } = member;
     let name = match config.mode {
         Mode::Ip => format!("{base}@{address}"),
         Mode::Hostname => {
             let hostname = hostname.as_deref()?;
             let service = config.service_name.as_deref()?;
-            format!("{base}@{hostname}.{service}.{namespace}.svc.{cluster}.local")
+            format!("{base}@{hostname}.{service}.{namespace}.svc.{domain}")
         }
-        Mode::Dns => format!("{base}@{}.{namespace}.pod.{cluster}.local", dashed(*address)),
+        Mode::Dns => format!("{base}@{}.{namespace}.pod.{domain}", dashed(*address)),
     };
     name.parse().ok()
+}
+
+/// Returns the domain in node names. `variable` is the value of `CLUSTER_DOMAIN`.
+///
+/// libcluster only uses that variable for the API's address, so it yields to signs that the nodes have libcluster's names.
+pub(super) fn domain(config: &Kubernetes, own: &NodeName, variable: Option<&str>) -> String {
+    let usual = format!("{}.local", config.cluster_name);
+    let has_usual_name = ["svc", "pod"].iter().any(|kind| own.host().ends_with(&format!(".{kind}.{usual}")));
+    match variable.map(|domain| domain.trim_matches('.')) {
+        Some(domain) if !domain.is_empty() && config.cluster_name == "cluster" && !has_usual_name => domain.to_owned(),
+        _ => usual,
+    }
+}
+
+/// Returns the address in a name of the modes `ip` and `dns`.
+pub(super) fn address_in(name: &NodeName) -> Option<IpAddr> {
+    let host = name.host();
+    if !host.contains(".pod.") {
+        return host.parse().ok();
+    }
+    let (label, _) = host.split_once('.')?;
+    [".", ":"].iter().find_map(|separator| label.replace('-', separator).parse().ok())
 }
 
 /// Formats an address as a DNS label.
@@ -52,7 +74,7 @@ mod tests {
         let mut config = Kubernetes::preset();
         let mut name_in = |mode, member: &Member| {
             config.mode = mode;
-            name(&config, member).map(|name| name.to_string())
+            name(&config, "cluster.local", member).map(|name| name.to_string())
         };
         let pod = member("10.0.0.7", Some("app-a-0"));
         assert_eq!(name_in(Mode::Ip, &pod).as_deref(), Some("cluster-app@10.0.0.7"));
@@ -69,5 +91,19 @@ mod tests {
     fn validates_basename() {
         assert!(is_basename("cluster-app") && is_basename("a.b_c"));
         assert!(!is_basename("") && !is_basename("a@b") && !is_basename("a\0"));
+    }
+
+    #[test]
+    fn cluster_domain_applies_unless_the_nodes_have_libclusters_names() {
+        for (cluster_name, own, variable, expected) in [
+            ("cluster", "a@p.s.ns.svc.prod.test", "prod.test.", "prod.test"),
+            ("cluster", "a@p.s.ns.svc.eu.cluster.local", "eu.cluster.local", "eu.cluster.local"),
+            ("cluster", "a@10.0.0.1", "", "cluster.local"),
+            ("cluster", "a@p.s.ns.svc.cluster.local", "prod.test", "cluster.local"),
+            ("other", "a@10.0.0.1", "prod.test", "other.local"),
+        ] {
+            let config = Kubernetes { cluster_name: cluster_name.to_owned(), ..Kubernetes::preset() };
+            assert_eq!(domain(&config, &own.parse().unwrap(), Some(variable)), expected, "{own}");
+        }
     }
 }

@@ -75,6 +75,8 @@ struct Status {
     phase: String,
     #[serde(rename = "podIP")]
     pod_ip: Option<String>,
+    #[serde(rename = "podIPs", deserialize_with = "null_as_default")]
+    pod_ips: Vec<Address>,
     #[serde(deserialize_with = "null_as_default")]
     conditions: Vec<Condition>,
 }
@@ -163,6 +165,12 @@ impl Object {
             }
             Lookup::EndpointSlices => self.endpoints.iter().filter_map(|endpoint| self.endpoint(endpoint)).collect(),
         }
+    }
+
+    /// Returns a pod's address in the same family as `other`.
+    pub(super) fn pod_address_like(&self, other: IpAddr) -> Option<IpAddr> {
+        let mut addresses = self.status.pod_ips.iter().filter_map(|entry| entry.ip.parse::<IpAddr>().ok());
+        addresses.find(|address| address.is_ipv6() == other.is_ipv6())
     }
 
     fn pod(&self) -> Option<Member> {

@@ -50,6 +50,7 @@ pub(super) async fn list_nodes(config: &Kubernetes, own: &NodeName) -> Result<BT
         });
     }
     let mut index = MemberIndex::new(config.clone(), own.clone());
+    index.set_lookup(api.lookup());
     index.replace_all(&list.items);
     Ok(index.answer()?.nodes)
 }
@@ -88,6 +89,7 @@ impl Watcher {
             let namespace = self.api.namespace().to_owned();
             return self.failed(KubernetesError::NoNamespace { namespace }).await;
         }
+        self.index.set_lookup(self.api.lookup());
         self.index.replace_all(&list.items);
         self.report_members().await;
         self.watch_state.on_list(list.metadata.resource_version)
@@ -175,7 +177,7 @@ impl Watcher {
             info!(
                 "[libcluster:{}] cannot watch {}, polling every {} ms instead: {reason}",
                 self.reports.topology(),
-                resource_name(self.config.ip_lookup_mode),
+                resource_name(self.api.lookup()),
                 self.config.polling_interval.as_millis()
             );
         }
@@ -195,7 +197,7 @@ impl Watcher {
         self.has_matched |= !self.index.is_empty();
         if !self.has_matched {
             let error = KubernetesError::NobodySelected {
-                what: resource_name(self.config.ip_lookup_mode),
+                what: resource_name(self.api.lookup()),
                 namespace: self.api.namespace().to_owned(),
                 selector: self.config.selector.clone(),
             };
