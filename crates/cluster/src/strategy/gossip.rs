@@ -62,6 +62,12 @@ const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000);
 /// The minimum time between the previous heartbeat and an early one triggered by a failed dial.
 const EARLY_HEARTBEAT_GAP: Duration = Duration::from_secs(1);
 
+const SEND_ADVICE: &str = if cfg!(target_os = "macos") {
+    "give this program or its terminal the Local Network permission, and check `multicast_if`"
+} else {
+    "check the network, the firewall and `multicast_if`"
+};
+
 /// The `gossip` strategy. The fields match libcluster's keys. See the [module documentation](self) for details.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -189,14 +195,15 @@ impl Gossip {
     /// Opens the socket with libcluster's options. Nodes on one host share the port through `SO_REUSEADDR` on Linux,
     /// and through `SO_REUSEPORT` on macOS and the BSDs.
     fn open(&self) -> Result<UdpSocket, GossipError> {
-        let socket = self.bind().map_err(|source| GossipError::Socket { port: self.port, source })?;
+        let address = SocketAddrV4::new(self.if_addr, self.port);
+        let socket = self.bind(address).map_err(|source| GossipError::Socket { port: self.port, source })?;
         if !self.broadcast_only {
             self.join(&socket)?;
         }
         UdpSocket::from_std(socket.into()).map_err(|source| GossipError::Socket { port: self.port, source })
     }
 
-    fn bind(&self) -> io::Result<Socket> {
+    fn bind(&self, address: SocketAddrV4) -> io::Result<Socket> {
         let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
         socket.set_nonblocking(true)?;
         socket.set_reuse_address(true)?;
@@ -213,7 +220,7 @@ impl Gossip {
             socket.set_multicast_loop_v4(true)?;
             socket.set_multicast_ttl_v4(self.multicast_ttl)?;
         }
-        socket.bind(&SocketAddrV4::new(self.if_addr, self.port).into())?;
+        socket.bind(&address.into())?;
         Ok(socket)
     }
 
@@ -254,6 +261,18 @@ impl Gossip {
                 debug!(%error, "cannot change the multicast interface");
             }
         }
+    }
+
+    /// Sends from a temporary socket on the interface of `receiver`, which is bound to the group's address. macOS refuses
+    /// to send from such an address.
+    fn send_beside(&self, receiver: &UdpSocket, packet: &[u8]) -> io::Result<()> {
+        let interface = match self.multicast_if {
+            Some(interface) => interface,
+            None => SockRef::from(receiver).multicast_if_v4()?,
+        };
+        let sender = self.bind(SocketAddrV4::new(interface, 0))?;
+        sender.set_multicast_if_v4(&interface)?;
+        sender.send_to(packet, &SocketAddrV4::new(self.multicast_addr, self.port).into()).map(drop)
     }
 
     /// Listens for heartbeats without sending any. This is meant for tools that do not run a node.
@@ -343,6 +362,9 @@ struct Multicast {
 impl GossipSocket for Multicast {
     async fn send(&mut self, packet: &[u8]) -> io::Result<()> {
         self.config.rejoin(&self.socket);
+        if self.config.if_addr.is_multicast() {
+            return self.config.send_beside(&self.socket, packet);
+        }
         self.socket.send_to(packet, (self.config.multicast_addr, self.config.port)).await.map(drop)
     }
 
@@ -360,12 +382,17 @@ async fn run(config: Gossip, mut socket: impl GossipSocket, reports: Reports) {
     let mut packet = [0; gossip::MAX_PACKET + 1];
     let mut next = Instant::now();
     let mut last: Option<Instant> = None;
+    let mut send_failure_reported = false;
     loop {
         tokio::select! {
             () = sleep_until(next) => {
                 trace!("[libcluster:{topology}] heartbeat");
                 if let Err(error) = socket.send(&config.packet(reports.own_name())).await {
-                    debug!("[libcluster:{topology}] cannot send a heartbeat: {error}");
+                    if std::mem::replace(&mut send_failure_reported, true) {
+                        debug!("[libcluster:{topology}] cannot send a heartbeat: {error}");
+                    } else {
+                        warn!("[libcluster:{topology}] cannot send a heartbeat: {error}; {SEND_ADVICE}");
+                    }
                 }
                 let now = Instant::now();
                 // After a quick restart, the peers take the first heartbeat for a late one from the node that has stopped.

@@ -87,11 +87,26 @@ async fn start(node: &FakeNode, topology: Topology) -> Cluster {
 fn neighbour(config: &Gossip) -> std::net::UdpSocket {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
     socket.set_reuse_address(true).unwrap();
+    #[cfg(target_vendor = "apple")]
+    socket.set_reuse_port(true).unwrap();
     socket.bind(&SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, config.port).into()).unwrap();
     socket.join_multicast_v4(&config.multicast_addr, &Ipv4Addr::LOCALHOST).unwrap();
     socket.set_multicast_if_v4(&Ipv4Addr::LOCALHOST).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     socket.into()
+}
+
+#[tokio::test]
+async fn node_bound_to_the_group_sends_from_another_loopback_socket() {
+    let mut config = on_loopback(free_udp_port());
+    config.if_addr = config.multicast_addr;
+    config.multicast_ttl = 0;
+    let heartbeats = config.listen().unwrap();
+    let _cluster = start(&FakeNode::new("me@here"), Topology::new("gossip", config.clone())).await;
+    let (from, node) = tokio::time::timeout(DEADLINE, heartbeats.next()).await.unwrap().unwrap();
+    assert_eq!(node.unwrap().as_str(), "me@here");
+    assert_eq!(from.ip(), Ipv4Addr::LOCALHOST);
+    assert_ne!(from.port(), config.port);
 }
 
 #[tokio::test]
