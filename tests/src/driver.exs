@@ -32,8 +32,11 @@ defmodule Gossip do
   end
 
   defp open(port, secret, group, interface) do
-    {:ok, socket} =
-      :gen_udp.open(port, [
+    # macOS only shares a port with SO_REUSEPORT, for which OTP 25 has no option.
+    shared = if :os.type() == {:unix, :darwin}, do: [{:raw, 0xFFFF, 0x0200, <<1::native-32>>}], else: []
+
+    options =
+      [
         :binary,
         active: true,
         ip: {0, 0, 0, 0},
@@ -43,8 +46,9 @@ defmodule Gossip do
         multicast_loop: true,
         multicast_if: interface,
         add_membership: {group, interface}
-      ])
+      ]
 
+    {:ok, socket} = :gen_udp.open(port, shared ++ options)
     send(self(), :beat)
     loop(socket, port, secret, group)
   end

@@ -137,7 +137,7 @@ fn opens_line_in_external_editor() {
     let folder = Path::new(&variables[1].1).to_path_buf();
     fs::create_dir_all(&folder).expect("a folder");
     let editor = folder.join("an editor");
-    fs::write(&editor, "#!/bin/sh\n[ \"$1\" = --now ] && sed -i 's/1/20/' \"$2\" && echo '+ 2' >> \"$2\"\n")
+    fs::write(&editor, "#!/bin/sh\n[ \"$1\" = --now ] && sed 's/1/20/' \"$2\" > \"$0.out\" && echo '+ 2' | cat \"$0.out\" - > \"$2\"\n")
         .expect("a file");
     fs::set_permissions(&editor, fs::Permissions::from_mode(0o755)).expect("a mode");
     variables.push(("VISUAL", format!("'{}' --now", editor.display())));

@@ -298,7 +298,12 @@ fn page(port: u16, path: &str) -> Option<String> {
 }
 
 fn ensure_port_free(port: u16) -> Result<(), String> {
-    TcpListener::bind((HOST, port)).map(drop).map_err(|error| {
+    // On macOS, binding to loopback succeeds even while another program listens on all addresses.
+    let bound = match TcpStream::connect((HOST, port)) {
+        Ok(_) => Err(std::io::ErrorKind::AddrInUse.into()),
+        Err(_) => TcpListener::bind((HOST, port)),
+    };
+    bound.map(drop).map_err(|error| {
         format!("port {port} is taken ({error}); stop the process that uses it (see `ss -ltnp 'sport = :{port}'`)")
     })
 }

@@ -19,6 +19,9 @@ async fn starts_from_environment_variables() {
         println!("{} {port} {listens:?}", node.name());
         return;
     }
+    if !test_support::has_loopback_range() {
+        return;
+    }
     let port = free_port();
     let epmd_port = free_port();
     let range = format!("-kernel inet_dist_listen_min {port} inet_dist_listen_max {port}");

@@ -39,8 +39,10 @@ fn copies_join_each_other_on_loopback() -> beamline::Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let nodes = runtime.block_on(beamline::node::epmd::Client::local(epmd).names())?;
     assert_eq!(nodes.len(), 2);
-    for port in nodes.iter().map(|node| node.port).chain([epmd, first, second, metrics]) {
-        assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "{port} listens on every address");
+    if test_support::has_loopback_range() {
+        for port in nodes.iter().map(|node| node.port).chain([epmd, first, second, metrics]) {
+            assert!(TcpStream::connect(("127.0.0.2", port)).is_err(), "{port} listens on every address");
+        }
     }
     let cookie = home.path().join(".erlang.cookie");
     assert_eq!(cookie.metadata()?.permissions().mode() & 0o777, 0o400);
