@@ -3,7 +3,7 @@
 //!
 //! If the requested discovery could not be set up, the list has a failed topology named `configuration` with the cause.
 
-use std::{sync::Weak, time::Duration};
+use std::{collections::BTreeMap, sync::Weak, time::Duration};
 
 use beamline_node::Module;
 use beamline_term::{Term, atom};
@@ -32,6 +32,7 @@ pub(crate) fn module(all: Vec<Weak<TopologyState>>, notice: Option<&StrategyNoti
 
 fn failed_setup(notice: &StrategyNotice, age: Duration) -> TopologyStatus {
     TopologyStatus {
+        skipped: BTreeMap::new(),
         name: "configuration".into(),
         strategy: "none".into(),
         prune: false,
@@ -84,9 +85,14 @@ fn topology(status: &TopologyStatus) -> Term {
                     .map(|(reason, age)| map([("reason", (&**reason).into()), ("age", milliseconds(*age))])),
             ),
         ),
+        ("skipped", Term::list(status.skipped.iter().map(skipped))),
         ("last_sighting", or_nil(status.last_sighting, |age| map([("age", milliseconds(age))]))),
         ("peers", Term::list(status.peers.iter().map(peer))),
     ])
+}
+
+fn skipped((name, reason): (&String, &&str)) -> Term {
+    map([("name", name.as_str().into()), ("reason", (*reason).into())])
 }
 
 fn peer(status: &PeerStatus) -> Term {

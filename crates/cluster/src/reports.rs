@@ -38,6 +38,8 @@ pub(crate) struct Answer {
     pub(crate) addresses: BTreeMap<NodeName, IpAddr>,
     /// The nodes' ports, if the strategy lists whatever an epmd has, which can include nodes of other clusters.
     pub(crate) ports: BTreeMap<NodeName, u16>,
+    /// What the strategy found but left out of `nodes`, by name, with the reason.
+    pub(crate) skipped: BTreeMap<String, &'static str>,
 }
 
 #[cfg(feature = "__http")]

@@ -1,6 +1,6 @@
 //! Snapshots of the state of running topologies.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use beamline_proto::NodeName;
 use tokio::time::Instant;
@@ -35,6 +35,8 @@ pub struct TopologyStatus {
     pub last_sighting: Option<Duration>,
     /// All nodes that the topology tracks, sorted by name.
     pub peers: Vec<PeerStatus>,
+    /// What the latest answer left out, by name, with the reason.
+    pub(crate) skipped: BTreeMap<String, &'static str>,
 }
 
 /// A snapshot of one node that a topology tracks.
@@ -90,6 +92,7 @@ impl PeerState {
 #[derive(Debug)]
 pub(crate) struct LastAnswer {
     pub(crate) nodes: Vec<NodeName>,
+    pub(crate) skipped: BTreeMap<String, &'static str>,
     pub(crate) at: Instant,
 }
 

@@ -288,8 +288,11 @@ impl<C: Connector> Reconciler<C> {
                 }
                 let (discovered, skipped) = {
                     let mut state = self.shared.lock();
-                    state.answer =
-                        Some(LastAnswer { nodes: answer.nodes.iter().cloned().collect(), at: Instant::now() });
+                    state.answer = Some(LastAnswer {
+                        nodes: answer.nodes.iter().cloned().collect(),
+                        skipped: answer.skipped.clone(),
+                        at: Instant::now(),
+                    });
                     state.error = None;
                     (state.planner.on_answer(now, &answer), state.planner.take_skipped())
                 };

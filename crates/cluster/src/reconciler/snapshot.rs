@@ -62,6 +62,7 @@ impl TopologyState {
             prune: self.topology.prunes(),
             grace_period: self.topology.grace_period(),
             last_answer: state.answer.as_ref().map(|answer| (answer.nodes.clone(), now - answer.at)),
+            skipped: state.answer.as_ref().map(|answer| answer.skipped.clone()).unwrap_or_default(),
             last_error: state.error.as_ref().map(|error| (error.reason.clone(), now - error.at)),
             rejected: state.rejected.iter().map(|kind| (kind.reason.clone(), now - kind.at)).collect(),
             last_sighting: state.last_announcement.map(|at| now - at),

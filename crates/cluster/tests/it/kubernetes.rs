@@ -227,6 +227,35 @@ fn event(kind: &str, object: Value) -> Value {
 }
 
 #[tokio::test]
+async fn slices_stand_in_for_endpoints_that_are_forbidden_or_gone() {
+    for code in [403, 404, 200] {
+        let allowed = Arc::new(Mutex::new("endpointslices"));
+        let role = allowed.clone();
+        let api = MockApi::start(move |path| {
+            let resource = path.split('?').next().unwrap().rsplit('/').next().unwrap();
+            match (resource, *role.lock().unwrap()) {
+                _ if path.contains("watch=true") => error(403, "no"),
+                ("endpoints", "endpoints") => pods(1, &[json!({"subsets": [{"addresses": [{"ip": "10.0.0.1"}]}]})]),
+                ("endpoints", "endpointslices") if code == 200 => pods(1, &[]),
+                ("endpoints", "endpointslices") => error(code, "no"),
+                ("endpointslices", "endpointslices") => pods(1, &[json!({"endpoints": [{"addresses": ["10.0.0.2"]}]})]),
+                ("endpointslices", "empty slices") => pods(1, &[]),
+                _ => error(403, &format!("cannot list {resource};")),
+            }
+        })
+        .await;
+        let node = FakeNode::new("app@10.0.0.9");
+        let (_cluster, mut events) = node.start(api.strategy(Lookup::Endpoints)).await;
+        node.wait_for_connections(&["app@10.0.0.2"]).await;
+        *allowed.lock().unwrap() = "endpoints";
+        node.wait_for_connections(&["app@10.0.0.1"]).await;
+        *allowed.lock().unwrap() = "empty slices";
+        assert!(next_failure(&mut events).await.contains("cannot list endpoints;"));
+        assert_eq!(node.list(), ["app@10.0.0.1"]);
+    }
+}
+
+#[tokio::test]
 async fn reads_v1_endpoint_slices() {
     let groups: Value = serde_json::from_str(include_str!("../answers/discovery.json")).unwrap();
     let slices: Value = serde_json::from_str(include_str!("../answers/endpointslices_v1.json")).unwrap();

@@ -1,7 +1,7 @@
 //! Tracks the cluster's pods from a list response and the watch events that follow it.
 
 use std::{
-    collections::{BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     mem,
     net::IpAddr,
 };
@@ -101,13 +101,10 @@ impl MemberIndex {
         if self.is_self_deleted {
             let nodes = mem::take(&mut self.last.nodes);
             self.last.draining.extend(nodes);
+            self.last.skipped = BTreeMap::from([("all pods".to_owned(), "this node's own pod is leaving")]);
             return Ok(self.last.clone());
         }
-        let include_unready = !self.config.wait_for_ready;
-        let is_member = |member: &&Member| {
-            include_unready || member.state == PodState::Ready || self.was_ready.contains(&member.uid)
-        };
-        let members: Vec<_> = running.into_iter().filter(is_member).collect();
+        let members: Vec<_> = running.into_iter().filter(|member| self.counts_as_ready(member)).collect();
         // Addresses that do not belong to a pod have no UID.
         self.was_ready = members.iter().map(|member| member.uid.clone()).filter(|uid| !uid.is_empty()).collect();
         let is_ipv6 = self.own_address.is_some_and(|address| address.is_ipv6());
@@ -128,8 +125,35 @@ impl MemberIndex {
         let addresses = located
             .filter_map(|member| Some((names::name(&self.config, &self.domain, member)?, member.address)))
             .collect();
-        self.last = Answer { nodes, draining, addresses, ..Answer::default() };
+        self.last = Answer { nodes, draining, addresses, skipped: self.skipped(), ..Answer::default() };
         Ok(self.last.clone())
+    }
+
+    fn counts_as_ready(&self, member: &Member) -> bool {
+        !self.config.wait_for_ready || member.state == PodState::Ready || self.was_ready.contains(&member.uid)
+    }
+
+    /// Returns the pods that are not dialed, each with the reason.
+    fn skipped(&self) -> BTreeMap<String, &'static str> {
+        let mut skipped = BTreeMap::new();
+        for (object, members) in &self.objects {
+            if members.is_empty() && self.config.ip_lookup_mode == Lookup::Pods {
+                skipped.insert(object.clone(), "it is not running, or has no address");
+            }
+            for member in members {
+                let reason = if member.state == PodState::Terminating {
+                    "it is terminating"
+                } else if self.config.mode == Mode::Hostname && member.hostname.is_none() {
+                    "it has no hostname; run it in a StatefulSet or use another mode"
+                } else if !self.counts_as_ready(member) {
+                    "it is not Ready; if its probe waits for the cluster, set `wait_for_ready = false`"
+                } else {
+                    continue;
+                };
+                skipped.insert(member.name.clone(), reason);
+            }
+        }
+        skipped
     }
 }
 
@@ -302,5 +326,25 @@ mod tests {
             index.upsert(&serde_json::from_value(json!({"status": status})).unwrap());
             assert_eq!(names(&mut index), [expected], "{own}");
         }
+    }
+
+    #[test]
+    fn says_why_it_skips_a_pod() {
+        let mut index = index("app@10.0.0.9");
+        index.set_lookup(Lookup::Pods);
+        let pending = serde_json::from_value(json!({"metadata": {"name": "p4"}})).unwrap();
+        index.replace_all(&[
+            pod("p1", "True", None),
+            pod("p2", "False", None),
+            pod("p3", "True", Some("now")),
+            pending,
+        ]);
+        let skipped = index.answer().unwrap().skipped;
+        assert_eq!(skipped.len(), 3);
+        for (name, reason) in [("p2", "not Ready"), ("p3", "terminating"), ("p4", "not running")] {
+            assert!(skipped[name].contains(reason), "{skipped:?}");
+        }
+        index.replace_all(&[pod("p1", "False", None), pod("p2", "True", None)]);
+        assert_eq!(index.answer().unwrap().skipped, BTreeMap::new());
     }
 }

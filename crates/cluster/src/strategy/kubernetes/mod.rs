@@ -76,7 +76,7 @@
 //!
 //! For dual-stack pods, `pods` and `endpointslices` use the address family in the local node's name. If that name has no
 //! address, `pods` uses a pod's first address, and `endpointslices` IPv4. In `hostname` mode, pods without a hostname are
-//! skipped.
+//! skipped. `beamline cluster status` names the skipped pods, with the reasons.
 //!
 //! # Watching and polling
 //!

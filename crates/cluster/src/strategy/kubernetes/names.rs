@@ -61,6 +61,7 @@ mod tests {
 
     fn member(address: &str, hostname: Option<&str>) -> Member {
         Member {
+            name: String::new(),
             address: address.parse().unwrap(),
             hostname: hostname.map(str::to_owned),
             namespace: "ns".to_owned(),

@@ -13,6 +13,8 @@ use super::Lookup;
 /// A running pod that has an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Member {
+    /// The pod's name, or the address of an endpoint that is not a pod.
+    pub(super) name: String,
     pub(super) address: IpAddr,
     pub(super) hostname: Option<String>,
     pub(super) namespace: String,
@@ -110,6 +112,7 @@ struct Address {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Reference {
+    name: Option<String>,
     namespace: Option<String>,
     uid: String,
 }
@@ -208,7 +211,9 @@ impl Object {
         target: Option<&Reference>,
         state: PodState,
     ) -> Option<Member> {
+        let name = target.map_or(Some(&self.metadata.name), |target| target.name.as_ref());
         Some(Member {
+            name: non_empty(name).unwrap_or_else(|| address.to_owned()),
             address: address.parse().ok()?,
             hostname: non_empty(hostname),
             namespace: non_empty(target.and_then(|target| target.namespace.as_ref()))

@@ -55,6 +55,9 @@ fn lines(topology: &Term) -> Vec<String> {
     for rejected in get(topology, "rejected").and_then(Term::as_list).into_iter().flat_map(|list| list.iter()) {
         lines.push(format!("  rejected {} ago: {}", age(&rejected), text(&rejected, "reason")));
     }
+    for skipped in get(topology, "skipped").and_then(Term::as_list).into_iter().flat_map(|list| list.iter()) {
+        lines.push(format!("  skipped {}: {}", text(&skipped, "name"), text(&skipped, "reason")));
+    }
     for peer in get(topology, "peers").and_then(Term::as_list).into_iter().flat_map(|peers| peers.iter()) {
         let peer = &*peer;
         let node = text(peer, "node");
@@ -119,6 +122,7 @@ mod tests {
             last_answer: %{nodes: [:"a@h", :"b@h"], age: 1500},
             last_error: %{reason: "no DNS", age: 200},
             rejected: [%{reason: "another secret", age: 60000}],
+            skipped: [%{name: "shop-1", reason: "it is terminating"}],
             last_sighting: nil,
             peers: [
                 %{node: :"a@h", state: :connected_hidden, next: nil, last_failure: nil},
@@ -130,6 +134,7 @@ mod tests {
             "fixed (Cluster.Strategy.Epmd): 2 nodes, updated 1.5s ago",
             "  failed 0.2s ago (last result kept): no DNS",
             "  rejected 60.0s ago: another secret",
+            "  skipped shop-1: it is terminating",
             "  a@h connected, hidden",
             "  b@h waiting, retrying in 2.0s: it is down",
             "  c@h leaving, disconnecting in 0.1s",
