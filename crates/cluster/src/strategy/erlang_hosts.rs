@@ -24,6 +24,7 @@
 //! it again. If a host's epmd does not respond, its last reply is used.
 
 use std::{
+    collections::BTreeMap,
     env, io,
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -35,7 +36,7 @@ use beamline_node::{ErrorChain, HostResolver, epmd::Client};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy, last_answers::LastAnswers};
-use crate::{Reports, toml_file::Section};
+use crate::{Reports, reports::Answer, toml_file::Section};
 
 const FILE_NAME: &str = ".hosts.erlang";
 
@@ -137,7 +138,10 @@ impl Strategy for ErlangHosts {
             let mut last_answers = LastAnswers::default();
             loop {
                 match poll(&config, reports.epmd_port(), &mut last_answers).await {
-                    Ok(nodes) => reports.answer(nodes).await,
+                    Ok(ports) => {
+                        let nodes = ports.keys().cloned().collect();
+                        reports.answer_with(Answer { nodes, ports, ..Answer::default() }).await;
+                    }
                     Err(error) => reports.failed_with(&error).await,
                 }
                 reports.pause(config.timeout.max(Duration::from_millis(1))).await;
@@ -157,8 +161,8 @@ impl Strategy for ErlangHosts {
 async fn poll(
     config: &ErlangHosts,
     port: u16,
-    last_answers: &mut LastAnswers<String, Vec<NodeName>>,
-) -> Result<Vec<NodeName>, HostsError> {
+    last_answers: &mut LastAnswers<String, Vec<(NodeName, u16)>>,
+) -> Result<BTreeMap<NodeName, u16>, HostsError> {
     let hosts = config.hosts()?.into_iter().collect();
     let query =
         |host: String| async move { names_on(&host, port).await.map_err(|error| ErrorChain(&error).to_string()) };
@@ -168,11 +172,11 @@ async fn poll(
     Ok(last_answers.iter().flat_map(|(_, nodes)| nodes).cloned().collect())
 }
 
-async fn names_on(host: &str, port: u16) -> io::Result<Vec<NodeName>> {
+async fn names_on(host: &str, port: u16) -> io::Result<Vec<(NodeName, u16)>> {
     let addresses = HostResolver::default().addresses(host).await?;
     let address = addresses.into_iter().next().ok_or(io::ErrorKind::NotFound)?;
     let listed = Client::new(SocketAddr::new(address, port)).names().await.map_err(io::Error::other)?;
-    Ok(listed.iter().filter_map(|node| format!("{}@{host}", node.name).parse().ok()).collect())
+    Ok(listed.iter().filter_map(|node| Some((format!("{}@{host}", node.name).parse().ok()?, node.port))).collect())
 }
 
 /// Parses a hosts file. On a syntax error, returns the line number.

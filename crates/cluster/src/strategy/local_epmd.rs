@@ -23,15 +23,19 @@
 //!
 //! Like libcluster, the strategy also connects to hidden nodes. epmd cannot distinguish them, because all Erlang nodes
 //! register as visible. The cluster status marks them as hidden once they are connected. A node with a different cookie
-//! is logged once and redialed once a minute.
+//! is logged once and redialed once a minute, or as soon as it restarts on another port.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use beamline_node::{ErrorChain, epmd::Client};
 use beamline_proto::NodeName;
 
 use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
-use crate::{Reports, reports::clamp_interval, toml_file::Section};
+use crate::{
+    Reports,
+    reports::{Answer, clamp_interval},
+    toml_file::Section,
+};
 
 /// The `local_epmd` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,7 +75,10 @@ impl Strategy for LocalEpmd {
             let host = reports.own_name().host().to_owned();
             loop {
                 match names_of(client.clone(), host.clone()).await {
-                    Ok(nodes) => reports.answer_polled(nodes).await,
+                    Ok(ports) => {
+                        let nodes = ports.keys().cloned().collect();
+                        reports.answer_with(Answer { nodes, ports, is_polled: true, ..Answer::default() }).await;
+                    }
                     Err(error) => reports.failed(error).await,
                 }
                 reports.pause(clamp_interval(interval)).await;
@@ -88,8 +95,8 @@ impl Strategy for LocalEpmd {
     }
 }
 
-async fn names_of(client: Client, host: String) -> Result<Vec<NodeName>, String> {
+async fn names_of(client: Client, host: String) -> Result<BTreeMap<NodeName, u16>, String> {
     let listed = client.names().await.map_err(|error| ErrorChain(&error).to_string())?;
     // Skip registrations that do not form a valid node name.
-    Ok(listed.iter().filter_map(|node| format!("{}@{host}", node.name).parse().ok()).collect())
+    Ok(listed.iter().filter_map(|node| Some((format!("{}@{host}", node.name).parse().ok()?, node.port))).collect())
 }
