@@ -58,6 +58,9 @@ impl Setup {
         let mut command = self.command(&["node", "--name", &name(number), "--peer-port", &self.port]);
         if number == 10 {
             command.env("BEAMLINE_CONFIG", self.file.path());
+        } else {
+            // If these nodes were connected to each other, node 10 would keep an unlisted one.
+            command.env("ERL_AFLAGS", "-connect_all false");
         }
         let node = Program::spawn(command);
         wait_for_log(&node, "is up on port", 1);
