@@ -219,6 +219,7 @@ fn heavy_stuck_statement_is_cancelled_in_each_tls_mode() {
         rig.url(&format!("postgres?sslmode=verify-full&sslrootcert={}", rig.file("certs/ca.crt"))),
         rig.socket_url("sslmode=require"),
     ];
+    let direct = urls.len();
     let pooler = rig.server.start_pooler(test, "transaction", "app", PASSWORD);
     if let Some((_, port)) = &pooler {
         urls.push(format!("postgres://app:{PASSWORD}@{HOST}:{port}/postgres"));
@@ -230,7 +231,13 @@ fn heavy_stuck_statement_is_cancelled_in_each_tls_mode() {
         banks.push(Program::spawn(rig.bank(url, &variables)));
     }
     for (number, bank) in banks.iter().enumerate() {
-        rig.wait_for_line(bank, &format!("case_{number}: ERROR:  canceling statement due to user request"));
+        // A pooler gets no cancel request.
+        let end = if number < direct {
+            "ERROR:  canceling statement due to user request"
+        } else {
+            "FATAL:  terminating connection due to administrator command"
+        };
+        rig.wait_for_line(bank, &format!("case_{number}: {end}"));
     }
 }
 
