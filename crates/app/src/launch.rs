@@ -1,6 +1,6 @@
 //! Starts the node, and chooses its discovery. Without a name and a cookie from the user, nothing listens beyond loopback.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use beamline_cluster::{Reports, Running, StartFailure, Strategy, Topologies, Topology};
@@ -102,9 +102,7 @@ fn log_iex_command(node: &Node, flags: &NodeFlags) -> Result<(), Problem> {
 }
 
 fn loopback_address(host: &str, erl: &ErlFlags) -> IpAddr {
-    let localhost =
-        if erl.family == Some(Family::V6) { Ipv6Addr::LOCALHOST.into() } else { Ipv4Addr::LOCALHOST.into() };
-    host.parse().unwrap_or(localhost)
+    host.parse().unwrap_or(erl.family.unwrap_or(Family::V4).loopback())
 }
 
 fn name(flags: &NodeFlags) -> Result<Option<NodeName>, FlagError> {

@@ -93,11 +93,8 @@ fn write_examination(out: &mut String, examination: &Examination, style: TextSty
     }
     flush_passed(out, &mut passed, style);
     // Verbose mode has already shown these notes with the other details.
-    if !style.verbose && examination.rungs.iter().flat_map(|result| &result.facts).any(|fact| fact == BLIND_SPOT) {
-        let _ = writeln!(out, "  note: {BLIND_SPOT}");
-    }
     for fact in examination.rungs.iter().flat_map(|result| &result.facts) {
-        if !style.verbose && fact.starts_with(ROLES) {
+        if !style.verbose && (fact == BLIND_SPOT || fact.starts_with(ROLES)) {
             let _ = writeln!(out, "  note: {fact}");
         }
     }
