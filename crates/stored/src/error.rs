@@ -40,8 +40,8 @@ pub(crate) enum Problem {
     MissingStep { done: usize, reason: String },
     #[cfg(feature = "postgres")]
     #[error(
-        "cannot find the store: the search_path is empty, as after pg_dump or pg_restore through a pooler; make the pooler \
-         reconnect, and give those programs the server's own address"
+        "cannot find the store: the search_path is empty, probably because pg_dump or pg_restore ran through a pooler; \
+         make the pooler reconnect, and connect those programs directly to the server"
     )]
     NoPath,
     #[cfg(any(feature = "postgres", feature = "sqlite"))]
@@ -109,7 +109,7 @@ impl StoreError {
         }
     }
 
-    /// Returns whether the connection looks for the store in no schema.
+    /// Returns whether the connection's `search_path` is empty.
     pub(crate) fn lacks_path(&self) -> bool {
         match self.0 {
             #[cfg(feature = "postgres")]

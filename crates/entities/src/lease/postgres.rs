@@ -18,8 +18,10 @@ use crate::lock;
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS beamline_leases_v1 (name text PRIMARY KEY, record text NOT NULL)";
 
 /// Under REPEATABLE READ, a statement that has waited while the table was rebuilt sees none of its rows, or older ones. It then
-/// also sees the table's former file in `pg_class`, and returns an empty text. So it does while a restore has yet to add the rows
-/// and, after them, the index. A write needs no such check, because it then fails or finds nothing, and the record is read again.
+/// also sees the table's former file in `pg_class`, and returns an empty text. It also returns that until a restore has built the
+/// index, which comes after the rows.
+///
+/// A write needs no such check, because it then fails or finds nothing, and the record is read again.
 const READ: &str = "SELECT coalesce((
     SELECT (SELECT coalesce(json_object_agg(name, record), '{}') FROM beamline_leases_v1 WHERE name = ANY ($1))::text
     FROM pg_class WHERE oid = to_regclass('beamline_leases_v1') AND relname = 'beamline_leases_v1'

@@ -114,7 +114,7 @@ impl Maintenance {
         if is_incomplete {
             return kinds.record(Activity::Polling, started, result.as_ref().err());
         }
-        // The errors during the restore would keep this one out of the log.
+        // Bypass the rate limit on errors, which the restore has usually just hit.
         if let Some(error) = result.as_ref().err().filter(|error| error.lacks_step()) {
             return warn!("new hosts will not start: {}", escape_controls(&error.to_string()));
         }

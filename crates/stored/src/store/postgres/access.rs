@@ -8,8 +8,8 @@ use super::query;
 use crate::error::StoreError;
 use crate::store::Roles;
 
-/// Only rights count, because the views and the outbox bypass row security. The functions take `public` for every role.
-/// A member that inherits nothing can still use `SET ROLE`, and a key's reply can show a state.
+/// This ignores row security, because the views and the outbox bypass it. In the privilege functions, `public` means every role.
+/// It lists `NOINHERIT` members, which can use `SET ROLE`, and readers of the keys, whose stored replies can contain state.
 const ROLES: &str = ", candidates AS (
     SELECT rolname AS name FROM pg_roles WHERE NOT rolsuper AND NOT starts_with(rolname, 'pg_') UNION ALL SELECT 'public'
 ), granted AS MATERIALIZED (
