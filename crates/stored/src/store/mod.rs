@@ -82,6 +82,174 @@ pub trait Backend: Send + Sync {
 /// The database of stored entities, which also keeps their leases. Clones share its connections.
 ///
 /// Creating one does not connect. Give the same store to all kinds on all nodes.
+///
+/// `docs/deploy/storage.md` shows how to set up, upgrade and back up the database. The sections below have the details.
+///
+/// # PostgreSQL
+///
+/// A store needs version 13 or later, and is tested with 13, 15 and 18. The database's encoding must be UTF8. Hosts
+/// create no store in another one, and warn about a store that is already there.
+///
+/// | subject | what a host does |
+/// | --- | --- |
+/// | connections | It opens at most six, however many kinds it has, except during an outage. PgBouncer can be in any mode. Of several servers in a URL, it uses the primary. |
+/// | transactions | Each request is one statement, so it never leaves a transaction open. A commit without an answer is sent again, and applies once. |
+/// | timeouts | It ends a statement after 7.5 s, and waits 0.5 s for a lock. For leases, the limits are 3.75 s and 2 s. |
+/// | a slow server | It slows down in proportion. A write must take less than about a third of the store's `lease_time`, or its leases lapse. |
+/// | polling | While idle, it makes a few queries a second. |
+/// | other hosts | It ends a backend of its own role that holds locks for a frozen or dead host. So give all hosts the same role. |
+///
+/// Users' data travels as parameters, so the statements in `pg_stat_activity` and in the server's log do not contain
+/// it. If you log statements, as with `log_min_duration_statement`, set `log_parameter_max_length = 0` too. The message
+/// of a constraint or an index can still quote a value.
+///
+/// Each request calls functions whose names start with `beamline_`. Set `pg_stat_statements.track = all` to see each of
+/// their queries.
+///
+/// ## Poolers and managed services
+///
+/// Hosts do not depend on cancel requests, and send none to a pooler. To end a slow statement there, a host closes its
+/// connection, finds the statement in `pg_stat_activity`, and calls `pg_terminate_backend`. Every role can do that for
+/// its own backends by default. Leave `track_activities` on, and keep the pooler's pool below the server's connection
+/// limit.
+///
+/// Hosts use READ COMMITTED. Behind a pooler they keep the default isolation level, since a setting would reach your
+/// application's transactions. A stricter one is safe, but commits then abort each other, and under SERIALIZABLE a slow
+/// database can stall them.
+///
+/// | service | what we ran | what we only read | what to know |
+/// | --- | --- | --- | --- |
+/// | PgBouncer | version 1.18, in all three modes and with a full pool | | `server_connect_timeout = 1` and `server_login_retry = 0` speed up a failover. |
+/// | RDS Proxy | a stand-in that drops cancel requests | parts of its manual | Hosts call `set_config`, so expect it to pin each connection. |
+/// | Supavisor | a stand-in that delays cancel requests | its source | It can pass a cancel request on too late. |
+/// | Neon | PostgreSQL with Neon's identifying setting | parts of its source | Hosts ignore its timeline. |
+/// | Aurora | PostgreSQL with Aurora's identifying function | parts of its manual | Hosts ignore its timeline. |
+/// | Cloud SQL | nothing | parts of its manual | It replicates the disk, so a failover should look like a restart. |
+/// | Azure Database | nothing | parts of its manual | Its built-in pooler is PgBouncer. |
+///
+/// ## Rights
+///
+/// A new store gets the schema's default privileges, so check who has access after the first start.
+///
+/// **The views bypass row security.** They read the tables with their owner's rights, so a role that can read a view
+/// sees all entities of all kinds, whatever policies the tables have for that role. To show it less, grant it a view of
+/// your own:
+///
+/// ```sql
+/// CREATE VIEW account_balances WITH (security_barrier) AS
+///     SELECT id, (state ->> 'balance')::numeric AS balance FROM beamline_states WHERE kind = 'account';
+/// ```
+///
+/// ## Tables and indexes
+///
+/// | table | has a row for each | which is removed |
+/// | --- | --- | --- |
+/// | `beamline_states_v1` | entity that was ever stored | never; deleting or erasing the entity only removes its state |
+/// | `beamline_events_v1` | event | after the kind's `event_retention`, and **by default never** |
+/// | `beamline_keys_v1` | idempotency key, with its request and reply | after the kind's `key_retention`, by default 24 hours |
+/// | `beamline_tasks_v1` | alarm, job or undelivered message | once it has run, or is cancelled or discarded |
+/// | `beamline_fences_v1` | shard of a kind | never |
+/// | `beamline_leases_v1` | kind or singleton | never |
+/// | `beamline_store_v1` | store; it holds a random identity | never |
+///
+/// A transaction that stays open keeps vacuum from removing anything newer. So do `pg_dump`, and a long query on a
+/// standby with `hot_standby_feedback`. The store stays usable during that time, but its tables grow with every write,
+/// and commits get slower. Vacuum then makes the space reusable.
+///
+/// You can run `VACUUM FULL`, `CLUSTER`, `REINDEX`, `pg_repack` or an `ALTER TABLE` that rewrites a table while hosts
+/// run, whatever the default isolation level is. While a table is locked, the requests that need it wait or fail.
+///
+/// You can index a field of the state. Create the index `CONCURRENTLY`, or it blocks all commits while it is built. It
+/// costs more than its size suggests:
+///
+/// - Without one, PostgreSQL usually updates a state within its page and touches no index (a HOT update). With one,
+///   every change of a state adds an entry to the primary key and to each index that covers the row, even if the
+///   indexed field is the same. That holds for **all kinds**, also if the index has a `WHERE kind = ..`. Compare
+///   `n_tup_hot_upd` with `n_tup_upd` in `pg_stat_user_tables`.
+/// - The column has the type `json`, so each index expression parses the whole state again, on every write.
+/// - If the expression fails, as when a text is cast to a number, that entity's change is rejected.
+///
+/// ## Steps of the schema
+///
+/// Several hosts can start at once, and a step that is interrupted changes nothing. No step rewrites a table or makes
+/// commits wait. Step 2 adds the column `data` to the views. It skips a view that an open transaction has read, and the
+/// next host that starts, or the output of `beamline stored schema`, adds it later.
+///
+/// A step keeps what you have granted, revoked or set, and ignores default privileges. A new function takes its rights
+/// from the functions before it, and the outbox and its sequence take theirs from `beamline_tasks_v1`. If that table
+/// has row security, only the roles that bypass it can send.
+///
+/// | database | where the number of the last step is | without a number |
+/// | --- | --- | --- |
+/// | PostgreSQL | `SELECT obj_description('beamline_store_v1'::regclass, 'pg_class')` | the store is at step 1 |
+/// | SQLite | `SELECT max(number) FROM beamline_steps_v1` | the store is at step 1 |
+///
+/// ## Failover
+///
+/// Hosts raise `synchronous_commit` to `on` for their own commits, whatever the role or the database sets, and leave
+/// `remote_apply` as it is.
+///
+/// While the standby is unreachable, hosts acknowledge no write, and stop their entities once their leases have lapsed.
+/// Cancelling or terminating a waiting backend does not change that, although the primary then shows the commit in the
+/// views. Hosts also hold back any reply, state or event that depends on such a commit. To go on without the standby,
+/// clear `synchronous_standby_names`. With two standbys and `ANY 1 (a, b)`, one can be down; promote the one that is
+/// further ahead.
+///
+/// Once a host's requests have waited 2 s without any answer, it looks for a promoted standby. Twice a second, it
+/// resolves the URL's names again and tries their addresses, with at most one more connection to each. When it finds
+/// the successor, it sends the waiting requests there. So clients are usually served again within 3 s of the promotion,
+/// whether the old primary has crashed, vanished or frozen. The search ends no request on a server that is only slow,
+/// and opens no connection to it, except through a pooler or a proxy.
+///
+/// If the server does not reveal its timeline, hosts cannot recognise its successor. They move on once their
+/// connections time out, which takes longest if the server is frozen. After an upgrade of PostgreSQL, they refuse the
+/// old server once they have written to the new one.
+///
+/// **Fencing the old primary is your job.** Hosts are only a second line of defence. Each promotion starts a timeline
+/// with a higher number, and hosts tell each other the highest one that they have used. They refuse a server on an
+/// older one, log `it is a superseded primary`, and try the next server in the URL. That has limits:
+///
+/// - Hosts keep this knowledge in memory. If all of them restart, or none has reached the new primary yet, they accept
+///   the old one.
+/// - Neon, Aurora and some other services show no useful timeline, which hosts read with `pg_control_system()` and
+///   `pg_walfile_name()`. Failovers work there too, but a host only refuses a server that it has left itself, and only
+///   until that server restarts.
+///
+/// To go back to an older timeline on purpose, stop all hosts, and only then start them again.
+///
+/// ## Copies and restores
+///
+/// A host on a logical replica or a promoted physical backup counts as being on a copy, despite the backup's higher
+/// timeline. It takes over if the old hosts have had no database for three lease times since it started. It also does
+/// if they vanish before its check of about 10 s has ended, and stay away for three lease times.
+///
+/// - The role that restores must also own the backup's extensions and default privileges.
+/// - If a view of yours is newer than the backup and depends on ours, drop that first. `--clean` also cannot drop a
+///   schema other than `public` that has newer functions.
+/// - Running hosts upgrade a backup's older schema. If their role cannot, they log the command for you to run, and no
+///   new host starts until then.
+/// - Running hosts also go on with the backup of another store, and log that.
+/// - A recovery to a point in time starts a new timeline, so hosts treat it like a failover.
+///
+/// Running hosts refuse to write on top of the older data, and reload their entities within about a second. Until then,
+/// a read can still show a lost write. An event reader that has seen a lost event gets an error. The backup also has
+/// the leases of its time, so hosts can wait for one lease time before they take the shards.
+///
+/// If the tables disappear under a running host, it logs that, is not ready, and waits for a restore. Only a node whose
+/// name is on loopback creates them again, after 5 s. So in development, you can drop the database or delete the SQLite
+/// file while the node runs.
+///
+/// # SQLite
+///
+/// While the disk is full, requests wait or fail.
+///
+/// SQLite has one writer at a time, and no queue for the others. So a host that writes or waits to write for more than
+/// three quarters of its time pauses for 200 ms every 2 s, at the same moment as other such hosts. If your application
+/// writes to the file too, give it a `busy_timeout` of at least 5 s. A commit that takes over 100 ms can use up a
+/// pause, so allow more on a very slow disk.
+///
+/// Cargo links one SQLite into a program. The feature works next to sqlx 0.9. If an older sqlx or another crate
+/// conflicts with it, leave it out.
 #[derive(Clone)]
 pub struct Store {
     pub(crate) backend: Arc<dyn Backend>,
