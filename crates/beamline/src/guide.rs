@@ -111,16 +111,21 @@ pub mod methods {}
 pub mod applications {}
 
 /// [entity]: crate::guide::entities
-/// [doctor]: crate::guide
+/// [events]: crate::guide::events
 /// [jobs]: crate::guide::jobs
-/// [leases]: crate::guide::entities
-/// [performance]: crate::guide
+/// [parked]: crate::guide
 /// [methods]: crate::guide::methods
 /// [storage]: crate::guide
 ///
 #[doc = include_str!("../docs/guide/stored-entities.md")]
 #[cfg(any(not(doctest), all(feature = "app", feature = "stored")))]
 pub mod stored_entities {}
+
+/// [querying]: crate::guide::stored_entities#querying
+/// [stored]: crate::guide::stored_entities
+///
+#[doc = include_str!("../docs/guide/events.md")]
+pub mod events {}
 
 /// [alarms]: crate::guide::stored_entities
 /// [examples]: crate::guide

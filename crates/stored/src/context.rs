@@ -27,6 +27,13 @@ use crate::stored_call::{Arguments, StoredCall};
 /// cannot be stored makes the whole request a fault.
 pub trait StoredContext<E: StoredEntity>: sealed::Sealed<E> {
     /// Sets or replaces the alarm with this name, as in `cx.alarm("close", delay).close(arguments)`.
+    ///
+    /// Hosts look for due alarms five times a second, by their own clocks. One that fails or times out is retried after
+    /// 1 s, and after twice as long each time, up to a minute. It continues the trace that created it.
+    ///
+    /// An alarm that kills or blocks its host, for example by using up the memory, never reports a failure. The next
+    /// host therefore records each start of the alarms that were due then, and runs repeat suspects alone. The culprit
+    /// is usually parked after four runs, and the alarms that ran next to it are not.
     #[must_use = "call an `#[alarm]` method on this"]
     fn alarm(&mut self, name: impl Display, time: impl Into<AlarmTime>) -> E::Alarms<'_> {
         AlarmSetter { effects: self.effects_mut(), name: name.to_string(), time: time.into(), period: None }.into()
@@ -79,6 +86,9 @@ pub trait StoredContext<E: StoredEntity>: sealed::Sealed<E> {
     ///
     /// If the receiver's method can refuse, a last argument names the `#[on_refusal]` method that then runs in this entity:
     /// `.deposit(cents, |sender| sender.refund(cents))`.
+    ///
+    /// If the receiver's host does not understand the message, it is retried until a newer release does. It continues
+    /// the trace that created it.
     #[must_use = "call a method of the receiver on this"]
     fn send<R: Receiver>(&mut self, id: impl sealed::IdOf<R::Target>) -> R::Messages<'_, E> {
         MessageSender { effects: self.effects_mut(), kind: R::Target::KIND, id: id.to_string().into() }.into()

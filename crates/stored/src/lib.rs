@@ -27,7 +27,82 @@
 //! # }
 //! ```
 //!
-//! The guide in `beamline::guide::stored_entities` has the rules.
+//! The guide in `beamline::guide::stored_entities` has the rules. The sections below add the corner cases.
+//!
+//! # Commits
+//!
+//! A request that changes nothing and has no key stores nothing, apart from a state that was just migrated or has a
+//! changing default. A field that serde skips, such as a cache, can change even under `immutable_reads`. A cast from an
+//! older client runs like a call, and the host logs its failure.
+//!
+//! If `Default` draws an id or reads the clock, the first request for an id stores that value, so it never changes.
+//! Even a read then leaves a row, although the entity does not exist yet. A host recognises such a `Default` by samples
+//! that differ, or by a number or date between yesterday and 400 days from now.
+//!
+//! If the database rejects a change, that entity's uncommitted requests fail, it loads again, and the host logs its id.
+//! The same goes for a change that the database cannot finish, as when you hold a lock on its row. The other entities
+//! of its kind on that host wait until the host has found it. That entity's next changes then fail without being sent,
+//! so that they do not hold up the others. This penalty lasts eight times as long as the failed commit took, and at
+//! least 2 s. It doubles with each repeat, up to 5 minutes.
+//!
+//! # Evictions
+//!
+//! A lone node that restarts under its old name replaces its predecessor in under a second, and under a new name in
+//! about four. With gossip or the strategy `postgres`, it first listens for other nodes for 3 s.
+//!
+//! An eviction is safe even if the host is still alive. A host only answers from memory if the database has confirmed
+//! its shards within the last half second, so a read on an idle host costs an empty commit. An evicted host starts no
+//! alarm or message, and its methods get no further than their next `cx.committed()` or Beamline call.
+//!
+//! - A host that has only lost some connections says so through the database, and stays. If the hosts cannot reach each
+//!   other, the smaller side gives up its shards, as with any lease.
+//! - A method that blocks all of the runtime's threads for two seconds looks like a frozen host. Move such work to
+//!   `spawn_blocking`. After each eviction that a host survives, the others wait a second longer for it, up to five
+//!   more and for ten minutes. An alarm or a message that blocks for less than `lease_time` still finishes, but can get
+//!   two hosts evicted first.
+//! - While commits take over half a second, a late answer from the database can let an evicted host act for another
+//!   100 ms. It still commits nothing.
+//!
+//! # Changing the state
+//!
+//! Add a field with `#[serde(default)]`. An older host keeps the fields that it does not know, at any depth, under the
+//! same keys. Where it cannot tell which object such a field belongs to, the request fails instead. That is so if it
+//! changes a list element that has one, changes several fields of a nested object that has one, or removes such an
+//! object while it adds or changes another.
+//!
+//! An entity is stored as soon as it has loaded with a migration or with a field's default, so that an id or a time
+//! from there stays the same.
+//!
+//! - Remove old fields in the migration. The host drops those that the type ignores, and warns. But an entity that was
+//!   never loaded in between would still have the field when a later version uses its name again.
+//! - `Json` is `serde_json::Value`. An integer beyond 64 bits appears in it as a float, and is exact again afterwards,
+//!   wherever you have moved it. A migration that computes with one fails.
+//!
+//! # Limits
+//!
+//! | limit | value |
+//! | --- | --- |
+//! | a state; a request or a reply under a key | 1 MiB |
+//! | an event; the arguments of an alarm, a message or a job; a job's result | 64 KiB |
+//! | all that one request stores, with 200 bytes per row | 8 MiB |
+//! | a key; the name of an alarm or a job | 255 bytes |
+//! | the name of a kind with jobs | 128 bytes |
+//! | the jobs of a method in a host's memory, besides the running ones | 1000 that are next, and 1000 that wait for their entities |
+//! | the arguments of waiting jobs that a host remembers for a kind | 8 MiB |
+//! | a kind's uncommitted changes and held replies on one host, before it is `Overloaded` | 64 MiB |
+//! | entities of a kind that run alarms or messages at once on one host | 2000 |
+//! | the latest events that an entity with readers keeps in memory | 1024, and 64 KiB |
+//! | shards, and so hosts that run entities | 256 |
+//!
+//! A request fails by itself if it exceeds a size, stores the character NUL, or stores a value that would not read back
+//! equal. The error names the field. Such values are NaN, `Some(None)`, and in a state or an event, a `Term` with an
+//! atom or a tuple. A `native` time in the arguments of an alarm or a message arrives without its nanoseconds, as in a
+//! call.
+//!
+//! The check only sees what a type serializes. So it cannot tell two variants of an untagged enum apart that hold the
+//! same type, nor notice that `rust_decimal`'s feature `serde-float` rounds.
+//!
+//! The columns `state` and `event` have the type `json`, which keeps the exact text.
 
 // | Module | Contents |
 // | --- | --- |

@@ -99,6 +99,9 @@ pub enum EventError {
 }
 
 /// An entity's events, in order and without a gap. It waits for new ones, and only ends after an error.
+///
+/// A waiting reader asks once a second, which keeps the entity in memory. Readers that keep up cost the database no
+/// query.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct EventStream {
     /// A weak handle to the reader's node.

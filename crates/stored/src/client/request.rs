@@ -48,6 +48,14 @@ impl<T, R> StoredRequest<T, R> {
     ///
     /// A repeat with this key gets the first reply or refusal, and another request with it fails as invalid. A key belongs to its
     /// entity, and has 1 to 255 bytes. It expires after the host's `key_retention`, 24 hours by default, and a later repeat runs again.
+    ///
+    /// Requests are compared as Rust values, so the language, the order of a map, the scale of a `Decimal` or a
+    /// parameter with its default makes no difference. Keys are compared as text, so `7` and `"7"` are the same one,
+    /// and Elixir refuses a list that is not a charlist.
+    ///
+    /// The client only retries once an attempt has ended or its host has lost the entity, so a slow method is not
+    /// started twice. If one task has several requests under way to an entity, retries keep their order. A request that
+    /// a later one has overtaken returns its error instead.
     pub fn idempotency_key(mut self, key: impl Display) -> StoredRequest<T, R> {
         if let Some(unsent) = &mut self.unsent {
             unsent.key = Some(key.to_string());
