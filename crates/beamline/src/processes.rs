@@ -40,6 +40,27 @@
 //! - A [link](Process::link) makes two processes fail together, unless one [traps exits](Process::trap_exit).
 //! - A panic is logged with its pid, name and source location. The first node installs a panic hook for that, which
 //!   calls the previous one. If you set your own hook, do so before that.
+//!
+//! # Smaller differences from the BEAM
+//!
+//! `docs/reference/semantics.md` has the guarantees and the main differences.
+//!
+//! | situation | BEAM | Beamline |
+//! | --- | --- | --- |
+//! | `rex` or `net_kernel` is killed | the VM halts | the service restarts |
+//! | `global_name_server` is killed | the VM halts | the node stops |
+//! | `rpc:block_call` | blocks `rex` | blocks only other `block_call`s |
+//! | an integer over 64 KiB is printed | decimal | hexadecimal, which takes linear time |
+//! | a node name has a character other than ASCII letters, digits, `_` and `-` before the `@` | the node does not start, and peers with such names are rejected | the node starts with a warning, and accepts such peers |
+//! | `process_info` | shows messages, dictionary, heap and reductions | shows no messages, dictionary or heap; reductions count received messages |
+//! | priority messages (OTP 28) | can overtake, if the recipient opts in | arrive in order |
+//!
+//! # C and Java nodes
+//!
+//! **A peer gets only the signals that it supports.** Nodes built on libei or Jinterface support messages, links and
+//! exit signals, so server calls work. A monitor on such a node fires only when the connection closes, with
+//! `noconnection`; a call to a missing server therefore times out. Function calls and spawns fail with
+//! `CallError::Refused` and the reason `notsup`. Messages to aliases are dropped.
 
 #[doc(inline)]
 pub use beamline_node::{

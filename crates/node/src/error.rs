@@ -54,6 +54,11 @@ pub enum StartError {
 /// The error returned when a call fails.
 ///
 /// The message names the function or server and its node: `no reply from Pricing.quote/1 on shop@host within 5s`.
+///
+/// OTP's protocol cannot tell a missing server from one that exits with a bare `noproc` during the call. A Rust server
+/// whose `call` stops with that reason therefore reports `{noproc, during_call}`. A BEAM server does not, and neither
+/// does one that a link takes down. A server that forwards another's raw `{error, {badarg, Why}}` also looks as if it
+/// had not run. Services and entities have neither gap.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {

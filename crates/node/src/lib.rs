@@ -59,6 +59,31 @@
 //!
 //! The field `severity` holds the remote level. The fields `node`, `pid`, `mfa`, `file` and `line` show the origin, if
 //! the event includes it. Other metadata is dropped, and reports are printed as Erlang terms.
+//!
+//! # Security
+//!
+//! `docs/deploy/security.md` explains what a peer can do, and how to protect a cluster.
+//!
+//! The handshake exchanges MD5 digests of the cookie and a random challenge, never the cookie itself.
+//! [`Node::set_cookie`], [`NodeBuilder::cookie_for`] and `-setcookie NODE COOKIE` set a different cookie for one peer.
+//! A `--cookie-file` that everyone can read, such as a release's `releases/COOKIE`, causes a warning.
+//!
+//! The protocol allows a relay attack, against Erlang and Beamline nodes alike. The dialing node authenticates first,
+//! so an attacker who gets a node to dial them can forward another node's challenge and use the response to connect to
+//! that node.
+//!
+//! Two of the built-in functions have side effects. `net_kernel:set_net_ticktime` changes the node's tick time, so any
+//! member can make it notice dead peers later or drop idle ones. `global:resolve_it/4` kills or notifies the processes
+//! in a name conflict, which a peer can also do with signals.
+//!
+//! Only local programs can register nodes with epmd, dump its state or stop it. A gossip `secret` hides node names from
+//! eavesdroppers, but does not authenticate senders. A replayed datagram can make a node dial a former member. The
+//! number of such dials is limited.
+//!
+//! Input is validated before memory is allocated for it. Pending handshakes are limited in number and time, and there
+//! are limits on message size, atoms, nesting depth and compressed data. The parsers of terms, distribution traffic,
+//! epmd, gossip, presence, service and entity frames, announcements, lease records, Elixir code and notebooks are
+//! fuzzed.
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

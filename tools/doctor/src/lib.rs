@@ -23,6 +23,18 @@
 //!
 //! The doctor never joins the cluster. It connects as a hidden node whose name starts with `rem-`, or with a name that
 //! you choose. Reports never contain a cookie, only its length and the first digits of its hash.
+//!
+//! # Limits
+//!
+//! The `impact` check stops at these limits:
+//!
+//! | limit | value |
+//! | --- | --- |
+//! | run time | an eighth of `--timeout`, or until the doctor disconnects |
+//! | memory | 64 MiB |
+//! | registered names, and Cachex caches | 50 000 each |
+//! | rings or supervisors of one library | 100 |
+//! | a supervisor whose options are read | 1 MiB, and 1 s for its reply |
 
 mod check;
 pub mod code;

@@ -3,7 +3,7 @@
 //! The parser follows Elixir's own (`elixir_tokenizer` and `elixir_parser`), and errors are worded like those in IEx.
 //! The evaluator supports what you typically type to inspect a system: literals, operators, patterns, `case`, `fn`,
 //! `|>`, `for`, and about 300 functions from `Kernel`, `Enum`, `String`, `Map` and other modules. Constructs such as
-//! `defmodule`, `quote` and `receive` parse but cannot be evaluated. See `docs/reference/shell-language.md` for the full list.
+//! `defmodule`, `quote` and `receive` parse but cannot be evaluated. See this crate's `shell-language.md` for the full list.
 //!
 //! This crate does no I/O and uses no clocks or threads. Expressions run in the calling process. Calls to functions
 //! that are not built in are passed to the host, which can forward them to another node.
@@ -101,6 +101,9 @@
 //!
 //! [`Limits`] bound the length and nesting of the source, the number of evaluation steps, and the size and nesting of
 //! values. No input can make this crate panic, recurse beyond those limits or run forever.
+//!
+//! An expression that exceeds a limit fails with an error that names it. That is a `SyntaxError` for the length and
+//! nesting of the source, and otherwise a `SystemLimitError`.
 
 // The only mutable state inside a value is its reference and memory counters.
 #![allow(clippy::mutable_key_type, reason = "the counters inside values do not affect their ordering")]

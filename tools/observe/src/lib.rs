@@ -22,6 +22,55 @@
 //!   notices that after its `net_ticktime`.
 //! - While a viewer shows a BEAM node, one process there holds the `scheduler_wall_time` flag, which the node resets
 //!   when its last holder exits. No other system flag is changed.
+//!
+//! # Limits
+//!
+//! These limits apply to the observer, the dashboard, `top` and `record`. They keep a query cheap on a node of any
+//! size.
+//!
+//! | Query | Time limit | Size limit |
+//! | --- | --- | --- |
+//! | A sample | 3 s per call | Only counters and node lists are read |
+//! | Processes, top, checks | 10 s | One pass over the processes. Without `observer_backend`, 50 000 processes and 5 s per 1000 |
+//! | The process tree of an application | 5 s | 2000 entries, 64 levels and 10 000 checked links. A Rust node reports its first 1000 processes |
+//! | Ports | 5 s | Refused above 50 000 ports. Above 5000 sockets of the `socket` module, those are only counted |
+//! | ETS tables | 5 s | Refused above 200 000 tables |
+//! | Process contents | 15 s | See the next section |
+//! | Everything else | 5 s per call | One pass over the modules, names, applications or connections, or over one process's links |
+//!
+//! # What the tools show and copy
+//!
+//! Every script that a tool runs on your BEAM nodes is in `tools/scripts`. The node interprets them, so they add no
+//! module.
+//!
+//! The tools show no more of an application's value than the node's own logger or `inspect` would.
+//!
+//! | tool | what it shows | raw terms |
+//! | --- | --- | --- |
+//! | `logs` | What the node's log handler would write | `--raw` |
+//! | `trace` | Arguments, results and exceptions, through the node's `inspect` | `--raw` |
+//! | `--reveal` | State, dictionary and messages, through the node's `inspect`. `format_status` also applies to the state. | never |
+//! | `rpc` | The node's `inspect` | `--raw`, `-o erlang` |
+//! | `rpc -o json` | The fields of a struct that its `Inspect` implementation prints as `name: value`. If there are none, the inspected text. Elixir's own structs keep all fields. | `--raw` |
+//! | lists, pages and recordings | Process labels and names, up to their first struct | never |
+//!
+//! A term loses the sharing of its subterms when the VM copies it, so a process of 300 KB can hold a value whose copy
+//! takes 80 MB. The tools measure a value first where OTP allows that, and otherwise make one copy at a time:
+//!
+//! | tool | protection | what remains |
+//! | --- | --- | --- |
+//! | `logs` | The process that logs formats the event, so only text is copied. | The work of the node's own filters and formatter, once more per event |
+//! | `trace` | One call at a time | One copy of one call's values, of any size |
+//! | `--reveal` of a state | The process measures its own state and dictionary. A copy of over 32 MiB is refused. | The process pauses while it measures, for about as long as a copy would take. What `format_status` adds is not measured. |
+//! | `--reveal` of a dictionary | The same for an idle `gen_server`, `gen_statem` or `gen_event`. Any process of over 32 MiB is refused. | For other processes, one copy of any size |
+//! | `--reveal` of messages | A process of over 64 MiB is refused. | One copy of the queue. Constants in it, such as persistent terms, are copied without having been counted. |
+//! | process lists and pages | None is needed from OTP 27. Before that, the page of a process of over 32 MiB omits its translated initial call. | Before OTP 27, each query copies process dictionaries, one at a time, to find the initial calls. |
+//! | `rpc`, shells and notebooks | None: they run your code. | Whatever the expression costs. `-o json` and `-o erlang` send the whole value. |
+//!
+//! A node serves one `--reveal` request at a time, across all tools. It kills the reading process after 10 s, or if its
+//! heap exceeds four times the limit. A process that is close to its own `max_heap_size` is copied without being
+//! measured. Exact measuring cannot be interrupted, so a random sample of the term comes first. It detects most terms
+//! whose sharing is nested so deeply that measuring would take minutes, but it can miss one.
 
 // | Module | Contents |
 // | --- | --- |

@@ -1,4 +1,4 @@
-//! Checks that `docs/reference/shell-language.md` and `h` document exactly the built-in functions.
+//! Checks that this crate's `shell-language.md` and `h` document exactly the built-in functions.
 
 use std::collections::BTreeMap;
 

@@ -36,7 +36,7 @@
 //! TLS and then plain text, and `allow` does the reverse; neither checks the certificate. The URL's `host`, `port`,
 //! `socket` and `socket_dir` parameters override its host and port. If it lists several hosts, the primary among them is
 //! used, and `target_session_attrs` must not ask for a standby. The section "Database URLs" in
-//! `docs/reference/configuration.md` lists all keys and variables. Those that are ignored cause a warning.
+//! `docs/reference/configuration.md` has the common keys and variables, and the others are below.
 //!
 //! The default channel reveals the cookie to anyone who can read the server's log or `pg_stat_activity`. Set
 //! `channel_name` on all nodes to avoid that.
@@ -46,6 +46,54 @@
 //! within 3 s.
 //!
 //! In Rust: `Postgres::default()`.
+//!
+//! # Further keys of a URL
+//!
+//! Stores and lease stores read their URLs in the same way. A variable applies where the URL has no value.
+//!
+//! | key | variable | meaning |
+//! | --- | --- | --- |
+//! | `socket_dir`, `socket` | | Ecto's keys for a socket's folder and for its path |
+//! | `requiressl` | `PGREQUIRESSL` | 1 means `require`, unless `sslmode` is set |
+//! | `ssl` | | Ecto's `true` means `require`, and `false` means `disable`. It overrides `sslmode`. |
+//! | `channel_binding` | `PGCHANNELBINDING` | `prefer` (default), `disable`, or `require`, which needs TLS and SCRAM |
+//! | `target_session_attrs` | `PGTARGETSESSIONATTRS` | `any`, `read-write` or `primary` |
+//! | `application_name`, `fallback_application_name` | `PGAPPNAME` | the name in `pg_stat_activity`; the default is `beamline` |
+//!
+//! Any other key, and any other variable of libpq, is ignored with one warning that does not show its value. The keys
+//! for Ecto's pool, such as `pool_size`, `timeout` and `queue_target`, are ignored without a warning.
+//!
+//! These keys decide when a server counts as gone. `PGCONNECT_TIMEOUT` also sets the last one.
+//!
+//! | key | default | meaning |
+//! | --- | --- | --- |
+//! | `keepalives` | 1 | 0 turns TCP's probes off |
+//! | `keepalives_idle`, `keepalives_interval`, `keepalives_count` | 1, 1, 2 | the seconds before the first probe and between probes, and the number of probes; 0 uses the system's value |
+//! | `tcp_user_timeout` | the time that the probes take, so 3000 | Linux only: the milliseconds that sent data can stay unacknowledged or unread; 0 uses the system's value |
+//! | `connect_timeout` | | the seconds for connecting and logging in at each address, at least 2. Without it, or with 0, an address has 3 s to accept the connection, and all hosts share 10 s (the strategy's `deadline`). |
+//!
+//! # Differences from `psql`
+//!
+//! A host creates a new store in a database that has none. So Beamline ignores the following settings, which a shell or
+//! another program can leave in the environment. It warns about them, and names them in connection errors.
+//!
+//! | ignored | what to do |
+//! | --- | --- |
+//! | `PGPORT`, if the URL has a host | put the port in the URL |
+//! | `hostaddr`, `PGHOSTADDR`, `service`, `PGSERVICE` | name the server in the URL |
+//! | `user`, `password` or `dbname` in the query, if the part before the `?` has one too | keep only one |
+//! | `PGOPTIONS`, unless it only has timeouts and settings for memory, the planner, logging and the like | put `search_path` or `role` in the URL's `options` |
+//!
+//! The other differences are:
+//!
+//! - `sslmode=require` verifies the certificate. To encrypt without that, use `prefer`, with `channel_binding=require`
+//!   to rule out plain text.
+//! - A verified certificate needs a subject alternative name, and must not be a CA's own certificate.
+//! - `allow` and `prefer` do not use `sslrootcert`, and files in `~/.postgresql` are not read.
+//! - The default host is `localhost`, not a Unix socket.
+//! - If a pooler refuses `PGOPTIONS`, Beamline connects without it.
+//! - The form `host=db dbname=shop` is not accepted.
+//! - As in Ecto, a password can contain `@`, and `+` in the query is a space. Percent-encode `/`, `?` and `&`.
 
 mod session;
 
