@@ -11,6 +11,10 @@
 //!
 //! The program is an Erlang port: it exchanges frames with the VM over two pipes, and exits when they close. A process
 //! has only one such pair, so this crate keeps its state in statics.
+//!
+//! Only the VM holds the program's pipes, so there is no socket, epmd or authentication. The OS closes them when either
+//! side dies, so both notice a crash. Distribution would add OTP's `rpc` overhead to every call, and a Unix socket
+//! would still need a port to watch the program.
 
 #![cfg(unix)]
 
@@ -50,6 +54,9 @@ pub fn serve(module: Module) -> ! {
 /// Like [`serve`], but runs `init` before the first call. The supervisor waits for it, and an error fails the start.
 ///
 /// `init` receives the program's node if the child spec has the option `:node`. That node drains when the child stops.
+///
+/// Share what it sets up through a `OnceLock`. A service that keeps its pool in a `tokio::sync::OnceCell` field, and
+/// fills it on first use, needs no setup.
 pub fn serve_with(module: Module, init: impl AsyncFnOnce(Option<Node>) -> Result<(), BoxError>) -> ! {
     serve_all([module], init)
 }
@@ -89,6 +96,9 @@ pub fn send(to: &Pid, message: &(impl Serialize + ?Sized)) -> Result<(), Raise> 
 ///
 /// The function runs in a new process, which is killed if you drop the future. The call has no timeout. In a function
 /// that is exported with `Module::blocking`, wait with `tokio::runtime::Handle::current().block_on(..)`.
+///
+/// The process has the `$callers` and `Logger` metadata of the method's caller, so Ecto's sandbox works, unless you
+/// call from a spawned task.
 ///
 /// # Errors
 /// Fails with the function's exception, which `?` passes on to your own caller. It also fails if the function is not allowed,

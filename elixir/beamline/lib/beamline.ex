@@ -11,6 +11,66 @@ defmodule Beamline do
   separate OS process, so it cannot crash or block the VM. If it crashes, this child restarts it.
 
   If the module runs on other nodes instead, start `Beamline.Service` in place of this child. The calls stay the same.
+
+  ## Failures
+
+  | event | the caller | the program |
+  | --- | --- | --- |
+  | an argument has the wrong type | raises `ArgumentError` | keeps running |
+  | the method has a fault | raises a `RuntimeError`, or what a `Raise` says | keeps running |
+  | the function panics | exits with `{:panic, message}` | keeps running |
+  | the function is at its limit | exits with `{:overloaded, mfa}` | keeps running |
+  | the call times out, by default after 5 s | exits with `{:timeout, mfa}` | cancels the call |
+  | the caller exits | | cancels the call within about 100 ms |
+  | the program crashes | exits at once with `{{:program_exited, status}, mfa}` | is restarted |
+  | the program waits for its restart | exits at once with `{{:program_down, cause}, mfa}` | |
+  | a cancelled call holds the reader, a Tokio worker, or its place in a `limit` or among the `cpu_bound` calls for 5 s more | other callers exit with `{:program_stuck, mfa}` | is stopped and restarted |
+  | the supervisor stops | exits with `{:shutdown, mfa}` | exits without finishing its calls, or is killed after 1 s |
+  | the VM is killed | | exits within about 100 ms, even if all its workers are stuck |
+
+  A crash does not reach your supervisor. The child restarts the program at once. If it fails again within 10 s, the
+  pause starts at 100 ms and doubles up to `:max_backoff`, by default 5 s. Only a failure of the first start fails the
+  child. The program ignores SIGTERM, SIGINT and SIGHUP, because systemd sends its signal to every process while the VM
+  is still draining.
+
+  A process that `main` starts before `serve` inherits the pipes. A crash then takes up to 0.4 s to notice, or 1.2 s
+  without `/proc`, and its status is `:unknown`.
+
+  OS processes that your program starts are not stopped with it. In a pool, a crash only fails that program's calls.
+
+  The arguments of a call, a result, a message and a stream item can each be up to 512 MiB. One over 32 KiB travels in
+  parts, and small ones pass in between. With a program that was built with Beamline 0.1.0, they wait.
+
+  ## Logs
+
+  `tracing` events go to `Logger`, filtered by the level that `Logger` had when the program started. Their fields follow
+  the message, as in `cannot save error="disk full"`. An event in a method has its caller's metadata, such as
+  `request_id`. The fields also become metadata, along with `:beamline`, `:target`, `:file` and `:line`. A field that
+  `Logger` reserves gets a prefix, as in `:rust_time`. Spans are not forwarded. Output from `println!` and from child
+  processes goes to standard error.
+
+  ## Joining the cluster
+
+  By default the program opens no socket, whether or not the VM is distributed. With `node: :pricing`, it also starts a
+  node on the VM's host, connects it to the VM, and serves its module as a service. `serve_with` receives that node.
+  When its supervisor stops the program, the node drains for up to 8 s. The name and cookie travel through the pipe,
+  never on the command line. The node inherits `-proto_dist` and `-ssl_dist_optfile`, so a VM with TLS needs the crate's
+  feature `tls`.
+
+  If another VM's program on the host has that name, the node appends its VM's name, as in `pricing_shop`. The members
+  of a pool append their number. Under a VM without epmd, the node always appends the VM's name and is rust-only,
+  because no other VM could find its port.
+
+  Without the option `:visibility`, the program follows `BEAMLINE_VISIBILITY`.
+
+  ## Release tasks
+
+  `bin/shop eval` starts no application, so a release task starts the child itself:
+
+  ```elixir
+  Application.load(:shop)
+  {:ok, _} = Beamline.start_link(name: Pricing, crate: "native/pricing")
+  ```
   """
 
   alias Beamline.{Call, Callbacks, Failure, Instances, NodeSettings, Options, Pool, Program, Resource}
@@ -126,6 +186,8 @@ defmodule Beamline do
       Beamline.with_instance(:tenant_a, fn -> Pricing.quote(order) end)
 
   It exits with `:noproc` if there is no such instance.
+
+  To pass the instance on, the child's pid is added to `$callers`.
   """
   @spec with_instance(GenServer.name(), (() -> result)) :: result when result: var
   defdelegate with_instance(name, work), to: Instances

@@ -15,6 +15,11 @@ defmodule Beamline.Resource do
 
   A call goes to the instance or replica that has the value, if the handle is one of its arguments. If the handle is inside a
   list or a map, pass it as the option `:to` of `Beamline.call/4`.
+
+  Handles that one call uses together must be in one program, so open the later ones with `:to` too. A handle of another
+  type raises an `ArgumentError`.
+
+  A program can have a million open handles. One owner's 1000th causes a warning, and so does each further power of ten.
   """
 
   alias Beamline.Reply

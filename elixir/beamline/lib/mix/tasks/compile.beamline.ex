@@ -15,6 +15,37 @@ defmodule Mix.Tasks.Compile.Beamline do
     * `:platform` - the key to look up in `:prebuilt`. Defaults to this machine's, such as `"linux-x86_64"`.
     * `:prebuilt` - programs to use instead of building, as `[name: %{platform => {file_or_url, sha256}}]`.
     * `:cacertfile` - the CA certificates for downloads. Defaults to those of the OS.
+
+  ## Reloading
+
+  A program that has changed is restarted after `recompile` in IEx, which fails its running calls and closes its
+  resources. Phoenix's code reloader does the same if the endpoint's `:reloadable_compilers` starts with `:beamline`.
+  `mix beamline.new` adds that.
+
+  ## Cross-compiling
+
+  To cross-compile, set `beamline: [target: "aarch64-unknown-linux-gnu"]` in `mix.exs`, or `CARGO_BUILD_TARGET`. If the
+  program cannot run on the build machine, the compiler builds it a second time to generate the module. `:platform`
+  selects a prebuilt program for another platform.
+
+  ## Without a Rust toolchain
+
+  `cargo xtask dist` builds static programs and their `SHA256SUMS`. List them in the project in `mix.exs`:
+
+  ```elixir
+  beamline: [
+    prebuilt: [
+      pricing: %{
+        "linux-x86_64" => {"https://example.com/pricing-0.1.0-linux-x86_64", "9f86d081..."},
+        "macos-aarch64" => {"vendor/pricing-0.1.0-macos-aarch64", "60303ae2..."}
+      }
+    ]
+  ]
+  ```
+
+  `mix compile` fetches the program for its own platform once, and checks the checksum before it runs it. On a platform
+  without an entry, it builds the crate. HTTPS servers are verified against the system's CAs, or against `:cacertfile`.
+  A download follows up to 5 redirects, times out after 5 minutes, and ignores proxy variables.
   """
 
   use Mix.Task.Compiler
