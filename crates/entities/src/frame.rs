@@ -2,6 +2,13 @@
 //!
 //! A channel keeps the order of the frames that have the same *lane*, which is the shard for all frames about one.
 //! `docs/internals/entity-protocol.md` describes the exchange.
+//!
+//! Version 1 has the kinds 1 to 8. The capability `requests` adds `Request`, `Failure` and `Unknown`, and `waits` adds
+//! `Wait`. Only the announcement has a version byte. It is sent first, and after every change. A cast's reply is empty,
+//! and so is the page after the last state.
+//!
+//! Callers ignore unknown kinds and map keys. A host ignores an unknown header below 128, and refuses a higher one or
+//! an unknown mode. Such a request must never be sent as a `Call`.
 
 use std::sync::Arc;
 use std::time::Duration;

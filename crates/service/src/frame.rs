@@ -2,6 +2,27 @@
 //!
 //! `call` is 0 if the frame belongs to no call. The payload is a term in the external format, unless its kind says
 //! otherwise. `Beamline.Frame` is the Elixir side, and `docs/internals/service-protocol.md` describes the exchange.
+//!
+//! A service uses these kinds:
+//!
+//! | kind | from | payload |
+//! | --- | --- | --- |
+//! | 2 `CALL`, 3 `STREAM` | client | `<<Milliseconds:32, Size:16, Trace:Size/binary, Term/binary>>`. The term is `{Function, Arguments}`, and 0 ms means no deadline. The trace is empty or an encoded carrier. A stream's last argument is `#{beamline_sink => Integer}`. |
+//! | 4 `DEMAND` | client | how many more items the stream may send, up to 255 |
+//! | 5 `CANCEL` | client | ignored. A cancelled or expired call gets no reply. |
+//! | 7 `READY` | replica | `#{idempotent => [{Function, Arity}]}`, where a stream's arity includes its last argument. It is sent again if the functions change. An Elixir replica adds `idempotent_without_sink`, with the functions' own arities, which takes precedence. |
+//! | 9 `RETURN`, 11 `ITEM` | replica | the value |
+//! | 10 `RAISE` | replica | `{Class, Reason, Stack}` |
+//! | 12 `MESSAGE` | replica | `{Pid, Message}`, which the client delivers |
+//! | 14 `PROBE` | both | ignored. The replica answers each probe. |
+//! | 15 `REFUSED` | replica | `{draining \| not_understood \| overloaded, {Class, Reason, Stack}}`. The call did not run. |
+//! | 16 `PART` | both | the next bytes of this call's frames |
+//! | 17 `RESOURCE` | replica | the id of a resource in the call's next reply or item. The client monitors the caller as its owner. |
+//! | 18 `CLOSE` | client | the id of a resource. It gets a `RETURN` once the value is dropped. The end of a session closes all its resources. |
+//!
+//! A frame over 32 KiB travels in parts of 64 KiB, and so do the later frames of its call until it has been sent. Up to
+//! eight calls take turns, and up to 16 messages of small frames go before each part. Each end drops the frames of a
+//! cancelled call that it has not begun to send.
 
 use std::time::Duration;
 

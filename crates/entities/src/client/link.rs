@@ -1,4 +1,9 @@
 //! The process that exchanges frames with one host.
+//!
+//! A host counts as *silent* if no byte has arrived from its node for 1 s, despite a probe. Its requests then wait. A
+//! full link is not silence: while the answer waits behind other data, that data counts, and while the probe does, the
+//! host sends heartbeats. What the caller itself has written never counts, because the kernel of a frozen host still
+//! takes it.
 
 use std::sync::Arc;
 use std::task::Waker;

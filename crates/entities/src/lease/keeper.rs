@@ -1,4 +1,10 @@
 //! The loop that keeps one host's entry in a store's record up to date.
+//!
+//! - A request without a response is sent again after a tenth of the lease time, and dropped after a third. A write is
+//!   not sent again before twice the duration of the last one.
+//! - In PostgreSQL, a write releases the record's lock without waiting for the disk or a standby. A second statement
+//!   finds the host's new `renewed`, and waits for both. Only then does the write count.
+//! - A node renews all of its leases at the same moment, so that PostgreSQL gets one statement for them.
 
 use std::pin::pin;
 use std::sync::Arc;

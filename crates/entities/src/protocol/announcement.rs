@@ -1,4 +1,11 @@
 //! What a host tells all other nodes about itself.
+//!
+//! Hosts share a kind if their *layouts* are equal: the number of shards, the use of leases, and an optional
+//! *requirement*. Version 1 would ignore the last, so an announcement with one is nested in a decoy with 4093 shards.
+//! Such hosts then stand by, and their callers find no owner.
+//!
+//! On a busy machine, a host collects its inputs before it announces again: for the duration of its last step times the
+//! number of its listeners, and for at most 1 s or a tenth of its lease time.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

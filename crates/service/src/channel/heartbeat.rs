@@ -2,6 +2,10 @@
 //!
 //! On a full link, the client's probe waits behind other data, in the node's queue and in the kernel's. Only the receiving
 //! end can tell that this data is being read. It must stay quiet once nothing arrives, or it would hide a broken link.
+//!
+//! A service's client counts only its own session's batches, since a replica can be stuck on a node that is alive. A
+//! replica therefore counts as frozen if its node's other traffic delays them for the whole freeze time. Elixir
+//! replicas, and Rust replicas older than the second release of 0.1.2, send no heartbeats.
 
 use std::time::Duration;
 

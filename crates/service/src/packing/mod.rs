@@ -1,7 +1,49 @@
 //! Calls whose maps travel without their keys, which spares the calling VM a lookup in its atom table for each key.
 //!
 //! The caller sends the layouts, and this module only converts between packed bytes and ordinary terms. It knows no Rust
-//! types, so a function cannot tell the two forms apart. `docs/internals/service-protocol.md` has the format.
+//! types, so a function cannot tell the two forms apart.
+//!
+//! # Format
+//!
+//! A replica offers it with `packing => 1` in `READY`.
+//!
+//! In the place of `Arguments` stands `<<0, Size:16, Layouts:Size/binary>>`, followed by 0 and the packed arguments, or
+//! by an ordinary encoded list. `Layouts` is the encoded term `{[Layout], ReplyLayout}`, of up to 8 KiB. Each call has
+//! it, so a retry needs no earlier frame. The reply is `<<131, 0, Packed/binary>>`, or an ordinary term.
+//!
+//! | layout | bytes |
+//! | --- | --- |
+//! | `integer`, `float` | 64 bits |
+//! | `binary`, `any` | a 16-bit size, and the binary or the encoded term |
+//! | `boolean` | 0 or 1 |
+//! | `{optional, integer}`, and the same for `float` and `binary` | 1 and the value, or for `nil`, 0 and a zero or an empty binary |
+//! | `{atom, Name}` | none |
+//! | `{tuple, [Layout]}`, `{map, [{Key, Layout}]}` | the values in this order |
+//! | `{list, Layout}` | a 32-bit size in bytes, and each element followed by a 0 |
+//! | `{union, [Layout]}` | the member's index as a byte. Unless all members are atoms, a 32-bit size and the value follow. |
+//!
+//! `newest_packing => 2` in `READY` adds two things. The first is these layouts, which consist of signed integers:
+//!
+//! | layout | bytes |
+//! | --- | --- |
+//! | `date` | 2 for the year, and 1 each for the month and the day |
+//! | `time` | 1 each for the hour, the minute and the second, 3 for the microsecond, and 1 for its precision |
+//! | `naive_date_time`, `utc_date_time` | those of a date and a time |
+//! | `decimal` | 1 for the sign, 8 for the coefficient, and 2 for the exponent |
+//!
+//! The Mix package puts each into a union with `any`, which takes other zones and larger numbers. It sends such a call
+//! to an older peer as a plain term.
+//!
+//! The second is *trimmed* arguments, whose maps have lost the keys that their layouts lack. They start with
+//! `<<1, Fingerprint:32>>` instead of 0. The fingerprint is a hash of the parameters' types, which the generator has
+//! put into the module. If the called method has another one, it may read more fields, so it does not run. The reply is
+//! then `<<131, 1>>`, and the caller sends the call again untrimmed. A method has no fingerprint if one of its structs
+//! would notice an unknown key. Neither has an entity's, because its call can be passed on to a host with another
+//! release.
+//!
+//! Each end sends a plain term if its value does not fit. So it does for arguments over 256 KiB, a reply over 1 MiB,
+//! `{error, Reason}`, streams and calls with an idempotency key. Arguments that expand beyond 64 MiB break the
+//! protocol.
 
 mod layout;
 mod pack;

@@ -3,6 +3,10 @@
 //! It *holds* new requests, and refuses them as moved once it has stopped. It still runs those that some stopping shard
 //! waits for, or entities that call each other could never finish. An entity that has stopped restarts for that, with
 //! its saved state.
+//!
+//! In a `WAIT` frame, a depth above 0 means that a stopping entity waits for the request, directly or through others,
+//! so the host runs it. Beyond 64 it refuses it as a cycle. If an entity is still busy after 1 s, the shard's other
+//! entities work as usual until it has caught up. That time doubles with each repeat.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

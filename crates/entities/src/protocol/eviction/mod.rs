@@ -3,6 +3,21 @@
 //! Such a host trusts a shard for [`TRUST_TIME`] after it has sent a write that the shard's fence let through. So another host can
 //! *evict* it at any time: it moves the shards into its own entry as *seized*, replaces their fences, and frees them once that trust
 //! has run out. A wrong suspicion only costs a reload. To keep it rare, a suspect can first answer by writing its entry.
+//!
+//! A suspect is a host with shards that neither the evictor nor any responding peer hears. A living host writes its
+//! entry as soon as it misses a peer, which is its answer.
+//!
+//! | the suspect | is evicted if its entry stays the same for |
+//! | --- | --- |
+//! | has a successor with the same node name | no time. A name on loopback also needs the same `machine`. |
+//! | has closed its connection | 250 ms |
+//! | is silent, or is one of several hosts of which the evictor hears none | 1 s and its `patience` |
+//! | has answered, or was never met | its renewal interval more than that |
+//!
+//! Each wait grows by three times the duration of the evictor's own slow requests, and starts over after a second
+//! without a read. A host raises its `patience` whenever it survives an eviction. A host without an entry that hears
+//! nobody only evicts a lone host, and only a new host evicts one of its own name. No host evicts one with a longer
+//! lease than its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

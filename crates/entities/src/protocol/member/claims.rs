@@ -2,6 +2,9 @@
 //!
 //! A host takes a shard without an owner only after every responding host has confirmed its claim, and all members hear the
 //! same ones. Hosts that are all connected therefore never run a shard twice. After a partition they do, and one copy stops.
+//!
+//! A member only confirms a claim if it knows no owner. For 3 s after it has lost a peer that may know other owners, a
+//! host claims nothing. Of two claims, the lower host id wins.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,9 @@
 //! A host that drains, or has lost its lease, offers its shards to the hosts that respond. That needs no agreement, so no third
 //! host can hold it up.
+//!
+//! If a successor falls silent before it has the last page, the owner picks another. For the first half of the drain,
+//! at most 32 shards with states are on their way at a time. A host without a successor keeps its entities while it or
+//! a peer announces `finishes_calls`, for up to three quarters of the drain.
 
 use std::time::Duration;
 

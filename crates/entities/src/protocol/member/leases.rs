@@ -1,4 +1,8 @@
 //! What a lease store adds to placement: a shard only runs while the store's record names this host.
+//!
+//! A host removes a shard from its entry before it offers it, if the store responds within 0.5 s. A host without a
+//! lease *parks* its shards: it keeps their states. States count only if no host has run the shard under a later token.
+//! A write whose response was lost can have issued tokens that never ran, so an offer lists those.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

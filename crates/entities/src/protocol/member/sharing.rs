@@ -3,6 +3,36 @@
 //! A copy has all the same contents at first, and a logical replica even keeps receiving the original's writes. Two hosts only
 //! share a store if each can read what the other has just written, so each host announces whose entries it finds there. The most
 //! senior host with a lease is the *witness* for the others.
+//!
+//! | a host and its witness | the host |
+//! | --- | --- |
+//! | have each other's entries | becomes a member, even if it stood by before |
+//! | have both lacked the other's entry for 3 s and a fifth of the lease time | stands by, and passes requests on |
+//! | have had an entry in only one direction for 3 s and three fifths of the lease time | does the same |
+//!
+//! The second wait is longer because a witness that has lost a shared store announces its old entries until its lease
+//! lapses. A wait starts over if the host loses its own lease, or has no witness. A new host lists no other host's
+//! entry until it is confirmed, so two hosts on one copy do not confirm each other.
+//!
+//! A witness of the first 0.1.2 announces no entries. The host must see it renew while the host's own entry stays in
+//! the record. That does not happen on a replica, where each write of the original replaces the whole record.
+//!
+//! A copy of stored entities holds data, so their hosts are more careful when there is no witness:
+//!
+//! | the host | takes its own database for the right one |
+//! | --- | --- |
+//! | stands by | once the other hosts have left with a drain |
+//! | is new, and its witness has drained | at once |
+//! | is new, and its witness was a member that has crashed or fallen silent before the verdict | after three lease times |
+//! | is new, and the other hosts have lost their leases | after three lease times |
+//! | is a member, or has met none | at once |
+//!
+//! A waiting host is no witness. So a host that restarts on the original becomes a member although it is younger, and
+//! then confirms or denies the waiting one. The direction of a replication decides nothing: once the members run on a
+//! replica, a new host on the original stands by.
+//!
+//! A host that waits or stands by does not evict its peers. On a replica, its fences would collide with the original's
+//! and stop the replication.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,6 +2,11 @@
 //!
 //! No clocks are compared. A host counts its lease from before its own write. The others count it from after they have
 //! read that write, and then remove the host with a write that fails if it has renewed.
+//!
+//! - A host only adds its entry if the record is empty, or it hears one of the hosts there.
+//! - A host that could not read the record for half of the lease time gives the others that long to renew.
+//! - The host that removes an expired entry lists its shards under `abandoned`, until a host takes them.
+//! - On Linux and macOS, the lease's clock counts the time that the machine is suspended.
 
 mod evictions;
 mod renewal;
