@@ -1,18 +1,47 @@
 //! The guides of the manual. Each starts with a problem, shows a complete example, and then gives the rules.
 //!
-//! The rest of the manual, with deployment, the tools and the semantics, starts at `docs/README.md` in the repository.
+//! The rest of the manual starts at `docs/README.md` in the repository. The guides refer to these parts of it.
+//!
+//! # The Mix package
+//!
+//! Elixir calls services and entities through the package in `elixir/beamline`. Add it to `deps`, with the URL of your
+//! clone:
+//!
+//! ```text
+//! {:beamline, git: "file:///path/to/beamline", subdir: "elixir/beamline"}
+//! ```
+//!
+//! It can also run a Rust program under a supervisor; see `docs/start/mix-package.md`. Its calls have the telemetry
+//! spans `[:beamline, :call]` and `[:beamline, :stream]`; see `docs/start/elixir-callers.md`.
+//!
+//! # Tools
+//!
+//! | command | what it does | page |
+//! | --- | --- | --- |
+//! | `beamline bindings rust NODE MODULE` | prints typed calls for a module of a running node | `docs/tools/bindings.md` |
+//! | `beamline doctor NODE` | explains why a node cannot connect or commit | `docs/tools/doctor.md`, `docs/reference/error-codes.md` |
+//! | `beamline dashboard NODE` | shows a cluster in the browser, and serves its metrics | `docs/tools/dashboard.md` |
+//!
+//! # Database URLs
+//!
+//! A PostgreSQL URL has the keys of `psql`, such as `sslmode=verify-full`, `sslrootcert` and `connect_timeout`. The
+//! `PG` variables apply where it has no value; see `docs/reference/configuration.md`.
+//!
+//! # Examples
+//!
+//! Each file in `examples/` answers one question. Run one with `cargo run -p examples --example nightly`.
 
 // This module only exists in the documentation. A link definition here overrides the page's own, which names a file.
 
 /// [access]: crate::guide::calls#access-rules
 /// [resources]: crate::service::Resource
-/// [telemetry]: crate::guide
-/// [mix]: crate::guide
-/// [bindings]: crate::guide
+/// [telemetry]: crate::guide#the-mix-package
+/// [mix]: crate::guide#the-mix-package
+/// [bindings]: crate::guide#tools
 /// [entities]: crate::guide::entities
 /// [discovery]: crate::guide::discovery
 /// [limits]: crate::node::Limits
-/// [metrics]: crate::guide
+/// [metrics]: crate::guide::metrics
 /// [trace]: crate::guide::tracing
 /// [methods]: crate::guide::methods
 ///
@@ -22,7 +51,7 @@ pub mod services {}
 
 /// [service]: crate::guide::services
 /// [semantics]: crate::CallError
-/// [bindings]: crate::guide
+/// [bindings]: crate::guide#tools
 ///
 #[doc = include_str!("../docs/guide/calls.md")]
 pub mod calls {}
@@ -31,7 +60,7 @@ pub mod calls {}
 pub mod terms {}
 
 /// [names]: crate::guide::names_and_groups
-/// [semantics]: crate::guide
+/// [semantics]: crate::guide::semantics
 ///
 #[doc = include_str!("../docs/guide/processes.md")]
 pub mod processes {}
@@ -45,8 +74,8 @@ pub mod processes {}
 #[doc = include_str!("../docs/guide/names-and-groups.md")]
 pub mod names_and_groups {}
 
-/// [mix]: crate::guide
-/// [metrics]: crate::guide
+/// [mix]: crate::guide#the-mix-package
+/// [metrics]: crate::guide::metrics
 /// [trace]: crate::guide::tracing
 /// [methods]: crate::guide::methods
 /// [stored]: crate::guide::stored_entities
@@ -77,7 +106,7 @@ pub mod shutdown {}
 /// [jobs]: crate::guide::jobs
 /// [methods]: crate::guide::methods
 /// [state]: crate::guide::stored_entities#changing-the-state
-/// [storage]: crate::guide
+/// [storage]: crate::guide::storage#upgrades
 /// [stored]: crate::guide::stored_entities
 ///
 #[doc = include_str!("../docs/guide/upgrades.md")]
@@ -89,7 +118,7 @@ pub mod upgrades {}
 #[cfg(any(not(doctest), feature = "opentelemetry"))]
 pub mod tracing {}
 
-/// [broken link]: crate::guide
+/// [broken link]: crate::guide::semantics#one-broken-link
 ///
 #[doc = include_str!("../docs/guide/testing.md")]
 #[cfg(any(not(doctest), all(feature = "testing", unix)))]
@@ -113,9 +142,9 @@ pub mod applications {}
 /// [entity]: crate::guide::entities
 /// [events]: crate::guide::events
 /// [jobs]: crate::guide::jobs
-/// [parked]: crate::guide
+/// [parked]: crate::guide::storage#work-that-fails
 /// [methods]: crate::guide::methods
-/// [storage]: crate::guide
+/// [storage]: crate::guide::storage
 ///
 #[doc = include_str!("../docs/guide/stored-entities.md")]
 #[cfg(any(not(doctest), all(feature = "app", feature = "stored")))]
@@ -127,14 +156,40 @@ pub mod stored_entities {}
 #[doc = include_str!("../docs/guide/events.md")]
 pub mod events {}
 
-/// [alarms]: crate::guide::stored_entities
-/// [examples]: crate::guide
-/// [failover]: crate::guide::stored_entities
-/// [limits]: crate::guide::stored_entities
+/// [alarms]: crate::guide::stored_entities#alarms
+/// [examples]: crate::guide#examples
+/// [failover]: crate::guide::stored_entities#when-a-host-fails
+/// [limits]: crate::guide::stored_entities#limits
 /// [methods]: crate::guide::methods
-/// [operators]: crate::guide
+/// [operators]: crate::guide::storage#work-that-fails
 /// [stored]: crate::guide::stored_entities
 ///
 #[doc = include_str!("../docs/guide/jobs.md")]
 #[cfg(any(not(doctest), all(feature = "stored", feature = "testing")))]
 pub mod jobs {}
+
+/// [stored]: crate::guide::stored_entities
+/// [urls]: crate::guide#database-urls
+/// [outbox]: crate::guide::jobs#a-message-from-your-own-transaction
+/// [querying]: crate::guide::stored_entities#querying
+/// [erasing]: crate::guide::stored_entities#erasing-a-persons-data
+/// [metrics]: crate::guide::metrics
+/// [commit]: crate::guide::stored_entities#one-commit
+///
+#[doc = include_str!("../docs/deploy/storage.md")]
+pub mod storage {}
+
+/// [codes]: crate::guide#tools
+/// [lost]: crate::guide::entities#when-state-is-lost
+/// [failover]: crate::guide::stored_entities#when-a-host-fails
+/// [dashboard]: crate::guide#tools
+/// [doctor]: crate::guide#tools
+///
+#[doc = include_str!("../docs/reference/metrics.md")]
+pub mod metrics {}
+
+/// [limits]: crate::node::Limits
+/// [leaving]: crate::guide::discovery#when-a-node-leaves-the-list
+///
+#[doc = include_str!("../docs/reference/semantics.md")]
+pub mod semantics {}
