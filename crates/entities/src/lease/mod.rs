@@ -150,6 +150,9 @@ impl Leases {
     ///
     /// A node renews its lease five times in this time. If it cannot, it asks its processes to stop after 60 % of it, and
     /// kills them after 90 %.
+    ///
+    /// In Kubernetes, only one of several overlapping renewals succeeds. Raise this time if a read and a write together
+    /// take longer than about half of it, divided by the number of hosts.
     pub fn lease_time(mut self, time: Duration) -> Leases {
         self.time = time.clamp(Duration::from_secs(1), Duration::from_secs(3600));
         self
