@@ -26,6 +26,7 @@ mod error;
 #[cfg(feature = "axum")]
 mod http;
 mod launch;
+mod log_format;
 #[cfg(feature = "axum")]
 mod metrics;
 #[cfg(feature = "axum")]
@@ -59,7 +60,7 @@ pub fn init_logging() {
     let has_colours = stderr().is_terminal() && env::var_os("NO_COLOR").unwrap_or_default().is_empty();
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_target(false).with_ansi(has_colours);
     // Reporting a failed write would panic, so a closed pipe or a full disk would end whichever task logs next.
-    let log = log.log_internal_errors(false);
+    let log = log.log_internal_errors(false).map_event_format(log_format::WithMethod);
     let _ = log.with_writer(stderr).finish().with(beamline_logs::layer()).try_init();
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Debug, Write};
 
+use beamline_node::internal::hosting::MethodName;
 use tracing::Event;
 use tracing::field::Field;
 
@@ -17,7 +18,11 @@ pub(crate) fn format(event: &Event<'_>) -> String {
             name => write!(text, "{separator}{name}={value:?}"),
         });
     });
-    if result.is_ok() { text.0 } else { text.0 + "..." }
+    let mut line = if result.is_ok() { text.0 } else { text.0 + "..." };
+    if let Some(name) = MethodName::current() {
+        let _ = write!(line, " in={name}");
+    }
+    line
 }
 
 struct BoundedText(String);

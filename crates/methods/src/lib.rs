@@ -30,6 +30,7 @@ pub use service::{ItemSink, ServiceCall, ServiceStream};
 pub mod internal {
     pub use beamline_bindings::declaration::{Declaration, Method, Mode, Parameter, Subject};
     pub use beamline_node::internal::hosting::{mark_alias, mark_method};
+    pub use beamline_service::internal::mark_service;
     pub use beamline_term::internal::ignores_other_fields;
     pub use serde;
 
@@ -39,7 +40,7 @@ pub mod internal {
     };
     pub use crate::failure::IntoOutcome;
     pub use crate::refusal::Reply;
-    pub use crate::service::{FaultLog, call, finish_call, publish, stream};
+    pub use crate::service::{call, finish_call, publish, stream};
     pub use crate::value::{Given, NotResult, Probe, Returned, is_default, is_nil, parameter_shape, value_shape};
 }
 

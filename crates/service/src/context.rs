@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use beamline_node::Raise;
-use beamline_node::internal::hosting::CALL_CONTEXT;
+use beamline_node::internal::hosting::{self, CALL_CONTEXT};
+use beamline_node::{Module, Raise};
 use beamline_term::{Pid, serde};
 use tokio::sync::Semaphore;
 
@@ -79,8 +79,13 @@ pub fn call_timeout() -> Option<Duration> {
     CallContext::current()?.timeout
 }
 
+/// Makes a module's functions log their faults, and adds their names to their log lines.
+pub fn mark_service(module: &Module) {
+    hosting::mark_service(module, || crate::is_cancelled() || stream_has_ended());
+}
+
 /// Returns whether the running call is a stream whose reader has stopped.
-pub fn stream_has_ended() -> bool {
+fn stream_has_ended() -> bool {
     CallContext::current().is_some_and(|call| call.demand.as_ref().is_some_and(Semaphore::is_closed))
 }
 

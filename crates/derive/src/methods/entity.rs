@@ -189,6 +189,10 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, 
     let timers = block.helper("Timers");
     let timer_methods = requests(block).filter(|method| method.attributes.has("timer")).map(timer_method);
     let decoders = requests(block).map(decoder);
+    let names = requests(block).map(|Method { ident, names, .. }| {
+        let name = names.last();
+        quote!(__Request::#ident(_) => #name)
+    });
     let handlers = requests(block).map(handler);
     let hooks = HOOKS.into_iter().map(|names| hook(block, names)).collect::<Result<Vec<_>>>()?;
     let storage = if stored.is_some() { quote!(::beamline::stored::internal::Effects) } else { quote!(()) };
@@ -226,6 +230,10 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, 
                     #(#decoders,)*
                     _ => __Result::Err(__serde::de::Error::unknown_variant(__method, &[])),
                 }
+            }
+
+            fn beamline_method(__request: &__Request) -> &'static str {
+                match *__request { #(#names,)* }
             }
 
             async fn beamline_handle(&mut self, __request: __Request, __cx: &mut ::beamline::Context<Self>) -> __support::Handled {

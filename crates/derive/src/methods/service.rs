@@ -149,13 +149,14 @@ fn client_method(method: &Method) -> TokenStream {
 
 fn module(block: &Block, implementor: &Type, name: &LitStr) -> Result<TokenStream> {
     let doc = documentation(block.attributes.doc());
-    let exports = block.exported().map(|method| export(method, implementor, name)).collect::<Result<Vec<_>>>()?;
+    let exports = block.exported().map(|method| export(method, implementor)).collect::<Result<Vec<_>>>()?;
     Ok(quote! {
         impl ::core::convert::From<#implementor> for ::beamline::Module {
             fn from(__service: #implementor) -> Self {
                 let __service = ::std::sync::Arc::new(__service);
                 let mut __module = ::beamline::Module::new(#name) #doc;
                 #(#exports)*
+                __support::mark_service(&__module);
                 __module
             }
         }
@@ -167,7 +168,7 @@ fn documentation(text: String) -> Option<TokenStream> {
 }
 
 /// Exports a method under each of its names and arities.
-fn export(method: &Method, implementor: &Type, service: &LitStr) -> Result<TokenStream> {
+fn export(method: &Method, implementor: &Type) -> Result<TokenStream> {
     let own_name = &method.names[method.names.len() - 1];
     let all = method.parameters.len();
     let original = add_function(method, implementor, own_name, all);
@@ -189,10 +190,7 @@ fn export(method: &Method, implementor: &Type, service: &LitStr) -> Result<Token
             code.extend(quote!(__module = __support::mark_alias(#alias, (#own_name, #arity));));
         }
     }
-    Ok(quote!({
-        static __FAULTS: __support::FaultLog = __support::FaultLog::new(#service, #own_name);
-        #code
-    }))
+    Ok(code)
 }
 
 /// Adds a function that takes the method's first `count` parameters.
@@ -214,7 +212,7 @@ fn add_function(method: &Method, implementor: &Type, name: &str, count: usize) -
     // The types are those of the client, so an alias cannot hide a refusal from it.
     let value = &method.result.value;
     let refusal = method.result.refusal();
-    let run = quote_spanned!(ident.span()=> __support::finish_call::<#value, #refusal>(#outcome, &__FAULTS));
+    let run = quote_spanned!(ident.span()=> __support::finish_call::<#value, #refusal>(#outcome));
     let (function, body) = match method.is_async {
         true => ("function", quote!({ #share async move { #run } })),
         false if method.attributes.has("cpu_bound") => ("cpu_bound", run),

@@ -56,6 +56,9 @@ pub trait EntityType: Sized + Send + 'static {
     fn beamline_decode<'de, A: SeqAccess<'de>>(method: &str, values: A) -> Result<Self::Request, A::Error>;
 
     #[doc(hidden)]
+    fn beamline_method(request: &Self::Request) -> &'static str;
+
+    #[doc(hidden)]
     fn beamline_handle(
         &mut self,
         request: Self::Request,

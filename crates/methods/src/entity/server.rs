@@ -3,7 +3,7 @@
 use std::panic::resume_unwind;
 use std::pin::pin;
 
-use beamline_node::internal::hosting;
+use beamline_node::internal::hosting::{self, MethodName};
 use beamline_node::{Answer, Caller, GenServer, Next, Process};
 use beamline_term::{Term, escape_controls};
 use tracing::{error, warn};
@@ -21,13 +21,21 @@ impl<E: EntityType> EntityServer<E> {
         if self.cx.must_stop { Next::stop() } else { Next::Wait }
     }
 
+    fn name(method: &'static str) -> MethodName {
+        MethodName::new(E::Client::KIND, method)
+    }
+
+    fn handle(&mut self, request: E::Request) -> impl Future<Output = Handled> + Send {
+        Self::name(E::beamline_method(&request)).scope(self.state.beamline_handle(request, &mut self.cx))
+    }
+
     fn log_fault(&self, method: &str, fault: &str) {
         error!(kind = E::Client::KIND, id = ?self.cx.id().to_string(), method, "a method has failed: {}", escape_controls(fault));
     }
 
     /// Runs a method whose result no caller waits for.
     async fn run_unattended(&mut self, method: &'static str, request: E::Request) -> Next {
-        match self.state.beamline_handle(request, &mut self.cx).await {
+        match self.handle(request).await {
             Handled::Done(_) => {}
             Handled::Refused(_) => {
                 warn!(kind = E::Client::KIND, id = ?self.cx.id().to_string(), method, "a method has refused a cast")
@@ -46,7 +54,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
 
     async fn init(&mut self, me: &mut Process) -> Next {
         self.cx.pid = Some(me.pid().clone());
-        match self.state.beamline_start(&mut self.cx).await {
+        match Self::name("on_start").scope(self.state.beamline_start(&mut self.cx)).await {
             Ok(()) => self.next(),
             Err(fault) => Next::Stop(Term::from(fault.to_string()).into()),
         }
@@ -56,7 +64,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         let Some(caller) = hosting::reply_handle(caller) else {
             return Err("call an entity by its id, not by its pid").into();
         };
-        let handled = hosting::catch_payload(pin!(self.state.beamline_handle(call.request, &mut self.cx))).await;
+        let handled = hosting::catch_payload(pin!(self.handle(call.request))).await;
         match handled {
             Ok(Handled::Done(reply) | Handled::Refused(reply)) => caller.reply(&reply),
             Ok(Handled::Fault(fault)) => {
@@ -81,7 +89,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
     }
 
     async fn terminate(&mut self, _: &Term, _: &mut Process) {
-        if let Err(fault) = self.state.beamline_stop(&mut self.cx).await {
+        if let Err(fault) = Self::name("on_stop").scope(self.state.beamline_stop(&mut self.cx)).await {
             self.log_fault("on_stop", &fault.to_string());
         }
     }

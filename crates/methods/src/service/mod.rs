@@ -1,7 +1,6 @@
 //! What `#[service]` builds on. A method is a function of a `Module`, and its client wraps the service's `Client`.
 
 mod call;
-mod fault_log;
 mod stream;
 
 use beamline_bindings::declaration::Method;
@@ -10,17 +9,16 @@ use beamline_term::Term;
 use beamline_term::serde::to_term;
 
 pub use self::call::{ServiceCall, call};
-pub use self::fault_log::FaultLog;
 pub use self::stream::{ItemSink, ServiceStream, stream};
 use crate::failure::{Failure, Outcome};
 use crate::refusal::Reply;
 
 /// Converts a method's result into that of an exported function.
-pub fn finish_call<T, R>(outcome: Outcome<T, R>, faults: &FaultLog) -> Result<Reply<T, R>, Raise> {
+pub fn finish_call<T, R>(outcome: Outcome<T, R>) -> Result<Reply<T, R>, Raise> {
     match outcome {
         Ok(value) => Ok(Reply(Ok(value))),
         Err(Failure::Refused(refusal)) => Ok(Reply(Err(refusal))),
-        Err(Failure::Fault(error)) => Err(faults.raise(error)),
+        Err(Failure::Fault(error)) => Err(error.downcast::<Raise>().map_or_else(Raise::from, |raise| *raise)),
     }
 }
 

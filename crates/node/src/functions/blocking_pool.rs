@@ -11,7 +11,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tracing::Span;
 
-use super::{CallFuture, Raise};
+use super::{CallFuture, MethodName, Raise, method_name};
 use crate::process::CaughtPanic;
 
 /// A value that follows a call to the thread that runs it.
@@ -51,6 +51,8 @@ pub(crate) fn has_blocking_jobs() -> bool {
 pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Raise> {
     let mut task = JoinSet::new();
     let span = Span::current();
+    let method = MethodName::current();
+    let work = move || method_name::CURRENT.sync_scope(method, work);
     let waiter = Arc::new(());
     let weak = Arc::downgrade(&waiter);
     let context = CALL_CONTEXT.try_with(Option::clone).unwrap_or_default();

@@ -1,6 +1,7 @@
 //! Runs calls that arrive in the frames of a port or a service. The rules for where a call runs are the same.
 
 use std::any::Any;
+use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
@@ -71,10 +72,11 @@ impl DispatchedCall {
         let RunningCall { future, function } = &mut self.call;
         let function = function.as_ref().filter(|found| found.runs_inline() && self.size <= MAX_INLINE_ARGUMENTS)?;
         let started_at = Instant::now();
-        let polled = pin!(exit_on_panic(future, Some(&function.mfa))).poll(&mut Context::from_waker(Waker::noop()));
+        let call = poll_fn(|context| function.poll(future, context));
+        let polled = pin!(exit_on_panic(call, Some(&function.mfa))).poll(&mut Context::from_waker(Waker::noop()));
         function.record_inline(started_at.elapsed(), polled.is_ready());
         let Poll::Ready(outcome) = polled else { return None };
-        Some(outcome.inspect_err(|raise| function.warn_of_bad_argument(raise)))
+        Some(outcome.inspect_err(|raise| function.log_failure(raise)))
     }
 
     /// Runs the call to its end.

@@ -1,13 +1,15 @@
 //! An exported function: where its calls run, and the warnings about them.
 
 use std::future::poll_fn;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use tracing::warn;
+use beamline_term::escape_controls;
+use tracing::{error, warn};
 
-use super::{CallFuture, Handler, InlineScore, Raise, blocking_pool};
+use super::{CallFuture, Handler, InlineScore, MethodName, Raise, blocking_pool, method_name};
 use crate::process::Mfa;
 use crate::warning_limit::WarningLimit;
 
@@ -38,6 +40,14 @@ pub(crate) struct ExportedFunction {
     probation: AtomicU8,
     blocking_warnings: WarningLimit,
     argument_warnings: WarningLimit,
+    service: OnceLock<ServiceMethod>,
+}
+
+/// What a function of a service needs to log its faults.
+struct ServiceMethod {
+    /// An error is the normal way for a method to stop once its caller has left.
+    has_caller_left: fn() -> bool,
+    faults: WarningLimit,
 }
 
 impl ExportedFunction {
@@ -50,7 +60,22 @@ impl ExportedFunction {
             probation: AtomicU8::new(0),
             blocking_warnings: WarningLimit::default(),
             argument_warnings: WarningLimit::default(),
+            service: OnceLock::new(),
         })
+    }
+
+    pub(super) fn mark_service(&self, has_caller_left: fn() -> bool) {
+        self.service.get_or_init(|| ServiceMethod { has_caller_left, faults: WarningLimit::new() });
+    }
+
+    /// Polls one of this function's calls. The log lines of a service's function get its name.
+    #[inline]
+    pub(crate) fn poll(&self, call: &mut CallFuture, context: &mut Context<'_>) -> Poll<Result<Vec<u8>, Raise>> {
+        if self.service.get().is_none() {
+            return call.as_mut().poll(context);
+        }
+        let name = MethodName::new(self.mfa.module, self.mfa.function);
+        method_name::CURRENT.sync_scope(Some(name), || call.as_mut().poll(context))
     }
 
     /// Returns whether the next call can run in the reader task.
@@ -94,13 +119,13 @@ impl ExportedFunction {
     async fn measure(self: Arc<Self>, mut call: CallFuture) -> Result<Vec<u8>, Raise> {
         let mut started_at = (!self.is_process()).then(Instant::now);
         let outcome = poll_fn(|context| {
-            let polled = call.as_mut().poll(context);
+            let polled = self.poll(&mut call, context);
             if let Some(started_at) = started_at.take() {
                 self.record_in_task(started_at.elapsed(), polled.is_ready());
             }
             polled
         });
-        outcome.await.inspect_err(|raise| self.warn_of_bad_argument(raise))
+        outcome.await.inspect_err(|raise| self.log_failure(raise))
     }
 
     #[cold]
@@ -111,14 +136,20 @@ impl ExportedFunction {
         }
     }
 
-    /// Logs a failed call if its arguments were the cause. A cast has no caller that would see the error.
+    /// Logs a service's fault, and any call with bad arguments. A cast has no caller that would see the error.
     #[cold]
-    pub(crate) fn warn_of_bad_argument(&self, raise: &Raise) {
+    pub(crate) fn log_failure(&self, raise: &Raise) {
         let Mfa { module, function, arity } = self.mfa;
-        if let Some(cause) = raise.cause()
-            && let Some(suppressed) = self.argument_warnings.admit(Instant::now())
+        if let Some(cause) = raise.cause() {
+            if let Some(suppressed) = self.argument_warnings.admit(Instant::now()) {
+                warn!(module, function, arity, suppressed, "cannot decode the arguments of a call: {cause}");
+            }
+        } else if let Some(ServiceMethod { has_caller_left, faults }) = self.service.get()
+            && !has_caller_left()
+            && let Some(suppressed) = faults.admit(Instant::now())
         {
-            warn!(module, function, arity, suppressed, "cannot decode the arguments of a call: {cause}");
+            let fault = raise.message();
+            error!(service = module, method = function, suppressed, "a method has failed: {}", escape_controls(&fault));
         }
     }
 }

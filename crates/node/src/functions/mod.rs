@@ -12,6 +12,7 @@ mod docs;
 mod explain;
 mod exported;
 mod inline_score;
+mod method_name;
 mod policy;
 mod raise;
 mod table;
@@ -34,6 +35,7 @@ pub use closure::{BlockingFunction, Function};
 use docs::Signature;
 use exported::{ExportedFunction, Placement};
 use inline_score::InlineScore;
+pub use method_name::MethodName;
 use policy::Policy;
 pub use raise::{Kind, Raise, Refusal};
 pub(crate) use table::{FunctionNameRef, FunctionTable};
@@ -255,6 +257,12 @@ impl Module {
 
     pub(crate) fn name(&self) -> &'static str {
         self.name
+    }
+
+    pub(crate) fn mark_service(&self, has_caller_left: fn() -> bool) {
+        for entry in self.functions.values() {
+            entry.function.mark_service(has_caller_left);
+        }
     }
 
     fn last_entry(&mut self) -> Option<&mut Entry> {

@@ -157,6 +157,12 @@ impl Raise {
         }
     }
 
+    /// Returns the message of an Elixir exception, or describes any other reason.
+    pub(super) fn message(&self) -> String {
+        let message = self.reason.as_map().and_then(|fields| fields.get(&Term::atom("message"))?.as_str());
+        message.map_or_else(|| self.to_string(), str::to_owned)
+    }
+
     /// Creates the error for arguments of the wrong type.
     pub(crate) fn function_clause() -> Raise {
         Raise::error(Term::atom("function_clause"))

@@ -20,7 +20,7 @@ use crate::config::Limits;
 use crate::connection::TickTime;
 use crate::destination::Destination;
 use crate::functions::dispatcher::DispatchedCall;
-pub use crate::functions::{CALL_CONTEXT, CallContext, Refusal, THREAD_GUARD};
+pub use crate::functions::{CALL_CONTEXT, CallContext, MethodName, Refusal, THREAD_GUARD};
 use crate::functions::{CallerInfo, FunctionNameRef, Module, Raise, apply};
 use crate::metrics::ElapsedSince;
 use crate::node::Node;
@@ -172,6 +172,11 @@ pub fn port_fingerprint(
 /// Makes the most recently added function a hidden alias, which shares the policy of `original`.
 pub fn mark_alias(module: Module, original: (&'static str, usize)) -> Module {
     module.alias_of(original)
+}
+
+/// Makes a module's functions log their faults, unless the caller has left, and adds their names to their log lines.
+pub fn mark_service(module: &Module, has_caller_left: fn() -> bool) {
+    module.mark_service(has_caller_left);
 }
 
 /// Returns a module's name.

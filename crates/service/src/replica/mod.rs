@@ -51,6 +51,7 @@ struct Exports {
 pub(crate) async fn serve(node: &Node, module: Module) -> Result<(), PgError> {
     let pg = node.pg(SCOPE)?;
     let name = hosting::module_name(&module);
+    crate::context::mark_service(&module);
     node.export(module);
     let replicas = hosting::extension::<Replicas>(node);
     node.export(status_module(Arc::downgrade(&replicas)));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use beamline_methods::Context;
 use beamline_methods::internal::{Environment, Handled, finish_request, new_context, storage, storage_mut};
-use beamline_node::internal::hosting::describe_panic;
+use beamline_node::internal::hosting::{MethodName, describe_panic};
 use beamline_term::escape_controls;
 use futures_util::FutureExt;
 use tokio::time::timeout;
@@ -80,7 +80,8 @@ impl<E: StoredEntity> Loaded<E> {
             }
         }
         if Absence::of(&loaded.row).is_some_and(|absence| absence.is_new) {
-            let import = timeout(IMPORT_TIMEOUT, loaded.state.beamline_start(&mut loaded.cx));
+            let name = MethodName::new(session.host.kind, "import");
+            let import = timeout(IMPORT_TIMEOUT, name.scope(loaded.state.beamline_start(&mut loaded.cx)));
             let import = import.map(|result| finish_request(result.unwrap_or_else(|elapsed| Err(elapsed.into()))));
             let handled = guard(session, None, import).await?;
             let imported = match loaded.resolve_jobs(session, handled).await? {
@@ -125,10 +126,14 @@ impl<E: StoredEntity> Loaded<E> {
         effects.jobs.clear();
         let message = task.filter(|task| !task.queue.is_alarm());
         let handled = match work {
-            Work::Method(request) => guard(session, message, self.state.beamline_handle(request, &mut self.cx)).await?,
+            Work::Method(request) => {
+                let name = MethodName::new(session.host.kind, E::beamline_method(&request));
+                guard(session, message, name.scope(self.state.beamline_handle(request, &mut self.cx))).await?
+            }
             Work::GiveUp(alarm, error) => {
                 let handler = self.state.beamline_give_up(alarm, error, &mut self.cx).map(finish_request);
-                Box::pin(guard(session, None, handler)).await?
+                let name = MethodName::new(session.host.kind, "on_give_up");
+                Box::pin(guard(session, None, name.scope(handler))).await?
             }
         };
         self.resolve_jobs(session, handled).await

@@ -277,13 +277,13 @@ fn try_inline<'a>(
     }
     let Some(function) = function.as_deref().filter(|function| function.runs_inline()) else { return (None, None) };
     let mut context = Context::from_waker(Waker::noop());
-    let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut context)));
+    let polled = catch_unwind(AssertUnwindSafe(|| function.poll(future, &mut context)));
     let now = Instant::now();
     let elapsed = now - started_at;
     function.record_inline(elapsed, !matches!(polled, Ok(Poll::Pending)));
     let exit = match polled {
         Ok(Poll::Ready(outcome)) => {
-            let outcome = outcome.inspect_err(|raise| function.warn_of_bad_argument(raise));
+            let outcome = outcome.inspect_err(|raise| function.log_failure(raise));
             calls.context.metrics().served.record(outcome.is_ok(), elapsed);
             Some(ExitReason::new(outcome, tag))
         }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use beamline_node::Node;
-use beamline_node::internal::hosting::{continue_trace, describe_panic};
+use beamline_node::internal::hosting::{MethodName, continue_trace, describe_panic};
 use futures_util::FutureExt;
 use metrics::{Gauge, Histogram, gauge, histogram};
 use tokio::sync::{Notify, Semaphore};
@@ -72,6 +72,7 @@ impl Executor {
         let span = continue_trace(carrier, || format!("{}.{}", self.kind, self.names[0]));
         let limit = self.limits.timeout.unwrap_or(DEFAULT_TIMEOUT);
         let work = AssertUnwindSafe(async { (self.function)(entity_id, assignment).await }).catch_unwind();
+        let work = MethodName::new(self.kind, self.names[self.names.len() - 1]).scope(work);
         let started = Instant::now();
         self.running.fetch_add(1, Relaxed);
         self.running_gauge.increment(1);
