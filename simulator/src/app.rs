@@ -52,7 +52,6 @@ pub(crate) enum GlobalMode {
 pub(crate) enum Discovery {
     Gossip,
     List(Vec<Host>),
-    #[cfg(test)]
     Custom(Topology),
 }
 
@@ -95,7 +94,6 @@ impl App {
         }
         let topology = match config.discovery {
             Discovery::Gossip => Topology::new("gossip", SimulatedGossip(interface)),
-            #[cfg(test)]
             Discovery::Custom(topology) => topology,
             Discovery::List(hosts) => {
                 Topology::new("list", beamline_cluster::Epmd::new(hosts.into_iter().map(Host::node_name)))

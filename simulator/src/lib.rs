@@ -8,7 +8,7 @@
 //! | `otp` | a model of OTP's `global`, for peers that stand in for BEAM nodes |
 //! | `fault` | the faults and their random selection |
 //! | `ledger`, `check` | the record of what really happened, and the checks against it |
-//! | [`chaos`], [`entities`], [`scale`] | the three kinds of run |
+//! | [`chaos`], [`changing_lists`], [`entities`], [`scale`] | the kinds of run |
 //!
 //! Nothing here may use a real socket, clock or second thread. The binary seeds the process's entropy source, so
 //! `rand::random`, `HashMap` and `tokio::select!` are deterministic.
@@ -36,6 +36,12 @@
 //!
 //! Every fourth seed adds rust-only and hidden nodes. Unless the run uses gossip, a rust-only node knows one visible
 //! node and must find the others itself. Global names are checked separately for each visibility.
+//!
+//! # Changing lists
+//!
+//! With `--lists`, running nodes leave and enter the discovery lists, and some members never prune. No connection may
+//! close while each list has such a member or has lost all its nodes at once. At the end, an unlisted node falls silent
+//! or loses its keepers, and must be disconnected. `--lying-keepers` shows that the first check can fail.
 //!
 //! # Entities
 //!
@@ -126,8 +132,7 @@
 
 mod app;
 mod broken_link;
-#[cfg(test)]
-mod changing_lists;
+pub mod changing_lists;
 pub mod chaos;
 mod check;
 pub mod entities;

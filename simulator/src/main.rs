@@ -12,7 +12,7 @@ use cap::Cap;
 use clap::Parser;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use simulator::{Violation, chaos, entities, scale, trace};
+use simulator::{Violation, changing_lists, chaos, entities, scale, trace};
 
 #[global_allocator]
 static HEAP: Cap<System> = Cap::new(System, usize::MAX);
@@ -43,6 +43,12 @@ struct Arguments {
     /// Run stored entities, on a store that applies writes late, twice or without answering
     #[arg(long, conflicts_with_all = ["otp", "mixed", "hours", "scale", "entities", "operations"])]
     stored: bool,
+    /// Change the discovery lists of running nodes, some of which never prune
+    #[arg(long, conflicts_with_all = ["otp", "mixed", "hours", "scale", "entities", "operations", "stored"])]
+    lists: bool,
+    /// Make those nodes report that they prune, to see that the checks find it
+    #[arg(long, requires = "lists")]
+    lying_keepers: bool,
     /// Add one kind of trouble that a production database has
     #[arg(long, requires = "stored")]
     trouble: Option<entities::stored::Trouble>,
@@ -94,13 +100,29 @@ fn main() -> ExitCode {
 }
 
 fn run(
-    Arguments { seed, nodes, otp, mixed, entities, operations, stored, trouble, plant, hours, scale, .. }: Arguments,
+    Arguments {
+        seed,
+        nodes,
+        otp,
+        mixed,
+        entities,
+        operations,
+        stored,
+        lists,
+        lying_keepers,
+        trouble,
+        plant,
+        hours,
+        scale,
+        ..
+    }: Arguments,
 ) -> Result<String, Violation> {
     let population = chaos::Population { visible: nodes, otp, mixed: mixed || nodes.is_none() && seed % 4 == 0 };
     let before = HEAP.allocated();
     // A new thread has not drawn any entropy yet, and frees its thread-local caches when it exits.
     let simulation = std::thread::spawn(move || match scale.zip(nodes) {
         Some((shape, nodes)) => scale::run(shape, nodes, || HEAP.allocated()),
+        None if lists => changing_lists::run(nodes, lying_keepers),
         None if entities => entities::run(nodes),
         None if stored => entities::stored::run(nodes, trouble, plant),
         None if operations => entities::operations::run(nodes, seed % 2 == 0),

@@ -21,6 +21,7 @@ The trace of a failure is saved in target/traces.
   --otp N         How many of the nodes follow OTP's `global` [default: random]
   --mixed         Add rust-only and hidden nodes [default: for every fourth seed, unless --nodes is given]
   --entities      Run entities with and without leases, instead of the usual activity
+  --lists         Change the discovery lists of running nodes, some of which never prune
   --operations    Check that entities keep their state through overlapping operations
   --stored        Run stored entities, on a store that applies writes late, twice or without answering
   --trouble KIND  Add trouble to that store: standby, old-primary, copy, culprits, evictions or jobs

@@ -185,3 +185,14 @@ fn long_each_planted_defect_of_a_store_is_found() {
         assert!((1..=30).any(finds), "{defect}");
     }
 }
+
+#[test]
+fn heavy_changing_lists_pass_with_fixed_seeds() -> Result<(), String> {
+    (1..=8).try_for_each(|seed| simulate(&format!("{seed} --lists")).map(drop))
+}
+
+#[test]
+fn heavy_keepers_that_claim_to_prune_are_found() {
+    let mut failures = (1..=8).filter_map(|seed| simulate(&format!("{seed} --lists --lying-keepers")).err());
+    assert!(failures.any(|failure| failure.contains("has a keeper was disconnected")));
+}

@@ -2,58 +2,15 @@
 
 use std::time::Duration;
 
-use beamline_cluster::{Reports, Running, StartFailure, Strategy, Topology};
-use beamline_node::Visibility::{self, Hidden, RustOnly, Visible};
-use tokio::sync::watch;
+use beamline_node::Visibility::{Hidden, RustOnly, Visible};
 
+use super::{Directory, SETTLE};
+use crate::app::AppConfig;
 use crate::app::GlobalMode::{Beamline, Otp};
-use crate::app::{AppConfig, Discovery};
 use crate::network::Host;
 use crate::regressions::{config, start};
 use crate::world::World;
 use crate::{Violation, check};
-
-/// Longer than the grace period and a review, and shorter than the tick time.
-const SETTLE: Duration = Duration::from_secs(25);
-
-/// A strategy that polls a list of machines, which the script changes.
-#[derive(Clone, Debug)]
-struct Directory(watch::Sender<Vec<u16>>);
-
-impl Directory {
-    fn new(hosts: &[u16]) -> Directory {
-        Directory(watch::Sender::new(hosts.to_vec()))
-    }
-
-    fn list(&self, hosts: &[u16]) {
-        self.0.send_replace(hosts.to_vec());
-    }
-
-    fn pruner(&self, visibility: Visibility) -> AppConfig {
-        let discovery = Discovery::Custom(Topology::new("directory", self.clone()));
-        AppConfig { discovery, ..config(Beamline, visibility, 0) }
-    }
-
-    fn keeper(&self) -> AppConfig {
-        let discovery = Discovery::Custom(Topology::new("directory", self.clone()).prune(false));
-        AppConfig { discovery, ..config(Beamline, Visible, 0) }
-    }
-}
-
-impl Strategy for Directory {
-    fn name(&self) -> &str {
-        "Directory"
-    }
-
-    fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
-        let hosts = self.0.subscribe();
-        let query = move || {
-            let names = hosts.borrow().iter().map(|host| Host(*host).node_name()).collect();
-            std::future::ready(Ok::<_, String>(names))
-        };
-        Ok(Box::pin(async move { reports.poll(Duration::from_secs(1), query).await }))
-    }
-}
 
 /// A node that dials nobody, so that it does not undo a disconnect.
 fn passive() -> AppConfig {
