@@ -1,17 +1,16 @@
 //! An application's HTTP ports, and the routes that each of them serves.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
 use beamline_node::Node;
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
+use beamline_node::internal::listener::bind;
+use tokio::net::TcpListener;
 use tracing::info;
 
 use crate::error::Problem;
@@ -20,9 +19,6 @@ use crate::metrics::metrics_route;
 use crate::server::{serve_http, serve_probes};
 
 const DEFAULT_PORT: u16 = 4000;
-
-/// How long a listener on this machine may take to accept a connection.
-const CONNECT_TIME: Duration = Duration::from_millis(200);
 
 /// **Feature `axum`:** Returns the route `/readyz`, which answers 200 while the node [is ready](crate::is_ready), and 503 otherwise.
 pub fn readiness_route(node: &Node) -> Router {
@@ -127,36 +123,5 @@ impl Http {
                 Err(error) => return Err(Problem::Listen(address, error)),
             }
         }
-    }
-}
-
-async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    // Other systems, such as macOS, let one program bind 127.0.0.1 while another has the same port on 0.0.0.0.
-    if !cfg!(target_os = "linux") && address.port() != 0 && has_listener(address).await {
-        return Err(io::ErrorKind::AddrInUse.into());
-    }
-    TcpListener::bind(address).await
-}
-
-async fn has_listener(mut address: SocketAddr) -> bool {
-    if address.ip().is_unspecified() {
-        address.set_ip(if address.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() });
-    }
-    matches!(timeout(CONNECT_TIME, TcpStream::connect(address)).await, Ok(Ok(_)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn finds_a_listener_on_an_overlapping_address() -> io::Result<()> {
-        let socket = tokio::net::TcpSocket::new_v4()?;
-        socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
-        let wildcard = SocketAddr::from((Ipv4Addr::UNSPECIFIED, socket.local_addr()?.port()));
-        assert!(!has_listener(wildcard).await);
-        let _listener = socket.listen(1)?;
-        assert!(has_listener(wildcard).await);
-        Ok(())
     }
 }

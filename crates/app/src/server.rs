@@ -18,6 +18,7 @@ use axum::response::Response;
 use axum::serve::{IncomingStream, Listener};
 use beamline_node::Node;
 use beamline_node::internal::hosting::{self, Activity, Participant};
+use beamline_node::internal::listener::accept;
 use http_body_util::BodyExt;
 use tokio::net::TcpListener;
 use tokio::sync::{OwnedSemaphorePermit, watch};
@@ -169,7 +170,7 @@ impl Listener for Sockets {
     type Addr = SocketAddr;
 
     async fn accept(&mut self) -> (Self::Io, SocketAddr) {
-        let (stream, address) = Listener::accept(&mut self.listener).await;
+        let (stream, address) = accept(&self.listener).await;
         let place = self.limit.admit().await;
         let counted = Counted::new(&self.server, |server| &server.sockets);
         (Socket::new(stream, Arc::clone(&self.limit), (place, counted)), address)

@@ -69,8 +69,6 @@ pub(crate) struct Socket<Guard> {
 
 impl<Guard> Socket<Guard> {
     pub(crate) fn new(stream: TcpStream, limit: Arc<ConnectionLimit>, guard: Guard) -> Socket<Guard> {
-        // Otherwise the second part of a response would wait for the client's delayed ACK.
-        let _ = stream.set_nodelay(true);
         let state = State::Idle(Box::pin(Arc::clone(&limit).expire(HEADER_TIME)));
         Socket { stream, state, requests: Requests::default(), limit, _guard: guard }
     }
@@ -143,6 +141,7 @@ impl<Guard: Unpin> AsyncWrite for Socket<Guard> {
 
 #[cfg(test)]
 mod tests {
+    use beamline_node::internal::listener::accept;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
     use tokio::time::timeout;
@@ -152,7 +151,7 @@ mod tests {
     async fn connect() -> io::Result<(TcpStream, Socket<()>)> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let client = TcpStream::connect(listener.local_addr()?).await?;
-        Ok((client, Socket::new(listener.accept().await?.0, ConnectionLimit::for_probes(), ())))
+        Ok((client, Socket::new(accept(&listener).await.0, ConnectionLimit::for_probes(), ())))
     }
 
     async fn closes_within(seconds: u64, socket: &mut Socket<()>) -> bool {

@@ -115,6 +115,7 @@ mod ids;
 #[doc(hidden)]
 pub mod internal;
 mod limited_read;
+mod listener;
 pub mod metrics;
 mod node;
 pub mod probe;

@@ -71,6 +71,13 @@ impl Server {
     /// Starts the server. Fails unless all requested addresses can be bound, except that unavailable IPv6 addresses are
     /// skipped.
     pub async fn bind(options: ServerOptions) -> Result<Self, EpmdError> {
+        // A second server could hide the nodes of the first. A node that serves epmd has already tried to register.
+        for ip in addresses_to_bind(options.addresses.as_deref()) {
+            let address = SocketAddr::new(ip, options.port);
+            crate::listener::check_free(address)
+                .await
+                .map_err(|error| EpmdError::Bind { address, source: Arc::new(error) })?;
+        }
         Self::bind_for(options, None)
     }
 

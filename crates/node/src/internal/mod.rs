@@ -41,6 +41,11 @@ pub mod limited_read {
     pub use crate::limited_read::{MAX_DOCUMENT_MIB, MAX_SETTINGS_MIB, file, stream, utf8};
 }
 
+/// Binds TCP ports and accepts their connections.
+pub mod listener {
+    pub use crate::listener::{accept, bind};
+}
+
 /// Histogram bucket bounds for call durations, in seconds.
 pub const DURATION_BUCKETS: [f64; 14] =
     [1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0];

@@ -5,14 +5,13 @@ mod hangup;
 mod secrets;
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
+use beamline_node::internal::listener::bind;
 use beamline_node::internal::shutdown_signal;
 use beamline_web::{Password, ServeError, Token, Web};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
+use tokio::net::TcpListener;
 
 use crate::error::CliError;
 use crate::exit::Exit;
@@ -38,24 +37,6 @@ fn advice(error: &io::Error, address: SocketAddr) -> String {
         }
         _ => String::new(),
     }
-}
-
-/// Binds a port unless it answers on loopback. macOS lets one program listen on 127.0.0.1 and another on 0.0.0.0.
-async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    let local = match address.ip() {
-        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
-        ip => ip,
-    };
-    // Linux refuses by itself, and there a proxy's redirect can answer for a port that is free.
-    if !cfg!(target_os = "linux")
-        && address.port() != 0
-        && local.is_loopback()
-        && let Ok(Ok(_)) = timeout(Duration::from_millis(250), TcpStream::connect((local, address.port()))).await
-    {
-        return Err(io::ErrorKind::AddrInUse.into());
-    }
-    TcpListener::bind(address).await
 }
 
 /// A bound listener and its credentials, set up before the node starts.

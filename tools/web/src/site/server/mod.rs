@@ -4,7 +4,6 @@ mod connection_limit;
 mod write_timeout;
 
 use std::future::Future;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,6 +13,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use beamline_node::ErrorChain;
+use beamline_node::internal::listener::accept;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -61,39 +61,21 @@ pub(crate) async fn serve(listener: TcpListener, router: Router, shutdown: impl 
     let mut limiter = ConnectionLimiter::new(MAX_CONNECTIONS);
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
-        let accepted = tokio::select! {
+        let (stream, peer) = tokio::select! {
             () = &mut shutdown => break,
             () = limiter.reap() => continue,
-            accepted = listener.accept() => accepted,
+            accepted = accept(&listener) => accepted,
         };
-        match accepted {
-            Ok((stream, peer)) => {
-                if let Ok(local) = stream.local_addr() {
-                    let info = Arc::new(ConnectionInfo { local, peer, authenticated: AtomicBool::new(false) });
-                    limiter.admit(Arc::clone(&info), connection(stream, info, router.clone()));
-                }
-            }
-            Err(error) => {
-                tracing::debug!("cannot accept a connection: {error}");
-                // This usually means that file descriptors ran out. Wait for some to be released.
-                if !is_connection_error(&error) {
-                    tokio::time::sleep(Duration::from_millis(50)).await;
-                }
-            }
+        if let Ok(local) = stream.local_addr() {
+            let info = Arc::new(ConnectionInfo { local, peer, authenticated: AtomicBool::new(false) });
+            limiter.admit(Arc::clone(&info), connection(stream, info, router.clone()));
         }
     }
     drop(listener);
     limiter.shutdown(SHUTDOWN_GRACE).await;
 }
 
-fn is_connection_error(error: &io::Error) -> bool {
-    use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
-    matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset)
-}
-
 async fn connection(stream: TcpStream, info: Arc<ConnectionInfo>, router: Router) {
-    // Events are small and should be delivered immediately.
-    let _ = stream.set_nodelay(true);
     let service = service_fn(move |request: Request<Incoming>| {
         let mut request = request.map(Body::new);
         request.extensions_mut().insert(Arc::clone(&info));
