@@ -9,11 +9,11 @@ use axum::body::Body;
 use axum::extract::{ConnectInfo, Path, Request, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
-use axum::routing::get;
+use axum::routing::{get, post};
 use beamline::names::GlobalName;
 use beamline::node::NodeBuilder;
 use beamline::prelude::*;
-use beamline::stored::Store;
+use beamline::stored::{Job, JobError, Store};
 use beamline::{App, EntitySet};
 use beamline_node::internal::hosting::exports;
 use futures_util::{StreamExt, stream};
@@ -21,6 +21,7 @@ use hyper_util::rt::TokioIo;
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt;
 use tokio::time::sleep;
+use tracing::debug;
 
 /// Longer than a draining node accepts calls from its peers.
 const WORK_TIME: Duration = Duration::from_millis(1200);
@@ -49,6 +50,7 @@ struct Counter(u64);
 #[beamline::entity(kind = "counter")]
 impl Counter {
     pub async fn bump(&mut self) -> u64 {
+        debug!("counting");
         self.0 += 1;
         self.0
     }
@@ -65,6 +67,22 @@ struct Ledger(u64);
 
 #[beamline::entity(kind = "ledger", stored)]
 impl Ledger {
+    pub async fn close(&mut self, cx: &mut beamline::Context<Self>) {
+        debug!("closing");
+        cx.job("audit").audit(|ledger| ledger.audited());
+    }
+
+    #[job]
+    async fn audit(_job: Job<Self>) -> beamline::Outcome<u64, String> {
+        debug!("auditing");
+        Ok(1)
+    }
+
+    #[on_result]
+    async fn audited(&mut self, result: Result<u64, JobError<String>>) {
+        debug!("result {}", result.is_ok());
+    }
+
     pub async fn bump(&mut self) -> u64 {
         self.0 += 1;
         self.0
@@ -76,7 +94,9 @@ struct Work(Node);
 #[beamline::service(name = "Elixir.Work")]
 impl Work {
     pub async fn echo(&self, number: u64) -> u64 {
+        debug!("before the pause");
         sleep(Duration::from_millis(20)).await;
+        debug!("after the pause");
         number
     }
 
@@ -88,6 +108,7 @@ impl Work {
 
     #[blocking]
     pub fn block(&self) {
+        debug!("on a thread");
         block()
     }
 }
@@ -170,6 +191,7 @@ async fn start(State(web): State<Web>, Path(job): Path<String>) {
         "nested-call" => drop(tokio::spawn(work.nest().timeout(Duration::from_secs(600)))),
         "blocking-call" => drop(tokio::spawn(work.block().timeout(Duration::from_secs(600)))),
         "blocking-task" => drop(tokio::task::spawn_blocking(block)),
+        "job" => drop(web.ledgers.get("a").close().await),
         "blocked-runtime" => block(),
         _ => {
             for _ in 0..16 {
@@ -229,6 +251,7 @@ async fn main() -> beamline::Result<()> {
         .route("/stream/{when}", get(feed))
         .route("/upgrade/{when}", get(upgrade))
         .route("/start/{job}", get(start))
+        .route("/upload", post(async |body: String| format!("got {} bytes", body.len())))
         .route("/large", get(async || "x".repeat(32 << 20) + "end"))
         .route("/client", get(async |ConnectInfo(client): ConnectInfo<SocketAddr>| client.to_string()))
         .with_state(web);

@@ -1,5 +1,5 @@
-//! Limits the number of HTTP connections, so that files remain for peers and the database. Only an idle connection is
-//! closed to make room.
+//! Limits the number of HTTP connections, so that files remain for peers and the database. To make room, it closes an idle
+//! connection, or else fails the requests whose bodies have stalled.
 
 use std::sync::{Arc, LazyLock, Once};
 use std::time::Duration;
@@ -11,6 +11,9 @@ use tracing::warn;
 /// A connection that has been idle for less time keeps its place, because its request is probably on the way.
 const MIN_IDLE_TIME: Duration = Duration::from_millis(250);
 
+/// A request keeps its place while the pauses in its body are shorter than this.
+const MIN_STALL_TIME: Duration = Duration::from_secs(10);
+
 const MAX_PROBE_CONNECTIONS: usize = 32;
 
 pub(crate) struct ConnectionLimit {
@@ -20,6 +23,8 @@ pub(crate) struct ConnectionLimit {
     waiting: watch::Sender<()>,
     /// Wakes the connection that has been idle for the longest time.
     evict: Notify,
+    /// Wakes all requests whose bodies have stalled.
+    evict_stalled: Notify,
     warning: Once,
 }
 
@@ -30,6 +35,7 @@ impl ConnectionLimit {
             places: Arc::new(Semaphore::new(size.min(Semaphore::MAX_PERMITS))),
             waiting: watch::Sender::default(),
             evict: Notify::new(),
+            evict_stalled: Notify::new(),
             warning: Once::new(),
         })
     }
@@ -59,7 +65,14 @@ impl ConnectionLimit {
             if let Ok(Ok(place)) = timeout(MIN_IDLE_TIME, Arc::clone(&self.places).acquire_owned()).await {
                 return place;
             }
+            self.evict_stalled.notify_waiters();
         }
+    }
+
+    /// Completes when a request whose body stalls from now on must fail, because no idle connection can make room.
+    pub(crate) async fn expire_stalled(self: Arc<Self>) {
+        sleep(MIN_STALL_TIME).await;
+        self.evict_stalled.notified().await;
     }
 
     /// Returns whether a new connection is waiting for a place.
@@ -104,6 +117,24 @@ mod tests {
     #[test]
     fn leaves_files_for_the_node() {
         assert_eq!([64, 256, 1024, 65_536].map(share_of), [16, 128, 768, 61_440]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_body_stays_while_there_is_other_room() {
+        let limit = ConnectionLimit::new(1);
+        let stalled = tokio::spawn(Arc::clone(&limit).expire_stalled());
+        let place = limit.admit().await;
+        let idle = Arc::clone(&limit).expire(Duration::from_secs(7200));
+        tokio::spawn(async move {
+            idle.await;
+            drop(place);
+        });
+        sleep(Duration::from_secs(3600)).await;
+        let _busy = limit.admit().await;
+        sleep(Duration::from_secs(1)).await;
+        assert!(!stalled.is_finished());
+        let _ = timeout(Duration::from_secs(1), limit.admit()).await;
+        assert!(stalled.is_finished());
     }
 
     #[tokio::test(start_paused = true)]

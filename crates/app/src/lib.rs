@@ -30,6 +30,8 @@ mod log_format;
 #[cfg(feature = "axum")]
 mod metrics;
 #[cfg(feature = "axum")]
+mod request_body;
+#[cfg(feature = "axum")]
 mod server;
 #[cfg(feature = "axum")]
 mod socket;

@@ -25,6 +25,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tracing::error;
 
 use crate::connection_limit::ConnectionLimit;
+use crate::request_body::RequestBody;
 use crate::socket::{Requests, Socket};
 
 /// **Feature `axum`:** Starts serving HTTP in the background, for as long as the node runs.
@@ -82,7 +83,7 @@ async fn count_request(
     let is_tunnel = request.method() == Method::CONNECT;
     let version = request.version();
     request.extensions_mut().insert(ConnectInfo(client.address));
-    let mut response = next.run(request).await;
+    let mut response = next.run(request.map(|body| RequestBody::wrap(body, &limit))).await;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS || (is_tunnel && response.status().is_success()) {
         client.requests.upgrade();
     } else if limit.is_exceeded() && version == Version::HTTP_11 {

@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
+use std::time::{Duration, Instant};
 
 use test_support::DEADLINE;
 
@@ -60,5 +61,37 @@ fn probes_answer_while_new_clients_wait_for_busy_ones() -> io::Result<()> {
     assert!(read_all(request(&mut app, "metrics", "/readyz")?).starts_with("HTTP/1.1 200"));
     busy.pop();
     assert!(read_all(waiting).starts_with("HTTP/1.1 200"));
+    Ok(())
+}
+
+fn start_upload(app: &mut Fixture) -> io::Result<TcpStream> {
+    let mut stream = app.connect()?;
+    stream.write_all(
+        b"POST /upload HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n",
+    )?;
+    Ok(stream)
+}
+
+#[test]
+fn stalled_uploads_make_room_and_a_slow_one_finishes() -> io::Result<()> {
+    let mut app = Fixture::start(&[]);
+    let mut slow = start_upload(&mut app)?;
+    let mut stalled = Vec::new();
+    for _ in 1..128 {
+        stalled.push(start_upload(&mut app)?);
+    }
+    let probe = request(&mut app, "HTTP", "/readyz")?;
+    app.wait_for("the limit of 128 HTTP connections");
+    probe.set_read_timeout(Some(Duration::from_secs(1)))?;
+    let started = Instant::now();
+    let mut sent = 0;
+    while probe.peek(&mut [0]).is_err() {
+        assert!(started.elapsed() < DEADLINE, "the probe has no answer");
+        slow.write_all(b"1\r\nx\r\n")?;
+        sent += 1;
+    }
+    assert!(read_all(probe).starts_with("HTTP/1.1 200"));
+    slow.write_all(b"0\r\n\r\n")?;
+    assert!(read_all(slow).ends_with(&format!("got {sent} bytes")));
     Ok(())
 }
