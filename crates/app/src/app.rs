@@ -113,6 +113,7 @@ impl App {
             let mut topologies = flags.topologies.read(&flags.node)?;
             let watchdog = Watchdog::start(flags.drain_time);
             let mut configure = |node: NodeBuilder| {
+                // A loopback name is not enough, because epmd and HTTP can then listen on all addresses.
                 let node = configure(node.observer(reach == Reach::Loopback));
                 match flags.tools.observer {
                     Some(is_on) => node.observer(is_on),

@@ -10,7 +10,8 @@ const NAMES: [(&str, &str); 2] = [("observer", "node-observer"), ("remsh", "node
 #[derive(Args)]
 #[group(skip)]
 pub(crate) struct ToolFlags {
-    /// Let peers inspect this node's processes [default: true unless you set both a name and a cookie]
+    /// Let peers inspect this node's processes [default: true only while the program is confined to loopback,
+    /// which it is unless you set both a name and a cookie]
     #[arg(id = "node-observer", long = "node-observer", env = "BEAMLINE_OBSERVER", value_name = "BOOL")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub(crate) observer: Option<bool>,

@@ -7,6 +7,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 
 use test_support::{DEADLINE, wait_until};
 
+/// A variable that leaves out `--name`. The program then looks for its copies, so also set `ERL_EPMD_PORT`.
+pub(crate) const UNNAMED: (&str, &str) = ("UNNAMED", "1");
+
 pub(crate) struct Fixture {
     child: Child,
     lines: Receiver<String>,
@@ -25,16 +28,10 @@ impl Fixture {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", r#"ulimit -n 256 && exec "$0" "$@""#]);
         command.arg(test.ancestors().nth(2).expect("the profile folder").join("examples/app_fixture"));
-        command.args([
-            "--name",
-            "fixture@127.0.0.1",
-            "--cookie",
-            "c",
-            "--http-address",
-            "127.0.0.1",
-            "--http-port",
-            "0",
-        ]);
+        if !variables.contains(&UNNAMED) {
+            command.args(["--name", "fixture@127.0.0.1"]);
+        }
+        command.args(["--cookie", "c", "--http-address", "127.0.0.1", "--http-port", "0"]);
         command.args(["--erl", "-dist_listen false -start_epmd false"]);
         command.env_clear().env("BEAMLINE_DRAIN_TIME", "1h").envs(variables.iter().copied());
         let mut child = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the examples are built");

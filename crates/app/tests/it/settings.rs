@@ -1,6 +1,6 @@
 //! Variables as deployments and Elixir developers write them.
 
-use crate::fixture::Fixture;
+use crate::fixture::{Fixture, UNNAMED};
 
 #[test]
 fn empty_variables_are_unset() {
@@ -39,5 +39,35 @@ fn variables_and_the_program_choose_the_modules() {
         (&[("SCENARIO", "configured"), ("BEAMLINE_OBSERVER", "false")], "early"),
     ] {
         assert_eq!(Fixture::start(variables).wait_for("modules: "), modules, "{variables:?}");
+    }
+}
+
+#[test]
+fn observer_is_on_by_default_while_the_program_is_confined_to_loopback() -> std::io::Result<()> {
+    let epmd = std::net::TcpListener::bind("127.0.0.1:0")?;
+    let port = epmd.local_addr()?.port().to_string();
+    for (setting, modules) in [("", "observer_backend"), ("false", "")] {
+        let mut app = Fixture::start(&[UNNAMED, ("ERL_EPMD_PORT", &port), ("BEAMLINE_OBSERVER", setting)]);
+        app.wait_for("for this machine only");
+        assert_eq!(app.wait_for("modules: "), modules);
+    }
+    Ok(())
+}
+
+#[test]
+fn log_lines_end_with_the_name_of_their_method() {
+    let mut app = Fixture::start(&[("RUST_LOG", "info,app_fixture=debug")]);
+    let _requests = ["/start/job", "/start/blocking-call"].map(|path| app.get(path));
+    for (message, end) in [
+        ("DEBUG before the pause", " in=Elixir.Work.echo"),
+        ("DEBUG after the pause", " in=Elixir.Work.echo"),
+        ("DEBUG on a thread", " in=Elixir.Work.block"),
+        ("DEBUG counting", " in=counter.bump"),
+        ("DEBUG closing", " in=ledger.close"),
+        ("DEBUG auditing", " in=ledger.audit"),
+        ("DEBUG result true", " in=ledger.audited"),
+        ("ERROR the disk is full", ""),
+    ] {
+        assert_eq!(app.wait_for(message), end, "{message}");
     }
 }

@@ -58,14 +58,13 @@ async fn replica_logs_the_faults_of_each_method_at_a_limited_rate() -> Outcome {
 async fn handwritten_module_logs_its_faults_only_as_a_service() -> Outcome {
     let (file, _guard) = capture_log()?;
     let node = testing::node().await?;
-    let fail = || Err::<(), _>(beamline_node::Raise::runtime_error("disk\nfull"));
+    let fail = || Err::<(), _>(Raise::runtime_error("disk\nfull"));
     let module = |name| Module::new(name).function("quick", move || async move { fail() }).blocking("slow", fail);
     node.serve(module("served")).await?;
     node.export(module("exported"));
     for method in ["quick", "slow"] {
-        for name in ["served", "exported"] {
-            node.call::<Term>(node.name(), (name, method), ()).await.expect_err("a fault");
-        }
+        node.service("served").call::<Term>(method, ()).await.expect_err("a fault");
+        node.call::<Term>(node.name(), ("exported", method), ()).await.expect_err("a fault");
         let log = std::fs::read_to_string(&file)?;
         assert!(log.contains(&format!(r#"full service="served" method="{method}""#)), "{log}");
         assert!(!log.contains("disk\n"), "{log}");
