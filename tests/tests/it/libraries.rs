@@ -166,3 +166,35 @@ fn phoenix_tracker_replicates_with_a_rust_node_in_the_cluster() {
         b.eval_until(keys, "[]");
     });
 }
+
+#[test]
+fn node_registry_finds_a_rust_node_with_every_lookup() {
+    let test = "libraries::node_registry_finds_a_rust_node_with_every_lookup";
+    let Some(folder) = elixir_libraries(test, "node_registry") else { return };
+    let library = folder.join("node_registry/ebin");
+    Otp::Host.run(test, |otp| {
+        let fixture = Fixture::start();
+        let registry = NodeRegistry::new(&fixture.node);
+        let entry = fixture.runtime.block_on(registry.register(atom("prices_1"))).expect("the name should be free");
+        let mut beam = fixture.join(otp, &format!("Code.prepend_path(~S|{}|)", library.display()));
+        beam.eval(":ok = :global.sync(); {:ok, _} = NodeRegistry.start_link(:shop); own = NodeRegistry.info(:self)");
+        beam.eval_until("NodeRegistry.node_with_name(:prices_1) == rust", "true");
+        assert_matches(
+            &mut beam,
+            "true = NodeRegistry.all() == %{:prices_1 => rust, own.name => node()}
+            true = NodeRegistry.list() == NodeRegistry.all()
+            [^rust] = NodeRegistry.nodes_with_prefix(:prices)
+            ^rust = NodeRegistry.random_node_with_prefix(:prices)
+            ^rust = NodeRegistry.Remote.remote(:prices, :erlang, :node, [])
+            holder = :global.whereis_name({:node_registry, :prices_1})
+            true = NodeRegistry.info(rust) == %NodeRegistry{name: :prices_1, node: rust, pid: holder}
+            true = Enum.sort(NodeRegistry.info(:all)) == Enum.sort([own, NodeRegistry.info(rust)])
+            true = :erpc.call(rust, NodeRegistry, :all, []) == NodeRegistry.all()
+            true = :erpc.call(rust, NodeRegistry, :node_with_name, [own.name]) == node()
+            true = :erpc.call(rust, NodeRegistry, :nodes_with_prefix, [:shop]) == [node()]
+            ^own = :erpc.call(rust, NodeRegistry, :info, [node()])",
+        );
+        fixture.runtime.block_on(async { drop(entry) });
+        beam.eval_until("NodeRegistry.node_with_name(:prices_1)", "nil");
+    });
+}
