@@ -2,6 +2,7 @@
 //! list once the cluster has been dropped.
 //!
 //! If the requested discovery could not be set up, the list has a failed topology named `configuration` with the cause.
+//! An unlisted peer that stays connected for another member has the state `leaving`, no `next`, and that member in `kept_for`.
 
 use std::{collections::BTreeMap, sync::Weak, time::Duration};
 
@@ -98,12 +99,13 @@ fn skipped((name, reason): (&String, &&str)) -> Term {
 fn peer(status: &PeerStatus) -> Term {
     let due = match status.state {
         PeerState::Waiting { retry_in } => Some(retry_in),
-        PeerState::Leaving { disconnect_in } => Some(disconnect_in),
+        PeerState::Leaving { disconnect_in } if status.kept_for.is_none() => Some(disconnect_in),
         _ => None,
     };
     map([
         ("node", status.node.to_atom().into()),
         ("state", atom(status.state.as_str()).into()),
+        ("kept_for", or_nil(status.kept_for.as_ref(), |member| member.to_atom().into())),
         ("next", or_nil(due, milliseconds)),
         ("last_failure", or_nil(status.last_failure.as_ref(), |reason| (&**reason).into())),
     ])

@@ -49,6 +49,8 @@ pub struct PeerStatus {
     pub state: PeerState,
     /// The error from the latest dial. A successful connection clears it.
     pub last_failure: Option<Arc<str>>,
+    /// The member for which an unlisted node stays connected.
+    pub(crate) kept_for: Option<NodeName>,
 }
 
 /// The connection state of a node that a topology tracks.

@@ -53,8 +53,12 @@ impl<C: Connector> Reconciler<C> {
     pub(super) fn on_review(&mut self, verdicts: Verdicts) -> bool {
         let now = self.shared.now();
         for (peer, reason) in &verdicts {
+            let keeper = match reason {
+                Some(KeepReason::Member(keeper)) => Some(keeper),
+                _ => None,
+            };
             // Any topology may have listed the node during the review.
-            let is_due = self.shared.lock().planner.on_reviewed(now, peer);
+            let is_due = self.shared.lock().planner.on_reviewed(now, peer, keeper);
             if !is_due || self.leave_to_other_topology(peer) {
                 continue;
             }

@@ -32,6 +32,7 @@
 //! This module owns the tasks, the clock and the logging. The rules are in `planner` and `peer`, the order of dials is
 //! in `dial_queue`, and the rate limits are in `dial_limits`. `actual_names` corrects names that a strategy has guessed.
 //! `review` asks the other members about an unlisted node, and `disconnect` acts on the result.
+//! `strangers` notices when a node with another cookie restarts.
 
 mod actual_names;
 mod deprecated;
@@ -43,9 +44,10 @@ mod planner;
 mod restarts;
 mod review;
 mod snapshot;
+mod strangers;
 
 use std::{
-    collections::HashMap,
+    collections::{HashMap, HashSet},
     net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, Once, OnceLock, PoisonError},
     time::Duration,
@@ -160,6 +162,9 @@ pub(crate) struct Reconciler<C: Connector> {
     /// The running review of unlisted nodes. There is at most one.
     reviews: JoinSet<Verdicts>,
     last_verdicts: Verdicts,
+    /// The nodes that have a task in `stranger_watches`.
+    strangers: HashSet<NodeName>,
+    stranger_watches: JoinSet<NodeName>,
     metrics: TopologyMetrics,
     publisher: Publisher,
     first_problem: Once,
@@ -185,6 +190,8 @@ impl<C: Connector> Reconciler<C> {
             disconnects: JoinSet::new(),
             reviews: JoinSet::new(),
             last_verdicts: Verdicts::new(),
+            strangers: HashSet::new(),
+            stranger_watches: JoinSet::new(),
             publisher,
             first_problem: Once::new(),
         }
@@ -216,6 +223,7 @@ impl<C: Connector> Reconciler<C> {
                     Err(_) => false,
                 },
                 Some(joined) = self.reviews.join_next() => self.on_review(joined.unwrap_or_default()),
+                Some(Ok(peer)) = self.stranger_watches.join_next() => self.on_watch_ended(&peer),
                 () = &mut changes => {
                     changes = Box::pin(self.connector.changes());
                     connections_changed = true;
@@ -434,6 +442,7 @@ impl<C: Connector> Reconciler<C> {
         };
         let is_connected = self.connector.is_connected(&node);
         let class = self.shared.lock().planner.on_dial_result(self.shared.now(), &node, result.clone(), is_connected);
+        self.watch_if_stranger(&node);
         self.metrics.record_dial(result.as_ref().map_or_else(|failure| failure.code, |()| "ok"));
         match result {
             Ok(()) => info!("[libcluster:{}] connected to {node:?}", self.name),

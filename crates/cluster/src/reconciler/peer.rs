@@ -6,7 +6,7 @@ use beamline_proto::{Creation, NodeName};
 
 use super::{
     dial_queue::Prospect,
-    planner::{Action, DialFailure, Incarnation, RECONNECT_WINDOW},
+    planner::{Action, DialFailure, FailureKind, Incarnation, RECONNECT_WINDOW},
 };
 
 /// The reason a topology tracks a node, which decides whether the node is dialed or disconnected.
@@ -56,6 +56,8 @@ pub(super) struct Peer {
     pub(super) last_seen: Duration,
     /// The node's port in the latest answer. A new port shows that the node has restarted.
     pub(super) port: Option<u16>,
+    /// The member for which the latest review kept the node.
+    pub(super) keeper: Option<NodeName>,
     pub(super) link: Link,
     pub(super) lost_at: Option<Duration>,
     /// The node's new incarnation, if that is not connected yet.
@@ -81,6 +83,7 @@ impl Peer {
             membership,
             last_seen: now,
             port: None,
+            keeper: None,
             link: Link::Down,
             lost_at: None,
             restart: None,
@@ -115,6 +118,20 @@ impl Peer {
         }
         let is_new = !mem::replace(&mut self.discovery_reported, true);
         Some(Action::Connected { node: name.clone(), is_new })
+    }
+
+    /// Returns whether an epmd lists the node, and the last dial found that its cookie differs.
+    pub(super) fn is_registered_stranger(&self) -> bool {
+        let is_foreign = self.failure.as_ref().is_some_and(|last| last.kind == FailureKind::Foreign);
+        is_foreign && self.is_listed() && self.port.is_some()
+    }
+
+    /// Ends the backoff if a cookie mismatch caused it.
+    pub(super) fn forget_cookie_mismatch(&mut self, now: Duration) {
+        if self.failure.take_if(|last| last.kind == FailureKind::Foreign).is_some() {
+            self.backoff = Duration::ZERO;
+            self.dial_at = now;
+        }
     }
 
     pub(super) fn is_up(&self) -> bool {

@@ -192,10 +192,8 @@ impl Planner {
             let port = answer.ports.get(name).copied();
             match self.peers.get_mut(name) {
                 Some(peer) => {
-                    let has_restarted = mem::replace(&mut peer.port, port) != port;
-                    if has_restarted && peer.failure.take_if(|last| last.kind == FailureKind::Foreign).is_some() {
-                        peer.backoff = Duration::ZERO;
-                        peer.dial_at = now;
+                    if mem::replace(&mut peer.port, port) != port {
+                        peer.forget_cookie_mismatch(now);
                     }
                     if matches!(peer.membership, Membership::Announced | Membership::Dormant) {
                         peer.dial_at = now;
@@ -220,6 +218,7 @@ impl Planner {
                 Membership::Announced | Membership::Dormant | Membership::Verified => return true,
                 _ if answer.draining.contains(name) => Membership::Draining,
                 Membership::Listed | Membership::Draining => {
+                    peer.keeper = None;
                     Membership::Leaving { at: now.saturating_add(pruning.grace), confirmed: !answer.is_polled }
                 }
                 Membership::Leaving { at, .. } => Membership::Leaving { at, confirmed: true },
@@ -230,6 +229,14 @@ impl Planner {
         });
         self.count_unverified();
         discovered
+    }
+
+    /// Records that a node has restarted, possibly with a corrected cookie.
+    pub(super) fn on_restarted(&mut self, now: Duration, name: &NodeName) {
+        if let Some(peer) = self.peers.get_mut(name) {
+            peer.forget_cookie_mismatch(now);
+            self.next_poll = Some(Duration::ZERO);
+        }
     }
 
     /// Notices when the list loses all its nodes at once, and when any of them returns.
@@ -256,9 +263,10 @@ impl Planner {
     }
 
     /// Schedules the next review of a node. Returns `false` if the node is no longer due to be disconnected.
-    pub(super) fn on_reviewed(&mut self, now: Duration, name: &NodeName) -> bool {
+    pub(super) fn on_reviewed(&mut self, now: Duration, name: &NodeName, keeper: Option<&NodeName>) -> bool {
         let Some(peer) = self.peers.get_mut(name).filter(|peer| peer.is_disconnecting()) else { return false };
         peer.membership = Membership::Disconnecting { retry_at: now + REVIEW_INTERVAL };
+        peer.keeper = keeper.cloned();
         true
     }
 

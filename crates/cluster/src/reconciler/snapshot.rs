@@ -51,6 +51,7 @@ impl TopologyState {
                     None if peer.needs_dial() => PeerState::Waiting { retry_in: peer.dial_at.saturating_sub(elapsed) },
                     None => PeerState::Heard,
                 },
+                kept_for: peer.keeper.clone().filter(|_| peer.is_disconnecting()),
                 last_failure: peer.failure.as_ref().map(|failure| failure.reason.clone()),
             })
             .collect();

@@ -23,7 +23,8 @@
 //!
 //! Like libcluster, the strategy also connects to hidden nodes. epmd cannot distinguish them, because all Erlang nodes
 //! register as visible. The cluster status marks them as hidden once they are connected. A node with a different cookie
-//! is logged once and redialed once a minute, or as soon as it restarts on another port.
+//! is logged once and redialed once a minute, or as soon as it restarts. To notice a restart on the same port, the
+//! strategy starts a handshake with up to 128 such nodes every 2 s, and stops before the cookies are compared.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -7,7 +7,7 @@ use beamline_cluster::{
     Topologies, Topology,
 };
 use beamline_node::{
-    Limits, Node, NodeEvent,
+    Limits, Listen, Node, NodeEvent,
     epmd::{Client, Epmd, Server, ServerOptions},
 };
 use beamline_term::Term;
@@ -238,4 +238,69 @@ async fn rust_only_node_finds_its_restarted_peer_without_a_delay() {
         let took = until("it is connected again", || prices.is_connected(shop.name())).await;
         speed_target("finding a restarted peer", took, Duration::from_secs(1));
     }
+}
+
+#[tokio::test]
+async fn status_names_the_member_that_keeps_an_unlisted_node() {
+    /// Lists two nodes, and then drops the second once it has connected.
+    #[derive(Debug)]
+    struct Shrinking(Node, Node);
+
+    impl Strategy for Shrinking {
+        fn name(&self) -> &str {
+            "Shrinking"
+        }
+
+        fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
+            let names = [self.0.name().clone(), self.1.name().clone()];
+            let dropped = self.1.clone();
+            let query = move || {
+                let count = if dropped.list().len() == 2 { 1 } else { 2 };
+                std::future::ready(Ok::<_, String>(names.iter().take(count).cloned().collect()))
+            };
+            Ok(Box::pin(async move { reports.poll(Duration::from_millis(100), query).await }))
+        }
+    }
+
+    let epmd = epmd().await;
+    let ours = node("ours@127.0.0.1", &epmd).await;
+    let strategy = Shrinking(node("keeper@127.0.0.1", &epmd).await, node("unlisted@127.0.0.1", &epmd).await);
+    let topology = Topology::new("shrinking", strategy).grace(Duration::from_millis(500));
+    let _cluster = Cluster::builder(&ours, [topology].into_iter().collect()).start().await.unwrap();
+    let expected = beamline_term::term!(%{
+        node: :"unlisted@127.0.0.1", state: :leaving, kept_for: :"keeper@127.0.0.1", next: nil, last_failure: nil
+    });
+    until_ok("the status names the keeper", async || {
+        let status: Vec<Term> = ours.call(ours.name(), (MODULE, "status"), ()).await.unwrap();
+        let peers = status[0].as_map().and_then(|status| status.get_atom("peers")).and_then(Term::as_list).unwrap();
+        if peers.to_vec().contains(&expected) { Ok(()) } else { Err(status) }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn node_with_a_corrected_cookie_on_the_same_port_does_not_wait_for_the_backoff() {
+    let epmd = epmd().await;
+    let ours = node("ours@127.0.0.1", &epmd).await;
+    let builder = || Node::builder("theirs@127.0.0.1").epmd(Epmd::External(Client::local(epmd.port()).address()));
+    let theirs = builder().cookie("wrong").start().await.unwrap();
+    let port = theirs.port().unwrap();
+    let mut strategy = LocalEpmd::default();
+    strategy.port = Some(epmd.port());
+    // No poll may see that the node is gone.
+    strategy.polling_interval = Duration::from_secs(3600);
+    let topologies = [Topology::new("here", strategy)].into_iter().collect();
+    let cluster = Cluster::builder(&ours, topologies).start().await.unwrap();
+    let backoff = || match cluster.status().topologies[0].peers.first().map(|peer| peer.state) {
+        Some(PeerState::Waiting { retry_in }) => retry_in,
+        _ => Duration::ZERO,
+    };
+    until("the long backoff", || backoff() > Duration::from_secs(10)).await;
+    let next_dial = tokio::time::Instant::now() + backoff();
+
+    theirs.stop().await;
+    let theirs =
+        until_ok("the restart", async || builder().cookie("c").listen(Listen::Ports(port, port)).start().await).await;
+    until("the connection", || ours.is_connected(theirs.name())).await;
+    assert!(tokio::time::Instant::now() < next_dial, "only the scheduled dial connected the node");
 }

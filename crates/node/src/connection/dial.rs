@@ -52,7 +52,7 @@ pub(crate) async fn connect(
     loop {
         match join_attempt(connections, peer, intent).await {
             // We joined an attempt that rejected the new incarnation. Try again.
-            Err(Cause::Restarted { creation }) if intent.accepts_restarted(creation) => {}
+            Err(Cause::Restarted { creation }) if !connections.table.refuses(peer, intent, creation) => {}
             result => return result,
         }
     }
@@ -82,7 +82,9 @@ async fn join_attempt(connections: &Arc<Connections>, peer: &NodeName, intent: C
                     result = dial(&connections, &peer, intent) => result,
                     () = arrived.notified() => Ok(()),
                 };
-                connections.context.metrics().record_connect("out", result.as_ref().map(|_| ()));
+                if intent != ConnectIntent::Peek || result.is_ok() {
+                    connections.context.metrics().record_connect("out", result.as_ref().map(|_| ()));
+                }
                 drop(end);
                 sender.send_replace(Some(result));
             };
@@ -215,7 +217,7 @@ async fn attempt_at(
     set_step(Step::Handshake);
     // If the peer's own attempt has succeeded by now, keep that connection.
     let is_stale = || !is_tool(connections) && connections.table.get(peer.as_atom()).is_none();
-    let refuses = |creation| !intent.accepts_restarted(creation) && connections.table.has_restarted(peer, creation);
+    let refuses = |creation| connections.table.refuses(peer, intent, creation);
     let handshake = run_handshake(stream, connections.local(), peer, connections.cookies.get(peer), is_stale, refuses);
     let completed = with_permit(&mut permit, EXPECTED_HANDSHAKE_TIME, handshake).await;
     match completed.inspect_err(|_| connections.table.handshake_failed(peer))? {

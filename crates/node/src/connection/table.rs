@@ -64,16 +64,8 @@ pub(crate) enum ConnectIntent {
     Automatic,
     /// Discovery or `global` is restoring a lost connection. A restarted peer is only accepted if it has this creation.
     Reconnect(Option<Creation>),
-}
-
-impl ConnectIntent {
-    /// Returns whether to accept a peer that has restarted with this creation.
-    pub(super) fn accepts_restarted(self, creation: Creation) -> bool {
-        match self {
-            ConnectIntent::Explicit | ConnectIntent::Automatic => true,
-            ConnectIntent::Reconnect(accepted) => accepted == Some(creation),
-        }
-    }
+    /// Discovery only wants the peer's creation, so every incarnation is refused as if it had restarted.
+    Peek,
 }
 
 /// The result of [`ConnectionTable::begin_dial`].
@@ -171,7 +163,7 @@ impl ConnectionTable {
             (ConnectIntent::Explicit | ConnectIntent::Reconnect(_), _) => blocklist.remove(name),
             (ConnectIntent::Automatic, AutoConnect::Never) => return DialDecision::Refused(Cause::NotConnected),
             (ConnectIntent::Automatic, _) if blocklist.contains(name) => return DialDecision::Refused(Cause::Barred),
-            (ConnectIntent::Automatic, _) => {}
+            (ConnectIntent::Automatic | ConnectIntent::Peek, _) => {}
         }
         let (sender, outcome) = watch::channel(None);
         let arrived = Arc::new(Notify::new());
@@ -185,8 +177,17 @@ impl ConnectionTable {
         DialDecision::Dial { sender, outcome, arrived }
     }
 
+    /// Returns whether a dial stops once it has learned that the peer has this creation.
+    pub(super) fn refuses(&self, name: &NodeName, intent: ConnectIntent, creation: Creation) -> bool {
+        match intent {
+            ConnectIntent::Explicit | ConnectIntent::Automatic => false,
+            ConnectIntent::Reconnect(accepted) => accepted != Some(creation) && self.has_restarted(name, creation),
+            ConnectIntent::Peek => true,
+        }
+    }
+
     /// Returns whether a peer with this creation has restarted since it was last connected.
-    pub(super) fn has_restarted(&self, name: &NodeName, creation: Creation) -> bool {
+    fn has_restarted(&self, name: &NodeName, creation: Creation) -> bool {
         self.attempts().incarnations.last(name).is_some_and(|last| last != creation)
     }
 

@@ -75,6 +75,17 @@ pub fn peer_addresses(node: &Node) -> Vec<(NodeName, IpAddr)> {
     peers
 }
 
+/// Returns the creation of a peer that is not connected, or `None` if the peer does not reveal it.
+///
+/// The handshake stops before the cookies are compared, unless the peer is dialing this node at the same time.
+pub async fn peek_creation(node: &Node, peer: &NodeName) -> Option<crate::Creation> {
+    let error = node.connections().connect(peer, crate::connection::ConnectIntent::Peek).await.err()?;
+    match error.cause() {
+        crate::Cause::Restarted { creation } => Some(*creation),
+        _ => None,
+    }
+}
+
 /// Finds the members of a cluster among one node's hidden peers: the rust-only peers of a visible node, or the visible
 /// peers of a rust-only node. It asks about each peer once while that peer stays connected.
 #[derive(Debug, Default)]

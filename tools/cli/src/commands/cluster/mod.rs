@@ -61,6 +61,11 @@ fn lines(topology: &Term) -> Vec<String> {
     for peer in get(topology, "peers").and_then(Term::as_list).into_iter().flat_map(|peers| peers.iter()) {
         let peer = &*peer;
         let node = text(peer, "node");
+        let keeper = text(peer, "kept_for");
+        if !matches!(keeper, "" | "nil") {
+            lines.push(format!("  {node} connected, no longer listed, kept while {keeper} keeps it"));
+            continue;
+        }
         let state = match text(peer, "state") {
             "connected_hidden" => "connected, hidden",
             state => state,
@@ -127,7 +132,8 @@ mod tests {
             peers: [
                 %{node: :"a@h", state: :connected_hidden, next: nil, last_failure: nil},
                 %{node: :"b@h", state: :waiting, next: 2000, last_failure: "it is down"},
-                %{node: :"c@h", state: :leaving, next: 100, last_failure: nil}
+                %{node: :"c@h", state: :leaving, next: 100, last_failure: nil},
+                %{node: :"d@h", state: :leaving, next: nil, kept_for: :"a@h", last_failure: nil}
             ]
         });
         let expected = [
@@ -138,6 +144,7 @@ mod tests {
             "  a@h connected, hidden",
             "  b@h waiting, retrying in 2.0s: it is down",
             "  c@h leaving, disconnecting in 0.1s",
+            "  d@h connected, no longer listed, kept while a@h keeps it",
         ];
         assert_eq!(lines(&status), expected);
         // A malformed reply must not cause a panic.
