@@ -6,12 +6,12 @@
 use std::{
     env,
     error::Error,
-    fs,
     net::IpAddr,
     path::{Path, PathBuf},
     time::Duration,
 };
 
+use beamline_node::internal::limited_read::{self, MAX_DOCUMENT_MIB};
 use http::Uri;
 use hyper_util::{
     client::legacy::{
@@ -23,7 +23,7 @@ use hyper_util::{
 use kube::{
     Client, Config,
     client::{AuthError, ConfigExt},
-    config::{AuthInfo, KubeConfigOptions, Kubeconfig, KubeconfigError},
+    config::AuthInfo,
 };
 use rustls::{
     crypto::{CryptoProvider, ring},
@@ -31,7 +31,7 @@ use rustls::{
 };
 use tower::ServiceBuilder;
 
-use super::{Kubernetes, KubernetesError, proxy::Proxy};
+use super::{Kubernetes, KubernetesError, kubeconfig::CurrentContext, proxy::Proxy};
 use crate::strategy::describe::{display_address, root_cause};
 
 /// The idle time before the first TCP keepalive probe, and the interval between the three probes.
@@ -49,7 +49,7 @@ pub(super) enum CredentialFiles {
     },
     Kubeconfig {
         paths: Vec<PathBuf>,
-        contents: Vec<Vec<u8>>,
+        context: CurrentContext,
     },
 }
 
@@ -93,8 +93,16 @@ impl CredentialFiles {
         if paths.is_empty() {
             return Err(KubernetesError::NoAccess { token: token_path });
         }
-        let contents = paths.iter().map(|path| read(path)).collect::<Result<_, _>>()?;
-        Ok(CredentialFiles::Kubeconfig { paths, contents })
+        let context = CurrentContext::read(&paths)?;
+        Ok(CredentialFiles::Kubeconfig { paths, context })
+    }
+
+    /// Returns the settings that are ignored, or that `kubectl` treats differently.
+    pub(super) fn warnings(&self) -> &[String] {
+        match self {
+            CredentialFiles::ServiceAccount { .. } => &[],
+            CredentialFiles::Kubeconfig { context, .. } => &context.warnings,
+        }
     }
 
     /// Builds the client. This blocks, because a kubeconfig can run a credential plugin to get the token.
@@ -112,11 +120,10 @@ impl CredentialFiles {
                 access.auth_info.token = Some(token.clone().into());
                 ((access, None), format!("the token in {token_path:?}"))
             }
-            CredentialFiles::Kubeconfig { paths, .. } => {
-                (from_kubeconfig(paths)?, format!("the credentials in the kubeconfig {:?}", paths[0]))
+            CredentialFiles::Kubeconfig { paths, context } => {
+                (context.access()?, format!("the credentials in the kubeconfig {:?}", paths[0]))
             }
         };
-        trim_token_file(&mut access.auth_info);
         let mut server = display_address(&access.cluster_url);
         if let Some(proxy) = &proxy {
             server += &format!(" through the proxy {}", display_address(proxy.address()));
@@ -135,22 +142,14 @@ impl CredentialFiles {
     }
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, KubernetesError> {
-    fs::read(path).map_err(|source| KubernetesError::File { path: path.to_owned(), source })
+pub(super) fn read(path: &Path) -> Result<Vec<u8>, KubernetesError> {
+    limited_read::file(path, MAX_DOCUMENT_MIB).map_err(|source| KubernetesError::File { path: path.to_owned(), source })
 }
 
-fn read_trimmed(path: &Path) -> Result<String, KubernetesError> {
-    let text = fs::read_to_string(path).map_err(|source| KubernetesError::File { path: path.to_owned(), source })?;
+pub(super) fn read_trimmed(path: &Path) -> Result<String, KubernetesError> {
+    let text =
+        limited_read::utf8(read(path)?).map_err(|source| KubernetesError::File { path: path.to_owned(), source })?;
     Ok(text.trim().to_owned())
-}
-
-/// Uses the token of a `tokenFile` that ends in a line break, which `kubectl` accepts and `kube` does not.
-fn trim_token_file(auth: &mut AuthInfo) {
-    let text = auth.token_file.as_ref().and_then(|path| fs::read_to_string(path).ok());
-    if let Some(text) = text.filter(|text| text.trim() != text) {
-        auth.token = Some(text.trim().into());
-        auth.token_file = None;
-    }
 }
 
 /// Finds kubeconfig files the same way as `kubectl`.
@@ -171,23 +170,6 @@ fn without_missing(mut paths: Vec<PathBuf>) -> Vec<PathBuf> {
         paths.retain(may_exist);
     }
     paths
-}
-
-fn from_kubeconfig(paths: &[PathBuf]) -> Result<(Config, Option<Proxy>), KubernetesError> {
-    let to_error = |error: KubeconfigError| KubernetesError::Kubeconfig {
-        reason: match error {
-            // The parser's message quotes the input, which may contain a token.
-            KubeconfigError::Parse(_) => "invalid YAML".to_owned(),
-            other => root_cause(&other),
-        },
-    };
-    let merge = |all: Kubeconfig, path: &PathBuf| all.merge(Kubeconfig::read_from(path)?);
-    let kubeconfig = paths.iter().try_fold(Kubeconfig::default(), merge).map_err(to_error)?;
-    let proxy = Proxy::of(&kubeconfig)?;
-    // This function is `async` but never waits.
-    let options = KubeConfigOptions::default();
-    let access = Config::from_custom_kubeconfig(kubeconfig, &options);
-    Ok((tokio::runtime::Handle::current().block_on(access).map_err(to_error)?, proxy))
 }
 
 /// Rejects configurations that would send credentials to an unverified server.
@@ -309,6 +291,8 @@ fn parse_https_uri(host: &str) -> Result<Uri, KubernetesError> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn server_of(master: Option<&str>, domain: Option<&str>, pods: Option<&str>) -> String {

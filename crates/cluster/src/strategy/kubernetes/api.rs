@@ -95,7 +95,14 @@ impl Api {
                 let files = CredentialFiles::read(&config)?;
                 match session {
                     Some(session) if before.as_ref() == Some(&files) => Ok((files, session)),
-                    _ => files.open(&config).map(|session| (files, Arc::new(session))),
+                    _ => {
+                        let session = files.open(&config)?;
+                        let logged = before.as_ref().map(CredentialFiles::warnings).unwrap_or_default();
+                        for warning in files.warnings().iter().filter(|warning| !logged.contains(warning)) {
+                            tracing::warn!("reading the kubeconfig: {warning}");
+                        }
+                        Ok((files, Arc::new(session)))
+                    }
                 }
             })
         });

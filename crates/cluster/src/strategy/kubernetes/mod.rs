@@ -60,6 +60,18 @@
 //! Outside a pod there is no service account token, so the strategy uses `KUBECONFIG` or `~/.kube/config`. Like
 //! `kubectl`, it skips the files in `KUBECONFIG` that are missing.
 //! A cluster's `proxy-url` can be `http`, `https` or `socks5`, with a user and password. `HTTPS_PROXY` is not used.
+//! The kubeconfig and the files that it names are reread before every request. Each can have 64 MiB.
+//!
+//! | kubeconfig key | treatment |
+//! | --- | --- |
+//! | `certificate-authority`, `client-certificate`, `client-key` | They apply. If the `-data` key is also set, it wins, with a warning. A private key without a certificate is ignored with a warning. |
+//! | `tls-server-name`, `provideClusterInfo` | They apply. |
+//! | `insecure-skip-tls-verify` | It is refused if it is true. |
+//! | `disable-compression` | Compression is off with either value. |
+//! | `tokenFile` | It wins over `token`, unless the file is empty or unreadable. |
+//! | `server` with `http://` | It must be on this machine. Unlike `kubectl`, the strategy sends it the credentials, with a warning. |
+//! | an empty value | It counts as unset. |
+//! | an unknown key of the cluster or the user | It is ignored with a warning. |
 //!
 //! # Which pods are listed
 //!
@@ -97,6 +109,7 @@
 mod access;
 mod api;
 mod error;
+mod kubeconfig;
 mod member_index;
 mod names;
 pub(crate) mod namespaced;
