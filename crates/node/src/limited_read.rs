@@ -10,6 +10,9 @@ pub const MAX_SETTINGS_MIB: u64 = 4;
 /// The limit for notebooks, manifests and scripts, in MiB.
 pub const MAX_DOCUMENT_MIB: u64 = 64;
 
+/// The limit for the hosts file and `resolv.conf`, in MiB. A hosts file that blocks advertising can be very large.
+pub(crate) const MAX_RESOLVER_FILE_MIB: u64 = 256;
+
 /// Reads a file. One that is too large is refused unread, unless it has no known size, like a pipe.
 pub fn file(path: &Path, max_mib: u64) -> io::Result<Vec<u8>> {
     let file = File::open(path)?;

@@ -21,7 +21,7 @@
 //!
 //! Without `path`, the strategy looks for `.hosts.erlang` in the working directory and then in `$HOME`. OTP also checks
 //! its root directory, which a Rust program does not have. A missing file is logged once, and the next poll looks for
-//! it again. If a host's epmd does not respond, its last reply is used.
+//! it again. If a host's epmd does not respond, its last reply is used. The file is limited to 4 MiB.
 
 use std::{
     collections::BTreeMap,
@@ -35,12 +35,10 @@ use std::{
 use beamline_node::{ErrorChain, HostResolver, epmd::Client};
 use beamline_proto::NodeName;
 
-use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy, last_answers::LastAnswers};
+use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy, last_answers::LastAnswers, settings_file};
 use crate::{Reports, reports::Answer, toml_file::Section};
 
 const FILE_NAME: &str = ".hosts.erlang";
-
-const MAX_FILE_SIZE: u64 = 1 << 20;
 
 /// The `erlang_hosts` strategy. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,13 +111,7 @@ impl ErlangHosts {
                 candidates.into_iter().flatten().find(|path| path.is_file()).ok_or(HostsError::NotFound)?
             }
         };
-        let read = || {
-            if std::fs::metadata(&path)?.len() > MAX_FILE_SIZE {
-                return Err(io::Error::new(io::ErrorKind::FileTooLarge, "the file is larger than 1 MiB"));
-            }
-            std::fs::read_to_string(&path)
-        };
-        match read() {
+        match settings_file::read_text(&path) {
             Ok(text) => parse(&text).map_err(|line| HostsError::Syntax { path, line }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(HostsError::NotFound),
             Err(source) => Err(HostsError::Read { path, source }),
@@ -192,11 +184,11 @@ fn parse(text: &str) -> Result<Vec<String>, usize> {
         if rest.is_empty() {
             return Ok(hosts);
         }
-        let line = text[..text.len() - rest.len()].matches('\n').count() + 1;
-        let (host, after) = host(rest).ok_or(line)?;
-        let after = after.trim_start().strip_prefix('.').ok_or(line)?;
+        let line = || text[..text.len() - rest.len()].matches('\n').count() + 1;
+        let (host, after) = host(rest).ok_or_else(line)?;
+        let after = after.trim_start().strip_prefix('.').ok_or_else(line)?;
         if !after.starts_with(|next: char| next.is_whitespace() || next == '%') && !after.is_empty() {
-            return Err(line);
+            return Err(line());
         }
         hosts.push(host.to_owned());
         rest = after;

@@ -67,6 +67,7 @@ pub mod local_epmd;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 pub mod service;
+mod settings_file;
 
 use std::{any::Any, error::Error, fmt, pin::Pin, sync::Arc, time::Duration};
 

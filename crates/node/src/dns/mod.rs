@@ -33,6 +33,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 pub use error::{DnsError, DnsReason};
 pub use resolver::DnsResolver;
 
+use crate::limited_read::{self, MAX_RESOLVER_FILE_MIB};
 use crate::resolver::Family;
 use query::{DnsConfig, QueryKind, RecordSet};
 use servers::LookupState;
@@ -48,7 +49,7 @@ pub struct DnsOptions {
     /// `/etc/resolv.conf`.
     ///
     /// It is read before each lookup, so changes apply immediately. If it is missing or lists no server, the server on
-    /// this machine is used.
+    /// this machine is used. Lookups fail if it is larger than 256 MiB.
     pub resolv_conf: PathBuf,
     /// The name servers to use instead of those in the file. Empty by default.
     pub nameservers: Vec<SocketAddr>,
@@ -204,9 +205,10 @@ impl Dns {
     pub const LONGEST: Duration = Self::MAX_TTL;
 }
 
-/// Reads a small system file on a blocking thread.
+/// Reads a system file on a blocking thread.
 async fn read(path: &Path) -> io::Result<String> {
     let path = path.to_owned();
-    let bytes = spawn_blocking(move || std::fs::read(path)).await.map_err(io::Error::other)??;
+    let bytes =
+        spawn_blocking(move || limited_read::file(&path, MAX_RESOLVER_FILE_MIB)).await.map_err(io::Error::other)??;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }

@@ -28,6 +28,7 @@ pub struct DnsResolver {
     /// The family whose addresses come first.
     pub family: Family,
     /// The hosts file, which is read for each lookup and can be missing. Defaults to `/etc/hosts`.
+    /// It is ignored if it cannot be read or is larger than 256 MiB.
     pub hosts: PathBuf,
     /// The DNS client.
     pub dns: Dns,

@@ -6,6 +6,8 @@
 
 use std::net::IpAddr;
 
+use crate::limited_read::{self, MAX_RESOLVER_FILE_MIB};
+
 /// Returns this machine's host name as used in short node names.
 pub fn short_host() -> String {
     full_host().split('.').next().unwrap_or_default().to_owned()
@@ -21,8 +23,8 @@ fn full_host() -> String {
     if host.contains('.') {
         return host;
     }
-    let hosts = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
-    canonical_name(&hosts, &host).unwrap_or(&host).to_owned()
+    let hosts = limited_read::file("/etc/hosts".as_ref(), MAX_RESOLVER_FILE_MIB).unwrap_or_default();
+    canonical_name(&String::from_utf8_lossy(&hosts), &host).unwrap_or(&host).to_owned()
 }
 
 /// Returns the first name on the first line that lists this host.

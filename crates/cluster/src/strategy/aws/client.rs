@@ -15,6 +15,7 @@ use crate::strategy::service::{
     http::{Attempts, HttpClient},
     variable,
 };
+use crate::strategy::settings_file;
 
 const MAX_PAGES: usize = 1000;
 
@@ -60,7 +61,7 @@ impl AwsClient {
         let http = Arc::new(HttpClient::new(api.service, tls, options.deadline));
         let context = context::new(http.clone());
         let path = context.expand_home_dir(variable("AWS_CONFIG_FILE").as_deref().unwrap_or("~/.aws/config"));
-        let config = path.and_then(|path| std::fs::read_to_string(path).ok()).unwrap_or_default();
+        let config = path.and_then(|path| settings_file::read_text(path.as_ref()).ok()).unwrap_or_default();
         for warning in settings::warnings(&config, &variable) {
             warn!("connecting to {}: {warning}", api.service);
         }

@@ -10,7 +10,7 @@ use reqsign_core::{
 use ring::{digest, hmac};
 use tokio::process::Command;
 
-use crate::strategy::service::http::HttpClient;
+use crate::strategy::{service::http::HttpClient, settings_file};
 
 pub(super) fn new(http: Arc<HttpClient>) -> Context {
     Context::new().with_env(Os).with_file_read(Os).with_command_execute(Os).with_crypto(Ring).with_http_send(http)
@@ -42,7 +42,7 @@ impl Env for Os {
 
 impl FileRead for Os {
     async fn file_read(&self, path: &str) -> Result<Vec<u8>> {
-        Ok(tokio::fs::read(path).await?)
+        Ok(settings_file::load(path).await?)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Queries Consul's HTTP API for a service's addresses. Consul returns each list whole, without pages.
 
+use beamline_node::internal::limited_read;
 use beamline_proto::NodeName;
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode};
@@ -20,6 +21,7 @@ use crate::{
         poll::Directory,
         variable,
     },
+    strategy::settings_file,
 };
 
 const SERVICE: &str = "Consul";
@@ -143,7 +145,9 @@ impl Catalog {
         let token = match (&self.config.access_token, variable("CONSUL_HTTP_TOKEN_FILE")) {
             (Some(token), _) => Some(clean(token.expose())),
             (None, Some(path)) => {
-                let text = (tokio::fs::read_to_string(&path).await)
+                let text = settings_file::load(&path)
+                    .await
+                    .and_then(limited_read::utf8)
                     .map_err(|error| invalid_token(&format!("cannot read the token file {path:?}: {error}")))?;
                 Some(clean(&text)).filter(|token| !token.is_empty())
             }

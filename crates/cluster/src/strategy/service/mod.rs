@@ -11,6 +11,7 @@
 //! - While a service throttles the strategy, the delay between polls doubles, up to a minute. A `Retry-After` header
 //!   can extend it to five minutes.
 //! - A response can have 32 MiB, and a listing 1000 pages.
+//! - A token file, or a file with AWS settings or credentials, can have 4 MiB.
 //! - Redirects are not followed, and `HTTPS_PROXY` is not used.
 
 #[cfg(feature = "__http")]

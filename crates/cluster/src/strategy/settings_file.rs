@@ -1,0 +1,31 @@
+//! Reads the settings and credentials of strategies, up to a size limit.
+
+use std::{io, path::Path};
+
+use beamline_node::internal::limited_read::{self, MAX_SETTINGS_MIB};
+
+pub(super) fn read_text(path: &Path) -> io::Result<String> {
+    limited_read::file(path, MAX_SETTINGS_MIB).and_then(limited_read::utf8)
+}
+
+/// Reads a file on a blocking thread.
+#[cfg(feature = "__http")]
+pub(super) async fn load(path: &str) -> io::Result<Vec<u8>> {
+    let path = path.to_owned();
+    tokio::task::spawn_blocking(move || limited_read::file(path.as_ref(), MAX_SETTINGS_MIB)).await?
+}
+
+#[cfg(all(test, feature = "__http"))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn reads_up_to_the_limit() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (size, error) in [(4 << 20, None), ((4 << 20) + 1, Some(io::ErrorKind::FileTooLarge))] {
+            file.as_file().set_len(size).unwrap();
+            assert_eq!(read_text(file.path()).err().map(|error| error.kind()), error);
+            assert_eq!(load(file.path().to_str().unwrap()).await.err().map(|error| error.kind()), error);
+        }
+    }
+}
