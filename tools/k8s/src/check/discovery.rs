@@ -5,6 +5,7 @@ use crate::discovery::{Strategy, Topology};
 use crate::finding::{Code, Finding};
 use crate::labels::{Labels, format_labels, parse_selector, selects};
 use crate::resource::{Service, Workload};
+use crate::variables::is_known;
 use crate::yaml::Location;
 
 impl NodeCheck<'_> {
@@ -69,7 +70,7 @@ impl NodeCheck<'_> {
                 self.subdomain(&service.value, &service.location);
             }
             if let Some(cluster_name) = topology.option_or("kubernetes_cluster_name", "cluster") {
-                self.domain(cluster_name);
+                self.domain(topology, cluster_name);
             }
         }
         if !topology.options.contains_key("kubernetes_service_account_path") {
@@ -79,12 +80,33 @@ impl NodeCheck<'_> {
         let Some(resource) = topology.option_or("kubernetes_ip_lookup_mode", "endpoints") else {
             return;
         };
+        let Workload { namespace, account, .. } = self.workload;
+        let falls_back = resource == "endpoints"
+            && self.runs_in_beamline(topology)
+            && self.manifests.permissions.can_list(namespace, &account.value, &queried, "endpointslices");
+        // Slices have their service's labels too, so the fallback finds whatever the endpoints would.
+        let resource = if falls_back { "endpointslices" } else { resource };
         self.access(&queried, resource);
         match topology.target().and_then(|selector| parse_selector(&selector.value)) {
             Some(selector) if resource == "pods" => self.pod_selector(selector),
             Some(selector) => self.endpoint_selector(&selector, resource),
             None => {}
         }
+    }
+
+    /// Returns whether the files show that Beamline runs the topology, and not libcluster.
+    pub(super) fn runs_in_beamline(&self, topology: &Topology) -> bool {
+        match topology.location.file.rsplit('.').next() {
+            Some("ex" | "exs") => false,
+            Some("toml") => true,
+            _ => self.node.has_config || !self.node.has_built_in_settings,
+        }
+    }
+
+    /// Returns the domain in the node's `CLUSTER_DOMAIN` if that is known, and otherwise the usual one.
+    pub(super) fn cluster_domain(&self) -> String {
+        let domain = self.node.variables.text("CLUSTER_DOMAIN").map(|domain| domain.trim_matches('.'));
+        domain.filter(|domain| !domain.is_empty() && is_known(domain)).unwrap_or("cluster.local").to_owned()
     }
 
     /// Returns the namespace that the strategy queries, and checks that the pods are in it.
@@ -161,7 +183,8 @@ impl NodeCheck<'_> {
             return None;
         } else if service.is_none() && is_in_cluster && !query.contains(".svc.") && !query.contains(".pod.") {
             let text = format!("Kubernetes has no DNS records for {query:?}");
-            self.report(Code::NoHeadlessService, location, text, "use SERVICE.NAMESPACE.svc.cluster.local");
+            let fix = format!("use SERVICE.NAMESPACE.svc.{}", self.cluster_domain());
+            self.report(Code::NoHeadlessService, location, text, fix);
         } else if service.is_none() {
             self.unchecked.push(format!("the DNS name {query}"));
         }

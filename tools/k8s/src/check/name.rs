@@ -6,7 +6,7 @@ use crate::discovery::Topology;
 use crate::finding::{Code, Finding};
 use crate::project::Project;
 use crate::resource::Workload;
-use crate::variables::{POD_IP, POD_NAME, manifest_syntax, split_name};
+use crate::variables::{POD_IP, POD_NAME, is_known, manifest_syntax, split_name};
 use crate::yaml::Location;
 
 /// A host of the form POD.SERVICE.NAMESPACE.svc.DOMAIN. A pod's DNS search path can supply the last parts.
@@ -134,7 +134,7 @@ impl NodeCheck<'_> {
             let fix = format!("{}, or a StatefulSet with a headless service", node.rename(node.base(), POD_IP));
             return self.report(Code::Host, location, text, fix);
         };
-        let fix = node.rename(node.base(), &self.dns_name("cluster.local"));
+        let fix = node.rename(node.base(), &self.dns_name(&self.cluster_domain()));
         let text = match ServiceHost::parse(host) {
             None => format!("{shown:?} is not the DNS name of a pod of {name}"),
             Some(parts) if parts.pod != POD_NAME && !self.workload.has_one_pod => {
@@ -174,7 +174,7 @@ impl NodeCheck<'_> {
         let (format, fix) = match mode {
             Some("ip") if host != POD_IP => ("IP addresses", node.rename(node.base(), POD_IP)),
             Some("hostname") if ServiceHost::parse(host).is_none_or(|host| host.domain.is_none()) => {
-                ("host names", node.rename(node.base(), &self.dns_name("cluster.local")))
+                ("host names", node.rename(node.base(), &self.dns_name(&self.cluster_domain())))
             }
             Some("dns") if !host.contains(".pod.") => {
                 ("10-0-0-1.NAMESPACE.pod.cluster.local", "set the strategy's mode to ip".to_owned())
@@ -198,11 +198,18 @@ impl NodeCheck<'_> {
     }
 
     /// Checks that the node name ends in the strategy's cluster domain.
-    pub(super) fn domain(&mut self, cluster_name: &str) {
-        let (node, expected) = (self.node, format!("{cluster_name}.local"));
-        if let Some(actual) = node.host().and_then(|host| ServiceHost::parse(host)?.domain)
-            && actual != expected
-        {
+    pub(super) fn domain(&mut self, topology: &Topology, cluster_name: &str) {
+        let node = self.node;
+        let Some(actual) = node.host().and_then(|host| ServiceHost::parse(host)?.domain) else { return };
+        let mut expected = format!("{cluster_name}.local");
+        // libcluster does not use `CLUSTER_DOMAIN` in these names.
+        if actual != expected && cluster_name == "cluster" && self.runs_in_beamline(topology) {
+            if node.variables.text("CLUSTER_DOMAIN").map_or(node.variables.is_incomplete, |domain| !is_known(domain)) {
+                return self.unchecked.push("the cluster domain".to_owned());
+            }
+            expected = self.cluster_domain();
+        }
+        if actual != expected {
             let text = format!("the node name uses domain {actual}, but the strategy uses {expected}");
             let fix =
                 format!("{}, or set kubernetes_cluster_name", node.rename(node.base(), &self.dns_name(&expected)));

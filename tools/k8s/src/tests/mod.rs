@@ -258,3 +258,23 @@ fn finding_shows_location_problem_and_fix() {
     assert!(first.ends_with(expected) && first.contains("app-b.yaml:"), "{first}");
     assert_eq!(second, "    fix: --name cluster-app@$(POD_IP)");
 }
+
+#[test]
+fn cluster_domain_variable_applies_to_node_names() {
+    for (domain, setting, expected) in [
+        ("prod.test", "value: prod.test.", ""),
+        ("cluster.local", "value: prod.test", ""),
+        ("prod.test", "valueFrom: {secretKeyRef: {name: a, key: b}}", ""),
+        ("prod.test", "value: other.test", "K06"),
+        ("prod.test", "value: ''", "K06"),
+    ] {
+        let copy = broken("k8s_statefulset", "app-a.yaml", "svc.cluster.local", &format!("svc.{domain}"));
+        let file = copy.path().join("app-a.yaml");
+        let text = fs::read_to_string(&file).unwrap();
+        let line = text.lines().find(|line| line.ends_with("name: LIBCLUSTER_STRATEGY")).unwrap();
+        let variable = line.replace("name: LIBCLUSTER_STRATEGY", &format!("{{name: CLUSTER_DOMAIN, {setting}}}"));
+        fs::write(&file, text.replace(line, &format!("{variable}\n{line}"))).unwrap();
+        let codes: String = found(copy.path(), None).into_iter().map(|(code, _)| code).collect();
+        assert_eq!(codes, expected, "{domain}, {setting}");
+    }
+}

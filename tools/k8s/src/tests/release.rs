@@ -347,3 +347,17 @@ fn nodes_must_agree_on_how_to_connect() {
         }
     }
 }
+
+#[test]
+fn only_beamline_falls_back_to_endpoint_slices() {
+    let slices = ("[''], resources: [endpoints]", "[discovery.k8s.io], resources: [endpointslices]");
+    expect(&[slices], "K10");
+    let root = project(&[slices, (CONFIG, "")]);
+    let config = root.path().join("beamline.toml");
+    let topology = "[topologies.k8s]\nstrategy = 'kubernetes'\nconfig.kubernetes_node_basename = 'shop'";
+    for (selector, count) in [("group=nodes", 0), ("kubernetes.io/service-name=shop-nodes", 0), ("group=other", 1)] {
+        fs::write(&config, format!("{topology}\nconfig.kubernetes_selector = '{selector}'")).unwrap();
+        let found = found(&root.path().join("k8s"), Some(&config));
+        assert_eq!(found.len(), count, "{selector}: {found:?}");
+    }
+}
