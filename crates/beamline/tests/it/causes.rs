@@ -62,6 +62,9 @@ async fn handwritten_module_logs_its_faults_only_as_a_service() -> Outcome {
     let module = |name| Module::new(name).function("quick", move || async move { fail() }).blocking("slow", fail);
     node.serve(module("served")).await?;
     node.export(module("exported"));
+    node.serve(module("direct")).await?;
+    node.call::<Term>(node.name(), ("direct", "quick"), ()).await.expect_err("a fault");
+    assert!(std::fs::read_to_string(&file)?.contains(r#"service="direct""#));
     for method in ["quick", "slow"] {
         node.service("served").call::<Term>(method, ()).await.expect_err("a fault");
         node.call::<Term>(node.name(), ("exported", method), ()).await.expect_err("a fault");

@@ -323,7 +323,7 @@ impl Request {
         let caller = on_behalf_of.unwrap_or(local);
         let call = pin!(async {
             let caller_info = CallerInfo { node: caller, group_leader: &|| self.leader().cloned(), process: None };
-            self.calls.functions.start(function.into(), arguments, caller_info, local).future.await
+            self.calls.functions.start(function.into(), arguments, caller_info, local).run_in_place().await
         });
         // A panic fails the call instead of unwinding into the caller, just like in a remote call.
         match catch_panic_as_term(call).await {

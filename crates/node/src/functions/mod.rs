@@ -17,7 +17,7 @@ mod policy;
 mod raise;
 mod table;
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -164,6 +164,19 @@ impl RunningCall {
             Some(function) => function.run(self.future).await,
             None => self.future.await,
         }
+    }
+
+    /// Runs a node's call to itself in the caller's task. The caller sees bad arguments, so they are not logged.
+    pub(crate) async fn run_in_place(self) -> Result<Vec<u8>, Raise> {
+        let RunningCall { mut future, function } = self;
+        let Some(function) = function else { return future.await };
+        let outcome = poll_fn(|context| function.poll(&mut future, context)).await;
+        if let Err(raise) = &outcome
+            && raise.cause().is_none()
+        {
+            function.log_failure(raise);
+        }
+        outcome
     }
 
     /// Creates a call that fails without running a function.
