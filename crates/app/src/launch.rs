@@ -67,7 +67,6 @@ pub(crate) async fn start(
             prepare_for_loopback(flags, topologies)?;
             let program = program_name();
             if topologies.is_empty() {
-                *topologies = Topologies::new().with_epmd_port(flags.epmd_port());
                 topologies.push(Topology::new("copies", Copies(program.clone())));
             }
             start_with_free_name(flags.clone(), &program, configure).await?
@@ -97,7 +96,8 @@ fn log_iex_command(node: &Node, flags: &NodeFlags) -> Result<(), Problem> {
         Origin::Given => ", add your --cookie to",
         Origin::Generated | Origin::HomeFile => "",
     };
-    info!("to connect from Elixir{advice}: {epmd}iex {flag} dev@{host} -e 'Node.connect(:\"{name}\")'");
+    let shell = if name.alive() == "dev" { "shell" } else { "dev" };
+    info!("to connect from Elixir{advice}: {epmd}iex {flag} {shell}@{host} -e 'Node.connect(:\"{name}\")'");
     Ok(())
 }
 

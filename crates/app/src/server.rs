@@ -174,7 +174,9 @@ impl Listener for Sockets {
         let (stream, address) = accept(&self.listener).await;
         let place = self.limit.admit().await;
         let counted = Counted::new(&self.server, |server| &server.sockets);
-        (Socket::new(stream, Arc::clone(&self.limit), (place, counted)), address)
+        let mut is_closed = self.server.is_closed.subscribe();
+        let closed = async move { drop(is_closed.wait_for(|is_closed| *is_closed).await) };
+        (Socket::new(stream, Arc::clone(&self.limit), closed, (place, counted)), address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {

@@ -12,11 +12,15 @@ use std::time::Duration;
 use beamline_node::transport::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::sleep;
 
 use crate::connection_limit::ConnectionLimit;
 
 /// The time for the first request's headers. A load balancer may connect in advance, and commonly waits for 60 s.
 const HEADER_TIME: Duration = Duration::from_secs(65);
+
+/// The time that remains for those headers once the server closes. hyper would wait for them until the drain's limit.
+const CLOSING_HEADER_TIME: Duration = Duration::from_secs(1);
 
 /// The time from a response to the end of the next request's headers. A load balancer must close first, or it can lose a
 /// request, and some keep a connection for 600 s.
@@ -68,8 +72,20 @@ pub(crate) struct Socket<Guard> {
 }
 
 impl<Guard> Socket<Guard> {
-    pub(crate) fn new(stream: TcpStream, limit: Arc<ConnectionLimit>, guard: Guard) -> Socket<Guard> {
-        let state = State::Idle(Box::pin(Arc::clone(&limit).expire(HEADER_TIME)));
+    /// Wraps a new connection. `closed` completes when its server stops listening.
+    pub(crate) fn new(
+        stream: TcpStream,
+        limit: Arc<ConnectionLimit>,
+        closed: impl Future<Output = ()> + Send + 'static,
+        guard: Guard,
+    ) -> Socket<Guard> {
+        let expired = Arc::clone(&limit).expire(HEADER_TIME);
+        let state = State::Idle(Box::pin(async {
+            tokio::select! {
+                () = expired => {}
+                () = closed => sleep(CLOSING_HEADER_TIME).await,
+            }
+        }));
         Socket { stream, state, requests: Requests::default(), limit, _guard: guard }
     }
 
@@ -151,7 +167,7 @@ mod tests {
     async fn connect() -> io::Result<(TcpStream, Socket<()>)> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let client = TcpStream::connect(listener.local_addr()?).await?;
-        Ok((client, Socket::new(accept(&listener).await.0, ConnectionLimit::for_probes(), ())))
+        Ok((client, Socket::new(accept(&listener).await.0, ConnectionLimit::for_probes(), std::future::pending(), ())))
     }
 
     async fn closes_within(seconds: u64, socket: &mut Socket<()>) -> bool {

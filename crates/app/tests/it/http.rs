@@ -95,3 +95,14 @@ fn stalled_uploads_make_room_and_a_slow_one_finishes() -> io::Result<()> {
     assert!(read_all(slow).ends_with(&format!("got {sent} bytes")));
     Ok(())
 }
+
+#[test]
+fn unfinished_headers_do_not_hold_up_a_drain() -> io::Result<()> {
+    let mut app = Fixture::start(&[]);
+    let mut unfinished = app.connect()?;
+    unfinished.write_all(b"GET /client HTTP/1.1\r\nHo")?;
+    let running = app.terminate_during("/request/drain");
+    assert!(read_all(running).contains(" 3 4]"));
+    assert!(app.wait_for_exit().success(), "{}", app.log);
+    Ok(())
+}
