@@ -13,6 +13,10 @@ pub mod tls;
 
 pub use error::{ServiceError, root_cause};
 
+/// The limit for a file with certificates, a key or passwords.
+#[cfg(feature = "tls")]
+const MAX_FILE_SIZE: u64 = 4 << 20;
+
 /// Returns an environment variable, unless it is empty.
 pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())

@@ -111,6 +111,9 @@ fn invalid(reason: impl fmt::Display) -> ServiceError {
 }
 
 fn read_pem(path: &Path) -> Result<Vec<u8>, ServiceError> {
+    if path.metadata().is_ok_and(|file| file.len() > crate::MAX_FILE_SIZE) {
+        return Err(invalid(format!("cannot read {path:?}: it is larger than 4 MiB")));
+    }
     let bytes = std::fs::read(path).map_err(|error| invalid(format!("cannot read {path:?}: {error}")))?;
     // Windows editors add a byte order mark.
     Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())

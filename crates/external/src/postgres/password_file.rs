@@ -62,6 +62,9 @@ impl PasswordFile {
         if !metadata.is_file() {
             return Err("it is not a plain file");
         }
+        if metadata.len() > crate::MAX_FILE_SIZE {
+            return Err("it is larger than 4 MiB");
+        }
         #[cfg(unix)]
         if std::os::unix::fs::PermissionsExt::mode(&metadata.permissions()) & 0o077 != 0 {
             return Err("other users have access to it, so run `chmod 600` on it");

@@ -45,7 +45,7 @@ pub(super) fn warnings(config: &str, variable: Variables<'_>) -> Vec<String> {
             && let Some((key, advice)) = IGNORED_KEYS.iter().find(|(found, _)| *found == key.trim_end())
             && !value.trim().eq_ignore_ascii_case("false")
         {
-            warnings.push(format!("the profile's `{key}` is ignored; {advice}"));
+            warnings.push(format!("the profile's `{key}` is ignored for queries; {advice}"));
         }
     }
     warnings
@@ -70,7 +70,7 @@ mod tests {
             warnings(config, &|name| (name == "AWS_USE_FIPS_ENDPOINT").then(|| "TRUE".to_owned())),
             [
                 "AWS_USE_FIPS_ENDPOINT is ignored; set the strategy's `endpoint_url`",
-                "the profile's `ca_bundle` is ignored; set AWS_CA_BUNDLE"
+                "the profile's `ca_bundle` is ignored for queries; set AWS_CA_BUNDLE"
             ]
         );
     }

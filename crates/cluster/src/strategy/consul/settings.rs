@@ -73,9 +73,13 @@ fn tls_from_variables(variable: Variables<'_>) -> SslOptions {
     tls
 }
 
+const URL_RULE: &str = "it must be an http or https URL without a query";
+
 /// As in Consul's client, the scheme is optional, and either it or `CONSUL_HTTP_SSL` is enough to turn TLS on.
 fn base_url(config: &Consul, variable: Variables<'_>) -> Result<String, ServiceError> {
     let address = config.base_url.clone().or_else(|| variable("CONSUL_HTTP_ADDR"));
+    let key = if config.base_url.is_some() { "base_url" } else { "CONSUL_HTTP_ADDR" };
+    let invalid_url = || ServiceError::Setting { key, reason: URL_RULE.to_owned() };
     let address = address.as_deref().unwrap_or("localhost:8500");
     let (scheme, rest) = address.split_once("://").unwrap_or(("http", address));
     let wants_tls = variable("CONSUL_HTTP_SSL").as_deref().map_or(Some(false), parse_boolean);
@@ -104,7 +108,7 @@ fn parse_boolean(text: &str) -> Option<bool> {
 }
 
 pub(super) fn invalid_url() -> ServiceError {
-    ServiceError::Setting { key: "base_url", reason: "it must be an http or https URL without a query".to_owned() }
+    ServiceError::Setting { key: "base_url", reason: URL_RULE.to_owned() }
 }
 
 #[cfg(test)]
