@@ -1,16 +1,24 @@
 # The cluster from docs/deploy/walkthrough.md: three app_a and three app_b nodes connected by gossip, plus a notebook server.
 #
-#   cargo xtask image                                   builds the images
-#   docker compose -f deploy/compose.yaml up            (or docker-compose)
+#   docker compose -f deploy/compose.yaml up --build    builds the images from source, and starts them
 #   curl http://localhost:4001/                         lists the other five nodes
 #   http://localhost:8080/notebooks                     opens the notebooks; the password is `securesecret`
+#   beamline shell --docker app-a1                      opens a shell on a node
 #
 # The notebook's port and the distribution ports of app-a1 (9000) and app-b1 (10000) are published on localhost only.
 # A local node needs neither epmd nor a listening port to connect. With `127.0.0.1 app-a1.docker` in /etc/hosts:
 #
 #   beamline rpc app-a1@app-a1.docker 'AppA.hello()' --cookie secret --peer-port 9000
 
+# One service builds each image, because parallel builds of one tag collide. The three share one compilation.
+x-build: &build
+  context: ..
+  dockerfile: deploy/Dockerfile
+  args:
+    RUST: ${BEAMLINE_BUILDER:-rust:1.95-bookworm}
+
 x-app: &app
+  pull_policy: never
   # Running calls have up to 5 s to finish.
   stop_signal: SIGTERM
   stop_grace_period: 7s
@@ -22,6 +30,9 @@ services:
   app-a1:
     <<: *app
     image: app-a
+    build:
+      <<: *build
+      target: app-a
     command: app_a --name app-a1@app-a1.docker --erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'
     hostname: app-a1.docker
     ports:
@@ -43,6 +54,7 @@ services:
   app-a2:
     <<: *app
     image: app-a
+    depends_on: [app-a1]
     command: app_a --name app-a2@app-a2.docker --erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'
     hostname: app-a2.docker
     environment:
@@ -57,6 +69,7 @@ services:
   app-a3:
     <<: *app
     image: app-a
+    depends_on: [app-a1]
     command: app_a --name app-a3@app-a3.docker --erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'
     hostname: app-a3.docker
     environment:
@@ -71,6 +84,9 @@ services:
   app-b1:
     <<: *app
     image: app-b
+    build:
+      <<: *build
+      target: app-b
     command: app_b --name app-b1@app-b1.docker --erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'
     hostname: app-b1.docker
     ports:
@@ -90,6 +106,7 @@ services:
   app-b2:
     <<: *app
     image: app-b
+    depends_on: [app-b1]
     command: app_b --name app-b2@app-b2.docker --erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'
     hostname: app-b2.docker
     environment:
@@ -104,6 +121,7 @@ services:
   app-b3:
     <<: *app
     image: app-b
+    depends_on: [app-b1]
     command: app_b --name app-b3@app-b3.docker --erl '-kernel inet_dist_listen_min 9000 inet_dist_listen_max 9000'
     hostname: app-b3.docker
     environment:
@@ -120,6 +138,9 @@ services:
   notebook:
     <<: *app
     image: notebook
+    build:
+      <<: *build
+      target: notebook
     hostname: notebook.docker
     environment:
       BEAMLINE_COOKIE: secret

@@ -33,20 +33,8 @@ const HOT_PATH_CRATES: [&str; 6] = ["beamline-node", "beamline-term", "beamline-
 /// The flags for static linking. Packing keeps the relocation table from taking up a megabyte.
 pub(crate) const STATIC_FLAGS: [&str; 2] = ["-Ctarget-feature=+crt-static", "-Clink-arg=-Wl,-z,pack-relative-relocs"];
 
-/// The tool in an application image runs one query and exits, so it does not need the code and tables for unwinding.
-const NO_UNWINDING: [&str; 4] = [
-    "-Cpanic=abort",
-    "-Cforce-unwind-tables=no",
-    "-Clink-arg=-fuse-ld=bfd",
-    concat!("-Clink-arg=-T", env!("CARGO_MANIFEST_DIR"), "/no-unwind-tables.ld"),
-];
-
 /// The base image for tests, which contains shared libraries.
 const LIBRARIES_IMAGE: &str = "beamline-libraries";
-
-/// The images have a single unprivileged user and no root account.
-const PASSWD: &str = "beamline:x:65532:65532:Beamline:/:/sbin/nologin\n";
-const GROUP: &str = "beamline:x:65532:\n";
 
 /// Where Debian, Fedora, openSUSE and Alpine keep their trusted CAs. The images need them to verify a hosted database.
 const CA_BUNDLES: [&str; 4] = [
@@ -59,7 +47,7 @@ const CA_BUNDLES: [&str; 4] = [
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
     let built = match arguments {
         [] | ["--debug"] if !cfg!(target_os = "linux") => {
-            Err("the images take this machine's programs, so build them on Linux".to_owned())
+            Err("this needs Linux; to build in Docker, run: docker compose -f deploy/compose.yaml build".to_owned())
         }
         [] => build(),
         ["--debug"] => build_debug(),
@@ -190,10 +178,10 @@ fn build_programs(target: &str, context: &Path) -> Result<(), String> {
     let rest =
         ["-p", "app_a", "-p", "app_b", "-p", "bank", "-p", "beamline", "--features", "beamline/cli"].map(str::to_owned);
     let (tool_programs, rest_programs) = PROGRAMS.split_at(1);
-    for (packages, flags, programs) in [(&tool[..], &NO_UNWINDING[..], tool_programs), (&rest, &[], rest_programs)] {
+    for (packages, programs) in [(&tool[..], tool_programs), (&rest, rest_programs)] {
         let mut build = cargo();
         build.args(["build", "--profile", "image", "--target", target]).args(packages);
-        build.env("CARGO_ENCODED_RUSTFLAGS", [&STATIC_FLAGS, flags].concat().join("\u{1f}"));
+        build.env("CARGO_ENCODED_RUSTFLAGS", STATIC_FLAGS.join("\u{1f}"));
         if !succeeds(&mut build) {
             return Err("the build failed".to_owned());
         }
@@ -207,17 +195,24 @@ fn build_programs(target: &str, context: &Path) -> Result<(), String> {
 
 /// Adds the Dockerfile, user database, CA certificates and notebooks to the build context.
 fn add_files(context: &Path) -> Result<(), String> {
-    for (name, text) in [("passwd", PASSWD), ("group", GROUP)] {
-        fs::write(context.join(name), text).map_err(|error| io_error(&context.join(name), &error))?;
-    }
     add_ca_bundle(context)?;
-    let notebooks = context.join("notebooks");
+    let notebooks = context.join("deploy/notebooks");
     fs::create_dir_all(&notebooks).map_err(|error| io_error(&notebooks, &error))?;
-    for file in ["Dockerfile", "notebooks/cluster.livemd"] {
-        let from = root().join("deploy").join(file);
+    for file in ["deploy/passwd", "deploy/group", "deploy/notebooks/cluster.livemd"] {
+        let from = root().join(file);
         fs::copy(&from, context.join(file)).map_err(|error| io_error(&from, &error))?;
     }
-    Ok(())
+    let to = context.join("Dockerfile");
+    fs::write(&to, dockerfile_without_builder()?).map_err(|error| io_error(&to, &error))
+}
+
+/// Returns the stages that assemble the images, with their files taken from the context. The classic builder would run
+/// the stage `build` even if nothing used it.
+fn dockerfile_without_builder() -> Result<String, String> {
+    let path = root().join("deploy/Dockerfile");
+    let text = fs::read_to_string(&path).map_err(|error| io_error(&path, &error))?;
+    let start = text.find("FROM ${BASE}").ok_or("deploy/Dockerfile has no stage that starts from BASE")?;
+    Ok(format!("ARG BASE\n{}", text[start..].replace("--from=build /out/", "")))
 }
 
 /// Adds the CAs that this machine trusts to the build context.

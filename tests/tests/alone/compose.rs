@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use whole_clusters::{Beam, Compose, Otp, Program, docker, path, skip, wait_until, with_hosts};
 
+use crate::builder_image;
+
 const APPS: [&str; 6] = ["app-a1", "app-a2", "app-a3", "app-b1", "app-b2", "app-b3"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -82,6 +84,37 @@ fn long_docker_cluster_recovers_from_failures() {
     check_failure_recovery(&compose);
     check_rolling_restart(&compose);
     check_elixir_container(&compose);
+}
+
+#[test]
+fn long_images_build_from_source() {
+    let test = "long_images_build_from_source";
+    let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/compose.yaml");
+    let changes = file("from-source.yaml");
+    fs::create_dir_all(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
+    fs::write(&changes, offline_build()).expect("a file");
+    let Some(compose) = Compose::new(test, &[&original, &changes]) else { return };
+    if let Err(needs) = builder_image::import() {
+        return skip(test, needs);
+    }
+    compose.compose(&["up", "--build", "--detach"]);
+    wait_for_mesh(TIMEOUT);
+    check_pages();
+    wait_until_healthy(&compose);
+    check_notebook(&compose);
+}
+
+/// Returns a compose override that builds with the local builder, and leaves the other tests' images alone.
+fn offline_build() -> String {
+    let mut text = "services:\n".to_owned();
+    for service in APPS.into_iter().chain(["notebook"]) {
+        let image = service.trim_end_matches(char::is_numeric);
+        text.push_str(&format!("  {service}:\n    image: {image}:from-source\n"));
+        if !service.ends_with(['2', '3']) {
+            text.push_str(&format!("    build: {{network: none, args: {{RUST: {}}}}}\n", builder_image::NAME));
+        }
+    }
+    text
 }
 
 #[test]

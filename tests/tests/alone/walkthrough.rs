@@ -86,7 +86,8 @@ impl Reader {
 
     /// Returns a shell command that runs `line`.
     fn shell(&self, kind: &str, line: &str) -> Command {
-        let line = line.replace("docker compose", &self.compose);
+        // The images exist, and `compose::long_images_build_from_source` covers the build.
+        let line = line.replace("docker compose", &self.compose).replace(" --build", "");
         let mut shell = match kind {
             "hosts" => whole_clusters::with_hosts(&self.folder.join("hosts"), Path::new("sh")),
             _ => Command::new("sh"),
