@@ -31,7 +31,7 @@ use crate::cause::{Cause, Side};
 use crate::connection::handshake::{Failure, GuestHandshake, OutgoingHandshake, Response};
 use crate::connection::stream::HandshakeStream;
 use crate::tls::Tls;
-use crate::transport::Tcp;
+use crate::transport::{Tcp, Transport};
 
 /// The settings for a test handshake over TCP.
 #[derive(Debug, Clone, Copy)]
@@ -70,7 +70,11 @@ impl<'a> Probe<'a> {
     /// # Errors
     /// Fails if the address is unreachable, the program there is not the expected node, or the node refuses the probe.
     pub async fn connect(self, cookie: Cookie) -> Result<Challenge, ProbeError> {
-        let open = || HandshakeStream::connect(&Tcp, self.tls, self.peer, self.address, self.timeout, self.timeout);
+        self.connect_over(&Tcp, cookie).await
+    }
+
+    pub(crate) async fn connect_over(self, over: &dyn Transport, cookie: Cookie) -> Result<Challenge, ProbeError> {
+        let open = || HandshakeStream::connect(over, self.tls, self.peer, self.address, self.timeout, self.timeout);
         let GuestHandshake { mut handshake, response, .. } =
             GuestHandshake::start(open, self.peer, self.local_name, cookie).await?;
         match response {

@@ -1,6 +1,7 @@
 //! The causes of failed connection attempts. Every failure has one, so that users know what to try next.
 
 mod tls;
+mod tunnel;
 
 use std::fmt;
 use std::io::{self, ErrorKind};
@@ -14,6 +15,7 @@ use beamline_proto::handshake::HandshakeError;
 use beamline_term::{Creation, escape_controls};
 
 pub use self::tls::TlsFailure;
+pub use self::tunnel::TunnelError;
 use crate::epmd::EpmdError;
 use crate::error_chain::ErrorChain;
 
@@ -251,6 +253,11 @@ impl From<&HandshakeError> for Cause {
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Cause::NotResolvable { source, .. } | Cause::PortRefused { source, .. } | Cause::Broken(source) = self
+            && let Some(error) = TunnelError::within(source)
+        {
+            return write!(f, "{error}");
+        }
         match self {
             Cause::NotResolvable { host, source } => {
                 write!(f, "cannot resolve host {host:?}: {}; check the node name and DNS", ErrorChain(&**source))

@@ -5,6 +5,7 @@ pub mod discovery;
 pub mod hosting;
 mod lossy_send;
 pub mod peer_ticks;
+pub mod tunnel;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
