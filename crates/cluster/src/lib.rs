@@ -86,7 +86,7 @@ use reconciler::{Reconciler, TopologyState};
 #[doc(hidden)]
 pub mod internal {
     #[cfg(feature = "kubernetes")]
-    pub use crate::strategy::kubernetes::namespaced::KubernetesApi;
+    pub use crate::strategy::kubernetes::{namespaced::KubernetesApi, user_login::UserLogin};
 }
 
 /// Runs the two tasks of a topology until the node leaves its cluster.

@@ -153,7 +153,7 @@ pub(super) fn read_trimmed(path: &Path) -> Result<String, KubernetesError> {
 }
 
 /// Finds kubeconfig files the same way as `kubectl`.
-fn kubeconfigs() -> Vec<PathBuf> {
+pub(super) fn kubeconfigs() -> Vec<PathBuf> {
     let named = env::var_os("KUBECONFIG").map(|paths| env::split_paths(&paths).collect::<Vec<_>>()).unwrap_or_default();
     let named: Vec<_> = named.into_iter().filter(|path| !path.as_os_str().is_empty()).collect();
     if !named.is_empty() {
@@ -196,6 +196,7 @@ fn client(access: &Config, proxy: Option<&Proxy>, program: Option<&str>) -> Resu
     }
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
+    tcp.set_nodelay(true);
     tcp.set_connect_timeout(access.connect_timeout);
     tcp.set_keepalive(Some(KEEPALIVE));
     tcp.set_keepalive_interval(Some(KEEPALIVE));

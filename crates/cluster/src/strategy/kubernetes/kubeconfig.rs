@@ -27,13 +27,26 @@ pub(super) struct CurrentContext {
     /// The contents of the certificate and key files, so that a rotation changes this value.
     pem_files: Vec<Vec<u8>>,
     pub(super) warnings: Vec<String>,
+    /// Whether `HTTPS_PROXY` applies to a cluster without `proxy-url`.
+    pub(super) uses_proxy_variables: bool,
 }
 
 impl CurrentContext {
     pub(super) fn read(paths: &[PathBuf]) -> Result<Self, KubernetesError> {
+        Self::select(paths, None)
+    }
+
+    /// Reads the context with this name as if it were the current one.
+    pub(super) fn select(paths: &[PathBuf], name: Option<&str>) -> Result<Self, KubernetesError> {
         let mut merged = Kubeconfig::default();
         for path in paths {
             merged = merged.merge(read_file(path)?).map_err(describe)?;
+        }
+        if let Some(name) = name {
+            if merged.contexts.iter().all(|named| named.name != name) {
+                return Err(invalid(&format!("it has no context {name:?}")));
+            }
+            merged.current_context = Some(name.to_owned());
         }
         let named = merged.contexts.iter().find(|named| Some(&named.name) == merged.current_context.as_ref());
         let context = named.and_then(|named| named.context.clone()).unwrap_or_default();
@@ -60,16 +73,23 @@ impl CurrentContext {
         Ok(Self { document, ..current })
     }
 
+    pub(super) fn name(&self) -> &str {
+        self.document["current-context"].as_str().unwrap_or_default()
+    }
+
     /// Returns the client's settings. Call this on a blocking thread.
     pub(super) fn access(&self) -> Result<(Config, Option<Proxy>), KubernetesError> {
         let kubeconfig = from_json(self.document.clone())?;
-        let proxy = Proxy::of(&kubeconfig)?;
+        let mut proxy = Proxy::of(&kubeconfig)?;
         // This function is `async` but never waits.
         let options = KubeConfigOptions::default();
         let access = Config::from_custom_kubeconfig(kubeconfig, &options);
         let access = tokio::runtime::Handle::current().block_on(access).map_err(describe)?;
         if access.cluster_url.scheme_str() == Some("https") && access.root_cert.as_ref().is_some_and(Vec::is_empty) {
             return Err(invalid("certificate-authority contains no PEM certificate"));
+        }
+        if proxy.is_none() && self.uses_proxy_variables {
+            proxy = Proxy::from_env(&access.cluster_url);
         }
         Ok((access, proxy))
     }

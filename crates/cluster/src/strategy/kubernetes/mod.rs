@@ -117,6 +117,7 @@ mod objects;
 mod proxy;
 mod run;
 mod stream;
+pub(crate) mod user_login;
 mod watch_state;
 
 use std::{collections::BTreeSet, path::PathBuf, sync::Arc, time::Duration};

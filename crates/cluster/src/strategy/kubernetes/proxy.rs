@@ -32,6 +32,14 @@ impl Proxy {
         }
     }
 
+    /// Returns the proxy that `HTTPS_PROXY` and `NO_PROXY` select. As with `kubectl`, this machine needs none.
+    pub(super) fn from_env(server: &Uri) -> Option<Proxy> {
+        if beamline_node::internal::is_loopback_host(server.host()?.trim_matches(['[', ']'])) {
+            return None;
+        }
+        Matcher::from_env().intercept(server).map(Proxy)
+    }
+
     /// Returns the proxy's address, without its credentials.
     pub(super) fn address(&self) -> &Uri {
         self.0.uri()
