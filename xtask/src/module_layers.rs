@@ -29,7 +29,8 @@ const NODE: Layers = &[
 ];
 
 const CLI: Layers = &[
-    &["exit", "error", "output", "new_file", "connection", "targets", "start", "guest", "selector", "doctor_options"],
+    &["exit", "error", "output", "new_file", "connection", "reach"],
+    &["targets", "start", "guest", "selector", "doctor_options"],
     &["client", "monitor", "display", "recording", "selection", "session", "site"],
     &["commands"],
 ];

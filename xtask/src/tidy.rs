@@ -9,10 +9,10 @@ use crate::run::{files, output, root};
 use crate::{excerpts, links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
-const LAYERS: [&str; 35] = [
+const LAYERS: [&str; 36] = [
     "derive", "term", "proto", "external", "node", "cluster", "registry", "pubsub", "presence", "service", "entities",
     "logs", "flags", "bindings", "methods", "stored", "port", "ansi", "scripts", "agents", "doctor", "observe",
-    "elixir", "k8s", "remsh", "app", "console", "livemd", "chart", "diagram", "kino", "engine", "web", "cli",
+    "elixir", "k8s", "remsh", "app", "console", "livemd", "chart", "diagram", "kino", "engine", "web", "reach", "cli",
     "beamline",
 ];
 

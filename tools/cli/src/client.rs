@@ -11,6 +11,7 @@ use clap::Args;
 
 use crate::connection::{CookieArguments, PortArguments, parse_duration};
 use crate::error::{CliError, call_exit_code, format_call_error};
+use crate::reach;
 use crate::start::start_tool;
 
 /// The settings of a tool's client node. By default, the node is hidden and does not listen.
@@ -34,6 +35,19 @@ pub(crate) struct ClientArguments {
     pub(crate) timeout: Duration,
 }
 
+impl ClientArguments {
+    /// Enters the cluster of `--k8s`, `--ssh` or `--docker`, and returns whether there is one.
+    pub(crate) async fn enter(&self) -> Result<bool, CliError> {
+        if self.visible && self.ports.reach.is_given() {
+            return Err(CliError::usage(
+                "cannot use --visible through a tunnel: the nodes cannot connect back, and would disconnect from each \
+                 other; remove --visible",
+            ));
+        }
+        Ok(reach::enter(&self.cookie, &self.ports).await?.is_some())
+    }
+}
+
 /// The largest message that the client node accepts, in bytes. With 100 000 processes, the largest reply is from
 /// `erlang:processes/0`: 3 to 6 MB, depending on the length of the node name. Listing 100 000 ETS tables takes 27 MB.
 const MAX_MESSAGE_SIZE: usize = 64 << 20;
@@ -47,7 +61,7 @@ pub(crate) async fn start_client(
     let is_long = targets.first().is_none_or(NodeName::is_long);
     let is_nameless = arguments.name.is_none() && arguments.sname.is_none();
     let mut tool_name = is_nameless.then(|| ToolName::reserve(tool));
-    let mut flags = NodeFlags {
+    let mut flags = reach::with_cookie(NodeFlags {
         name: arguments.name,
         sname: arguments.sname,
         cookie: arguments.cookie.cookie.map(|cookie| Cookie::from(cookie.as_str())),
@@ -56,7 +70,7 @@ pub(crate) async fn start_client(
         erl: arguments.ports.erl,
         epmd_port: arguments.ports.epmd_port,
         peer_port: arguments.ports.peer_port,
-    };
+    });
     if targets.is_empty() && matches!(flags.find_cookie(), Err(FlagError::Cookie(CookieError::Nowhere(_)))) {
         flags.cookie = Some(random_cookie());
     }

@@ -60,6 +60,52 @@ pub(crate) struct PortArguments {
     /// Flags in erl syntax, such as '-proto_dist inet_tls -ssl_dist_optfile FILE'. ERL_AFLAGS is read too
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     pub(crate) erl: Option<ErlFlags>,
+    #[command(flatten)]
+    pub(crate) reach: ReachArguments,
+}
+
+const REACH_HEADING: &str = "Reaching a remote cluster (NODE and the cookie become optional)";
+
+/// The flags that lead into a cluster that this machine has no route to.
+#[derive(Debug, Args)]
+pub(crate) struct ReachArguments {
+    /// Connect through the Kubernetes API to deploy/NAME, sts/NAME, ds/NAME or pod/NAME
+    #[arg(long, value_name = "KIND/NAME", group = "way", help_heading = REACH_HEADING)]
+    pub(crate) k8s: Option<String>,
+    /// Namespace for --k8s [default: that of the context]
+    #[arg(long, value_name = "NAME", requires = "k8s", conflicts_with_all = ["ssh", "docker"], help_heading = REACH_HEADING)]
+    pub(crate) namespace: Option<String>,
+    /// Context of your kubeconfig for --k8s [default: the current one]
+    #[arg(long, value_name = "NAME", requires = "k8s", conflicts_with_all = ["ssh", "docker"], help_heading = REACH_HEADING)]
+    pub(crate) context: Option<String>,
+    /// Connect through your ssh to the nodes of this machine
+    #[arg(long, value_name = "[USER@]HOST", group = "way", help_heading = REACH_HEADING)]
+    pub(crate) ssh: Option<String>,
+    /// Connect through your docker to a container or a Compose service
+    #[arg(long, value_name = "NAME", group = "way", help_heading = REACH_HEADING)]
+    pub(crate) docker: Option<String>,
+}
+
+impl ReachArguments {
+    pub(crate) fn is_given(&self) -> bool {
+        self.k8s.is_some() || self.ssh.is_some() || self.docker.is_some()
+    }
+
+    /// Returns the flags as a user would type them.
+    pub(crate) fn command_line(&self) -> String {
+        let ReachArguments { k8s, namespace, context, ssh, docker } = self;
+        let flags = [("k8s", k8s), ("namespace", namespace), ("context", context), ("ssh", ssh), ("docker", docker)];
+        let is_plain = |character: char| character.is_alphanumeric() || "@.:_-/".contains(character);
+        let mut words = Vec::new();
+        for (flag, value) in flags {
+            match value {
+                Some(value) if value.chars().all(is_plain) => words.push(format!("--{flag} {value}")),
+                Some(value) => words.push(format!("--{flag} '{}'", value.replace('\'', r"'\''"))),
+                None => {}
+            }
+        }
+        words.join(" ")
+    }
 }
 
 impl PortArguments {

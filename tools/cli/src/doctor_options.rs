@@ -6,6 +6,7 @@ use beamline_node::ErrorChain;
 use beamline_node::epmd::DEFAULT_PORT;
 
 use crate::connection::{CookieArguments, PortArguments};
+use crate::reach;
 
 /// Returns the options that determine how the doctor connects.
 pub(crate) fn connection_options(cookie: &CookieArguments, ports: &PortArguments) -> Options {
@@ -21,6 +22,12 @@ pub(crate) fn connection_options(cookie: &CookieArguments, ports: &PortArguments
     match ports.tls() {
         Ok(tls) => options.tls = tls,
         Err(error) => options.tls_error = Some(error.to_string()),
+    }
+    if let Some(entered) = reach::entered() {
+        beamline_doctor::internal::use_tunnels(&mut options, entered.tunnels.clone());
+        if let Some(place) = &entered.cookie_place {
+            options.cookies = CookieSource::new(place, entered.cookie.clone()).into();
+        }
     }
     options
 }

@@ -8,6 +8,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::connection::{ConnectArguments, tool_flags};
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::reach;
 use crate::start::start_guest;
 use crate::targets::{full_name, with_host};
 
@@ -21,11 +22,12 @@ pub(crate) struct TargetArguments {
     pub(crate) connection: ConnectArguments,
 }
 
-/// Connects to `target` as a guest and runs `request`, all within `--timeout`.
+/// Connects to `target` as a guest and runs `request`, all within `--timeout`. Entering a cluster does not count.
 pub(crate) async fn with_guest<F>(target: &str, connection: &ConnectArguments, request: F) -> Result<Exit, CliError>
 where
     F: AsyncFnOnce(&Node, &NodeName) -> Result<Exit, CliError>,
 {
+    reach::enter(&connection.cookie, &connection.ports).await?;
     let deadline = Instant::now() + connection.timeout;
     // If resolving uses up the time, the timeout message still needs a node name.
     let found = timeout_at(deadline, full_name(target, &connection.ports)).await;

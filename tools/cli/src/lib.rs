@@ -17,6 +17,7 @@ mod guest;
 mod monitor;
 mod new_file;
 mod output;
+mod reach;
 #[cfg(feature = "full")]
 mod recording;
 #[cfg(feature = "full")]
@@ -33,7 +34,8 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use beamline_flags::internal::ignore_empty_variables;
-use clap::{CommandFactory, FromArgMatches};
+use clap::error::ErrorKind;
+use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::prelude::*;
 
@@ -42,16 +44,39 @@ use commands::{Arguments, Command};
 /// Parses the command line and runs the command.
 #[tokio::main]
 pub async fn main() -> ExitCode {
-    let matches = ignore_empty_variables(Arguments::command()).get_matches();
+    let matches = parse_command_line();
     let Arguments { command } = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     start_logging(&command);
     match command.run().await {
         Ok(exit) => exit.into(),
         Err(error) => {
-            eprintln!("{error}");
+            eprintln!("{}", reach::complete_advice(&error.to_string()));
             error.exit().into()
         }
     }
+}
+
+/// With `--k8s`, `--ssh` or `--docker`, a command line that is one argument short lacks its NODE.
+fn parse_command_line() -> ArgMatches {
+    let definition = || ignore_empty_variables(Arguments::command());
+    let is_way = |word: &str| matches!(word.split('=').next(), Some("--k8s" | "--ssh" | "--docker"));
+    let has_way = std::env::args_os().take_while(|word| word != "--").any(|word| word.to_str().is_some_and(is_way));
+    match definition().try_get_matches() {
+        Ok(matches) => matches,
+        Err(error) if has_way && error.kind() == ErrorKind::MissingRequiredArgument => {
+            without_node(definition()).get_matches()
+        }
+        Err(error) => error.exit(),
+    }
+}
+
+/// Takes NODE out of the positional arguments, and makes it empty.
+fn without_node(command: clap::Command) -> clap::Command {
+    let omit = |argument: Arg| match argument.get_id() == "node" && argument.is_positional() {
+        true => argument.long("node").required(false).default_value("").hide(true),
+        false => argument,
+    };
+    command.mut_args(omit).mut_subcommands(without_node)
 }
 
 fn start_logging(command: &Command) {

@@ -21,6 +21,7 @@ pub(crate) struct ClusterArguments {
 impl ClusterArguments {
     /// Returns the connected client node and the targets.
     pub(crate) async fn connect(self, command: &'static str) -> Result<(Node, Vec<NodeName>), CliError> {
+        self.client.enter().await?;
         let targets = resolve_targets(&self.nodes, &self.client.ports, command).await?;
         Ok((start_client(self.client, &targets, command).await?, targets))
     }

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use crate::client::{ClientArguments, start_client};
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::reach;
 use crate::selector::Selector;
 use crate::targets::resolve_targets;
 
@@ -34,6 +35,8 @@ pub(crate) struct Selection {
     pub(crate) timeout: Duration,
     selector: Selector,
     seeds: Vec<NodeName>,
+    /// Whether the current nodes of the workload behind the tunnels replace the seeds.
+    follows_workload: bool,
 }
 
 impl Selection {
@@ -41,10 +44,11 @@ impl Selection {
     pub(crate) async fn connect(arguments: SelectionArguments, command: &'static str) -> Result<Selection, CliError> {
         let SelectionArguments { selector, via, client } = arguments;
         let named = selector.node().map(str::to_owned).or(via);
+        let follows_workload = client.enter().await? && named.is_none();
         let seeds = resolve_targets(named.as_slice(), &client.ports, command).await?;
         let timeout = client.timeout;
         let node = start_client(client, &seeds, command).await?;
-        let mut selection = Selection { node, peers: BTreeSet::new(), timeout, selector, seeds };
+        let mut selection = Selection { node, peers: BTreeSet::new(), timeout, selector, seeds, follows_workload };
         selection.peers = selection.select().await?;
         if selection.peers.is_empty() {
             return Err(CliError::new(Exit::Failure, "no node of the cluster is in that group; try @all"));
@@ -71,11 +75,12 @@ impl Selection {
         if self.selector.node().is_some() {
             return Ok(self.seeds.iter().cloned().collect());
         }
+        let seeds = if self.follows_workload { reach::members() } else { self.seeds.clone() };
         // Any member can list the cluster, so the command outlives the node that it started from.
-        let fallback = self.node.nodes(NodeSet::Connected).into_iter().find(|peer| !self.seeds.contains(peer));
+        let fallback = self.node.nodes(NodeSet::Connected).into_iter().find(|peer| !seeds.contains(peer));
         let mut peers = BTreeSet::new();
         let mut failure = None;
-        for via in self.seeds.iter().chain(&fallback) {
+        for via in seeds.iter().chain(&fallback) {
             if !peers.contains(via) {
                 match self.selector.select(&self.node, via, self.timeout).await {
                     Ok(selected) => peers.extend(selected),

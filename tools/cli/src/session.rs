@@ -6,6 +6,7 @@ use std::time::Duration;
 use beamline_agents::{AgentClient, AgentError, EventTime, Job, Timeline, Update};
 use beamline_node::NodeName;
 use beamline_node::internal::shutdown_signal;
+use beamline_node::internal::tunnel::Tunnels;
 use beamline_term::{Term, escape_controls};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -13,6 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::stream;
+use crate::reach;
 use crate::selection::Selection;
 
 /// How long Ctrl-C waits for the agents' last events. They clean up without the tool.
@@ -55,6 +57,7 @@ struct Session<V: View> {
     peers: BTreeMap<NodeName, PeerState>,
     timeline: Timeline,
     summaries: Vec<String>,
+    follows: bool,
     was_ready: bool,
     first_failure: Option<Exit>,
 }
@@ -76,6 +79,7 @@ pub(crate) async fn run<V: View>(selection: Selection, job: V::Job, view: V, dur
         peers: BTreeMap::new(),
         timeline: Timeline::default(),
         summaries: Vec::new(),
+        follows,
         was_ready: false,
         first_failure: None,
     };
@@ -164,6 +168,11 @@ impl<V: View> Session<V> {
             }
             Update::Ended(Err(AgentError::Call(error))) => self.fail(peer, &error.into()),
             Update::Ended(Err(AgentError::Disconnected)) => {
+                if let Some(entered) = reach::entered().filter(|_| self.follows && self.was_ready) {
+                    self.peers.insert(peer.clone(), PeerState::Failed);
+                    tokio::spawn(report_loss(&entered.tunnels, peer));
+                    return;
+                }
                 let error = CliError::new(Exit::Unreachable, format!("lost the connection to {peer}"));
                 self.fail(peer, &error);
             }
@@ -183,9 +192,24 @@ impl<V: View> Session<V> {
     }
 
     fn fail(&mut self, peer: NodeName, failure: &CliError) {
+        if let Some(reason) = reach::entered().and_then(|entered| entered.tunnels.departure(&peer)) {
+            if self.peers.insert(peer.clone(), PeerState::Failed) != Some(PeerState::Retrying) {
+                note(&format!("{peer}: {reason}"));
+            }
+            return;
+        }
         self.first_failure.get_or_insert(failure.exit());
         if self.peers.insert(peer, PeerState::Failed) != Some(PeerState::Retrying) {
-            note(&failure.to_string());
+            note(&reach::complete_advice(&failure.to_string()));
         }
+    }
+}
+
+/// Reports a lost connection through a tunnel, once it is known whether the node was removed on purpose.
+async fn report_loss(tunnels: &Tunnels, peer: NodeName) {
+    tunnels.refresh().await;
+    match tunnels.departure(&peer) {
+        Some(reason) => note(&format!("{peer}: {reason}")),
+        None => note(&format!("lost the connection to {peer}")),
     }
 }

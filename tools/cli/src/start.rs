@@ -6,10 +6,15 @@ use beamline_node::tool_name::ToolName;
 use beamline_node::{Cause, Limits, Node, NodeBuilder, NodeName, StartError};
 
 use crate::error::CliError;
+use crate::reach;
 
 /// Starts a node that stays connected to peers with any `net_ticktime`.
-pub(crate) async fn start_tool(builder: NodeBuilder) -> Result<Node, StartError> {
-    builder.start().await.inspect(peer_ticks::follow)
+pub(crate) async fn start_tool(mut builder: NodeBuilder) -> Result<Node, StartError> {
+    let Some(entered) = reach::entered() else { return builder.start().await.inspect(peer_ticks::follow) };
+    for (member, cookie) in &entered.other_cookies {
+        builder = builder.cookie_for(member, cookie.clone());
+    }
+    entered.tunnels.start(builder).await.inspect(peer_ticks::follow)
 }
 
 /// Starts a guest of `host`. Without `--name` or `--sname`, it takes the first name of `tool` that the host accepts.
@@ -19,6 +24,7 @@ pub(crate) async fn start_guest(
     tool: &'static str,
     limits: Limits,
 ) -> Result<Node, CliError> {
+    let flags = reach::with_cookie(flags.clone());
     let builder = |name| flags.guest(host).map(|builder| builder.limits(limits.clone()).guest_name(name));
     // Ignore a name from the environment, which usually belongs to the host.
     if flags.name.is_some() || flags.sname.is_some() {

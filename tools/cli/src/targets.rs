@@ -1,4 +1,5 @@
 //! Resolves a command's target nodes. A name without a host refers to a local node, and no names means all local nodes.
+//! Behind tunnels, the nodes of the workload take the place of the local ones.
 
 use beamline_doctor::{find_local_node_with_tls, local_nodes_with_tls};
 use beamline_flags::short_host;
@@ -8,6 +9,7 @@ use beamline_proto::NodeName;
 use crate::connection::PortArguments;
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::reach;
 
 /// The error returned when the target nodes cannot be determined.
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +19,8 @@ pub(crate) enum TargetError {
     Name(String),
     #[error("no nodes are registered with the local epmd (port {port}); specify a node: beamline {command} NAME@HOST")]
     NoLocalNodes { port: u16, command: &'static str },
+    #[error("the nodes have just stopped; try again when new ones have started")]
+    NoMembers,
     #[error("cannot list local nodes; specify a node: beamline {command} NAME@HOST")]
     Epmd { source: EpmdError, command: &'static str },
 }
@@ -42,6 +46,14 @@ pub(crate) async fn resolve_targets(
     if !nodes.is_empty() {
         return Ok(nodes);
     }
+    if reach::entered().is_some() {
+        let members = reach::members();
+        if members.is_empty() {
+            return Err(TargetError::NoMembers);
+        }
+        eprintln!("using {}", Vec::from_iter(members.iter().map(NodeName::as_str)).join(", "));
+        return Ok(members);
+    }
     match local_nodes_with_tls(epmd_port, ports.tls().unwrap_or_default().as_ref()).await {
         Ok(nodes) if nodes.is_empty() => Err(TargetError::NoLocalNodes { port: epmd_port, command }),
         Ok(nodes) => Ok(nodes),
@@ -55,6 +67,9 @@ pub(crate) async fn resolve_targets(
 /// If the node does not reply, Erlang's default host is used so that error messages have a name to show.
 pub(crate) async fn full_name(name: &str, ports: &PortArguments) -> Result<NodeName, String> {
     let name = unquoted(name);
+    if let Some(entered) = reach::entered() {
+        return entered.pick(name).await;
+    }
     if !name.contains('@') {
         let epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
         // The command reports unusable settings when it connects.

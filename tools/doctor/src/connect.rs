@@ -1,8 +1,10 @@
 //! Opens the doctor's connections with a [`ToolName`], and takes the next name if the node is using that one.
 
 use beamline_node::internal::peer_ticks;
+use beamline_node::internal::tunnel::probe_over;
 use beamline_node::probe::{Challenge, Probe, ProbeError};
 use beamline_node::tool_name::ToolName;
+use beamline_node::transport::Transport;
 use beamline_node::{Cause, Cookie, Epmd, Limits, Node, NodeName, StartError};
 
 use crate::Options;
@@ -11,7 +13,8 @@ use crate::Options;
 pub(crate) const TOOL: &str = "doctor";
 
 /// Runs a probe of `peer` up to its challenge.
-pub(crate) async fn probe(
+pub async fn probe(
+    transport: &dyn Transport,
     probe: Probe<'_>,
     peer: &NodeName,
     name: &mut ToolName,
@@ -19,7 +22,7 @@ pub(crate) async fn probe(
 ) -> Result<Challenge, ProbeError> {
     loop {
         let local_name = name.node_name(peer.is_long());
-        match probe.local_name(Some(&local_name)).connect(cookie.clone()).await {
+        match probe_over(transport, probe.local_name(Some(&local_name)), cookie.clone()).await {
             Err(ProbeError::AlreadyConnected | ProbeError::Failed(Cause::NameClash)) if name.advance() => {}
             result => return result,
         }
@@ -44,7 +47,11 @@ pub(crate) async fn guest(
         if let Some(tls) = &options.tls {
             builder = builder.tls(tls.clone());
         }
-        match builder.start().await.inspect(peer_ticks::follow) {
+        let started = match &options.tunnels {
+            Some(tunnels) => tunnels.start(builder).await,
+            None => builder.start().await,
+        };
+        match started.inspect(peer_ticks::follow) {
             Err(StartError::Guest(error)) if matches!(error.cause(), Cause::NameClash) && name.advance() => {}
             result => return result,
         }

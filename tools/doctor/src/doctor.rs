@@ -76,6 +76,9 @@ async fn run_check(
     context: &mut Context<'_>,
     listener: Option<&check::strategy::GossipListener>,
 ) -> Outcome {
+    if let Some(outcome) = check::tunnel::run(check, context).await {
+        return outcome;
+    }
     match check {
         Check::Config => check::config::run(context),
         Check::Name => check::name::run(context),

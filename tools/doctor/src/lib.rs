@@ -50,7 +50,9 @@ mod selection;
 /// For Beamline's own programs. Nothing in here is promised to stay.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::connect::probe;
     pub use crate::local::is_frozen;
+    pub use crate::options::use_tunnels;
 }
 
 pub use check::Check;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use beamline_node::epmd::{Client, EpmdError, Name};
 use beamline_node::probe::{Probe, ProbeError};
 use beamline_node::tool_name::ToolName;
+use beamline_node::transport::Tcp;
 use beamline_node::{Cause, Cookie, NodeName, Tls};
 
 use crate::connect;
@@ -99,5 +100,5 @@ async fn probe(guess: &NodeName, port: u16, tls: Option<&Tls>) -> Result<(), Pro
     // The host is not known yet. The connection that follows checks it.
     let tls = tls.cloned().map(Tls::without_host_check);
     let probe = Probe::new(guess, address, STEP_TIMEOUT).tls(tls.as_ref());
-    connect::probe(probe, guess, &mut ToolName::reserve(connect::TOOL), Cookie::from("")).await.map(drop)
+    connect::probe(&Tcp, probe, guess, &mut ToolName::reserve(connect::TOOL), Cookie::from("")).await.map(drop)
 }

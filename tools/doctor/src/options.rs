@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use beamline_cluster::Topologies;
+use beamline_node::internal::tunnel::Tunnels;
+use beamline_node::transport::{Tcp, Transport};
 use beamline_node::{Cookie, NodeName, Tls, epmd};
 
 use crate::Selection;
@@ -90,6 +92,12 @@ pub struct Options {
     pub tls: Option<Tls>,
     /// The error from loading the TLS settings, if loading failed. The doctor then attempts no handshake.
     pub tls_error: Option<String>,
+    pub(crate) tunnels: Option<Tunnels>,
+}
+
+/// Makes the doctor connect only through these tunnels.
+pub fn use_tunnels(options: &mut Options, tunnels: Tunnels) {
+    options.tunnels = Some(tunnels);
 }
 
 impl Options {
@@ -109,6 +117,15 @@ impl Options {
             selection: Selection::default(),
             tls: None,
             tls_error: None,
+            tunnels: None,
+        }
+    }
+
+    /// Returns the transport for probes.
+    pub(crate) fn transport(&self) -> &dyn Transport {
+        match &self.tunnels {
+            Some(tunnels) => tunnels,
+            None => &Tcp,
         }
     }
 

@@ -7,6 +7,9 @@ use beamline_proto::NodeName;
 
 const MAX_EVENTS: usize = 1000;
 
+/// Starts the reason of a node that was removed on purpose. [`EventKind`] is exhaustive, so it cannot gain a variant.
+const REMOVED: &str = "removed: ";
+
 /// The kind of an event, with its details.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EventKind {
@@ -44,6 +47,15 @@ pub enum EventKind {
 }
 
 impl EventKind {
+    /// Returns the event for a node that was removed on purpose, which is not a problem.
+    pub(crate) fn removal(reason: &str) -> EventKind {
+        EventKind::NodeDown(format!("{REMOVED}{reason}"))
+    }
+
+    pub(crate) fn is_removal(&self) -> bool {
+        matches!(self, EventKind::NodeDown(reason) if reason.starts_with(REMOVED))
+    }
+
     /// Returns a stable, machine-readable name.
     pub fn name(&self) -> &'static str {
         match self {
@@ -61,13 +73,15 @@ impl EventKind {
 
     /// Returns whether the event indicates a problem.
     pub fn is_bad(&self) -> bool {
-        !matches!(self, EventKind::NodeUp | EventKind::LinkBack(_) | EventKind::StrategyBack { .. })
+        !self.is_removal()
+            && !matches!(self, EventKind::NodeUp | EventKind::LinkBack(_) | EventKind::StrategyBack { .. })
     }
 
     /// Returns a description to show next to the node's name.
     pub fn text(&self) -> String {
         match self {
             EventKind::NodeUp => "The node is up".to_owned(),
+            EventKind::NodeDown(reason) if self.is_removal() => format!("The node was {reason}"),
             EventKind::NodeDown(reason) => format!("The node is down: {reason}"),
             EventKind::Unreachable(reason) => format!("Lost contact: {reason}"),
             EventKind::LinkMissing(peer) => format!("Not connected to {peer}"),

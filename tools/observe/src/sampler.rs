@@ -2,12 +2,14 @@
 
 mod poll;
 mod viewers;
+mod workload;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use beamline_doctor::Options;
+use beamline_node::internal::tunnel::Tunnels;
 use beamline_node::{Node, NodeEvent, NodeName};
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
@@ -131,7 +133,7 @@ impl Sampler {
         self.shared.started.call_once(|| {
             let shared = &self.shared;
             let roots: Vec<NodeName> = lock(&shared.state).roots().cloned().collect();
-            *lock(&shared.event_task) = Some(runtime.spawn(follow_events(Arc::clone(shared))).abort_handle());
+            *lock(&shared.event_task) = Some(runtime.spawn(follow(Arc::clone(shared))).abort_handle());
             shared.apply(Effects { start: roots, ..Effects::default() });
         });
     }
@@ -341,13 +343,22 @@ impl Shared {
     }
 }
 
+async fn follow(shared: Arc<Shared>) {
+    tokio::join!(follow_events(Arc::clone(&shared)), workload::follow(&shared));
+}
+
 /// Watches for closed connections, which detects a lost node sooner than the next sample would.
 async fn follow_events(shared: Arc<Shared>) {
     let mut events = shared.node.events();
+    let tunnels = Tunnels::of(&shared.node);
     while let Some(event) = events.next().await {
         let NodeEvent::Down { node, reason, .. } = event else { continue };
+        if let Some(tunnels) = &tunnels {
+            workload::remove_deleted(&shared, tunnels);
+        }
         let effects = lock(&shared.state).record_disconnect(&node, &reason.to_string(), Instant::now());
-        let is_known = effects.notify;
+        // A removed node is no longer known, but the samples of its peers still list it.
+        let is_known = effects.notify || tunnels.is_some();
         shared.apply(effects);
         if is_known {
             let shared = Arc::clone(&shared);

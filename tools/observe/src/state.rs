@@ -4,6 +4,8 @@
 //! tracked separately and still polled. Departed nodes are remembered for a while, so that their pages can show their
 //! last state.
 
+mod workload;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -111,6 +113,8 @@ pub(crate) struct Effects {
 #[derive(Debug)]
 pub(crate) struct State {
     roots: BTreeSet<NodeName>,
+    /// The nodes that their workload has removed on purpose.
+    removed: BTreeSet<NodeName>,
     entries: BTreeMap<NodeName, Entry>,
     departed: VecDeque<Departed>,
     pub(crate) events: Events,
@@ -158,7 +162,14 @@ impl State {
     pub(crate) fn new(roots: impl IntoIterator<Item = NodeName>) -> State {
         let roots: BTreeSet<NodeName> = roots.into_iter().collect();
         let entries = roots.iter().map(|name| (name.clone(), Entry::new(name.clone(), false))).collect();
-        State { roots, entries, departed: VecDeque::new(), events: Events::default(), unread: 0 }
+        State {
+            roots,
+            removed: BTreeSet::new(),
+            entries,
+            departed: VecDeque::new(),
+            events: Events::default(),
+            unread: 0,
+        }
     }
 
     pub(crate) fn roots(&self) -> impl Iterator<Item = &NodeName> {
@@ -252,6 +263,7 @@ impl State {
             }
         }
         listed.extend(peers.iter().cloned());
+        listed.retain(|name| !self.removed.contains(name));
         let mut effects = Effects::default();
         let gone = |name: &NodeName| !listed.contains(name);
         for (name, entry) in &mut self.entries {

@@ -102,7 +102,7 @@ pub(super) struct DashboardArguments {
     #[command(flatten)]
     record_options: RecordOptions,
     /// Show the recording in this directory, without connecting to any node
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["record", "reveal", "allow_destructive", "visible"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["record", "reveal", "allow_destructive", "visible", "way"])]
     replay: Option<PathBuf>,
 }
 
@@ -115,6 +115,7 @@ pub(super) async fn run(arguments: DashboardArguments) -> Result<Exit, CliError>
         return server.serve(Web::new(&node).replay(recording), "dashboard").await;
     }
     let recorder = arguments.record.map(|directory| arguments.record_options.open(&directory)).transpose()?;
+    arguments.client.enter().await?;
     let targets = resolve_targets(&arguments.nodes, &arguments.client.ports, "dashboard").await?;
     // Install this first, because the node registers its metrics when it starts.
     let metrics = MetricsRecorder::install().map_err(CliError::config)?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use beamline_cluster::Topologies;
 use beamline_doctor::internal::is_frozen;
 use beamline_doctor::render::{self, TextStyle};
-use beamline_doctor::{Code, Examination, Options, Selection, Summary};
+use beamline_doctor::{Code, CookieSource, Examination, Options, Selection, Summary};
 use beamline_flags::{TopologyFlags, short_host};
 use beamline_node::epmd::DEFAULT_PORT;
 use beamline_node::{ErrorChain, NodeName};
@@ -17,10 +17,14 @@ use crate::doctor_options::connection_options;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{allows_colour, print, write};
+use crate::reach;
 use crate::targets::{TargetError, resolve_targets, with_host};
 
 /// The delay between attempts with `--wait`.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The number of nodes that are examined at once through tunnels.
+const CONCURRENT_EXAMINATIONS: usize = 6;
 
 const DOCTOR_HELP: &str = "\
 Checks, in order: config, name, dns, epmd, tcp, handshake, cookie, mesh, strategy, impact,
@@ -175,9 +179,11 @@ pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
         }
         return Ok(Exit::Ok);
     }
+    let deadline = Instant::now() + arguments.wait.unwrap_or_default();
+    enter(&arguments, deadline).await?;
     let epmd_port = arguments.ports.epmd_port.unwrap_or(DEFAULT_PORT);
     let options = options(&arguments, epmd_port).map_err(CliError::usage)?;
-    let examinations = examine_with_retries(options, &arguments).await.map_err(|error| {
+    let examinations = examine_with_retries(options, &arguments, deadline).await.map_err(|error| {
         let exit = if matches!(error, TargetError::Name(_)) { Exit::Usage } else { Exit::Unfinished };
         CliError::caused_by(exit, &error)
     })?;
@@ -194,13 +200,24 @@ pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
     }
 }
 
+/// Enters the cluster of `--k8s`, `--ssh` or `--docker`. With `--wait`, its nodes may still be starting.
+async fn enter(arguments: &DoctorArguments, deadline: Instant) -> Result<(), CliError> {
+    while let Err(error) = reach::enter(&arguments.cookie, &arguments.ports).await {
+        match error.exit() {
+            Exit::Usage => return Err(error),
+            Exit::Unreachable | Exit::Timeout if Instant::now() < deadline => tokio::time::sleep(RETRY_INTERVAL).await,
+            _ => return Err(CliError::new(Exit::Unfinished, error.to_string())),
+        }
+    }
+    Ok(())
+}
+
 /// Runs the checks once or, with `--wait`, until they pass or the time runs out.
 async fn examine_with_retries(
     mut options: Options,
     arguments: &DoctorArguments,
+    deadline: Instant,
 ) -> Result<Vec<Examination>, TargetError> {
-    let started = Instant::now();
-    let wait = arguments.wait.unwrap_or_default();
     let show_progress = std::io::stderr().is_terminal();
     let mut attempt = 1;
     loop {
@@ -213,7 +230,7 @@ async fn examine_with_retries(
             Err(TargetError::Name(_)) => None,
             Err(_) => Some("no local nodes found yet".to_owned()),
         };
-        let remaining = wait.saturating_sub(started.elapsed());
+        let remaining = deadline.saturating_duration_since(Instant::now());
         let Some(status) = status.filter(|_| !remaining.is_zero()) else {
             if show_progress && attempt > 1 {
                 // Clear the progress line.
@@ -237,7 +254,7 @@ async fn examine(
     ports: &PortArguments,
 ) -> Result<Vec<Examination>, TargetError> {
     let mut full_names = names.to_vec();
-    for name in full_names.iter_mut().filter(|name| !name.contains('@')) {
+    for name in full_names.iter_mut().filter(|name| !name.contains('@') && !ports.reach.is_given()) {
         // A frozen node cannot say what its host is. Assuming this machine's name would lead to findings about that name.
         let tls = ports.tls().unwrap_or_default();
         if is_frozen(name, ports.epmd_port.unwrap_or(DEFAULT_PORT), ports.fixed_port(), tls.as_ref()).await {
@@ -246,14 +263,36 @@ async fn examine(
         }
     }
     let nodes = resolve_targets(&full_names, ports, "doctor").await?;
-    // Local nodes may belong to different clusters.
-    options.together = if names.iter().all(String::is_empty) { Vec::new() } else { nodes.clone() };
+    // The nodes of one machine may belong to different clusters, unlike the pods of one workload.
+    let may_differ = names.iter().all(String::is_empty) && ports.reach.k8s.is_none();
+    options.together = if may_differ { Vec::new() } else { nodes.clone() };
+    if let Some(entered) = reach::entered() {
+        return Ok(examine_through_tunnels(entered, options, &nodes).await);
+    }
     let doctor = beamline_doctor::Doctor::new(options.clone());
     let mut examinations = Vec::new();
     for node in &nodes {
         examinations.push(doctor.examine(node).await);
     }
     Ok(examinations)
+}
+
+/// Examines several nodes at once, because each takes many round trips.
+async fn examine_through_tunnels(entered: &reach::Entered, options: &Options, nodes: &[NodeName]) -> Vec<Examination> {
+    let mut examinations = Vec::new();
+    for batch in nodes.chunks(CONCURRENT_EXAMINATIONS) {
+        let mut running = tokio::task::JoinSet::new();
+        for node in batch.iter().cloned() {
+            let mut options = options.clone();
+            if let Some((_, cookie)) = entered.other_cookies.iter().find(|(member, _)| *member == node) {
+                options.cookies = CookieSource::new("the node's process", cookie.clone()).into();
+            }
+            running.spawn(async move { beamline_doctor::Doctor::new(options).examine(&node).await });
+        }
+        examinations.extend(running.join_all().await);
+    }
+    examinations.sort_by_key(|examination| nodes.iter().position(|node| *node == examination.node));
+    examinations
 }
 
 fn options(arguments: &DoctorArguments, epmd_port: u16) -> Result<Options, String> {

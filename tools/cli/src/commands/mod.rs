@@ -1,5 +1,7 @@
 //! The command line of the `beamline` program, with one module per command. A command never imports another one.
 
+#[cfg(all(feature = "full", unix))]
+mod attach;
 mod bindings;
 mod certs;
 mod cluster;
@@ -24,6 +26,7 @@ mod observer;
 mod ping;
 #[cfg(feature = "full")]
 mod record;
+mod relay;
 mod rpc;
 mod services;
 mod shell;
@@ -47,6 +50,7 @@ Examples:
   beamline nodes app_a                          List the peers of a local node
   beamline observer app_a                       Monitor from the terminal
   beamline dashboard app_a --open               Monitor from a browser
+  beamline dashboard --k8s deploy/shop          Reach a cluster on Kubernetes
   beamline notebook ops.livemd --node app_a     Open a notebook on app_a
   beamline node --name me@127.0.0.1             Run a node until Ctrl-C
   beamline doctor app_b@127.0.0.1               Diagnose connection problems
@@ -100,6 +104,9 @@ pub(crate) enum Command {
     /// Open an interactive shell on a remote node or a new local node
     #[command(visible_alias = "remsh")]
     Shell(Box<shell::ShellArguments>),
+    /// Run iex or erl, connected to a cluster on Kubernetes, behind SSH or in Docker
+    #[cfg(all(feature = "full", unix))]
+    Attach(Box<attach::AttachArguments>),
     /// List the nodes that a node is connected to
     Nodes(TargetArguments),
     /// Check whether a node is reachable (prints pong or pang)
@@ -154,6 +161,9 @@ pub(crate) enum Command {
         #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
         arguments: Vec<String>,
     },
+    /// Relay standard input and output to a port, for --docker
+    #[command(hide = true)]
+    Relay(relay::RelayArguments),
     /// Print a completion script for a shell
     #[cfg(feature = "full")]
     Completions(completions::CompletionsArguments),
@@ -167,6 +177,9 @@ impl Command {
         match self {
             Command::Rpc(arguments) => rpc::run(arguments).await,
             Command::Shell(arguments) => shell::run(*arguments).await,
+            #[cfg(all(feature = "full", unix))]
+            Command::Attach(arguments) => attach::run(*arguments).await,
+            Command::Relay(arguments) => Ok(relay::run(&arguments)),
             Command::Nodes(arguments) => nodes::run(&arguments).await,
             Command::Ping(arguments) => ping::run(&arguments).await,
             Command::Stored(command) => stored::run(&command).await,
@@ -255,7 +268,7 @@ mod tests {
             .filter_map(|line| line.split_whitespace().next())
             .collect();
         let expected = if cfg!(feature = "full") {
-            "rpc shell nodes ping services stored bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
+            "rpc shell attach nodes ping services stored bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
              node env epmd completions man help"
         } else {
             "rpc shell nodes ping services stored bindings cluster doctor k8s certs node env epmd help"

@@ -20,6 +20,7 @@ use crate::error::{CliError, call_exit_code, format_call_error};
 use crate::exit::Exit;
 use crate::guest::with_guest;
 use crate::output::{print, print_encoded_json, print_json, stream};
+use crate::reach;
 use crate::selector::Selector;
 
 const RPC_HELP: &str = "\
@@ -84,7 +85,16 @@ enum ValueFormat {
 }
 
 /// Runs `beamline rpc NODE EXPR`.
-pub(super) async fn run(rpc: RpcArguments) -> Result<Exit, CliError> {
+pub(super) async fn run(mut rpc: RpcArguments) -> Result<Exit, CliError> {
+    if reach::enter(&rpc.connection.cookie, &rpc.connection.ports).await?.is_some() {
+        rpc.via.get_or_insert_default();
+        if let (None, Some(text)) = (&rpc.expression, rpc.node.node())
+            && !is_node(text)
+        {
+            rpc.expression = Some(text.to_owned());
+            rpc.node = Selector::Node(String::new());
+        }
+    }
     let expression = match (&rpc.expression, rpc.node.node()) {
         (Some(expression), _) => expression.clone(),
         (None, Some(text)) if text.contains('(') => {
@@ -105,6 +115,7 @@ pub(super) async fn run(rpc: RpcArguments) -> Result<Exit, CliError> {
     let Some(target) = rpc.node.node() else { return run_on_selected(&rpc, oneshot.one_line()).await };
     let oneshot = oneshot.prints_to(Arc::new(Stdout));
     with_guest(target, &rpc.connection, async |node, peer| {
+        reach::connect_to_peers(node, peer, reach::PEER_WAIT.min(rpc.connection.timeout / 4)).await;
         match oneshot.evaluate(node, peer, rpc.connection.timeout).await {
             Ok(value) if rpc.output == ValueFormat::Json => print_encoded_json(&value),
             Ok(value) => print(&printable(&value)),
@@ -114,6 +125,12 @@ pub(super) async fn run(rpc: RpcArguments) -> Result<Exit, CliError> {
         Ok(Exit::Ok)
     })
     .await
+}
+
+/// Returns whether the only argument names a node. Behind tunnels, it can also be the expression.
+fn is_node(text: &str) -> bool {
+    let is_plain = text.chars().all(|character| character.is_alphanumeric() || "@.:_-".contains(character));
+    text.is_empty() || (is_plain && text.contains('@')) || reach::members().iter().any(|member| member.alive() == text)
 }
 
 /// Evaluates on the nodes concurrently and prints one line per node, sorted by name. The first failure in that order
@@ -128,7 +145,11 @@ async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, C
     // Stop just before the overall deadline, to leave time to print the replies that did arrive.
     let deadline = Instant::now() + timeout - timeout / 20;
     with_guest(via, &rpc.connection, async |node, peer| {
-        let candidates = rpc.node.candidates(node, peer, timeout).await?;
+        let mut candidates = rpc.node.candidates(node, peer, timeout).await?;
+        if via.is_empty() {
+            // The workload's nodes count even if they have not found each other.
+            candidates.extend(reach::members());
+        }
         let timed_out = |peer: &NodeName| Err(CallError::Timeout { node: peer.clone(), after: timeout }.into());
         let mut results: BTreeMap<NodeName, Evaluation> =
             candidates.into_iter().map(|peer| (peer.clone(), timed_out(&peer))).collect();
@@ -180,7 +201,7 @@ async fn evaluate(
 
 fn print_result(peer: &NodeName, result: &Evaluation, output: ValueFormat) {
     let failure = |error: &OneshotError| match error {
-        OneshotError::Call(error) => format_call_error(error),
+        OneshotError::Call(error) => reach::complete_advice(&format_call_error(error)),
         error => ErrorChain(error).to_string(),
     };
     let node = peer.as_str();

@@ -9,12 +9,14 @@ use clap::Args;
 use crate::connection::{CookieArguments, PortArguments};
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::reach;
 use crate::start::{start_guest, start_tool};
 use crate::targets::full_name;
 
 const SHELL_HELP: &str = "\
 Examples:
   beamline shell --remsh app@db1       Open a shell on a running node
+  beamline shell --k8s deploy/shop     Open a shell on a node in Kubernetes
   beamline shell --name me@127.0.0.1   Start a new node with a shell";
 
 const SHELL_DETAILS: &str = "\
@@ -86,7 +88,8 @@ pub(super) struct ShellArguments {
 
 /// Runs the shell until Ctrl-D.
 pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
-    let target = match &arguments.remsh {
+    let any_member = reach::enter(&arguments.cookie, &arguments.ports).await?.map(|_| "");
+    let target = match arguments.remsh.as_deref().or(any_member) {
         Some(name) => Some(full_name(name, &arguments.ports).await.map_err(CliError::usage)?),
         None => None,
     };
@@ -109,11 +112,12 @@ pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
     let node = match &target {
         // A guest does not listen or register with epmd.
         Some(target) if is_nameless => start_guest(&flags, target, "shell", Limits::default()).await?,
-        _ => start_tool(flags.builder()?).await?,
+        _ => start_tool(reach::with_cookie(flags).builder()?).await?,
     };
     NodeRegistry::new(&node).export();
     let mut shell = Shell::new();
     if let Some(target) = target {
+        reach::connect_to_peers(&node, &target, reach::PEER_WAIT).await;
         shell = shell.at(target);
     }
     if arguments.no_history {

@@ -1,5 +1,6 @@
 //! Checks that the port belongs to an Erlang node with the expected name and the required flags.
 
+use beamline_node::internal::tunnel::probe_over;
 use beamline_node::probe::{Challenge, Probe, ProbeError};
 use beamline_node::{Cause, Cookie, Side};
 
@@ -32,8 +33,8 @@ pub(super) async fn probe(context: &mut Context<'_>, cookie: Cookie) -> Option<R
     let options = context.options;
     let probe = Probe::new(context.target, context.address?, options.step_timeout()).tls(options.tls.as_ref());
     Some(match &options.own {
-        Some(own) => probe.local_name(Some(own)).connect(cookie).await,
-        None => connect::probe(probe, context.target, &mut context.name, cookie).await,
+        Some(own) => probe_over(options.transport(), probe.local_name(Some(own)), cookie).await,
+        None => connect::probe(options.transport(), probe, context.target, &mut context.name, cookie).await,
     })
 }
 

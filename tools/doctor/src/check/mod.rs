@@ -14,6 +14,7 @@ pub(crate) mod strategy;
 pub(crate) mod tcp;
 mod tick_time;
 mod tls;
+pub(crate) mod tunnel;
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use beamline_node::NodeName;
+use beamline_node::internal::tunnel::Tunnels;
 use beamline_term::{Term, atom};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::check::{Check, Evidence, Outcome, ROUND, Subject};
@@ -79,7 +81,29 @@ impl Check for LostNodes {
         if witnesses.iter().take(MAX_WITNESSES).all(|member| member.name != *subject.name()) {
             return Ok(outcome);
         }
-        Ok(outcome.with_evidence(Evidence::Traces(read(subject.client()).await?)))
+        let mut traces = read(subject.client()).await?;
+        if let Some(tunnels) = Tunnels::of(subject.sampler.node()) {
+            traces.forget_removed(&tunnels).await;
+        }
+        Ok(outcome.with_evidence(Evidence::Traces(traces)))
+    }
+}
+
+impl Traces {
+    /// Forgets the nodes whose hosts no longer exist, such as the pods of an earlier release.
+    async fn forget_removed(&mut self, tunnels: &Tunnels) {
+        let lost = self.losses.iter().flatten().map(|(node, _)| node);
+        let nodes: BTreeSet<NodeName> = lost.chain(&self.known).filter(|node| !is_tool(node)).cloned().collect();
+        let mut lookups = JoinSet::new();
+        for node in nodes {
+            let tunnels = tunnels.clone();
+            lookups.spawn(async move { tunnels.place(&node).await.is_err().then_some(node) });
+        }
+        let removed: BTreeSet<NodeName> = lookups.join_all().await.into_iter().flatten().collect();
+        self.known.retain(|node| !removed.contains(node));
+        if let Some(losses) = &mut self.losses {
+            losses.retain(|(node, _)| !removed.contains(node));
+        }
     }
 }
 
@@ -104,7 +128,14 @@ pub(super) fn report(
         }
     }
     let mut restarts: BTreeMap<NodeName, usize> = BTreeMap::new();
+    let mut removed = BTreeSet::new();
     for event in sampler.events(usize::MAX).0.into_iter().rev().filter(|event| age(event.at) < SPAN) {
+        if event.what.is_removal() {
+            losses.remove(&event.node);
+            restarts.remove(&event.node);
+            removed.insert(event.node);
+            continue;
+        }
         if matches!(event.what, EventKind::NodeDown(_)) {
             *restarts.entry(event.node.clone()).or_default() += 1;
         }
@@ -144,7 +175,7 @@ pub(super) fn report(
         let is_present = node == sampler.node().name()
             || cluster.hidden.contains_key(node)
             || cluster.members.iter().any(|member| member.name == *node);
-        if !is_present && !is_tool(node) && !losses.contains_key(node) {
+        if !is_present && !is_tool(node) && !losses.contains_key(node) && !removed.contains(node) {
             let what = "is known to the cluster but not connected; it left at an unknown time, or never joined";
             findings.push(Finding::for_doctor(node, "down", what.to_owned()));
         }

@@ -226,9 +226,18 @@ pub(crate) struct ServeArguments {
 }
 
 /// Returns the node to attach to. A standalone runtime overrides `BEAMLINE_NODE`, but contradicts `--node`.
-pub(super) fn attached_node(runtime: NotebookRuntime, node: Option<&str>) -> Result<Option<&str>, CliError> {
+pub(super) fn attached_node<'a>(
+    runtime: NotebookRuntime,
+    node: Option<&'a str>,
+    ports: &PortArguments,
+) -> Result<Option<&'a str>, CliError> {
     let is_from_environment = |node: &str| std::env::var("BEAMLINE_NODE").is_ok_and(|default| default == node);
     match (runtime, node.filter(|node| !node.is_empty())) {
+        // An empty name stands for any node of the workload.
+        (NotebookRuntime::Attached, None) if ports.reach.is_given() => Ok(Some("")),
+        (NotebookRuntime::Standalone, _) if ports.reach.is_given() => Err(CliError::usage(
+            "cannot use --k8s, --ssh or --docker with --runtime standalone, which starts its own node; remove one of them",
+        )),
         (NotebookRuntime::Attached, node) => Ok(node),
         (NotebookRuntime::Standalone, Some(node)) if !is_from_environment(node) => Err(CliError::usage(
             "cannot use --node with --runtime standalone, which starts its own node; remove one of them",

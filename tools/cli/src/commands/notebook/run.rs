@@ -18,6 +18,7 @@ use crate::connection::tool_flags;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::output::{print, print_encoded_json};
+use crate::reach;
 use crate::start::{start_guest, start_tool};
 use crate::targets::full_name;
 
@@ -63,11 +64,14 @@ fn run_failed(error: &RunError) -> CliError {
 /// Starts a guest of the target node, or a private node if there is no target. Also returns the target's full name.
 async fn connect(arguments: &NotebookRunArguments) -> Result<(Node, Option<NodeName>), CliError> {
     let flags = tool_flags(&arguments.name, &arguments.cookie, &arguments.ports);
-    let Some(name) = attached_node(arguments.runtime, arguments.node.as_deref())? else {
+    let Some(name) = attached_node(arguments.runtime, arguments.node.as_deref(), &arguments.ports)? else {
         return Ok((start_tool(private_builder(flags)?).await?, None));
     };
+    reach::enter(&arguments.cookie, &arguments.ports).await?;
     let target = full_name(name, &arguments.ports).await.map_err(CliError::usage)?;
-    Ok((start_guest(&flags, &target, "notebook", Limits::default()).await?, Some(target)))
+    let node = start_guest(&flags, &target, "notebook", Limits::default()).await?;
+    reach::connect_to_peers(&node, &target, reach::PEER_WAIT).await;
+    Ok((node, Some(target)))
 }
 
 /// Configures a node that can connect to other nodes but does not accept connections.

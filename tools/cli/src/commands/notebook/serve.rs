@@ -11,6 +11,7 @@ use crate::client::start_client;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::new_file;
+use crate::reach;
 use crate::site::SiteServer;
 use crate::targets::resolve_targets;
 
@@ -27,9 +28,11 @@ enum PathError {
 
 /// Serves notebooks until Ctrl-C.
 pub(super) async fn run(arguments: ServeArguments) -> Result<Exit, CliError> {
-    let names = Vec::from_iter(attached_node(arguments.runtime, arguments.node.as_deref())?.map(str::to_owned));
+    let name = attached_node(arguments.runtime, arguments.node.as_deref(), &arguments.client.ports)?;
+    let names = Vec::from_iter(name.map(str::to_owned));
     let server = SiteServer::new(&arguments.site).await?;
     let (folder, path) = resolve_path(&arguments.path).map_err(|error| CliError::caused_by(Exit::Usage, &error))?;
+    arguments.client.enter().await?;
     let found = resolve_targets(&names, &arguments.client.ports, "notebook").await;
     let (targets, offered) = match (names.is_empty(), found) {
         (false, Ok(targets)) => (targets.clone(), targets),
@@ -42,6 +45,7 @@ pub(super) async fn run(arguments: ServeArguments) -> Result<Exit, CliError> {
     let web = web.notebooks(&folder, &path);
     let mut web = web.map_err(|source| CliError::config(PathError::Io { action: "read", path: folder, source }))?;
     if let Some(target) = targets.into_iter().next() {
+        reach::connect_to_peers(&node, &target, reach::PEER_WAIT).await;
         web = web.runtime(target);
     } else if arguments.runtime == NotebookRuntime::Standalone && !arguments.site.readonly {
         web = web.standalone_runtime();

@@ -73,7 +73,7 @@ pub(super) fn events(sampler: &Sampler) -> Sheet {
     let (events, count) = sampler.events(MAX_EVENTS);
     let rows = events.iter().map(|event| {
         let tone = match &event.what {
-            EventKind::NodeDown(_) => Tone::Bad,
+            EventKind::NodeDown(_) if event.what.is_bad() => Tone::Bad,
             kind if kind.is_bad() => Tone::Warning,
             _ => Tone::Good,
         };

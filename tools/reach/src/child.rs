@@ -1,0 +1,166 @@
+//! Runs the user's `ssh` and `docker`, and cleans up after them.
+//!
+//! Clean-up never relies on a destructor, because the tool may be killed. Each helper process reads a pipe that only
+//! this process holds, and exits when the system closes it.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::process::{Output, Stdio};
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader, ReadBuf};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+
+use crate::{ErrorKind, ReachError, Stream};
+
+/// The most output that is read from a command. `docker inspect` prints about 10 kB for each container.
+const MAX_OUTPUT: u64 = 16 << 20;
+
+/// Longer lines of diagnostics are split.
+const MAX_LINE: u64 = 4096;
+
+/// The longest temporary folder that leaves room for a socket's name. macOS limits that path to 104 bytes.
+const MAX_TEMPORARY_PATH: usize = 56;
+
+/// A running command with its three pipes. It is killed when dropped.
+pub(crate) struct Piped {
+    child: Child,
+    pub(crate) stdin: ChildStdin,
+    pub(crate) stdout: BufReader<ChildStdout>,
+    pub(crate) stderr: BufReader<ChildStderr>,
+}
+
+impl Piped {
+    /// Starts a command in a new process group, so that Ctrl-C in a shell does not break a tunnel.
+    pub(crate) fn spawn(command: &mut Command) -> Result<Piped, ReachError> {
+        #[cfg(unix)]
+        command.process_group(0);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().map_err(|error| cannot_run(command, &error))?;
+        let stdin = child.stdin.take().expect("stdin is piped");
+        let stdout = BufReader::new(child.stdout.take().expect("stdout is piped"));
+        let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));
+        Ok(Piped { child, stdin, stdout, stderr })
+    }
+
+    /// Closes the command's input, and waits for it to exit.
+    pub(crate) async fn output(self) -> Result<Output, ReachError> {
+        let Piped { mut child, stdin, stdout, stderr } = self;
+        drop(stdin);
+        let all = tokio::try_join!(child.wait(), read_all(stdout), read_all(stderr));
+        let (status, stdout, stderr) = all.map_err(|error| ReachError::from_io(&error))?;
+        Ok(Output { status, stdout, stderr })
+    }
+
+    /// Uses the command's input and output as a tunnel.
+    pub(crate) fn into_stream(self) -> Stream {
+        let Piped { child, stdin, stdout, mut stderr } = self;
+        tokio::spawn(async move { tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await });
+        Stream::new(TunnelOutput { stdout, child: Some(child) }, stdin)
+    }
+}
+
+/// A tunnel's output, which keeps its process running.
+struct TunnelOutput {
+    stdout: BufReader<ChildStdout>,
+    child: Option<Child>,
+}
+
+impl AsyncRead for TunnelOutput {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stdout).poll_read(cx, buffer)
+    }
+}
+
+impl Drop for TunnelOutput {
+    fn drop(&mut self) {
+        /// How long the process has to deliver the last bytes before it is killed.
+        const GRACE: std::time::Duration = std::time::Duration::from_secs(5);
+        if let (Some(mut child), Ok(runtime)) = (self.child.take(), tokio::runtime::Handle::try_current()) {
+            runtime.spawn(async move { tokio::time::timeout(GRACE, child.wait()).await });
+        }
+    }
+}
+
+async fn read_all(pipe: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    pipe.take(MAX_OUTPUT).read_to_end(&mut bytes).await?;
+    Ok(bytes)
+}
+
+/// Reads a line without its ending. Returns `None` once the pipe is closed.
+pub(crate) async fn read_line(pipe: &mut BufReader<impl AsyncRead + Unpin>) -> Option<String> {
+    let mut line = Vec::new();
+    pipe.take(MAX_LINE).read_until(b'\n', &mut line).await.ok()?;
+    (!line.is_empty()).then(|| String::from_utf8_lossy(&line).trim_end().to_owned())
+}
+
+/// Returns the last line of a command's diagnostics, which has the reason for its failure.
+pub(crate) fn last_line(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).trim().lines().last().unwrap_or("no reason given").to_owned()
+}
+
+pub(crate) fn cannot_run(command: &Command, error: &io::Error) -> ReachError {
+    let program = command.as_std().get_program().display();
+    ReachError::new(ErrorKind::Config, format!("cannot run {program}: {error}"), "install it, or add it to the PATH")
+}
+
+/// Checks that the host in a node's name cannot be mistaken for an option, a path or code.
+pub(crate) fn check_host(host: &str) -> Result<(), ReachError> {
+    let is_plain = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:".contains(&byte));
+    if is_plain && !host.is_empty() && !host.starts_with('-') {
+        return Ok(());
+    }
+    Err(ReachError::new(ErrorKind::NotFound, format!("{host:?} is not a host name"), "check the node's name"))
+}
+
+/// A folder that only this user can enter. It is removed when dropped, or when this process is killed.
+pub(crate) struct PrivateFolder {
+    folder: tempfile::TempDir,
+    _remover: Child,
+}
+
+impl PrivateFolder {
+    /// Creates the folder. Its path is short, and needs no quotes in the options of `ssh` or in `ERL_AFLAGS`.
+    pub(crate) fn new() -> Result<PrivateFolder, ReachError> {
+        let mut parent = std::env::temp_dir();
+        let bytes = parent.as_os_str().as_encoded_bytes();
+        let is_plain = bytes.iter().all(|byte| byte.is_ascii_alphanumeric() || b"/.-_".contains(byte));
+        if !is_plain || !parent.is_absolute() || bytes.len() > MAX_TEMPORARY_PATH {
+            parent = PathBuf::from("/tmp");
+        }
+        let mut builder = tempfile::Builder::new();
+        let mut remover = Command::new("/bin/sh");
+        #[cfg(unix)]
+        {
+            builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+            remover.process_group(0);
+        }
+        let folder = builder.prefix("beamline-").tempdir_in(parent).map_err(|error| {
+            ReachError::new(ErrorKind::Config, format!("cannot create a temporary folder: {error}"), "check TMPDIR")
+        })?;
+        remover.args(["-c", r#"trap '' HUP INT TERM; read -r _; command -p rm -rf -- "$0""#]).arg(folder.path());
+        remover.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(PrivateFolder { folder, _remover: remover.spawn().map_err(|error| cannot_run(&remover, &error))? })
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.folder.path()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn accepts_only_names_and_addresses_as_hosts() {
+        for host in ["web-1.internal", "shop_1", "10.0.0.1", "fdaa::1"] {
+            assert_eq!(check_host(host), Ok(()));
+        }
+        for host in ["", "-v", "a b", "$(id)", "a;b", "/run/a", "a]:1", "a\n", "a\"", "%h"] {
+            assert!(check_host(host).is_err(), "{host:?}");
+        }
+    }
+}

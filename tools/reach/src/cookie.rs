@@ -1,0 +1,117 @@
+//! Finds the cookie in a host's configuration, or else in its processes. No error quotes what was read.
+
+use beamline_node::NodeName;
+
+use crate::dialer::in_time;
+use crate::{Backend, FoundCookie, Host, ReachError};
+
+/// The variables that can hold the cookie, in order of precedence.
+pub(crate) const VARIABLES: [&str; 3] = ["BEAMLINE_COOKIE", "RELEASE_COOKIE", "ERLANG_COOKIE"];
+
+const SCRIPT: &str = include_str!("cookie.sh");
+
+/// The script's keys in order of precedence, each with its description.
+const SOURCES: [(&str, &str); 6] = [
+    ("argument", "the command line"),
+    ("file", "the --cookie-file"),
+    (VARIABLES[0], VARIABLES[0]),
+    (VARIABLES[1], VARIABLES[1]),
+    (VARIABLES[2], VARIABLES[2]),
+    ("home", "the .erlang.cookie"),
+];
+
+/// The result of looking for cookies on one host.
+#[derive(Default)]
+pub struct CookieSearch {
+    candidates: Vec<Candidate>,
+    /// The reasons why some places could not be searched.
+    pub obstacles: Vec<ReachError>,
+}
+
+struct Candidate {
+    owner: Owner,
+    found: FoundCookie,
+}
+
+/// The node that a cookie belongs to, by the part of its name before the `@`.
+enum Owner {
+    /// The process has the name on its command line.
+    Named(String),
+    /// The process has the name in its environment, so it can also be the node's child, or an epmd from an earlier start.
+    Inherited(String),
+    Unknown,
+}
+
+impl CookieSearch {
+    pub(crate) async fn run(backend: &dyn Backend, host: &Host) -> CookieSearch {
+        let mut search = CookieSearch::default();
+        match in_time(&host.label, backend.declared_cookie(host)).await {
+            Ok(Some(found)) => {
+                search.candidates.push(Candidate { owner: Owner::Unknown, found });
+                return search;
+            }
+            Ok(None) => {}
+            Err(error) => search.obstacles.push(error),
+        }
+        match in_time(&host.label, backend.run(host, SCRIPT)).await {
+            Ok(output) => search.candidates = parse(&String::from_utf8_lossy(&output), &host.label),
+            Err(error) => search.obstacles.push(error),
+        }
+        search
+    }
+
+    /// Returns a node's cookie. One host can run nodes with different cookies.
+    pub fn cookie_of(&self, node: &NodeName) -> Option<&FoundCookie> {
+        let rank = |candidate: &&Candidate| match &candidate.owner {
+            Owner::Named(name) if name == node.alive() => 0,
+            Owner::Inherited(name) if name == node.alive() => 1,
+            // Each replica can have a name of its own.
+            Owner::Named(_) => 2,
+            Owner::Inherited(_) | Owner::Unknown => 3,
+        };
+        self.candidates.iter().min_by_key(rank).map(|candidate| &candidate.found)
+    }
+}
+
+/// Returns whether the script's output describes a node.
+pub(crate) fn shows_node(output: &[u8]) -> bool {
+    parse(&String::from_utf8_lossy(output), "").iter().any(|candidate| !matches!(candidate.owner, Owner::Unknown))
+}
+
+fn parse(output: &str, host: &str) -> Vec<Candidate> {
+    let mut processes: Vec<Vec<(&str, &str)>> = Vec::new();
+    for (key, value) in output.lines().filter_map(|line| line.split_once('=')) {
+        match (key, processes.last_mut()) {
+            ("process", _) => processes.push(Vec::new()),
+            // `-setcookie NODE COOKIE` is about another node.
+            ("pair", Some(entries)) => drop(entries.pop()),
+            (_, Some(entries)) => entries.push((key, value)),
+            (_, None) => {}
+        }
+    }
+    processes.iter().filter_map(|entries| candidate(entries, host)).collect()
+}
+
+fn candidate(entries: &[(&str, &str)], host: &str) -> Option<Candidate> {
+    let get = |wanted: &str| entries.iter().find(|(key, value)| *key == wanted && !value.is_empty()).map(|it| it.1);
+    let alive = |key: &str| get(key)?.split('@').next().map(str::to_owned);
+    let (cookie, source) = SOURCES.into_iter().find_map(|(key, source)| Some((get(key)?, source)))?;
+    let owner = alive("name").map(Owner::Named).or_else(|| alive("RELEASE_NODE").map(Owner::Inherited));
+    let found = FoundCookie::new(cookie, format!("{source} of the node's process in {host}"));
+    Some(Candidate { owner: owner.unwrap_or(Owner::Unknown), found })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_node_gets_the_cookie_of_its_own_process() {
+        let output = "Welcome=1\nprocess=\nRELEASE_NODE=a\nRELEASE_COOKIE=old\nprocess=\nhome=h\nname=a@x\nargument=new==\n\
+                      process=\nname=b\nargument=c@x\npair=\nRELEASE_COOKIE=\nhome=other\n";
+        let search = CookieSearch { candidates: parse(output, "pod p"), obstacles: Vec::new() };
+        for (node, cookie) in [("a@x", "new=="), ("b@x", "other"), ("a2@y", "new==")] {
+            assert_eq!(search.cookie_of(&node.parse().unwrap()).unwrap().text, cookie, "{node}");
+        }
+    }
+}

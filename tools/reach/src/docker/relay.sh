@@ -1,0 +1,15 @@
+# Runs the Erlang expression $2 for port $1 of host $0, in a small VM that is not a node.
+# A release has no erl on the PATH, so the running VM shows where its programs and boot files are.
+export RELAY_HOST="$0" RELAY_PORT="$1" ERL_CRASH_DUMP_SECONDS=0 HOME="${HOME:-/}"
+unset ERL_AFLAGS ERL_FLAGS ERL_ZFLAGS
+set -- +S 1:1 +SDcpu 1:1 +SDio 1 +P 1024 +Q 1024 +sbwt none -noinput -eval "$2"
+command -v erl >/dev/null && exec erl -boot no_dot_erlang "$@"
+for process in /proc/[0-9]*; do
+    vm=$(readlink "$process/exe")
+    case $vm in */erts-*/bin/beam*) ;; *) continue ;; esac
+    export BINDIR="${vm%/*}" ROOTDIR="${vm%/erts-*}" EMU=beam PROGNAME=erl
+    for boot in "$ROOTDIR"/releases/*/start_clean.boot; do
+        [ -f "$boot" ] && exec "$BINDIR/erlexec" -boot "${boot%.boot}" -boot_var RELEASE_LIB "$ROOTDIR/lib" "$@"
+    done
+done
+exit 127

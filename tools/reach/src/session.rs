@@ -1,0 +1,239 @@
+//! Follows the nodes of a workload, and connects to them and to their peers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use beamline_node::NodeName;
+use beamline_node::internal::tunnel::Gateway;
+use beamline_node::transport::{BoxFuture, Channel};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use crate::dialer::{Dialer, in_time};
+use crate::directory::Directory;
+use crate::identify::identify;
+use crate::{Backend, CookieSearch, ErrorKind, Host, ReachError, Settings, Stream};
+
+/// The pause between two listings of the hosts.
+const LIST_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long the start waits for the next host, once it has a node. Slower hosts join later.
+const SLOW_HOST_WAIT: Duration = Duration::from_secs(3);
+
+/// The number of hosts that are searched at once.
+const MAX_SEARCHES: usize = 32;
+
+/// A way to the nodes of one workload. It follows them until its last clone is dropped.
+#[derive(Clone)]
+pub struct Session(Arc<Shared>);
+
+struct Shared {
+    dialer: Dialer,
+    directory: Mutex<Directory>,
+    searches: Semaphore,
+}
+
+/// A new session, and what its start has found.
+pub struct Started {
+    /// The session.
+    pub session: Session,
+    /// The workload's cookies, if they were asked for.
+    pub cookies: CookieSearch,
+    /// The reasons why some hosts contribute no node.
+    pub skipped: Vec<ReachError>,
+}
+
+impl Session {
+    /// Finds at least one node, and keeps `progress` up to date until then.
+    pub fn start(
+        backend: Arc<dyn Backend>,
+        settings: Settings,
+        needs_cookie: bool,
+        progress: &watch::Sender<String>,
+    ) -> BoxFuture<'_, Result<Started, ReachError>> {
+        Box::pin(async move {
+            let dialer = Dialer { backend, settings };
+            let shared = Shared { dialer, directory: Mutex::default(), searches: Semaphore::new(MAX_SEARCHES) };
+            let session = Session(Arc::new(shared));
+            let hosts = session.due_hosts().await?;
+            let Some(first) = hosts.first().cloned() else {
+                let cause = format!("nothing is running for {}", session.backend().describe());
+                return Err(ReachError::new(ErrorKind::NotFound, cause, "scale it up, or wait until it has started"));
+            };
+            // This runs next to the search for nodes, which saves several round trips.
+            let mut early = JoinSet::new();
+            if needs_cookie {
+                early.spawn(session.clone().find_cookies(first.clone()));
+            }
+            let skipped = session.search_all(hosts, progress).await?;
+            progress.send_replace("looking for the cookie".to_owned());
+            let host = session.directory().members().next().map(|(_, host)| host.clone());
+            let cookies = match host {
+                Some(host) if needs_cookie && host != first => session.clone().find_cookies(host).await,
+                _ => early.join_next().await.and_then(Result::ok).unwrap_or_default(),
+            };
+            tokio::spawn(follow(Arc::downgrade(&session.0)));
+            Ok(Started { session, cookies, skipped })
+        })
+    }
+
+    /// Returns the nodes that the workload runs now, sorted by name.
+    pub fn members(&self) -> Vec<NodeName> {
+        let directory = self.directory();
+        let live = directory.members().filter(|(_, host)| !self.backend().is_deleted(host));
+        BTreeSet::from_iter(live.map(|(node, _)| node.clone())).into_iter().collect()
+    }
+
+    /// Finds the host of a member, or of any other node of its cluster.
+    pub async fn host_of(&self, node: &NodeName) -> Result<Host, ReachError> {
+        match self.host_of_member(node) {
+            Some(host) => Ok(host),
+            None => in_time(node.host(), self.backend().host_of(node)).await,
+        }
+    }
+
+    /// Opens a stream to a node's distribution port.
+    pub async fn connect(&self, node: &NodeName) -> Result<Stream, ReachError> {
+        let (host, port) = self.find(node).await?;
+        self.0.dialer.open(&host, port).await
+    }
+
+    fn host_of_member(&self, node: &NodeName) -> Option<Host> {
+        let directory = self.directory();
+        let found = directory.members().find(|(member, host)| *member == node && !self.backend().is_deleted(host));
+        found.map(|(_, host)| host.clone())
+    }
+
+    async fn find(&self, node: &NodeName) -> Result<(Host, u16), ReachError> {
+        let host = self.host_of(node).await?;
+        self.directory().remember(node, &host);
+        let recent = self.directory().take_port(&host, node, Instant::now());
+        let port = match recent {
+            Some(port) => Ok(port),
+            None => self.0.dialer.port_of(&host, node).await,
+        };
+        if port.is_err() {
+            self.directory().search_again(&host, Instant::now());
+        }
+        Ok((host, port?))
+    }
+
+    async fn find_cookies(self, host: Host) -> CookieSearch {
+        CookieSearch::run(self.backend(), &host).await
+    }
+
+    async fn due_hosts(&self) -> Result<Vec<Host>, ReachError> {
+        let hosts = in_time(&self.backend().describe(), self.backend().hosts()).await?;
+        Ok(self.directory().update(hosts, Instant::now()))
+    }
+
+    async fn search(self, host: Host) -> (Host, Result<(), ReachError>) {
+        let _permit = self.0.searches.acquire().await;
+        let found = identify(&self.0.dialer, &host).await;
+        let result = found.map(|nodes| self.directory().record_nodes(&host, nodes, Instant::now()));
+        if result.is_err() {
+            self.directory().record_failure(&host, Instant::now());
+        }
+        (host, result)
+    }
+
+    /// Searches the hosts concurrently, and returns their failures. Fails if no host has a node.
+    async fn search_all(
+        &self,
+        hosts: Vec<Host>,
+        progress: &watch::Sender<String>,
+    ) -> Result<Vec<ReachError>, ReachError> {
+        let total = hosts.len();
+        let mut searches = JoinSet::new();
+        let mut failures = BTreeMap::new();
+        for host in hosts {
+            let cause = format!("{} has not replied yet", host.label);
+            failures.insert(host.clone(), ReachError::new(ErrorKind::TimedOut, cause, "continuing without it"));
+            searches.spawn(self.clone().search(host));
+        }
+        loop {
+            progress.send_replace(format!("looking for nodes ({} of {total} hosts done)", total - searches.len()));
+            match timeout(SLOW_HOST_WAIT, searches.join_next()).await {
+                Ok(Some(Ok((host, Ok(()))))) => drop(failures.remove(&host)),
+                Ok(Some(Ok((host, Err(error))))) => drop(failures.insert(host, error)),
+                Err(_) if failures.len() == total => {}
+                _ => break,
+            }
+        }
+        searches.detach_all();
+        match failures.values().next() {
+            Some(error) if failures.len() == total => Err(error.clone()),
+            _ => Ok(failures.into_values().chain(self.name_clashes()).collect()),
+        }
+    }
+
+    /// Reports replicas that share a name, such as `app@127.0.0.1`. A tool can connect to only one of them.
+    fn name_clashes(&self) -> Vec<ReachError> {
+        let directory = self.directory();
+        let mut first_hosts = BTreeMap::new();
+        let mut clashes = Vec::new();
+        for (node, host) in directory.members() {
+            let first = *first_hosts.entry(node).or_insert(host);
+            if first != host {
+                let cause = format!("skipping {}, because {} also has a node named {node}", host.label, first.label);
+                clashes.push(ReachError::new(ErrorKind::Usage, cause, "select it by its own name in another command"));
+            }
+        }
+        clashes
+    }
+
+    fn backend(&self) -> &dyn Backend {
+        &*self.0.dialer.backend
+    }
+
+    fn directory(&self) -> MutexGuard<'_, Directory> {
+        self.0.directory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Searches new hosts. A failed listing changes nothing, and the connections report its cause.
+async fn follow(shared: Weak<Shared>) {
+    loop {
+        sleep(LIST_INTERVAL).await;
+        let Some(session) = shared.upgrade().map(Session) else { return };
+        for host in session.due_hosts().await.unwrap_or_default() {
+            tokio::spawn(session.clone().search(host));
+        }
+    }
+}
+
+impl Gateway for Session {
+    fn members(&self) -> Vec<NodeName> {
+        Session::members(self)
+    }
+
+    fn place<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, io::Result<String>> {
+        Box::pin(async move { Ok(self.host_of(node).await?.label) })
+    }
+
+    fn locate<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, io::Result<SocketAddr>> {
+        Box::pin(async move {
+            let (host, port) = self.find(node).await?;
+            Ok(SocketAddr::new(host.address.unwrap_or(Ipv4Addr::LOCALHOST.into()), port))
+        })
+    }
+
+    fn open<'a>(&'a self, node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>> {
+        Box::pin(async move { self.0.dialer.channel(&self.host_of(node).await?, address).await })
+    }
+
+    fn departure(&self, node: &NodeName) -> Option<String> {
+        let host = self.directory().last_host(node)?.clone();
+        let backend = self.backend();
+        let is_gone = backend.is_deleted(&host) && !backend.has_successor(node) && self.host_of_member(node).is_none();
+        is_gone.then(|| format!("{} was deleted", host.label))
+    }
+
+    fn refresh(&self) -> BoxFuture<'_, ()> {
+        self.backend().refresh()
+    }
+}
