@@ -57,6 +57,11 @@ impl Compose {
         Terminal::start(self.program[0], &arguments, &[])
     }
 
+    /// Returns the project's name.
+    pub fn project(&self) -> &str {
+        &self.project
+    }
+
     /// Returns the name of the network that the services share.
     pub fn network(&self) -> String {
         format!("{}_cluster-network", self.project)

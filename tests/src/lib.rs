@@ -22,6 +22,7 @@ mod postgres;
 mod program;
 mod proxy;
 mod site;
+mod sshd;
 mod terminal;
 
 pub use beam::Beam;
@@ -40,6 +41,7 @@ pub use postgres::Postgres;
 pub use program::{Program, path};
 pub use proxy::Proxy;
 pub use site::{LivePage, Site};
+pub use sshd::Sshd;
 pub use terminal::Terminal;
 pub use test_support::{DEADLINE, is_benchmark, skip, speed_target, wait_until};
 

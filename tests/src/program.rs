@@ -105,6 +105,11 @@ impl Program {
         ours.iter().chain(&apps).fold(command, |command, variable| command.env_remove(variable))
     }
 
+    /// Returns the ID of the OS process.
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Returns everything that the program has written to stderr so far.
     pub fn log(&self) -> String {
         self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()

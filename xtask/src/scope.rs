@@ -8,7 +8,7 @@ const LONG: &str = "::long_";
 
 /// The path fragments of the second tier: other OTP releases, browsers, Erlang's observer, images, a Kubernetes API
 /// server, and tests that take much CPU time.
-const EXTENDED: [&str; 10] = [
+const EXTENDED: [&str; 11] = [
     "otp27",
     "otp29",
     "browser::",
@@ -16,6 +16,7 @@ const EXTENDED: [&str; 10] = [
     "in_a_browser",
     "observer_gui",
     "compose::",
+    "reach::docker::",
     "strict_schemas",
     "kubernetes_proxy::",
     "::heavy_",

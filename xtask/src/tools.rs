@@ -42,7 +42,7 @@ const EXTENDED_PACKAGES: [&str; 7] =
     ["chromium", "chromium-driver", "debootstrap", "erlang-dialyzer", "erlang-observer", "g++", "xvfb"];
 
 /// Each required library: its name in the skip log, its Debian package, and a path that the package installs.
-const LIBRARIES: [(&str, &str, &str); 6] = [
+const LIBRARIES: [(&str, &str, &str); 7] = [
     ("libei", "erlang-dev", "/usr/lib/libei.a"),
     ("jinterface", "erlang-jinterface", "/usr/share/java/OtpErlang.jar"),
     ("mnesia", "erlang-mnesia", "/usr/share/doc/erlang-mnesia"),
@@ -50,7 +50,13 @@ const LIBRARIES: [(&str, &str, &str); 6] = [
     // Debian keeps the server's programs out of the PATH.
     ("postgres", "postgresql", "/usr/share/doc/postgresql"),
     ("pgbouncer", "pgbouncer", "/usr/sbin/pgbouncer"),
+    ("sshd", SSH_SERVER, "/usr/sbin/sshd"),
 ];
+
+const SSH_SERVER: &str = "openssh-server";
+
+/// While this file exists, Debian does not start the system's SSH service. The tests start a private one.
+const NO_SSH_SERVICE: &str = "/etc/ssh/sshd_not_to_be_run";
 
 /// Each Debian release and the name that tests use for its Erlang version.
 const CHROOTS: [(&str, &str); 2] = [("trixie", "otp27"), ("sid", "otp29")];
@@ -189,6 +195,13 @@ fn install_programs(quick: bool) {
     if !can_install() {
         println!("cannot install them without apt and root, so tests that need them will be skipped");
         return;
+    }
+    if missing.iter().any(|package| package == SSH_SERVER) {
+        println!("creating {NO_SSH_SERVICE}, so that this machine does not start to accept logins");
+        if let Err(error) = fs::create_dir_all("/etc/ssh").and_then(|()| fs::write(NO_SSH_SERVICE, "")) {
+            println!("cannot create it, so nothing is installed: {error}");
+            return;
+        }
     }
     if !missing.is_empty() {
         succeeds(apt().arg("update"));

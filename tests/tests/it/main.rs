@@ -54,6 +54,7 @@ mod phoenix;
 mod priority;
 mod processes;
 mod programs;
+mod reach;
 mod readme;
 mod recovery;
 mod rejected_names;

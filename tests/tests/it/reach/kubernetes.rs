@@ -1,0 +1,251 @@
+//! `--k8s` against a scripted API server. The nodes' hosts do not resolve, so only a tunnel can reach them.
+
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Program, Site, free_port, wait_until};
+
+use super::api_server::{ApiServer, Pod, TOKEN};
+
+const COOKIE: &str = "hush-hush";
+const COOKIE_IN_BASE64: &str = "aHVzaC1odXNo";
+const ON_LOOPBACK: &str = "-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}";
+
+/// Starts a pod with a Rust node named `shop@POD.invalid`.
+fn rust_pod(api: &ApiServer, pod: &str) -> (Program, Epmd) {
+    named_rust_pod(api, pod, &format!("shop@{pod}.invalid"), COOKIE)
+}
+
+fn named_rust_pod(api: &ApiServer, pod: &str, name: &str, cookie: &str) -> (Program, Epmd) {
+    let epmd = Epmd::beamline();
+    let port = free_port();
+    let erl = format!("{ON_LOOPBACK} inet_dist_listen_min {port}");
+    let node = Program::start(
+        "beamline",
+        epmd.port(),
+        &["node", "--name", name, "--erl", &erl],
+        &[("BEAMLINE_COOKIE", cookie)],
+    );
+    wait_for_log(&node, "is up on port", 1);
+    let container = json!({"env": [{"name": "RELEASE_COOKIE", "value": cookie}]});
+    let ports = [(4369, epmd.port()), (port, port)].into();
+    api.script().pods.insert(pod.to_owned(), Pod { ports, process: None, container });
+    (node, epmd)
+}
+
+/// Starts a pod with an Elixir node, whose cookie only its process has.
+fn elixir_pod(api: &ApiServer, pod: &str, name: &str, epmd: &Epmd) -> Beam {
+    let mut command = Otp::Host.command("elixir");
+    command.env("ERL_EPMD_PORT", epmd.port().to_string()).env("HOME", api.home.path());
+    let mut beam = Beam::from_command(command, name, COOKIE, ON_LOOPBACK);
+    let process = Some(beam.eval("String.to_integer(System.pid())"));
+    let lookup =
+        "node() |> to_string() |> String.split(\"@\") |> hd() |> to_charlist() |> :erl_epmd.port_please({127,0,0,1})";
+    let port = beam.eval(&format!("{lookup} |> elem(1)")).parse().expect("a port");
+    let ports = [(4369, epmd.port()), (port, port)].into();
+    api.script().pods.insert(pod.to_owned(), Pod { ports, process, container: Value::Null });
+    beam
+}
+
+#[track_caller]
+fn wait_for_log(program: &Program, text: &str, times: usize) {
+    wait_until(
+        text,
+        DEADLINE,
+        || if program.log().matches(text).count() >= times { Ok(()) } else { Err(program.log()) },
+    );
+}
+
+/// Checks the exit code and the output, which must hold no secret and no escape sequence.
+#[track_caller]
+fn check(command: &mut Command, code: i32, expected: &[&str]) -> String {
+    let output = command.output().expect("beamline should start");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {text}");
+    for part in expected {
+        assert!(text.contains(part), "{command:?} lacks {part:?}: {text}");
+    }
+    for forbidden in [COOKIE, COOKIE_IN_BASE64, TOKEN, "\u{1b}"] {
+        assert!(!text.contains(forbidden), "{command:?} shows {forbidden:?}: {text}");
+    }
+    text
+}
+
+#[test]
+fn commands_need_no_node_and_no_cookie() {
+    let api = ApiServer::start();
+    let _pods = ["shop-0", "shop-1", "other-0"].map(|pod| rust_pod(&api, pod));
+    std::fs::write(api.home.path().join("a.livemd"), "# A\n\n## B\n\n```elixir\nto_string(node())\n```\n").unwrap();
+    let cases = [
+        ("ping", 0, "using shop@shop-0.invalid in pod shop-0"),
+        ("ping shop", 0, "pong"),
+        ("ping shop@other-0.invalid", 0, "pong"),
+        ("rpc node()", 0, ":\"shop@shop-0.invalid\""),
+        ("rpc @all 1+1", 0, "shop@shop-0.invalid: 2\nshop@shop-1.invalid: 2\n"),
+        ("nodes", 0, "in pod shop-0"),
+        ("cluster status", 0, "in pod shop-0"),
+        ("stored list Account", 1, "in pod shop-0"),
+        ("shell --no-history", 0, "in pod shop-0"),
+        ("notebook run a.livemd -o livemd", 0, "\"shop@shop-0.invalid\""),
+        ("doctor shop -v", 0, "the cookies match"),
+        ("doctor", 1, "BL603"),
+    ];
+    for (line, code, expected) in cases {
+        let told =
+            ["deploy/shop in namespace prod of context live", "cookie from RELEASE_COOKIE of pod shop-0", expected];
+        check(&mut api.command(&format!("{line} --k8s deploy/shop")), code, &told);
+    }
+    assert!(api.script().requests.iter().all(|request| request.starts_with("GET ")));
+    assert_eq!(std::fs::read_dir(api.home.path()).unwrap().count(), 2, "only the kubeconfig and the notebook");
+}
+
+#[test]
+fn finds_the_cookie_in_order_and_never_shows_it() {
+    if !Otp::Host.is_installed("reach::kubernetes::finds_the_cookie_in_order_and_never_shows_it") {
+        return;
+    }
+    let api = ApiServer::start();
+    let epmd = Epmd::beamline();
+    let _beam = elixir_pod(&api, "shop-0", "shop@shop-0.invalid", &epmd);
+    api.script().secret = json!({"COOKIE": COOKIE_IN_BASE64});
+    let ping = || api.command("ping --k8s deploy/shop");
+    let reference = json!({"secretKeyRef": {"name": "shop", "key": "COOKIE"}});
+    let cases = [
+        (json!({"env": [{"name": "RELEASE_COOKIE", "value": "$(OTHER)"}]}), "the command line of the node's process"),
+        (json!({"envFrom": [{"prefix": "RELEASE_", "secretRef": {"name": "shop"}}]}), "Secret shop (RELEASE_COOKIE"),
+        (json!({"env": [{"name": "ERLANG_COOKIE", "valueFrom": reference}]}), "Secret shop (ERLANG_COOKIE"),
+    ];
+    for (container, place) in cases {
+        api.script().pods.get_mut("shop-0").unwrap().container = container;
+        check(ping().env("RUST_LOG", "trace").env("RELEASE_COOKIE", "local"), 0, &[place]);
+    }
+    check(ping().env("BEAMLINE_COOKIE", "wrong"), 77, &["beamline doctor --k8s deploy/shop shop@"]);
+    api.script().refusal = Some(("secrets", 403));
+    check(&mut ping(), 0, &["the node's process in pod shop-0"]);
+    api.script().pods.get_mut("shop-0").unwrap().process = None;
+    check(&mut ping(), 78, &[r#"resources: ["secrets"]"#, "no shell", "--cookie-file"]);
+    check(ping().env("RELEASE_COOKIE", COOKIE), 0, &["the cookie from this machine"]);
+    assert!(api.script().requests.iter().all(|request| !request.contains(COOKIE)));
+}
+
+#[test]
+fn is_always_hidden_and_leaves_nothing_after_a_kill() {
+    if !Otp::Host.is_installed("reach::kubernetes::is_always_hidden_and_leaves_nothing_after_a_kill") {
+        return;
+    }
+    let api = ApiServer::start();
+    let epmd = Epmd::beamline();
+    let mut beam = elixir_pod(&api, "shop-0", "shop@shop-0.invalid", &epmd);
+    check(&mut api.command("logs --visible --k8s deploy/shop"), 2, &["remove --visible"]);
+    assert!(api.script().requests.is_empty());
+
+    let handlers = beam.eval(":logger.get_handler_ids()");
+    let input = api.home.path().join("input");
+    std::fs::write(&input, "{Node.list(), Node.list(:hidden)}\n").unwrap();
+    let mut shell = api.command("shell --name me@127.0.0.1 --no-history --k8s deploy/shop");
+    shell.env("BEAMLINE_VISIBILITY", "visible").stdin(std::fs::File::open(input).unwrap());
+    check(&mut shell, 0, &[r#"{[], [:"me@127.0.0.1"]}"#]);
+
+    let mut logs = Program::spawn(api.command("logs -f --k8s deploy/shop"));
+    beam.eval_until(&format!(":logger.get_handler_ids() == {handlers}"), "false");
+    assert_eq!(beam.eval("Node.list()"), "[]");
+    logs.kill();
+    beam.eval_until("Node.list(:connected)", "[]");
+    beam.eval_until(":logger.get_handler_ids()", &handlers);
+}
+
+#[test]
+fn each_failure_names_its_cause_and_its_fix() {
+    let api = ApiServer::start();
+    let ping = |flags: &str| api.command(&format!("ping --k8s deploy/{flags}"));
+    check(&mut ping("shop"), 69, &["nothing is running", "scale it up"]);
+    check(&mut ping("shpo"), 69, &["no deployment shpo in namespace prod", "kubectl get deployments"]);
+    check(&mut ping("shop --namespace test"), 69, &["in namespace test"]);
+    check(&mut ping("shop --context stale"), 78, &["context stale has expired", "log in again"]);
+    check(&mut ping("shop --context none"), 78, &["no context \"none\"", "get-contexts"]);
+    check(&mut api.command("doctor --k8s deploy/shpo"), 3, &["no deployment shpo"]);
+
+    let (_node, epmd) = rust_pod(&api, "shop-0");
+    let rules = [
+        ("deployments", r#"{apiGroups: ["apps"], resources: ["deployments"], verbs: ["get"]}"#),
+        ("pods", r#"{apiGroups: [""], resources: ["pods"], verbs: ["list", "watch"]}"#),
+        ("portforward", r#"{apiGroups: [""], resources: ["pods/portforward"], verbs: ["get", "create"]}"#),
+    ];
+    for (resource, rule) in rules {
+        api.script().refusal = Some((resource, 403));
+        check(&mut ping("shop"), 78, &[rule]);
+    }
+    api.script().refusal = None;
+    api.script().pods.insert("shop-".to_owned(), Pod::default());
+    check(&mut ping("shop"), 0, &["warning: found no node in pod shop-:", "pong"]);
+    api.script().pods.remove("shop-");
+
+    let port = *api.script().pods["shop-0"].ports.keys().last().unwrap();
+    let open_only = |port, local| api.script().pods.get_mut("shop-0").unwrap().ports = [(port, local)].into();
+    open_only(4369, epmd.port());
+    check(&mut ping("shop"), 69, &["listens only on its pod's address", "inet_dist_use_interface"]);
+    open_only(9000, port);
+    check(&mut ping("shop"), 69, &["found no node in pod shop-0", "--peer-port"]);
+    check(&mut ping("shop --peer-port 9000"), 0, &["pong"]);
+
+    let tls = TcpListener::bind((HOST, 0)).unwrap();
+    open_only(9000, tls.local_addr().unwrap().port());
+    std::thread::spawn(move || {
+        let (mut stream, _) = tls.accept().unwrap();
+        stream.write_all(&[0x15, 3, 3, 0, 2, 2, 10]).unwrap();
+        let _ = stream.read_to_end(&mut Vec::new());
+    });
+    check(&mut ping("shop --peer-port 9000"), 78, &["requires TLS", "-ssl_dist_optfile"]);
+}
+
+#[test]
+fn names_stay_text() {
+    let api = ApiServer::start();
+    for flags in ["deploy/../secrets/shop", "deploy/shop?watch=1", "deploy/", "shop", "deploy/shop --namespace .."] {
+        check(&mut api.command(&format!("ping --k8s {flags}")), 2, &["invalid --"]);
+    }
+    assert!(api.script().requests.is_empty());
+    let _pod = named_rust_pod(&api, "shop-0", "shop@$(id);../secrets", COOKIE);
+    api.script().pods.insert("shop-1/../../secrets/shop?\u{1b}[2J".to_owned(), Pod::default());
+    check(&mut api.command("rpc @all 1 --k8s deploy/shop"), 0, &["shop@$(id);../secrets: 1", "warning"]);
+    let text = check(&mut api.command("ping a@../secrets/shop --k8s deploy/shop"), 69, &["no pod in namespace prod"]);
+    assert!(!text.contains("DNS"), "{text}");
+    assert!(api.script().requests.iter().all(|request| !request.contains("/secrets")));
+}
+
+#[test]
+fn follows_a_scaling_to_zero_and_a_broken_tunnel() {
+    let api = ApiServer::start();
+    let old = rust_pod(&api, "shop-0");
+    let logs = Program::spawn(api.command("logs -f --k8s deploy/shop"));
+    let site = Site::spawn(4369, api.command("dashboard --k8s deploy/shop"));
+    let wait_for_event = |node: &str, text: &str, times: usize| {
+        let mut events = Vec::new();
+        wait_until(text, DEADLINE, || {
+            events = site.json("/events").1["events"].as_array().cloned().unwrap_or_default();
+            let count = events.iter().filter(|event| event["node"] == node && event["text"] == text).count();
+            if count >= times { Ok(()) } else { Err(format!("{events:?}")) }
+        });
+        events
+    };
+    wait_for_log(&logs, "shop@shop-0.invalid: listening", 1);
+    wait_for_event("shop@shop-0.invalid", "The node is up", 1);
+
+    api.script().pods.clear();
+    wait_for_event("shop@shop-0.invalid", "The node was removed: pod shop-0 was deleted", 1);
+    drop(old);
+    wait_for_log(&logs, "shop@shop-0.invalid: pod shop-0 was deleted", 1);
+    let _new = named_rust_pod(&api, "shop-1", "shop@shop-1.invalid", "cookie-of-the-next-build");
+    wait_for_log(&logs, "shop@shop-1.invalid: listening", 1);
+    let events = wait_for_event("shop@shop-1.invalid", "The node is up", 1);
+    assert!(events.iter().all(|event| event["is_bad"] == false), "{events:?}");
+    assert!(!logs.log().contains("lost the connection"), "{}", logs.log());
+
+    api.cut();
+    wait_for_log(&logs, "lost the connection to shop@shop-1.invalid", 1);
+    wait_for_log(&logs, "shop@shop-1.invalid: listening", 2);
+    let events = wait_for_event("shop@shop-1.invalid", "The node is up", 2);
+    assert!(events.iter().any(|event| event["is_bad"] == true), "{events:?}");
+}
