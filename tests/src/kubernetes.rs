@@ -66,6 +66,13 @@ impl Kubernetes {
         output(kubectl.env("KUBECONFIG", &self.kubeconfig).args(arguments))
     }
 
+    /// Returns a command that runs without privileges, and can reach only the API server.
+    pub fn laptop(&self, program: &Path) -> Command {
+        let mut command = Command::new(self.scripts.join("laptop.sh"));
+        command.arg(FOLDER).arg(program).env_remove("BEAMLINE_COOKIE").env_remove("BEAMLINE_NODE");
+        command
+    }
+
     /// Returns the objects of `kind` that have `label`.
     #[track_caller]
     pub fn list(&self, kind: &str, label: &str) -> Vec<Value> {

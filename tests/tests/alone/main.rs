@@ -5,4 +5,5 @@ mod builder_image;
 mod compose;
 mod demo;
 mod pods;
+mod reach;
 mod walkthrough;

@@ -12,7 +12,7 @@ use serde_json::Value;
 use whole_clusters::{Kubernetes, Program, wait_until};
 
 /// The folders, each with its workload kind.
-const FOLDERS: [(&str, &str); 4] = [
+pub(crate) const FOLDERS: [(&str, &str); 4] = [
     ("k8s_gossip_deployment", "deployment"),
     ("k8s_gossip_statefulset", "statefulset"),
     ("k8s_statefulset", "statefulset"),
@@ -153,7 +153,7 @@ impl Drop for StopOnDrop<'_> {
 }
 
 /// Waits until each of the six pods lists the five others.
-fn wait_until_connected(cluster: &Kubernetes, folder: &str) {
+pub(crate) fn wait_until_connected(cluster: &Kubernetes, folder: &str) {
     let time = wait_until(&format!("{folder}: the pods are connected"), LIMIT, || {
         let pods = pods(cluster);
         if pods.len() != 6 {

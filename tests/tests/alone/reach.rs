@@ -1,0 +1,50 @@
+//! Runs the tools with `--k8s` against a real cluster, from a network that reaches only its API server.
+
+use std::path::Path;
+use std::time::Duration;
+
+use whole_clusters::{Kubernetes, Program, path, wait_until};
+
+use crate::pods::{FOLDERS, wait_until_connected};
+
+const LIMIT: Duration = Duration::from_secs(120);
+
+#[test]
+fn long_tools_reach_each_folder_and_follow_a_rolling_restart() {
+    let Some(cluster) = Kubernetes::start("long_tools_reach_each_folder_and_follow_a_rolling_restart", None) else {
+        return;
+    };
+    cluster.import_images(&["app-a", "app-b", "notebook"]);
+    for (folder, kind) in FOLDERS {
+        let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(folder);
+        let manifests = manifests.to_str().expect("a UTF-8 path");
+        cluster.kubectl(&["apply", "-f", manifests]);
+        wait_until_connected(&cluster, folder);
+        use_tools(&cluster, &format!("{kind}/app-a"));
+        cluster.kubectl(&["delete", "-f", manifests, "--grace-period=1", "--cascade=foreground"]);
+    }
+}
+
+fn use_tools(cluster: &Kubernetes, workload: &str) {
+    let tool = |line: &str| {
+        let mut command = cluster.laptop(&path("beamline"));
+        command.args(line.split(' ')).args(["--k8s", workload]);
+        command
+    };
+    for (line, expected, times) in
+        [("ping", "pong", 1), ("rpc @all length(Node.list())", ": 5\n", 6), ("doctor -v", "the cookies match", 3)]
+    {
+        let output = tool(line).output().expect("beamline should start");
+        assert!(output.status.success(), "{line}: {output:?}");
+        assert_eq!(String::from_utf8_lossy(&output.stdout).matches(expected).count(), times, "{line}: {output:?}");
+    }
+    let logs = Program::spawn(tool("logs -f"));
+    let wait_for_log = |text: &str, times: usize| {
+        wait_until(text, LIMIT, || if logs.log().matches(text).count() >= times { Ok(()) } else { Err(logs.log()) });
+    };
+    wait_for_log(": listening", 6);
+    cluster.kubectl(&["rollout", "restart", workload]);
+    wait_for_log("was deleted", 3);
+    wait_for_log(": listening", 9);
+    assert!(!logs.log().contains("lost the connection"), "{}", logs.log());
+}
