@@ -61,7 +61,7 @@ pub(crate) async fn start_client(
     let is_long = targets.first().is_none_or(NodeName::is_long);
     let is_nameless = arguments.name.is_none() && arguments.sname.is_none();
     let mut tool_name = is_nameless.then(|| ToolName::reserve(tool));
-    let mut flags = reach::with_cookie(NodeFlags {
+    let flags = NodeFlags {
         name: arguments.name,
         sname: arguments.sname,
         cookie: arguments.cookie.cookie.map(|cookie| Cookie::from(cookie.as_str())),
@@ -70,7 +70,8 @@ pub(crate) async fn start_client(
         erl: arguments.ports.erl,
         epmd_port: arguments.ports.epmd_port,
         peer_port: arguments.ports.peer_port,
-    });
+    };
+    let mut flags = reach::with_cookie(flags, targets.first());
     if targets.is_empty() && matches!(flags.find_cookie(), Err(FlagError::Cookie(CookieError::Nowhere(_)))) {
         flags.cookie = Some(random_cookie());
     }

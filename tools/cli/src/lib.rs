@@ -58,16 +58,26 @@ pub async fn main() -> ExitCode {
 
 /// With `--k8s`, `--ssh` or `--docker`, a command line that is one argument short lacks its NODE.
 fn parse_command_line() -> ArgMatches {
-    let definition = || ignore_empty_variables(Arguments::command());
     let is_way = |word: &str| matches!(word.split('=').next(), Some("--k8s" | "--ssh" | "--docker"));
     let has_way = std::env::args_os().take_while(|word| word != "--").any(|word| word.to_str().is_some_and(is_way));
+    if !has_way {
+        return ignore_empty_variables(Arguments::command()).get_matches();
+    }
+    let definition = || without_default_node(ignore_empty_variables(Arguments::command()));
     match definition().try_get_matches() {
         Ok(matches) => matches,
-        Err(error) if has_way && error.kind() == ErrorKind::MissingRequiredArgument => {
-            without_node(definition()).get_matches()
-        }
+        Err(error) if error.kind() == ErrorKind::MissingRequiredArgument => without_node(definition()).get_matches(),
         Err(error) => error.exit(),
     }
+}
+
+/// Ignores `BEAMLINE_NODE`, which names a node that this machine reaches directly.
+fn without_default_node(command: clap::Command) -> clap::Command {
+    let ignore = |argument: Arg| match argument.get_env().is_some_and(|name| name == "BEAMLINE_NODE") {
+        true => argument.env(None),
+        false => argument,
+    };
+    command.mut_args(ignore).mut_subcommands(without_default_node)
 }
 
 /// Takes NODE out of the positional arguments, and makes it empty.

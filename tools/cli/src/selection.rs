@@ -7,7 +7,7 @@ use beamline_node::{CallError, Node, NodeName, NodeSet};
 use tokio::sync::mpsc;
 
 use crate::client::{ClientArguments, start_client};
-use crate::error::CliError;
+use crate::error::{CliError, format_call_error};
 use crate::exit::Exit;
 use crate::reach;
 use crate::selector::Selector;
@@ -63,10 +63,18 @@ impl Selection {
 
     /// Sends the selected nodes periodically, until the receiver closes.
     pub(crate) async fn refresh(self, selected: mpsc::Sender<BTreeSet<NodeName>>) {
+        let mut failures = 0_usize;
         while !selected.is_closed() {
             tokio::time::sleep(REFRESH_INTERVAL).await;
-            if let Ok(peers) = self.select().await {
-                let _ = selected.send(peers).await;
+            let result = self.select().await;
+            failures = if result.is_ok() { 0 } else { failures.saturating_add(1) };
+            match result {
+                Ok(peers) => drop(selected.send(peers).await),
+                // One failure is normal in a restart. More can mean that the login has expired.
+                Err(error) if self.follows_workload && failures == 2 => {
+                    eprintln!("{}", reach::complete_advice(&format_call_error(&error)));
+                }
+                Err(_) => {}
             }
         }
     }

@@ -11,10 +11,21 @@ use crate::reach;
 /// Starts a node that stays connected to peers with any `net_ticktime`.
 pub(crate) async fn start_tool(mut builder: NodeBuilder) -> Result<Node, StartError> {
     let Some(entered) = reach::entered() else { return builder.start().await.inspect(peer_ticks::follow) };
+    if !entered.other_cookies.is_empty() {
+        for member in entered.tunnels.members() {
+            builder = builder.cookie_for(&member, entered.cookie.clone());
+        }
+    }
     for (member, cookie) in &entered.other_cookies {
         builder = builder.cookie_for(member, cookie.clone());
     }
-    entered.tunnels.start(builder).await.inspect(peer_ticks::follow)
+    let node = entered.tunnels.start(builder).await?;
+    peer_ticks::follow(&node);
+    #[cfg(feature = "full")]
+    if entered.cookie_place.is_some() {
+        entered.session.follow_cookies(&node);
+    }
+    Ok(node)
 }
 
 /// Starts a guest of `host`. Without `--name` or `--sname`, it takes the first name of `tool` that the host accepts.
@@ -24,7 +35,7 @@ pub(crate) async fn start_guest(
     tool: &'static str,
     limits: Limits,
 ) -> Result<Node, CliError> {
-    let flags = reach::with_cookie(flags.clone());
+    let flags = reach::with_cookie(flags.clone(), Some(host));
     let builder = |name| flags.guest(host).map(|builder| builder.limits(limits.clone()).guest_name(name));
     // Ignore a name from the environment, which usually belongs to the host.
     if flags.name.is_some() || flags.sname.is_some() {

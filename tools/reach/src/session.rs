@@ -6,9 +6,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use beamline_node::NodeName;
 use beamline_node::internal::tunnel::Gateway;
 use beamline_node::transport::{BoxFuture, Channel};
+use beamline_node::{Node, NodeName};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -20,6 +20,9 @@ use crate::{Backend, CookieSearch, ErrorKind, Host, ReachError, Settings, Stream
 
 /// The pause between two listings of the hosts.
 const LIST_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The pause between two checks for members whose cookie is not known yet.
+const COOKIE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long the start waits for the next host, once it has a node. Slower hosts join later.
 const SLOW_HOST_WAIT: Duration = Duration::from_secs(3);
@@ -102,6 +105,36 @@ impl Session {
         self.0.dialer.open(&host, port).await
     }
 
+    /// Gives `node` the cookie of each new member, until it stops. Each build of a release can have a new cookie.
+    pub fn follow_cookies(&self, node: &Node) {
+        let session = self.clone();
+        let node = node.weak();
+        let mut known = self.placed_members();
+        tokio::spawn(async move {
+            // If the tool starts during a rollout, some of the first members have another cookie too.
+            sleep(LIST_INTERVAL).await;
+            known.retain(|(member, _)| node.is_connected(member));
+            while timeout(COOKIE_INTERVAL, node.stopped()).await.is_err() {
+                let members = session.placed_members();
+                for (member, host) in members.difference(&known) {
+                    tokio::spawn(session.clone().update_cookie(node.clone(), member.clone(), host.clone()));
+                }
+                known = members;
+            }
+        });
+    }
+
+    async fn update_cookie(self, node: Node, member: NodeName, host: Host) {
+        let _permit = self.0.searches.acquire().await;
+        if let Some(found) = CookieSearch::run(self.backend(), &host).await.cookie_of(&member) {
+            node.set_cookie(&member, found.cookie.clone());
+        }
+    }
+
+    fn placed_members(&self) -> BTreeSet<(NodeName, Host)> {
+        self.directory().members().map(|(node, host)| (node.clone(), host.clone())).collect()
+    }
+
     fn host_of_member(&self, node: &NodeName) -> Option<Host> {
         let directory = self.directory();
         let found = directory.members().find(|(member, host)| *member == node && !self.backend().is_deleted(host));
@@ -122,7 +155,7 @@ impl Session {
         Ok((host, port?))
     }
 
-    async fn find_cookies(self, host: Host) -> CookieSearch {
+    pub(crate) async fn find_cookies(self, host: Host) -> CookieSearch {
         CookieSearch::run(self.backend(), &host).await
     }
 

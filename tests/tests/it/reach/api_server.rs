@@ -159,8 +159,10 @@ impl Script {
 fn describe((name, pod): (&String, &Pod)) -> Value {
     let mut container = pod.container.clone();
     container["name"] = "main".into();
+    let kind = if name.contains("job") { "Job" } else { "ReplicaSet" };
+    let owners = json!([{"controller": true, "kind": kind, "name": "shop-1f"}]);
     json!({
-        "metadata": {"name": name, "uid": name, "labels": {"app": name.split('-').next()}},
+        "metadata": {"ownerReferences": owners, "name": name, "uid": name, "labels": {"app": name.split('-').next()}},
         "spec": {"containers": [container]},
         "status": {"phase": "Running"},
     })

@@ -76,7 +76,7 @@ fn check(command: &mut Command, code: i32, expected: &[&str]) -> String {
 #[test]
 fn commands_need_no_node_and_no_cookie() {
     let api = ApiServer::start();
-    let _pods = ["shop-0", "shop-1", "other-0"].map(|pod| rust_pod(&api, pod));
+    let _pods = ["shop-0", "shop-1", "other-0", "shop--job"].map(|pod| rust_pod(&api, pod));
     std::fs::write(api.home.path().join("a.livemd"), "# A\n\n## B\n\n```elixir\nto_string(node())\n```\n").unwrap();
     let cases = [
         ("ping", 0, "using shop@shop-0.invalid in pod shop-0"),
@@ -95,7 +95,7 @@ fn commands_need_no_node_and_no_cookie() {
     for (line, code, expected) in cases {
         let told =
             ["deploy/shop in namespace prod of context live", "cookie from RELEASE_COOKIE of pod shop-0", expected];
-        check(&mut api.command(&format!("{line} --k8s deploy/shop")), code, &told);
+        check(api.command(&format!("{line} --k8s deploy/shop")).env("BEAMLINE_NODE", "dev"), code, &told);
     }
     assert!(api.script().requests.iter().all(|request| request.starts_with("GET ")));
     assert_eq!(std::fs::read_dir(api.home.path()).unwrap().count(), 2, "only the kubeconfig and the notebook");
@@ -201,6 +201,21 @@ fn each_failure_names_its_cause_and_its_fix() {
 }
 
 #[test]
+fn runs_no_code_on_an_arbitrary_node_of_one_host() {
+    let api = ApiServer::start();
+    let (_shop, epmd) = rust_pod(&api, "shop-0");
+    let port = free_port();
+    let erl = format!("{ON_LOOPBACK} inet_dist_listen_min {port}");
+    let arguments = ["node", "--name", "broker@shop-0.invalid", "--cookie", COOKIE, "--erl", &erl];
+    let broker = Program::start("beamline", epmd.port(), &arguments, &[]);
+    wait_for_log(&broker, "is up on port", 1);
+    api.script().pods.get_mut("shop-0").unwrap().ports.insert(port, port);
+    check(&mut api.command("rpc node() --k8s deploy/shop"), 2, &["runs several nodes"]);
+    check(&mut api.command("shell --k8s deploy/shop"), 2, &["runs several nodes"]);
+    check(&mut api.command("rpc shop node() --k8s deploy/shop"), 0, &["using shop@"]);
+}
+
+#[test]
 fn names_stay_text() {
     let api = ApiServer::start();
     for flags in ["deploy/../secrets/shop", "deploy/shop?watch=1", "deploy/", "shop", "deploy/shop --namespace .."] {
@@ -243,7 +258,10 @@ fn follows_a_scaling_to_zero_and_a_broken_tunnel() {
     assert!(events.iter().all(|event| event["is_bad"] == false), "{events:?}");
     assert!(!logs.log().contains("lost the connection"), "{}", logs.log());
 
+    api.script().refusal = Some(("/", 401));
     api.cut();
+    wait_for_log(&logs, "the login of context live has expired", 1);
+    api.script().refusal = None;
     wait_for_log(&logs, "lost the connection to shop@shop-1.invalid", 1);
     wait_for_log(&logs, "shop@shop-1.invalid: listening", 2);
     let events = wait_for_event("shop@shop-1.invalid", "The node is up", 2);

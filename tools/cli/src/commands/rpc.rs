@@ -113,6 +113,7 @@ pub(super) async fn run(mut rpc: RpcArguments) -> Result<Exit, CliError> {
     });
     let oneshot = if rpc.raw { oneshot.raw() } else { oneshot };
     let Some(target) = rpc.node.node() else { return run_on_selected(&rpc, oneshot.one_line()).await };
+    reach::require_clear_target(Some(target)).await?;
     let oneshot = oneshot.prints_to(Arc::new(Stdout));
     with_guest(target, &rpc.connection, async |node, peer| {
         reach::connect_to_peers(node, peer, reach::PEER_WAIT.min(rpc.connection.timeout / 4)).await;

@@ -89,6 +89,7 @@ pub(super) struct ShellArguments {
 /// Runs the shell until Ctrl-D.
 pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
     let any_member = reach::enter(&arguments.cookie, &arguments.ports).await?.map(|_| "");
+    reach::require_clear_target(arguments.remsh.as_deref()).await?;
     let target = match arguments.remsh.as_deref().or(any_member) {
         Some(name) => Some(full_name(name, &arguments.ports).await.map_err(CliError::usage)?),
         None => None,
@@ -112,7 +113,7 @@ pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
     let node = match &target {
         // A guest does not listen or register with epmd.
         Some(target) if is_nameless => start_guest(&flags, target, "shell", Limits::default()).await?,
-        _ => start_tool(reach::with_cookie(flags).builder()?).await?,
+        _ => start_tool(reach::with_cookie(flags, target.as_ref()).builder()?).await?,
     };
     NodeRegistry::new(&node).export();
     let mut shell = Shell::new();

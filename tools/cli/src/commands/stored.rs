@@ -149,6 +149,7 @@ impl KindArguments {
             Ok(Exit::Ok)
         })
         .await?;
+        let node = if node.is_empty() { "that node" } else { node };
         reply.ok_or_else(|| {
             CliError::new(
                 Exit::Failure,

@@ -68,9 +68,11 @@ pub(crate) fn members() -> Vec<NodeName> {
     entered().map(|entered| entered.tunnels.members()).unwrap_or_default()
 }
 
-/// Gives a tool's node the cluster's cookie.
-pub(crate) fn with_cookie(mut flags: NodeFlags) -> NodeFlags {
-    flags.cookie = entered().map(|entered| entered.cookie.clone()).or(flags.cookie);
+/// Gives a tool's node the cookie of its target's cluster. One host can run nodes of several clusters.
+pub(crate) fn with_cookie(mut flags: NodeFlags, target: Option<&NodeName>) -> NodeFlags {
+    let Some(entered) = entered() else { return flags };
+    let other = entered.other_cookies.iter().find(|(member, _)| Some(member.alive()) == target.map(NodeName::alive));
+    flags.cookie = Some(other.map_or(&entered.cookie, |(_, cookie)| cookie).clone());
     flags
 }
 
@@ -104,6 +106,20 @@ pub(crate) async fn connect_to_peers(node: &Node, target: &NodeName, limit: Dura
         attempts.join_all().await;
     });
     let _ = tokio::time::timeout(limit, connecting).await;
+}
+
+/// Fails if the user's code would run on an arbitrary node of a host that has several, such as a broker next to the shop.
+pub(crate) async fn require_clear_target(name: Option<&str>) -> Result<(), CliError> {
+    let Some(entered) = entered().filter(|_| name.is_none_or(str::is_empty)) else { return Ok(()) };
+    let mut by_place = std::collections::BTreeMap::new();
+    for member in entered.tunnels.members() {
+        let Ok(place) = entered.tunnels.place(&member).await else { continue };
+        if let Some(other) = by_place.insert(place.clone(), member.clone()) {
+            let advice = "name one as NODE, or with --remsh in a shell and --node in a notebook";
+            return Err(CliError::usage(format!("{place} runs several nodes, such as {other} and {member}; {advice}")));
+        }
+    }
+    Ok(())
 }
 
 impl Entered {

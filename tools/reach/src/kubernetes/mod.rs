@@ -28,7 +28,9 @@ const ADDRESS_DELAY: Duration = Duration::from_millis(2500);
 /// The pods of one workload, and their peers in the same namespace.
 pub struct Kubernetes {
     api: Arc<Api>,
-    workload: String,
+    /// The workload as the user wrote it.
+    label: String,
+    workload: Workload,
     selector: Selector,
     pods: Arc<PodList>,
     /// Dropping this ends the watch.
@@ -54,7 +56,7 @@ impl Kubernetes {
             let selector = selector?;
             let mut watch = JoinSet::new();
             watch.spawn(Arc::clone(&pods).follow(Arc::clone(&api), version?));
-            Ok(Kubernetes { api, workload: workload.to_owned(), selector, pods, _watch: watch })
+            Ok(Kubernetes { api, label: workload.to_owned(), workload: parsed, selector, pods, _watch: watch })
         })
     }
 
@@ -75,13 +77,13 @@ impl Kubernetes {
 
 impl Backend for Kubernetes {
     fn describe(&self) -> String {
-        format!("{} in {}", self.workload, self.api.scope())
+        format!("{} in {}", self.label, self.api.scope())
     }
 
     fn hosts(&self) -> BoxFuture<'_, Result<Vec<Host>, ReachError>> {
         let pods = self.pods.by_name();
         let selected = pods.values().filter(|pod| pod.is_running() && !pod.is_deleted() && self.selector.matches(pod));
-        Box::pin(std::future::ready(Ok(selected.map(Pod::host).collect())))
+        Box::pin(std::future::ready(Ok(selected.filter(|pod| self.workload.may_own(pod)).map(Pod::host).collect())))
     }
 
     fn host_of<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<Host, ReachError>> {

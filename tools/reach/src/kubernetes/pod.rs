@@ -26,6 +26,7 @@ pub(super) struct Metadata {
     pub(super) resource_version: String,
     pub(super) labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
+    pub(super) owner_references: Vec<Value>,
     deletion_timestamp: Option<String>,
 }
 

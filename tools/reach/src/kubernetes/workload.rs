@@ -67,6 +67,20 @@ impl Workload {
         Ok(Workload { resource, name: name.to_owned() })
     }
 
+    /// Returns `false` for a pod of another controller, such as a migration's Job that has the same labels.
+    pub(super) fn may_own(&self, pod: &Pod) -> bool {
+        let Some(owner) = pod.metadata.owner_references.iter().find(|owner| owner["controller"] == true) else {
+            return true;
+        };
+        let name = owner["name"].as_str().unwrap_or_default();
+        match (self.resource, owner["kind"].as_str().unwrap_or_default()) {
+            ("pods", _) => true,
+            ("deployments", "ReplicaSet") => name.rsplit_once('-').is_some_and(|(name, _hash)| name == self.name),
+            ("statefulsets", "StatefulSet") | ("daemonsets", "DaemonSet") => name == self.name,
+            _ => false,
+        }
+    }
+
     /// Fails if the workload does not exist.
     pub(super) async fn selector(&self, api: &Api) -> Result<Selector, ReachError> {
         let rule = |group| Rule { group, resource: self.resource, verbs: &["get"] };

@@ -68,6 +68,7 @@ async fn connect(arguments: &NotebookRunArguments) -> Result<(Node, Option<NodeN
         return Ok((start_tool(private_builder(flags)?).await?, None));
     };
     reach::enter(&arguments.cookie, &arguments.ports).await?;
+    reach::require_clear_target(Some(name)).await?;
     let target = full_name(name, &arguments.ports).await.map_err(CliError::usage)?;
     let node = start_guest(&flags, &target, "notebook", Limits::default()).await?;
     reach::connect_to_peers(&node, &target, reach::PEER_WAIT).await;

@@ -33,6 +33,7 @@ pub(super) async fn run(arguments: ServeArguments) -> Result<Exit, CliError> {
     let server = SiteServer::new(&arguments.site).await?;
     let (folder, path) = resolve_path(&arguments.path).map_err(|error| CliError::caused_by(Exit::Usage, &error))?;
     arguments.client.enter().await?;
+    reach::require_clear_target(name).await?;
     let found = resolve_targets(&names, &arguments.client.ports, "notebook").await;
     let (targets, offered) = match (names.is_empty(), found) {
         (false, Ok(targets)) => (targets.clone(), targets),
