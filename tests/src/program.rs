@@ -70,8 +70,13 @@ impl Program {
     }
 
     /// Starts an arbitrary command.
-    pub fn spawn(mut command: Command) -> Self {
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    pub fn spawn(command: Command) -> Self {
+        Self::spawn_with_stdout(command, Stdio::null())
+    }
+
+    /// Like [`spawn`](Self::spawn), but does not discard the command's stdout.
+    pub fn spawn_with_stdout(mut command: Command, stdout: Stdio) -> Self {
+        command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped());
         let mut child = command.spawn().expect("the program should start");
         let log = Arc::new(Mutex::new(String::new()));
         let pipe = child.stderr.take().expect("a pipe");

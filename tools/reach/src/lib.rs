@@ -19,7 +19,7 @@ mod session;
 mod ssh;
 
 #[cfg(unix)]
-pub use attach::Attachment;
+pub use attach::{Attachment, CookieTexts};
 pub use backend::{Backend, FoundCookie, Host, Stream};
 pub use cookie::CookieSearch;
 pub use dialer::Settings;

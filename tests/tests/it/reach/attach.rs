@@ -3,9 +3,13 @@
 use std::fs;
 use std::process::Command;
 
-use whole_clusters::{DEADLINE, Otp, Program, Sshd, Terminal, for_each_otp, wait_until};
+use whole_clusters::{DEADLINE, Epmd, Otp, Program, Sshd, Terminal, for_each_otp, wait_until};
 
-for_each_otp!(iex_is_hidden_and_keeps_the_terminal, erl_connects_and_leaves_nothing_when_killed);
+for_each_otp!(
+    iex_is_hidden_and_keeps_the_terminal,
+    erl_connects_and_leaves_nothing_when_killed,
+    refuses_a_visible_node
+);
 
 /// Starts the cluster. The client's `erl` and `iex` are those of `otp`.
 fn start(otp: Otp) -> Option<Sshd> {
@@ -58,4 +62,20 @@ fn erl_connects_and_leaves_nothing_when_killed(otp: Otp) {
     assert_eq!(stored.status.code(), Some(1), "{stored:?}");
     tool.kill();
     sshd.wait_until_client_is_clean();
+}
+
+fn refuses_a_visible_node(otp: Otp) {
+    let Some(sshd) = start(otp) else { return };
+    let code = r#"Ping = fun(Options) ->
+            {ok, _} = net_kernel:start('own@127.0.0.1', Options),
+            io:format("~p.", [net_adm:ping('shop@198.18.0.1')]),
+            net_kernel:stop()
+        end,
+        Ping(#{hidden => false}), Ping(#{}), halt()"#;
+    let epmd = Epmd::beamline();
+    let port = format!("ERL_EPMD_PORT={}", epmd.port());
+    let mut command = sshd.beamline(&["attach", "--ssh", "jump", "--", "env", &port, "erl", "-noinput", "-eval", code]);
+    let output = command.envs(sshd.variables(otp)).output().expect("beamline should run");
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "pang.pong.", "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("start it hidden"), "{output:?}");
 }

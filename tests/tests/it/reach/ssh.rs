@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use whole_clusters::{DEADLINE, Otp, Sshd, Terminal, wait_until};
+use whole_clusters::{DEADLINE, Otp, Program, Sshd, Terminal, wait_until};
 
 /// Returns whether the command succeeded, and all that it printed.
 fn run(sshd: &Sshd, arguments: &[&str]) -> (bool, String) {
@@ -64,8 +64,8 @@ fn recovers_from_a_broken_login_and_leaves_nothing_when_killed() {
     const NAME: &str = "reach::ssh::recovers_from_a_broken_login_and_leaves_nothing_when_killed";
     let Some(sshd) = Sshd::start(NAME, "") else { return };
     let log = sshd.folder().join("log");
-    let mut command = sshd.beamline(&["logs", "-f", "--ssh", "web1"]);
-    let mut logs = command.stdout(fs::File::create(&log).expect("a file")).spawn().expect("beamline should start");
+    let command = sshd.beamline(&["logs", "-f", "--ssh", "web1"]);
+    let mut logs = Program::spawn_with_stdout(command, fs::File::create(&log).expect("a file").into());
     let shows = |word: &str| {
         wait_until("the log has the line", DEADLINE, || {
             let (_, text) = run(&sshd, &["rpc", "--ssh", "jump", &format!(":logger.error({word:?})")]);
@@ -76,9 +76,10 @@ fn recovers_from_a_broken_login_and_leaves_nothing_when_killed() {
     // This is the `ssh` that connects through the jump host.
     sshd.signal_client("[127.0.0.1]:22", "KILL");
     shows("second-line");
-    logs.kill().expect("the tool should be killed");
-    logs.wait().expect("the tool should be reaped");
+    logs.kill();
     sshd.wait_until_client_is_clean();
-    let (_, text) = run(&sshd, &["rpc", "--ssh", "jump", "{:tools, length(:erlang.nodes(:hidden))}"]);
-    assert!(text.contains("{:tools, 1}"), "{text}");
+    wait_until("only the asking tool is connected", DEADLINE, || {
+        let (_, text) = run(&sshd, &["rpc", "--ssh", "jump", "{:tools, length(:erlang.nodes(:hidden))}"]);
+        if text.contains("{:tools, 1}") { Ok(()) } else { Err(text) }
+    });
 }

@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 
 use beamline_flags::short_host;
-use beamline_reach::Attachment;
+use beamline_reach::{Attachment, CookieTexts};
 use clap::Args;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
@@ -26,6 +26,7 @@ iex, elixir and erl get a name, listen on no port, and connect to the cluster's
 nodes. They look for new ones every 2 s, and retry a failed one within a minute.
 They are hidden, so list the nodes with Node.list(:connected).
 Any other program must name its node and connect it, and listens on loopback.
+If attach is killed, such a program loses its tunnels, but keeps running.
 For TLS, put the flags in ERL_AFLAGS. The exit code is the program's.";
 
 #[derive(Debug, Args)]
@@ -53,7 +54,8 @@ pub(super) async fn run(arguments: AttachArguments) -> Result<Exit, CliError> {
     if entered.cookie_text.is_none() && arguments.cookie.cookie_file.is_some() {
         return Err(CliError::usage("attach cannot pass on this --cookie-file; use a plain file, or BEAMLINE_COOKIE"));
     }
-    let attachment = Attachment::start(entered.session.clone(), entered.cookie_text.clone(), short_host())?;
+    let cookies = CookieTexts { default: entered.cookie_text.clone(), from_cluster: entered.cookie_place.is_some() };
+    let attachment = Attachment::start(entered.session.clone(), cookies, short_host())?;
     let mut child = attachment.spawn(Path::new(program), rest).await?;
     // The terminal also sends these to the program, which decides what they mean.
     let _interrupt = signal(SignalKind::interrupt()).map_err(CliError::config)?;

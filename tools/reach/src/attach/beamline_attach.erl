@@ -8,6 +8,7 @@
 -define(VERSION, 6).
 -define(POLL_MS, 2000).
 -define(MAX_PAUSE_MS, 60000).
+-define(CALL_TIMEOUT_MS, 15000).
 
 start_link() -> erl_epmd:start_link().
 register_node(Name, Port) -> erl_epmd:register_node(Name, Port).
@@ -33,7 +34,17 @@ port_please(Name, Address) -> port_please(Name, Address, infinity).
 port_please(Name, Address, Timeout) ->
     case erase(?MODULE) of
         undefined -> erl_epmd:port_please(Name, Address, Timeout);
-        {Node, Family} -> tunnel(Node, Family)
+        {Node, Family} -> hidden_tunnel(Node, Family)
+    end.
+
+%% An option of net_kernel:start/2 can override -hidden. The handshake asks the same function.
+hidden_tunnel(Node, Family) ->
+    case erlang:function_exported(net_kernel, publish_on_node, 1) andalso net_kernel:publish_on_node(binary_to_atom(Node)) of
+        true ->
+            io:format(standard_error, "beamline: a visible node could split the cluster; start it hidden~n", []),
+            noport;
+        false ->
+            tunnel(Node, Family)
     end.
 
 tunnel(Node, Family) ->
@@ -70,7 +81,7 @@ connect_cluster(gone) ->
 connect_cluster(Names) ->
     Members = [binary_to_atom(Name) || Name <- Names],
     Failed = connect(Members),
-    Replies = erpc:multicall(Members -- Failed, erlang, nodes, [], ?POLL_MS),
+    Replies = erpc:multicall(Members -- Failed, erlang, nodes, [], ?CALL_TIMEOUT_MS),
     Peers = lists:usort([Peer || {ok, Nodes} <- Replies, is_list(Nodes), Peer <- Nodes, is_atom(Peer)]),
     Failed ++ connect(Peers -- Members).
 

@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 
 use crate::child::{Piped, PrivateFolder, cannot_run, last_line};
 use crate::{ErrorKind, ReachError, Session};
+pub use server::CookieTexts;
 use server::Server;
 
 const MODULE: &str = "beamline_attach";
@@ -29,8 +30,8 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// Starts the server. Without a `cookie`, the VM uses its own. `local_host` is this machine's short name.
-    pub fn start(session: Session, cookie: Option<String>, local_host: String) -> Result<Attachment, ReachError> {
+    /// Starts the server. `local_host` is this machine's short name.
+    pub fn start(session: Session, cookies: CookieTexts, local_host: String) -> Result<Attachment, ReachError> {
         let folder = PrivateFolder::new()?;
         let source = folder.path().join(MODULE).with_extension("erl");
         let written = std::fs::write(source, include_str!("beamline_attach.erl"));
@@ -38,7 +39,7 @@ impl Attachment {
             let cause = format!("cannot write to {}: {error}", folder.path().display());
             ReachError::new(ErrorKind::Config, cause, "check TMPDIR")
         })?;
-        let server = Arc::new(Server { session: session.clone(), cookie, local_host, failures: Mutex::default() });
+        let server = Arc::new(Server { session: session.clone(), cookies, local_host, failures: Mutex::default() });
         Ok(Attachment {
             session,
             folder,
@@ -65,14 +66,20 @@ impl Attachment {
         // A crash dump lists every atom, and the cookie is one.
         command.env("ERL_CRASH_DUMP_SECONDS", "0");
         // These are arguments, because other VMs that the shell starts inherit the variable.
-        let mut shell_flags = format!("-s {MODULE} follow -dist_listen false -start_epmd false");
+        let mut shell_flags = "-dist_listen false -start_epmd false".to_owned();
         if !arguments.iter().any(|word| ["-name", "-sname", "--name", "--sname"].iter().any(|flag| word == flag)) {
             let flag = if is_long { "-name" } else { "-sname" };
             shell_flags.push_str(&format!(" {flag} {}", self.name.node_name(is_long)));
         }
         match program.file_name().and_then(OsStr::to_str) {
-            Some("erl") => command.args(shell_flags.split(' ')).args(arguments),
-            Some("iex" | "elixir") => command.args(["--erl", &shell_flags]).args(arguments),
+            Some("erl") => command.args(["-s", MODULE, "follow"]).args(shell_flags.split(' ')).args(arguments),
+            Some("iex") if arguments.iter().any(|word| word == "--remsh") => {
+                command.args(["--erl", &format!("-s {MODULE} follow {shell_flags}")]).args(arguments)
+            }
+            // A local prompt waits for `-e`, but in newer versions not for `-s`.
+            Some("iex" | "elixir") => {
+                command.args(["--erl", &shell_flags, "-e", &format!(":{MODULE}.follow()")]).args(arguments)
+            }
             _ => command.args(arguments),
         };
         command.spawn().map_err(|error| cannot_run(&command, &error))
@@ -83,6 +90,8 @@ impl Attachment {
         let mut command = Command::new(if program.ends_with("erl") { program.into() } else { PathBuf::from("erl") });
         let folder = self.folder.path().display();
         let compile = format!(r#"{{ok, _}} = compile:file("{folder}/{MODULE}", [{{outdir, "{folder}"}}]), halt()."#);
+        // Idle schedulers that spin would only take CPU time from the compiler.
+        command.args(["+S", "1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]);
         command.args(["-noinput", "-boot", "no_dot_erlang", "-eval", &compile]).env("ERL_CRASH_DUMP_SECONDS", "0");
         for variable in ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS", "ERL_COMPILER_OPTIONS"] {
             command.env_remove(variable);
