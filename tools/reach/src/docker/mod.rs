@@ -118,7 +118,7 @@ impl Docker {
             Attempt::Failed(reason) => Err(ReachError::new(
                 ErrorKind::Unreachable,
                 format!("cannot start a relay in {label}: {reason}"),
-                "check that `docker exec` works there",
+                "check that `docker exec` works there, and that the image has bash or enough memory for erl",
             )),
         }
     }
@@ -126,7 +126,12 @@ impl Docker {
     async fn relay(&self, id: &str, host: &str, port: u16) -> Result<Attempt, ReachError> {
         let known = self.known().relays.get(id).copied();
         let mut failure = Attempt::Missing;
-        for relay in Relay::ALL.into_iter().filter(|relay| known.is_none_or(|known| known == *relay)) {
+        let mut relays = Relay::ALL;
+        // Peers usually have similar images, and each attempt costs a `docker exec`.
+        if self.known().relays.values().any(|relay| *relay == Relay::Beamline) {
+            relays.sort_by_key(|relay| *relay != Relay::Beamline);
+        }
+        for relay in relays.into_iter().filter(|relay| known.is_none_or(|known| known == *relay)) {
             match relay.open(id, host, port).await? {
                 Attempt::Missing => {}
                 Attempt::Failed(reason) => failure = Attempt::Failed(reason),

@@ -1,8 +1,20 @@
 # Runs the Erlang expression $2 for port $1 of host $0, in a small VM that is not a node.
 # A release has no erl on the PATH, so the running VM shows where its programs and boot files are.
 export RELAY_HOST="$0" RELAY_PORT="$1" ERL_CRASH_DUMP_SECONDS=0 HOME="${HOME:-/}"
+# The VM takes about 20 MB. It must not make the kernel kill the application.
+{ echo 1000 >/proc/self/oom_score_adj; } 2>/dev/null
+for file in /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes; do
+    [ -r $file ] && read -r free <$file && [ "$free" != max ] || continue
+    while read -r kind bytes; do
+        case $kind in anon | rss | shmem) free=$((free - bytes)) ;; esac
+    done <"${file%/*}/memory.stat"
+    if [ "$free" -lt 67108864 ]; then
+        echo "an Erlang relay needs 64 MB of free memory" >&2
+        exit 1
+    fi
+done
 unset ERL_AFLAGS ERL_FLAGS ERL_ZFLAGS
-set -- +S 1:1 +SDcpu 1:1 +SDio 1 +P 1024 +Q 1024 +sbwt none -noinput -eval "$2"
+set -- +S 1:1 +SDcpu 1:1 +SDio 1 +P 1024 +Q 1024 +sbwt none +sbwtdcpu none +sbwtdio none -noinput -eval "$2"
 command -v erl >/dev/null && exec erl -boot no_dot_erlang "$@"
 for process in /proc/[0-9]*; do
     vm=$(readlink "$process/exe")
