@@ -1,7 +1,7 @@
 # Images for the example deployments. They contain only static binaries and CA certificates, and run as a non-root user.
 # Each includes `beamline` for inspecting its node. The context is the repository's root:
 #
-#   docker build -f deploy/Dockerfile --target bank -t bank .
+#   docker build -f deploy/Dockerfile --build-arg PROFILE=release --target bank -t bank .
 #
 # `cargo xtask image` needs no registry, because it leaves out the stage `build` and supplies its files.
 
@@ -13,8 +13,9 @@ ARG BASE=scratch
 FROM ${RUST} AS build
 WORKDIR /src
 COPY . .
-# `quick` optimises only the message path. For production, pass `release` or `dist`.
-ARG PROFILE=quick
+# The examples are not worth the wait for an optimised build. For production, pass `release` or `dist`.
+ARG PROFILE=dev
+ENV CARGO_INCREMENTAL=0
 # Naming the target keeps the flags away from macros, which cannot be static.
 RUN target="$(rustc --print host-tuple)" \
  && RUSTFLAGS="-Ctarget-feature=+crt-static -Cstrip=symbols" cargo build --locked --profile "$PROFILE" --target "$target" \
