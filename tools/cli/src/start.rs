@@ -1,5 +1,7 @@
 //! Starts the node of a command.
 
+use std::collections::BTreeMap;
+
 use beamline_flags::NodeFlags;
 use beamline_node::internal::peer_ticks;
 use beamline_node::tool_name::ToolName;
@@ -11,12 +13,14 @@ use crate::reach;
 /// Starts a node that stays connected to peers with any `net_ticktime`.
 pub(crate) async fn start_tool(mut builder: NodeBuilder) -> Result<Node, StartError> {
     let Some(entered) = reach::entered() else { return builder.start().await.inspect(peer_ticks::follow) };
+    let mut cookies = BTreeMap::new();
     if !entered.other_cookies.is_empty() {
         for member in entered.tunnels.members() {
-            builder = builder.cookie_for(&member, entered.cookie.clone());
+            cookies.insert(member, entered.cookie.clone());
         }
+        cookies.extend(entered.other_cookies.iter().cloned());
     }
-    for (member, cookie) in &entered.other_cookies {
+    for (member, cookie) in &cookies {
         builder = builder.cookie_for(member, cookie.clone());
     }
     let node = entered.tunnels.start(builder).await?;
@@ -24,6 +28,7 @@ pub(crate) async fn start_tool(mut builder: NodeBuilder) -> Result<Node, StartEr
     #[cfg(feature = "full")]
     if entered.cookie_place.is_some() {
         entered.session.follow_cookies(&node);
+        entered.session.share_cookies_with_replicas(&node, cookies);
     }
     Ok(node)
 }

@@ -34,6 +34,7 @@ impl Epmd<'_> {
         let mut stream = self.send(&Request::Names).await?;
         let mut reply = Vec::new();
         let mut nodes = Vec::new();
+        let mut has_names = false;
         loop {
             let is_complete = !nodes.is_empty() && reply.ends_with(b"\n");
             let read = self.read(&mut stream, &mut reply);
@@ -42,7 +43,17 @@ impl Epmd<'_> {
                 break;
             }
             nodes = response::decode_names(&reply).map(|(_, nodes)| nodes).unwrap_or_default();
+            has_names = !nodes.is_empty();
             nodes.retain(|node| !TOOLS.iter().any(|prefix| node.name.as_str().starts_with(prefix)));
+        }
+        if nodes.is_empty() && has_names {
+            let cause = format!(
+                "found no node in {}: its epmd lists only the names of tools ({}*)",
+                self.host.label,
+                TOOLS.join("*, ")
+            );
+            let fix = "check that the node is running; if it has such a name, pass its port with --peer-port";
+            return Err(ReachError::new(ErrorKind::NotFound, cause, fix));
         }
         if nodes.is_empty() {
             return Err(self.no_node("its epmd lists none"));

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use beamline_node::internal::tunnel::Gateway;
 use beamline_node::transport::{BoxFuture, Channel};
-use beamline_node::{Node, NodeName};
+use beamline_node::{Cookie, Node, NodeName};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -38,6 +38,7 @@ struct Shared {
     dialer: Dialer,
     directory: Mutex<Directory>,
     searches: Semaphore,
+    replica_cookies: OnceLock<(Node, BTreeMap<NodeName, Cookie>)>,
 }
 
 /// A new session, and what its start has found.
@@ -60,7 +61,12 @@ impl Session {
     ) -> BoxFuture<'_, Result<Started, ReachError>> {
         Box::pin(async move {
             let dialer = Dialer { backend, settings };
-            let shared = Shared { dialer, directory: Mutex::default(), searches: Semaphore::new(MAX_SEARCHES) };
+            let shared = Shared {
+                dialer,
+                directory: Mutex::default(),
+                searches: Semaphore::new(MAX_SEARCHES),
+                replica_cookies: OnceLock::new(),
+            };
             let session = Session(Arc::new(shared));
             let hosts = session.due_hosts().await?;
             let Some(first) = hosts.first().cloned() else {
@@ -122,6 +128,21 @@ impl Session {
                 known = members;
             }
         });
+    }
+
+    /// Makes `node` use each member's cookie for its replicas on other hosts, which have the same name before the `@`.
+    /// Only the first call counts.
+    pub fn share_cookies_with_replicas(&self, node: &Node, cookies: BTreeMap<NodeName, Cookie>) {
+        self.0.replica_cookies.get_or_init(|| (node.weak(), cookies));
+    }
+
+    fn set_replica_cookie(&self, peer: &NodeName) {
+        if let Some((node, cookies)) = self.0.replica_cookies.get()
+            && self.host_of_member(peer).is_none()
+            && let Some((_, cookie)) = cookies.iter().find(|(member, _)| member.alive() == peer.alive())
+        {
+            node.set_cookie(peer, cookie.clone());
+        }
     }
 
     async fn update_cookie(self, node: Node, member: NodeName, host: Host) {
@@ -250,6 +271,7 @@ impl Gateway for Session {
 
     fn locate<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, io::Result<SocketAddr>> {
         Box::pin(async move {
+            self.set_replica_cookie(node);
             let (host, port) = self.find(node).await?;
             Ok(SocketAddr::new(host.address.unwrap_or(Ipv4Addr::LOCALHOST.into()), port))
         })

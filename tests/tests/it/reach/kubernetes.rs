@@ -35,6 +35,16 @@ fn named_rust_pod(api: &ApiServer, pod: &str, name: &str, cookie: &str) -> (Prog
     (node, epmd)
 }
 
+/// Starts another Rust node on a pod's epmd, and returns its port.
+fn second_node(epmd: &Epmd, name: &str) -> (Program, u16) {
+    let port = free_port();
+    let erl = format!("{ON_LOOPBACK} inet_dist_listen_min {port}");
+    let node =
+        Program::start("beamline", epmd.port(), &["node", "--name", name, "--cookie", COOKIE, "--erl", &erl], &[]);
+    wait_for_log(&node, "is up on port", 1);
+    (node, port)
+}
+
 /// Starts a pod with an Elixir node, whose cookie only its process has.
 fn elixir_pod(api: &ApiServer, pod: &str, name: &str, epmd: &Epmd) -> Beam {
     let mut command = Otp::Host.command("elixir");
@@ -204,15 +214,63 @@ fn each_failure_names_its_cause_and_its_fix() {
 fn runs_no_code_on_an_arbitrary_node_of_one_host() {
     let api = ApiServer::start();
     let (_shop, epmd) = rust_pod(&api, "shop-0");
-    let port = free_port();
-    let erl = format!("{ON_LOOPBACK} inet_dist_listen_min {port}");
-    let arguments = ["node", "--name", "broker@shop-0.invalid", "--cookie", COOKIE, "--erl", &erl];
-    let broker = Program::start("beamline", epmd.port(), &arguments, &[]);
-    wait_for_log(&broker, "is up on port", 1);
+    let (_broker, port) = second_node(&epmd, "broker@shop-0.invalid");
     api.script().pods.get_mut("shop-0").unwrap().ports.insert(port, port);
     check(&mut api.command("rpc node() --k8s deploy/shop"), 2, &["runs several nodes"]);
     check(&mut api.command("shell --k8s deploy/shop"), 2, &["runs several nodes"]);
     check(&mut api.command("rpc shop node() --k8s deploy/shop"), 0, &["using shop@"]);
+}
+
+#[test]
+fn explains_an_unused_cookie_variable() {
+    let api = ApiServer::start();
+    let _pod = rust_pod(&api, "shop-0");
+    api.script().pods.get_mut("shop-0").unwrap().container =
+        json!({"env": [{"name": "ERLANG_COOKIE", "value": "old"}]});
+    check(&mut api.command("ping --k8s deploy/shop"), 77, &["from ERLANG_COOKIE", "pass its own with --cookie-file"]);
+}
+
+#[test]
+fn explains_a_node_that_is_named_like_a_tool() {
+    let api = ApiServer::start();
+    let _pod = named_rust_pod(&api, "shop-0", "rpc-gateway@shop-0.invalid", COOKIE);
+    check(&mut api.command("ping --k8s deploy/shop"), 69, &["only the names of tools", "rpc-*", "--peer-port"]);
+    let port = *api.script().pods["shop-0"].ports.keys().last().unwrap();
+    check(&mut api.command(&format!("ping --k8s deploy/shop --peer-port {port}")), 0, &["pong"]);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn replicas_on_other_hosts_get_the_cookie_of_their_own_cluster() {
+    let api = ApiServer::start();
+    let (broker, epmd) = named_rust_pod(&api, "shop-0", "broker@shop-0.invalid", "cookie-of-the-broker");
+    let _replica = rust_pod(&api, "other-0");
+    let (shop, port) = second_node(&epmd, "shop@shop-0.invalid");
+    let mut ports = api.script().pods["shop-0"].ports.clone();
+    ports.insert(port, port);
+    // This makes the script's pattern cover both processes.
+    let process = Some(format!("{}/cmdline /proc/{}", broker.id(), shop.id()));
+    api.script().pods.insert("shop-0".to_owned(), Pod { ports, process, container: Value::Null });
+    let site = Site::spawn(4369, api.command("dashboard broker shop@other-0.invalid --k8s deploy/shop"));
+    wait_until("the replica is up", DEADLINE, || {
+        let events = site.json("/events").1["events"].as_array().cloned().unwrap_or_default();
+        let is_up = |event: &Value| event["node"] == "shop@other-0.invalid" && event["text"] == "The node is up";
+        if events.iter().any(is_up) { Ok(()) } else { Err(format!("{events:?}")) }
+    });
+}
+
+#[test]
+fn a_group_includes_the_peers_of_every_member() {
+    if !Otp::Host.is_installed("reach::kubernetes::a_group_includes_the_peers_of_every_member") {
+        return;
+    }
+    let api = ApiServer::start();
+    let _alone = named_rust_pod(&api, "shop-0", "alone@shop-0.invalid", COOKIE);
+    let (_shop, epmd) = named_rust_pod(&api, "shop-1", "shop@127.0.0.1", COOKIE);
+    let mut peer = elixir_pod(&api, "other-0", "peer@other-0.invalid", &epmd);
+    assert_eq!(peer.eval(r#"Node.connect(:"shop@127.0.0.1")"#), "true");
+    let expected = ["alone@shop-0.invalid: 1", "peer@other-0.invalid: 1", "shop@127.0.0.1: 1"];
+    check(&mut api.command("rpc @all 1 --k8s deploy/shop --timeout 30s"), 0, &expected);
 }
 
 #[test]

@@ -134,6 +134,22 @@ fn is_node(text: &str) -> bool {
     text.is_empty() || (is_plain && text.contains('@')) || reach::members().iter().any(|member| member.alive() == text)
 }
 
+/// Adds the workload's nodes that the first one is not connected to, and the peers that they list within `limit`.
+async fn add_other_clusters(candidates: &mut Vec<NodeName>, node: &Node, limit: Duration) {
+    let mut lists = JoinSet::new();
+    for member in reach::members().into_iter().filter(|member| !candidates.contains(member)) {
+        let node = node.clone();
+        lists.spawn(async move {
+            match tokio::time::timeout(limit, Selector::All.candidates(&node, &member, limit)).await {
+                Ok(Ok(cluster)) => cluster,
+                // Its evaluation reports the cause.
+                _ => vec![member],
+            }
+        });
+    }
+    candidates.extend(lists.join_all().await.into_iter().flatten());
+}
+
 /// Evaluates on the nodes concurrently and prints one line per node, sorted by name. The first failure in that order
 /// determines the exit code.
 async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, CliError> {
@@ -148,8 +164,7 @@ async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, C
     with_guest(via, &rpc.connection, async |node, peer| {
         let mut candidates = rpc.node.candidates(node, peer, timeout).await?;
         if via.is_empty() {
-            // The workload's nodes count even if they have not found each other.
-            candidates.extend(reach::members());
+            add_other_clusters(&mut candidates, node, timeout / 2).await;
         }
         let timed_out = |peer: &NodeName| Err(CallError::Timeout { node: peer.clone(), after: timeout }.into());
         let mut results: BTreeMap<NodeName, Evaluation> =

@@ -76,12 +76,17 @@ pub(crate) fn with_cookie(mut flags: NodeFlags, target: Option<&NodeName>) -> No
     flags
 }
 
-/// Adds this command's way into the cluster to the commands that a message suggests.
+/// Adapts a message's advice to this command's way into the cluster.
 pub(crate) fn complete_advice(message: &str) -> String {
     let mut message = message.to_owned();
     if let Some(entered) = entered() {
         for command in ["run: beamline doctor", "run: beamline nodes"] {
             message = message.replace(command, &format!("{command} {}", entered.flags));
+        }
+        if entered.cookie_place.is_some() {
+            // A container can declare a variable that its node ignores, and a Secret can change after the start.
+            let fix = "the node does not use the cookie that was found, so pass its own with --cookie-file";
+            message = message.replace("give both nodes the same cookie", fix);
         }
     }
     message
