@@ -6,15 +6,13 @@ mod deprecated;
 mod page;
 
 use std::env;
-use std::io::IsTerminal;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use beamline::logs::internal::{StderrLog, directives};
 use beamline::node::{Node, StopReason};
 use beamline::registry::Entry;
 use rand::Rng;
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::prelude::*;
 
 #[doc(hidden)]
 #[allow(deprecated)]
@@ -36,11 +34,7 @@ const DRAIN_TIME: Duration = Duration::from_secs(5);
 
 /// Sets up logging to stderr and `beamline logs` at `level` and above, unless `RUST_LOG` sets another filter.
 pub fn log(level: &str) {
-    let chosen = beamline::logs::internal::directives().and_then(|directives| EnvFilter::try_new(directives).ok());
-    let filter = chosen.unwrap_or_else(|| EnvFilter::new(level));
-    let colours = std::io::stderr().is_terminal() && env::var_os("NO_COLOR").unwrap_or_default().is_empty();
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_target(false).with_ansi(colours);
-    log.log_internal_errors(false).with_writer(std::io::stderr).finish().with(beamline::logs::layer()).init();
+    StderrLog { directives: directives(), default: level, shows_targets: false }.start();
 }
 
 /// Returns `POSTFIX`, or 8 random Base32 characters if it is not set.

@@ -26,7 +26,6 @@ mod error;
 #[cfg(feature = "axum")]
 mod http;
 mod launch;
-mod log_format;
 #[cfg(feature = "axum")]
 mod metrics;
 #[cfg(feature = "axum")]
@@ -37,11 +36,9 @@ mod server;
 mod socket;
 mod tools;
 
-use std::env;
-use std::io::{IsTerminal, stderr};
-
 pub use app::App;
 use beamline_entities::internal::unready_kinds;
+use beamline_logs::internal::{StderrLog, directives};
 use beamline_node::Node;
 pub use error::AppError;
 #[cfg(feature = "axum")]
@@ -50,20 +47,11 @@ pub use http::readiness_route;
 pub use metrics::metrics_route;
 #[cfg(feature = "axum")]
 pub use server::serve_http;
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::LevelFilter;
-use tracing_subscriber::prelude::*;
 
 /// Logs to standard error and to `beamline logs`, at the level `info` or as `RUST_LOG` says, which can use Elixir's
 /// levels too. It does nothing if the program already has a `tracing` subscriber.
 pub fn init_logging() {
-    let directives = beamline_logs::internal::directives().unwrap_or_default();
-    let filter = EnvFilter::builder().with_default_directive(LevelFilter::INFO.into()).parse_lossy(directives);
-    let has_colours = stderr().is_terminal() && env::var_os("NO_COLOR").unwrap_or_default().is_empty();
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_target(false).with_ansi(has_colours);
-    // Reporting a failed write would panic, so a closed pipe or a full disk would end whichever task logs next.
-    let log = log.log_internal_errors(false).map_event_format(log_format::WithMethod);
-    let _ = log.with_writer(stderr).finish().with(beamline_logs::layer()).try_init();
+    StderrLog { directives: directives(), default: "info", shows_targets: false }.start();
 }
 
 /// Returns whether a node should be given work: it is not draining, and is ready for every kind of entity that it hosts.

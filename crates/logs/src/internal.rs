@@ -1,5 +1,7 @@
 //! Items for Beamline's other crates. They are not part of the API, and can change in any release.
 
+pub use crate::stderr::{StderrLog, allows_colour};
+
 /// Elixir's levels that `tracing` lacks, each with the level that hides the same events.
 const LEVELS: [(&str, &str); 7] = [
     ("all", "trace"),

@@ -18,6 +18,7 @@
 #[doc(hidden)]
 pub mod internal;
 mod relay;
+mod stderr;
 mod subscription;
 mod text;
 

@@ -34,10 +34,9 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use beamline_flags::internal::ignore_empty_variables;
+use beamline_logs::internal::StderrLog;
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::prelude::*;
 
 use commands::{Arguments, Command};
 
@@ -93,9 +92,5 @@ fn start_logging(command: &Command) {
     let is_terminal = std::io::stderr().is_terminal();
     // Log lines would corrupt a full screen, so there `RUST_LOG` only applies when stderr is redirected.
     let chosen = if is_terminal && command.fills_screen() { None } else { beamline_logs::internal::directives() };
-    let chosen = chosen.and_then(|directives| EnvFilter::try_new(directives).ok());
-    let filter = chosen.unwrap_or_else(|| EnvFilter::new(command.default_log_filter()));
-    let ansi = is_terminal && output::allows_colour();
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(ansi).with_writer(std::io::stderr);
-    log.log_internal_errors(false).finish().with(beamline_logs::layer()).init();
+    StderrLog { directives: chosen, default: command.default_log_filter(), shows_targets: true }.start();
 }

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+pub(crate) use beamline_logs::internal::allows_colour;
 use beamline_node::NodeName;
 use beamline_stored::internal::Concern;
 use beamline_term::escape_controls;
@@ -61,12 +62,6 @@ fn write_unless_closed(mut out: impl Write, text: &str) -> bool {
         }
         result => result.is_ok(),
     }
-}
-
-/// Returns `false` if `NO_COLOR` or `TERM=dumb` turns colours off.
-pub(crate) fn allows_colour() -> bool {
-    let variable = |name| std::env::var_os(name).unwrap_or_default();
-    variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
 }
 
 /// Returns the line that shows a problem with a node's entities.
