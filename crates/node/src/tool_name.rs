@@ -6,8 +6,8 @@
 //! Two tools must never replace each other's connections. Each machine starts at a different number, and a lock keeps
 //! its tools apart. If a peer still reports that the name is connected, the tool leaves that connection alone.
 //!
-//! A BEAM node keeps an atom for every name that it has seen. Each of the ten words has 1024 names, so a node gets at most
-//! 10 240 such atoms, or 1% of its default limit, even if every run starts in a new container. Runs on one machine reuse
+//! A BEAM node keeps an atom for every name that it has seen. Each of the eleven words has 1024 names, so a node gets at most
+//! 11 264 such atoms, or 1% of its default limit, even if every run starts in a new container. Runs on one machine reuse
 //! the same few names. Looking up a short-named node without its host also offers one of the doctor's long names, which
 //! adds up to 1024.
 //!

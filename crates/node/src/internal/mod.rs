@@ -14,9 +14,10 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use beamline_proto::NodeName;
-use beamline_term::{Atom, atom};
+use beamline_term::{Atom, Creation, atom};
 use tokio::task::JoinSet;
 
+use crate::cause::Cause;
 pub use crate::cause::is_timeout_code;
 pub use crate::environment::short_host;
 use crate::environment::{EnvironmentError, ErlFlags, cookie, process_variable, read_visibility};
@@ -79,10 +80,10 @@ pub fn peer_addresses(node: &Node) -> Vec<(NodeName, IpAddr)> {
 /// Returns the creation of a peer that is not connected, or `None` if the peer does not reveal it.
 ///
 /// The handshake stops before the cookies are compared, unless the peer is dialing this node at the same time.
-pub async fn peek_creation(node: &Node, peer: &NodeName) -> Option<crate::Creation> {
+pub async fn peek_creation(node: &Node, peer: &NodeName) -> Option<Creation> {
     let error = node.connections().connect(peer, crate::connection::ConnectIntent::Peek).await.err()?;
     match error.cause() {
-        crate::Cause::Restarted { creation } => Some(*creation),
+        Cause::Restarted { creation } => Some(*creation),
         _ => None,
     }
 }
