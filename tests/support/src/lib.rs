@@ -8,6 +8,6 @@ mod wait;
 
 pub use rules::rules;
 pub use skip::skip;
-pub use speed::{is_benchmark, speed_target};
+pub use speed::{CpuTime, is_benchmark, speed_target};
 pub use system::{has_loopback_range, processes_with, resident_kib};
 pub use wait::{DEADLINE, until, until_async, until_ok, wait_until};

@@ -1,6 +1,27 @@
-//! Upper bounds on wall-clock time. They depend on the machine and its load, so they belong to a benchmark.
+//! Upper bounds on time. Wall-clock time depends on the machine's load, so its bounds belong to a benchmark.
 
 use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
+
+/// A reading of this thread's CPU time, which other tests do not add to.
+pub struct CpuTime(Duration);
+
+impl CpuTime {
+    /// Reads the clock.
+    pub fn now() -> CpuTime {
+        CpuTime(clock_gettime(ClockId::ThreadCPUTime).try_into().expect("a time is not negative"))
+    }
+
+    /// Panics if this thread has computed for longer than `limit` since the reading. Choose a limit that only a worse
+    /// algorithm exceeds, and not a slower machine.
+    #[track_caller]
+    pub fn assert_within(self, what: &str, limit: Duration) {
+        let took = CpuTime::now().0 - self.0;
+        println!("CPU time: {what}: {took:.1?} of {limit:.1?}");
+        assert!(took <= limit, "{what} took {took:?} of CPU time, and the limit is {limit:?}");
+    }
+}
 
 /// Returns whether `cargo xtask bench targets` runs this test, with the machine to itself.
 pub fn is_benchmark() -> bool {

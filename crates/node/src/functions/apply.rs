@@ -146,7 +146,7 @@ pub(crate) fn length(list: &Bytes) -> Result<usize, DecodeError> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
+    use std::time::Duration;
 
     use beamline_term::codec::encode;
 
@@ -191,9 +191,9 @@ mod tests {
     #[tokio::test]
     async fn rejects_deep_nesting_quickly() {
         let nest = nested(100_000);
-        let started = Instant::now();
+        let started = test_support::CpuTime::now();
         let deep = call(nest).await;
-        test_support::speed_target("rejecting nested applies", started.elapsed(), Duration::from_secs(1));
+        started.assert_within("rejecting nested applies", Duration::from_secs(1));
         deep.unwrap_err();
     }
 

@@ -269,9 +269,9 @@ fn bulk_leave_is_not_quadratic() {
     scope.message(&(atom("join"), peer.clone(), 1, list(&pids)).into());
     scope.message(&(atom("join"), peer.clone(), 1, list(&pids[..2])).into());
     let leaving: Vec<Pid> = pids.into_iter().rev().collect();
-    let start = std::time::Instant::now();
+    let start = test_support::CpuTime::now();
     scope.message(&(atom("leave"), peer, list(&leaving), Term::list([1.into()])).into());
-    test_support::speed_target("200 000 leaves", start.elapsed(), std::time::Duration::from_secs(10));
+    start.assert_within("200 000 leaves", std::time::Duration::from_secs(10));
     assert_eq!(scope.members(&1.into()).expect("two joined twice").remote().len(), 2);
 }
 

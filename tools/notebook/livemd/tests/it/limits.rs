@@ -1,19 +1,19 @@
 //! Tests with large, deeply nested and unclosed input. Reading and writing must take linear time and bounded stack
 //! space.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use beamline_livemd::Notebook;
-use test_support::speed_target;
+use test_support::CpuTime;
 
 /// Reads, edits and writes `text` within a deadline. A slow, busy machine needs a second or two, whereas a quadratic
 /// algorithm would need minutes.
 fn assert_fast(name: &str, text: &str) {
-    let start = Instant::now();
+    let start = CpuTime::now();
     let mut notebook = Notebook::read(text);
     notebook.rename("other");
     let written = notebook.write();
-    speed_target(&format!("editing {name:?}"), start.elapsed(), Duration::from_secs(20));
+    start.assert_within(&format!("editing {name:?}"), Duration::from_secs(20));
     assert_eq!(Notebook::read(&written).name(), "other", "{name}");
 }
 
@@ -88,9 +88,9 @@ fn check_repeated_patterns(length: usize) {
 fn parses_large_files_quickly() {
     for unit in ["`", "<!--\n", "> "] {
         let text = unit.repeat(3_000_000 / unit.len());
-        let start = Instant::now();
+        let start = CpuTime::now();
         assert_eq!(Notebook::read(&text).sections().len(), 1, "{unit:?}");
-        speed_target(&format!("reading {unit:?}"), start.elapsed(), Duration::from_secs(20));
+        start.assert_within(&format!("reading {unit:?}"), Duration::from_secs(20));
     }
 }
 
