@@ -8,24 +8,51 @@ on:
 permissions:
   contents: read
 
+env:
+  CARGO_INCREMENTAL: 0
+  RUSTUP_TOOLCHAIN: "1.95"
+
 jobs:
-  first-tier:
-    strategy:
-      fail-fast: false
-      matrix:
-        os: [ubuntu-24.04, macos-15]
-    runs-on: ${{ matrix.os }}
+  linux:
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
-    env:
-      CARGO_INCREMENTAL: 0
-      RUSTUP_TOOLCHAIN: "1.95"
+    # As root on Debian, xtask installs the tools, and CI=true fails a test that lacks one. Some tests make namespaces.
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The old programs come from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$PWD"
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile default
+      - uses: Swatinem/rust-cache@v2
+      - uses: taiki-e/install-action@v2
+        with:
+          tool: cargo-nextest,cargo-deny
+      - run: CI=true cargo xtask test
+      - run: cargo xtask clippy
+      - run: cargo test --workspace --all-features --doc
+      - run: cargo deny check advisories
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile default
+      - uses: Swatinem/rust-cache@v2
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-nextest
-      - if: runner.os == 'Linux'
-        run: sudo apt-get update && sudo apt-get install --yes elixir erlang-dev erlang-mnesia
       # With CI=true, a test that lacks one of Debian's tools would count as failed.
       - run: CI=false cargo xtask test
+
+  # The long tests build these images with a local builder, on x86-64.
+  images:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - run: docker compose -f deploy/compose.yaml up --build --wait

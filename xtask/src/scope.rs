@@ -23,8 +23,20 @@ const EXTENDED: [&str; 11] = [
 ];
 
 /// The filters for the tests that the long run repeats with each version of PostgreSQL. The simulator has no server.
-pub(crate) const WITH_POSTGRES: [&str; 8] =
-    ["stored::", "recovery::", "migrations::", "strain::", "--skip", "entities::", "--skip", LONG];
+pub(crate) const WITH_POSTGRES: [&str; 12] = [
+    "stored::",
+    "recovery::",
+    "migrations::",
+    "strain::",
+    "jobs::",
+    "failover::",
+    "bank::",
+    "database_urls::",
+    "--skip",
+    "entities::",
+    "--skip",
+    LONG,
+];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
