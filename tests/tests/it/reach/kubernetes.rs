@@ -316,6 +316,9 @@ fn follows_a_scaling_to_zero_and_a_broken_tunnel() {
     assert!(events.iter().all(|event| event["is_bad"] == false), "{events:?}");
     assert!(!logs.log().contains("lost the connection"), "{}", logs.log());
 
+    let uncached = api.script().requests.iter().filter(|request| request.contains("/pods? ")).count();
+    assert_eq!(uncached, 2, "only each tool's first list bypasses the server's cache");
+
     api.script().refusal = Some(("/", 401));
     api.cut();
     wait_for_log(&logs, "the login of context live has expired", 1);

@@ -51,8 +51,17 @@ impl Api {
 
     /// Reads an object, or the list of all objects if `name` is empty.
     pub(super) async fn get<T: DeserializeOwned>(&self, rule: Rule, name: &str) -> Result<T, ReachError> {
+        self.query(rule, name, "").await
+    }
+
+    pub(super) async fn query<T: DeserializeOwned>(
+        &self,
+        rule: Rule,
+        name: &str,
+        query: &str,
+    ) -> Result<T, ReachError> {
         let login = self.login();
-        let request = self.request(rule, name, "")?;
+        let request = self.request(rule, name, query)?;
         let text =
             async { login.client().request_text(request).await.map_err(|error| self.explain(rule, name, &error)) };
         let text = in_time(&format!("the Kubernetes API at {}", login.server()), text).await?;

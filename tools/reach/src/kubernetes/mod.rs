@@ -52,7 +52,7 @@ impl Kubernetes {
             }
             let api = Arc::new(Api::open(context, namespace).await?);
             let pods = Arc::new(PodList::default());
-            let (selector, version) = tokio::join!(parsed.selector(&api), pods.load(&api));
+            let (selector, version) = tokio::join!(parsed.selector(&api), pods.load(&api, None));
             let selector = selector?;
             let mut watch = JoinSet::new();
             watch.spawn(Arc::clone(&pods).follow(Arc::clone(&api), version?));

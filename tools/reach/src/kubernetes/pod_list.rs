@@ -53,9 +53,11 @@ impl PodList {
         self.by_name.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces all pods, and returns the version to watch from.
-    pub(super) async fn load(&self, api: &Api) -> Result<String, ReachError> {
-        let list: List = api.get(PODS, "").await?;
+    /// Replaces all pods, and returns the version to watch from. With the `last` version, the server answers from its
+    /// cache, so that polling puts no load on etcd.
+    pub(super) async fn load(&self, api: &Api, last: Option<&str>) -> Result<String, ReachError> {
+        let query = last.map(|version| format!("resourceVersion={}", encode(version))).unwrap_or_default();
+        let list: List = api.query(PODS, "", &query).await?;
         *self.by_name() = list.items.into_iter().map(|pod| (pod.metadata.name.clone(), pod)).collect();
         self.is_watching.send_replace(false);
         Ok(list.metadata.resource_version)
@@ -84,7 +86,7 @@ impl PodList {
             }
             self.is_watching.send_if_modified(std::mem::take);
             sleep(RETRY_PAUSE).await;
-            loaded = self.load(&api).await;
+            loaded = self.load(&api, loaded.as_deref().ok()).await;
         }
     }
 
