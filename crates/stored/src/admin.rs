@@ -16,8 +16,8 @@ use crate::host::jobs::{Liveness, MODULE};
 use crate::host::{Host, Status};
 use crate::lock;
 use crate::protocol::jobs::{entity_id, sender_kind};
-use crate::protocol::queries::Query;
-use crate::protocol::rows::{Id, LIST, StateRow, TRANSACTION, Time};
+use crate::protocol::queries::{Ask, TaskReport, ask};
+use crate::protocol::rows::{Id, LIST, StateRow, TRANSACTION};
 use crate::protocol::wire::{Builtin, Erasure, Verdict};
 use crate::store::Roles;
 
@@ -37,21 +37,6 @@ pub struct EntityReport {
     pub last_event: u64,
     /// Its alarms and jobs, and the undelivered messages to and from it.
     pub tasks: Vec<TaskReport>,
-}
-
-/// An alarm, a message or a job.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[allow(missing_docs, reason = "the schema documents the columns")]
-pub struct TaskReport {
-    pub kind: String,
-    pub id: String,
-    pub sender_kind: String,
-    pub name: String,
-    pub delivery_id: String,
-    pub method: String,
-    pub due: Option<Time>,
-    pub attempts: u32,
-    pub error: Option<String>,
 }
 
 impl TaskReport {
@@ -135,10 +120,10 @@ async fn show(host: Found, id: Id, with_state: bool) -> Result<EntityReport, Rai
         info!(kind, ?id, "showing an entity's state to an operator");
     }
     let row: Option<StateRow> =
-        store.read(kind, Query::State { id: Arc::clone(&id) }).await.map_err(Raise::from_error)?.pop();
+        store.read(kind, ask::State { id: Arc::clone(&id) }).await.map_err(Raise::from_error)?.pop();
     let state = row.as_ref().and_then(|row| row.state.clone());
-    let jobs = read_tasks(&host, kind, Query::Jobs { sender_kind: sender_kind(kind, &id) }).await?;
-    let mut tasks = read_tasks(&host, kind, Query::Tasks { id }).await?;
+    let jobs = read_tasks(&host, kind, ask::Jobs { sender_kind: sender_kind(kind, &id) }).await?;
+    let mut tasks = read_tasks(&host, kind, ask::Tasks { id }).await?;
     // A finished job is in both lists.
     tasks.retain(|task| jobs.iter().all(|job| job.delivery_id != task.delivery_id));
     tasks.extend(jobs);
@@ -156,13 +141,17 @@ async fn parked(host: Found) -> Result<Vec<TaskReport>, Raise> {
     let host = host?;
     let mut tasks = Vec::new();
     for kind in [host.kind, host.jobs.lists.waiting, host.jobs.lists.running] {
-        tasks.extend(read_tasks(&host, kind, Query::Parked {}).await?);
+        tasks.extend(read_tasks(&host, kind, ask::Parked {}).await?);
     }
     tasks.truncate(LIST);
     Ok(tasks)
 }
 
-async fn read_tasks(host: &Host, kind: &'static str, query: Query) -> Result<Vec<TaskReport>, Raise> {
+async fn read_tasks(
+    host: &Host,
+    kind: &'static str,
+    query: impl Ask<Row = TaskReport>,
+) -> Result<Vec<TaskReport>, Raise> {
     let tasks: Vec<TaskReport> = host.store.read(kind, query).await.map_err(Raise::from_error)?;
     Ok(tasks.into_iter().map(|task| task.for_operator(host)).collect())
 }

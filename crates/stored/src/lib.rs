@@ -149,7 +149,7 @@ pub use store::Store;
 /// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admin::{EntityReport, TaskReport, roles_on, statuses_on};
+    pub use crate::admin::{EntityReport, roles_on, statuses_on};
     pub use crate::builder::with_shards;
     pub use crate::client::request;
     pub use crate::concern::{Concern, concerns_on};

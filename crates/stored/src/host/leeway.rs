@@ -14,7 +14,7 @@ use super::Host;
 use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::journal::Position;
-use crate::protocol::queries::Query;
+use crate::protocol::queries::ask;
 use crate::protocol::rows::{Fence, Shard, ShardWrite};
 
 /// How long a host can act after confirmations that were too slow to be trusted.
@@ -80,7 +80,7 @@ impl Host {
     async fn check_after(&self, commit: &SlowCommit) -> (Vec<Fence>, Duration) {
         let now = self.clock.now();
         if now < commit.expires_at.min(commit.answered_at + LEEWAY)
-            && let Ok(Ok(fences)) = timeout(commit.expires_at - now, self.store.read(self.kind, Query::Fences {})).await
+            && let Ok(Ok(fences)) = timeout(commit.expires_at - now, self.store.read(self.kind, ask::Fences {})).await
         {
             return (fences, commit.expires_at.min(self.clock.now() + LEEWAY));
         }

@@ -16,10 +16,11 @@ use super::health::Activity;
 use super::jobs::Searches;
 use super::kinds::Kinds;
 use super::sweep::{Sweeps, rest_after};
+use crate::error::StoreError;
 use crate::protocol::jobs::job_lists;
-use crate::protocol::queries::{Backlog, Query, Question, Unhosted};
+use crate::protocol::queries::ask;
 use crate::protocol::rows::Time;
-use crate::store::{IfMissing, rows};
+use crate::store::{IfMissing, Questions};
 
 /// The pause between the pages of a routine sweep, which thus reads 2000 rows a second however many are due.
 const TICK: Duration = Duration::from_millis(500);
@@ -134,38 +135,42 @@ impl Maintenance {
         if started < self.next_gauges {
             return;
         }
+        let counted = self.kinds.observe(self.count_tasks().await).unwrap_or(0);
+        self.next_gauges = Instant::now() + rest_after(started.elapsed()).max(REST_PER_TASK * counted as u32);
+    }
+
+    /// Sets the gauges, and returns how many tasks that has counted.
+    async fn count_tasks(&self) -> Result<u64, StoreError> {
         let kinds = &self.kinds;
         let hosts = kinds.hosts();
-        let mut questions = Vec::new();
+        let mut questions = Questions::default();
+        let mut backlogs = Vec::new();
         for host in &hosts {
             let until = host.now();
             let since = self.sweeps.oldest(host.kind).unwrap_or(until);
             let shards = running_shards(&host.node, host.kind);
-            questions.push(host.ask(Query::Backlog { shards: shards.clone(), since, until }));
-            let query = Query::Backlog { shards, since: host.jobs.oldest().min(until), until };
-            questions.push(Question { kind: host.jobs.lists.waiting, query });
+            let tasks = questions.add(host.kind, ask::Backlog { shards: shards.clone(), since, until });
+            let query = ask::Backlog { shards, since: host.jobs.oldest().min(until), until };
+            backlogs.push((host, tasks, questions.add(host.jobs.lists.waiting, query)));
         }
         let mut hosted = hosted_kinds(&kinds.node);
         hosted.extend(hosts.iter().map(|host| host.kind.to_owned()));
         let lists = Vec::from_iter(hosted.iter().flat_map(|kind| job_lists(kind)));
         hosted.extend(lists);
-        questions.push(Question { kind: "", query: Query::Unhosted { hosted } });
+        let unhosted = questions.add("", ask::Unhosted { hosted });
 
-        let mut counted = 0;
-        if let Ok(mut answers) = kinds.observe(kinds.store.backend.read(&questions).await) {
-            let mut unhosted: Vec<Unhosted> = rows(answers.pop().unwrap_or_default()).unwrap_or_default();
-            unhosted.retain(|kind| kind.messages > 0);
-            counted += unhosted.iter().map(|kind| kind.messages).sum::<u64>();
-            let mut backlogs = answers.into_iter().map(|answer| rows::<Backlog>(answer).ok()?.pop());
-            for host in &hosts {
-                let backlog = backlogs.next().flatten().unwrap_or_default();
-                let jobs = backlogs.next().flatten().unwrap_or_default();
-                counted += backlog.due + backlog.parked + jobs.due;
-                host.telemetry.set_waiting_jobs(jobs.due);
-                host.telemetry.set_backlog(backlog, unhosted.clone());
-            }
+        let mut answers = kinds.store.read_all(&questions).await?;
+        let mut unhosted = answers.take(unhosted)?;
+        unhosted.retain(|kind| kind.messages > 0);
+        let mut counted = unhosted.iter().map(|kind| kind.messages).sum::<u64>();
+        for (host, tasks, jobs) in backlogs {
+            let backlog = answers.take(tasks)?.pop().unwrap_or_default();
+            let jobs = answers.take(jobs)?.pop().unwrap_or_default();
+            counted += backlog.due + backlog.parked + jobs.due;
+            host.telemetry.set_waiting_jobs(jobs.due);
+            host.telemetry.set_backlog(backlog, unhosted.clone());
         }
-        self.next_gauges = Instant::now() + rest_after(started.elapsed()).max(REST_PER_TASK * counted as u32);
+        Ok(counted)
     }
 
     async fn expire(&mut self) {

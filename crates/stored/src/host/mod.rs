@@ -28,7 +28,6 @@ use beamline_node::internal::hosting::{self, ReplyTo};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::serde::write;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
@@ -43,7 +42,7 @@ use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::agenda::{Agenda, Turn};
 use crate::protocol::journal::{Journal, Position, Progress};
-use crate::protocol::queries::{DueGroup, Query, Question};
+use crate::protocol::queries::{Ask, DueGroup, Query};
 use crate::protocol::rows::{Change, Claim, EntityWrite, Id, Shard, TaskStep, Time};
 use crate::protocol::scan::Scan;
 use crate::store::{Store, StoreFuture, rows};
@@ -261,13 +260,10 @@ impl Host {
     }
 
     /// Reads rows, in one request together with the queries of other entities.
-    pub(crate) async fn read<Row: DeserializeOwned>(&self, query: Query) -> Result<Vec<Row>, Arc<StoreError>> {
+    pub(crate) async fn read<Q: Ask>(&self, query: Q) -> Result<Vec<Q::Row>, Arc<StoreError>> {
+        let query = query.into();
         let reader = if matches!(query, Query::Events { .. }) { &self.event_reader } else { &self.reader };
-        Ok(rows(reader.ask(query).await?)?)
-    }
-
-    fn ask(&self, query: Query) -> Question {
-        Question { kind: self.kind, query }
+        Ok(rows::<Q>(reader.ask(query).await?)?)
     }
 
     /// Drops the changes of an entity, which then loads again. Its tasks in them count as failed when they come up again.

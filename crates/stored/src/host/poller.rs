@@ -6,18 +6,18 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use beamline_entities::internal::running_shards;
-use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::Host;
 use super::backoff::Backoff;
 use super::health::Activity;
 use super::kinds::Kinds;
+use crate::error::StoreError;
 use crate::lock;
-use crate::protocol::queries::{DueGroup, Name, Query, Question};
+use crate::protocol::queries::{DueGroup, ask};
 use crate::protocol::rows::{Fence, LIST, Shard};
 use crate::protocol::scan::Scan;
-use crate::store::rows;
+use crate::store::{Answers, Questions, Ticket};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -43,9 +43,9 @@ struct Front {
 
 /// What an answer is for.
 enum Purpose {
-    Scan(Arc<Host>),
-    Fences(Arc<Host>),
-    Identity,
+    Scan(Ticket<ask::DueEntities>, Arc<Host>),
+    Fences(Ticket<ask::Fences>, Arc<Host>),
+    Identity(Ticket<ask::Identity>),
 }
 
 pub(super) async fn run(kinds: Arc<Kinds>) {
@@ -54,21 +54,23 @@ pub(super) async fn run(kinds: Arc<Kinds>) {
     let mut backoff = Backoff::default();
     loop {
         let started = Instant::now();
-        let mut requests = Vec::new();
+        let mut questions = Questions::default();
+        let mut purposes = Vec::new();
         for host in kinds.hosts() {
             let front =
                 fronts.entry(host.kind).or_insert_with(|| Front { scan: Scan::new(host.now()), shards: Vec::new() });
-            requests
-                .extend(front.query(&host, &kinds).map(|query| (host.ask(query), Purpose::Scan(Arc::clone(&host)))));
+            if let Some(query) = front.query(&host, &kinds) {
+                purposes.push(Purpose::Scan(questions.add(host.kind, query), Arc::clone(&host)));
+            }
             if started >= next_check {
-                requests.push((host.ask(Query::Fences {}), Purpose::Fences(host)));
+                purposes.push(Purpose::Fences(questions.add(host.kind, ask::Fences {}), host));
             }
         }
         if started >= next_check {
-            requests.push((Question { kind: "", query: Query::Identity {} }, Purpose::Identity));
+            purposes.push(Purpose::Identity(questions.add("", ask::Identity {})));
             next_check = started + CHECK_INTERVAL;
         }
-        match poll(&kinds, &mut fronts, requests).await {
+        match poll(&kinds, &mut fronts, &questions, purposes).await {
             Some(pause) => {
                 backoff = Backoff::default();
                 sleep(pause).await;
@@ -82,15 +84,14 @@ pub(super) async fn run(kinds: Arc<Kinds>) {
 async fn poll(
     kinds: &Kinds,
     fronts: &mut BTreeMap<&'static str, Front>,
-    requests: Vec<(Question, Purpose)>,
+    questions: &Questions,
+    purposes: Vec<Purpose>,
 ) -> Option<Duration> {
-    let mut pause = POLL_INTERVAL;
-    if requests.is_empty() {
-        return Some(pause);
+    if questions.is_empty() {
+        return Some(POLL_INTERVAL);
     }
     let started = Instant::now();
-    let (questions, purposes): (Vec<_>, Vec<_>) = requests.into_iter().unzip();
-    let result = kinds.store.backend.read(&questions).await;
+    let result = kinds.store.read_all(questions).await;
     for front in fronts.values_mut() {
         if started.elapsed() > SLOW {
             front.scan.narrow();
@@ -98,36 +99,43 @@ async fn poll(
             front.scan.widen();
         }
     }
-    let Ok(answers) = result else {
-        kinds.must_reopen.store(true, Relaxed);
-        // The maintenance task has the better error if the tables or a step are missing.
-        if !kinds.is_incomplete.load(Relaxed) {
-            kinds.record(Activity::Polling, started, result.as_ref().err());
-        }
-        return None;
-    };
+    let result = result.and_then(|answers| apply(kinds, fronts, purposes, answers));
+    kinds.must_reopen.fetch_or(result.is_err(), Relaxed);
+    // The maintenance task has the better error if the tables or a step are missing.
     if !kinds.is_incomplete.load(Relaxed) {
-        kinds.record(Activity::Polling, started, None);
+        kinds.record(Activity::Polling, started, result.as_ref().err());
     }
-    for (purpose, answer) in purposes.into_iter().zip(answers) {
+    result.ok()
+}
+
+/// Returns the pause until the next poll.
+fn apply(
+    kinds: &Kinds,
+    fronts: &mut BTreeMap<&'static str, Front>,
+    purposes: Vec<Purpose>,
+    mut answers: Answers,
+) -> Result<Duration, StoreError> {
+    let mut pause = POLL_INTERVAL;
+    for purpose in purposes {
         match purpose {
-            Purpose::Scan(host) => {
-                if fronts.get_mut(host.kind).is_some_and(|front| !front.advance(&host, answer)) {
+            Purpose::Scan(ticket, host) => {
+                let groups = answers.take(ticket)?;
+                if fronts.get_mut(host.kind).is_some_and(|front| !front.advance(&host, groups)) {
                     pause = pause.min(host.page_pause());
                 }
             }
-            Purpose::Fences(host) => compare_fences(&host, &rows(answer).unwrap_or_default()),
-            Purpose::Identity => {
-                let found = rows::<Name>(answer).unwrap_or_default().pop().map(|row| row.name);
+            Purpose::Fences(ticket, host) => compare_fences(&host, &answers.take(ticket)?),
+            Purpose::Identity(ticket) => {
+                let found = answers.take(ticket)?.pop().map(|row| row.name);
                 kinds.must_reopen.fetch_or(found != Some(kinds.identity()), Relaxed);
             }
         }
     }
-    Some(pause)
+    Ok(pause)
 }
 
 impl Front {
-    fn query(&mut self, host: &Host, kinds: &Kinds) -> Option<Query> {
+    fn query(&mut self, host: &Host, kinds: &Kinds) -> Option<ask::DueEntities> {
         let shards = running_shards(&host.node, host.kind);
         if shards.iter().any(|shard| self.shards.binary_search(shard).is_err()) {
             kinds.sweep_now(host);
@@ -146,8 +154,7 @@ impl Front {
     }
 
     /// Returns whether the scan has reached the present.
-    fn advance(&mut self, host: &Host, answer: Value) -> bool {
-        let mut groups: Vec<DueGroup> = rows(answer).unwrap_or_default();
+    fn advance(&mut self, host: &Host, mut groups: Vec<DueGroup>) -> bool {
         // The scan needs all of a full page to get past it.
         if groups.iter().map(|group| group.count).sum::<usize>() < LIST {
             let recent = host.now().before(DELIVERY_TIME);

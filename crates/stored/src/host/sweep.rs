@@ -12,10 +12,10 @@ use super::Host;
 use super::kinds::Kinds;
 use super::poller::SLOW;
 use crate::lock;
-use crate::protocol::queries::{DueGroup, Query};
+use crate::protocol::queries::{DueGroup, ask};
 use crate::protocol::rows::Time;
 use crate::protocol::scan::Scan;
-use crate::store::rows;
+use crate::store::Questions;
 
 /// Routine work rests for this multiple of the time that it has taken, which limits what it costs next to an old transaction.
 const REST_FACTOR: u32 = 50;
@@ -54,26 +54,25 @@ impl Sweeps {
     /// A routine pass only reads at a tick, and only begins with a round, so that those of all kinds coincide.
     pub(super) async fn step(&mut self, kinds: &Kinds, is_tick: bool, is_round: bool) -> Option<Duration> {
         let mut hosts = Vec::new();
-        let mut questions = Vec::new();
+        let mut questions = Questions::default();
         for host in kinds.hosts() {
             let sweep = self.0.entry(host.kind).or_insert_with(Sweep::new);
             if let Some(query) = sweep.query(&host, is_tick, is_round) {
-                questions.push(host.ask(query));
-                hosts.push(host);
+                hosts.push((questions.add(host.kind, query), host));
             }
         }
         if !questions.is_empty() {
             let started = Instant::now();
-            let Ok(answers) = kinds.observe(kinds.store.backend.read(&questions).await) else {
+            let Ok(mut answers) = kinds.observe(kinds.store.read_all(&questions).await) else {
                 for sweep in self.0.values_mut() {
                     sweep.record_time(started.elapsed());
                 }
                 return None;
             };
-            for (host, answer) in hosts.iter().zip(answers) {
+            for (ticket, host) in hosts {
                 if let Some(sweep) = self.0.get_mut(host.kind) {
                     sweep.record_time(started.elapsed());
-                    sweep.advance(host, rows(answer).unwrap_or_default());
+                    sweep.advance(&host, kinds.observe(answers.take(ticket)).ok()?);
                 }
             }
         }
@@ -93,7 +92,7 @@ impl Sweep {
         Sweep { scan: Scan::new(Time::MIN), phase, work: Duration::ZERO, was_slow: false, oldest: [None; 2] }
     }
 
-    fn query(&mut self, host: &Host, is_tick: bool, is_round: bool) -> Option<Query> {
+    fn query(&mut self, host: &Host, is_tick: bool, is_round: bool) -> Option<ask::DueEntities> {
         if host.must_sweep.swap(false, Relaxed) {
             self.begin(Phase::Urgent);
         }

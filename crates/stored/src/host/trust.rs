@@ -13,8 +13,8 @@ use super::leeway::LEEWAY;
 use super::{Host, Output};
 use crate::lock;
 use crate::protocol::journal::{Position, Progress};
-use crate::protocol::queries::Query;
-use crate::protocol::rows::{Claim, Fence, Id};
+use crate::protocol::queries::ask;
+use crate::protocol::rows::{Claim, Id};
 
 impl Host {
     /// Returns the state of a position's changes, and until when its shard is confirmed.
@@ -94,7 +94,7 @@ pub(super) async fn run(host: Arc<Host>) {
         lock(&host.journal).move_to_next_batch(&mut position, &id);
         if host.committed(position).await
             && host.clock.now() < sent_at + TRUST_TIME
-            && let Ok(fences) = host.store.read::<Fence>(host.kind, Query::Fences {}).await
+            && let Ok(fences) = host.store.read(host.kind, ask::Fences {}).await
         {
             lock(&host.journal).trust(&fences, sent_at);
         }

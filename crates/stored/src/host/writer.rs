@@ -11,8 +11,8 @@ use super::commit::{Committed, Committer};
 use super::health::Activity;
 use super::{Host, LOST, discard};
 use crate::lock;
-use crate::protocol::queries::Query;
-use crate::protocol::rows::{Claim, Fence, Stamp};
+use crate::protocol::queries::ask;
+use crate::protocol::rows::{Claim, Stamp};
 
 pub(super) async fn run(host: Arc<Host>) {
     let mut committer = Committer::new(&host);
@@ -73,7 +73,7 @@ async fn take_shards(host: &Host, backoff: &mut Backoff) {
 /// Ends the sessions whose stamps the store no longer has.
 async fn check_fences(host: &Host) {
     let own = lock(&host.journal).fences();
-    let stored = host.store.read::<Fence>(host.kind, Query::Fences {}).await;
+    let stored = host.store.read(host.kind, ask::Fences {}).await;
     let Ok(stored) = host.telemetry.observe(stored) else { return };
     let mut restored = 0;
     for fence in own {

@@ -4,9 +4,10 @@
 //! each question about tasks also says where to start.
 #![allow(missing_docs, reason = "the schema documents the columns")]
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::rows::{Id, Shard, Time};
+use super::rows::{EventRow, Fence, Id, KeyRow, Shard, StateRow, Task, Time};
 
 /// A query about one kind. Its answer is a list of rows.
 #[derive(Clone, Debug, Serialize)]
@@ -16,105 +17,105 @@ pub struct Question {
     pub query: Query,
 }
 
-#[derive(Clone, Debug, Serialize)]
-#[serde(untagged)]
-pub enum Query {
-    /// The store's identity as a [`Name`], unless a restore is under way or has just ended.
-    Identity {},
-    Fences {},
-    State {
-        id: Id,
-    },
-    Key {
-        id: Id,
-        key: String,
-        now: Time,
-    },
-    /// Up to 64 of an entity's keys, as [`Name`]s.
-    Keys {
-        id: Id,
-    },
-    /// Those of these keys that have a row, even an expired one, as [`Name`]s.
-    UsedKeys {
-        id: Id,
-        keys: Vec<String>,
-    },
-    Events {
-        id: Id,
-        after: u64,
-    },
-    /// The queues of an entity's `size` oldest tasks that are due, as [`DueQueue`]s with the oldest first.
-    DueQueues {
-        id: Id,
-        since: Time,
-        until: Time,
-        size: usize,
-    },
-    /// The first `size` tasks of these queues, one queue after the other. After 64, it ends at a megabyte of requests.
-    NextTasks {
-        id: Id,
-        queues: Vec<QueueStart>,
-        size: usize,
-    },
-    /// The 64 earliest of an entity's alarms that have not failed, as [`NextAlarm`]s in any order.
-    NextAlarms {
-        id: Id,
-        since: Time,
-    },
-    /// The 1000 oldest tasks in this period, as [`DueGroup`]s. Of those that are due exactly at `since`, it only counts the
+/// A query that knows the type of its rows.
+pub(crate) trait Ask: Into<Query> {
+    type Row: DeserializeOwned;
+}
+
+/// Declares each query as a variant of [`Query`] for the stores, and as a struct in [`ask`] for those who ask.
+macro_rules! queries {
+    ($($(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* } -> $row:ident;)*) => {
+        /// Rows come in any order, unless a query promises one. Texts are ordered by their bytes. Among rows that tie, a store
+        /// chooses the order, and also which of them fit into a page.
+        #[derive(Clone, Debug, Serialize)]
+        #[serde(untagged)]
+        pub enum Query {
+            $($(#[$doc])* $name { $($field: $type),* },)*
+        }
+
+        pub(crate) mod ask {
+            use super::*;
+
+            $(
+                #[derive(Clone, Debug)]
+                pub(crate) struct $name {
+                    $(pub(crate) $field: $type,)*
+                }
+
+                impl From<$name> for Query {
+                    fn from($name { $($field),* }: $name) -> Query {
+                        Query::$name { $($field),* }
+                    }
+                }
+
+                impl Ask for $name {
+                    type Row = super::$row;
+                }
+            )*
+        }
+    };
+}
+
+queries! {
+    /// The store's identity, unless a restore is under way or has just ended.
+    Identity {} -> Name;
+    /// The fences of all shards that were ever taken.
+    Fences {} -> Fence;
+    /// An entity's row, if it has one.
+    State { id: Id } -> StateRow;
+    /// A key's row, unless it has expired.
+    Key { id: Id, key: String, now: Time } -> KeyRow;
+    /// Any 64 of an entity's keys.
+    Keys { id: Id } -> Name;
+    /// Those of these keys that have a row, even an expired one.
+    UsedKeys { id: Id, keys: Vec<String> } -> Name;
+    /// An entity's next 64 events, in the order of their numbers.
+    Events { id: Id, after: u64 } -> EventRow;
+    /// The queues of an entity's `size` oldest tasks that are due, with the oldest first.
+    DueQueues { id: Id, since: Time, until: Time, size: usize } -> DueQueue;
+    /// The first `size` tasks of these queues, one queue after the other, and each in the order of its numbers. After 64, it
+    /// ends at a megabyte of requests.
+    NextTasks { id: Id, queues: Vec<QueueStart>, size: usize } -> Task;
+    /// The 64 earliest of an entity's alarms that have not failed, in any order.
+    NextAlarms { id: Id, since: Time } -> NextAlarm;
+    /// The 1000 oldest tasks in this period, in groups of any order. Of those that are due exactly at `since`, it only counts the
     /// ones in `shards` whose entities are not `skipped`. So a scan can go on however many have the same time.
-    DueEntities {
-        shards: Vec<Shard>,
-        skipped: Vec<Id>,
-        since: Time,
-        until: Time,
-    },
-    /// One [`Backlog`], with the tasks that became due in this period.
-    Backlog {
-        shards: Vec<Shard>,
-        since: Time,
-        until: Time,
-    },
-    /// The kinds that have tasks and are not `hosted`, as [`Unhosted`].
-    Unhosted {
-        hosted: Vec<String>,
-    },
-    /// The existing entities in the order of their ids, as [`Name`]s.
-    Ids {
-        first: String,
-    },
-    /// The tasks of an entity, and those that it has sent, without their requests.
-    Tasks {
-        id: Id,
-    },
-    /// The tasks that have failed, with the parked ones first, and without their requests.
-    Parked {},
+    DueEntities { shards: Vec<Shard>, skipped: Vec<Id>, since: Time, until: Time } -> DueGroup;
+    /// One row, with the tasks that became due in this period.
+    Backlog { shards: Vec<Shard>, since: Time, until: Time } -> Backlog;
+    /// The kinds that have tasks and are not `hosted`.
+    Unhosted { hosted: Vec<String> } -> Unhosted;
+    /// The next 1000 existing entities, in the order of their ids.
+    Ids { first: String } -> Name;
+    /// Any 1000 of the tasks that an entity has or has sent, in the order of their queues and numbers.
+    Tasks { id: Id } -> TaskReport;
+    /// Up to 1000 tasks that have failed, with the parked ones first.
+    Parked {} -> TaskReport;
     /// An entity's jobs with these names, in any stage.
-    NamedJobs {
-        sender_kind: String,
-        names: Vec<String>,
-    },
-    /// Up to 1000 of an entity's jobs, without their requests.
-    Jobs {
-        sender_kind: String,
-    },
-    /// Those of the 1000 oldest jobs under this id that are in `shards`, as [`DueJob`]s in any order. They
-    /// count as for [`Query::DueEntities`], but `skipped` has the senders' kinds.
-    DueJobs {
-        id: String,
-        shards: Vec<Shard>,
-        skipped: Vec<String>,
-        since: Time,
-        until: Time,
-    },
+    NamedJobs { sender_kind: String, names: Vec<String> } -> Task;
+    /// An entity's first 1000 jobs, in the order of their names.
+    Jobs { sender_kind: String } -> TaskReport;
+    /// Those of the 1000 oldest jobs under this id that are in `shards`, in any order. They count as for
+    /// [`Query::DueEntities`], but `skipped` has the senders' kinds.
+    DueJobs { id: String, shards: Vec<Shard>, skipped: Vec<String>, since: Time, until: Time } -> DueJob;
     /// One task that has failed.
-    FailedTask {
-        delivery_id: String,
-    },
-    /// One [`Belongings`].
-    Belongings {
-        id: Id,
-    },
+    FailedTask { delivery_id: String } -> Task;
+    /// One row.
+    Belongings { id: Id } -> Belongings;
+}
+
+/// An alarm, a message or a job, without its request.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct TaskReport {
+    pub kind: String,
+    pub id: String,
+    pub sender_kind: String,
+    pub name: String,
+    pub delivery_id: String,
+    pub method: String,
+    pub due: Option<Time>,
+    pub attempts: u32,
+    pub error: Option<String>,
 }
 
 #[derive(Deserialize, Serialize)]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::agenda::{Agenda, Turn};
-use super::queries::{DueGroup, Query};
+use super::queries::{DueGroup, ask};
 use super::rows::{Id, LIST, Shard, Time};
 
 /// The shortest period that one query covers, and the most slices.
@@ -48,13 +48,13 @@ impl Scan {
         self.slices = self.slices.div_ceil(2);
     }
 
-    pub(crate) fn query(&mut self, shards: Vec<Shard>, agenda: &Agenda, now: Time) -> Query {
+    pub(crate) fn query(&mut self, shards: Vec<Shard>, agenda: &Agenda, now: Time) -> ask::DueEntities {
         // The clock can go back.
         self.since = self.since.min(now);
         self.until = self.since.after(MIN_SLICE.max(now.since(self.since) / self.slices)).min(now);
         self.reaches_present = self.until == now;
         self.skipped.retain(|id| agenda.contains(id));
-        Query::DueEntities {
+        ask::DueEntities {
             shards,
             skipped: self.skipped.iter().cloned().collect(),
             since: self.since,
@@ -96,8 +96,8 @@ mod tests {
     use super::*;
 
     /// Answers like a store. The tasks are sorted by their times, and the odd entities are on another host.
-    fn answer(tasks: &[(Time, u32)], query: Query) -> Vec<DueGroup> {
-        let Query::DueEntities { skipped, since, until, .. } = query else { panic!("another query") };
+    fn answer(tasks: &[(Time, u32)], query: ask::DueEntities) -> Vec<DueGroup> {
+        let ask::DueEntities { skipped, since, until, .. } = query;
         let own = |entity: u32| entity.is_multiple_of(2).then(|| Id::from(entity.to_string()));
         let skipped = BTreeSet::from_iter(skipped);
         let counts = |due: Time, entity| due > since || own(entity).is_some_and(|id| !skipped.contains(&id));

@@ -11,7 +11,7 @@ use super::{LazyEntity, Obstacle, Session};
 use crate::context::Effect;
 use crate::entity::StoredEntity;
 use crate::protocol::crashes::Isolation;
-use crate::protocol::queries::{NextAlarm, Query, QueueStart};
+use crate::protocol::queries::{NextAlarm, QueueStart, ask};
 use crate::protocol::rows::{PAGE, Task, TaskStep, Time};
 
 /// Returns a time before which none of the entity's alarms is due.
@@ -65,8 +65,7 @@ async fn run_page<E: StoredEntity>(
         return Ok(set);
     }
     let start = |alarm: &NextAlarm| QueueStart { sender_kind: String::new(), name: alarm.name.clone(), number: 0 };
-    let query =
-        Query::NextTasks { id: Arc::clone(&session.id), queues: alarms.iter().map(start).collect(), size: PAGE };
+    let query = ask::NextTasks { id: Arc::clone(&session.id), queues: alarms.iter().map(start).collect(), size: PAGE };
     let tasks: Vec<Task> = session.host.read(query).await?;
     for task in &tasks {
         let Some(due) = task.due.filter(|_| !passed.contains(&task.queue.name)) else { continue };
@@ -123,8 +122,7 @@ impl AlarmChange {
 
 /// Returns the first alarms from this time on that have not failed, in order.
 async fn read(session: &Session, since: Time) -> Result<Vec<NextAlarm>, Obstacle> {
-    let mut alarms: Vec<NextAlarm> =
-        session.host.read(Query::NextAlarms { id: Arc::clone(&session.id), since }).await?;
+    let mut alarms: Vec<NextAlarm> = session.host.read(ask::NextAlarms { id: Arc::clone(&session.id), since }).await?;
     alarms.sort_by(|one, other| (one.due, &one.name).cmp(&(other.due, &other.name)));
     Ok(alarms)
 }

@@ -6,7 +6,7 @@ use tracing::warn;
 
 use super::{Obstacle, Session};
 use crate::protocol::jobs::sender_kind;
-use crate::protocol::queries::{Belongings, Name, Query};
+use crate::protocol::queries::{Belongings, ask};
 use crate::protocol::rows::{Change, JSON, StateRow};
 use crate::protocol::wire::Erasure;
 
@@ -16,7 +16,7 @@ pub(super) async fn erase(session: &mut Session, version: u16, is_forced: bool) 
         return Ok(Erasure::MessagesWaiting);
     }
     session.committed().await?;
-    let found = session.host.read(Query::State { id: Arc::clone(&session.id) }).await?.pop();
+    let found = session.host.read(ask::State { id: Arc::clone(&session.id) }).await?.pop();
     // The row keeps the numbers of events and messages going, and prevents another import.
     let row = found.unwrap_or_else(|| StateRow::blank(&session.id, version));
     let row = StateRow { state: None, encoding: JSON.into(), ..row };
@@ -33,10 +33,10 @@ pub(super) async fn erase(session: &mut Session, version: u16, is_forced: bool) 
 
 async fn belongings(session: &Session) -> Result<Belongings, Obstacle> {
     session.committed().await?;
-    session.host.read(Query::Belongings { id: Arc::clone(&session.id) }).await?.pop().ok_or(Obstacle::Lost)
+    session.host.read(ask::Belongings { id: Arc::clone(&session.id) }).await?.pop().ok_or(Obstacle::Lost)
 }
 
 /// A job counts as a message, since its result will be one.
 async fn has_jobs(Session { host, id, .. }: &Session) -> Result<bool, Obstacle> {
-    Ok(!host.read::<Name>(Query::Jobs { sender_kind: sender_kind(host.kind, id) }).await?.is_empty())
+    Ok(!host.read(ask::Jobs { sender_kind: sender_kind(host.kind, id) }).await?.is_empty())
 }

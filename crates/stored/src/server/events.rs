@@ -13,7 +13,7 @@ use super::{Obstacle, Session};
 use crate::entity::StoredEntity;
 use crate::event_type::{EventType, typed_term};
 use crate::protocol::cursor::Cursor;
-use crate::protocol::queries::Query;
+use crate::protocol::queries::ask;
 use crate::protocol::rows::{EventRow, JSON, PAGE};
 use crate::protocol::tail::Tail;
 use crate::protocol::tree::Tree;
@@ -107,7 +107,7 @@ fn reply(session: &Session, caller: &Arc<dyn ReplyTo>, page: Result<Page<Term>, 
 
 async fn query(session: &Session, cursor: Cursor, last_event: u64) -> Result<Vec<EventRow>, Obstacle> {
     session.committed().await?;
-    let query = Query::Events { id: Arc::clone(&session.id), after: cursor.number };
+    let query = ask::Events { id: Arc::clone(&session.id), after: cursor.number };
     let mut rows: Vec<EventRow> = session.host.read(query).await?;
     // A later commit can be visible before a standby has it.
     rows.retain(|row| row.number <= last_event);

@@ -10,7 +10,7 @@ use super::{Obstacle, Session, jobs};
 use crate::entity::{AlarmMethod, StoredEntity};
 use crate::protocol::alarm_forms::{Form, Series};
 use crate::protocol::jobs::{PendingJob, entity_id};
-use crate::protocol::queries::Query;
+use crate::protocol::queries::ask;
 use crate::protocol::retry;
 use crate::protocol::rows::{Origin, Task, TaskStep, Time, new_delivery_id};
 use crate::protocol::wire::Verdict;
@@ -147,8 +147,8 @@ async fn find_failed(session: &Session, delivery_id: String) -> Result<Option<Ta
     session.committed().await?;
     for kind in [host.kind, host.jobs.lists.waiting, host.jobs.lists.running] {
         // An operator's text must not fail the queries of other entities, so this one goes alone.
-        let query = Query::FailedTask { delivery_id: delivery_id.clone() };
-        if let Some(task) = host.store.read::<Task>(kind, query).await.map_err(Arc::new)?.pop() {
+        let query = ask::FailedTask { delivery_id: delivery_id.clone() };
+        if let Some(task) = host.store.read(kind, query).await.map_err(Arc::new)?.pop() {
             let is_own = entity_id(&task.queue.sender_kind).unwrap_or(&task.queue.id) == &**id;
             return Ok((is_own && task.attempts > 0).then_some(task));
         }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::{Obstacle, Session};
 use crate::protocol::agenda::{Arrival, Sender, Turn};
-use crate::protocol::queries::{DueQueue, Query, QueueStart};
+use crate::protocol::queries::{DueQueue, QueueStart, ask};
 use crate::protocol::rows::{MAX_PAGE, Origin, PAGE, PAGE_BYTES, Queue, Task, Time};
 
 /// The most senders whose progress an entity remembers.
@@ -41,7 +41,7 @@ impl Inbox {
         let Session { host, id, .. } = session;
         let size = if self.keeps_up { MAX_PAGE } else { PAGE };
         let queues: Vec<DueQueue> = match turn.since {
-            Some(since) => host.read(Query::DueQueues { id: Arc::clone(id), since, until, size }).await?,
+            Some(since) => host.read(ask::DueQueues { id: Arc::clone(id), since, until, size }).await?,
             None => self.announced(turn.arrivals),
         };
         if queues.is_empty() {
@@ -53,7 +53,7 @@ impl Inbox {
             let number = self.next_numbers.get(&sender).copied().filter(|next| *next <= queue.number).unwrap_or(0);
             starts.push(QueueStart { sender_kind: sender.0, name: sender.1, number });
         }
-        let tasks: Vec<Task> = host.read(Query::NextTasks { id: Arc::clone(id), queues: starts, size }).await?;
+        let tasks: Vec<Task> = host.read(ask::NextTasks { id: Arc::clone(id), queues: starts, size }).await?;
         let is_cut = tasks.len() >= PAGE && tasks.iter().map(Task::size).sum::<usize>() > PAGE_BYTES / 2;
         let is_full = is_cut || tasks.len() == size || queues.iter().map(|queue| queue.count).sum::<usize>() >= size;
         Ok(Some(Page { queues, tasks, is_full }))
@@ -91,7 +91,7 @@ pub(super) async fn wait_until_durable(session: &Session, message: Option<&Task>
     session.committed().await?;
     let Some(Task { queue, number, delivery_id, .. }) = message else { return Ok(()) };
     let start = QueueStart { sender_kind: queue.sender_kind.clone(), name: queue.name.clone(), number: *number };
-    let query = Query::NextTasks { id: Arc::clone(&session.id), queues: vec![start], size: 1 };
+    let query = ask::NextTasks { id: Arc::clone(&session.id), queues: vec![start], size: 1 };
     let found: Vec<Task> = Box::pin(session.host.read(query)).await.map_err(|_| Obstacle::Lost)?;
     if found.first().is_some_and(|task| task.delivery_id == *delivery_id) { Ok(()) } else { Err(Obstacle::Lost) }
 }

@@ -10,7 +10,7 @@ use super::{Obstacle, Session};
 use crate::host::Host;
 use crate::protocol::jobs::sender_kind;
 use crate::protocol::journal::Position;
-use crate::protocol::queries::{Name, Query};
+use crate::protocol::queries::ask;
 use crate::protocol::rows::{Origin, PAGE, Task, TaskStep};
 
 /// How many names an entity remembers as changed, and how many as in use.
@@ -126,8 +126,8 @@ pub(super) async fn learn_names(session: &mut Session) -> Result<(), Obstacle> {
     if !known.changed.is_empty() {
         session.committed().await?;
     }
-    let query = Query::Jobs { sender_kind: sender_kind(session.host.kind, &session.id) };
-    let stored: Vec<Name> = session.host.read(query).await?;
+    let query = ask::Jobs { sender_kind: sender_kind(session.host.kind, &session.id) };
+    let stored = session.host.read(query).await?;
     session.known_jobs().in_use = Names::of(stored.into_iter().map(|row| row.name).collect());
     Ok(())
 }
@@ -146,9 +146,8 @@ pub(super) async fn find(session: &Session, mut names: Vec<String>) -> Result<BT
             return Err(Obstacle::Lost);
         }
     }
-    let ask = |names: &[String]| {
-        host.read::<Task>(Query::NamedJobs { sender_kind: sender_kind(host.kind, id), names: names.to_vec() })
-    };
+    let ask =
+        |names: &[String]| host.read(ask::NamedJobs { sender_kind: sender_kind(host.kind, id), names: names.to_vec() });
     for task in try_join_all(names.chunks(PAGE).map(ask)).await?.into_iter().flatten() {
         found.insert(task.queue.name.clone(), task);
     }

@@ -8,7 +8,7 @@ use beamline_entities::internal::queued_requests;
 
 use super::{Obstacle, Session};
 use crate::error::Cause;
-use crate::protocol::queries::{Name, Query};
+use crate::protocol::queries::{Name, ask};
 use crate::protocol::rows::{KeyRow, PAGE};
 use crate::protocol::wire::Builtin;
 use crate::protocol::{MAX_NAME_SIZE, check_name};
@@ -52,12 +52,12 @@ impl KnownKeys {
             return Ok(None);
         }
         let Session { host, id, .. } = session;
-        Ok(host.read(Query::Key { id: Arc::clone(id), key: key.to_owned(), now: host.now() }).await?.pop())
+        Ok(host.read(ask::Key { id: Arc::clone(id), key: key.to_owned(), now: host.now() }).await?.pop())
     }
 
     async fn read(session: &Session) -> Result<KnownKeys, Obstacle> {
         session.committed().await?;
-        let stored: Vec<Name> = session.host.read(Query::Keys { id: Arc::clone(&session.id) }).await?;
+        let stored: Vec<Name> = session.host.read(ask::Keys { id: Arc::clone(&session.id) }).await?;
         let mut known = KnownKeys { is_complete: stored.len() < PAGE, ..KnownKeys::default() };
         for row in stored {
             known.insert(&row.name);
@@ -78,7 +78,7 @@ impl KnownKeys {
             return Ok(());
         }
         keys.push(key.to_owned());
-        let query = Query::UsedKeys { id: Arc::clone(&session.id), keys: keys.clone() };
+        let query = ask::UsedKeys { id: Arc::clone(&session.id), keys: keys.clone() };
         let used: Vec<Name> = match session.host.read(query).await {
             // Another request's key must not fail this one.
             Err(error) if error.cause() == Cause::Rejected => return Ok(()),

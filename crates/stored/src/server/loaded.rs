@@ -22,7 +22,7 @@ use crate::entity::StoredEntity;
 use crate::host::Host;
 use crate::protocol::absence::Absence;
 use crate::protocol::alarm_forms::{Form, Series};
-use crate::protocol::queries::Query;
+use crate::protocol::queries::ask;
 use crate::protocol::rows::{Change, EventRow, Id, JSON, Queue, StateRow, Task, TaskStep, new_delivery_id};
 use crate::protocol::snapshot::{Reading, Snapshot};
 use crate::protocol::{MAX_CHANGE_SIZE, ValueError, check_size};
@@ -56,7 +56,7 @@ impl<E: StoredEntity> Loaded<E> {
         // Otherwise "7" and "007" would be two entities with one id.
         let id = session.id.parse().ok().filter(|id: &E::Id| id.to_string() == *session.id);
         let id = id.ok_or_else(|| Obstacle::NotUnderstood("the id is invalid, or not in its usual form".to_owned()))?;
-        let read_row = async { Ok(session.host.read(Query::State { id: Arc::clone(&session.id) }).await?.pop()) };
+        let read_row = async { Ok(session.host.read(ask::State { id: Arc::clone(&session.id) }).await?.pop()) };
         let (found, next_alarm) = tokio::try_join!(biased; read_row, alarms::next_time::<E>(session))?;
         session.next_alarm = Some(next_alarm);
         let row: StateRow = found.unwrap_or_else(|| StateRow {

@@ -3,6 +3,7 @@
 mod memory;
 #[cfg(feature = "postgres")]
 mod postgres;
+mod questions;
 mod schema;
 #[cfg(feature = "sqlite")]
 mod sqlite;
@@ -16,17 +17,17 @@ use std::time::{Duration, SystemTime};
 use beamline_entities::Leases;
 use beamline_methods::EntityClient;
 use futures_util::future::BoxFuture;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::memory::Memory;
+pub(crate) use self::questions::{Answers, Questions, Ticket, rows};
 pub use self::schema::{POSTGRES_STEPS, SQLITE_STEPS};
 pub(crate) use self::test_clock::Worker;
 use crate::entity::Receiver;
 use crate::error::{Problem, StoreError};
 use crate::lock;
-use crate::protocol::queries::{Name, Query, Question};
+use crate::protocol::queries::{Question, ask};
 use crate::protocol::rows::{Claim, Fence, Shard, ShardWrite, Time};
 
 /// The result of a request to a store. After an error, the request may still take effect, late or twice.
@@ -356,25 +357,13 @@ impl Store {
     pub(crate) async fn ids(&self, kind: &'static str, after: Option<&str>) -> Result<Vec<String>, StoreError> {
         // No id contains NUL, so this is the next possible one.
         let first = after.map(|id| format!("{id}\u{1}")).unwrap_or_default();
-        Ok(self.read::<Name>(kind, Query::Ids { first }).await?.into_iter().map(|row| row.name).collect())
-    }
-
-    pub(crate) async fn read<Row: DeserializeOwned>(
-        &self,
-        kind: &'static str,
-        query: Query,
-    ) -> Result<Vec<Row>, StoreError> {
-        rows(self.backend.read(&[Question { kind, query }]).await?.pop().unwrap_or_default())
+        Ok(self.read(kind, ask::Ids { first }).await?.into_iter().map(|row| row.name).collect())
     }
 }
 
 fn default_url() -> String {
     let file = std::env::var("BEAMLINE_SQLITE_FILE").ok().filter(|file| !file.is_empty());
     format!("sqlite:{}", file.as_deref().unwrap_or("beamline.db"))
-}
-
-pub(crate) fn rows<Row: DeserializeOwned>(answer: Value) -> Result<Vec<Row>, StoreError> {
-    serde_json::from_value(answer).map_err(StoreError::unavailable)
 }
 
 impl fmt::Debug for Store {

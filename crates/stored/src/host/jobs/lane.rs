@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::host::backoff::Backoff;
 use crate::lock;
 use crate::protocol::jobs::{Assignment, Report};
-use crate::protocol::queries::{DueJob, Query};
+use crate::protocol::queries::{DueJob, ask};
 use crate::protocol::rows::{PAGE, Time};
 use crate::protocol::wire::Builtin;
 
@@ -127,7 +127,7 @@ async fn dispatch(host: &Arc<Host>, lane: &Arc<Lane>) {
             continue;
         };
         let shards = running_shards(&host.node, host.kind);
-        let query = Query::DueJobs { id: lane.method.to_owned(), shards, skipped, since, until };
+        let query = ask::DueJobs { id: lane.method.to_owned(), shards, skipped, since, until };
         let Ok((page, rest)) = read_page(host, host.jobs.lists.waiting, query).await else {
             lane.lower_next(since);
             backoff.pause().await;

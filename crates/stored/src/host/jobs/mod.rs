@@ -29,7 +29,7 @@ use super::Host;
 use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::jobs::{Assignment, JobKey, JobLists, PendingJob, Report, Runner, entity_id};
-use crate::protocol::queries::{DueJob, Query};
+use crate::protocol::queries::{DueJob, ask};
 use crate::protocol::rows::{Task, Time};
 use crate::protocol::wire::Builtin;
 
@@ -215,8 +215,8 @@ impl DueJob {
     }
 }
 
-/// Returns the answer to [`Query::DueJobs`] in order, and the time from which its list goes on.
-async fn read_page(host: &Host, list: &'static str, query: Query) -> Result<(Vec<DueJob>, Time), StoreError> {
+/// Returns the answer to [`ask::DueJobs`] in order, and the time from which its list goes on.
+async fn read_page(host: &Host, list: &'static str, query: ask::DueJobs) -> Result<(Vec<DueJob>, Time), StoreError> {
     let mut jobs: Vec<DueJob> = host.telemetry.observe(host.store.read(list, query).await)?;
     let rest = jobs.extract_if(.., |job| job.sender_kind.is_empty()).next().map_or(Time::MAX, |marker| marker.due);
     jobs.sort_by_key(|job| job.due);

@@ -17,8 +17,8 @@ use super::report;
 use crate::host::Host;
 use crate::lock;
 use crate::protocol::jobs::{PendingJob, Report, Runner};
-use crate::protocol::queries::{DueJob, Query};
-use crate::protocol::rows::{Task, Time};
+use crate::protocol::queries::{DueJob, ask};
+use crate::protocol::rows::Time;
 
 /// The module that every host of a stored kind exports.
 pub const MODULE: &str = "Elixir.Beamline.Stored";
@@ -113,8 +113,8 @@ async fn watch(host: &Host, job: &DueJob, (runner, start): (Runner, u32), stop: 
 
 async fn find_runner(host: &Host, job: &DueJob) -> Option<(Runner, u32)> {
     loop {
-        let query = Query::NamedJobs { sender_kind: job.sender_kind.clone(), names: vec![job.name.clone()] };
-        if let Ok(mut rows) = host.read::<Task>(query).await {
+        let query = ask::NamedJobs { sender_kind: job.sender_kind.clone(), names: vec![job.name.clone()] };
+        if let Ok(mut rows) = host.read(query).await {
             let found = PendingJob::read(rows.pop().filter(|row| row.delivery_id == job.delivery_id)?)?;
             return found.run().map(|(runner, start)| (runner.clone(), start));
         }

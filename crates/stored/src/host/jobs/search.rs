@@ -12,7 +12,7 @@ use super::read_page;
 use crate::error::Cause;
 use crate::host::Host;
 use crate::host::sweep::rest_after;
-use crate::protocol::queries::Query;
+use crate::protocol::queries::ask;
 use crate::protocol::rows::Time;
 
 /// A host also searches without a reason, since a shard can leave and return between two polls.
@@ -72,7 +72,7 @@ impl Search {
             Some(lane) => (jobs.lists.waiting, lane.method, now),
             None => (jobs.lists.running, "", Time::MAX),
         };
-        let query = Query::DueJobs { id: id.to_owned(), shards, skipped: Vec::new(), since: self.since, until };
+        let query = ask::DueJobs { id: id.to_owned(), shards, skipped: Vec::new(), since: self.since, until };
         let (page, rest) = match read_page(host, list, query).await {
             Ok(answer) => answer,
             Err(error) => {

@@ -15,7 +15,7 @@ use serde_json::{Map, Value, json};
 use self::file::{Access, File};
 use super::{Backend, IfMissing, SQLITE_STEPS, Store, StoreFuture, custom_store, rows};
 use crate::error::{Problem, StoreError};
-use crate::protocol::queries::{Query, Question};
+use crate::protocol::queries::{Query, Question, ask};
 use crate::protocol::rows::{Claim, Fence, LIST, Shard, ShardWrite, Time};
 
 const TAKE: &str = "INSERT INTO beamline_fences_v1
@@ -110,7 +110,7 @@ impl Backend for Sqlite {
     fn take<'a>(&'a self, kind: &'static str, claims: &'a [Claim]) -> StoreFuture<'a, Vec<Fence>> {
         let claims = json!({ "claims": claims });
         Box::pin(async move {
-            rows(self.0.transaction(Access::Write, move |db| run(db, TAKE, kind, &claims)).await?.into())
+            rows::<ask::Fences>(self.0.transaction(Access::Write, move |db| run(db, TAKE, kind, &claims)).await?.into())
         })
     }
 
