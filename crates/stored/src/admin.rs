@@ -15,9 +15,9 @@ use crate::client::{EraseErrorKind, EraseRequest};
 use crate::host::jobs::{Liveness, MODULE};
 use crate::host::{Host, Status};
 use crate::lock;
-use crate::protocol::jobs::{entity_id, sender_kind};
+use crate::protocol::columns::job_sender;
 use crate::protocol::queries::{Ask, TaskReport, ask};
-use crate::protocol::rows::{Id, LIST, StateRow, TRANSACTION};
+use crate::protocol::rows::{Id, LIST, StateRow};
 use crate::protocol::wire::{Builtin, Erasure, Verdict};
 use crate::store::Roles;
 
@@ -37,28 +37,6 @@ pub struct EntityReport {
     pub last_event: u64,
     /// Its alarms and jobs, and the undelivered messages to and from it.
     pub tasks: Vec<TaskReport>,
-}
-
-impl TaskReport {
-    /// Returns where it comes from, such as `alarm "renewal"`.
-    pub fn origin(&self) -> String {
-        match self.sender_kind.as_str() {
-            "" => format!("alarm {:?}", self.name),
-            TRANSACTION => TRANSACTION.to_owned(),
-            sender => format!("{sender} {:?}", self.name),
-        }
-    }
-
-    /// Puts a job under its entity, with its stage as its sender's kind.
-    fn for_operator(self, host: &Host) -> TaskReport {
-        let Some(id) = entity_id(&self.sender_kind).map(str::to_owned) else { return self };
-        let stage = match &self.kind {
-            kind if kind == host.jobs.lists.waiting => "waiting job",
-            kind if kind == host.jobs.lists.running => "running job",
-            _ => "finished job",
-        };
-        TaskReport { kind: host.kind.to_owned(), id, sender_kind: stage.to_owned(), ..self }
-    }
 }
 
 /// Returns the stored kinds that `peer` hosts.
@@ -122,7 +100,7 @@ async fn show(host: Found, id: Id, with_state: bool) -> Result<EntityReport, Rai
     let row: Option<StateRow> =
         store.read(kind, ask::State { id: Arc::clone(&id) }).await.map_err(Raise::from_error)?.pop();
     let state = row.as_ref().and_then(|row| row.state.clone());
-    let jobs = read_tasks(&host, kind, ask::Jobs { sender_kind: sender_kind(kind, &id) }).await?;
+    let jobs = read_tasks(&host, kind, ask::Jobs { sender_kind: job_sender(kind, &id) }).await?;
     let mut tasks = read_tasks(&host, kind, ask::Tasks { id }).await?;
     // A finished job is in both lists.
     tasks.retain(|task| jobs.iter().all(|job| job.delivery_id != task.delivery_id));
@@ -153,7 +131,7 @@ async fn read_tasks(
     query: impl Ask<Row = TaskReport>,
 ) -> Result<Vec<TaskReport>, Raise> {
     let tasks: Vec<TaskReport> = host.store.read(kind, query).await.map_err(Raise::from_error)?;
-    Ok(tasks.into_iter().map(|task| task.for_operator(host)).collect())
+    Ok(tasks.into_iter().map(TaskReport::for_operator).collect())
 }
 
 async fn job_liveness(host: Found, incarnation: u64, id: String) -> Result<Liveness, Raise> {

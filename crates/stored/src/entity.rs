@@ -8,8 +8,8 @@ use serde_json::Value;
 use crate::context::{AlarmSetter, Effects, JobStarter, MessageSender};
 use crate::event_type::EventType;
 use crate::job::JobMethod;
-use crate::protocol::jobs::JobLists;
-use crate::protocol::retry::Limits;
+use crate::protocol::columns::JobLists;
+use crate::protocol::task::Limits;
 use crate::statement::StatementBuilder;
 
 /// A type whose `impl` block has `#[beamline::entity(.., stored)]`. Only that macro can implement this trait.

@@ -19,7 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::context::Refused;
 use crate::protocol::ValueError;
 use crate::protocol::jobs::{Assignment, Ending, Report};
-use crate::protocol::retry::{Limits, error_text};
+use crate::protocol::task::{Limits, error_text};
 use crate::stored_call::{Arguments, check_argument};
 
 /// One attempt at a job of the entity `E`. A `#[job]` method takes this instead of `self`, so it cannot reach the state.

@@ -160,10 +160,10 @@ pub mod internal {
     pub use crate::host::Status;
     pub use crate::host::jobs::MODULE;
     pub use crate::job::{Finished, JobFuture, JobMethod, result_handler, run_job};
-    pub use crate::protocol::jobs::JobLists;
+    pub use crate::protocol::columns::JobLists;
     pub use crate::protocol::queries::*;
-    pub use crate::protocol::retry::Limits;
     pub use crate::protocol::rows::*;
+    pub use crate::protocol::task::Limits;
     pub use crate::protocol::wire::{Erasure, Verdict};
     pub use crate::statement::StatementBuilder;
     pub use crate::store::{

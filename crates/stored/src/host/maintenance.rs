@@ -17,7 +17,7 @@ use super::jobs::Searches;
 use super::kinds::Kinds;
 use super::sweep::{Sweeps, rest_after};
 use crate::error::StoreError;
-use crate::protocol::jobs::job_lists;
+use crate::protocol::columns::job_lists;
 use crate::protocol::queries::ask;
 use crate::protocol::rows::Time;
 use crate::store::{IfMissing, Questions};

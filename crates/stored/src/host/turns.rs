@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use super::Host;
 use crate::lock;
 use crate::protocol::agenda::Turn;
-use crate::protocol::crashes::Isolation;
 use crate::protocol::rows::Id;
+use crate::protocol::task::Isolation;
 use crate::protocol::wire::Builtin;
 
 /// How much longer than its slowest task a turn can take.

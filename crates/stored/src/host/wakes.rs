@@ -11,7 +11,8 @@ use futures_util::FutureExt;
 use super::Host;
 use crate::lock;
 use crate::protocol::agenda::Turn;
-use crate::protocol::rows::{Origin, Shard, ShardWrite, Task, TaskStep, Time};
+use crate::protocol::columns::{Content, Stage};
+use crate::protocol::rows::{Shard, ShardWrite, TaskRow, TaskStep, Time};
 use crate::protocol::wire::Builtin;
 use crate::store::Worker;
 
@@ -32,9 +33,9 @@ impl Host {
             let mut own = Time::MAX;
             for step in &entity.steps {
                 match step {
-                    TaskStep::Put(job) if job.queue.origin() == Origin::Job => {
+                    TaskStep::Put(job) if matches!(job.queue.content(), Content::Job(_)) => {
                         self.jobs.notice(job);
-                        if job.queue.kind == self.kind && job.attempts == 0 {
+                        if job.queue.content() == Content::Job(Stage::Finished) && !job.has_failed() {
                             self.wake_receiver(job, &local_shards);
                         }
                     }
@@ -52,7 +53,7 @@ impl Host {
         }
     }
 
-    fn wake_receiver(&self, Task { queue, number, shard, due, .. }: &Task, local_shards: &[Shard]) {
+    fn wake_receiver(&self, TaskRow { queue, number, shard, due, .. }: &TaskRow, local_shards: &[Shard]) {
         let Some(due) = *due else { return };
         let sender = (queue.sender_kind.clone(), queue.name.clone());
         if queue.kind == self.kind && local_shards.binary_search(shard).is_ok() {
@@ -66,11 +67,11 @@ impl Host {
 }
 
 impl Worker for Host {
-    fn serves(&self, task: &Task) -> bool {
+    fn serves(&self, task: &TaskRow) -> bool {
         !self.node.is_draining() && (task.queue.kind == self.kind || self.jobs.can_run(task))
     }
 
-    fn hurry(&self, task: &Task) {
+    fn hurry(&self, task: &TaskRow) {
         if !self.has_shard(task.shard) {
             return;
         }

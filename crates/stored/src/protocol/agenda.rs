@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::crashes::Isolation;
 use super::rows::{Id, MAX_PAGE, Time};
+use super::task::Isolation;
 
 /// How many entities work on their tasks at once. This paces the alarms that are overdue after a downtime.
 const MAX_BUSY: usize = 2000;

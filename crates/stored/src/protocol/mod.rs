@@ -4,8 +4,7 @@
 
 pub(crate) mod absence;
 pub(crate) mod agenda;
-pub(crate) mod alarm_forms;
-pub(crate) mod crashes;
+pub(crate) mod columns;
 pub(crate) mod cursor;
 pub(crate) mod fingerprint;
 pub(crate) mod jobs;
@@ -14,11 +13,11 @@ pub(crate) mod json;
 mod migration;
 pub(crate) mod queries;
 pub(crate) mod repeats;
-pub(crate) mod retry;
 pub(crate) mod rows;
 pub(crate) mod scan;
 pub(crate) mod snapshot;
 pub(crate) mod tail;
+pub(crate) mod task;
 #[cfg(any(feature = "postgres", test))]
 pub(crate) mod task_sets;
 pub(crate) mod tree;

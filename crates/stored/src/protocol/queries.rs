@@ -7,7 +7,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::rows::{EventRow, Fence, Id, KeyRow, Shard, StateRow, Task, Time};
+use super::rows::{EventRow, Fence, Id, KeyRow, Shard, StateRow, TaskRow, Time};
 
 /// A query about one kind. Its answer is a list of rows.
 #[derive(Clone, Debug, Serialize)]
@@ -75,7 +75,7 @@ queries! {
     DueQueues { id: Id, since: Time, until: Time, size: usize } -> DueQueue;
     /// The first `size` tasks of these queues, one queue after the other, and each in the order of its numbers. After 64, it
     /// ends at a megabyte of requests.
-    NextTasks { id: Id, queues: Vec<QueueStart>, size: usize } -> Task;
+    NextTasks { id: Id, queues: Vec<QueueStart>, size: usize } -> TaskRow;
     /// The 64 earliest of an entity's alarms that have not failed, in any order.
     NextAlarms { id: Id, since: Time } -> NextAlarm;
     /// The 1000 oldest tasks in this period, in groups of any order. Of those that are due exactly at `since`, it only counts the
@@ -92,14 +92,14 @@ queries! {
     /// Up to 1000 tasks that have failed, with the parked ones first.
     Parked {} -> TaskReport;
     /// An entity's jobs with these names, in any stage.
-    NamedJobs { sender_kind: String, names: Vec<String> } -> Task;
+    NamedJobs { sender_kind: String, names: Vec<String> } -> TaskRow;
     /// An entity's first 1000 jobs, in the order of their names.
     Jobs { sender_kind: String } -> TaskReport;
     /// Those of the 1000 oldest jobs under this id that are in `shards`, in any order. They count as for
     /// [`Query::DueEntities`], but `skipped` has the senders' kinds.
     DueJobs { id: String, shards: Vec<Shard>, skipped: Vec<String>, since: Time, until: Time } -> DueJob;
     /// One task that has failed.
-    FailedTask { delivery_id: String } -> Task;
+    FailedTask { delivery_id: String } -> TaskRow;
     /// One row.
     Belongings { id: Id } -> Belongings;
 }

@@ -33,12 +33,6 @@ const ROW_OVERHEAD: usize = 200;
 /// What a step counts as that can change many rows, so that a batch has few of them.
 const BULK_STEP: usize = 32 << 10;
 
-/// The sender's kind of a message from the outbox. No kind of entity has a space in its name.
-pub const TRANSACTION: &str = "a transaction";
-
-/// What the sender's kind of a job starts with.
-pub(super) const JOB_PREFIX: &str = "job ";
-
 pub type Shard = u16;
 pub type Id = Arc<str>;
 
@@ -164,30 +158,6 @@ pub struct Queue {
     pub name: String,
 }
 
-impl Queue {
-    pub fn is_alarm(&self) -> bool {
-        self.sender_kind.is_empty()
-    }
-
-    pub fn origin(&self) -> Origin {
-        match self.sender_kind.as_str() {
-            "" => Origin::Alarm,
-            TRANSACTION => Origin::Transaction,
-            sender if sender.starts_with(JOB_PREFIX) => Origin::Job,
-            _ => Origin::Entity,
-        }
-    }
-}
-
-/// Where a task comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
-    Alarm,
-    Entity,
-    Job,
-    Transaction,
-}
-
 /// What an application inserts into the outbox, as JSON.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct OutboxMessage {
@@ -199,13 +169,9 @@ pub(crate) struct OutboxMessage {
     pub(crate) trace: Option<Encoded>,
 }
 
-pub(crate) fn new_delivery_id() -> String {
-    format!("{:032x}", rand::random::<u128>())
-}
-
-/// An alarm, a message or a job.
+/// An alarm, a message or a job, as it is stored. The module `columns` says what it means.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Task {
+pub struct TaskRow {
     #[serde(flatten)]
     pub queue: Queue,
     pub number: u64,
@@ -221,7 +187,7 @@ pub struct Task {
     pub error: Option<String>,
 }
 
-impl Task {
+impl TaskRow {
     /// Returns the bytes of its terms.
     pub(crate) fn size(&self) -> usize {
         self.on_refusal.iter().chain(&self.trace).chain([&self.request]).map(|term| term.0.len()).sum()
@@ -232,7 +198,7 @@ impl Task {
 #[serde(tag = "step", rename_all = "snake_case")]
 pub enum TaskStep {
     /// Adds or replaces a task.
-    Put(Task),
+    Put(TaskRow),
     /// Removes a task that has run. If it is a message that the store lacks, the store refuses the whole shard.
     Finish {
         #[serde(flatten)]

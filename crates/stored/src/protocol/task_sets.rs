@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::rows::{Id, Queue, Shard, ShardWrite, Task, TaskStep, Time};
+use super::rows::{Id, Queue, Shard, ShardWrite, TaskRow, TaskStep, Time};
 
 /// A row with the shard that writes it. It only applies if that shard's write does.
 #[derive(Serialize)]
@@ -42,7 +42,7 @@ pub(crate) struct TaskSets<'a> {
     pub(crate) cancelled_alarms: Vec<Owned<Entity<'a>>>,
     pub(crate) removed: Vec<Owned<Place<'a>>>,
     /// No task occurs twice.
-    pub(crate) put: Vec<Owned<&'a Task>>,
+    pub(crate) put: Vec<Owned<&'a TaskRow>>,
     pub(crate) blocked: Vec<Owned<Place<'a>>>,
     pub(crate) unblocked: Vec<Owned<Unblock<'a>>>,
 }
@@ -110,7 +110,7 @@ mod tests {
             0 => TaskStep::CancelAlarms { kind: "k".into(), id: "a".into() },
             1 => TaskStep::Cancel { queue: alarm(name), number: 0 },
             2 => TaskStep::Finish { queue: alarm(name), number: 0, delivery_id: String::new() },
-            _ => TaskStep::Put(Task {
+            _ => TaskStep::Put(TaskRow {
                 queue: alarm(name),
                 number: 0,
                 shard: 0,

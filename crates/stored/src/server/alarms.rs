@@ -10,9 +10,9 @@ use super::tasks::{Step, step};
 use super::{LazyEntity, Obstacle, Session};
 use crate::context::Effect;
 use crate::entity::StoredEntity;
-use crate::protocol::crashes::Isolation;
 use crate::protocol::queries::{NextAlarm, QueueStart, ask};
-use crate::protocol::rows::{PAGE, Task, TaskStep, Time};
+use crate::protocol::rows::{PAGE, TaskStep, Time};
+use crate::protocol::task::Isolation;
 
 /// Returns a time before which none of the entity's alarms is due.
 pub(super) async fn next_time<E: StoredEntity>(session: &Session) -> Result<Time, Obstacle> {
@@ -64,12 +64,13 @@ async fn run_page<E: StoredEntity>(
     if alarms.is_empty() {
         return Ok(set);
     }
-    let start = |alarm: &NextAlarm| QueueStart { sender_kind: String::new(), name: alarm.name.clone(), number: 0 };
+    let start = |alarm: &NextAlarm| QueueStart::of_alarm(&alarm.name);
     let query = ask::NextTasks { id: Arc::clone(&session.id), queues: alarms.iter().map(start).collect(), size: PAGE };
-    let tasks: Vec<Task> = session.host.read(query).await?;
-    for task in &tasks {
-        let Some(due) = task.due.filter(|_| !passed.contains(&task.queue.name)) else { continue };
-        match step(entity, session, task, due, Isolation::Shared).await? {
+    for row in session.host.read(query).await? {
+        let name = row.queue.name.clone();
+        let task = row.decode();
+        let Some(due) = task.progress.time().filter(|_| !passed.contains(&name)) else { continue };
+        match step(entity, session, &task, due, Isolation::Shared).await? {
             Step::Ran { changed_alarms } | Step::Failed { changed_alarms } => {
                 for change in changed_alarms {
                     match change {
@@ -83,7 +84,7 @@ async fn run_page<E: StoredEntity>(
                 }
             }
             // It may have killed a host, so it waits for a turn of its own.
-            Step::Needs(_) => drop(passed.insert(task.queue.name.clone())),
+            Step::Needs(_) => drop(passed.insert(name)),
         }
     }
     Ok(set)
@@ -99,15 +100,7 @@ pub(super) enum AlarmChange {
 impl AlarmChange {
     /// Returns the alarms that these steps set, apart from those that have failed.
     pub(super) fn set_by(steps: &[TaskStep]) -> Vec<AlarmChange> {
-        let mut changes = Vec::new();
-        for step in steps {
-            if let TaskStep::Put(Task { queue, due: Some(due), attempts: 0, .. }) = step
-                && queue.is_alarm()
-            {
-                changes.push(AlarmChange::Set(queue.name.clone(), *due));
-            }
-        }
-        changes
+        steps.iter().filter_map(TaskStep::new_alarm).map(|(name, due)| AlarmChange::Set(name.to_owned(), due)).collect()
     }
 
     pub(super) fn of(effect: &Effect, now: Time) -> Option<AlarmChange> {

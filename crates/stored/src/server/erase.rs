@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tracing::warn;
 
 use super::{Obstacle, Session};
-use crate::protocol::jobs::sender_kind;
+use crate::protocol::columns::job_sender;
 use crate::protocol::queries::{Belongings, ask};
 use crate::protocol::rows::{Change, JSON, StateRow};
 use crate::protocol::wire::Erasure;
@@ -38,5 +38,5 @@ async fn belongings(session: &Session) -> Result<Belongings, Obstacle> {
 
 /// A job counts as a message, since its result will be one.
 async fn has_jobs(Session { host, id, .. }: &Session) -> Result<bool, Obstacle> {
-    Ok(!host.read(ask::Jobs { sender_kind: sender_kind(host.kind, id) }).await?.is_empty())
+    Ok(!host.read(ask::Jobs { sender_kind: job_sender(host.kind, id) }).await?.is_empty())
 }

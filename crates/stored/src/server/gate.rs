@@ -16,7 +16,7 @@ use futures_util::FutureExt;
 use super::{Obstacle, Session, inbox};
 use crate::lock;
 use crate::protocol::journal::Progress;
-use crate::protocol::rows::Task;
+use crate::protocol::task::Task;
 
 /// A gate that closes by itself when the host's trust in the shard runs out.
 struct MethodGate {

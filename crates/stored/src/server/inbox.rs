@@ -8,7 +8,8 @@ use tokio::time::Instant;
 use super::{Obstacle, Session};
 use crate::protocol::agenda::{Arrival, Sender, Turn};
 use crate::protocol::queries::{DueQueue, QueueStart, ask};
-use crate::protocol::rows::{MAX_PAGE, Origin, PAGE, PAGE_BYTES, Queue, Task, Time};
+use crate::protocol::rows::{MAX_PAGE, PAGE, PAGE_BYTES, Queue, TaskRow, Time};
+use crate::protocol::task::{Task, Work};
 
 /// The most senders whose progress an entity remembers.
 const MAX_SENDERS: usize = 10_000;
@@ -53,10 +54,10 @@ impl Inbox {
             let number = self.next_numbers.get(&sender).copied().filter(|next| *next <= queue.number).unwrap_or(0);
             starts.push(QueueStart { sender_kind: sender.0, name: sender.1, number });
         }
-        let tasks: Vec<Task> = host.read(ask::NextTasks { id: Arc::clone(id), queues: starts, size }).await?;
-        let is_cut = tasks.len() >= PAGE && tasks.iter().map(Task::size).sum::<usize>() > PAGE_BYTES / 2;
+        let tasks = host.read(ask::NextTasks { id: Arc::clone(id), queues: starts, size }).await?;
+        let is_cut = tasks.len() >= PAGE && tasks.iter().map(TaskRow::size).sum::<usize>() > PAGE_BYTES / 2;
         let is_full = is_cut || tasks.len() == size || queues.iter().map(|queue| queue.count).sum::<usize>() >= size;
-        Ok(Some(Page { queues, tasks, is_full }))
+        Ok(Some(Page { queues, tasks: tasks.into_iter().map(TaskRow::decode).collect(), is_full }))
     }
 
     /// Returns the queues with announced messages that may not have run yet.
@@ -75,13 +76,14 @@ impl Inbox {
 
     pub(super) fn finished(&mut self, task: &Task) {
         // Few deleted rows cost little, and most entities never have more. Only an entity commits its numbers in order.
-        if task.queue.origin() != Origin::Entity || self.started < PAGE {
+        let Work::Message { sender, .. } = &task.work else { return };
+        if self.started < PAGE {
             return;
         }
         if self.next_numbers.len() >= MAX_SENDERS {
             self.next_numbers.clear();
         }
-        self.next_numbers.insert((task.queue.sender_kind.clone(), task.queue.name.clone()), task.number + 1);
+        self.next_numbers.insert((sender.kind.clone(), sender.id.to_string()), task.number + 1);
     }
 }
 
@@ -89,11 +91,12 @@ impl Inbox {
 /// if a standby that lacks it was promoted before them.
 pub(super) async fn wait_until_durable(session: &Session, message: Option<&Task>) -> Result<(), Obstacle> {
     session.committed().await?;
-    let Some(Task { queue, number, delivery_id, .. }) = message else { return Ok(()) };
-    let start = QueueStart { sender_kind: queue.sender_kind.clone(), name: queue.name.clone(), number: *number };
+    let Some(message) = message else { return Ok(()) };
+    let Queue { sender_kind, name, .. } = message.queue();
+    let start = QueueStart { sender_kind, name, number: message.number };
     let query = ask::NextTasks { id: Arc::clone(&session.id), queues: vec![start], size: 1 };
-    let found: Vec<Task> = Box::pin(session.host.read(query)).await.map_err(|_| Obstacle::Lost)?;
-    if found.first().is_some_and(|task| task.delivery_id == *delivery_id) { Ok(()) } else { Err(Obstacle::Lost) }
+    let found = Box::pin(session.host.read(query)).await.map_err(|_| Obstacle::Lost)?;
+    if found.first().is_some_and(|task| task.delivery_id == message.delivery_id) { Ok(()) } else { Err(Obstacle::Lost) }
 }
 
 impl Page {

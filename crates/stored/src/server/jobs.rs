@@ -1,26 +1,19 @@
 //! Moves an entity's jobs from one stage to the next. None of this needs its state.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use tracing::{error, warn};
 
 use super::known_jobs::{find, learn_names};
 use super::loaded::task;
-use super::{Obstacle, Session};
+use super::{Obstacle, Session, failures};
 use crate::context::{Effect, Effects, JobEffect};
 use crate::protocol::ValueError;
-use crate::protocol::jobs::{Assignment, Circumstances, JobKey, PendingJob, Report, Runner, sender_kind};
-use crate::protocol::rows::{Queue, Task, TaskStep, Time};
-use crate::protocol::wire::Verdict;
+use crate::protocol::jobs::{Assignment, JobKey, Report, Runner};
+use crate::protocol::rows::{TaskStep, Time};
+use crate::protocol::task::{Job, JobEnd, Policy, Task, Work};
 
-fn take_pending(found: &mut BTreeMap<String, Task>, key: &JobKey) -> Option<PendingJob> {
+fn take(found: &mut BTreeMap<String, Task>, key: &JobKey) -> Option<Task> {
     found.get(&key.name).filter(|task| task.delivery_id == key.id)?;
-    PendingJob::read(found.remove(&key.name)?)
-}
-
-fn circumstances(session: &Session) -> Circumstances {
-    Circumstances { lists: session.host.jobs.lists, now: session.host.now() }
+    found.remove(&key.name)
 }
 
 /// Turns the jobs that a method has started or cancelled into an effect.
@@ -42,29 +35,27 @@ pub(super) async fn resolve(session: &mut Session, effects: &mut Effects) -> Res
 fn plan(
     session: &Session,
     wanted: Vec<Result<(String, JobEffect), ValueError>>,
-    mut rows: BTreeMap<String, Task>,
+    mut jobs: BTreeMap<String, Task>,
 ) -> Result<Vec<TaskStep>, ValueError> {
-    let Session { host, id, .. } = session;
-    let at = circumstances(session);
     let mut steps = Vec::new();
     for effect in wanted {
         let (name, effect) = effect?;
-        let row = match effect {
-            JobEffect::Start { .. } if rows.contains_key(&name) => return Err(ValueError::JobExists(name)),
+        let next = match effect {
+            JobEffect::Start { .. } if jobs.contains_key(&name) => return Err(ValueError::JobExists(name)),
             JobEffect::Start { call, on_result } => {
-                let sender_kind = sender_kind(host.kind, id);
-                let queue = Queue { kind: host.kind.to_owned(), id: Arc::clone(id), sender_kind, name: name.clone() };
-                PendingJob::first_row(task(session, queue, call), on_result, at)
+                let new = task(session, session.address(), Work::Job(Job::new(name.clone(), on_result)), call);
+                steps.push(new.clone().put());
+                new
             }
             JobEffect::Cancel => {
-                let Some(job) = rows.get(&name).cloned().and_then(PendingJob::read) else { continue };
-                host.jobs.keep_in_reach(&job);
-                steps.push(job.removal());
-                job.cancel(at)
+                let Some(task @ Task { work: Work::Job(job), .. }) = jobs.get(&name) else { continue };
+                session.host.jobs.keep_in_reach(task);
+                let result = job.cancel(task, session.host.now());
+                steps.extend(task.replace(result.clone()));
+                result
             }
         };
-        steps.push(TaskStep::Put(row.clone()));
-        rows.insert(name, row);
+        jobs.insert(name, next);
     }
     Ok(steps)
 }
@@ -78,56 +69,34 @@ pub(super) async fn start(
     let mut found = find(session, wanted.iter().map(|(key, _)| key.name.clone()).collect()).await?;
     let mut assignments = Vec::new();
     for (key, due) in wanted {
-        let Some(mut job) = take_pending(&mut found, key) else { continue };
-        match job.run() {
+        let Some(task) = take(&mut found, key) else { continue };
+        let Some(job) = task.job() else { continue };
+        match &job.runner {
             // It has missed the reply to its last request.
-            Some((current, _)) if current == runner => {}
-            None if job.task.due == Some(*due) => {
-                let removal = job.removal();
-                job.start(runner, circumstances(session));
-                session.write_steps(vec![removal, TaskStep::Put(job.task.clone())]);
+            Some(current) if current == runner => assignments.extend(task.assignment()),
+            None if task.progress.time() == Some(*due) => {
+                let running = job.start(&task, runner, session.host.now());
+                session.write_steps(task.replace(running.clone()));
+                assignments.extend(running.assignment());
             }
-            _ => continue,
+            _ => {}
         }
-        assignments.push(job.assignment());
     }
     Ok(assignments)
 }
 
 /// Stores how a start has ended. Returns whether that was news.
 pub(super) async fn end(session: &mut Session, key: &JobKey, start: u32, report: Report) -> Result<bool, Obstacle> {
-    let Some(job) = take_pending(&mut find(session, vec![key.name.clone()]).await?, key) else { return Ok(false) };
-    let Session { host, id, .. } = &*session;
-    let method = job.task.method.clone();
-    let max_attempts = host.jobs.max_attempts(&method).unwrap_or(host.settings.max_attempts);
-    let removal = job.removal();
-    let error = report.error();
-    let Some(next) = job.end(start, report, max_attempts, circumstances(session)) else { return Ok(false) };
-    if let Some(error) = error {
-        host.telemetry.failed_tasks.increment(1);
-        if next.queue.kind == host.kind {
-            host.telemetry.given_up.increment(1);
-            error!(kind = host.kind, ?id, method, job_id = key.id, "a job is given up: {error}");
-        } else {
-            warn!(
-                kind = host.kind,
-                ?id,
-                method,
-                attempts = next.attempts,
-                "a job has failed, and will be retried: {error}"
-            );
+    let Some(task) = take(&mut find(session, vec![key.name.clone()]).await?, key) else { return Ok(false) };
+    let Some(job) = task.job() else { return Ok(false) };
+    let host = &session.host;
+    match job.end(&task, start, report, host.now()) {
+        JobEnd::Outdated => return Ok(false),
+        JobEnd::Becomes(next) => session.write_steps(task.replace(*next)),
+        JobEnd::Failed(failure) => {
+            let max_attempts = host.jobs.max_attempts(&task.method).unwrap_or(host.settings.max_attempts);
+            failures::record(session, &task, &failure, Policy { max_attempts, has_handler: false });
         }
     }
-    session.write_steps(vec![removal, TaskStep::Put(next)]);
     Ok(true)
-}
-
-/// Carries out an operator's decision. The entity gets a result in either case.
-pub(super) fn settle(session: &Session, job: PendingJob, verdict: Verdict) -> Vec<TaskStep> {
-    let removal = job.removal();
-    let next = match verdict {
-        Verdict::Retry => job.retry(circumstances(session)),
-        Verdict::Discard => job.cancel(circumstances(session)),
-    };
-    vec![removal, TaskStep::Put(next)]
 }

@@ -8,10 +8,11 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Obstacle, Session};
 use crate::host::Host;
-use crate::protocol::jobs::sender_kind;
+use crate::protocol::columns::{Content, Stage, job_sender};
 use crate::protocol::journal::Position;
 use crate::protocol::queries::ask;
-use crate::protocol::rows::{Origin, PAGE, Task, TaskStep};
+use crate::protocol::rows::{PAGE, TaskRow, TaskStep};
+use crate::protocol::task::Task;
 
 /// How many names an entity remembers as changed, and how many as in use.
 const MAX_NAMES: usize = 64;
@@ -30,7 +31,7 @@ pub(super) struct KnownJobs {
 
 #[derive(Clone)]
 struct KnownRow {
-    task: Task,
+    task: TaskRow,
     /// A waiting job's share of the host's memory for these rows.
     _share: Option<Arc<OwnedSemaphorePermit>>,
 }
@@ -55,10 +56,10 @@ impl JobChange {
     pub(super) fn of(host: &Host, step: &TaskStep) -> Option<JobChange> {
         // A job's `Cancel` is always followed by its next row.
         match step {
-            TaskStep::Put(task) if task.queue.origin() == Origin::Job => {
+            TaskStep::Put(task) if matches!(task.queue.content(), Content::Job(_)) => {
                 Some(JobChange { name: task.queue.name.clone(), exists: true, row: KnownRow::of(host, task) })
             }
-            TaskStep::Finish { queue, .. } if queue.origin() == Origin::Job => {
+            TaskStep::Finish { queue, .. } if matches!(queue.content(), Content::Job(_)) => {
                 Some(JobChange { name: queue.name.clone(), exists: false, row: None })
             }
             _ => None,
@@ -67,13 +68,11 @@ impl JobChange {
 }
 
 impl KnownRow {
-    fn of(host: &Host, task: &Task) -> Option<KnownRow> {
-        let share = if task.queue.kind == host.jobs.lists.running {
-            None
-        } else if task.queue.kind == host.jobs.lists.waiting && task.attempts == 0 {
-            Some(Arc::new(host.jobs.reserve_memory(task)?))
-        } else {
-            return None;
+    fn of(host: &Host, task: &TaskRow) -> Option<KnownRow> {
+        let share = match task.queue.content() {
+            Content::Job(Stage::Running) => None,
+            Content::Job(Stage::Waiting) if !task.has_failed() => Some(Arc::new(host.jobs.reserve_memory(task)?)),
+            _ => return None,
         };
         Some(KnownRow { task: task.clone(), _share: share })
     }
@@ -126,18 +125,18 @@ pub(super) async fn learn_names(session: &mut Session) -> Result<(), Obstacle> {
     if !known.changed.is_empty() {
         session.committed().await?;
     }
-    let query = ask::Jobs { sender_kind: sender_kind(session.host.kind, &session.id) };
+    let query = ask::Jobs { sender_kind: job_sender(session.host.kind, &session.id) };
     let stored = session.host.read(query).await?;
     session.known_jobs().in_use = Names::of(stored.into_iter().map(|row| row.name).collect());
     Ok(())
 }
 
-/// Returns the current rows of the jobs with these names.
+/// Returns the jobs with these names, in any stage.
 pub(super) async fn find(session: &Session, mut names: Vec<String>) -> Result<BTreeMap<String, Task>, Obstacle> {
     let Session { host, id, .. } = session;
     let mut found = BTreeMap::new();
     if let Some(known) = &session.jobs {
-        found.extend(names.iter().filter_map(|name| Some((name.clone(), known.rows.get(name)?.task.clone()))));
+        found.extend(names.iter().filter_map(|name| Some((name.clone(), known.rows.get(name)?.task.clone().decode()))));
         names.retain(|name| !found.contains_key(name) && known.in_use.may_have(name));
         if !names.is_empty()
             && let Some(position) = known.last_change(&names)
@@ -147,9 +146,9 @@ pub(super) async fn find(session: &Session, mut names: Vec<String>) -> Result<BT
         }
     }
     let ask =
-        |names: &[String]| host.read(ask::NamedJobs { sender_kind: sender_kind(host.kind, id), names: names.to_vec() });
+        |names: &[String]| host.read(ask::NamedJobs { sender_kind: job_sender(host.kind, id), names: names.to_vec() });
     for task in try_join_all(names.chunks(PAGE).map(ask)).await?.into_iter().flatten() {
-        found.insert(task.queue.name.clone(), task);
+        found.insert(task.queue.name.clone(), task.decode());
     }
     Ok(found)
 }

@@ -21,17 +21,18 @@ use crate::context::Effect;
 use crate::entity::StoredEntity;
 use crate::host::Host;
 use crate::protocol::absence::Absence;
-use crate::protocol::alarm_forms::{Form, Series};
+use crate::protocol::columns::first_number;
 use crate::protocol::queries::ask;
-use crate::protocol::rows::{Change, EventRow, Id, JSON, Queue, StateRow, Task, TaskStep, new_delivery_id};
+use crate::protocol::rows::{Change, Encoded, EventRow, JSON, StateRow, TaskStep};
 use crate::protocol::snapshot::{Reading, Snapshot};
+use crate::protocol::task::{Address, Form, Progress, Series, Task, Work, new_delivery_id};
 use crate::protocol::{MAX_CHANGE_SIZE, ValueError, check_size};
 use crate::stored_call::StoredCall;
 
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What an entity can run.
-pub(super) enum Work<Request> {
+pub(super) enum Invocation<Request> {
     Method(Request),
     /// The `on_give_up` method of this alarm, with its last error.
     GiveUp(Request, String),
@@ -115,7 +116,7 @@ impl<E: StoredEntity> Loaded<E> {
     pub(super) async fn run(
         &mut self,
         session: &mut Session,
-        work: Work<E::Request>,
+        work: Invocation<E::Request>,
         task: Option<&Task>,
     ) -> Result<Handled, Obstacle> {
         let effects = storage_mut(&mut self.cx);
@@ -124,13 +125,13 @@ impl<E: StoredEntity> Loaded<E> {
         effects.delivery_id = task.map(|task| task.delivery_id.clone());
         effects.list.clear();
         effects.jobs.clear();
-        let message = task.filter(|task| !task.queue.is_alarm());
+        let message = task.filter(|task| !task.work.is_alarm());
         let handled = match work {
-            Work::Method(request) => {
+            Invocation::Method(request) => {
                 let name = MethodName::new(session.host.kind, E::beamline_method(&request));
                 guard(session, message, name.scope(self.state.beamline_handle(request, &mut self.cx))).await?
             }
-            Work::GiveUp(alarm, error) => {
+            Invocation::GiveUp(alarm, error) => {
                 let handler = self.state.beamline_give_up(alarm, error, &mut self.cx).map(finish_request);
                 let name = MethodName::new(session.host.kind, "on_give_up");
                 Box::pin(guard(session, None, name.scope(handler))).await?
@@ -155,7 +156,7 @@ impl<E: StoredEntity> Loaded<E> {
         request: E::Request,
         key: Option<NewKey>,
     ) -> Result<Handled, Obstacle> {
-        let handled = self.run(session, Work::Method(request), None).await?;
+        let handled = self.run(session, Invocation::Method(request), None).await?;
         let remember = |session: &Session, reply| {
             Ok(Change { key: key.map(|key| key.row(session, reply)).transpose()?, ..Change::default() })
         };
@@ -274,9 +275,8 @@ struct Draft {
 impl Draft {
     fn add(&mut self, session: &Session, effect: Effect) {
         let Session { host, id, .. } = session;
-        let alarm = |name| Queue { kind: host.kind.to_owned(), id: Arc::clone(id), sender_kind: String::new(), name };
         match effect {
-            Effect::Cancel(name) => return self.change.steps.push(TaskStep::Cancel { queue: alarm(name), number: 0 }),
+            Effect::Cancel(name) => return self.change.steps.push(TaskStep::cancel_alarm(session.address(), name)),
             Effect::Jobs(steps) => self.change.steps.extend(steps),
             Effect::Save => {}
             Effect::Delete => self.existence = Existence::Deleted,
@@ -287,12 +287,12 @@ impl Draft {
                 {
                     call.request = Form::Series(Series { slot, period_ms, failures: 0 }).wrap(&request);
                 }
-                self.change.steps.push(TaskStep::Put(Task { due: Some(slot), ..task(session, alarm(name), call) }));
+                self.change.steps.push(task(session, session.address(), Work::Alarm { name }, call).at(slot).put());
             }
             Effect::Send { kind, id, call, on_refusal } => {
                 host.add_receiver(kind);
-                let message = message(session, &mut self.row, kind, id, call);
-                self.change.steps.push(TaskStep::Put(Task { on_refusal, ..message }));
+                let receiver = Address { kind: kind.to_owned(), id };
+                self.change.steps.push(message(session, &mut self.row, receiver, call, on_refusal).put());
             }
             Effect::Emit { name, text } => {
                 let created = host.now();
@@ -316,25 +316,34 @@ impl Draft {
 }
 
 /// Returns the entity's next message, and counts it in its row.
-pub(super) fn message(session: &Session, row: &mut StateRow, kind: &str, id: Id, call: StoredCall) -> Task {
-    let queue =
-        Queue { kind: kind.to_owned(), id, sender_kind: session.host.kind.to_owned(), name: session.id.to_string() };
+pub(super) fn message(
+    session: &Session,
+    row: &mut StateRow,
+    receiver: Address,
+    call: StoredCall,
+    on_refusal: Option<Encoded>,
+) -> Task {
+    let work = Work::Message { sender: session.address(), on_refusal };
     row.last_message += 1;
-    Task { number: row.last_message, ..task(session, queue, call) }
+    Task { number: row.last_message, ..task(session, receiver, work, call) }
 }
 
-pub(super) fn task(session: &Session, queue: Queue, StoredCall { method, request, trace }: StoredCall) -> Task {
+pub(super) fn task(
+    session: &Session,
+    owner: Address,
+    work: Work,
+    StoredCall { method, request, trace }: StoredCall,
+) -> Task {
     Task {
-        shard: session.host.shard_of(&queue.id),
-        queue,
-        number: 0,
-        delivery_id: new_delivery_id(),
+        shard: session.host.shard_of(&owner.id),
+        owner,
+        number: first_number(&work),
+        work,
+        delivery_id: new_delivery_id(&mut rand::rng()),
         method,
         request,
-        on_refusal: None,
         trace,
-        due: Some(session.host.now()),
-        attempts: 0,
-        error: None,
+        progress: Progress::Due(session.host.now()),
+        mark: None,
     }
 }

@@ -36,6 +36,7 @@ use crate::host::{Host, LOST, Output};
 use crate::protocol::agenda::Turn;
 use crate::protocol::journal::{Position, Progress};
 use crate::protocol::rows::{Change, Id, TaskStep, Time};
+use crate::protocol::task::Address;
 use crate::protocol::wire::{Builtin, Erasure};
 use crate::protocol::{MAX_ID_SIZE, check_name};
 
@@ -89,13 +90,13 @@ struct Session {
 }
 
 impl Session {
+    fn address(&self) -> Address {
+        Address { kind: self.host.kind.to_owned(), id: Arc::clone(&self.id) }
+    }
+
     fn write(&mut self, change: Change) {
-        for step in &change.steps {
-            if let TaskStep::Put(task) = step
-                && let Some(due) = task.due.filter(|_| task.queue.is_alarm() && task.attempts == 0)
-            {
-                self.next_alarm = self.next_alarm.map(|next| next.min(due));
-            }
+        for (_, due) in change.steps.iter().filter_map(TaskStep::new_alarm) {
+            self.next_alarm = self.next_alarm.map(|next| next.min(due));
         }
         self.has_written |= change.size() > 0;
         let changed_jobs = Vec::from_iter(change.steps.iter().filter_map(|step| JobChange::of(&self.host, step)));

@@ -16,18 +16,17 @@ use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 
 use super::alarms::{self, AlarmChange};
-use super::failures::{self, Outlook};
+use super::failures;
 use super::inbox::Page;
-use super::loaded::{Loaded, Work, message};
+use super::loaded::{Invocation, Loaded, message};
 use super::{LazyEntity, Obstacle, Session};
 use crate::entity::StoredEntity;
 use crate::lock;
+use crate::protocol::MAX_ITEM_SIZE;
 use crate::protocol::agenda::Turn;
-use crate::protocol::alarm_forms::Form;
-use crate::protocol::crashes::{Isolation, Precaution, precaution};
-use crate::protocol::rows::{Change, Encoded, MAX_PAGE, Origin, Task, TaskStep, Time};
+use crate::protocol::rows::{Change, Encoded, MAX_PAGE, TaskStep, Time};
+use crate::protocol::task::{Failure, Fate, Form, Isolation, Policy, Task, Work};
 use crate::protocol::wire::{method_of, with_refusal};
-use crate::protocol::{MAX_ITEM_SIZE, retry};
 use crate::stored_call::{StoredCall, encode};
 
 /// After this long, the entity takes its waiting calls before it starts another task.
@@ -72,7 +71,7 @@ pub(super) async fn run_due<E: StoredEntity>(
         tokio::try_join!(biased; entity.inbox.read(session, turn, now), alarms::next_time::<E>(session))?;
     session.next_alarm = Some(next_alarm);
     let Some(page) = page else { return Ok(false) };
-    if page.tasks.iter().any(|task| !task.queue.is_alarm()) {
+    if page.tasks.iter().any(|task| !task.work.is_alarm()) {
         // A message can be visible before a standby has it, and a failover would then take it back.
         session.host.depend_on_next_commit(&mut session.position, &session.id);
     }
@@ -98,36 +97,36 @@ async fn run_page<E: StoredEntity>(
     let mut blocked = None;
     let mut are_alarms_stale = false;
     for task in &page.tasks {
-        if blocked == Some(&task.queue) {
+        let queue = task.queue();
+        if blocked.as_ref() == Some(&queue) {
             // The next turn clears its time.
             has_more = true;
             continue;
         }
         let worked = entity.inbox.working_since.unwrap_or(started).elapsed();
-        if worked >= TIME_SLICE || (are_alarms_stale && task.queue.is_alarm()) {
+        if worked >= TIME_SLICE || (are_alarms_stale && task.work.is_alarm()) {
             return Ok(Some(Isolation::Shared));
         }
-        let Some(due) = page.due_part_of(&task.queue) else { continue };
-        // Only a message that has failed holds up its queue. The times of the others can lag, or come from another clock.
-        if task.attempts > 0 && task.due.is_none_or(|due| due > now) {
-            session.write_steps(vec![TaskStep::Block { queue: task.queue.clone(), number: due.number }]);
-            blocked = Some(&task.queue);
+        let Some(due) = page.due_part_of(&queue) else { continue };
+        if task.progress.holds_up_queue(now) {
+            session.write_steps(vec![TaskStep::Block { queue: queue.clone(), number: due.number }]);
+            blocked = Some(queue);
             continue;
         }
         // The sender's clock can be ahead.
-        let sent = task.due.unwrap_or(due.since).min(now);
-        if !task.queue.is_alarm() && session.next_alarm.is_some_and(|next| next < sent) {
+        let sent = task.progress.time().unwrap_or(due.since).min(now);
+        if !task.work.is_alarm() && session.next_alarm.is_some_and(|next| next < sent) {
             alarms::run_until(entity, session, sent.before(Duration::from_millis(1))).await?;
             are_alarms_stale = true;
         }
         // Without a grant, a task that needs isolation does not start.
-        let is_isolated =
-            granted != Isolation::Shared && isolation(entity, session, task, due.since) != Isolation::Shared;
+        let is_isolated = granted != Isolation::Shared
+            && task.isolation(may_have_killed(entity, session, task, due.since)) != Isolation::Shared;
         match step(entity, session, task, due.since, granted).await? {
             Step::Ran { changed_alarms } => are_alarms_stale |= !changed_alarms.is_empty(),
             Step::Failed { changed_alarms } => {
                 are_alarms_stale |= !changed_alarms.is_empty();
-                blocked = Some(&task.queue);
+                blocked = Some(queue);
             }
             Step::Needs(needed) => return Ok(Some(needed)),
         }
@@ -147,35 +146,28 @@ pub(super) async fn step<E: StoredEntity>(
     due: Time,
     granted: Isolation,
 ) -> Result<Step, Obstacle> {
-    let precaution = precaution(task, may_have_killed(entity, session, task, due));
-    let is_marked = matches!(precaution, Precaution::MarkAndRun(..));
-    match precaution {
-        Precaution::Run(needed) | Precaution::MarkAndRun(needed, _) if needed > granted => {
-            return Ok(Step::Needs(needed));
-        }
-        Precaution::Run(_) => {}
-        Precaution::MarkAndRun(_, mark) => {
-            session.host.remember_mark(entity.token, &task.delivery_id);
-            // It may have been unblocked since it was read. Without a time, no poll would find it again after an interruption.
-            let due = task.due.or(Some(due));
-            session.write_steps(retry::replace(Task { due, error: Some(mark.to_owned()), ..task.clone() }));
-            session.committed().await?;
-        }
-        Precaution::Park(error) => return Ok(fail::<E>(session, task, error, Outlook::Hopeless)),
+    let is_suspect = may_have_killed(entity, session, task, due);
+    let needed = task.isolation(is_suspect);
+    if needed > granted {
+        return Ok(Step::Needs(needed));
     }
+    if !is_suspect {
+        return run_task(entity, session, task).await;
+    }
+    // It may have been unblocked since it was read. Without a time, no poll would find it again after an interruption.
+    let with_time = || task.clone().at(task.progress.time().unwrap_or(due));
+    let (fate, changed_alarms) = fail::<E>(session, &with_time(), &Failure::Crash);
+    if fate != Fate::Marked {
+        return Ok(Step::Failed { changed_alarms });
+    }
+    session.host.remember_mark(entity.token, &task.delivery_id);
+    session.committed().await?;
     let attempt = run_task(entity, session, task).await;
-    if is_marked && matches!(attempt, Err(Obstacle::Store(_))) {
+    if matches!(attempt, Err(Obstacle::Store(_))) {
         // Its entity has not loaded, so another task that kills the host now must not count against it.
-        session.write_steps(retry::replace(Task { due: task.due.or(Some(due)), ..task.clone() }));
+        session.write_steps(task.replace(with_time()));
     }
     attempt
-}
-
-fn isolation<E: StoredEntity>(entity: &LazyEntity<E>, session: &Session, task: &Task, due: Time) -> Isolation {
-    match precaution(task, may_have_killed(entity, session, task, due)) {
-        Precaution::Run(isolation) | Precaution::MarkAndRun(isolation, _) => isolation,
-        Precaution::Park(_) => Isolation::Shared,
-    }
 }
 
 /// Returns whether a task that was due at this time may have been running when its shard's last host died.
@@ -198,19 +190,20 @@ async fn run_task<E: StoredEntity>(
 ) -> Result<Step, Obstacle> {
     entity.inbox.started += 1;
     let span = hosting::continue_trace(task.trace.as_ref().and_then(Encoded::bytes), || {
-        format!("{}.{}", task.queue.kind, task.method)
+        format!("{}.{}", task.owner.kind, task.method)
     });
-    let (error, outlook) = match isolated_attempt(entity, session, task).instrument(span).await {
+    let failure = match isolated_attempt(entity, session, task).instrument(span).await {
         Ok(Attempt::Done(changed_alarms)) => {
             entity.inbox.finished(task);
             return Ok(Step::Ran { changed_alarms });
         }
-        Ok(Attempt::Failed(error)) | Err(Obstacle::Import(error)) => (error, Outlook::Fault),
-        Ok(Attempt::Refused(error)) => (error, Outlook::Hopeless),
-        Err(Obstacle::NotUnderstood(error)) => (error, Outlook::NotUnderstood),
+        Ok(Attempt::Failed(error)) | Err(Obstacle::Import(error)) => Failure::Fault(error, None),
+        Ok(Attempt::Refused(error)) => Failure::Hopeless(error),
+        Err(Obstacle::NotUnderstood(error)) => Failure::NotUnderstood(error),
         Err(obstacle) => return Err(obstacle),
     };
-    Ok(fail::<E>(session, task, &error, outlook))
+    let (_, changed_alarms) = fail::<E>(session, task, &failure);
+    Ok(Step::Failed { changed_alarms })
 }
 
 /// Runs a task, and also counts as its failure what goes wrong outside its method.
@@ -223,11 +216,11 @@ async fn isolated_attempt<E: StoredEntity>(
         return Ok(Attempt::Failed(rejection));
     }
     // The store may have rejected another task of the same commit, so a retry shares none with the entity's others.
-    if task.attempts > 0 {
+    if task.has_failed() {
         session.committed().await?;
     }
     let result = AssertUnwindSafe(attempt(entity, session, task)).catch_unwind().await;
-    if task.attempts > 0 || result.is_err() {
+    if task.has_failed() || result.is_err() {
         session.committed().await?;
     }
     result.unwrap_or_else(|panic| {
@@ -243,15 +236,15 @@ async fn attempt<E: StoredEntity>(
 ) -> Result<Attempt, Obstacle> {
     let (form, request) = Form::of(task).ok_or_else(|| Obstacle::NotUnderstood("its request is damaged".to_owned()))?;
     let work = match &form {
-        Form::GivenUp(error) => Work::GiveUp(decode::<E>(task, &request)?, error.clone()),
-        Form::Once | Form::Series(_) => Work::Method(decode::<E>(task, &request)?),
+        Form::GivenUp(error) => Invocation::GiveUp(decode::<E>(task, &request)?, error.clone()),
+        Form::Once | Form::Series(_) => Invocation::Method(decode::<E>(task, &request)?),
     };
     let limit = failures::options::<E>(task, &form).limits.timeout.unwrap_or(TASK_TIMEOUT);
     entity.get(session).await?;
     session.confirmed().await?;
     entity.inbox.working_since.get_or_insert_with(Instant::now);
     let loaded = entity.get(session).await?;
-    if let Some(due) = task.due.filter(|_| task.queue.is_alarm()) {
+    if let Some(due) = task.progress.time().filter(|_| task.work.is_alarm()) {
         session.host.telemetry.record_alarm(session.host.now().since(due));
     }
     let handled = timeout(limit, loaded.run(session, work, Some(task))).await;
@@ -259,9 +252,9 @@ async fn attempt<E: StoredEntity>(
         Handled::Done(_) => {
             let now = session.host.now();
             // These go first, so that the method can set its own alarm again, or end its series.
-            let mut steps = retry::finish(task, now);
+            let mut steps = task.finish(now);
             if let Form::Series(series) = form {
-                steps.push(TaskStep::Put(series.next_run(task, &request, now)));
+                steps.push(series.next_run(task, &request, now, &mut rand::rng()).put());
             }
             let mut changed_alarms = AlarmChange::set_by(&steps);
             let effects = storage(&loaded.cx).list.iter().flatten();
@@ -271,7 +264,7 @@ async fn attempt<E: StoredEntity>(
                 Err(error) => Attempt::Failed(error.to_string()),
             }
         }
-        Handled::Refused(reply) if task.queue.origin() == Origin::Transaction => {
+        Handled::Refused(reply) if matches!(task.work, Work::Outbox { .. }) => {
             Attempt::Refused(describe_refusal(&reply))
         }
         Handled::Refused(reply) => {
@@ -285,7 +278,7 @@ async fn attempt<E: StoredEntity>(
 
 fn decode<E: StoredEntity>(task: &Task, request: &Term) -> Result<E::Request, Obstacle> {
     // Like a call, a message from the outbox cannot run the methods in `TIMERS`.
-    let decoded = match task.queue.origin() != Origin::Transaction && E::TIMERS.contains(&method_of(request)) {
+    let decoded = match !matches!(task.work, Work::Outbox { .. }) && E::TIMERS.contains(&method_of(request)) {
         true => from_term::<Incoming<E, true>>(request).map(|incoming| incoming.request),
         false => from_term::<Incoming<E, false>>(request).map(|incoming| incoming.request),
     };
@@ -307,21 +300,21 @@ fn return_refusal<E: StoredEntity>(
     task: &Task,
     reply: &[u8],
 ) -> Result<(), String> {
+    const UNEXPECTED: &str = "it was refused, and its sender's release expected no refusal";
+    let Work::Message { sender, on_refusal: Some(handler) } = &task.work else { return Err(UNEXPECTED.to_owned()) };
     let request =
-        task.on_refusal.as_ref().and_then(|handler| with_refusal(&handler.term()?, Encoded::new(reply).term()?));
-    let request = request.ok_or("it was refused, and its sender's release expected no refusal")?;
+        handler.term().and_then(|handler| with_refusal(&handler, Encoded::new(reply).term()?)).ok_or(UNEXPECTED)?;
     let encoded = encode("a refusal", &request, 2 * MAX_ITEM_SIZE).map_err(|error| error.to_string())?;
     let call = StoredCall::new(method_of(&request), encoded);
-    let answer = message(session, &mut loaded.row, &task.queue.sender_kind, task.queue.name.as_str().into(), call);
-    let mut steps = retry::finish(task, session.host.now());
-    steps.push(TaskStep::Put(answer));
+    let answer = message(session, &mut loaded.row, sender.clone(), call, None);
+    let mut steps = task.finish(session.host.now());
+    steps.push(answer.put());
     session.write(Change { state: Some(loaded.row.clone()), steps, ..Change::default() });
     Ok(())
 }
 
-fn fail<E: StoredEntity>(session: &mut Session, task: &Task, error: &str, outlook: Outlook) -> Step {
-    let steps = failures::postpone::<E>(session, task, error, outlook);
-    let changed_alarms = AlarmChange::set_by(&steps);
-    session.write_steps(steps);
-    Step::Failed { changed_alarms }
+fn fail<E: StoredEntity>(session: &mut Session, task: &Task, failure: &Failure) -> (Fate, Vec<AlarmChange>) {
+    let options = Form::of(task).map(|(form, _)| failures::options::<E>(task, &form)).unwrap_or_default();
+    let max_attempts = options.limits.attempts.unwrap_or(session.host.settings.max_attempts);
+    failures::record(session, task, failure, Policy { max_attempts, has_handler: options.has_handler })
 }

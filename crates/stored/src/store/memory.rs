@@ -14,8 +14,10 @@ use tokio::time::Instant;
 use super::test_clock::Workers;
 use super::{Backend, IfMissing, StoreFuture};
 use crate::lock;
+use crate::protocol::columns::{Content, TRANSACTION};
 use crate::protocol::queries::*;
 use crate::protocol::rows::*;
+use crate::protocol::task::new_delivery_id;
 
 /// The rows of all kinds, with a clock. Clones share them.
 #[derive(Clone)]
@@ -32,7 +34,7 @@ pub struct Memory {
 struct Tables {
     leases: BTreeMap<String, String>,
     kinds: BTreeMap<&'static str, KindTables>,
-    tasks: BTreeMap<(Queue, u64), Task>,
+    tasks: BTreeMap<(Queue, u64), TaskRow>,
 }
 
 #[derive(Clone, Default)]
@@ -63,7 +65,7 @@ impl Memory {
     }
 
     /// Returns all alarms, messages and jobs.
-    pub fn tasks(&self) -> Vec<Task> {
+    pub fn tasks(&self) -> Vec<TaskRow> {
         lock(&self.tables).tasks.values().cloned().collect()
     }
 
@@ -71,11 +73,11 @@ impl Memory {
     pub fn send(&self, parameter: &str, number: u64, sent: Time, shards: u16) -> serde_json::Result<()> {
         let OutboxMessage { kind, id, shard, method, request, trace } = serde_json::from_str(parameter)?;
         let queue = Queue { kind, id, sender_kind: TRANSACTION.to_owned(), name: String::new() };
-        let task = Task {
+        let task = TaskRow {
             queue: queue.clone(),
             number,
             shard: shard % shards,
-            delivery_id: new_delivery_id(),
+            delivery_id: new_delivery_id(&mut rand::rng()),
             method,
             request,
             on_refusal: None,
@@ -200,12 +202,12 @@ impl Tables {
                 list(page.map(|(_, task)| task), *size)
             }
             Query::NextAlarms { id, since } => {
-                let is_wanted = |task: &Task| task.queue.id == *id && task.queue.is_alarm() && task.attempts == 0;
+                let is_wanted = |task: &TaskRow| task.queue.id == *id && task.queue.is_alarm() && task.attempts == 0;
                 let alarms = due(*since, Time::MAX).filter(|(_, task)| is_wanted(task));
                 list(alarms.map(|(due, task)| NextAlarm { name: task.queue.name.clone(), due }), PAGE)
             }
             Query::DueEntities { shards, skipped, since, until } => {
-                let is_new = |task: &Task| shards.contains(&task.shard) && !skipped.contains(&task.queue.id);
+                let is_new = |task: &TaskRow| shards.contains(&task.shard) && !skipped.contains(&task.queue.id);
                 let page = due(*since, *until).filter(|(due, task)| due > since || is_new(task)).take(LIST);
                 json!(group_by_entity(page, shards))
             }
@@ -242,7 +244,8 @@ impl Tables {
                 list(self.tasks.values().filter(|task| task.queue.sender_kind == *sender_kind), LIST)
             }
             Query::DueJobs { id, shards, skipped, since, until } => {
-                let is_new = |task: &Task| shards.contains(&task.shard) && !skipped.contains(&task.queue.sender_kind);
+                let is_new =
+                    |task: &TaskRow| shards.contains(&task.shard) && !skipped.contains(&task.queue.sender_kind);
                 let jobs = due(*since, Time::MAX)
                     .filter(|(due, task)| *task.queue.id == **id && (due > since || is_new(task)));
                 json!(page_of_jobs(jobs, shards, *until))
@@ -259,9 +262,9 @@ impl Tables {
 }
 
 /// The tasks come in the order of their times.
-fn group_by_queue<'a>(tasks: impl Iterator<Item = (Time, &'a Task)>) -> Vec<DueQueue> {
+fn group_by_queue<'a>(tasks: impl Iterator<Item = (Time, &'a TaskRow)>) -> Vec<DueQueue> {
     let mut queues = BTreeMap::new();
-    for (since, Task { queue, number, .. }) in tasks {
+    for (since, TaskRow { queue, number, .. }) in tasks {
         let Queue { sender_kind, name, .. } = queue.clone();
         let found = queues.entry(queue).or_insert(DueQueue { sender_kind, name, since, number: *number, count: 0 });
         found.number = found.number.min(*number);
@@ -273,21 +276,21 @@ fn group_by_queue<'a>(tasks: impl Iterator<Item = (Time, &'a Task)>) -> Vec<DueQ
 }
 
 /// The tasks come in the order of their times.
-fn group_by_entity<'a>(tasks: impl Iterator<Item = (Time, &'a Task)>, shards: &[Shard]) -> Vec<DueGroup> {
+fn group_by_entity<'a>(tasks: impl Iterator<Item = (Time, &'a TaskRow)>, shards: &[Shard]) -> Vec<DueGroup> {
     let mut groups = BTreeMap::new();
     for (due, task) in tasks {
         let id = shards.contains(&task.shard).then(|| task.queue.id.clone());
         let group =
             groups.entry(id.clone()).or_insert(DueGroup { id, since: due, until: due, count: 0, unannounced: 0 });
         group.until = due;
-        group.unannounced += usize::from(matches!(task.queue.origin(), Origin::Alarm | Origin::Transaction));
+        group.unannounced += usize::from(matches!(task.queue.content(), Content::Alarm | Content::Outbox));
         group.count += 1;
     }
     groups.into_values().collect()
 }
 
 /// The jobs come in the order of their times.
-fn page_of_jobs<'a>(jobs: impl Iterator<Item = (Time, &'a Task)>, shards: &[Shard], until: Time) -> Vec<DueJob> {
+fn page_of_jobs<'a>(jobs: impl Iterator<Item = (Time, &'a TaskRow)>, shards: &[Shard], until: Time) -> Vec<DueJob> {
     let mut page = Vec::new();
     for (place, (due, task)) in (1..).zip(jobs) {
         if due <= until && shards.contains(&task.shard) {

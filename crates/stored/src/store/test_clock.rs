@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::{Backend, Memory};
 use crate::lock;
-use crate::protocol::rows::{Task, Time};
+use crate::protocol::rows::{TaskRow, Time};
 
 /// How soon a task is offered again if nothing happens, as while its shard has no host.
 const PATIENCE: Duration = Duration::from_millis(50);
@@ -17,10 +17,10 @@ const PATIENCE: Duration = Duration::from_millis(50);
 /// A host, as the clock sees it.
 pub(crate) trait Worker: Send + Sync {
     /// Returns whether it or another host of its kind will run a task.
-    fn serves(&self, task: &Task) -> bool;
+    fn serves(&self, task: &TaskRow) -> bool;
 
     /// Starts a task that is due without waiting for a poll, if it has its shard.
-    fn hurry(&self, task: &Task);
+    fn hurry(&self, task: &TaskRow);
 }
 
 #[derive(Default)]

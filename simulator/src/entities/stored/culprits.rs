@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline::prelude::*;
-use beamline::stored::internal::{Cause, Query, Task, with_shards};
+use beamline::stored::internal::{Cause, Query, TaskRow, with_shards};
 use beamline::{EntitySet, ErrorChain};
 
 use super::connection::Connection;
@@ -237,19 +237,19 @@ impl Run {
 }
 
 impl Shared {
-    fn tasks(&self) -> Vec<Task> {
+    fn tasks(&self) -> Vec<TaskRow> {
         let mut tasks = Vec::new();
         for id in 0..COMMON_IDS + MAX_CULPRITS {
             let id = id.to_string();
             let rows = self.database.query("worker", Query::Tasks { id: id.as_str().into() });
-            let involved: Vec<Task> = serde_json::from_value(rows).expect("tasks");
+            let involved: Vec<TaskRow> = serde_json::from_value(rows).expect("tasks");
             tasks.extend(involved.into_iter().filter(|task| *task.queue.id == id));
         }
         tasks
     }
 
     /// Returns the order that a task comes from.
-    fn order_of(&self, task: &Task) -> Order {
+    fn order_of(&self, task: &TaskRow) -> Order {
         let name: u32 = task.queue.name.parse().expect("the number of a job or of a sender");
         let number = match task.queue.is_alarm() {
             true => name,
@@ -258,7 +258,7 @@ impl Shared {
         lock(&self.orders)[number as usize]
     }
 
-    fn check_guilt(&self, parked: &Task) -> Result<(), Violation> {
+    fn check_guilt(&self, parked: &TaskRow) -> Result<(), Violation> {
         let Order { job, .. } = self.order_of(parked);
         if job.nature == Nature::Innocent {
             return Err(format!(

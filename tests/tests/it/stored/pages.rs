@@ -2,7 +2,7 @@
 
 use beamline::Outcome;
 use beamline::stored::internal::{
-    Claim, EntityWrite, MAX_PAGE, PAGE, Query, Question, QueueStart, ShardWrite, Stamp, Task, TaskStep, backend,
+    Claim, EntityWrite, MAX_PAGE, PAGE, Query, Question, QueueStart, ShardWrite, Stamp, TaskRow, TaskStep, backend,
 };
 use serde_json::{from_value, json};
 
@@ -40,7 +40,7 @@ pub(super) async fn pages_end_at_their_size_or_their_bytes(database: &Database) 
     let queries = [next_tasks("small"), next_tasks("none"), next_tasks("medium"), next_tasks("large"), used_keys];
     let mut answers = backend.read(&queries.map(|query| Question { kind: KIND, query })).await?;
     assert_eq!(answers.pop(), Some(json!([{ "name": "\"{used}\", é" }])));
-    let pages: Vec<Vec<Task>> = from_value(answers.into())?;
+    let pages: Vec<Vec<TaskRow>> = from_value(answers.into())?;
     assert_eq!(Vec::from_iter(pages.iter().map(Vec::len)), [MAX_PAGE, 0, 104, PAGE]);
     let expected = (1..=300).map(|number| ("b", number)).chain((1..=212).map(|number| ("a", number)));
     assert!(pages[0].iter().map(|task| (task.queue.name.as_str(), task.number)).eq(expected));

@@ -15,8 +15,8 @@ use tracing::Instrument;
 
 use super::Function;
 use crate::protocol::jobs::{Assignment, Report};
-use crate::protocol::retry::Limits;
 use crate::protocol::rows::Encoded;
+use crate::protocol::task::Limits;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_hours(1);
 const DEFAULT_CONCURRENCY: u32 = 100;

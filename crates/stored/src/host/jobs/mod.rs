@@ -28,9 +28,11 @@ pub(super) use self::search::Searches;
 use super::Host;
 use crate::error::StoreError;
 use crate::lock;
-use crate::protocol::jobs::{Assignment, JobKey, JobLists, PendingJob, Report, Runner, entity_id};
+use crate::protocol::columns::{Content, JobLists, Stage, job_owner};
+use crate::protocol::jobs::{Assignment, JobKey, Report, Runner};
 use crate::protocol::queries::{DueJob, ask};
-use crate::protocol::rows::{Task, Time};
+use crate::protocol::rows::{Queue, TaskRow, Time};
+use crate::protocol::task::Task;
 use crate::protocol::wire::Builtin;
 
 /// How long one request to an entity is repeated, and the pause before the next.
@@ -88,7 +90,7 @@ impl Jobs {
         self.lanes.iter().find(|lane| lane.method == method)
     }
 
-    pub(super) fn can_run(&self, task: &Task) -> bool {
+    pub(super) fn can_run(&self, task: &TaskRow) -> bool {
         [self.lists.waiting, self.lists.running].contains(&&*task.queue.kind) && self.lane(&task.method).is_some()
     }
 
@@ -97,22 +99,22 @@ impl Jobs {
     }
 
     /// Returns room to remember a waiting job's row, if any is left.
-    pub(crate) fn reserve_memory(&self, task: &Task) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn reserve_memory(&self, task: &TaskRow) -> Option<OwnedSemaphorePermit> {
         let size = u32::try_from(task.size() + ROW_OVERHEAD).ok()?;
         Arc::clone(&self.waiting_rows).try_acquire_many_owned(size).ok()
     }
 
     /// Acts on a job's row that has just been committed.
-    pub(super) fn notice(&self, task @ Task { queue, delivery_id, method, due, .. }: &Task) {
+    pub(super) fn notice(&self, TaskRow { queue, delivery_id, method, due, .. }: &TaskRow) {
         let Some(due) = *due else { return };
-        if queue.kind == self.lists.waiting {
-            if let Some(lane) = self.lane(method) {
-                lane.look_from(due);
+        match queue.content() {
+            Content::Job(Stage::Waiting) => {
+                if let Some(lane) = self.lane(method) {
+                    lane.look_from(due);
+                }
             }
-        } else if queue.kind == self.lists.running {
-            self.adopt(DueJob::of(task, due));
-        } else {
-            self.stop(delivery_id);
+            Content::Job(Stage::Running) => self.adopt(DueJob::of(queue, delivery_id, due)),
+            _ => self.stop(delivery_id),
         }
     }
 
@@ -124,10 +126,10 @@ impl Jobs {
     }
 
     /// Watches a job that is about to be cancelled, if another host runs it. Its next row will not say which.
-    pub(crate) fn keep_in_reach(&self, job: &PendingJob) {
-        if let Some((runner, start)) = job.run().filter(|(runner, _)| **runner != self.runner) {
+    pub(crate) fn keep_in_reach(&self, job: &Task) {
+        if let Some(run) = job.run().filter(|(runner, _)| *runner != self.runner) {
             // No row has this time, so a watcher that has yet to read the row does not count.
-            self.orphans.add(DueJob::of(&job.task, Time::MAX), Some((runner.clone(), start)));
+            self.orphans.add(DueJob::of(&job.queue(), &job.delivery_id, Time::MAX), Some(run));
         }
     }
 
@@ -197,17 +199,17 @@ async fn drain(host: Arc<Host>) {
 }
 
 impl DueJob {
-    fn of(Task { queue, delivery_id, .. }: &Task, due: Time) -> DueJob {
+    fn of(queue: &Queue, delivery_id: &str, due: Time) -> DueJob {
         DueJob {
             sender_kind: queue.sender_kind.clone(),
             name: queue.name.clone(),
-            delivery_id: delivery_id.clone(),
+            delivery_id: delivery_id.to_owned(),
             due,
         }
     }
 
     fn entity_id(&self) -> &str {
-        entity_id(&self.sender_kind).unwrap_or_default()
+        job_owner(&self.sender_kind).map_or("", |(_, id)| id)
     }
 
     fn key(&self) -> JobKey {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::report;
 use crate::host::Host;
 use crate::lock;
-use crate::protocol::jobs::{PendingJob, Report, Runner};
+use crate::protocol::jobs::{Report, Runner};
 use crate::protocol::queries::{DueJob, ask};
 use crate::protocol::rows::Time;
 
@@ -115,8 +115,7 @@ async fn find_runner(host: &Host, job: &DueJob) -> Option<(Runner, u32)> {
     loop {
         let query = ask::NamedJobs { sender_kind: job.sender_kind.clone(), names: vec![job.name.clone()] };
         if let Ok(mut rows) = host.read(query).await {
-            let found = PendingJob::read(rows.pop().filter(|row| row.delivery_id == job.delivery_id)?)?;
-            return found.run().map(|(runner, start)| (runner.clone(), start));
+            return rows.pop().filter(|row| row.delivery_id == job.delivery_id)?.decode().run();
         }
         sleep(INTERVAL).await;
     }

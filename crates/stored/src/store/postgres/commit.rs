@@ -7,7 +7,7 @@ use tokio_postgres::types::Type;
 use super::call::Call;
 use super::json;
 use super::restores::Mask;
-use crate::protocol::rows::{Encoded, EventRow, KeyRow, ShardWrite, StateRow, Task};
+use crate::protocol::rows::{Encoded, EventRow, KeyRow, ShardWrite, StateRow, TaskRow};
 use crate::protocol::task_sets::{Entity, Owned, Place, TaskSets};
 
 pub(super) fn statement(kind: &'static str, writes: &[ShardWrite], mask: Mask) -> Statement {
@@ -110,7 +110,7 @@ fn add_removed_tasks(call: &mut Call, tasks: &[Owned<Place<'_>>]) {
     call.column("removed_delivery_ids", tasks, |task| task.row.delivery_id);
 }
 
-fn add_tasks(call: &mut Call, tasks: &[Owned<&Task>]) {
+fn add_tasks(call: &mut Call, tasks: &[Owned<&TaskRow>]) {
     call.column("task_owners", tasks, |task| i32::from(task.owner));
     call.column("task_kinds", tasks, |task| &*task.row.queue.kind);
     call.column("task_ids", tasks, |task| &*task.row.queue.id);

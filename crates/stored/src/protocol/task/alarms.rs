@@ -7,9 +7,11 @@ use std::num::NonZeroU64;
 
 use beamline_term::Term;
 use beamline_term::serde::from_term;
+use rand::Rng;
 use serde::{Deserialize, Serialize};
 
-use super::rows::{Encoded, Task, Time, new_delivery_id};
+use super::{Task, Work, new_delivery_id};
+use crate::protocol::rows::{Encoded, Time};
 
 const TAG: &str = "beamline_alarm_v1";
 
@@ -32,11 +34,14 @@ pub(crate) struct Series {
 }
 
 impl Form {
-    /// Returns the form of any task, and the request to its method.
+    /// Returns the form of any task, and the request to its method. Returns `None` if this release cannot read them.
     pub(crate) fn of(task: &Task) -> Option<(Form, Term)> {
+        if matches!(task.work, Work::Unknown { .. }) {
+            return None;
+        }
         let request = task.request.term()?;
         match request.as_tuple() {
-            Some([tag, form, inner]) if task.queue.is_alarm() && tag.is_atom(TAG) => {
+            Some([tag, form, inner]) if task.work.is_alarm() && tag.is_atom(TAG) => {
                 Some((from_term(form).ok()?, inner.clone()))
             }
             _ => Some((Form::Once, request)),
@@ -53,16 +58,13 @@ impl Form {
 
 impl Series {
     /// Returns the run that follows `task`. It starts a new trace, or that would never end.
-    pub(crate) fn next_run(self, task: &Task, request: &Term, now: Time) -> Task {
+    pub(crate) fn next_run(self, task: &Task, request: &Term, now: Time, random: &mut impl Rng) -> Task {
         let slot = self.slot_after(now);
         Task {
-            delivery_id: new_delivery_id(),
+            delivery_id: new_delivery_id(random),
             request: Form::Series(Series { slot, failures: 0, ..self }).wrap(request),
             trace: None,
-            due: Some(slot),
-            attempts: 0,
-            error: None,
-            ..task.clone()
+            ..task.clone().afresh(slot)
         }
     }
 

@@ -1,0 +1,37 @@
+//! Finds the alarm or message that kills or blocks its host, without blaming those that ran next to it.
+//!
+//! Such a task never reports a failure. So after a host has died, the next one commits a mark before it starts a task that was
+//! due then, and the end of the task removes the mark. If the mark is still there after another death, the task starts with
+//! more isolation. It is parked once its host has died while it ran alone.
+
+use super::Task;
+
+/// What a task may run next to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Isolation {
+    #[default]
+    Shared,
+    /// No other suspect starts at about the same time, so the quick ones are cleared before the next death.
+    Staggered,
+    /// No other task runs on the node.
+    Alone,
+}
+
+impl Task {
+    /// Returns its mark after another death of its host, or `None` if it must not run again.
+    pub(super) fn next_mark(&self) -> Option<Isolation> {
+        match self.mark {
+            None => Some(Isolation::Shared),
+            Some(Isolation::Shared) => Some(Isolation::Staggered),
+            Some(Isolation::Staggered) => Some(Isolation::Alone),
+            Some(Isolation::Alone) => None,
+        }
+    }
+
+    /// `may_have_killed` says whether it was due when its last host died, and this host has not marked it since. Otherwise a
+    /// drain or a lost commit has interrupted it, and that proves nothing.
+    pub(crate) fn isolation(&self, may_have_killed: bool) -> Isolation {
+        let mark = if may_have_killed { self.next_mark() } else { self.mark };
+        mark.unwrap_or(Isolation::Shared)
+    }
+}
