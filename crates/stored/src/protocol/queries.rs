@@ -67,7 +67,7 @@ queries! {
     Key { id: Id, key: String, now: Time } -> KeyRow;
     /// Any 64 of an entity's keys.
     Keys { id: Id } -> Name;
-    /// Those of these keys that have a row, even an expired one.
+    /// Those of these keys that have a row, even an expired one. A key that is asked for twice can come twice.
     UsedKeys { id: Id, keys: Vec<String> } -> Name;
     /// An entity's next 64 events, in the order of their numbers.
     Events { id: Id, after: u64 } -> EventRow;
@@ -89,7 +89,7 @@ queries! {
     Ids { first: String } -> Name;
     /// Any 1000 of the tasks that an entity has or has sent, in the order of their queues and numbers.
     Tasks { id: Id } -> TaskReport;
-    /// Up to 1000 tasks that have failed, with the parked ones first.
+    /// Up to 1000 tasks that have failed: the parked ones, and then the others with the latest retry first.
     Parked {} -> TaskReport;
     /// An entity's jobs with these names, in any stage.
     NamedJobs { sender_kind: String, names: Vec<String> } -> TaskRow;
@@ -98,7 +98,7 @@ queries! {
     /// Those of the 1000 oldest jobs under this id that are in `shards`, in any order. They count as for
     /// [`Query::DueEntities`], but `skipped` has the senders' kinds.
     DueJobs { id: String, shards: Vec<Shard>, skipped: Vec<String>, since: Time, until: Time } -> DueJob;
-    /// One task that has failed.
+    /// One task that has failed or has a crash mark.
     FailedTask { delivery_id: String } -> TaskRow;
     /// One row.
     Belongings { id: Id } -> Belongings;

@@ -1,5 +1,6 @@
 //! The store for tests. It scans its tables, so it is only quick while they are small.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::ready;
@@ -234,14 +235,19 @@ impl Tables {
                 list(self.tasks.values().filter(|task| involves(&task.queue)), LIST)
             }
             Query::Parked {} => {
-                list(failed().filter(|task| task.due.is_none()).chain(failed().filter(|task| task.due.is_some())), LIST)
+                let mut failed = Vec::from_iter(failed());
+                failed.sort_by_key(|task| task.due.map(Reverse));
+                list(failed, LIST)
             }
             Query::NamedJobs { sender_kind, names } => {
                 let is_wanted = |queue: &Queue| queue.sender_kind == *sender_kind && names.contains(&queue.name);
                 list(self.tasks.values().filter(|task| is_wanted(&task.queue)), usize::MAX)
             }
             Query::Jobs { sender_kind } => {
-                list(self.tasks.values().filter(|task| task.queue.sender_kind == *sender_kind), LIST)
+                let mut jobs =
+                    Vec::from_iter(self.tasks.values().filter(|task| task.queue.sender_kind == *sender_kind));
+                jobs.sort_by_key(|job| &job.queue.name);
+                list(jobs, LIST)
             }
             Query::DueJobs { id, shards, skipped, since, until } => {
                 let is_new =
@@ -250,7 +256,9 @@ impl Tables {
                     .filter(|(due, task)| *task.queue.id == **id && (due > since || is_new(task)));
                 json!(page_of_jobs(jobs, shards, *until))
             }
-            Query::FailedTask { delivery_id } => list(failed().filter(|task| task.delivery_id == *delivery_id), 1),
+            Query::FailedTask { delivery_id } => {
+                list(tasks().filter(|task| task.error.is_some() && task.delivery_id == *delivery_id), 1)
+            }
             Query::Belongings { id } => json!([Belongings {
                 events: events.values().any(|row| row.id == *id).into(),
                 keys: keys.values().any(|row| row.id == *id).into(),

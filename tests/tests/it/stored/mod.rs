@@ -1,5 +1,6 @@
 //! One suite for stored entities, which runs against all three stores.
 
+mod agreement;
 mod database;
 mod elixir;
 mod elixir_application;

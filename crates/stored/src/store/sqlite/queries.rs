@@ -92,7 +92,7 @@ pub(super) fn sql(query: &Query) -> &'static str {
         }
         Query::Parked {} => {
             "SELECT kind, id, sender_kind, name, delivery_id, method, due, attempts, error FROM beamline_tasks_v1
-            WHERE kind = :kind AND error NOT NULL AND +attempts > 0 ORDER BY due LIMIT 1000"
+            WHERE kind = :kind AND error NOT NULL AND +attempts > 0 ORDER BY due DESC NULLS FIRST LIMIT 1000"
         }
         Query::NamedJobs { .. } => {
             "SELECT * FROM beamline_tasks_v1
