@@ -150,7 +150,7 @@ impl<E: StoredEntity> StoredBuilder<E> {
             inner = allow_evictions(inner, Arc::clone(host) as _);
         }
         let failed = |error| StoreError::new(Problem::Hosting(error));
-        host.start(inner.start().await.map_err(failed)?);
+        host.start(inner.start().await.map_err(failed)?, &kinds);
         kinds.add(host);
         admin::register(host);
         node.entity_set().map_err(failed)

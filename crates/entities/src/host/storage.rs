@@ -7,7 +7,7 @@ use beamline_node::Node;
 use beamline_node::internal::hosting;
 
 use super::exports::find;
-use crate::protocol::{Shard, hash};
+use crate::protocol::{Shard, Token, hash};
 use crate::{SCOPE, lock};
 
 #[derive(Default)]
@@ -26,6 +26,13 @@ pub fn waits_for_store(node: &Node) -> bool {
 /// Returns the shards of a kind that run on this node.
 pub fn running_shards(node: &Node, kind: &str) -> Vec<Shard> {
     find(node, kind).map(|host| lock(&host.audience).announcement.running().collect()).unwrap_or_default()
+}
+
+/// Returns those shards in order, each with its token.
+pub fn running_tokens(node: &Node, kind: &str) -> Vec<(Shard, u64)> {
+    let Some(host) = find(node, kind) else { return Vec::new() };
+    let own = &lock(&host.audience).announcement;
+    own.running().map(|shard| (shard, own.holdings[&shard].token.map_or(0, Token::get))).collect()
 }
 
 /// Returns whether this node's lease for a kind is still valid.

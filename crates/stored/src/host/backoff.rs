@@ -2,22 +2,20 @@
 
 use std::time::Duration;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+use crate::protocol::times::next_pause;
 
+/// The last pause.
+#[derive(Default)]
 pub(crate) struct Backoff(Duration);
 
-impl Default for Backoff {
-    fn default() -> Backoff {
-        Backoff(FIRST_PAUSE)
+impl Backoff {
+    pub(crate) async fn pause(&mut self) {
+        self.0 = next_pause(self.0);
+        sleep_about(self.0).await;
     }
 }
 
-impl Backoff {
-    /// Waits about twice as long as the last time. The jitter keeps the hosts from returning all at once.
-    pub(crate) async fn pause(&mut self) {
-        let pause = self.0.mul_f64(rand::random_range(0.75..1.0));
-        self.0 = MAX_PAUSE.min(2 * self.0);
-        tokio::time::sleep(pause).await;
-    }
+/// The jitter keeps the hosts from returning all at once.
+pub(super) async fn sleep_about(time: Duration) {
+    tokio::time::sleep(time.mul_f64(rand::random_range(0.75..1.0))).await;
 }

@@ -1,14 +1,11 @@
 //! Whether a host can use its store.
 
 use std::sync::Mutex;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::lock;
-
-/// How long requests must fail before that counts as trouble. A restart of the database, or a restore, can be quicker.
-const TOLERANCE: Duration = Duration::from_secs(3);
+use crate::protocol::times::TOLERANCE;
 
 /// One can fail while the other works, as when the role has lost a right. If both fail, the first error explains more.
 #[derive(Clone, Copy)]

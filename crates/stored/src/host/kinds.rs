@@ -1,11 +1,10 @@
 //! The stored kinds of a node that use the same store. They share its connections, and the requests that no entity waits for.
 
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_entities::internal::{change_requirement, share_connections, waits_for_store};
-use beamline_node::internal::hosting;
+use beamline_node::internal::{hosting, is_loopback_host};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::escape_controls;
 use tokio::sync::Notify;
@@ -17,6 +16,7 @@ use super::health::Activity;
 use super::{Host, maintenance, poller};
 use crate::error::{Cause, Problem, StoreError};
 use crate::lock;
+use crate::protocol::recovery::Recovery;
 use crate::store::{IfMissing, Store};
 
 /// How long an `App` waits for its database, and how often it says so.
@@ -29,12 +29,8 @@ struct NodeStores(Mutex<Vec<Arc<Kinds>>>);
 pub(crate) struct Kinds {
     pub(super) node: Node,
     pub(super) store: Store,
-    identity: Mutex<String>,
+    pub(super) recovery: Mutex<Recovery>,
     hosts: Mutex<Vec<Arc<Host>>>,
-    /// Whether the schema or the identity may have changed.
-    pub(super) must_reopen: AtomicBool,
-    /// Whether the database was last found without a store, or without a step that the host needs.
-    pub(super) is_incomplete: AtomicBool,
     pub(super) has_sweeps: Notify,
 }
 
@@ -66,10 +62,8 @@ impl Kinds {
         let kinds = Arc::new(Kinds {
             node: node.weak(),
             store,
-            identity: Mutex::new(identity),
+            recovery: Mutex::new(Recovery::new(identity, is_loopback_host(node.name().host()))),
             hosts: Mutex::default(),
-            must_reopen: AtomicBool::new(false),
-            is_incomplete: AtomicBool::new(false),
             has_sweeps: Notify::new(),
         });
         hosting::spawn_task(node, poller::run(Arc::clone(&kinds)));
@@ -93,25 +87,7 @@ impl Kinds {
     }
 
     pub(crate) fn identity(&self) -> String {
-        lock(&self.identity).clone()
-    }
-
-    /// Returns whether it has changed.
-    pub(super) fn set_identity(&self, identity: String) -> bool {
-        if std::mem::replace(&mut *lock(&self.identity), identity.clone()) == identity {
-            return false;
-        }
-        warn!("the database now holds another store, as after a restore, and this node goes on with that");
-        for host in self.hosts() {
-            change_requirement(&self.node, host.kind, &identity);
-        }
-        true
-    }
-
-    pub(super) fn sweep_now(&self, host: &Host) {
-        host.must_sweep.store(true, Relaxed);
-        host.jobs.must_search.store(true, Relaxed);
-        self.has_sweeps.notify_one();
+        lock(&self.recovery).identity().to_owned()
     }
 
     /// Records for each kind how a shared request has ended.

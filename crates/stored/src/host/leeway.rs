@@ -16,12 +16,7 @@ use crate::lock;
 use crate::protocol::journal::Position;
 use crate::protocol::queries::ask;
 use crate::protocol::rows::{Fence, Shard, ShardWrite};
-
-/// How long a host can act after confirmations that were too slow to be trusted.
-pub(super) const LEEWAY: Duration = Duration::from_millis(100);
-
-/// How often a host that waits for a slow store reads its clock, to notice a freeze.
-const PULSE: Duration = Duration::from_millis(25);
+use crate::protocol::times::{LEEWAY, PULSE};
 
 /// Whether the last commits have succeeded only after `TRUST_TIME`.
 #[derive(Clone, Default)]
@@ -43,7 +38,7 @@ pub(super) struct SlowCommit {
 impl Host {
     /// Sends one commit, and records its pace.
     pub(super) async fn timed_commit(&self, writes: &[ShardWrite]) -> Result<Vec<Shard>, StoreError> {
-        let was_slow = !matches!(*lock(&self.pace), Pace::Normal);
+        let was_slow = !matches!(*lock(&self.trust.pace), Pace::Normal);
         let sent_at = self.clock.now();
         let mut commit = self.store.backend.commit(self.kind, writes);
         let mut now = sent_at;
@@ -58,7 +53,7 @@ impl Host {
         };
         // A commit that has changed no row has not waited for a standby.
         let has_written = result.as_ref().is_ok_and(|owned| !owned.is_empty());
-        *lock(&self.pace) = if !has_written || now < sent_at + TRUST_TIME {
+        *lock(&self.trust.pace) = if !has_written || now < sent_at + TRUST_TIME {
             Pace::Normal
         } else if was_slow {
             let expires_at = now.saturating_sub(longest_gap) + TRUST_TIME;
@@ -71,9 +66,9 @@ impl Host {
 
     /// Returns until when the host can act in a shard, if a slow commit has just ended and the store still has the shard's stamp.
     pub(super) async fn leeway(&self, position: Position) -> Option<Duration> {
-        let Pace::Slow(commit) = lock(&self.pace).clone() else { return None };
+        let Pace::Slow(commit) = lock(&self.trust.pace).clone() else { return None };
         let (fences, until) = commit.check.get_or_init(|| Box::pin(self.check_after(&commit))).await;
-        let is_own = lock(&self.journal).has_stamp_among(position, fences);
+        let is_own = lock(&self.writer).journal.has_stamp_among(position, fences);
         (is_own && has_lease(&self.node, self.kind) && self.clock.now() < *until).then_some(*until)
     }
 

@@ -3,29 +3,25 @@
 //! It makes one request at a time, so it never takes the last connection from the entities.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use beamline_entities::internal::{hosted_kinds, running_shards};
-use beamline_node::internal::is_loopback_host;
+use beamline_entities::internal::{change_requirement, hosted_kinds, running_shards};
 use beamline_term::escape_controls;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::health::Activity;
-use super::jobs::Searches;
+use super::jobs::search_page;
 use super::kinds::Kinds;
-use super::sweep::{Sweeps, rest_after};
 use crate::error::StoreError;
+use crate::lock;
 use crate::protocol::columns::job_lists;
 use crate::protocol::queries::ask;
+use crate::protocol::recovery::{Found, Reopen, Verdict};
 use crate::protocol::rows::Time;
+use crate::protocol::search::{Beat, PAGE_PAUSE, rest_after};
+use crate::protocol::times::{EXPIRY_OVERLAP, ROUND, TICK};
 use crate::store::{IfMissing, Questions};
-
-/// The pause between the pages of a routine sweep, which thus reads 2000 rows a second however many are due.
-const TICK: Duration = Duration::from_millis(500);
-
-const INTERVAL: Duration = Duration::from_secs(5);
 
 /// The gauges rest this long for each task that they have counted.
 const REST_PER_TASK: Duration = Duration::from_micros(500);
@@ -33,19 +29,13 @@ const REST_PER_TASK: Duration = Duration::from_micros(500);
 /// The pause between two batches of expired rows.
 const EXPIRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Expiry goes back this far each time. It starts from the beginning once an hour, for rows that were locked or restored.
-const EXPIRY_OVERLAP: Duration = Duration::from_secs(10);
+/// How often expiry starts from the beginning, for rows that were locked or restored.
 const FULL_EXPIRY_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// How long a node on loopback waits for a restore before it creates a dropped store again.
-const RESTORE_GRACE: Duration = Duration::from_secs(5);
 
 struct Maintenance {
     kinds: Arc<Kinds>,
-    sweeps: Sweeps,
     next_gauges: Instant,
     expiry: Expiry,
-    missing_since: Option<Instant>,
 }
 
 struct Expiry {
@@ -55,79 +45,108 @@ struct Expiry {
 }
 
 pub(super) async fn run(kinds: Arc<Kinds>) {
-    let now = Instant::now();
-    let expiry = Expiry { since: Time::MIN, has_more: false, next_full: now };
-    let mut work = Maintenance { kinds, sweeps: Sweeps::default(), next_gauges: now, expiry, missing_since: None };
-    let mut searches = Searches::default();
-    let mut next_round = now;
-    let mut next_tick = now;
+    let start = Instant::now();
+    let expiry = Expiry { since: Time::MIN, has_more: false, next_full: start };
+    let mut work = Maintenance { kinds, next_gauges: start, expiry };
+    let mut next_round = start;
+    let mut next_tick = start;
     loop {
-        let is_tick = Instant::now() >= next_tick;
-        let is_round = is_tick && Instant::now() >= next_round;
-        if is_tick {
+        let beat = match Instant::now() {
+            now if now < next_tick => Beat::Between,
+            now if now < next_round => Beat::Tick,
+            _ => Beat::Round,
+        };
+        if beat != Beat::Between {
             next_tick = Instant::now() + TICK;
-            work.notice_restore().await;
+            work.recover(start.elapsed()).await;
         }
-        let sweep_pause = work.sweeps.step(&work.kinds, is_tick, is_round).await;
-        let sweep_pause = searches.step(&work.kinds.hosts()).await.or(sweep_pause);
-        if is_round {
-            next_round = Instant::now() + INTERVAL - TICK / 2;
+        let mut pause = work.kinds.observe(work.sweep(beat).await).unwrap_or(None);
+        for host in work.kinds.hosts() {
+            if search_page(&host).await {
+                pause = Some(PAGE_PAUSE);
+            }
+        }
+        if beat == Beat::Round {
+            next_round = Instant::now() + ROUND - TICK / 2;
             work.update_gauges().await;
         }
-        if is_round || work.expiry.has_more {
+        if beat == Beat::Round || work.expiry.has_more {
             work.expire().await;
         }
-        let pause = sweep_pause.or(work.expiry.has_more.then_some(EXPIRY_PAUSE)).unwrap_or(next_tick - Instant::now());
+        let pause = pause.or(work.expiry.has_more.then_some(EXPIRY_PAUSE)).unwrap_or(next_tick - Instant::now());
         let _ = timeout(pause, work.kinds.has_sweeps.notified()).await;
     }
 }
 
+fn found(result: &Result<String, StoreError>) -> Found<'_> {
+    match result {
+        Ok(identity) => Found::Store { identity },
+        Err(error) if error.is_missing() => Found::NoStore,
+        Err(error) if error.lacks_step() => Found::NoStep,
+        Err(error) if error.lacks_path() => Found::NoPath,
+        Err(_) => Found::OtherError,
+    }
+}
+
 impl Maintenance {
-    async fn notice_restore(&mut self) {
-        let kinds = Arc::clone(&self.kinds);
-        for host in kinds.hosts().iter().filter(|host| host.was_restored.swap(false, Relaxed)) {
-            kinds.must_reopen.store(true, Relaxed);
-            kinds.sweep_now(host);
+    /// Opens the store again, if `Recovery` asks for that.
+    async fn recover(&mut self, now: Duration) {
+        let kinds = &self.kinds;
+        let Some(Reopen { creates, restored_kinds }) = lock(&kinds.recovery).next_request(now) else { return };
+        for host in kinds.hosts().iter().filter(|host| restored_kinds.contains(host.kind)) {
+            lock(&host.search).restart();
             self.expiry.since = Time::MIN;
         }
-        if kinds.must_reopen.swap(false, Relaxed) || kinds.is_incomplete.load(Relaxed) {
-            self.reopen().await;
+        let started = Instant::now();
+        let if_missing = if creates { IfMissing::Create(kinds.identity()) } else { IfMissing::Fail };
+        let result = kinds.store.backend.open(if_missing).await;
+        let polls_fail = kinds.hosts().iter().any(|host| host.health.is_failing(Activity::Polling));
+        let verdict = lock(&kinds.recovery).answered(found(&result), polls_fail, now);
+        if creates && result.is_ok() {
+            warn!("the store's tables were gone, so this node has created them again, as only a node on loopback does");
+        }
+        if verdict == Verdict::Replaced {
+            warn!("the database now holds another store, as after a restore, and this node goes on with that");
+        }
+        match (verdict, result) {
+            (Verdict::Unusable, Err(error)) => kinds.record(Activity::Polling, started, Some(&error)),
+            // Bypass the rate limit on errors, which the restore has usually just hit.
+            (Verdict::Outdated, Err(error)) => {
+                warn!("new hosts will not start: {}", escape_controls(&error.to_string()))
+            }
+            (Verdict::Returned | Verdict::Replaced, Ok(identity)) => {
+                for host in kinds.hosts() {
+                    change_requirement(&host.node, host.kind, &identity);
+                    lock(&host.search).restart();
+                }
+            }
+            (_, result) => drop(kinds.observe(result)),
         }
     }
 
-    /// A backup can have an older schema, or another identity. If the store is gone, only a node in development creates a new
-    /// one: in production, every account would be empty until the restore, which would then erase what was acknowledged.
-    async fn reopen(&mut self) {
-        let kinds = &self.kinds;
-        let is_given_up = self.missing_since.is_some_and(|since| since.elapsed() >= RESTORE_GRACE);
-        let creates = is_given_up && is_loopback_host(kinds.node.name().host());
-        let started = Instant::now();
-        let result =
-            kinds.store.backend.open(if creates { IfMissing::Create(kinds.identity()) } else { IfMissing::Fail }).await;
-        let was_missing = self.missing_since.is_some();
-        let is_missing = result.as_ref().is_err_and(|error| error.is_missing());
-        self.missing_since = is_missing.then(|| self.missing_since.unwrap_or(started));
-        // A restore can also leave a newer step's functions behind, and the host then works without that step.
-        let polls_fail = kinds.hosts().iter().any(|host| host.health.is_failing(Activity::Polling));
-        let is_incomplete =
-            is_missing || (polls_fail && result.as_ref().is_err_and(|error| error.lacks_step() || error.lacks_path()));
-        kinds.is_incomplete.store(is_incomplete, Relaxed);
-        if is_incomplete {
-            return kinds.record(Activity::Polling, started, result.as_ref().err());
+    /// Reads the next page of each kind's sweep, in one request. Returns the pause until the next, if one is urgent.
+    async fn sweep(&self, beat: Beat) -> Result<Option<Duration>, StoreError> {
+        let hosts = self.kinds.hosts();
+        let mut questions = Questions::default();
+        let mut tickets = Vec::new();
+        for host in &hosts {
+            let query = host.with_search(|search, view| search.sweep.next_page(view, &lock(&host.agenda), beat));
+            tickets.extend(query.map(|query| (host, questions.add(host.kind, query))));
         }
-        // Bypass the rate limit on errors, which the restore has usually just hit.
-        if let Some(error) = result.as_ref().err().filter(|error| error.lacks_step()) {
-            return warn!("new hosts will not start: {}", escape_controls(&error.to_string()));
-        }
-        let Ok(identity) = kinds.observe(result) else { return };
-        if creates {
-            warn!("the store's tables were gone, so this node has created them again, as only a node on loopback does");
-        }
-        if kinds.set_identity(identity) || was_missing {
-            for host in kinds.hosts() {
-                kinds.sweep_now(&host);
+        if !questions.is_empty() {
+            let started = Instant::now();
+            let result = self.kinds.store.read_all(&questions).await;
+            for (host, _) in &tickets {
+                lock(&host.search).sweep.record_time(started.elapsed());
+            }
+            let mut answers = result?;
+            for (host, ticket) in tickets {
+                let groups = answers.take(ticket)?;
+                lock(&host.search).sweep.answered(groups, &mut lock(&host.agenda), host.clock.now());
+                host.has_turns.notify_one();
             }
         }
+        Ok(hosts.iter().filter_map(|host| lock(&host.search).sweep.pause(&lock(&host.agenda))).min())
     }
 
     async fn update_gauges(&mut self) {
@@ -147,7 +166,7 @@ impl Maintenance {
         let mut backlogs = Vec::new();
         for host in &hosts {
             let until = host.now();
-            let since = self.sweeps.oldest(host.kind).unwrap_or(until);
+            let since = lock(&host.search).sweep.oldest().unwrap_or(until);
             let shards = running_shards(&host.node, host.kind);
             let tasks = questions.add(host.kind, ask::Backlog { shards: shards.clone(), since, until });
             let query = ask::Backlog { shards, since: host.jobs.oldest().min(until), until };

@@ -1,16 +1,13 @@
-//! What the entities of one kind share on a node: the journal, and the tasks that talk to the store.
+//! What the entities of one kind share on a node: the `Writer`, the `Search`, and the tasks that talk to the store.
 
 mod backoff;
-mod commit;
 mod health;
 pub(crate) mod jobs;
 mod kinds;
 mod leeway;
 mod maintenance;
-mod penalties;
 mod poller;
 mod reader;
-mod sweep;
 mod telemetry;
 mod trust;
 mod turns;
@@ -18,12 +15,11 @@ mod wakes;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use beamline_entities::Entities;
-use beamline_entities::internal::{Clock, TRUST_TIME, running_shards, set_commit_trouble, shard_of_id};
+use beamline_entities::internal::{Clock, TRUST_TIME, running_shards, running_tokens, set_commit_trouble, shard_of_id};
 use beamline_node::internal::hosting::{self, ReplyTo};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::serde::write;
@@ -34,30 +30,30 @@ use tokio::time::Instant;
 use self::health::{Activity, Health};
 use self::jobs::Jobs;
 pub(crate) use self::kinds::Kinds;
-use self::leeway::Pace;
 use self::reader::Reader;
 pub use self::telemetry::Status;
 use self::telemetry::Telemetry;
+use self::trust::Trust;
 use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::agenda::{Agenda, Turn};
-use crate::protocol::journal::{Journal, Position, Progress};
-use crate::protocol::queries::{Ask, DueGroup, Query};
+use crate::protocol::journal::{Position, Progress};
+use crate::protocol::queries::{Ask, Query};
 use crate::protocol::rows::{Change, Claim, EntityWrite, Id, Shard, TaskStep, Time};
-use crate::protocol::scan::Scan;
-use crate::store::{Store, StoreFuture, rows};
+use crate::protocol::search::{Search, View};
+use crate::protocol::times::CLAIM_TIME;
+pub(crate) use crate::protocol::writer::LOST;
+use crate::protocol::writer::Writer;
+use crate::store::{Store, rows};
 
 /// What held output counts as, in addition to its term.
 const OUTPUT_OVERHEAD: usize = 128;
 
-/// How long an entity asks for its shard before its request fails, and how often. The last owner's commit may still hold it.
-const CLAIM_TIME: Duration = Duration::from_secs(3);
+/// How often an entity asks for its shard. The last owner's commit may still hold it.
 const CLAIM_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How many rejected or marked tasks are remembered. Those of a shard that has moved are never asked for.
 const MAX_REMEMBERED: usize = 10_000;
-
-pub(crate) const LOST: &str = "the store did not confirm the commit, so the request may or may not have taken effect";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
@@ -98,9 +94,9 @@ pub(crate) struct Host {
     pub(crate) settings: Settings,
     pub(crate) telemetry: Telemetry,
     pub(crate) jobs: Jobs,
-    journal: Mutex<Journal<Output>>,
-    /// The writer drops each sender once it has tried the claim.
-    claims: Mutex<Vec<(Claim, oneshot::Sender<()>)>>,
+    writer: Mutex<Writer<Output>>,
+    /// Lock this before the agenda.
+    search: Mutex<Search>,
     /// Why the store has rejected the commits of these tasks, by delivery id.
     pub(crate) rejected: Mutex<BTreeMap<String, String>>,
     /// The tasks that this host has marked, each with its shard's token.
@@ -111,22 +107,15 @@ pub(crate) struct Host {
     reader: Reader,
     /// Pages of events are large, and must not hold up or fail the other queries.
     event_reader: Reader,
-    /// The entity for which all shards are about to be confirmed, or have just been.
-    refresh: Mutex<Option<(Position, Id)>>,
-    needs_refresh: Notify,
-    pace: Mutex<Pace>,
+    trust: Trust,
     has_writes: Notify,
     has_turns: Notify,
-    /// Whether the store may have other stamps than the journal.
-    doubts_fences: AtomicBool,
-    was_restored: AtomicBool,
-    /// Whether the host may have due tasks that its polls have passed.
-    must_sweep: AtomicBool,
 }
 
 impl Host {
     pub(crate) fn new(node: &Node, kind: &'static str, store: Store, settings: Settings, jobs: Jobs) -> Arc<Host> {
         let trust_time = if settings.allows_evictions { TRUST_TIME } else { Duration::MAX };
+        let search = Search::new(jobs.count_lanes(), store.backend.now());
         Arc::new(Host {
             node: node.weak(),
             clock: Clock::start(),
@@ -135,8 +124,8 @@ impl Host {
             settings,
             telemetry: Telemetry::new(node, kind),
             jobs,
-            journal: Mutex::new(Journal::new(settings.shards, trust_time)),
-            claims: Mutex::default(),
+            writer: Mutex::new(Writer::new(settings.shards, trust_time)),
+            search: Mutex::new(search),
             rejected: Mutex::default(),
             marked: Mutex::default(),
             agenda: Mutex::default(),
@@ -144,22 +133,17 @@ impl Host {
             health: Health::default(),
             reader: Reader::new(256),
             event_reader: Reader::new(16),
-            refresh: Mutex::default(),
-            needs_refresh: Notify::new(),
-            pace: Mutex::default(),
+            trust: Trust::default(),
             has_writes: Notify::new(),
             has_turns: Notify::new(),
-            doubts_fences: AtomicBool::new(false),
-            was_restored: AtomicBool::new(false),
-            must_sweep: AtomicBool::new(false),
         })
     }
 
-    pub(crate) fn start<P: 'static>(self: &Arc<Self>, entities: Entities<P>) {
+    pub(crate) fn start<P: 'static>(self: &Arc<Self>, entities: Entities<P>, kinds: &Arc<Kinds>) {
         self.add_receiver(self.kind);
         self.store.add_worker(Arc::downgrade(self) as _);
         jobs::start(self);
-        hosting::spawn_task(&self.node, writer::run(Arc::clone(self)));
+        hosting::spawn_task(&self.node, writer::run(Arc::clone(self), Arc::clone(kinds)));
         hosting::spawn_task(&self.node, reader::run(Arc::clone(self), |host| &host.reader));
         hosting::spawn_task(&self.node, reader::run(Arc::clone(self), |host| &host.event_reader));
         hosting::spawn_task(&self.node, trust::run(Arc::clone(self)));
@@ -183,7 +167,7 @@ impl Host {
         let shard = self.shard_of(id);
         let started = Instant::now();
         for attempt in 0.. {
-            let end = lock(&self.journal).join(shard, token);
+            let end = lock(&self.writer).journal.join(shard, token);
             if let Some(end) = end
                 && self.committed(end).await
             {
@@ -196,7 +180,7 @@ impl Host {
                 tokio::time::sleep(CLAIM_INTERVAL).await;
             }
             let (done, tried) = oneshot::channel();
-            lock(&self.claims).push((Claim { shard, token }, done));
+            lock(&self.writer).claim(Claim { shard, token }, Output::Signal(done));
             self.has_writes.notify_one();
             let _ = tried.await;
         }
@@ -205,11 +189,11 @@ impl Host {
     }
 
     pub(crate) fn progress(&self, position: Position) -> Progress {
-        lock(&self.journal).progress(position)
+        lock(&self.writer).journal.progress(position)
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        lock(&self.journal).is_full()
+        lock(&self.writer).journal.is_full()
     }
 
     /// Waits for the changes up to `position`, and returns whether they were committed.
@@ -221,7 +205,7 @@ impl Host {
 
     pub(crate) fn write(&self, position: &mut Position, id: &Id, change: Change) {
         if change.size() > 0 {
-            lock(&self.journal).write(position, id, change);
+            lock(&self.writer).journal.write(position, id, change);
             self.has_writes.notify_one();
         }
     }
@@ -229,21 +213,21 @@ impl Host {
     /// Makes an entity's output wait for another commit, and so until all that it has read is durable. That commit only starts
     /// when something waits for it, so it is usually the one with the entity's next change.
     pub(crate) fn depend_on_next_commit(&self, position: &mut Position, id: &Id) {
-        lock(&self.journal).write(position, id, Change::default());
+        lock(&self.writer).journal.write(position, id, Change::default());
     }
 
     pub(crate) fn send_after(&self, position: Position, output: Output) {
-        self.hold(lock(&self.journal), position, output);
+        self.hold(lock(&self.writer), position, output);
     }
 
-    fn hold(&self, mut journal: MutexGuard<'_, Journal<Output>>, position: Position, output: Output) {
+    fn hold(&self, mut writer: MutexGuard<'_, Writer<Output>>, position: Position, output: Output) {
         let size = match &output {
             Output::Reply(_, reply) => reply.len(),
             Output::Fault(_, message) => message.len(),
             Output::Signal(_) => 0,
         };
-        let returned = journal.hold(position, OUTPUT_OVERHEAD + size, output);
-        drop(journal);
+        let returned = writer.journal.hold(position, OUTPUT_OVERHEAD + size, output);
+        drop(writer);
         match returned {
             Some((Progress::Committed, output)) => self.release(output),
             Some((_, output)) => discard([output], LOST),
@@ -266,8 +250,7 @@ impl Host {
         Ok(rows::<Q>(reader.ask(query).await?)?)
     }
 
-    /// Drops the changes of an entity, which then loads again. Its tasks in them count as failed when they come up again.
-    fn fail_entity(&self, shard: Shard, write: &EntityWrite, error: &str) {
+    fn remember_rejection(&self, write: &EntityWrite, error: &str) {
         let mut rejected = lock(&self.rejected);
         for step in &write.steps {
             if let TaskStep::Finish { delivery_id, .. } = step {
@@ -277,9 +260,6 @@ impl Host {
                 rejected.insert(delivery_id.clone(), error.to_owned());
             }
         }
-        drop(rejected);
-        let dropped = lock(&self.journal).end_tenure(shard, write.tenure);
-        discard(dropped, error);
     }
 }
 
@@ -306,27 +286,16 @@ impl Host {
         marked.insert((token, delivery_id.to_owned()));
     }
 
-    /// Returns the pause before a scan's next page.
-    fn page_pause(&self) -> Duration {
-        Duration::from_millis(if lock(&self.agenda).is_full() { 20 } else { 1 })
-    }
-
-    fn advance(&self, scan: &mut Scan, groups: Vec<DueGroup>) -> Option<Time> {
-        let end = scan.advance(groups, &mut lock(&self.agenda));
-        self.has_turns.notify_one();
-        end
+    /// The view is taken under the lock, so it has each shard whose arrival has restarted the search.
+    fn with_search<T>(&self, ask: impl FnOnce(&mut Search, &View) -> T) -> T {
+        let mut search = lock(&self.search);
+        let shards = if self.node.is_draining() { Vec::new() } else { running_tokens(&self.node, self.kind) };
+        ask(&mut search, &View { shards, now: self.clock.now(), time: self.now() })
     }
 }
 
 /// The store's health.
 impl Host {
-    async fn watch<T>(&self, activity: Activity, request: StoreFuture<'_, T>) -> Result<T, StoreError> {
-        let started = Instant::now();
-        let result = request.await;
-        self.record(activity, started, result.as_ref().err());
-        result
-    }
-
     fn record(&self, activity: Activity, started: Instant, error: Option<&StoreError>) {
         if let Some(error) = error {
             self.telemetry.record_error(error);

@@ -7,26 +7,37 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_entities::internal::{Fenced, Fencer, TRUST_TIME, has_lease};
+use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::leeway::LEEWAY;
+use super::leeway::Pace;
 use super::{Host, Output};
 use crate::lock;
 use crate::protocol::journal::{Position, Progress};
 use crate::protocol::queries::ask;
 use crate::protocol::rows::{Claim, Id};
+use crate::protocol::times::{LEEWAY, REFRESH_MARGIN, REFRESH_PAUSE};
+
+#[derive(Default)]
+pub(super) struct Trust {
+    /// The entity for which all shards are about to be confirmed, or have just been.
+    refresh: Mutex<Option<(Position, Id)>>,
+    needs_refresh: Notify,
+    pub(super) pace: Mutex<Pace>,
+}
 
 impl Host {
     /// Returns the state of a position's changes, and until when its shard is confirmed.
     pub(crate) fn standing(&self, position: Position) -> (Progress, Duration) {
-        let mut journal = lock(&self.journal);
+        let journal = &mut lock(&self.writer).journal;
         (journal.progress(position), journal.trusted_until(position))
     }
 
     /// Sends output after the changes up to `position`, and after a write from now on unless the shard is confirmed.
     pub(crate) fn send_if_current(&self, mut position: Position, id: &Id, output: Output) {
         let now = self.clock.now();
-        let mut journal = lock(&self.journal);
+        let mut writer = lock(&self.writer);
+        let journal = &mut writer.journal;
         if !journal.is_unsent(position) {
             let trusted_until = journal.trusted_until(position);
             if now >= trusted_until {
@@ -34,7 +45,7 @@ impl Host {
             }
             self.refresh_in_time(position, id, trusted_until.saturating_sub(now));
         }
-        self.hold(journal, position, output);
+        self.hold(writer, position, output);
     }
 
     /// Waits until a shard is confirmed, and returns until when. Returns `None` if it is lost.
@@ -64,7 +75,7 @@ impl Host {
                 return Some(until);
             }
             let mut next = position;
-            lock(&self.journal).move_to_next_batch(&mut next, id);
+            lock(&self.writer).journal.move_to_next_batch(&mut next, id);
             if !self.committed(next).await {
                 break;
             }
@@ -73,11 +84,11 @@ impl Host {
     }
 
     fn refresh_in_time(&self, position: Position, id: &Id, time_left: Duration) {
-        if time_left < TRUST_TIME / 2 {
-            let mut wanted = lock(&self.refresh);
+        if time_left < REFRESH_MARGIN {
+            let mut wanted = lock(&self.trust.refresh);
             if wanted.is_none() {
                 *wanted = Some((position, Id::clone(id)));
-                self.needs_refresh.notify_one();
+                self.trust.needs_refresh.notify_one();
             }
         }
     }
@@ -88,18 +99,18 @@ impl Host {
 /// The write shows that its server was still the primary. So a stamp that a later query finds was in place when the write was sent.
 pub(super) async fn run(host: Arc<Host>) {
     loop {
-        host.needs_refresh.notified().await;
-        let Some((mut position, id)) = lock(&host.refresh).clone() else { continue };
+        host.trust.needs_refresh.notified().await;
+        let Some((mut position, id)) = lock(&host.trust.refresh).clone() else { continue };
         let sent_at = host.clock.now();
-        lock(&host.journal).move_to_next_batch(&mut position, &id);
+        lock(&host.writer).journal.move_to_next_batch(&mut position, &id);
         if host.committed(position).await
             && host.clock.now() < sent_at + TRUST_TIME
             && let Ok(fences) = host.store.read(host.kind, ask::Fences {}).await
         {
-            lock(&host.journal).trust(&fences, sent_at);
+            lock(&host.writer).journal.trust(&fences, sent_at);
         }
-        sleep(TRUST_TIME / 4).await;
-        *lock(&host.refresh) = None;
+        sleep(REFRESH_PAUSE).await;
+        *lock(&host.trust.refresh) = None;
     }
 }
 

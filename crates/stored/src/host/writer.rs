@@ -1,94 +1,125 @@
-//! The task that takes shards, commits batches and checks the fences. It does one at a time, so it always knows each stamp.
+//! The task that carries out the requests and the effects of a host's `Writer`.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::Instant;
-use tracing::warn;
+use tracing::{error, warn};
 
-use super::backoff::Backoff;
-use super::commit::{Committed, Committer};
+use super::backoff::{Backoff, sleep_about};
 use super::health::Activity;
-use super::{Host, LOST, discard};
+use super::{Host, Kinds, Output, discard};
+use crate::error::Cause;
 use crate::lock;
 use crate::protocol::queries::ask;
-use crate::protocol::rows::{Claim, Stamp};
+use crate::protocol::rows::Stamp;
+use crate::protocol::writer::{Answer, Effect, Request};
 
-pub(super) async fn run(host: Arc<Host>) {
-    let mut committer = Committer::new(&host);
+pub(super) async fn run(host: Arc<Host>, kinds: Arc<Kinds>) {
     let mut backoff = Backoff::default();
-    let mut last = Committed::default();
     loop {
-        let doubts_fences = host.doubts_fences.swap(false, Relaxed);
-        if doubts_fences || !lock(&host.claims).is_empty() {
-            std::mem::take(&mut last).publish(&host);
-            take_shards(&host, &mut backoff).await;
+        let (request, effects) = step(&host);
+        let answer = match request {
+            // Send the next batch first, so that the database works while the tasks that the effects wake are running.
+            Some(request @ Request::Commit(_)) => {
+                let afterwards = async {
+                    tokio::task::yield_now().await;
+                    carry_out(&host, &kinds, effects);
+                };
+                tokio::join!(biased; send(&host, request), afterwards).0
+            }
+            Some(request) => {
+                carry_out(&host, &kinds, effects);
+                send(&host, request).await
+            }
+            None => {
+                carry_out(&host, &kinds, effects);
+                idle(&host, &mut backoff).await;
+                continue;
+            }
+        };
+        let now = host.clock.now();
+        lock(&host.writer).answered(answer, now);
+    }
+}
+
+fn step(host: &Host) -> (Option<Request>, Vec<Effect<Output>>) {
+    let now = host.clock.now();
+    let mut writer = lock(&host.writer);
+    (writer.next_request(now, Stamp(rand::random())), writer.take_effects())
+}
+
+async fn idle(host: &Host, backoff: &mut Backoff) {
+    if host.health.is_failing(Activity::Writing) {
+        // No request may come to show that the store works again, since the host is not ready.
+        backoff.pause().await;
+        send(host, Request::Probe { writes: Vec::new(), shows_health: true }).await;
+    } else {
+        *backoff = Backoff::default();
+        host.has_writes.notified().await;
+    }
+}
+
+async fn send(host: &Host, request: Request) -> Answer {
+    let started = Instant::now();
+    match request {
+        Request::Take(claims) => {
+            let result = host.store.backend.take(host.kind, &claims).await;
+            host.record(Activity::Writing, started, result.as_ref().err());
+            Answer::Fences(result)
         }
-        if doubts_fences {
-            check_fences(&host).await;
+        Request::Commit(writes) => {
+            let result = host.timed_commit(&writes).await;
+            // Data that is rejected says nothing against the store, and is reported with its entity.
+            let error = result.as_ref().err().filter(|error| error.cause() != Cause::Rejected);
+            host.record(Activity::Writing, started, error);
+            Answer::Written(result)
         }
-        let (writes, changes) = lock(&host.journal).next_batch(Stamp(rand::random()));
-        if !writes.is_empty() {
-            let started = Instant::now();
-            // Send the next batch first, so that the database works while the tasks that publishing wakes are running.
-            let publish = async {
-                tokio::task::yield_now().await;
-                last.publish(&host);
-            };
-            (last, ()) = tokio::join!(biased; committer.commit(writes), publish);
-            host.telemetry.record_commit(started.elapsed(), changes);
-            continue;
+        Request::Probe { writes, shows_health } => {
+            let result = host.store.backend.commit(host.kind, &writes).await;
+            if result.is_err() || shows_health {
+                host.record(Activity::Writing, started, result.as_ref().err());
+            }
+            Answer::Written(result)
         }
-        std::mem::take(&mut last).publish(&host);
-        if host.health.is_failing(Activity::Writing) {
-            // No request may come to show that the store works again, since the host is not ready.
-            backoff.pause().await;
-            let _ = host.watch(Activity::Writing, host.store.backend.commit(host.kind, &[])).await;
-        } else {
-            host.has_writes.notified().await;
+        Request::ReadFences => Answer::Fences(host.telemetry.observe(host.store.read(host.kind, ask::Fences {}).await)),
+        Request::Pause(time) => {
+            sleep_about(time).await;
+            Answer::Paused
         }
     }
 }
 
-async fn take_shards(host: &Host, backoff: &mut Backoff) {
-    let waiting = std::mem::take(&mut *lock(&host.claims));
-    let mut claims: Vec<Claim> = waiting.iter().map(|(claim, _)| *claim).collect();
-    claims.sort_by_key(|claim| (claim.shard, u64::MAX - claim.token));
-    claims.dedup_by_key(|claim| claim.shard);
-    claims.retain(|claim| lock(&host.journal).fence(claim.shard).is_none_or(|fence| fence.token != claim.token));
-    if claims.is_empty() {
-        return;
-    }
-    let sent_at = host.clock.now();
-    let Ok(fences) = host.watch(Activity::Writing, host.store.backend.take(host.kind, &claims)).await else {
-        return backoff.pause().await;
-    };
-    *backoff = Backoff::default();
-    for fence in fences {
-        let dropped = lock(&host.journal).open(fence, sent_at);
-        discard(dropped, LOST);
-    }
-}
-
-/// Ends the sessions whose stamps the store no longer has.
-async fn check_fences(host: &Host) {
-    let own = lock(&host.journal).fences();
-    let stored = host.store.read(host.kind, ask::Fences {}).await;
-    let Ok(stored) = host.telemetry.observe(stored) else { return };
-    let mut restored = 0;
-    for fence in own {
-        let found = stored.iter().find(|other| other.shard == fence.shard);
-        if found.is_none_or(|found| found.stamp != fence.stamp) {
-            restored += usize::from(found.is_none_or(|found| found.token <= fence.token));
-            let dropped = lock(&host.journal).close(fence.shard);
-            discard(dropped, LOST);
+fn carry_out(host: &Host, kinds: &Kinds, effects: Vec<Effect<Output>>) {
+    let kind = host.kind;
+    for effect in effects {
+        match effect {
+            Effect::Release(outputs, writes) => {
+                for output in outputs {
+                    host.release(output);
+                }
+                host.announce_tasks(&writes);
+            }
+            Effect::Fail(outputs, reason) => discard(outputs, &reason),
+            Effect::Dropped(write, error) => host.remember_rejection(&write, &error),
+            Effect::Blamed { shard, id, error } => {
+                host.telemetry.record_rejection(&error);
+                match id {
+                    Some(id) => error!(kind, ?id, "cannot commit an entity's changes: {error}"),
+                    None => error!(kind, shard, "{error}"),
+                }
+            }
+            Effect::Refused(count) => {
+                warn!(kind, "the store has refused the writes of {count} shards, so their entities load again");
+                lock(&kinds.recovery).lost_stamps(kind);
+            }
+            Effect::Restored(count) => {
+                warn!(
+                    kind,
+                    "{count} shards have changed in the store, as after a restore, so their entities load again"
+                );
+                lock(&kinds.recovery).lost_stamps(kind);
+            }
+            Effect::Finished { time, changes } => host.telemetry.record_commit(time, changes),
         }
-    }
-    if restored > 0 {
-        warn!(
-            kind = host.kind,
-            "{restored} shards have changed in the store, as after a restore, so their entities load again"
-        );
-        host.was_restored.store(true, Relaxed);
     }
 }

@@ -12,17 +12,21 @@ pub(crate) mod journal;
 pub(crate) mod json;
 mod migration;
 pub(crate) mod queries;
+pub(crate) mod recovery;
 pub(crate) mod repeats;
 pub(crate) mod rows;
-pub(crate) mod scan;
+mod scan;
+pub(crate) mod search;
 pub(crate) mod snapshot;
 pub(crate) mod tail;
 pub(crate) mod task;
 #[cfg(any(feature = "postgres", test))]
 pub(crate) mod task_sets;
+pub(crate) mod times;
 pub(crate) mod tree;
 mod unknown;
 pub(crate) mod wire;
+pub(crate) mod writer;
 
 use std::fmt;
 

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use self::memory::Memory;
-pub(crate) use self::questions::{Answers, Questions, Ticket, rows};
+pub(crate) use self::questions::{Questions, rows};
 pub use self::schema::{POSTGRES_STEPS, SQLITE_STEPS};
 pub(crate) use self::test_clock::Worker;
 use crate::entity::Receiver;

@@ -6,7 +6,6 @@ mod orphans;
 mod search;
 
 use std::collections::HashMap;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ use self::lane::Lane;
 pub(crate) use self::orphans::Liveness;
 pub use self::orphans::MODULE;
 use self::orphans::Orphans;
-pub(super) use self::search::Searches;
+pub(super) use self::search::search_page;
 use super::Host;
 use crate::error::StoreError;
 use crate::lock;
@@ -56,8 +55,6 @@ pub(crate) struct Jobs {
     taken: Mutex<HashMap<String, Taken>>,
     orphans: Orphans,
     waiting_rows: Arc<Semaphore>,
-    /// Whether the store may have jobs for this host that none of its commits has shown it.
-    pub(super) must_search: AtomicBool,
     drain_limit: watch::Sender<Option<Duration>>,
 }
 
@@ -81,9 +78,12 @@ impl Jobs {
             taken: Mutex::default(),
             orphans: Orphans::default(),
             waiting_rows: Arc::new(Semaphore::new(WAITING_ROWS_SIZE)),
-            must_search: AtomicBool::new(false),
             drain_limit: watch::Sender::new(None),
         }
+    }
+
+    pub(super) fn count_lanes(&self) -> usize {
+        self.lanes.len()
     }
 
     fn lane(&self, method: &str) -> Option<&Arc<Lane>> {
