@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use beamline_entities::internal::{allow_evictions, mark_stored, require};
+use beamline_entities::internal::{Storage, stored_host};
 use beamline_entities::{EntitiesBuilder, EntityContext, Sharding};
 use beamline_methods::internal::{Environment, into_environment};
 use beamline_methods::{EntityClient, EntitySet, HostBuilder, Hosting};
@@ -143,12 +143,11 @@ impl<E: StoredEntity> StoredBuilder<E> {
         settings.constant_default =
             constant.map_err(|error| StoreError::new(Problem::Default(E::Client::KIND, error)))?;
         let kinds = Kinds::join(&node, &mut store).await?;
-        let mut inner =
-            mark_stored(require(inner, &kinds.identity())).shards(settings.shards).leases(store.leases.clone());
+        let inner = inner.shards(settings.shards).leases(store.leases.clone());
         let host = host.get_or_init(|| Host::new(&node, E::Client::KIND, store, settings, jobs));
-        if settings.allows_evictions {
-            inner = allow_evictions(inner, Arc::clone(host) as _);
-        }
+        let fencer = settings.allows_evictions.then(|| Arc::clone(host) as _);
+        let inner =
+            stored_host(inner, Storage { identity: kinds.identity(), fencer, placement: host.placement.clone() });
         let failed = |error| StoreError::new(Problem::Hosting(error));
         host.start(inner.start().await.map_err(failed)?, &kinds);
         kinds.add(host);

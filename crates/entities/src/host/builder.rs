@@ -12,11 +12,12 @@ use beamline_term::serde::write;
 use serde::Serialize;
 
 use super::entity::{Behaviour, EntityContext, IntoEntity, loader};
+use super::storage::Storage;
 use super::{Host, Settings, exports};
 use crate::client::{Entities, scope};
 use crate::error::SetupError;
-use crate::lease::{Fencer, Leases};
-use crate::protocol::{MAX_SHARDS, hash};
+use crate::lease::Leases;
+use crate::protocol::MAX_SHARDS;
 
 /// A builder that makes a node a host of the entities with the server `S`. Get one from
 /// [`Sharding::entities`](crate::Sharding::entities).
@@ -45,9 +46,7 @@ impl<S: GenServer> EntitiesBuilder<S> {
             stop_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(3),
             leases: None,
-            requirement: None,
-            is_stored: false,
-            fencer: None,
+            storage: None,
         };
         EntitiesBuilder { node: node.weak(), kind, behaviour: Behaviour { load: loader(start), save: None }, settings }
     }
@@ -153,28 +152,18 @@ impl<S: GenServer> EntitiesBuilder<S> {
         if !hosting::exports(&node, kind).is_empty() || !exports::register(&node, &host) {
             return Err(SetupError::NameTaken { kind });
         }
+        if let Some(storage) = &host.table.settings.storage {
+            storage.placement.attach(&host);
+        }
         node.serve(exports::service(&host)).await.map_err(|source| SetupError::Scope { kind, source })?;
         host.start(exits, pg).await;
         Ok(Entities::new(Arc::clone(&host.router)))
     }
 }
 
-/// Makes a host share its kind only with those that name the same requirement, such as the identity of a store.
-pub fn require<S>(mut builder: EntitiesBuilder<S>, requirement: &str) -> EntitiesBuilder<S> {
-    builder.settings.requirement = Some(hash(requirement));
-    builder
-}
-
-/// Declares that the entities store their state, and that `terminate` waits for the replies that matter.
-pub fn mark_stored<S>(mut builder: EntitiesBuilder<S>) -> EntitiesBuilder<S> {
-    builder.settings.is_stored = true;
-    builder
-}
-
-/// Lets a host of stored entities evict others, and be evicted. It must then trust a shard for no longer than
-/// [`TRUST_TIME`](crate::internal::TRUST_TIME).
-pub fn allow_evictions<S>(mut builder: EntitiesBuilder<S>, fencer: Arc<dyn Fencer>) -> EntitiesBuilder<S> {
-    builder.settings.fencer = Some(fencer);
+/// Makes the builder's host one of stored entities.
+pub fn stored_host<S>(mut builder: EntitiesBuilder<S>, storage: Storage) -> EntitiesBuilder<S> {
+    builder.settings.storage = Some(storage);
     builder
 }
 

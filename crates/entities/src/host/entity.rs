@@ -208,7 +208,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
     }
 
     fn waits_for_deferred(&self) -> bool {
-        !self.table.settings.is_stored
+        !self.table.settings.is_stored()
     }
 
     fn stop_timeout(&self) -> Duration {
@@ -228,7 +228,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
         if was_waiting {
             self.stopping = Some(StopReason::LeaseLost);
         }
-        if self.behaviour.save.is_none() && !self.table.settings.is_stored {
+        if self.behaviour.save.is_none() && !self.table.settings.is_stored() {
             // It has not run `terminate`, where it may have wanted to store something.
             self.table.metrics.record_loss(Loss::Killed, 1);
         }

@@ -57,11 +57,6 @@ pub fn unready_kinds(node: &Node) -> Vec<&'static str> {
     hosts.into_iter().filter(|(_, host)| !host.router.is_ready()).map(|(kind, _)| kind).collect()
 }
 
-/// Returns a node's host of a kind.
-pub(super) fn find(node: &Node, kind: &str) -> Option<Arc<Host>> {
-    lock(&hosting::extension::<Hosts>(node).0).get(kind).cloned()
-}
-
 /// Returns the service that passes requests on to the entities of a kind, wherever they run.
 pub(super) fn service(host: &Host) -> Module {
     let for_calls = Entities::<Term>::new(Arc::clone(&host.router));

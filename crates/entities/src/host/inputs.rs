@@ -32,7 +32,7 @@ impl Participant for Host {
     }
 
     fn drain_ended(&self) {
-        if !self.has_left.swap(true, Relaxed) && !self.table.settings.is_stored {
+        if !self.has_left.swap(true, Relaxed) && !self.table.settings.is_stored() {
             self.table.metrics.record_loss(Loss::Limit, self.table.count_states().max(self.table.count()));
         }
         self.table.metrics.log_losses();

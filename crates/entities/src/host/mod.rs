@@ -32,20 +32,21 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
-pub use self::builder::{EntitiesBuilder, allow_evictions, mark_stored, require};
+pub use self::builder::{EntitiesBuilder, stored_host};
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
 pub use self::exports::unready_kinds;
+pub use self::patience::PatienceGuard;
 use self::patience::PatienceRequests;
-pub use self::patience::{PatienceGuard, ask_for_patience};
 use self::reply::Client;
+use self::storage::Storage;
 use self::table::Table;
 use self::trouble::Trouble;
 use crate::client::Router;
 use crate::clock::{Clock, micros, new_host_id};
 use crate::frame::Kind;
-use crate::lease::{Fencer, Keeper, Leases};
-use crate::protocol::{Announcement, Effect, HostId, Layout, Member, Needs, Shard, Status, Surroundings, Token};
+use crate::lease::{Keeper, Leases};
+use crate::protocol::{Announcement, Effect, HostId, Layout, Member, Needs, Shard, Status, Surroundings, Token, hash};
 use crate::status::HostStatus;
 use crate::{frame, lock};
 
@@ -71,11 +72,14 @@ struct Settings {
     stop_timeout: Duration,
     join_timeout: Duration,
     leases: Option<Leases>,
-    requirement: Option<u64>,
-    /// Whether the entities commit their state before they reply, so that stopping one loses nothing.
-    is_stored: bool,
-    /// Set if the host evicts others, and can be evicted.
-    fencer: Option<Arc<dyn Fencer>>,
+    storage: Option<Storage>,
+}
+
+impl Settings {
+    /// Returns whether stopping an entity loses nothing.
+    fn is_stored(&self) -> bool {
+        self.storage.is_some()
+    }
 }
 
 struct Host {
@@ -119,8 +123,8 @@ impl Host {
         launcher: Arc<dyn Launcher>,
     ) -> (Arc<Host>, mpsc::UnboundedReceiver<Exit>) {
         let clock = Clock::start();
-        let layout =
-            Layout { shards: settings.shards, is_leased: settings.leases.is_some(), requirement: settings.requirement };
+        let requirement = settings.storage.as_ref().map(|storage| hash(&storage.identity));
+        let layout = Layout { shards: settings.shards, is_leased: settings.leases.is_some(), requirement };
         let member = Member::new(new_host_id(), node.name().to_string(), clock.started, layout, settings.join_timeout);
         // An entity reports one exit, so the number of entities limits this queue.
         let (exits_tx, exits_rx) = mpsc::unbounded_channel();
@@ -163,7 +167,7 @@ impl Host {
             let id = lock(&self.member).announcement().id;
             let name = format!("entities/{}", self.table.kind);
             let mut keeper = Keeper::new(leases, &self.node, name, id, self.table.settings.shards, self.clock);
-            if let Some(fencer) = &self.table.settings.fencer {
+            if let Some(Storage { fencer: Some(fencer), .. }) = &self.table.settings.storage {
                 keeper = keeper.with_evictions(Arc::clone(fencer), &self.node);
             }
             let host = Arc::clone(&self);

@@ -5,11 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_node::Node;
 use tokio::time::timeout;
 
 use super::Host;
-use super::exports::find;
+use super::storage::Placement;
 
 #[derive(Default)]
 pub(super) struct PatienceRequests {
@@ -29,19 +28,21 @@ impl PatienceRequests {
 /// Withdraws a request for patience when it is dropped.
 pub struct PatienceGuard(Arc<Host>);
 
-/// Renews a kind's lease, and asks the other hosts to wait for all of it. Gives the store one lease time to record that.
-pub async fn ask_for_patience(node: &Node, kind: &str) -> Option<PatienceGuard> {
-    let host = find(node, kind)?;
-    let lease_time = host.table.settings.leases.as_ref()?.time;
-    let now = host.clock.now();
-    host.change_patience(|requests| {
-        requests.open += 1;
-        requests.latest = requests.latest.max(now);
-    });
-    let mut requests = host.patience.subscribe();
-    let guard = PatienceGuard(host);
-    let _ = timeout(lease_time, requests.wait_for(|requests| requests.recorded >= Some(now))).await;
-    Some(guard)
+impl Placement {
+    /// Renews the host's lease, and asks the other hosts to wait for all of it. Gives the store one lease time to record that.
+    pub async fn ask_for_patience(&self) -> Option<PatienceGuard> {
+        let host = self.host()?;
+        let lease_time = host.table.settings.leases.as_ref()?.time;
+        let now = host.clock.now();
+        host.change_patience(|requests| {
+            requests.open += 1;
+            requests.latest = requests.latest.max(now);
+        });
+        let mut requests = host.patience.subscribe();
+        let guard = PatienceGuard(host);
+        let _ = timeout(lease_time, requests.wait_for(|requests| requests.recorded >= Some(now))).await;
+        Some(guard)
+    }
 }
 
 impl Drop for PatienceGuard {

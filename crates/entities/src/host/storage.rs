@@ -1,14 +1,80 @@
-//! What the layer of stored entities asks a node's hosts, and what it reports to them.
+//! Where the layer of stored entities meets a host: it brings a [`Storage`], and keeps a [`Placement`].
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use beamline_node::Node;
 use beamline_node::internal::hosting;
 
-use super::exports::find;
+use super::Host;
+use crate::lease::Fencer;
 use crate::protocol::{Shard, Token, hash};
 use crate::{SCOPE, lock};
+
+/// Declares that entities commit their state before they reply, and that `terminate` waits for the replies that matter.
+pub struct Storage {
+    /// The host shares its kind only with those whose store has the same identity.
+    pub identity: String,
+    /// Lets the host evict others, and be evicted. It must then trust a shard for no longer than
+    /// [`TRUST_TIME`](crate::internal::TRUST_TIME).
+    pub fencer: Option<Arc<dyn Fencer>>,
+    /// This leads to the host from before its first entity starts.
+    pub placement: Placement,
+}
+
+/// A weak handle to a host of stored entities. That has no shards before it starts, or once its node is gone.
+#[derive(Clone, Default)]
+pub struct Placement(Arc<OnceLock<Weak<Host>>>);
+
+impl Placement {
+    pub(super) fn attach(&self, host: &Arc<Host>) {
+        self.0.get_or_init(|| Arc::downgrade(host));
+    }
+
+    pub(super) fn host(&self) -> Option<Arc<Host>> {
+        self.0.get()?.upgrade()
+    }
+
+    /// Returns the shards that run on this host, in order.
+    pub fn running(&self) -> Vec<Shard> {
+        self.host().map(|host| lock(&host.audience).announcement.running().collect()).unwrap_or_default()
+    }
+
+    /// Returns those shards with their tokens. A shard that has left and returned has another token.
+    pub fn tokens(&self) -> Vec<(Shard, u64)> {
+        let Some(host) = self.host() else { return Vec::new() };
+        let own = &lock(&host.audience).announcement;
+        own.running().map(|shard| (shard, own.holdings[&shard].token.map_or(0, Token::get))).collect()
+    }
+
+    /// Returns whether the host's lease is still valid.
+    pub fn has_lease(&self) -> bool {
+        self.host().is_some_and(|host| host.table.has_lease())
+    }
+
+    /// Returns how long ago the host last took a shard from one that had died. With a token, only a takeover under that counts.
+    pub fn taken_from_dead_host(&self, shard: Shard, token: Option<u64>) -> Option<Duration> {
+        let host = self.host()?;
+        let (taken_under, taken_at) = *lock(&host.abandoned).get(&shard)?;
+        token.is_none_or(|token| token == taken_under.get()).then(|| host.clock.now().saturating_sub(taken_at))
+    }
+
+    /// Reports why the kind cannot commit, or that it can again. Until then, its host is not ready.
+    pub fn report(&self, trouble: Option<String>) {
+        if let Some(host) = self.host() {
+            lock(&host.trouble).commit = trouble;
+            host.changed.notify_one();
+        }
+    }
+
+    /// Replaces [`Storage::identity`].
+    pub fn set_identity(&self, identity: &str) {
+        if let Some(host) = self.host() {
+            host.input(|member| member.set_requirement(hash(identity)));
+        }
+    }
+}
 
 #[derive(Default)]
 struct WaitsForStore(AtomicBool);
@@ -21,52 +87,6 @@ pub fn wait_for_store(node: &Node) {
 /// Returns whether [`wait_for_store`] was called.
 pub fn waits_for_store(node: &Node) -> bool {
     hosting::extension::<WaitsForStore>(node).0.load(Relaxed)
-}
-
-/// Returns the shards of a kind that run on this node.
-pub fn running_shards(node: &Node, kind: &str) -> Vec<Shard> {
-    find(node, kind).map(|host| lock(&host.audience).announcement.running().collect()).unwrap_or_default()
-}
-
-/// Returns those shards in order, each with its token.
-pub fn running_tokens(node: &Node, kind: &str) -> Vec<(Shard, u64)> {
-    let Some(host) = find(node, kind) else { return Vec::new() };
-    let own = &lock(&host.audience).announcement;
-    own.running().map(|shard| (shard, own.holdings[&shard].token.map_or(0, Token::get))).collect()
-}
-
-/// Returns whether this node's lease for a kind is still valid.
-pub fn has_lease(node: &Node, kind: &str) -> bool {
-    find(node, kind).is_some_and(|host| host.table.has_lease())
-}
-
-/// Returns how long ago this node took a shard under this token, if its last host had died instead of releasing it.
-pub fn taken_from_dead_host(node: &Node, kind: &str, shard: Shard, token: u64) -> Option<Duration> {
-    let host = find(node, kind)?;
-    let (taken_under, taken_at) = *lock(&host.abandoned).get(&shard)?;
-    (taken_under.get() == token).then(|| host.clock.now().saturating_sub(taken_at))
-}
-
-/// Returns how long ago this node last took a shard from a host that had died.
-pub fn abandoned_since(node: &Node, kind: &str, shard: Shard) -> Option<Duration> {
-    let host = find(node, kind)?;
-    let (_, taken_at) = *lock(&host.abandoned).get(&shard)?;
-    Some(host.clock.now().saturating_sub(taken_at))
-}
-
-/// Reports why a kind cannot commit, or that it can again. Until then, its host is not ready.
-pub fn set_commit_trouble(node: &Node, kind: &str, error: Option<String>) {
-    if let Some(host) = find(node, kind) {
-        lock(&host.trouble).commit = error;
-        host.changed.notify_one();
-    }
-}
-
-/// Replaces the [requirement](super::require) of a running host.
-pub fn change_requirement(node: &Node, kind: &str, requirement: &str) {
-    if let Some(host) = find(node, kind) {
-        host.input(|member| member.set_requirement(hash(requirement)));
-    }
 }
 
 /// Returns the kinds that any connected node hosts.

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_entities::internal::{change_requirement, share_connections, waits_for_store};
+use beamline_entities::internal::{share_connections, waits_for_store};
 use beamline_node::internal::{hosting, is_loopback_host};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::escape_controls;
@@ -79,7 +79,7 @@ impl Kinds {
     pub(crate) fn add(&self, host: &Arc<Host>) {
         lock(&self.hosts).push(Arc::clone(host));
         // A restore may have changed it since the host was built.
-        change_requirement(&self.node, host.kind, &self.identity());
+        host.placement.set_identity(&self.identity());
     }
 
     pub(super) fn hosts(&self) -> Vec<Arc<Host>> {

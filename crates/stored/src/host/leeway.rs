@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_entities::internal::{TRUST_TIME, has_lease};
+use beamline_entities::internal::TRUST_TIME;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
@@ -69,7 +69,7 @@ impl Host {
         let Pace::Slow(commit) = lock(&self.trust.pace).clone() else { return None };
         let (fences, until) = commit.check.get_or_init(|| Box::pin(self.check_after(&commit))).await;
         let is_own = lock(&self.writer).journal.has_stamp_among(position, fences);
-        (is_own && has_lease(&self.node, self.kind) && self.clock.now() < *until).then_some(*until)
+        (is_own && self.placement.has_lease() && self.clock.now() < *until).then_some(*until)
     }
 
     async fn check_after(&self, commit: &SlowCommit) -> (Vec<Fence>, Duration) {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_entities::internal::{change_requirement, hosted_kinds, running_shards};
+use beamline_entities::internal::hosted_kinds;
 use beamline_term::escape_controls;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
@@ -116,7 +116,7 @@ impl Maintenance {
             }
             (Verdict::Returned | Verdict::Replaced, Ok(identity)) => {
                 for host in kinds.hosts() {
-                    change_requirement(&host.node, host.kind, &identity);
+                    host.placement.set_identity(&identity);
                     lock(&host.search).restart();
                 }
             }
@@ -167,7 +167,7 @@ impl Maintenance {
         for host in &hosts {
             let until = host.now();
             let since = lock(&host.search).sweep.oldest().unwrap_or(until);
-            let shards = running_shards(&host.node, host.kind);
+            let shards = host.placement.running();
             let tasks = questions.add(host.kind, ask::Backlog { shards: shards.clone(), since, until });
             let query = ask::Backlog { shards, since: host.jobs.oldest().min(until), until };
             backlogs.push((host, tasks, questions.add(host.jobs.lists.waiting, query)));
@@ -195,7 +195,7 @@ impl Maintenance {
     async fn expire(&mut self) {
         let Maintenance { kinds, expiry, .. } = self;
         // A node without shards may be on a replica, which must keep the same rows as its original.
-        if kinds.hosts().iter().all(|host| running_shards(&host.node, host.kind).is_empty()) {
+        if kinds.hosts().iter().all(|host| host.placement.running().is_empty()) {
             expiry.has_more = false;
             return;
         }

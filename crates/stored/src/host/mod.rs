@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use beamline_entities::Entities;
-use beamline_entities::internal::{Clock, TRUST_TIME, running_shards, running_tokens, set_commit_trouble, shard_of_id};
+use beamline_entities::internal::{Clock, Placement, TRUST_TIME, shard_of_id};
 use beamline_node::internal::hosting::{self, ReplyTo};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::serde::write;
@@ -90,6 +90,7 @@ pub(crate) struct Host {
     pub(crate) node: Node,
     pub(crate) clock: Clock,
     pub(crate) kind: &'static str,
+    pub(crate) placement: Placement,
     pub(crate) store: Store,
     pub(crate) settings: Settings,
     pub(crate) telemetry: Telemetry,
@@ -120,6 +121,7 @@ impl Host {
             node: node.weak(),
             clock: Clock::start(),
             kind,
+            placement: Placement::default(),
             store,
             settings,
             telemetry: Telemetry::new(node, kind),
@@ -159,7 +161,7 @@ impl Host {
     }
 
     fn has_shard(&self, shard: Shard) -> bool {
-        running_shards(&self.node, self.kind).contains(&shard)
+        self.placement.running().contains(&shard)
     }
 
     /// Returns a position from which an entity can load: its shard is fenced, and its predecessor's changes are in the store.
@@ -289,7 +291,7 @@ impl Host {
     /// The view is taken under the lock, so it has each shard whose arrival has restarted the search.
     fn with_search<T>(&self, ask: impl FnOnce(&mut Search, &View) -> T) -> T {
         let mut search = lock(&self.search);
-        let shards = if self.node.is_draining() { Vec::new() } else { running_tokens(&self.node, self.kind) };
+        let shards = if self.node.is_draining() { Vec::new() } else { self.placement.tokens() };
         ask(&mut search, &View { shards, now: self.clock.now(), time: self.now() })
     }
 }
@@ -301,7 +303,7 @@ impl Host {
             self.telemetry.record_error(error);
         }
         if self.health.record(activity, started, error.map(|error| ErrorChain(error).to_string())) {
-            set_commit_trouble(&self.node, self.kind, self.health.trouble());
+            self.placement.report(self.health.trouble());
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_entities::internal::{Fenced, Fencer, TRUST_TIME, has_lease};
+use beamline_entities::internal::{Fenced, Fencer, TRUST_TIME};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -60,7 +60,7 @@ impl Host {
             let (progress, trusted_until) = self.standing(position);
             let now = self.clock.now();
             // A host that waits for the lease to expire replaces the stamp only when it needs the shard.
-            if progress == Progress::Lost || (attempt > 0 && !has_lease(&self.node, self.kind)) {
+            if progress == Progress::Lost || (attempt > 0 && !self.placement.has_lease()) {
                 break;
             }
             if attempt == 2 && now >= trusted_until {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_entities::internal::ask_for_patience;
 use beamline_entities::{Entities, Entity, EntityError};
 use beamline_node::internal::hosting;
 use tokio::sync::{Mutex, RwLock};
@@ -90,7 +89,7 @@ impl Quarantine {
             }
             Isolation::Staggered => {
                 // The suspects in this queue share one change of the lease.
-                let _patience = ask_for_patience(&host.node, host.kind).await;
+                let _patience = host.placement.ask_for_patience().await;
                 let first = self.suspects.lock().await;
                 let _shared = self.everyone.read().await;
                 let mut call = Box::pin(call);
@@ -103,7 +102,7 @@ impl Quarantine {
             }
             Isolation::Alone => {
                 let _alone = self.everyone.write().await;
-                let _patience = ask_for_patience(&host.node, host.kind).await;
+                let _patience = host.placement.ask_for_patience().await;
                 call.await
             }
         }

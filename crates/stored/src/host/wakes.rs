@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use beamline_entities::Sharding;
-use beamline_entities::internal::running_shards;
 use futures_util::FutureExt;
 
 use super::Host;
@@ -27,7 +26,7 @@ impl Host {
 
     pub(super) fn announce_tasks(&self, committed: &[ShardWrite]) {
         let now = self.now();
-        let local_shards = LazyCell::new(|| running_shards(&self.node, self.kind));
+        let local_shards = LazyCell::new(|| self.placement.running());
         for entity in committed.iter().flat_map(|write| &write.entities) {
             // The polls may have passed the time of an entity's own task before it was committed.
             let mut own = Time::MAX;

@@ -5,7 +5,6 @@
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use beamline_entities::internal::taken_from_dead_host;
 use beamline_methods::internal::{Handled, Incoming, storage};
 use beamline_node::internal::hosting;
 use beamline_node::internal::hosting::describe_panic;
@@ -177,7 +176,7 @@ fn may_have_killed<E: StoredEntity>(entity: &LazyEntity<E>, session: &Session, t
     if entity.inbox.started >= 2 * MAX_PAGE {
         return false;
     }
-    let taken = taken_from_dead_host(&host.node, host.kind, host.shard_of(&session.id), entity.token);
+    let taken = host.placement.taken_from_dead_host(host.shard_of(&session.id), Some(entity.token));
     taken.is_some_and(|ago| host.now().since(due) + CLOCK_SKEW >= ago)
         && !host.has_marked(entity.token, &task.delivery_id)
 }

@@ -73,7 +73,7 @@ impl Table {
 
     fn crashed(&self, slot: &Slot, was_killed: bool) {
         self.metrics.record_stop("crashed");
-        if !self.settings.is_stored {
+        if !self.settings.is_stored() {
             self.metrics.record_loss(if was_killed { Loss::Killed } else { Loss::Crashed }, 1);
         }
         if let Some(pid) = slot.state().pid.as_ref() {
@@ -95,7 +95,7 @@ impl Table {
 
     pub(super) fn refuse_queue(&self, slot: &Slot, refusal: Refusal, text: &str) {
         let casts = slot.refuse_all(refusal, text);
-        if casts > 0 && !self.settings.is_stored {
+        if casts > 0 && !self.settings.is_stored() {
             warn!(kind = self.kind, id = ?slot.id, "dropping {casts} casts, because their entity cannot run");
             self.metrics.record_loss(Loss::Casts, casts);
         }

@@ -8,7 +8,6 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_entities::internal::running_shards;
 use beamline_node::internal::hosting;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::{sleep, timeout};
@@ -126,7 +125,7 @@ async fn dispatch(host: &Arc<Host>, lane: &Arc<Lane>) {
             let _ = timeout(TICK, lane.has_news.notified()).await;
             continue;
         };
-        let shards = running_shards(&host.node, host.kind);
+        let shards = host.placement.running();
         let query = ask::DueJobs { id: lane.method.to_owned(), shards, skipped, since, until };
         let Ok((page, rest)) = read_page(host, host.jobs.lists.waiting, query).await else {
             lane.lower_next(since);
@@ -153,7 +152,7 @@ async fn dispatch(host: &Arc<Host>, lane: &Arc<Lane>) {
 async fn take_some(host: &Arc<Host>, lane: &Arc<Lane>, page: &mut VecDeque<DueJob>) -> BTreeMap<String, Vec<Ticket>> {
     let Executor { room, slots, .. } = &*lane.executor;
     let mut permits = Arc::clone(room).acquire_owned().await.ok().zip(Arc::clone(slots).acquire_owned().await.ok());
-    let shards = running_shards(&host.node, host.kind);
+    let shards = host.placement.running();
     let mut groups = BTreeMap::<String, Vec<Ticket>>::new();
     for _ in 0..PAGE {
         let more = || Arc::clone(room).try_acquire_owned().ok().zip(Arc::clone(slots).try_acquire_owned().ok());

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_entities::internal::abandoned_since;
 use beamline_node::NodeName;
 use beamline_node::internal::hosting;
 use serde::{Deserialize, Serialize};
@@ -93,7 +92,7 @@ pub(super) async fn run(host: Arc<Host>) {
 
 async fn watch(host: &Host, job: &DueJob, (runner, start): (Runner, u32), stop: &Notify) {
     let shard = host.shard_of(job.entity_id());
-    let is_likely_dead = abandoned_since(&host.node, host.kind, shard).is_some_and(|ago| ago < RECENT);
+    let is_likely_dead = host.placement.taken_from_dead_host(shard, None).is_some_and(|ago| ago < RECENT);
     let mut patience = if is_likely_dead { SHORT_PATIENCE } else { PATIENCE };
     while host.has_shard(shard) {
         match ask(host, &runner, &job.delivery_id, patience).await {
