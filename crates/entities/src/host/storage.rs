@@ -5,12 +5,15 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use beamline_node::Node;
-use beamline_node::internal::hosting;
+use beamline_node::internal::hosting::{self, Participant};
 
 use super::Host;
 use crate::lease::Fencer;
 use crate::protocol::{Shard, Token, hash};
 use crate::{SCOPE, lock};
+
+/// How long a host that has given up waits for its entities, which can no longer commit.
+const GIVE_UP_TIME: Duration = Duration::from_secs(1);
 
 /// Declares that entities commit their state before they reply, and that `terminate` waits for the replies that matter.
 pub struct Storage {
@@ -65,6 +68,15 @@ impl Placement {
         if let Some(host) = self.host() {
             lock(&host.trouble).commit = trouble;
             host.changed.notify_one();
+        }
+    }
+
+    /// Gives all shards and the lease away, as in a drain. The node goes on, but is never ready for this kind again.
+    pub fn give_up(&self, reason: &'static str) {
+        if let Some(host) = self.host() {
+            lock(&host.trouble).given_up = Some(reason);
+            host.drain_started(GIVE_UP_TIME);
+            host.calls_finished();
         }
     }
 

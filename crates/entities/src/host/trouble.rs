@@ -38,6 +38,8 @@ impl Cause {
 pub(super) struct Trouble {
     /// Why stored entities cannot commit.
     pub(super) commit: Option<String>,
+    /// Why they never will again.
+    pub(super) given_up: Option<&'static str>,
     /// Why the last request to the lease store has failed.
     pub(super) lease_error: Option<String>,
     current: BTreeMap<Cause, String>,
@@ -55,6 +57,7 @@ impl Trouble {
         let mut current = BTreeMap::new();
         current.extend(obstacle.and_then(|notice| describe(notice, own)));
         current.extend(self.commit.clone().map(|error| (Cause::Commit, error)));
+        current.extend(self.given_up.map(|reason| (Cause::Commit, reason.to_owned())));
         // A single failed request is no trouble while the lease lasts.
         if let Some(error) = self.lease_error.as_ref().filter(|_| !is_member) {
             current.insert(Cause::Lease, format!("cannot use the lease store: {error}"));

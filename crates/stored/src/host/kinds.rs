@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::backoff::Backoff;
 use super::health::Activity;
+use super::panics::spawn_watched;
 use super::{Host, maintenance, poller};
 use crate::error::{Cause, Problem, StoreError};
 use crate::lock;
@@ -30,7 +31,8 @@ pub(crate) struct Kinds {
     pub(super) node: Node,
     pub(super) store: Store,
     pub(super) recovery: Mutex<Recovery>,
-    hosts: Mutex<Vec<Arc<Host>>>,
+    /// `None` once a shared task has panicked.
+    hosts: Mutex<Option<Vec<Arc<Host>>>>,
     pub(super) has_sweeps: Notify,
 }
 
@@ -63,12 +65,23 @@ impl Kinds {
             node: node.weak(),
             store,
             recovery: Mutex::new(Recovery::new(identity, is_loopback_host(node.name().host()))),
-            hosts: Mutex::default(),
+            hosts: Mutex::new(Some(Vec::new())),
             has_sweeps: Notify::new(),
         });
-        hosting::spawn_task(node, poller::run(Arc::clone(&kinds)));
-        hosting::spawn_task(node, maintenance::run(Arc::clone(&kinds)));
+        kinds.spawn(poller::run(Arc::clone(&kinds)));
+        kinds.spawn(maintenance::run(Arc::clone(&kinds)));
         kinds
+    }
+
+    /// Spawns a task without which none of the hosts can work.
+    fn spawn(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
+        let kinds = Arc::clone(self);
+        spawn_watched(&self.node, task, move || {
+            let hosts = lock(&kinds.hosts).take();
+            for host in hosts.into_iter().flatten() {
+                host.stop();
+            }
+        });
     }
 
     fn uses(&self, store: &Store) -> bool {
@@ -77,13 +90,16 @@ impl Kinds {
     }
 
     pub(crate) fn add(&self, host: &Arc<Host>) {
-        lock(&self.hosts).push(Arc::clone(host));
+        match &mut *lock(&self.hosts) {
+            Some(hosts) => hosts.push(Arc::clone(host)),
+            None => host.stop(),
+        }
         // A restore may have changed it since the host was built.
         host.placement.set_identity(&self.identity());
     }
 
     pub(super) fn hosts(&self) -> Vec<Arc<Host>> {
-        lock(&self.hosts).clone()
+        lock(&self.hosts).clone().unwrap_or_default()
     }
 
     pub(crate) fn identity(&self) -> String {

@@ -6,6 +6,7 @@ pub(crate) mod jobs;
 mod kinds;
 mod leeway;
 mod maintenance;
+mod panics;
 mod poller;
 mod reader;
 mod telemetry;
@@ -145,11 +146,11 @@ impl Host {
         self.add_receiver(self.kind);
         self.store.add_worker(Arc::downgrade(self) as _);
         jobs::start(self);
-        hosting::spawn_task(&self.node, writer::run(Arc::clone(self), Arc::clone(kinds)));
-        hosting::spawn_task(&self.node, reader::run(Arc::clone(self), |host| &host.reader));
-        hosting::spawn_task(&self.node, reader::run(Arc::clone(self), |host| &host.event_reader));
-        hosting::spawn_task(&self.node, trust::run(Arc::clone(self)));
-        hosting::spawn_task(&self.node, turns::run(Arc::clone(self), entities));
+        self.spawn(writer::run(Arc::clone(self), Arc::clone(kinds)));
+        self.spawn(reader::run(Arc::clone(self), |host| &host.reader));
+        self.spawn(reader::run(Arc::clone(self), |host| &host.event_reader));
+        self.spawn(trust::run(Arc::clone(self)));
+        self.spawn(turns::run(Arc::clone(self), entities));
     }
 
     pub(crate) fn now(&self) -> Time {

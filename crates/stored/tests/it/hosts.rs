@@ -1,10 +1,15 @@
-//! Which stores a host accepts.
+//! Which stores a host accepts, and when it gives up.
 
 use beamline::Outcome;
+use beamline::entities::Leases;
+use beamline::entities::internal::hosts_on;
 use beamline::prelude::*;
 use beamline::stored::Store;
+use beamline::stored::internal::{Query, custom_store};
 use beamline::testing::{self, LocalCluster};
 use test_support::{DEADLINE, until_async};
+
+use crate::valve::{Panic, valve};
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Flag(bool);
@@ -27,7 +32,7 @@ async fn hosts_with_different_stores_do_not_share_a_kind() -> Outcome {
     let node = cluster.node("a2")?;
     let second = node.host::<Flag>().store(stores[1].clone()).start().await?;
     let stands_by = async || {
-        let hosts = beamline::entities::internal::hosts_on(&node, node.name(), DEADLINE).await;
+        let hosts = hosts_on(&node, node.name(), DEADLINE).await;
         hosts.is_ok_and(|hosts| hosts[0].status == "standby")
     };
     until_async("the second host stands by", stands_by).await;
@@ -35,6 +40,35 @@ async fn hosts_with_different_stores_do_not_share_a_kind() -> Outcome {
         second.get(id).set().timeout(DEADLINE).await?;
     }
     assert_eq!(stores[0].list::<Flag>(None).await?.len(), 50);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_whose_task_panics_is_unready_and_frees_its_shards() -> Outcome {
+    let reader = Panic::Query(|query| matches!(query, Query::State { .. }));
+    let poller = Panic::Query(|query| matches!(query, Query::Identity {}));
+    let maintenance = Panic::Query(|query| matches!(query, Query::Unhosted { .. }));
+    for panic in [Panic::Commit, reader, poller, maintenance] {
+        let (valve, store) = valve();
+        let node = testing::node().await?;
+        let flags = node.host::<Flag>().store(store).whole_lease().start().await?;
+        flags.get(0).set().await?;
+        assert!(flags.is_ready());
+        valve.panics.get_or_init(|| panic);
+        let call = tokio::spawn(flags.get(1).set().timeout(Duration::from_hours(1)));
+        tokio::time::sleep(Duration::from_secs(7)).await;
+        assert!(!flags.is_ready());
+        assert!(call.is_finished());
+        let status = hosts_on(&node, node.name(), DEADLINE).await?.remove(0);
+        assert_eq!(status.shards, 0);
+        assert!(status.trouble.is_some_and(|trouble| trouble.contains("has panicked")));
+
+        // The successor does not have to wait for a lease to expire.
+        let store = custom_store(valve.memory.clone(), Leases::new(valve.memory));
+        let successor = testing::node().await?;
+        let flags = successor.host::<Flag>().store(store).whole_lease().start().await?;
+        flags.get(1).set().timeout(Duration::from_secs(1)).await?;
+    }
     Ok(())
 }
 

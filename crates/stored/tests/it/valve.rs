@@ -1,6 +1,6 @@
 //! A store that the test can hold up, and that records its requests.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use beamline::entities::Leases;
@@ -20,6 +20,14 @@ pub(crate) struct Valve {
     queries: Arc<std::sync::Mutex<Vec<Query>>>,
     /// Queries for the stamps wait while the test has locked this.
     pub(crate) fence_queries: Arc<Mutex<()>>,
+    /// The requests that panic from now on.
+    pub(crate) panics: Arc<OnceLock<Panic>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Panic {
+    Commit,
+    Query(fn(&Query) -> bool),
 }
 
 impl Valve {
@@ -50,6 +58,7 @@ impl Backend for Valve {
 
     fn commit<'a>(&'a self, kind: &'static str, writes: &'a [ShardWrite]) -> StoreFuture<'a, Vec<u16>> {
         Box::pin(async move {
+            assert!(!matches!(self.panics.get(), Some(Panic::Commit)), "a planted panic");
             *self.commits.lock().await += 1;
             let answer = self.memory.commit(kind, writes).await;
             let time = *self.answer_time.lock().expect("not poisoned");
@@ -61,6 +70,9 @@ impl Backend for Valve {
     }
 
     fn read<'a>(&'a self, questions: &'a [Question]) -> StoreFuture<'a, Vec<Json>> {
+        if let Some(Panic::Query(is_meant)) = self.panics.get() {
+            assert!(!questions.iter().any(|question| is_meant(&question.query)), "a planted panic");
+        }
         self.queries.lock().expect("not poisoned").extend(questions.iter().map(|question| question.query.clone()));
         Box::pin(async move {
             if questions.iter().any(|question| matches!(question.query, Query::Fences {})) {

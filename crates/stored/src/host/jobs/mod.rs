@@ -170,10 +170,10 @@ impl Jobs {
 
 pub(super) fn start(host: &Arc<Host>) {
     for lane in &host.jobs.lanes {
-        hosting::spawn_task(&host.node, lane::run(Arc::clone(host), Arc::clone(lane)));
+        host.spawn(lane::run(Arc::clone(host), Arc::clone(lane)));
     }
-    hosting::spawn_task(&host.node, orphans::run(Arc::clone(host)));
-    hosting::spawn_task(&host.node, drain(Arc::clone(host)));
+    host.spawn(orphans::run(Arc::clone(host)));
+    host.spawn(drain(Arc::clone(host)));
     hosting::add_participant(&host.node, Arc::downgrade(host) as _);
 }
 
