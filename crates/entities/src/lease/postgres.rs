@@ -220,26 +220,23 @@ impl Shared {
     }
 
     async fn run(&self, statement: impl Fn() -> Statement) -> Result<String, Failure> {
-        for attempt in 1..=ATTEMPTS {
-            match self.run_once(&statement).await {
-                Ok(text) if text.is_empty() => {}
-                Err(failure) if failure.code() == SqlState::T_R_SERIALIZATION_FAILURE.code() && attempt < ATTEMPTS => {}
-                result => return result,
-            }
+        let text = self.run_with_table(statement).await?;
+        if !text.is_empty() {
+            return Ok(text);
         }
         let reason = "the table beamline_leases_v1 is being rebuilt or restored, or lacks its primary key".to_owned();
         Err(Failure::NoAnswer(ServiceError::Query { service: SERVICE, reason }))
     }
 
-    async fn run_once(&self, statement: impl Fn() -> Statement) -> Result<String, Failure> {
-        let result = self.pool.run(statement()).await;
+    async fn run_with_table(&self, statement: impl Fn() -> Statement) -> Result<String, Failure> {
+        let result = self.pool.run_repeating(ATTEMPTS, &statement).await;
         let is_missing = result.as_ref().is_err_and(|failure| failure.code() == SqlState::UNDEFINED_TABLE.code());
         if !is_missing || self.table == LeaseTable::Migrated {
             return result;
         }
         // Creating it fails if another node does so at the same moment, so that error only counts if it is still missing.
         let created = self.pool.run(Statement::script(CREATE)).await;
-        self.pool.run(statement()).await.map_err(|failure| created.err().unwrap_or(failure))
+        self.pool.run_repeating(ATTEMPTS, &statement).await.map_err(|failure| created.err().unwrap_or(failure))
     }
 }
 

@@ -30,6 +30,11 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Returns whether it is a deadlock or a serialisation failure, after which the same statement can succeed.
+    pub fn is_collision(&self) -> bool {
+        self.code().starts_with("40")
+    }
+
     /// Returns the SQLSTATE, or an empty text if the server has sent none.
     pub fn code(&self) -> &str {
         match self {

@@ -123,6 +123,23 @@ impl Pool {
         task.await.map_err(|error| Failure::NoAnswer(unreachable(&self.database.server, error.to_string())))?
     }
 
+    /// Like [`run`](Pool::run), but makes up to this many attempts while the statement needs a new snapshot. It shows that
+    /// by colliding with another, or by returning an empty text.
+    pub async fn run_repeating(
+        self: &Arc<Self>,
+        attempts: usize,
+        statement: impl Fn() -> Statement,
+    ) -> Result<String, Failure> {
+        for _ in 1..attempts {
+            match self.run(statement()).await {
+                Ok(text) if text.is_empty() => {}
+                Err(failure) if failure.is_collision() => {}
+                result => return result,
+            }
+        }
+        self.run(statement()).await
+    }
+
     /// Frees the locks of hosts that are frozen or gone. The pool does this by itself when a wait for a lock times out.
     pub async fn end_abandoned_backends(self: &Arc<Self>) {
         log_ended(self.run(Statement::read(END_ABANDONED)).await);

@@ -38,9 +38,6 @@ const REJECTIONS: [&str; 4] = ["22", "23", "54", "P0"];
 /// The errors that no entity causes: a read-only server, a full disk, too many connections, a shutdown, and failed I/O.
 const OUTAGES: [&str; 5] = ["25", "53100", "53300", "57P", "58"];
 
-/// The class of deadlocks and serialisation failures.
-const COLLISIONS: &str = "40";
-
 /// How often a statement is sent while it collides. The server has rolled it back, and the next one gets a new snapshot.
 const ATTEMPTS: usize = 3;
 
@@ -63,13 +60,7 @@ pub(super) fn store(url: &str) -> Result<Store, StoreError> {
 
 /// Runs a statement that returns JSON.
 async fn query<T: DeserializeOwned>(pool: &Arc<Pool>, statement: impl Fn() -> Statement) -> Result<T, StoreError> {
-    let mut attempts = 1;
-    loop {
-        match pool.run(statement()).await {
-            Err(failure) if failure.code().starts_with(COLLISIONS) && attempts < ATTEMPTS => attempts += 1,
-            result => return serde_json::from_str(&result?).map_err(StoreError::unavailable),
-        }
-    }
+    serde_json::from_str(&pool.run_repeating(ATTEMPTS, statement).await?).map_err(StoreError::unavailable)
 }
 
 fn json(value: &(impl Serialize + ?Sized)) -> String {
@@ -86,7 +77,7 @@ impl From<Failure> for StoreError {
                 return StoreError::new(Problem::Rejected(format!("SQLSTATE {code}{constraint}")));
             }
             Failure::Refused { .. } if is_among(&OUTAGES) => Cause::Outage,
-            Failure::Refused { .. } if is_among(&[COLLISIONS]) => Cause::Interrupted,
+            Failure::Refused { .. } if failure.is_collision() => Cause::Interrupted,
             Failure::Refused { .. } | Failure::NoAnswer(ServiceError::TimedOut { .. }) => Cause::Stuck,
             Failure::NoAnswer(_) => Cause::Interrupted,
             Failure::NoServer(error) if !may_be_starting(error) => Cause::Settings,
