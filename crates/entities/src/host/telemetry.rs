@@ -89,7 +89,7 @@ impl HostMetrics {
             Notice::OtherLayout { .. } | Notice::OtherStore(_) | Notice::LeaseLapsed | Notice::Strangers(_) => {
                 error!(kind, "{}", escape_controls(&trouble()))
             }
-            Notice::CutOff => warn!(kind, "{}", trouble()),
+            Notice::CutOff | Notice::Namesake => warn!(kind, "{}", trouble()),
             Notice::Probation(time) => {
                 warn!(kind, "this node crashed recently, so it takes no shards for the first {time:.0?}")
             }

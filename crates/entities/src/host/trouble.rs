@@ -105,6 +105,12 @@ pub(super) fn describe(notice: &Notice, own: Layout) -> Option<(Cause, String)> 
                  are another cluster, give each cluster its own store"
             ),
         ),
+        Notice::Namesake => (
+            Cause::Strangers,
+            "this node hosts no entities until the lease of an earlier host with its name has expired; if that host still \
+             runs, stop it or give it its own store"
+                .to_owned(),
+        ),
         Notice::CutOff => {
             (Cause::CutOff, "giving up all shards, because this node cannot reach some of the other hosts".to_owned())
         }

@@ -72,6 +72,22 @@ async fn host_whose_task_panics_is_unready_and_frees_its_shards() -> Outcome {
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+async fn restarted_host_says_that_it_waits_for_its_earlier_lease() -> Outcome {
+    let store = Store::memory();
+    let start = || Node::builder("a@localhost").cookie("c").listen(beamline::node::Listen::Off).start();
+    let node = start().await?;
+    node.host::<Flag>().store(store.clone()).whole_lease().start().await?.get(0).set().await?;
+    node.stop().await;
+    let node = start().await?;
+    let flags = node.host::<Flag>().store(store).whole_lease().start().await?;
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    let trouble = hosts_on(&node, node.name(), DEADLINE).await?.remove(0).trouble.unwrap_or_default();
+    assert!(trouble.contains("an earlier host with its name"), "{trouble}");
+    flags.get(0).set().timeout(DEADLINE).await?;
+    Ok(())
+}
+
 #[tokio::test]
 async fn node_has_one_store() -> Outcome {
     let node = testing::node().await?;

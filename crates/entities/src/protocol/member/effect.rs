@@ -74,6 +74,8 @@ pub(crate) enum Notice {
     CutOff,
     /// The host reaches none of those in the record, such as this node.
     Strangers(String),
+    /// The record only has other hosts with this node's name, as after a crash.
+    Namesake,
     /// Its predecessors on this node have crashed, so it takes no shards for this long.
     Probation(Duration),
     /// The program was paused for so long that others may have taken its shards.

@@ -158,7 +158,8 @@ impl Member {
             // A host of stored entities joins so soon that it would report the ones that start with it.
             let is_early =
                 self.lease.is_none() && self.own.layout.requirement.is_some() && !self.is_due(ANNOUNCEMENT_TIME);
-            return self.stranger.clone().filter(|_| !is_early).map(Notice::Strangers);
+            let node = self.stranger.clone().filter(|_| !is_early)?;
+            return Some(if node == self.own.node { Notice::Namesake } else { Notice::Strangers(node) });
         }
         if self.is_due(self.lease.as_ref()?.validity.stop_at) {
             return Some(Notice::LeaseLapsed);

@@ -102,7 +102,8 @@ impl Member {
         self.own.forwards = !is_draining && can_forward;
         let awaits_store = obstacle == Some(Notice::LeaseLapsed) || (lacks_first_lease && obstacle.is_none());
         self.own.keeps_states = !is_draining && awaits_store;
-        self.own.awaits_lease = !is_draining && matches!(obstacle, Some(Notice::LeaseLapsed | Notice::Strangers(_)));
+        self.own.awaits_lease =
+            !is_draining && matches!(obstacle, Some(Notice::LeaseLapsed | Notice::Strangers(_) | Notice::Namesake));
         if obstacle != self.obstacle && !self.has_left() {
             self.effects.push_back(Effect::Report(obstacle.clone().unwrap_or(Notice::Recovered)));
         }

@@ -51,7 +51,7 @@ impl Tenancy {
             node: &self.node,
             lease_time: self.lease_time,
             is_new: self.renewed_at.is_none(),
-            is_stranger: own.is_none() && stranger(others, needs).is_some(),
+            is_stranger: own.is_none() && stranger(others, needs, &self.node).is_some(),
         };
         let condemned = evictor.judge(&judge, others, &needs.evidence, now);
         let mut seized = evictor.free_rested(own, others, now);

@@ -164,7 +164,7 @@ impl Tenancy {
         let (seized, evicted) = self.evict(&mut record, old_entry.as_ref(), needs, now);
         if old_entry.is_none()
             && evicted.is_empty()
-            && let Some(stranger) = stranger(&record, needs)
+            && let Some(stranger) = stranger(&record, needs, &self.node)
         {
             let outcome = Outcome { stranger: Some(stranger), ..Outcome::default() };
             let next_read = self.next_deadline(now).min(now + self.renewal_interval());
@@ -350,11 +350,11 @@ impl Tenancy {
 }
 
 /// Returns one of the record's nodes, if the host reaches none of them. They may be another cluster, which must not be
-/// outvoted like the smaller side of a partition.
-fn stranger(others: &Record, needs: &Needs) -> Option<String> {
+/// outvoted like the smaller side of a partition. It only returns the host's own name if there is no other.
+fn stranger(others: &Record, needs: &Needs, own_node: &str) -> Option<String> {
     let heard = needs.heard.as_ref()?;
     if others.hosts.keys().any(|id| heard.contains(id)) {
         return None;
     }
-    others.hosts.values().next().map(|entry| entry.node.clone())
+    others.hosts.values().min_by_key(|entry| entry.node == own_node).map(|entry| entry.node.clone())
 }
