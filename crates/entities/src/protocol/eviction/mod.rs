@@ -29,7 +29,7 @@ use super::{HostId, Record, Shard, Token};
 pub const TRUST_TIME: Duration = Duration::from_millis(500);
 
 /// How long a seized shard rests after it was fenced. The clocks' rates can differ by a tenth.
-const REST_TIME: Duration = Duration::from_millis(560);
+const REST_TIME: Duration = Duration::from_millis(TRUST_TIME.as_millis() as u64 * 112 / 100);
 
 /// How long a suspect has to answer. A living host notices a closed connection at once, and silence about when its peer does.
 const PATIENCE_IF_DISCONNECTED: Duration = Duration::from_millis(250);
