@@ -2,6 +2,14 @@
 //!
 //! Each request is one statement, which travels with its parameters in one write. So a pooler can be in any mode, and no
 //! setting outlives the statement.
+//!
+//! A statement is only prepared if the process id from the login is that of the backend, which rules out a pooler.
+//!
+//! | the connection leads to | at the time limit, the host |
+//! | --- | --- |
+//! | the server | sends a cancel request |
+//! | a proxy that keeps its backend | sends a cancel request, and does not use the connection again, since the request may be late |
+//! | a pooler | closes the connection, so that the pooler discards the backend and has room for another |
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -2,6 +2,13 @@
 //!
 //! A query right after such a commit shows that no other host has taken a shard. The commit shows that the server was still the
 //! primary just before, unless its answer was held up. So the store must be known to be slow, and a freeze does not count as that.
+//!
+//! After two slow commits in a row, the shards that still have their stamps can thus act for [`LEEWAY`]. That ends at
+//! most `TRUST_TIME` after the commit's answer, less any time for which the host was frozen.
+//!
+//! The query can be too slow as well. So an entity that has waited for two slow commits itself gets the same leeway
+//! without one, in [`Host::confirmed`]. That rule ensures progress, and the query saves those two commits. Replies rely
+//! on neither.
 
 use std::sync::Arc;
 use std::time::Duration;

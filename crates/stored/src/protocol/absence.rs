@@ -2,6 +2,12 @@
 //!
 //! A row without a state has no use for its column `encoding`, and earlier releases ignore it there. So that column says whether
 //! the entity can still be imported, and holds a default that replies may have shown.
+//!
+//! | `encoding` | the entity |
+//! | --- | --- |
+//! | `json` | was deleted or erased |
+//! | `new` | was never stored, and is imported when it loads; it has only returned a refusal |
+//! | `new {..}`, `deleted {..}` | the same, with a default that is not constant, in the row's version |
 
 use std::borrow::Cow;
 

@@ -1,4 +1,6 @@
 //! A reader's place among an entity's events, and the check that it misses none.
+//!
+//! Each event has a random tag and that of its predecessor, which a cursor is checked against.
 
 use std::fmt;
 use std::num::ParseIntError;

@@ -1,4 +1,7 @@
 //! Reads an entity's next page of due tasks.
+//!
+//! The outbox numbers its messages from a sequence. Lower numbers can commit later, so an entity always reads that
+//! queue from its start. No cast announces such a message; the poll or the sweep finds it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

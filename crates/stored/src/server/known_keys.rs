@@ -1,4 +1,8 @@
 //! Finds out whether an entity has used a key, with as few queries as its memory allows.
+//!
+//! An entity reads up to 64 of its keys, and keeps up to 100 000 hashes of those and the ones that it has written. If
+//! it found fewer than 64, a new key needs no query. Otherwise it looks up the keys of the next 512 queued calls in one
+//! query. A miss holds until the session ends, because only the entity adds keys.
 
 use std::collections::HashSet;
 use std::hash::BuildHasher;

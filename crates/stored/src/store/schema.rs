@@ -1,4 +1,17 @@
 //! The numbered steps that create and upgrade a database. Each is safe to run twice, and a released one never changes.
+//!
+//! - A step is a numbered file for each database. `elixir/beamline/priv/migrations` has a copy for
+//!   `Beamline.Migration`, which a test compares. A released step never changes the tables or functions that it
+//!   creates.
+//! - PostgreSQL's step is one statement that is safe to run twice, and takes no lock that a commit waits for. Its
+//!   number is the comment on `beamline_store_v1`, so a restore brings back the number of the restored tables.
+//! - A step changes nobody's access. A new object takes the owner and the rights of its predecessor. `CREATE OR
+//!   REPLACE` resets settings and options, so start from the present definition.
+//! - Restoring an older backup brings its functions back, and leaves newer objects alone. So a fix that hosts rely on
+//!   needs a new function, and a new table would keep rows from after the backup.
+//! - Nothing may depend on an older table, as a view or a foreign key would: `pg_restore --clean` of an older backup
+//!   must be able to drop it.
+//! - SQLite's tables get no new columns, because the first release inserts by position.
 
 /// PostgreSQL's steps, starting with number 1. Each is one statement, and so one transaction.
 pub const POSTGRES_STEPS: [&str; 3] = [

@@ -1,6 +1,13 @@
 //! The store in PostgreSQL. Each request is one statement that calls the schema's functions, with its data as parameters.
 //!
-//! Each result passes through `beamline_checked_v3`, which fails the statement if a table was rebuilt after its snapshot.
+//! A statement takes its snapshot before it waits for a table's lock. After a restore, a rewrite or `pg_repack`, that
+//! snapshot shows none of the table's rows, or older ones. It also shows the table's former file in `pg_class`. So each
+//! statement ends in `beamline_checked_v3`, which compares that file with the present one, and fails if they differ.
+//! The host then sends the statement again. This needs no setting on the session, and holds under every isolation
+//! level, also with the functions that an older backup brings back. Reads of leases make the same check.
+//!
+//! A restore without a single transaction shows each table empty for a while. It builds a table's indexes last, so the
+//! check also asks for those.
 
 mod access;
 mod call;

@@ -2,6 +2,9 @@
 //!
 //! Stamps alone miss a shard that has not changed since the backup. An entity that has loaded from half-restored tables, or from
 //! another backup just before, could then commit. So the host's stamps are those of the database with a mask, which each restore changes.
+//!
+//! A host without stamps must notice too, so the next query for the identity also finds none. `Recovery` acts on both
+//! signs.
 
 use crate::error::{Problem, StoreError};
 use crate::protocol::rows::Stamp;
