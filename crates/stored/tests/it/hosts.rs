@@ -68,6 +68,7 @@ async fn host_whose_task_panics_is_unready_and_frees_its_shards() -> Outcome {
         let successor = testing::node().await?;
         let flags = successor.host::<Flag>().store(store).whole_lease().start().await?;
         flags.get(1).set().timeout(Duration::from_secs(1)).await?;
+        tokio::time::timeout(DEADLINE, node.drain(Duration::from_hours(1))).await?;
     }
     Ok(())
 }
