@@ -26,7 +26,6 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod backoff;
 pub mod config;
 pub mod connector;
 mod deprecated;
@@ -52,6 +51,7 @@ use std::{
 };
 
 use beamline_node::epmd;
+use beamline_node::internal::backoff;
 use tokio::task::JoinSet;
 use tracing::{info, warn};
 

@@ -89,6 +89,7 @@
 
 mod actor;
 mod auto_connect;
+mod backoff;
 mod builtin;
 mod call;
 mod call_failure;

@@ -33,6 +33,11 @@ use crate::visibility::Visibility;
 pub use crate::warning_limit::WarningLimit;
 pub use crate::watchdog::Watchdog;
 
+/// Delays between retries.
+pub mod backoff {
+    pub use crate::backoff::{Backoff, jittered};
+}
+
 /// Holds back the calls and messages of one future.
 pub mod gate {
     pub use crate::gate::{Gate, opened, poll_opened, scope};

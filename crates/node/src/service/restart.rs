@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use tracing::error;
 
 use crate::actor::Process;
+use crate::backoff::Backoff;
 use crate::call::Calls;
 use crate::context::NodeContext;
 use crate::error_chain::ErrorChain;
@@ -82,7 +83,7 @@ impl RestartBackoff {
     /// Records an exit and returns the delay before the restart.
     pub(super) fn next_delay(&mut self, now: Instant) -> Duration {
         let delay = match self.0 {
-            Some((last, delay)) if now.duration_since(last) < RESET_AFTER => (delay * 2).clamp(MIN_DELAY, MAX_DELAY),
+            Some((last, delay)) if now.duration_since(last) < RESET_AFTER => BACKOFF.after(delay),
             _ => Duration::ZERO,
         };
         self.0 = Some((now, delay));
@@ -92,9 +93,8 @@ impl RestartBackoff {
 
 /// The backoff resets after this long without an exit.
 const RESET_AFTER: Duration = Duration::from_secs(10);
-const MIN_DELAY: Duration = Duration::from_millis(10);
 /// Kept short, because peers cannot use the service during the delay.
-const MAX_DELAY: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
 
 /// The function that stops the node when an essential service exits.
 pub(crate) type StopNode = Arc<dyn Fn(StopReason) + Send + Sync>;

@@ -6,9 +6,9 @@ use crate::protocol::times::next_pause;
 
 /// The last pause.
 #[derive(Default)]
-pub(crate) struct Backoff(Duration);
+pub(crate) struct Pauses(Duration);
 
-impl Backoff {
+impl Pauses {
     pub(crate) async fn pause(&mut self) {
         self.0 = next_pause(self.0);
         sleep_about(self.0).await;

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::backoff::Backoff;
+use super::backoff::Pauses;
 use super::health::Activity;
 use super::panics::spawn_watched;
 use super::{Host, maintenance, poller};
@@ -125,7 +125,7 @@ impl Kinds {
 async fn open(node: &Node, store: &Store) -> Result<String, StoreError> {
     let started = Instant::now();
     let mut next_log = started;
-    let mut backoff = Backoff::default();
+    let mut backoff = Pauses::default();
     loop {
         let error = match store.backend.open(IfMissing::Create(format!("{:032x}", rand::random::<u128>()))).await {
             Ok(identity) => return Ok(identity),

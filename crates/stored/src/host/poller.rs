@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::backoff::Backoff;
+use super::backoff::Pauses;
 use super::health::Activity;
 use super::kinds::Kinds;
 use crate::error::StoreError;
@@ -16,7 +16,7 @@ use crate::store::Questions;
 
 pub(super) async fn run(kinds: Arc<Kinds>) {
     let mut next_check = Instant::now();
-    let mut backoff = Backoff::default();
+    let mut backoff = Pauses::default();
     loop {
         let started = Instant::now();
         let is_check = started >= next_check;
@@ -28,7 +28,7 @@ pub(super) async fn run(kinds: Arc<Kinds>) {
             kinds.record(Activity::Polling, started, result.as_ref().err());
         }
         if let Ok(pause) = result {
-            backoff = Backoff::default();
+            backoff = Pauses::default();
             sleep(pause.unwrap_or(POLL_INTERVAL)).await;
         } else {
             lock(&kinds.recovery).polled(None);

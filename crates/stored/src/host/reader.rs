@@ -7,7 +7,7 @@ use serde_json::Value;
 use tokio::sync::{Notify, oneshot};
 
 use super::Host;
-use super::backoff::Backoff;
+use super::backoff::Pauses;
 use crate::error::{Cause, StoreError};
 use crate::lock;
 use crate::protocol::queries::{Query, Question};
@@ -45,7 +45,7 @@ impl Reader {
 pub(super) async fn run(host: Arc<Host>, reader: fn(&Host) -> &Reader) {
     let reader = reader(&host);
     let mut limit = reader.max_queries;
-    let mut backoff = Backoff::default();
+    let mut backoff = Pauses::default();
     let mut parts = VecDeque::new();
     loop {
         let mut requests = parts.pop_front().unwrap_or_else(|| reader.take(limit));
@@ -58,7 +58,7 @@ pub(super) async fn run(host: Arc<Host>, reader: fn(&Host) -> &Reader) {
         let error = match host.telemetry.observe(host.store.backend.read(&questions).await) {
             Ok(results) => {
                 limit = reader.max_queries.min(2 * limit);
-                backoff = Backoff::default();
+                backoff = Pauses::default();
                 for ((_, answer), rows) in requests.into_iter().zip(results) {
                     let _ = answer.send(Ok(rows));
                 }

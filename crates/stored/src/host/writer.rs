@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::{error, warn};
 
-use super::backoff::{Backoff, sleep_about};
+use super::backoff::{Pauses, sleep_about};
 use super::health::Activity;
 use super::{Host, Kinds, Output, discard};
 use crate::error::Cause;
@@ -15,7 +15,7 @@ use crate::protocol::rows::Stamp;
 use crate::protocol::writer::{Answer, Effect, Request};
 
 pub(super) async fn run(host: Arc<Host>, kinds: Arc<Kinds>) {
-    let mut backoff = Backoff::default();
+    let mut backoff = Pauses::default();
     loop {
         let (request, effects) = step(&host);
         let answer = match request {
@@ -48,13 +48,13 @@ fn step(host: &Host) -> (Option<Request>, Vec<Effect<Output>>) {
     (writer.next_request(now, Stamp(rand::random())), writer.take_effects())
 }
 
-async fn idle(host: &Host, backoff: &mut Backoff) {
+async fn idle(host: &Host, backoff: &mut Pauses) {
     if host.health.is_failing(Activity::Writing) {
         // No request may come to show that the store works again, since the host is not ready.
         backoff.pause().await;
         send(host, Request::Probe { writes: Vec::new(), shows_health: true }).await;
     } else {
-        *backoff = Backoff::default();
+        *backoff = Pauses::default();
         host.has_writes.notified().await;
     }
 }

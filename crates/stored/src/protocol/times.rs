@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 pub(crate) use beamline_entities::internal::TRUST_TIME;
+use beamline_node::internal::backoff::Backoff;
 
 /// A host renews its trust in a shard that is in use once less than this is left.
 pub(crate) const REFRESH_MARGIN: Duration = fraction(TRUST_TIME, 2);
@@ -52,7 +53,7 @@ pub(crate) const CLAIM_TIME: Duration = TOLERANCE;
 
 /// Returns the pause after a failed request to the store. `previous` is zero after a success.
 pub(crate) fn next_pause(previous: Duration) -> Duration {
-    (2 * previous).clamp(FIRST_PAUSE, MAX_PAUSE)
+    Backoff::new(FIRST_PAUSE, MAX_PAUSE).after(previous)
 }
 
 const fn fraction(time: Duration, divisor: u32) -> Duration {

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Executor, Taken, ask_entity, read_page, report};
 use crate::host::Host;
-use crate::host::backoff::Backoff;
+use crate::host::backoff::Pauses;
 use crate::lock;
 use crate::protocol::jobs::{Assignment, Report};
 use crate::protocol::queries::{DueJob, ask};
@@ -118,7 +118,7 @@ pub(super) async fn run(host: Arc<Host>, lane: Arc<Lane>) {
 }
 
 async fn dispatch(host: &Arc<Host>, lane: &Arc<Lane>) {
-    let mut backoff = Backoff::default();
+    let mut backoff = Pauses::default();
     loop {
         let until = host.now();
         let Some((since, skipped)) = lane.begin_page(until) else {
@@ -132,7 +132,7 @@ async fn dispatch(host: &Arc<Host>, lane: &Arc<Lane>) {
             backoff.pause().await;
             continue;
         };
-        backoff = Backoff::default();
+        backoff = Pauses::default();
         lane.lower_next(rest);
         let mut page = VecDeque::from(page);
         let mut has_started = false;

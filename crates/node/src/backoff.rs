@@ -1,4 +1,4 @@
-//! Exponential backoff, for every retry in this crate.
+//! Exponential backoff, for the node's services, discovery and the stores.
 
 use std::time::Duration;
 
@@ -6,30 +6,30 @@ use rand::{Rng, RngExt};
 
 /// A series of delays that double from a first one up to a limit. The caller keeps the last delay.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Backoff {
+pub struct Backoff {
     first: Duration,
     max: Duration,
 }
 
 impl Backoff {
     /// Creates the series. If `first` exceeds `max`, every delay is `first`.
-    pub(crate) const fn new(first: Duration, max: Duration) -> Backoff {
+    pub const fn new(first: Duration, max: Duration) -> Backoff {
         Backoff { first, max }
     }
 
     /// Returns the delay that follows `previous`, which is zero before the first failure.
-    pub(crate) fn after(self, previous: Duration) -> Duration {
+    pub fn after(self, previous: Duration) -> Duration {
         previous.saturating_mul(2).min(self.max).max(self.first)
     }
 
     /// Like [`after`](Backoff::after), but starts again if the attempt ran for longer than the limit before it failed.
-    pub(crate) fn after_running(self, previous: Duration, ran_for: Duration) -> Duration {
+    pub fn after_running(self, previous: Duration, ran_for: Duration) -> Duration {
         if ran_for > self.max { self.first } else { self.after(previous) }
     }
 }
 
 /// Returns 50% to 100% of `delay`, so that nodes that fail at the same moment do not retry together.
-pub(crate) fn jittered(random: &mut impl Rng, delay: Duration) -> Duration {
+pub fn jittered(random: &mut impl Rng, delay: Duration) -> Duration {
     delay.mul_f64(random.random_range(0.5..=1.0))
 }
 
