@@ -55,7 +55,10 @@ async fn host_answers_old_new_and_unknown_frames() {
 
 #[tokio::test(start_paused = true)]
 async fn only_hosts_with_the_same_requirement_share_a_kind() {
-    use beamline::entities::internal::require;
+    use beamline::entities::internal::{Placement, Storage, stored_host};
+    let require = |builder, identity: &str| {
+        stored_host(builder, Storage { identity: identity.to_owned(), fencer: None, placement: Placement::default() })
+    };
     let mut cluster = Cluster::new();
     let lists = cluster.add_with(1, |builder| require(builder, "one store")).await;
     crate::common::fill(&lists).await;
