@@ -77,7 +77,7 @@ fn unnamed_program_reports_a_mistyped_strategy() -> std::io::Result<()> {
     let epmd = std::net::TcpListener::bind("127.0.0.1:0")?;
     let port = epmd.local_addr()?.port().to_string();
     let mut app = Fixture::start(&[UNNAMED, ("ERL_EPMD_PORT", &port), ("LIBCLUSTER_STRATEGY", "gosip")]);
-    app.wait_for("serving HTTP");
+    app.wait_for("modules: ");
     assert!(app.log.contains("gosip"), "{}", app.log);
     Ok(())
 }
