@@ -96,6 +96,10 @@ impl Reader {
         let rest = std::env::var("PATH").unwrap_or_default();
         shell.args(["-c", &line]).current_dir(&self.folder).env("PATH", format!("{programs}:{rest}"));
         shell.env("ERL_EPMD_PORT", self.epmd.port().to_string()).env("TERM", "dumb").env("LC_ALL", "C.UTF-8");
+        if line.contains(" --docker ") {
+            // The variable also names the port of the containers' epmd.
+            shell.env_remove("ERL_EPMD_PORT");
+        }
         for variable in ["BEAMLINE_COOKIE", "BEAMLINE_CONFIG", "BEAMLINE_NODE", "LIBCLUSTER_STRATEGY", "PORT"] {
             shell.env_remove(variable);
         }
