@@ -3,6 +3,9 @@
 use std::fs;
 use std::path::Path;
 
+/// The module that shows the guides in rustdoc.
+const GUIDES: &str = "crates/beamline/src/guide.rs";
+
 /// Reports the broken links in `file`, which is relative to `root`.
 pub(crate) fn violations(root: &Path, file: &str, text: &str) -> Vec<String> {
     let mut violations = Vec::new();
@@ -23,6 +26,27 @@ pub(crate) fn violations(root: &Path, file: &str, text: &str) -> Vec<String> {
         let words = text.split(|character: char| !character.is_alphanumeric() && !"/.-#".contains(character));
         for mention in words.filter(|word| word.starts_with("docs/") && word.contains(".md")) {
             check(root, mention.trim_end_matches('.'));
+        }
+    }
+    if file == GUIDES {
+        violations.extend(links_to_files(root, text));
+    }
+    violations
+}
+
+/// Reports each link of a guide that still leads to a file in rustdoc, because its module does not define it again.
+fn links_to_files(root: &Path, modules: &str) -> Vec<String> {
+    let mut violations = Vec::new();
+    for module in modules.split("\npub mod ") {
+        let Some((comment, rest)) = module.split_once("include_str!(\"../") else { continue };
+        let path = rest.split('"').next().unwrap_or_default();
+        for line in fs::read_to_string(root.join(path)).unwrap_or_default().lines() {
+            if line.split_once("]: ").is_some_and(|(label, _)| comment.contains(&format!("/// {label}]: "))) {
+                continue;
+            }
+            for link in links(line).filter(|link| !link.starts_with('#') && !link.contains(':')) {
+                violations.push(format!("{path}: rustdoc cannot follow {link}; define a label for it in {GUIDES}"));
+            }
         }
     }
     violations
@@ -48,6 +72,14 @@ fn anchors(page: &str) -> impl Iterator<Item = String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reports_links_that_rustdoc_cannot_follow() {
+        let root = tempfile::tempdir().unwrap();
+        fs::write(root.path().join("a.md"), "[inline](b.md) [here](#top)\n[x]: b.md\n[y]: c.md\n").unwrap();
+        let modules = "/// [y]: crate\npub mod other {}\n/// [x]: crate\n#[doc = include_str!(\"../a.md\")]";
+        assert_eq!(violations(root.path(), GUIDES, modules).len(), 2);
+    }
 
     #[test]
     fn reports_missing_pages_and_headings() {

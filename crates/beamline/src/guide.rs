@@ -12,7 +12,8 @@
 //! ```
 //!
 //! It can also run a Rust program under a supervisor; see `docs/start/mix-package.md`. Its calls have the telemetry
-//! spans `[:beamline, :call]` and `[:beamline, :stream]`; see `docs/start/elixir-callers.md`.
+//! spans `[:beamline, :call]` and `[:beamline, :stream]`; see `docs/start/elixir-callers.md`. For a Phoenix
+//! application that sends messages in its Ecto transactions, see `docs/tutorial/phoenix.md#your-own-rows`.
 //!
 //! # Tools
 //!
@@ -93,6 +94,7 @@ pub mod presence {}
 pub mod recipes {}
 
 /// [configuration]: crate#features
+/// [urls]: crate::guide#database-urls
 ///
 #[doc = include_str!("../docs/guide/discovery.md")]
 pub mod discovery {}
@@ -142,6 +144,7 @@ pub mod applications {}
 /// [entity]: crate::guide::entities
 /// [events]: crate::guide::events
 /// [jobs]: crate::guide::jobs
+/// [recipes]: crate::guide::stored_recipes
 /// [parked]: crate::guide::storage#work-that-fails
 /// [methods]: crate::guide::methods
 /// [storage]: crate::guide::storage
@@ -151,6 +154,7 @@ pub mod applications {}
 pub mod stored_entities {}
 
 /// [querying]: crate::guide::stored_entities#querying
+/// [search]: crate::guide::stored_recipes#feeding-a-search-index
 /// [stored]: crate::guide::stored_entities
 ///
 #[doc = include_str!("../docs/guide/events.md")]
@@ -162,11 +166,22 @@ pub mod events {}
 /// [limits]: crate::guide::stored_entities#limits
 /// [methods]: crate::guide::methods
 /// [operators]: crate::guide::storage#work-that-fails
+/// [phoenix]: crate::guide#the-mix-package
 /// [stored]: crate::guide::stored_entities
 ///
 #[doc = include_str!("../docs/guide/jobs.md")]
 #[cfg(any(not(doctest), all(feature = "stored", feature = "testing")))]
 pub mod jobs {}
+
+/// [jobs]: crate::guide::jobs
+/// [limits]: crate::guide::stored_entities#limits
+/// [schedules]: crate::guide::jobs#schedules
+/// [singleton]: crate::guide::names_and_groups#one-per-cluster
+/// [stored]: crate::guide::stored_entities
+///
+#[doc = include_str!("../docs/guide/stored-recipes.md")]
+#[cfg(any(not(doctest), feature = "stored"))]
+pub mod stored_recipes {}
 
 /// [stored]: crate::guide::stored_entities
 /// [urls]: crate::guide#database-urls

@@ -5,6 +5,8 @@ mod causes;
 // The program has every strategy.
 #[cfg(feature = "cli")]
 mod manual;
+#[cfg(feature = "stored")]
+mod recipes;
 mod servers;
 mod shutdown;
 mod testing;

@@ -1,0 +1,5 @@
+//! The code of `docs/guide/stored-recipes.md`, with its tests. `cargo xtask tidy` keeps the page equal to these files.
+
+mod schedule;
+mod search;
+mod unique;
