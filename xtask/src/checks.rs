@@ -5,7 +5,7 @@ use std::process::Command;
 
 use crate::packages::{self, Packages};
 use crate::report::Report;
-use crate::run::{background_cargo, cargo, output, root, succeeds};
+use crate::run::{background_cargo, cargo, output, succeeds};
 use crate::tidy;
 
 /// Checks the formatting of the Rust code, and the project's rules.
@@ -38,19 +38,12 @@ pub(crate) fn fewer_features(report: &mut Report) {
 }
 
 fn each_feature_alone(report: &mut Report) {
-    let manifest = std::fs::read_to_string(root().join("crates/beamline/Cargo.toml")).unwrap_or_default();
-    let features = feature_names(&manifest);
+    let features = packages::features();
     report.check("the list of features", !features.is_empty());
     for feature in features {
-        let compiles = clippy(&["--package", "beamline", "--no-default-features", "--features", feature]);
+        let compiles = clippy(&["--package", "beamline", "--no-default-features", "--features", &feature]);
         report.check(&format!("build with only the feature `{feature}` (cargo clippy)"), compiles);
     }
-}
-
-fn feature_names(manifest: &str) -> Vec<&str> {
-    let table = manifest.lines().skip_while(|line| *line != "[features]").skip(1);
-    let entries = table.take_while(|line| !line.starts_with('[')).filter(|line| !line.starts_with('#'));
-    entries.filter_map(|line| Some(line.split_once(" = ")?.0)).collect()
 }
 
 /// Builds the documentation of the programs. The API comparison builds that of the libraries.

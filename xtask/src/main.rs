@@ -14,6 +14,7 @@ mod excerpts;
 mod fuzz;
 mod image;
 mod links;
+mod manual;
 mod mix;
 mod module_layers;
 mod packages;
@@ -45,6 +46,7 @@ Usage: cargo xtask COMMAND
   clippy          Lint all Rust code
   dialyzer        Run Dialyzer on the Mix package
   compile-fail    Check the compile errors for common mistakes
+  manual          Compile the manual's examples with only the features that their pages name
   bench [SUITE]   Benchmark Beamline against OTP and other libraries (`bench --help` lists the suites)
   simulate [SEED] Run clusters on a simulated network with random faults
   fuzz            Fuzz the code that parses untrusted input, for ten minutes per target
@@ -76,6 +78,7 @@ fn main() -> ExitCode {
         ("clippy", []) => Report::run(|report| checks::lints(report, Packages::All)),
         ("dialyzer", []) => Report::run(mix::dialyzer),
         ("compile-fail", []) => Report::run(compile_fail::check),
+        ("manual", []) => Report::run(manual::check),
         ("platforms", []) => Report::run(|report| {
             platforms::check_library(report);
             platforms::check_workspace(report);
@@ -86,7 +89,7 @@ fn main() -> ExitCode {
         ("tools", []) => tools::main(),
         ("help" | "--help" | "-h", _)
         | (
-            "clippy" | "compile-fail" | "dialyzer" | "package" | "platforms" | "semver" | "tidy" | "tools",
+            "clippy" | "compile-fail" | "dialyzer" | "manual" | "package" | "platforms" | "semver" | "tidy" | "tools",
             ["--help" | "-h"],
         ) => {
             println!("{USAGE}");

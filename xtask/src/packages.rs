@@ -1,5 +1,7 @@
 //! The part of the workspace that a check or a test run covers.
 
+use crate::run::root;
+
 /// The crates in `crates/`.
 const LIBRARY: [&str; 19] = [
     "beamline",
@@ -50,4 +52,12 @@ impl Packages {
         }
         arguments
     }
+}
+
+/// Returns the names of the facade's features.
+pub(crate) fn features() -> Vec<String> {
+    let manifest = std::fs::read_to_string(root().join("crates/beamline/Cargo.toml")).unwrap_or_default();
+    let table = manifest.lines().skip_while(|line| *line != "[features]").skip(1);
+    let entries = table.take_while(|line| !line.starts_with('[')).filter(|line| !line.starts_with('#'));
+    entries.filter_map(|line| Some(line.split_once(" = ")?.0.to_owned())).collect()
 }

@@ -14,7 +14,7 @@ use crate::packages::{Packages, TARGETS};
 use crate::report::{Report, Runner};
 use crate::run::{self, cargo, output, run_and_capture};
 use crate::scope::{Scope, WITH_POSTGRES};
-use crate::{assets, checks, compile_fail, epmds, fuzz, image, mix, platforms, release, semver, tools};
+use crate::{assets, checks, compile_fail, epmds, fuzz, image, manual, mix, platforms, release, semver, tools};
 
 const USAGE: &str = "\
 Check the formatting and the project rules, then run the workspace's tests, the old programs, and
@@ -99,6 +99,7 @@ fn in_sequence(report: &mut Report, scope: Scope) {
     let is_built = if scope == Scope::Long {
         semver::check_all(report);
         checks::fewer_features(report);
+        manual::check(report);
         platforms::check_workspace(report);
         release::check(report);
         build(report, scope)
