@@ -204,7 +204,6 @@ pub mod storage {}
 pub mod metrics {}
 
 /// [limits]: crate::node::Limits
-/// [leaving]: crate::guide::discovery#when-a-node-leaves-the-list
 ///
 #[doc = include_str!("../docs/reference/semantics.md")]
 pub mod semantics {}

@@ -18,7 +18,20 @@ Usage: cargo xtask dist [--manifest-path FILE] [--target TRIPLE]...
 
   --manifest-path FILE   Build this crate's programs as plain executables
                          [default: the beamline tool, as a tar file and a Debian package]
-  --target TRIPLE        Build for this target, or fail [default: every target that can be built here]";
+  --target TRIPLE        Build for this target, or fail [default: every target that can be built here]
+
+Without --target, the command prints why it skips a platform. In a release script, name each target,
+so that a missing tool is an error. To build for another platform, run `rustup target add` first.
+
+  Platform       Target                     Cross-compiling also needs
+  linux-x86_64   x86_64-unknown-linux-gnu   apt install crossbuild-essential-amd64
+  linux-aarch64  aarch64-unknown-linux-gnu  apt install crossbuild-essential-arm64
+  macos-x86_64   x86_64-apple-darwin        a Mac
+  macos-aarch64  aarch64-apple-darwin       a Mac
+
+Linux programs are linked statically, which needs glibc 2.36 or later on the build machine and replaces
+your RUSTFLAGS. A static program that resolves host names needs Beamline's feature `dns`. macOS programs
+use the system's libraries and are not notarised.";
 
 const CHECKSUMS: &str = "SHA256SUMS";
 
