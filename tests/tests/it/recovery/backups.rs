@@ -237,6 +237,22 @@ fn sqlite_backup_ends_next_to_a_steady_writer() -> rusqlite::Result<()> {
     Ok(())
 }
 
+#[test]
+fn sqlite_commands_fail_for_a_missing_file() -> rusqlite::Result<()> {
+    if Command::new("sqlite3").arg("-version").output().is_err() {
+        skip("sqlite_commands_fail_for_a_missing_file", "sqlite3");
+        return Ok(());
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let run = |word| Command::new("sh").args(["-ec", command(word)]).current_dir(&folder).output().expect("a shell");
+    assert!(!run("VACUUM INTO").status.success());
+    let file = folder.path().join("bank.db");
+    rusqlite::Connection::open(&file)?.execute_batch("CREATE TABLE accounts AS SELECT 'ada' AS id")?;
+    assert!(!run(".restore ").status.success());
+    assert_eq!(first_text(&file, "SELECT id FROM accounts"), "ada");
+    Ok(())
+}
+
 pub(super) fn first_text(file: &Path, query: &str) -> String {
     let connection = rusqlite::Connection::open(file).expect("a database");
     connection.query_row(query, [], |row| row.get(0)).expect("a text")
