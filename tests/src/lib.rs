@@ -5,6 +5,7 @@
 //! A test written as `fn name(otp: Otp)` and listed in [`for_each_otp!`] runs with OTP 25 from the PATH, and with OTP
 //! 27 and 29 from the Debian chroots that `cargo xtask tools` creates. The long run adds OTP 28.
 
+pub mod bank;
 mod beam;
 pub mod chrome;
 mod compose;

@@ -54,6 +54,11 @@ impl Postgres {
         Self { programs, folder, port: free_port(), user }
     }
 
+    /// Creates the user `app` with the password `hunter2`, who can create tables in the database `postgres`.
+    pub fn create_app_user(&self) {
+        self.execute(&["CREATE USER app PASSWORD 'hunter2'", "GRANT CREATE ON SCHEMA public TO app"]);
+    }
+
     /// Lets TCP clients send their passwords as they are, because SCRAM is slow in a debug build.
     pub fn use_plain_passwords(&self) {
         let file = self.folder.join("data/pg_hba.conf");

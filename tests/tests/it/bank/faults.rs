@@ -9,7 +9,7 @@ use whole_clusters::{DEADLINE, Epmd, HOST, Network, Program, Proxy, free_port, s
 
 use super::load::Load;
 use super::start;
-use crate::stored::Database;
+use crate::common::Database;
 
 const BEYOND_LEASE: Duration = Duration::from_secs(5);
 
@@ -32,7 +32,7 @@ struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     fn start(network: &'a Network, database: &'a Database) -> Self {
-        let Database::Postgres { server, .. } = database else { unreachable!() };
+        let server = database.server();
         let proxy = Proxy::on(&network.address(254), server.port());
         let load = Load::start(&[1, 2, 3].map(|host| format!("{}:4000", network.address(host))));
         let mut cluster = Cluster { network, database, proxy, nodes: Vec::new(), load };
@@ -82,7 +82,7 @@ impl<'a> Cluster<'a> {
 
     /// Cuts off the third node until its lease has expired, and restarts the database during that time.
     fn partition_and_restart_database(&self) {
-        let Database::Postgres { server, .. } = self.database else { unreachable!() };
+        let server = self.database.server();
         self.network.cut(&[3]);
         server.stop();
         server.resume();
@@ -150,7 +150,7 @@ impl Drop for Disk<'_> {
 
 #[test]
 fn heavy_balances_are_exact_with_sqlite() {
-    let database = Database::Sqlite(tempfile::tempdir().expect("a folder"));
+    let database = Database::sqlite();
     let Database::Sqlite(folder) = &database else { unreachable!() };
     let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=64m", "bank"]).arg(folder.path()).status();
     if !mounted.is_ok_and(|status| status.success()) {

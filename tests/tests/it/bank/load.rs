@@ -1,36 +1,17 @@
 //! Clients that retry each request under its key on one node after another, and keep their own books.
 
-use std::io::{self, Read, Write};
-use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::{JoinHandle, sleep};
 use std::time::Duration;
 
+use whole_clusters::bank::post;
 use whole_clusters::{DEADLINE, wait_until};
 
-use crate::stored::Database;
+use crate::common::Database;
 
 const ACCOUNTS: usize = 23;
 const CLIENTS: usize = 12;
-
-pub(crate) fn send(address: &str, request: &str, header: &str, body: &str, timeout: Duration) -> io::Result<TcpStream> {
-    let mut stream = TcpStream::connect_timeout(&address.parse().expect("an address"), timeout)?;
-    stream.set_read_timeout(Some(timeout))?;
-    stream.write_all(
-        format!("{request} HTTP/1.0\r\n{header}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes(),
-    )?;
-    Ok(stream)
-}
-
-pub(crate) fn post(address: &str, route: &str, key: &str, body: &str, timeout: Duration) -> io::Result<(u16, String)> {
-    let mut response = String::new();
-    send(address, &format!("POST /accounts/{route}"), &format!("Idempotency-Key: {key}"), body, timeout)?
-        .read_to_string(&mut response)?;
-    let status =
-        response.split(' ').nth(1).and_then(|status| status.parse().ok()).ok_or(io::ErrorKind::UnexpectedEof)?;
-    Ok((status, response.rsplit("\r\n").next().unwrap_or_default().to_owned()))
-}
 
 #[derive(Default)]
 struct Books {

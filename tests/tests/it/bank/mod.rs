@@ -9,10 +9,10 @@ mod withdrawals;
 
 use std::io::{BufRead, BufReader};
 
+use whole_clusters::bank::{post, send};
 use whole_clusters::{Chrome, DEADLINE, Epmd, HOST, Program, Site, free_port, skip, unique, wait_until};
 
-use self::load::{post, send};
-use crate::stored::Database;
+use crate::common::Database;
 
 fn start(epmd: &Epmd, database: &Database, name: &str, port: u16) -> Program {
     let variables =
@@ -23,7 +23,7 @@ fn start(epmd: &Epmd, database: &Database, name: &str, port: u16) -> Program {
 #[test]
 fn api_moves_money_once_and_resumes_events() -> beamline::Result<()> {
     let epmd = Epmd::beamline();
-    let database = Database::Sqlite(tempfile::tempdir()?);
+    let database = Database::sqlite();
     let name = unique("bank");
     let port = free_port();
     let _bank = start(&epmd, &database, &name, port);
@@ -75,7 +75,7 @@ fn page_outlasts_a_crash_in_a_browser() {
         return skip("page_outlasts_a_crash_in_a_browser", "chromium, chromedriver");
     };
     let epmd = Epmd::beamline();
-    let database = Database::Sqlite(tempfile::tempdir().expect("a folder"));
+    let database = Database::sqlite();
     let port = free_port();
     let mut bank = start(&epmd, &database, &unique("bank"), port);
     Program::wait_until_ready(HOST, port);
@@ -107,7 +107,7 @@ fn page_reports_an_outage_instead_of_a_balance_in_a_browser() -> beamline::Resul
         return Ok(());
     };
     let epmd = Epmd::beamline();
-    let database = Database::Sqlite(tempfile::tempdir()?);
+    let database = Database::sqlite();
     let port = free_port();
     let _bank = start(&epmd, &database, &unique("bank"), port);
     Program::wait_until_ready(HOST, port);
@@ -117,7 +117,7 @@ fn page_reports_an_outage_instead_of_a_balance_in_a_browser() -> beamline::Resul
     chrome.wait_for("500 cents");
 
     // No commit or lease renewal gets past another program's lock.
-    let other = rusqlite::Connection::open(database.url().trim_start_matches("sqlite:"))?;
+    let other = rusqlite::Connection::open(database.file())?;
     other.execute_batch("BEGIN IMMEDIATE")?;
     chrome.wait_for("unavailable right now. This is the last known balance.");
     assert!(chrome.text().contains("500 cents"));

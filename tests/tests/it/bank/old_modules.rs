@@ -2,8 +2,8 @@
 
 use whole_clusters::{Beam, Epmd, HOST, Otp, Program, for_each_otp, free_port, unique};
 
+use crate::common::Database;
 use crate::replicas::{compile, start_with_package};
-use crate::stored::Database;
 
 for_each_otp!(; long: modules_of_d994f9c7_still_call_their_bank, modules_of_6bcbdaee_still_call_their_bank);
 
@@ -21,7 +21,7 @@ fn modules_of_6bcbdaee_still_call_their_bank(otp: Otp) {
     let epmd = Epmd::beamline();
     let name = unique("bank");
     let port = free_port();
-    let database = Database::Sqlite(tempfile::tempdir().expect("a folder"));
+    let database = Database::sqlite();
     let arguments = ["--name", &name, "--cookie", "c", "--http-address", HOST, "--http-port", &port.to_string()];
     let _bank = Program::start("bank_6bcbdaee", epmd.port(), &arguments, &[("DATABASE_URL", &database.url())]);
     Program::wait_until_ready(HOST, port);

@@ -3,17 +3,14 @@
 use std::time::SystemTime;
 
 use serde_json::Value;
+use whole_clusters::bank::post;
 use whole_clusters::{DEADLINE, Epmd, HOST, Program, free_port, unique, wait_until};
 
-use super::load::{Load, post};
+use super::load::Load;
+use crate::common::Database;
 use crate::common::old_bank;
-use crate::stored::Database;
 
 const SHARDS: u64 = 256;
-
-fn sqlite() -> Database {
-    Database::Sqlite(tempfile::tempdir().expect("a folder"))
-}
 
 #[test]
 fn long_upgrade_from_d994f9c7_and_back_with_postgres() {
@@ -23,7 +20,7 @@ fn long_upgrade_from_d994f9c7_and_back_with_postgres() {
 
 #[test]
 fn long_upgrade_from_d994f9c7_and_back_with_sqlite() {
-    upgrade_and_roll_back("d994f9c7", &sqlite());
+    upgrade_and_roll_back("d994f9c7", &Database::sqlite());
 }
 
 #[test]
@@ -34,7 +31,7 @@ fn long_upgrade_from_6bcbdaee_and_back_with_postgres() {
 
 #[test]
 fn long_upgrade_from_6bcbdaee_and_back_with_sqlite() {
-    upgrade_and_roll_back("6bcbdaee", &sqlite());
+    upgrade_and_roll_back("6bcbdaee", &Database::sqlite());
 }
 
 #[test]
@@ -60,7 +57,7 @@ fn long_host_on_a_copy_forwards_to_6bcbdaee_with_sqlite() {
 fn forwards_with_postgres(commit: &str) {
     let test = format!("long_host_on_a_copy_forwards_to_{commit}_with_postgres");
     let Some(database) = Database::postgres(&test) else { return };
-    let Database::Postgres { server, .. } = &database else { unreachable!() };
+    let server = database.server();
     let copy = || {
         // A template must have no other sessions.
         server.execute(&[
@@ -77,10 +74,10 @@ fn forwards_with_postgres(commit: &str) {
 }
 
 fn forwards_with_sqlite(commit: &str) {
-    let database = sqlite();
-    let copy = sqlite();
+    let database = Database::sqlite();
+    let copy = Database::sqlite();
     host_on_a_copy_only_forwards(commit, &database, || {
-        database.sql(&format!("VACUUM INTO '{}'", copy.url().trim_start_matches("sqlite:")));
+        database.sql(&format!("VACUUM INTO '{}'", copy.file().display()));
         copy.url()
     });
     assert_eq!(sql(&copy, "SELECT count(*) FROM beamline_states"), ["0"]);

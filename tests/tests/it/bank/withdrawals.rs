@@ -7,11 +7,11 @@ use std::time::Duration;
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Json, Router, routing};
 use serde::Deserialize;
+use whole_clusters::bank::post;
 use whole_clusters::{DEADLINE, Epmd, HOST, Program, free_port, unique, wait_until};
 
-use super::load::post;
+use crate::common::Database;
 use crate::common::old_bank;
-use crate::stored::Database;
 
 const ACCOUNTS: u64 = 6;
 const OPENING: u64 = 100_000;
@@ -211,7 +211,7 @@ fn long_upgrade_from_6bcbdaee_and_back_keeps_jobs() -> beamline::Result<()> {
 
 #[test]
 fn withdrawals_are_paid_or_refunded_once_after_a_kill() -> beamline::Result<()> {
-    let mut bank = Bank::new(Database::Sqlite(tempfile::tempdir()?))?;
+    let mut bank = Bank::new(Database::sqlite())?;
     let port = free_port();
     let mut first = bank.start("bank", port);
     for account in 0..ACCOUNTS {

@@ -1,4 +1,7 @@
-//! Helpers for tests that connect an in-process Rust node to a BEAM node.
+//! Helpers for tests that connect an in-process Rust node to a BEAM node, and the fixtures for stored entities.
+
+pub(crate) mod database;
+mod host;
 
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
@@ -6,6 +9,9 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use whole_clusters::{Beam, DEADLINE};
+
+pub(crate) use self::database::Database;
+pub(crate) use self::host::{Host, start_node};
 
 /// Runs `work` in a process on the Rust node and returns its result.
 pub(crate) fn run_in_process<T, F, Fut>(runtime: &Runtime, node: &Node, work: F) -> T

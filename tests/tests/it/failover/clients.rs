@@ -8,11 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use whole_clusters::bank::{BankHost, post, send};
 use whole_clusters::{DEADLINE, wait_until};
 
-use super::cluster::Host;
 use super::history::{self, Action, Operation};
-use crate::bank::load::{post, send};
 
 /// Enough that each of three hosts has some.
 const ACCOUNTS: usize = 24;
@@ -85,7 +84,7 @@ struct QueuedRead {
 
 impl Clients {
     /// Starts one writer for each account, and waits until all of them are served.
-    pub(super) fn start(hosts: &[Host]) -> Clients {
+    pub(super) fn start(hosts: &[BankHost]) -> Clients {
         let shared = Shared {
             started: Instant::now(),
             addresses: Mutex::default(),
@@ -107,19 +106,19 @@ impl Clients {
         self.threads.push(std::thread::spawn(move || work(&shared)));
     }
 
-    pub(super) fn write_through(&self, hosts: &[Host]) {
-        *self.shared.addresses.lock().expect("not poisoned") = hosts.iter().map(Host::address).collect();
+    pub(super) fn write_through(&self, hosts: &[BankHost]) {
+        *self.shared.addresses.lock().expect("not poisoned") = hosts.iter().map(BankHost::address).collect();
     }
 
     /// Starts a reader for each node, which reads one account after another.
-    pub(super) fn read_through(&mut self, hosts: &[Host]) {
-        for address in hosts.iter().map(Host::address) {
+    pub(super) fn read_through(&mut self, hosts: &[BankHost]) {
+        for address in hosts.iter().map(BankHost::address) {
             self.spawn(move |shared| read(shared, &address, (0..ACCOUNTS).cycle()));
         }
     }
 
     /// Starts a reader for each account, so that the accounts that this node cannot reach do not hold up the others.
-    pub(super) fn read_all_through(&mut self, host: &Host) {
+    pub(super) fn read_all_through(&mut self, host: &BankHost) {
         for account in 0..ACCOUNTS {
             let address = host.address();
             self.spawn(move |shared| read(shared, &address, std::iter::repeat(account)));
@@ -127,13 +126,13 @@ impl Clients {
     }
 
     /// Freezes a node, and leaves only a few deposits in its sockets. Its kernel queues no more than 128 connections.
-    pub(super) fn freeze(&self, host: &Host) {
+    pub(super) fn freeze(&self, host: &BankHost) {
         self.shared.frozen().insert(host.address(), ACCOUNTS);
         host.program.signal("STOP");
     }
 
     /// Sends a read of each account to a frozen node, wakes it, and records its replies.
-    pub(super) fn read_while_waking(&self, host: &Host) {
+    pub(super) fn read_while_waking(&self, host: &BankHost) {
         let mut reads = Vec::new();
         for account in 0..ACCOUNTS {
             let start = self.now();

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use tempfile::TempDir;
+use whole_clusters::bank::BankHost;
 use whole_clusters::{DEADLINE, Epmd, HOST, Network, Postgres, Program, free_port, unique, wait_until};
 
 pub(super) const BANK: &str = "bank";
@@ -26,7 +26,7 @@ fn locate(program: &str) -> String {
 pub(super) fn start_postgres(test: &str) -> Option<Postgres> {
     let server = Postgres::start(test)?;
     server.use_plain_passwords();
-    server.execute(&["CREATE USER app PASSWORD 'hunter2'", "GRANT CREATE ON SCHEMA public TO app"]);
+    server.create_app_user();
     Some(server)
 }
 
@@ -38,53 +38,9 @@ pub(super) fn local_url(server: &Postgres) -> String {
     postgres_url("app", &format!("{HOST}:{}", server.port()))
 }
 
-/// Returns a folder, and the URL of a database in it.
-pub(super) fn sqlite() -> (TempDir, String) {
-    let folder = tempfile::tempdir().expect("a folder");
-    let url = format!("sqlite:{}", folder.path().join("bank.db").display());
-    (folder, url)
-}
-
-pub(super) struct Host {
-    pub(super) program: Program,
-    ip: String,
-    port: u16,
-}
-
-impl Host {
-    /// Starts a node on a machine of a test network.
-    pub(super) fn start_on(network: &Network, machine: usize, url: &str, flags: &[&str]) -> Host {
-        let ip = network.address(machine);
-        let name = format!("bank@{ip}");
-        let arguments = [&["--name", &name, "--cookie", "c"], flags].concat();
-        let variables = [("LIBCLUSTER_STRATEGY", "gossip"), ("DATABASE_URL", url)];
-        Host { program: Program::start_on((network, machine), &locate(BANK), &arguments, &variables), ip, port: 4000 }
-    }
-
-    pub(super) fn address(&self) -> String {
-        format!("{}:{}", self.ip, self.port)
-    }
-
-    pub(super) fn drain(&mut self) {
-        self.program.signal("TERM");
-        self.program.wait_for_success();
-    }
-
-    pub(super) fn wait_until_ready(&self) {
-        Program::wait_until_ready(&self.ip, self.port);
-    }
-
-    /// Returns the sum of the series with this name, or `None` if the node does not respond.
-    pub(super) fn metric(&self, name: &str) -> Option<u64> {
-        let (_, metrics) = Program::get_from(&self.ip, self.port, "/metrics").ok()?;
-        let series = metrics.lines().filter(|line| line.split(['{', ' ']).next() == Some(name));
-        series.map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
-    }
-}
-
 /// Nodes on loopback that find each other through their epmd.
 pub(super) struct Cluster {
-    pub(super) hosts: Vec<Host>,
+    pub(super) hosts: Vec<BankHost>,
     names: Vec<String>,
     url: String,
     flags: Vec<&'static str>,
@@ -125,29 +81,35 @@ impl Cluster {
         self.restart(index);
     }
 
-    fn spawn(&self, program: &str, name: &str, port: u16, flags: &[&str]) -> Host {
-        let http_port = port.to_string();
-        let common = ["--name", name, "--cookie", "c", "--http-address", HOST, "--http-port", &http_port];
-        let arguments = [&common, self.flags.as_slice(), flags].concat();
+    fn spawn(&self, program: &str, name: &str, port: u16, flags: &[&str]) -> BankHost {
+        let flags = [&["--name", name], self.flags.as_slice(), flags].concat();
         let variables = [("LIBCLUSTER_STRATEGY", "local_epmd"), ("DATABASE_URL", &self.url)];
-        let program = Program::start(&locate(program), self.epmd.port(), &arguments, &variables);
-        Host { program, ip: HOST.to_owned(), port }
+        BankHost::spawn_program(&locate(program), &self.epmd, port, &flags, &variables)
     }
 }
 
+/// Starts a bank on a machine of a test network.
+pub(super) fn start_on(network: &Network, machine: usize, url: &str, flags: &[&str]) -> BankHost {
+    let ip = network.address(machine);
+    let name = format!("bank@{ip}");
+    let arguments = [&["--name", &name, "--cookie", "c"], flags].concat();
+    let variables = [("LIBCLUSTER_STRATEGY", "gossip"), ("DATABASE_URL", url)];
+    BankHost { program: Program::start_on((network, machine), &locate(BANK), &arguments, &variables), ip, port: 4000 }
+}
+
 /// Starts a bank without a name or discovery, as in development.
-pub(super) fn start_alone(epmd: &Epmd, url: &str, port: u16) -> Host {
+pub(super) fn start_alone(epmd: &Epmd, url: &str, port: u16) -> BankHost {
     let variables = [("PORT", port.to_string()), ("DATABASE_URL", url.to_owned())];
     let variables = variables.each_ref().map(|(name, value)| (*name, value.as_str()));
-    Host { program: Program::start(&locate(BANK), epmd.port(), &[], &variables), ip: HOST.to_owned(), port }
+    BankHost::local(Program::start(&locate(BANK), epmd.port(), &[], &variables), port)
 }
 
 #[track_caller]
-pub(super) fn wait_for_even_shares(hosts: &[Host], kinds: u64) {
+pub(super) fn wait_for_even_shares(hosts: &[BankHost], kinds: u64) {
     let share = SHARDS / hosts.len() as u64;
     let even = kinds * share..=kinds * (share + 1);
     wait_until("each host has its share", 2 * DEADLINE, || {
-        let shards = Vec::from_iter(hosts.iter().map(|host| host.metric("beamline_entity_shards").unwrap_or(0)));
+        let shards = Vec::from_iter(hosts.iter().map(|host| host.metric_sum("beamline_entity_shards").unwrap_or(0)));
         let is_even = shards.iter().all(|count| even.contains(count));
         if is_even && shards.iter().sum::<u64>() == kinds * SHARDS { Ok(()) } else { Err(format!("{shards:?}")) }
     });

@@ -1,11 +1,13 @@
 //! Histories of deposits and reads through three hosts stay linearizable while hosts are evicted.
 
+use whole_clusters::bank::BankHost;
 use whole_clusters::{DEADLINE, Network, Postgres, Proxy, wait_until};
 
 use super::clients::Clients;
 use super::cluster::{
-    Cluster, EVICTIONS, Host, LONG_LEASE, local_url, postgres_url, sqlite, start_postgres, wait_for_even_shares,
+    Cluster, EVICTIONS, LONG_LEASE, local_url, postgres_url, start_on, start_postgres, wait_for_even_shares,
 };
+use crate::common::Database;
 
 /// Makes the role `suspect` wait with its writes to the leases while the table `holds` has a row. It locks no lease until then.
 const HOLD_LEASE_WRITES: &str = "
@@ -50,12 +52,12 @@ fn kill_and_freeze_with_postgres() {
 
 #[test]
 fn heavy_kill_and_freeze_with_sqlite() {
-    let (_folder, url) = sqlite();
-    let (mut cluster, clients) = start(&url);
+    let database = Database::sqlite();
+    let (mut cluster, clients) = start(&database.url());
     kill_and_replace(&mut cluster, &clients, 0);
 
     // A host that freezes while it writes keeps the file locked, so this one freezes while the test has the lock.
-    let file = rusqlite::Connection::open(url.trim_start_matches("sqlite:")).expect("the database");
+    let file = rusqlite::Connection::open(database.file()).expect("the database");
     wait_until("the test has the lock", DEADLINE, || file.execute_batch("BEGIN IMMEDIATE"));
     let silences = || cluster.hosts[2].program.log().matches("a host has been silent").count();
     let before = silences();
@@ -73,7 +75,7 @@ fn heavy_evictor_is_killed_during_its_takeover() {
     let test = "failover::histories::heavy_evictor_is_killed_during_its_takeover";
     let Some(server) = start_postgres(test) else { return };
     let (mut cluster, clients) = start(&local_url(&server));
-    let evictions = |host: &Host| host.program.log().matches("evicting a host").count();
+    let evictions = |host: &BankHost| host.program.log().matches("evicting a host").count();
     let before = Vec::from_iter(cluster.hosts.iter().map(evictions));
     clients.freeze(&cluster.hosts[0]);
     wait_until("a host evicts the frozen one", DEADLINE, || {
@@ -109,7 +111,7 @@ fn evict_living_host(network: &Network, server: &Postgres, set_held: impl Fn(&Pr
     let hosts = [(1, "suspect", &proxies[0]), (2, "app", &proxies[1]), (3, "app", &proxies[1])].map(
         |(machine, user, proxy)| {
             let url = postgres_url(user, &format!("{gateway}:{}", proxy.port()));
-            Host::start_on(network, machine, &url, &LONG_LEASE)
+            start_on(network, machine, &url, &LONG_LEASE)
         },
     );
     wait_for_even_shares(&hosts, 1);
@@ -118,7 +120,7 @@ fn evict_living_host(network: &Network, server: &Postgres, set_held: impl Fn(&Pr
     clients.read_through(&hosts[1..]);
     clients.read_all_through(&hosts[0]);
     clients.wait_for_all_accounts();
-    let evictions = || hosts[1..].iter().filter_map(|host| host.metric(EVICTIONS)).sum::<u64>();
+    let evictions = || hosts[1..].iter().filter_map(|host| host.metric_sum(EVICTIONS)).sum::<u64>();
     let before = evictions();
 
     for peer in [2, 3] {

@@ -23,7 +23,7 @@ fn tokens(server: &Postgres) -> Vec<String> {
 }
 
 fn total(cluster: &Cluster, metric: &str) -> u64 {
-    cluster.hosts.iter().map(|host| host.metric(metric).expect("the host should respond")).sum()
+    cluster.hosts.iter().map(|host| host.metric_sum(metric).expect("the host should respond")).sum()
 }
 
 /// Gives each core two threads that never wait.

@@ -3,12 +3,12 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use whole_clusters::bank::BankHost;
 use whole_clusters::{DEADLINE, Epmd, HOST, Network, Proxy, free_port, speed_target, wait_until};
 
 use super::clients::{Clients, try_deposit};
-use super::cluster::{
-    Cluster, Host, local_url, postgres_url, sqlite, start_alone, start_postgres, wait_for_even_shares,
-};
+use super::cluster::{Cluster, local_url, postgres_url, start_alone, start_on, start_postgres, wait_for_even_shares};
+use crate::common::Database;
 
 const AFTER_KILL: Duration = Duration::from_secs(2);
 const AFTER_SILENCE: Duration = Duration::from_secs(5);
@@ -20,8 +20,8 @@ const AFTER_PROMOTION: Duration = Duration::from_secs(6);
 const AFTERMATH: Duration = Duration::from_secs(2);
 
 fn with_each_store(test: &str, measure: impl Fn(&str, &str)) {
-    let (_folder, url) = sqlite();
-    measure("SQLite", &url);
+    let database = Database::sqlite();
+    measure("SQLite", &database.url());
     if let Some(server) = start_postgres(test) {
         measure("PostgreSQL", &local_url(&server));
     }
@@ -38,10 +38,10 @@ fn finish(clients: Clients, since: Duration) -> Duration {
 }
 
 /// The clients only call the other hosts, so that the figure does not depend on their own timeout.
-fn lose_first_host(hosts: &mut [Host], fault: impl FnOnce(&mut Host)) -> Duration {
+fn lose_first_host(hosts: &mut [BankHost], fault: impl FnOnce(&mut BankHost)) -> Duration {
     let clients = Clients::start(&hosts[1..]);
     // The gauge is only updated from time to time.
-    wait_until("the host has some of the accounts", DEADLINE, || match hosts[0].metric("beamline_entities") {
+    wait_until("the host has some of the accounts", DEADLINE, || match hosts[0].metric_sum("beamline_entities") {
         Some(1..) => Ok(()),
         count => Err(format!("{count:?}")),
     });
@@ -73,7 +73,7 @@ fn machine_vanishes() {
     let Some((network, server)) = Network::new(test, 121, 3).zip(start_postgres(test)) else { return };
     let proxy = Proxy::on(&network.address(254), server.port());
     let url = postgres_url("app", &format!("{}:{}", network.address(254), proxy.port()));
-    let mut hosts = [1, 2, 3].map(|machine| Host::start_on(&network, machine, &url, &[]));
+    let mut hosts = [1, 2, 3].map(|machine| start_on(&network, machine, &url, &[]));
     wait_for_even_shares(&hosts, 1);
     let wait = lose_first_host(&mut hosts, |_| network.cut(&[1]));
     speed_target("a host's machine vanishes, PostgreSQL", wait, AFTER_SILENCE);

@@ -2,7 +2,8 @@
 
 use whole_clusters::{Epmd, Program};
 
-use super::cluster::{FIXTURE, LONG_LEASE, local_url, sqlite, start_postgres};
+use super::cluster::{FIXTURE, LONG_LEASE, local_url, start_postgres};
+use crate::common::Database;
 
 fn run_repeatedly(url: &str) {
     let epmd = Epmd::beamline();
@@ -17,8 +18,8 @@ fn run_repeatedly(url: &str) {
 
 #[test]
 fn call_in_main_works_after_any_end_with_sqlite() {
-    let (_folder, url) = sqlite();
-    run_repeatedly(&url);
+    let database = Database::sqlite();
+    run_repeatedly(&database.url());
 }
 
 #[test]

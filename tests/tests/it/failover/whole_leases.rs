@@ -21,7 +21,7 @@ fn keeps_whole_lease(test: &str, program: &str, flags: &[&str]) {
     let since = clients.now();
     cluster.hosts[0].program.kill();
     clients.wait_for_all_accounts();
-    assert_eq!(cluster.hosts[1].metric(EVICTIONS), Some(0));
+    assert_eq!(cluster.hosts[1].metric_sum(EVICTIONS), Some(0));
     let wait = clients.now() - since;
     assert!(wait >= LEAST_WAIT, "its accounts were back after {wait:?}");
     clients.finish();

@@ -20,7 +20,7 @@ async fn move_running_jobs() -> Outcome<(LocalCluster, [Host; 2], String)> {
     }
     until("all jobs run", || first.outside.waiting() == 20).await;
     let second = Host::on(cluster.node("a2")?, &first.store, &first.outside).await?;
-    let moved = || names(20).into_iter().find(|id| second.agents.owner(id).as_ref() == Some(second.node.name()));
+    let moved = || names(20).into_iter().find(|id| second.entities.owner(id).as_ref() == Some(second.node.name()));
     until("an entity has moved", || moved().is_some()).await;
     let id = moved().ok_or("it has moved back")?;
     Ok((cluster, [first, second], id))
@@ -29,10 +29,10 @@ async fn move_running_jobs() -> Outcome<(LocalCluster, [Host; 2], String)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn job_goes_on_through_a_move_and_a_drain_and_can_be_cancelled() -> Outcome {
     let (_cluster, [first, second], moved) = move_running_jobs().await?;
-    second.agents.get(&moved).cancel("x".into()).timeout(DEADLINE).await?;
+    second.entities.get(&moved).cancel("x".into()).timeout(DEADLINE).await?;
     until("its former host has stopped it", || first.outside.waiting() == 19).await;
     let finish = async {
-        let has_moved = |id| second.agents.owner(id).as_ref() == Some(second.node.name());
+        let has_moved = |id| second.entities.owner(id).as_ref() == Some(second.node.name());
         until("all entities have moved", || names(20).into_iter().all(has_moved)).await;
         // This is longer than the new host would wait for a silent one.
         tokio::time::sleep(std::time::Duration::from_secs(4)).await;

@@ -10,43 +10,33 @@ mod stores;
 use std::sync::Arc;
 
 use beamline::stored::Store;
-use beamline::{EntitySet, Outcome, prelude::*, testing};
+use beamline::{Outcome, prelude::*, testing};
 use test_support::until_ok;
 use whole_clusters::DEADLINE;
 
-use self::agent::{Act, Agent, AgentClient, Outside};
+use self::agent::{Act, Agent};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_hours(1);
 
-struct Host {
-    node: Node,
-    store: Store,
-    agents: EntitySet<AgentClient>,
-    outside: Arc<Outside>,
-}
+type Host = crate::common::Host<Agent>;
 
 impl Host {
     async fn in_memory() -> Outcome<Host> {
         Host::on(testing::node().await?, &Store::memory(), &Arc::default()).await
     }
 
-    async fn on(node: Node, store: &Store, outside: &Arc<Outside>) -> Outcome<Host> {
-        let agents = node.host_with::<Agent>(Arc::clone(outside)).store(store.clone()).start().await?;
-        Ok(Host { node, store: store.clone(), agents, outside: Arc::clone(outside) })
-    }
-
     async fn start(&self, id: &str, name: &str, script: &[Act]) -> Outcome {
-        Ok(self.agents.get(id).start(vec![name.into()], script.into()).timeout(DEADLINE).await?)
+        Ok(self.entities.get(id).start(vec![name.into()], script.into()).timeout(DEADLINE).await?)
     }
 
     async fn lines_after(&self, time: Duration, id: &str) -> Outcome<Vec<String>> {
         self.store.skip_time(time).await;
-        Ok(self.agents.get(id).lines().await?)
+        Ok(self.entities.get(id).lines().await?)
     }
 
     async fn wait_for_lines(&self, id: &str, expected: &[&str]) {
-        until_ok(&format!("{id} has {expected:?}"), async || match self.agents.get(id).lines().await {
+        until_ok(&format!("{id} has {expected:?}"), async || match self.entities.get(id).lines().await {
             Ok(lines) if lines == expected => Ok(()),
             other => Err(other),
         })

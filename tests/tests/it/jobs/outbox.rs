@@ -8,7 +8,7 @@ use sqlx::{AnyConnection, Connection};
 use whole_clusters::HOST;
 
 use super::{Agent, Host};
-use crate::stored::Database;
+use crate::common::Database;
 
 async fn connect(url: &str) -> sqlx::Result<AnyConnection> {
     sqlx::any::install_default_drivers();
@@ -40,7 +40,7 @@ async fn committed_messages_run_in_order_past_a_refusal(host: &Host, db: &mut An
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_arrive_through_sqlite() -> Outcome {
-    let database = Database::Sqlite(tempfile::tempdir()?);
+    let database = Database::sqlite();
     let host = Host::on(testing::node().await?, &database.store(), &Arc::default()).await?;
     committed_messages_run_in_order_past_a_refusal(&host, &mut connect(&database.url()).await?).await
 }
@@ -50,7 +50,7 @@ async fn late_transaction_holds_up_no_host_and_arrives_once() -> Outcome {
     let Some(database) = Database::postgres("late_transaction_holds_up_no_host_and_arrives_once") else {
         return Ok(());
     };
-    let Database::Postgres { server, .. } = &database else { unreachable!() };
+    let server = database.server();
     let first = Host::on(testing::node().await?, &database.store(), &Arc::default()).await?;
     database.sql("CREATE USER shop PASSWORD 'hunter2'");
     let url = format!("postgres://shop:hunter2@{HOST}:{}/postgres?sslmode=disable", server.port());

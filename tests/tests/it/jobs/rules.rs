@@ -41,14 +41,14 @@ async fn job_names_the_time_of_its_retry() -> Outcome {
     host.start("a", "x", &[RetryInADay, Succeed]).await?;
     assert!(host.lines_after(24 * HOUR - MINUTE, "a").await?.is_empty());
     sleep(2 * MINUTE).await;
-    assert_eq!(host.agents.get("a").lines().await?, ["x: attempt 2"]);
+    assert_eq!(host.entities.get("a").lines().await?, ["x: attempt 2"]);
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn failed_request_starts_no_job() -> Outcome {
     let host = Host::in_memory().await?;
-    let agent = host.agents.get("a");
+    let agent = host.entities.get("a");
     assert!(agent.start_and_refuse().await.is_err());
     for (second, reason) in [("x", "another has that name"), ("\0", "NUL"), (&"y".repeat(256), "255")] {
         let error = agent.start(vec!["x".into(), second.into()], vec![Succeed]).await.expect_err("a bad name");
@@ -68,7 +68,7 @@ async fn failing_handler_keeps_the_result_and_the_name_through_a_restart() -> Ou
     sleep(SECOND).await;
     first.node.stop().await;
     let host = Host::on(testing::node().await?, &first.store, &first.outside).await?;
-    host.agents.get("a").cancel("x".into()).timeout(MINUTE).await?;
+    host.entities.get("a").cancel("x".into()).timeout(MINUTE).await?;
     assert!(host.start("a", "x", &[Succeed]).await.is_err());
     assert_eq!(host.lines_after(HOUR, "a").await?, ["x: attempt 1"]);
     assert_eq!(host.outside.starts().len(), 1);
@@ -78,7 +78,7 @@ async fn failing_handler_keeps_the_result_and_the_name_through_a_restart() -> Ou
 #[tokio::test(start_paused = true)]
 async fn backlog_keeps_its_limit_and_delays_no_other_work() -> Outcome {
     let host = Host::in_memory().await?;
-    let agent = host.agents.get("a");
+    let agent = host.entities.get("a");
     agent.start(names(1100), vec![Wait]).await?;
     agent.start_echo("other".into(), 1.into()).await?;
     sleep(SECOND).await;
@@ -87,21 +87,21 @@ async fn backlog_keeps_its_limit_and_delays_no_other_work() -> Outcome {
     sleep(SECOND).await;
     assert_eq!(host.outside.waiting(), 20);
     assert_eq!(agent.lines().await?, ["echo: true", "renewed", "999: Cancelled false"]);
-    assert_eq!(host.agents.erase("a").await.map_err(|error| error.kind()), Err(EraseErrorKind::MessagesWaiting));
+    assert_eq!(host.entities.erase("a").await.map_err(|error| error.kind()), Err(EraseErrorKind::MessagesWaiting));
     Ok(())
 }
 
 #[tokio::test(start_paused = true)]
 async fn slow_entity_does_not_keep_the_slots_from_others() -> Outcome {
     let host = Host::in_memory().await?;
-    let slow = host.agents.get("slow");
+    let slow = host.entities.get("slow");
     slow.start(names(100), vec![Wait]).await?;
     tokio::spawn(slow.dawdle(2 * MINUTE).timeout(HOUR));
     sleep(SECOND).await;
     host.outside.gate.send_replace(true);
     host.start("quick", "x", &[Succeed]).await?;
     sleep(3 * SECOND).await;
-    assert_eq!(host.agents.get("quick").lines().await?, ["x: attempt 1"]);
+    assert_eq!(host.entities.get("quick").lines().await?, ["x: attempt 1"]);
     sleep(2 * MINUTE).await;
     assert_eq!(slow.lines().await?.len(), 100);
     assert_eq!(host.outside.starts().len(), 101);

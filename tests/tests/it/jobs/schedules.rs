@@ -9,10 +9,10 @@ use super::{HOUR, Host, MINUTE};
 #[tokio::test(start_paused = true)]
 async fn series_does_not_drift_although_each_run_takes_time() -> Outcome {
     let host = Host::in_memory().await?;
-    host.agents.get("a").repeat(24 * HOUR, false).await?;
+    host.entities.get("a").repeat(24 * HOUR, false).await?;
     let expected = Vec::from_iter((1..=30).map(|day| (day * 24 * 60).to_string()));
     assert_eq!(host.lines_after(30 * 24 * HOUR, "a").await?, expected);
-    host.agents.get("a").cancel("series".into()).await?;
+    host.entities.get("a").cancel("series".into()).await?;
     assert_eq!(host.lines_after(30 * 24 * HOUR, "a").await?, expected);
     Ok(())
 }
@@ -20,11 +20,11 @@ async fn series_does_not_drift_although_each_run_takes_time() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn series_runs_once_after_downtime_and_before_the_next_call() -> Outcome {
     let host = Host::in_memory().await?;
-    host.agents.get("a").repeat(HOUR, false).await?;
+    host.entities.get("a").repeat(HOUR, false).await?;
     host.store.advance_clock(330 * MINUTE);
-    assert_eq!(host.agents.get("a").lines().await?, ["330"]);
+    assert_eq!(host.entities.get("a").lines().await?, ["330"]);
     host.store.advance_clock(30 * MINUTE);
-    assert_eq!(host.agents.get("a").lines().await?, ["330", "360"]);
+    assert_eq!(host.entities.get("a").lines().await?, ["330", "360"]);
     Ok(())
 }
 
@@ -36,7 +36,7 @@ async fn series_outlasts_runs_that_are_given_up() -> Outcome {
     ] {
         let host = Host::in_memory().await?;
         host.outside.failures.store(5, Relaxed);
-        host.agents.get("a").repeat(HOUR, has_handler).await?;
+        host.entities.get("a").repeat(HOUR, has_handler).await?;
         assert_eq!(host.lines_after(4 * HOUR, "a").await?, expected);
         assert_eq!(Vec::from_iter(host.failed().await?.into_iter().map(|task| task.name)), parked);
     }
@@ -47,7 +47,7 @@ async fn series_outlasts_runs_that_are_given_up() -> Outcome {
 async fn alarm_has_its_own_timeout() -> Outcome {
     let host = Host::in_memory().await?;
     for minutes in [2, 4] {
-        host.agents.get("a").set_slow(minutes * MINUTE).await?;
+        host.entities.get("a").set_slow(minutes * MINUTE).await?;
         host.store.skip_time(Duration::ZERO).await;
     }
     assert_eq!(host.lines_after(HOUR, "a").await?, ["slept", "gave up: it did not finish within 180s"]);
@@ -58,7 +58,7 @@ async fn alarm_has_its_own_timeout() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn period_of_zero_fails_its_request() -> Outcome {
     let host = Host::in_memory().await?;
-    let error = host.agents.get("a").repeat(Duration::ZERO, false).await.expect_err("no period");
+    let error = host.entities.get("a").repeat(Duration::ZERO, false).await.expect_err("no period");
     assert!(error.to_string().contains("period"), "{error}");
     Ok(())
 }
@@ -66,7 +66,7 @@ async fn period_of_zero_fails_its_request() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn skipping_a_month_waits_for_no_poll() -> Outcome {
     let host = Host::in_memory().await?;
-    host.agents.get("a").subscribe().await?;
+    host.entities.get("a").subscribe().await?;
     let started = tokio::time::Instant::now();
     assert_eq!(host.lines_after(30 * 24 * HOUR + MINUTE, "a").await?.len(), 31);
     assert!(started.elapsed() < Duration::from_millis(50), "{:?}", started.elapsed());

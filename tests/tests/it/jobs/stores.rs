@@ -9,7 +9,7 @@ use whole_clusters::{DEADLINE, Epmd, Program, Site, wait_until};
 
 use super::agent::Act::*;
 use super::{Host, names};
-use crate::stored::{Database, start_node};
+use crate::common::{Database, start_node};
 
 async fn run_suite(database: Option<Database>) -> Outcome {
     let Some(database) = database else { return Ok(()) };
@@ -24,12 +24,12 @@ async fn run_suite(database: Option<Database>) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn suite_passes_in_memory() -> Outcome {
-    run_suite(Some(Database::Memory(Default::default()))).await
+    run_suite(Some(Database::memory())).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn suite_passes_with_sqlite() -> Outcome {
-    run_suite(Some(Database::Sqlite(tempfile::tempdir()?))).await
+    run_suite(Some(Database::sqlite())).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,12 +40,12 @@ async fn suite_passes_with_postgres() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn heavy_fan_out_beyond_a_page_runs_each_job_once() -> Outcome {
     let postgres = Database::pooled("heavy_fan_out_beyond_a_page_runs_each_job_once");
-    for database in postgres.into_iter().chain([Database::Sqlite(tempfile::tempdir()?)]) {
+    for database in postgres.into_iter().chain([Database::sqlite()]) {
         let host = Host::on(beamline::testing::node().await?, &database.store(), &Arc::default()).await?;
-        host.agents.get("a").start(names(1100), vec![Succeed]).timeout(DEADLINE).await?;
+        host.entities.get("a").start(names(1100), vec![Succeed]).timeout(DEADLINE).await?;
         for count in (100..=1100).step_by(100) {
             until_async("results arrive", async || {
-                host.agents.get("a").lines().await.is_ok_and(|lines| lines.len() >= count)
+                host.entities.get("a").lines().await.is_ok_and(|lines| lines.len() >= count)
             })
             .await;
         }
@@ -56,7 +56,7 @@ async fn heavy_fan_out_beyond_a_page_runs_each_job_once() -> Outcome {
 }
 
 async fn name_is_in_use_until_the_result(host: &Host) -> Outcome {
-    let agent = host.agents.get("names");
+    let agent = host.entities.get("names");
     // The second request runs before the first is committed.
     let results = tokio::join!(biased; host.start("names", "x", &[Wait]), agent.start_echo("x".into(), 1.into()));
     assert!(matches!(results, (Ok(()), Err(_))), "{results:?}");
@@ -75,7 +75,7 @@ async fn values_arrive_as_they_are(host: &Host) -> Outcome {
     let id = format!("' \"\n{}", "é".repeat(510));
     let terms: [Term; 3] = [(atom("error"), atom("timeout")).into(), atom("nil").into(), (1.5, "\0").into()];
     for (name, term) in ["", "{\"a\", \\}", &"n".repeat(255)].into_iter().zip(terms) {
-        host.agents.get(&id).start_echo(name.into(), term).await?;
+        host.entities.get(&id).start_echo(name.into(), term).await?;
     }
     host.wait_for_lines(&id, &["echo: true"; 3]).await;
     Ok(())
@@ -83,7 +83,7 @@ async fn values_arrive_as_they_are(host: &Host) -> Outcome {
 
 async fn renewed_alarm_keeps_its_time_after_a_failure(host: &Host) -> Outcome {
     host.outside.failures.store(1, Relaxed);
-    host.agents.get("subscriber").subscribe().await?;
+    host.entities.get("subscriber").subscribe().await?;
     host.wait_for_lines("subscriber", &["renewed"]).await;
     // A second run would be due before this result.
     host.start("subscriber", "x", &[Fail, Succeed]).await?;

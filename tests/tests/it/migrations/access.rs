@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use beamline::stored::internal::POSTGRES_STEPS;
 
 use super::bank::Bank;
-use super::database::{Database, Engine, open};
+use super::database::{Engine, open};
+use crate::common::Database;
 
 const ROLES: &str = "CREATE ROLE visitor; CREATE ROLE backup; CREATE ROLE \"Report; Team\"";
 
@@ -89,13 +90,13 @@ fn steps_change_nobodys_access() {
         println!("after step {done}, by a superuser: {by_superuser}");
         let database = engine.empty();
         database.run(&POSTGRES_STEPS[..done].concat());
-        database.run_as_admin(LOCK_DOWN);
+        database.sql(LOCK_DOWN);
         if done == 2 {
             database.run(TUNE_STEP_2);
         }
         let before = catalog(&database);
         if by_superuser {
-            database.run_as_admin(&engine.printed_steps(done));
+            database.sql(&engine.printed_steps(done));
         } else {
             open(&database.url()).expect("the store should open");
         }
@@ -112,7 +113,7 @@ fn steps_that_run_again_keep_settings_and_comments() {
     engine.server().execute(&[ROLES]);
     let database = engine.empty();
     open(&database.url()).expect("the store should open");
-    database.run_as_admin(LOCK_DOWN);
+    database.sql(LOCK_DOWN);
     database.run(TUNE_STEP_2);
     database.run("COMMENT ON TABLE beamline_store_v1 IS 'team 7''s'");
     database.run("CREATE FUNCTION beamline_theirs_v2() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 1; END'");

@@ -4,14 +4,12 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::Command;
 
+use whole_clusters::bank::{BankHost, post, send};
 use whole_clusters::{DEADLINE, Epmd, HOST, Program, free_port, path, unique, wait_until};
 
-use crate::bank::load::{post, send};
-
 pub(super) struct Bank {
-    pub(super) program: Program,
+    pub(super) host: BankHost,
     name: String,
-    port: u16,
     epmd: Epmd,
 }
 
@@ -33,7 +31,7 @@ impl Bank {
         command.current_dir(folder).env_clear().env("DATABASE_URL", url).env("BEAMLINE_HTTP_ADDRESS", HOST);
         command.env("ERL_EPMD_PORT", epmd.port().to_string()).env("PORT", port.to_string());
         command.args(["--name", &name, "--cookie", "c"]);
-        Bank { program: Program::spawn(command), name, port, epmd }
+        Bank { host: BankHost::local(Program::spawn(command), port), name, epmd }
     }
 
     #[track_caller]
@@ -44,8 +42,8 @@ impl Bank {
     #[track_caller]
     pub(super) fn ready(mut self) -> Bank {
         wait_until("the bank is ready", DEADLINE, || {
-            self.program.assert_running();
-            match Program::get(self.port, "/readyz") {
+            self.host.program.assert_running();
+            match Program::get(self.host.port, "/readyz") {
                 Ok((status, _)) if status.contains(" 200 ") => Ok(()),
                 other => Err(format!("{other:?}")),
             }
@@ -53,23 +51,16 @@ impl Bank {
         self
     }
 
-    /// Lets the node drain, which frees its lease.
     #[track_caller]
-    pub(super) fn stop(mut self) {
-        self.program.signal("TERM");
-        self.program.wait_for_success();
-    }
-
-    #[track_caller]
-    pub(super) fn wait_for_log(&self, text: &str) {
-        wait_until(text, DEADLINE, || self.program.log().contains(text).then_some(()).ok_or("not logged"));
+    pub(super) fn stop(self) {
+        self.host.stop();
     }
 
     /// Repeats a request under its key while the bank is unavailable, and returns the status and the body.
     #[track_caller]
     pub(super) fn post(&self, route: &str, key: &str, body: &str) -> (u16, String) {
         let mut reply = None;
-        wait_until("the bank answers", DEADLINE, || match post(&self.address(), route, key, body, DEADLINE) {
+        wait_until("the bank answers", DEADLINE, || match post(&self.host.address(), route, key, body, DEADLINE) {
             failure @ (Ok((503, _)) | Err(_)) => Err(format!("{failure:?}")),
             Ok(response) => {
                 reply = Some(response);
@@ -88,7 +79,7 @@ impl Bank {
     #[track_caller]
     pub(super) fn wait_for_balance(&self, account: &str, cents: u64) {
         wait_until(&format!("{account} has {cents}"), DEADLINE, || {
-            match Program::get(self.port, &format!("/accounts/{account}")) {
+            match Program::get(self.host.port, &format!("/accounts/{account}")) {
                 Ok((_, body)) if body == balance(cents).1 => Ok(()),
                 other => Err(format!("{other:?}")),
             }
@@ -98,7 +89,7 @@ impl Bank {
     /// Returns the first lines of the account's events after a cursor, without the empty ones.
     pub(super) fn events(&self, account: &str, cursor: &str, lines: usize) -> Vec<String> {
         let request = format!("GET /accounts/{account}/events");
-        let stream = send(&self.address(), &request, &format!("Last-Event-ID: {cursor}"), "", DEADLINE);
+        let stream = send(&self.host.address(), &request, &format!("Last-Event-ID: {cursor}"), "", DEADLINE);
         let response = BufReader::new(stream.expect("the bank should listen")).lines().map_while(Result::ok);
         // The server sends a comment when it has had no event for a while.
         let body = response.skip_while(|line| !line.is_empty()).take_while(|line| !line.starts_with(':'));
@@ -112,10 +103,6 @@ impl Bank {
         let output = Program::run("beamline", self.epmd.port(), &[&first, rest].concat());
         assert!(output.status.success(), "{output:?}");
         serde_json::from_slice(&output.stdout).unwrap_or_default()
-    }
-
-    fn address(&self) -> String {
-        format!("{HOST}:{}", self.port)
     }
 }
 

@@ -1,16 +1,15 @@
 //! New databases, and what their catalogues say about the schema.
 
-use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, SystemTime};
 
 use beamline::ErrorChain;
 use beamline::stored::Store;
 use beamline::stored::internal::{IfMissing, POSTGRES_STEPS, SQLITE_STEPS, backend};
-use rusqlite::Connection;
-use rusqlite::types::Value;
-use tempfile::TempDir;
-use whole_clusters::{DEADLINE, HOST, Postgres, Program};
+use whole_clusters::{Postgres, Program};
+
+use crate::common::database::{Database, Route};
 
 /// The tables of schema 1.
 pub(super) const TABLES: [&str; 7] = ["store", "leases", "fences", "states", "events", "keys", "tasks"];
@@ -32,17 +31,8 @@ const POSTGRES_SCHEMA: &str = r"
 const SQLITE_SCHEMA: &str = "SELECT replace(coalesce(sql, name), char(13), '') FROM sqlite_schema WHERE tbl_name LIKE 'beamline%' ORDER BY name";
 
 pub(super) enum Engine {
-    Postgres(Postgres),
+    Postgres(Arc<Postgres>),
     Sqlite,
-}
-
-pub(super) enum Database<'a> {
-    /// The user `app` owns it.
-    Postgres {
-        server: &'a Postgres,
-        name: String,
-    },
-    Sqlite(TempDir),
 }
 
 impl Engine {
@@ -50,10 +40,10 @@ impl Engine {
     pub(super) fn postgres(test: &str) -> Option<Engine> {
         let server = Postgres::start(test)?;
         server.execute(&["CREATE USER app PASSWORD 'hunter2'", "CREATE USER guest PASSWORD 'hunter2'"]);
-        Some(Engine::Postgres(server))
+        Some(Engine::Postgres(Arc::new(server)))
     }
 
-    pub(super) fn server(&self) -> &Postgres {
+    pub(super) fn server(&self) -> &Arc<Postgres> {
         let Engine::Postgres(server) = self else { panic!("SQLite has no server") };
         server
     }
@@ -96,14 +86,14 @@ impl Engine {
         String::from_utf8(output.stdout).expect("text")
     }
 
-    pub(super) fn empty(&self) -> Database<'_> {
+    pub(super) fn empty(&self) -> Database {
         match self {
             Engine::Postgres(_) => self.with_encoding("UTF8"),
-            Engine::Sqlite => Database::Sqlite(tempfile::tempdir().expect("a folder")),
+            Engine::Sqlite => Database::sqlite(),
         }
     }
 
-    pub(super) fn with_encoding(&self, encoding: &str) -> Database<'_> {
+    pub(super) fn with_encoding(&self, encoding: &str) -> Database {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("test{}", COUNT.fetch_add(1, Relaxed));
         let server = self.server();
@@ -113,11 +103,11 @@ impl Engine {
             // Before version 15, everyone has this right.
             "REVOKE CREATE ON SCHEMA public FROM PUBLIC; GRANT CREATE ON SCHEMA public TO app",
         ]);
-        Database::Postgres { server, name }
+        Database::Postgres { server: Arc::clone(server), name, route: Route::Direct }
     }
 
     /// Returns a copy of the store that commit d994f9c7 has written.
-    pub(super) fn fixture(&self) -> Database<'_> {
+    pub(super) fn fixture(&self) -> Database {
         let database = self.empty();
         match self {
             Engine::Postgres(_) => database.run(include_str!("d994f9c7/postgres.sql")),
@@ -127,7 +117,7 @@ impl Engine {
     }
 
     /// Returns a copy of the store that commit 6bcbdaee has written.
-    pub(super) fn fixture_with_jobs(&self) -> Database<'_> {
+    pub(super) fn fixture_with_jobs(&self) -> Database {
         const DUMP: &str = include_str!("6bcbdaee/postgres.sql");
         const LZ4: &str =
             "SELECT 1 FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)";
@@ -151,42 +141,7 @@ impl Engine {
     }
 }
 
-impl Database<'_> {
-    pub(super) fn url(&self) -> String {
-        self.url_of("app")
-    }
-
-    pub(super) fn url_of(&self, user: &str) -> String {
-        match self {
-            Database::Postgres { server, name } => format!("postgres://{user}:hunter2@{HOST}:{}/{name}", server.port()),
-            Database::Sqlite(_) => format!("sqlite:{}", self.file().display()),
-        }
-    }
-
-    pub(super) fn file(&self) -> PathBuf {
-        let Database::Sqlite(folder) = self else { panic!("only SQLite has a file") };
-        folder.path().join("test.db")
-    }
-
-    /// Runs statements as the owner, the way that `psql` and `sqlite3` run a file: without a transaction around them.
-    #[track_caller]
-    pub(super) fn run(&self, script: &str) {
-        match self {
-            Database::Postgres { server, .. } => {
-                std::fs::write(server.folder().join("script.sql"), script).expect("the file should be written");
-                make_readable(&server.folder().join("script.sql"));
-                self.rows(r"\include script.sql");
-            }
-            Database::Sqlite(_) => connect(&self.file()).execute_batch(script).expect("valid statements"),
-        }
-    }
-
-    #[track_caller]
-    pub(super) fn run_as_admin(&self, statements: &str) {
-        let Database::Postgres { server, name } = self else { panic!("SQLite has no users") };
-        server.execute(&[&format!(r"\connect {name}"), statements]);
-    }
-
+impl Database {
     /// Moves the times of a fixture's keys and tasks, as if its node had been killed this long ago.
     pub(super) fn set_age(&self, age: Duration) {
         let killed = (SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970") - age).as_millis();
@@ -203,19 +158,6 @@ impl Database<'_> {
         assert_eq!(self.rows("SELECT count(*) FROM pg_proc WHERE proname LIKE 'beamline%'"), ["0"]);
     }
 
-    /// Runs a query as the owner, and returns its rows with `|` between the columns.
-    #[track_caller]
-    pub(super) fn rows(&self, query: &str) -> Vec<String> {
-        match self {
-            Database::Postgres { server, name } => {
-                let connect = format!(r"\connect {name}");
-                let output = server.execute(&[r"\set QUIET on", &connect, r"\encoding UTF8", "SET ROLE app", query]);
-                output.lines().map(str::to_owned).collect()
-            }
-            Database::Sqlite(_) => sqlite_rows(&connect(&self.file()), query).expect("a valid query"),
-        }
-    }
-
     pub(super) fn schema(&self) -> Vec<String> {
         self.rows(if matches!(self, Database::Sqlite(_)) { SQLITE_SCHEMA } else { POSTGRES_SCHEMA })
     }
@@ -226,7 +168,7 @@ impl Database<'_> {
             Database::Postgres { .. } => {
                 "SELECT substring(obj_description('beamline_store_v1'::regclass) FROM '^Beamline schema (.*)')"
             }
-            Database::Sqlite(_) => "SELECT max(number) FROM beamline_steps_v1",
+            _ => "SELECT max(number) FROM beamline_steps_v1",
         });
         rows[0].parse().expect("a number")
     }
@@ -246,36 +188,4 @@ pub(super) fn open(url: &str) -> Result<String, String> {
     let store = Store::from_url(url).expect("a valid URL");
     let identity = whole_clusters::unique("store").replace(['_', '@', '.'], "-");
     runtime.block_on(backend(&store).open(IfMissing::Create(identity))).map_err(|error| ErrorChain(&error).to_string())
-}
-
-pub(super) fn connect(file: &Path) -> Connection {
-    let connection = Connection::open(file).expect("the file should open");
-    connection.busy_timeout(DEADLINE).expect("a valid timeout");
-    connection
-}
-
-pub(super) fn sqlite_rows(connection: &Connection, query: &str) -> rusqlite::Result<Vec<String>> {
-    let mut statement = connection.prepare(query)?;
-    let width = statement.column_count();
-    let mut rows = statement.query([])?;
-    let mut lines = Vec::new();
-    while let Some(row) = rows.next()? {
-        let mut columns = Vec::new();
-        for index in 0..width {
-            columns.push(match row.get(index)? {
-                Value::Null => String::new(),
-                Value::Text(text) => text,
-                Value::Integer(number) => number.to_string(),
-                other => format!("{other:?}"),
-            });
-        }
-        lines.push(columns.join("|"));
-    }
-    Ok(lines)
-}
-
-/// Under root, the server's programs run as another user.
-fn make_readable(file: &Path) {
-    let mode = std::os::unix::fs::PermissionsExt::from_mode(0o644);
-    std::fs::set_permissions(file, mode).expect("the mode should change");
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 use whole_clusters::{DEADLINE, wait_until};
 
 use super::bank::{Bank, balance};
-use super::database::{Database, Engine, open};
+use super::database::{Engine, open};
+use crate::common::Database;
 
 const ZOE: &str = "zo%C3%AB%20%22%E2%98%83%22";
 const MAX_BALANCE: u64 = (1 << 53) - 1;
@@ -64,7 +65,7 @@ fn upgrade_keeps_every_row_column_and_view(engine: &Engine) {
 }
 
 /// Returns the fixture as if its node had been killed this long ago.
-fn fixture_of_age(engine: &Engine, age: Duration) -> Database<'_> {
+fn fixture_of_age(engine: &Engine, age: Duration) -> Database {
     let database = engine.fixture();
     database.set_age(age);
     database

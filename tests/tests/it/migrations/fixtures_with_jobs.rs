@@ -6,7 +6,8 @@ use beamline::stored::internal::{POSTGRES_STEPS, SQLITE_STEPS};
 use whole_clusters::{DEADLINE, Program, wait_until};
 
 use super::bank::{Bank, balance};
-use super::database::{Database, Engine, open};
+use super::database::{Engine, open};
+use crate::common::Database;
 
 const PROGRAM: &str = "bank_6bcbdaee";
 

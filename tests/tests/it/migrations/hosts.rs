@@ -5,7 +5,8 @@ use std::sync::Barrier;
 use whole_clusters::{DEADLINE, wait_until};
 
 use super::bank::Bank;
-use super::database::{Database, Engine, open};
+use super::database::{Engine, open};
+use crate::common::Database;
 
 const HOSTS: usize = 6;
 
@@ -72,12 +73,12 @@ fn kill_host_during(database: &Database, tag: &str) {
         END $$;
         CREATE EVENT TRIGGER hang ON ddl_command_end WHEN TAG IN ('{tag}') EXECUTE FUNCTION hang()"
     );
-    database.run_as_admin(&trigger);
+    database.sql(&trigger);
     let mut bank = Bank::spawn(&database.url());
     wait_until("the step is half done", DEADLINE, || {
         (database.rows("SELECT is_called FROM commands") == ["t"]).then_some(()).ok_or("it has not begun")
     });
-    bank.program.kill();
+    bank.host.program.kill();
 }
 
 /// The server does not notice that the host is gone, so its backend keeps the lock until the statement times out.
@@ -120,7 +121,7 @@ fn next_host_migrates_an_sqlite_file_after_a_kill() {
     wait_until("the log has half a transaction", DEADLINE, || {
         log.metadata().is_ok_and(|log| log.len() > 1_000_000).then_some(()).ok_or("it is shorter")
     });
-    bank.program.kill();
+    bank.host.program.kill();
 
     database.run("DROP TRIGGER hang");
     assert_eq!(database.rows("SELECT name FROM sqlite_schema ORDER BY name"), ["ballast", "beamline_steps_v1"]);

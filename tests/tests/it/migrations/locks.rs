@@ -1,6 +1,7 @@
 //! A migration neither waits for the hosts of d994f9c7 and other transactions, nor makes their commits wait.
 
-use super::database::{Engine, TABLES, connect, open, sqlite_rows};
+use super::database::{Engine, TABLES, open};
+use crate::common::database::{connect, sqlite_rows};
 
 /// Returns the statement with which a host of d994f9c7 commits an account with an event, a key and an alarm.
 fn old_commit(account: &str, shard: u16) -> String {

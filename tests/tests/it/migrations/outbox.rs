@@ -2,7 +2,8 @@
 
 use beamline::stored::internal::POSTGRES_STEPS;
 
-use super::database::{Database, Engine, open};
+use super::database::{Engine, open};
+use crate::common::Database;
 
 const RESTART: &str = "ALTER SEQUENCE beamline_outbox_numbers_v1 RESTART";
 
@@ -56,8 +57,8 @@ fn outbox_still_works_with_an_owner_that_can_only_insert() {
     let database = engine.empty();
     database.run(&POSTGRES_STEPS[..2].concat());
     database.run("GRANT INSERT ON beamline_tasks_v1 TO guest; GRANT USAGE ON beamline_outbox_numbers_v1 TO guest");
-    database.run_as_admin("ALTER FUNCTION beamline_send_v1 OWNER TO guest");
-    database.run_as_admin(&engine.printed_steps(2));
+    database.sql("ALTER FUNCTION beamline_send_v1 OWNER TO guest");
+    database.sql(&engine.printed_steps(2));
     database.run(&["a", "b"].map(send).concat());
     assert_eq!(queue(&database), "ab");
 }

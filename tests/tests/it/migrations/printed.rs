@@ -122,13 +122,13 @@ fn host_without_the_right_names_the_command() {
     let Some(engine) = Engine::postgres("host_without_the_right_names_the_command") else { return };
     let may_create = engine.fixture();
     // That is not enough, since only the owner of the tables can record the number.
-    may_create.run_as_admin("GRANT CREATE ON SCHEMA public TO guest");
+    may_create.sql("GRANT CREATE ON SCHEMA public TO guest");
     for (database, done) in [(engine.empty(), 0), (engine.fixture(), 1), (may_create, 1)] {
         database.run(GRANT_ROWS);
         let before = database.schema();
         let refused = Bank::spawn(&database.url_of("guest"));
-        refused.wait_for_log(&format!("`beamline stored schema postgres --after {done}`"));
-        assert!(!refused.program.log().contains("waiting"), "{}", refused.program.log());
+        refused.host.wait_for_log(&format!("`beamline stored schema postgres --after {done}`"));
+        assert!(!refused.host.program.log().contains("waiting"), "{}", refused.host.program.log());
         assert_eq!(database.schema(), before);
 
         database.run(&engine.printed_steps(done));

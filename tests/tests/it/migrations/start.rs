@@ -10,7 +10,8 @@ use tracing::instrument::WithSubscriber;
 use whole_clusters::{DEADLINE, Epmd, unique};
 
 use super::bank::{Bank, balance};
-use super::database::{Engine, connect, open, sqlite_rows};
+use super::database::{Engine, open};
+use crate::common::database::{connect, sqlite_rows};
 
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Counter(u64);
@@ -29,11 +30,11 @@ fn app_waits_for_a_late_database() {
     let database = engine.empty();
     engine.server().stop();
     let bank = Bank::spawn(&database.url());
-    bank.wait_for_log("s for the database");
+    bank.host.wait_for_log("s for the database");
     engine.server().resume();
     let bank = bank.ready();
     bank.assert_commits("ada");
-    assert!(!bank.program.log().contains("hunter2"));
+    assert!(!bank.host.program.log().contains("hunter2"));
 }
 
 /// A team's migration has the lock for as long as its transaction is open.
@@ -44,7 +45,7 @@ fn heavy_app_waits_for_another_migration() {
     let database = engine.empty();
     database.run(&format!("BEGIN; {} PREPARE TRANSACTION 'steps'", engine.printed_steps(0)));
     let bank = Bank::spawn(&database.url());
-    bank.wait_for_log("s for the database");
+    bank.host.wait_for_log("s for the database");
     database.run("COMMIT PREPARED 'steps'");
     bank.ready().assert_commits("ada");
 }
@@ -93,7 +94,7 @@ fn existing_store_in_another_encoding_works_with_a_warning() {
     // That encoding has no snowman.
     database.run(&include_str!("d994f9c7/postgres.sql").replace('☃', "x"));
     let bank = Bank::start(&database.url());
-    bank.wait_for_log("has the encoding LATIN1");
+    bank.host.wait_for_log("has the encoding LATIN1");
     bank.wait_for_balance("erin", 7);
     bank.assert_commits("ren%C3%A9e");
     assert_eq!(database.number(), engine.last_step());
@@ -122,7 +123,7 @@ fn existing_file_named_memory_is_kept() -> Outcome {
     let file = folder.path().join(":memory:");
     std::fs::copy(Engine::Sqlite.fixture().file(), &file)?;
     let bank = Bank::spawn_in(folder.path(), "sqlite::memory:").ready();
-    bank.wait_for_log("exists and is used");
+    bank.host.wait_for_log("exists and is used");
     assert_eq!(bank.post("ada/deposits", "new", r#"{"cents": 1}"#), balance(666));
     bank.stop();
     let states = sqlite_rows(&connect(&file), "SELECT state FROM beamline_states WHERE id = 'ada'")?;

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use beamline::stored::internal::POSTGRES_STEPS;
 use tempfile::TempDir;
+use whole_clusters::bank::{BankHost, wait_until_balanced};
 use whole_clusters::{DEADLINE, Epmd, Postgres, free_port, skip, wait_until};
 
-use super::host::{Host, wait_until_balanced};
 use super::servers::{self, MAIN, balances, succeed, url};
 
 const PAGE: &str = include_str!("../../../../docs/deploy/storage.md");
@@ -54,7 +54,7 @@ impl<'a> Backup<'a> {
 
 /// Checks a host after the restore of a backup in which `ada` has 1 from the key `before`.
 #[track_caller]
-fn assert_restored(host: &Host) {
+fn assert_restored(host: &BankHost) {
     host.wait_for_balance("ada", 1);
     assert_eq!(host.deposit("ada", "after", 100), 101, "a key from after the backup is forgotten");
     assert_eq!(host.deposit("ada", "before", 1), 1, "a key from before the backup is remembered");
@@ -66,7 +66,7 @@ fn assert_restored(host: &Host) {
 fn heavy_dump_is_restored_next_to_running_and_stopped_hosts() {
     let Some(server) = servers::start("heavy_dump_is_restored_next_to_running_and_stopped_hosts") else { return };
     let epmd = Epmd::beamline();
-    let hosts = Host::start_pair(&epmd, &url(&[server.port()], MAIN));
+    let hosts = BankHost::start_pair(&epmd, &url(&[server.port()], MAIN));
     assert_eq!(hosts[0].deposit("ada", "before", 1), 1);
     let backup = Backup::of(&server, MAIN);
     assert_eq!(hosts[1].deposit("ada", "after", 100), 101);
@@ -90,7 +90,7 @@ fn heavy_dump_is_restored_next_to_running_and_stopped_hosts() {
     for database in [MAIN, "fresh"] {
         println!("into {database}, with stopped hosts");
         backup.restore(database);
-        assert_restored(&Host::start(&epmd, &url(&[server.port()], database)));
+        assert_restored(&BankHost::start(&epmd, &url(&[server.port()], database)));
         assert_eq!(balances(&server, database), "ada=101");
     }
 }
@@ -100,7 +100,7 @@ fn heavy_backup_of_the_first_schema_is_migrated() {
     let Some(server) = servers::start("heavy_backup_of_the_first_schema_is_migrated") else { return };
     let epmd = Epmd::beamline();
     let url = |database| url(&[server.port()], database);
-    let host = Host::start(&epmd, &url(MAIN));
+    let host = BankHost::start(&epmd, &url(MAIN));
     assert_eq!(host.deposit("ada", "before", 1), 1);
     servers::create_database(&server, "first");
     server.execute_in("first", &["SET ROLE app", POSTGRES_STEPS[0]]);
@@ -126,7 +126,7 @@ fn heavy_backup_of_the_first_schema_is_migrated() {
     println!("before a host starts");
     servers::create_database(&server, "fresh");
     backup.restore("fresh");
-    assert_restored(&Host::start(&epmd, &url("fresh")));
+    assert_restored(&BankHost::start(&epmd, &url("fresh")));
     wait_for_migration("fresh");
 }
 
@@ -135,10 +135,10 @@ fn heavy_running_hosts_adopt_the_backup_of_another_store() {
     let Some(server) = servers::start("heavy_running_hosts_adopt_the_backup_of_another_store") else { return };
     servers::create_database(&server, "other");
     let other_epmd = Epmd::beamline();
-    let other = Host::spawn(&other_epmd, &url(&[server.port()], "other"), free_port());
+    let other = BankHost::spawn(&other_epmd, &url(&[server.port()], "other"), free_port());
     let epmd = Epmd::beamline();
     let url = url(&[server.port()], MAIN);
-    let [first, second] = Host::start_pair(&epmd, &url);
+    let [first, second] = BankHost::start_pair(&epmd, &url);
     assert_eq!(other.deposit("ada", "before", 1), 1);
     assert_eq!(first.deposit("ada", "after", 7), 7);
     let identity = |database| server.execute_in(database, &["TABLE beamline_store_v1"]);
@@ -153,7 +153,7 @@ fn heavy_running_hosts_adopt_the_backup_of_another_store() {
     assert_eq!(identity(MAIN), identity("other"));
     // A host that starts now reads the new identity, so it only gets shards if the others have adopted that.
     second.stop();
-    wait_until_balanced(&[first, Host::start(&epmd, &url)]);
+    wait_until_balanced(&[first, BankHost::start(&epmd, &url)]);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn idle_host_names_the_step_that_a_restored_backup_lacks() {
     let backup = Backup::of(&server, MAIN);
     server.execute(&POSTGRES_STEPS);
     let epmd = Epmd::beamline();
-    let host = Host::start(&epmd, &url(&[server.port()], MAIN).replace("//app:", "//guest:"));
+    let host = BankHost::start(&epmd, &url(&[server.port()], MAIN).replace("//app:", "//guest:"));
     backup.restore(MAIN);
     host.wait_for_log("`beamline stored schema postgres --after 2`");
     assert_eq!(host.deposit("ada", "after", 1), 1);
@@ -182,7 +182,7 @@ fn dump_through_a_pooler_is_not_taken_for_a_lost_store() {
     let clear_path = r#"psql -Xc "SELECT set_config('search_path', '', false)" "$URL""#;
     succeed(servers::shell(&server, clear_path).env("URL", &url));
     let epmd = Epmd::beamline();
-    Host::spawn(&epmd, &url, free_port()).wait_for_log("the search_path is empty");
+    BankHost::spawn(&epmd, &url, free_port()).wait_for_log("the search_path is empty");
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn sqlite_backup_is_restored_after_a_kill() {
     let file = folder.path().join("bank.db");
     let url = format!("sqlite:{}", file.display());
     let epmd = Epmd::beamline();
-    let mut host = Host::start(&epmd, &url);
+    let mut host = BankHost::start(&epmd, &url);
     assert_eq!(host.deposit("ada", "before", 1), 1);
     run(command("VACUUM INTO"));
     assert_eq!(host.deposit("ada", "after", 100), 101);
@@ -207,7 +207,7 @@ fn sqlite_backup_is_restored_after_a_kill() {
     assert!(log_size > 0);
 
     run(command(".restore "));
-    assert_restored(&Host::start(&epmd, &url));
+    assert_restored(&BankHost::start(&epmd, &url));
     assert_eq!(first_text(&file, "SELECT group_concat(id) FROM beamline_states"), "ada");
     assert_eq!(first_text(&file, "PRAGMA integrity_check"), "ok");
 }

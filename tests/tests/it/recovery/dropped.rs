@@ -1,9 +1,9 @@
 //! A store that disappears under running hosts. Only a node in development starts a new one.
 
+use whole_clusters::bank::{BankHost, try_deposit};
 use whole_clusters::{Epmd, Postgres, free_port};
 
 use super::backups::{Backup, first_text};
-use super::host::{Host, try_deposit};
 use super::servers::{self, balances, url};
 
 /// The name is not on loopback. Nothing connects to that address, and the node listens for no peers.
@@ -20,8 +20,8 @@ fn heavy_dropped_database_is_only_filled_again_in_development() {
     servers::create_database(&server, "development");
     servers::create_database(&server, "production");
     let epmd = Epmd::beamline();
-    let production = Host::spawn_with(&epmd, &url(&[server.port()], "production"), free_port(), &PRODUCTION, &[]);
-    let development = Host::start(&epmd, &url(&[server.port()], "development"));
+    let production = BankHost::spawn_with(&epmd, &url(&[server.port()], "production"), free_port(), &PRODUCTION, &[]);
+    let development = BankHost::start(&epmd, &url(&[server.port()], "development"));
     assert_eq!(production.deposit("ada", "1", 1), 1);
     assert_eq!(development.deposit("ada", "1", 1), 1);
     let backup = Backup::of(&server, "production");
@@ -57,8 +57,8 @@ fn heavy_deleted_file_is_only_created_again_in_development() {
         }
     };
     let epmd = Epmd::beamline();
-    let production = Host::spawn_with(&epmd, &url("production.db"), free_port(), &PRODUCTION, &[]);
-    let development = Host::start(&epmd, &url("development.db"));
+    let production = BankHost::spawn_with(&epmd, &url("production.db"), free_port(), &PRODUCTION, &[]);
+    let development = BankHost::start(&epmd, &url("development.db"));
     assert_eq!(production.deposit("ada", "1", 1), 1);
     assert_eq!(development.deposit("ada", "1", 1), 1);
 

@@ -1,8 +1,8 @@
 //! Hosts on a logical replica, by mistake and in a planned switchover.
 
+use whole_clusters::bank::{BankHost, try_deposit, wait_until_balanced};
 use whole_clusters::{Epmd, Postgres, free_port};
 
-use super::host::{Host, try_deposit, wait_until_balanced};
 use super::servers::{self, MAIN, PASSWORD, USER, balances, url, wait_for_row};
 
 const ACCOUNTS: usize = 20;
@@ -36,7 +36,7 @@ fn replicate(original: &Postgres, replica: &Postgres) {
 
 /// Adds 1 to each account, which must then have this balance.
 #[track_caller]
-fn deposit_to_all(host: &Host, balance: u64) {
+fn deposit_to_all(host: &BankHost, balance: u64) {
     for account in 0..ACCOUNTS {
         assert_eq!(host.deposit(&format!("a{account}"), &balance.to_string(), 1), balance);
     }
@@ -53,11 +53,11 @@ fn heavy_hosts_on_a_logical_replica_take_over_after_a_drain_but_not_after_a_cras
     let test = "heavy_hosts_on_a_logical_replica_take_over_after_a_drain_but_not_after_a_crash";
     let Some((original, replica)) = start_servers(test) else { return };
     let epmd = Epmd::beamline();
-    let mut witness = Host::start(&epmd, &url_of(&original));
+    let mut witness = BankHost::start(&epmd, &url_of(&original));
     deposit_to_all(&witness, 1);
     replicate(&original, &replica);
     replica.execute(&["INSERT INTO beamline_keys_v1 VALUES ('account', 'a0', 'expired', '', '', 1)"]);
-    let hosts = [(); 2].map(|()| Host::spawn(&epmd, &url_of(&replica), free_port()));
+    let hosts = [(); 2].map(|()| BankHost::spawn(&epmd, &url_of(&replica), free_port()));
     for host in &hosts {
         host.wait_for_log(DENIED);
         host.wait_until_ready();
@@ -70,7 +70,7 @@ fn heavy_hosts_on_a_logical_replica_take_over_after_a_drain_but_not_after_a_cras
         host.wait_until_unready();
         assert!(try_deposit(&host.address(), "a0", "2", 1).is_err());
     }
-    let junior = Host::start(&epmd, &url_of(&original));
+    let junior = BankHost::start(&epmd, &url_of(&original));
     deposit_to_all(&hosts[0], 2);
     assert_all_have(&original, 2);
 
@@ -90,7 +90,7 @@ fn heavy_running_hosts_follow_a_pooler_to_a_logical_replica() {
     let Some((original, replica)) = start_servers(test) else { return };
     let Some((pooler, port)) = original.start_pooler(test, "transaction", USER, PASSWORD) else { return };
     let epmd = Epmd::beamline();
-    let hosts = Host::start_pair(&epmd, &url(&[port], MAIN));
+    let hosts = BankHost::start_pair(&epmd, &url(&[port], MAIN));
     deposit_to_all(&hosts[0], 1);
     replicate(&original, &replica);
     deposit_to_all(&hosts[1], 2);

@@ -2,7 +2,6 @@
 
 mod backups;
 mod dropped;
-mod host;
 mod leases;
 mod logical;
 mod poolers;

@@ -2,9 +2,9 @@
 
 use std::net::TcpStream;
 
+use whole_clusters::bank::{BankHost, try_deposit};
 use whole_clusters::{DEADLINE, Epmd, HOST, Postgres, free_port, wait_until};
 
-use super::host::{Host, try_deposit};
 use super::servers::{self, MAIN, PASSWORD, USER, balances, url};
 
 const SUPERSEDED: &str = "it is a superseded primary";
@@ -20,7 +20,7 @@ fn promote(old: &Postgres, new: &Postgres) {
 /// `lead_to` makes the URL reach only the given server, and gets the other one too.
 fn refuse_superseded_primary(old: &Postgres, new: &Postgres, url: &str, lead_to: impl Fn(&Postgres, &Postgres)) {
     let epmd = Epmd::beamline();
-    let witness = Host::start(&epmd, url);
+    let witness = BankHost::start(&epmd, url);
     assert_eq!(witness.deposit("ada", "1", 1), 1);
     promote(old, new);
     lead_to(new, old);
@@ -30,7 +30,7 @@ fn refuse_superseded_primary(old: &Postgres, new: &Postgres, url: &str, lead_to:
 
     lead_to(old, new);
     witness.wait_for_log(SUPERSEDED);
-    let fresh = Host::spawn(&epmd, url, free_port());
+    let fresh = BankHost::spawn(&epmd, url, free_port());
     fresh.wait_for_log(SUPERSEDED);
     for host in [&witness, &fresh] {
         host.wait_until_unready();
@@ -48,7 +48,7 @@ fn refuse_superseded_primary(old: &Postgres, new: &Postgres, url: &str, lead_to:
     // The error's advice for going back.
     drop((witness, fresh));
     lead_to(old, new);
-    assert_eq!(Host::start(&epmd, url).deposit("ada", "4", 1000), 1001);
+    assert_eq!(BankHost::start(&epmd, url).deposit("ada", "4", 1000), 1001);
 }
 
 #[test]
@@ -75,8 +75,8 @@ fn heavy_superseded_primary_is_refused_behind_pgbouncer() {
 }
 
 /// Starts a host on a copy of the database of `original`. Each account then gets a deposit through both.
-fn forward_from_copy(epmd: &Epmd, original: &Host, url: &str, round: u64) {
-    let mistaken = Host::spawn(epmd, url, free_port());
+fn forward_from_copy(epmd: &Epmd, original: &BankHost, url: &str, round: u64) {
+    let mistaken = BankHost::spawn(epmd, url, free_port());
     mistaken.wait_for_log("one of them may use a copy");
     wait_until("a metric shows the cause", DEADLINE, || {
         let value = mistaken.metric("beamline_entity_trouble", "other_store");
@@ -99,7 +99,7 @@ fn heavy_host_on_a_copy_only_forwards() {
     let Some(server) = servers::start("heavy_host_on_a_copy_only_forwards") else { return };
     let epmd = Epmd::beamline();
     let original_url = url(&[server.port()], MAIN);
-    let original = Host::start(&epmd, &original_url);
+    let original = BankHost::start(&epmd, &original_url);
     assert_eq!(original.deposit("ada", "1", 1), 1);
     let total = || server.execute(&["SELECT sum((state ->> 'balance')::int) FROM beamline_states"]);
 
@@ -124,7 +124,7 @@ fn heavy_server_that_hides_its_timeline_restarts_and_fails_over() {
     old.execute(&["REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC"]);
     let new = old.start_standby();
     let epmd = Epmd::beamline();
-    let host = Host::start(&epmd, &url(&[old.port(), new.port()], MAIN));
+    let host = BankHost::start(&epmd, &url(&[old.port(), new.port()], MAIN));
     assert_eq!(host.deposit("ada", "1", 1), 1);
     old.stop();
     old.resume();
@@ -141,7 +141,7 @@ fn heavy_hosts_follow_their_data_to_another_server() {
     let test = "heavy_hosts_follow_their_data_to_another_server";
     let Some((old, new)) = servers::start(test).zip(servers::start(test)) else { return };
     let epmd = Epmd::beamline();
-    let hosts = Host::start_pair(&epmd, &url(&[old.port(), new.port()], MAIN));
+    let hosts = BankHost::start_pair(&epmd, &url(&[old.port(), new.port()], MAIN));
     let deposit_to_all = |balance: u64| {
         for (account, host) in (0..ACCOUNTS).zip(hosts.iter().cycle()) {
             assert_eq!(host.deposit(&format!("a{account}"), &balance.to_string(), 1), balance);

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::thread::{JoinHandle, sleep};
 use std::time::Duration;
 
+use whole_clusters::bank::{ATTEMPT, BankHost, send, try_balance, try_deposit};
 use whole_clusters::{DEADLINE, Epmd, HOST, Postgres, free_port, wait_until};
 
-use super::host::{ATTEMPT, Host, try_balance, try_deposit};
 use super::servers::{self, CANCEL, MAIN, TERMINATE, WAITING, balances, keep_interrupting, url};
-use crate::bank::load::{Load, send};
-use crate::stored::Database;
+use crate::bank::load::Load;
+use crate::common::database::{Database, Route};
 
 /// Lets the leases go on without the standby. Otherwise a host would soon stop, and hide what its own commits do.
 const EXEMPT_LEASES: &str = "
@@ -76,7 +76,7 @@ impl Clients {
 
 /// One host with a balance of 1, which both servers have.
 struct Bank {
-    host: Host,
+    host: BankHost,
     epmd: Epmd,
     url: String,
     primary: Postgres,
@@ -92,7 +92,7 @@ impl Bank {
         let standby = servers::start_synchronous_standby(&primary);
         let epmd = Epmd::beamline();
         let url = url(&[primary.port(), standby.port()], MAIN);
-        let host = Host::start(&epmd, &url);
+        let host = BankHost::start(&epmd, &url);
         assert_eq!(host.deposit("ada", "first", 1), 1);
         Some(Bank { host, epmd, url, primary, standby })
     }
@@ -160,7 +160,7 @@ fn heavy_new_owner_shows_no_state_reply_or_event_that_the_standby_lacks() {
     let clients = bank.commit_without_standby(TERMINATE);
     bank.host.program.kill();
     servers::close_connections(&bank.primary);
-    bank.host = Host::spawn(&bank.epmd, &bank.url, bank.host.port);
+    bank.host = BankHost::spawn(&bank.epmd, &bank.url, bank.host.port);
     keep_interrupting(&bank.primary, CANCEL, 4, || clients.assert_unaware());
     bank.fail_over(&clients);
 }
@@ -213,8 +213,8 @@ fn heavy_balances_are_exact_through_a_promotion() {
     let new = servers::start_synchronous_standby(&old);
     let epmd = Epmd::beamline();
     let url = url(&[old.port(), new.port()], MAIN);
-    let mut hosts = [(); 3].map(|()| Host::spawn(&epmd, &url, free_port()));
-    let load = Load::start(&hosts.each_ref().map(Host::address));
+    let mut hosts = [(); 3].map(|()| BankHost::spawn(&epmd, &url, free_port()));
+    let load = Load::start(&hosts.each_ref().map(BankHost::address));
     load.wait_for_progress();
 
     println!("the standby is cut off, waits are interrupted, the primary dies, and the standby is promoted");
@@ -237,13 +237,13 @@ fn heavy_balances_are_exact_through_a_promotion() {
     new.resume();
     load.wait_for_progress();
     hosts[0].program.kill();
-    hosts[0] = Host::spawn(&epmd, &url, hosts[0].port);
+    hosts[0] = BankHost::spawn(&epmd, &url, hosts[0].port);
     hosts[0].wait_for_log("superseded primary");
     for host in &hosts {
         host.wait_until_ready();
     }
     load.wait_for_progress();
     assert_eq!(balances(&old, MAIN), abandoned);
-    let database = Database::Postgres { server: new, pooler: None };
+    let database = Database::on(new, Route::VerifiedTls);
     load.finish(&database);
 }

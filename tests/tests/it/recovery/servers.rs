@@ -1,6 +1,5 @@
 //! What an administrator does with the servers. The bank's role is `app`, and is no superuser.
 
-use std::fs;
 use std::process::Command;
 
 use whole_clusters::{DEADLINE, HOST, Postgres, wait_until};
@@ -19,12 +18,8 @@ pub(super) const WAITING: &str = "pg_stat_activity WHERE usename = 'app' AND wai
 
 pub(super) fn start(test: &str) -> Option<Postgres> {
     let server = Postgres::start(test)?;
-    // These tests connect again and again, and SCRAM is slow in a debug build.
-    let rules = server.folder().join("data/pg_hba.conf");
-    let plain = fs::read_to_string(&rules).expect("the server's rules").replace("scram-sha-256", "password");
-    fs::write(rules, plain).expect("the file should be written");
+    server.use_plain_passwords();
     server.execute(&[
-        "SELECT pg_reload_conf()",
         &format!("CREATE USER {USER} PASSWORD '{PASSWORD}'"),
         &format!("ALTER DATABASE {MAIN} OWNER TO {USER}"),
     ]);

@@ -10,9 +10,9 @@ use std::time::Duration;
 use beamline_external::postgres::{Database, Failure, Limits, Pool, Statement};
 use test_support::until;
 use tokio::task::JoinHandle;
+use whole_clusters::bank::BankHost;
 use whole_clusters::{Epmd, HOST, Postgres, Program, Proxy, free_port, path, skip, unique};
 
-use super::host::Host;
 use super::servers::{self, MAIN, PASSWORD, USER, url};
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -133,7 +133,7 @@ fn heavy_name_with_two_addresses_leads_to_the_primary() {
     bank.args(["--name", &unique("bank"), "--cookie", "c", "--http-address", HOST]);
     bank.env("DATABASE_URL", url(&[port], MAIN).replace(HOST, "database.test"));
     bank.env("ERL_EPMD_PORT", epmd.port().to_string()).env("PORT", http_port.to_string());
-    let host = Host { program: Program::spawn(bank), port: http_port };
+    let host = BankHost::local(Program::spawn(bank), http_port);
     assert_eq!(host.deposit("ada", "1", 1), 1);
 
     old.crash();

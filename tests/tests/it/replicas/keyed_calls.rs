@@ -13,6 +13,7 @@ use tokio::runtime::{Builder, Runtime};
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until};
 
 use super::{COOKIE, start_with_package};
+use crate::common::Host;
 
 for_each_otp!(; long: slow_failure_runs_once, keyed_calls_get_past_a_frozen_host);
 
@@ -37,27 +38,24 @@ impl Tally {
 }
 
 /// A node on a thread of its own.
-struct Host {
-    node: Node,
-    runs: Arc<AtomicUsize>,
+struct HostThread {
+    host: Host<Tally>,
     runtime: Runtime,
 }
 
-impl Host {
-    fn start(epmd: &Epmd, store: &Store, peers: &[&str]) -> Host {
+impl HostThread {
+    fn start(epmd: &Epmd, store: &Store, peers: &[&str]) -> HostThread {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
-        let runs = Arc::<AtomicUsize>::default();
         let start = async {
             let node = Node::builder(unique("tally")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
             let node = node.start().await?;
             for peer in peers {
                 node.connect(&peer.parse()?).await?;
             }
-            node.host_with::<Tally>(Arc::clone(&runs)).store(store.clone()).start().await?;
-            Outcome::<Node>::Ok(node)
+            Host::<Tally>::on(node, store, &Arc::default()).await
         };
-        let node = runtime.block_on(start).expect("a host");
-        Host { node, runs, runtime }
+        let host = runtime.block_on(start).expect("a host");
+        HostThread { host, runtime }
     }
 
     /// Blocks the node's thread until the result is dropped.
@@ -82,24 +80,24 @@ fn start_caller(otp: Otp, epmd: &Epmd) -> Beam {
 fn slow_failure_runs_once(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut beam = start_caller(otp, &epmd);
-    let host = Host::start(&epmd, &Store::memory(), &[beam.name()]);
+    let thread = HostThread::start(&epmd, &Store::memory(), &[beam.name()]);
     let call = "Beamline.Entity.call(:tally, 1, {:fail_slowly, %{}}, idempotency_key: 1, on_failure: :return)";
     assert_eq!(beam.eval(&format!("elem({call}, 1).kind")), ":fault");
     // This waits behind any repeat.
     assert_eq!(beam.eval("Beamline.Entity.call(:tally, 1, {:add, %{number: 1}})"), "1");
-    assert_eq!(host.runs.load(SeqCst), 1);
+    assert_eq!(thread.host.outside.load(SeqCst), 1);
 }
 
 fn keyed_calls_get_past_a_frozen_host(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut beam = start_caller(otp, &epmd);
     let store = Store::memory().lease_time(Duration::from_secs(4));
-    let first = Host::start(&epmd, &store, &[beam.name()]);
-    let second = Host::start(&epmd, &store, &[beam.name(), first.node.name().as_str()]);
+    let first = HostThread::start(&epmd, &store, &[beam.name()]);
+    let second = HostThread::start(&epmd, &store, &[beam.name(), first.host.node.name().as_str()]);
     // Each id has either owner, and each call passes through either host.
     let owners = format!(
         r#"Enum.uniq(for id <- 1..40, do: :erpc.call(:"{}", Beamline.Entities, :locate, ["tally", to_string(id)]).node)"#,
-        first.node.name()
+        first.host.node.name()
     );
     let is_ready = format!("{{length({owners} -- [nil]), length(Beamline.Service.replicas(:tally))}}");
     wait_until("both hosts have shards", DEADLINE, || match beam.eval(&is_ready) {

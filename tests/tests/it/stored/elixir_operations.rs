@@ -3,7 +3,7 @@
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, Otp, for_each_otp};
 
-use super::trouble::{GRANT, REVOKE, server};
+use super::trouble::{GRANT, REVOKE};
 use super::{Database, Host};
 use crate::replicas::start_with_package;
 
@@ -11,7 +11,7 @@ for_each_otp!(; long: entity_is_erased_unless_messages_wait, heavy_ready_follows
 
 fn start(otp: Otp, runtime: &Runtime, database: &Database) -> (Host, Beam) {
     let host = runtime.block_on(Host::start(database)).expect("a host");
-    let mut beam = start_with_package(otp, &host.epmd, "c");
+    let mut beam = start_with_package(otp, host.epmd(), "c");
     runtime.block_on(host.node.connect(&beam.name().parse().expect("a name"))).expect("a connection");
     beam.eval("{:ok, _} = Beamline.Service.start_link(name: :notes, timeout: 60_000)");
     beam.eval("add = &Beamline.Entity.call(:notes, &1, {:add, %{line: &2}}, &3)");
@@ -20,7 +20,7 @@ fn start(otp: Otp, runtime: &Runtime, database: &Database) -> (Host, Beam) {
 
 fn entity_is_erased_unless_messages_wait(otp: Otp) {
     let runtime = Runtime::new().expect("a runtime");
-    let (host, mut beam) = start(otp, &runtime, &Database::Memory(Default::default()));
+    let (host, mut beam) = start(otp, &runtime, &Database::memory());
     assert_eq!(beam.eval(r#"add.(7, "private", idempotency_key: 1)"#), "{:ok, 1}");
     assert_eq!(beam.eval("Beamline.ready?(:notes)"), "true");
     assert_eq!(beam.eval("Beamline.Entity.erase(:notes, 7)"), ":ok");
@@ -28,7 +28,7 @@ fn entity_is_erased_unless_messages_wait(otp: Otp) {
     assert_eq!(beam.eval(read), ":expired");
     assert_eq!(beam.eval(r#"add.(7, "new", idempotency_key: 1)"#), "{:ok, 1}");
 
-    runtime.block_on(host.notes.get("sender").forward("7".into(), vec!["fail".into()])).expect("a commit");
+    runtime.block_on(host.entities.get("sender").forward("7".into(), vec!["fail".into()])).expect("a commit");
     assert_eq!(beam.eval("Beamline.Entity.erase(:notes, 7)"), "{:error, :messages_waiting}");
     assert_eq!(beam.eval("Beamline.Entity.call(:notes, 7, :lines)"), r#"["new"]"#);
     assert_eq!(beam.eval("Beamline.Entity.erase(:notes, 7, force: true)"), ":ok");
@@ -48,7 +48,7 @@ fn heavy_ready_follows_the_database(otp: Otp) {
 
     type Action<'a> = &'a dyn Fn();
     let outages: [(Action<'_>, Action<'_>); 2] = [
-        (&|| server(&database).stop(), &|| server(&database).resume()),
+        (&|| database.server().stop(), &|| database.server().resume()),
         (&|| drop(database.sql(REVOKE)), &|| drop(database.sql(GRANT))),
     ];
     for (number, (begin, end)) in (2..).zip(outages) {

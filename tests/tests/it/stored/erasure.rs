@@ -24,40 +24,40 @@ pub(super) async fn run(host: &Host, database: &Database) -> Outcome {
 }
 
 async fn data_goes_and_counters_stay(host: &Host, database: &Database) -> Outcome {
-    let [person, neighbour] = ["legacy person", "legacy person 2"].map(|id| host.notes.get(id));
+    let [person, neighbour] = ["legacy person", "legacy person 2"].map(|id| host.entities.get(id));
     for notes in [&person, &neighbour] {
         assert_eq!(notes.add("private".into()).idempotency_key("first").await?, 2);
         notes.add("private too".into()).await?;
         notes.schedule(vec![("later".into(), u64::MAX, "private".into())]).await?;
     }
-    let mut behind = host.notes.events("legacy person", 0);
+    let mut behind = host.entities.events("legacy person", 0);
     let first = behind.next().await.expect("an item")?.cursor();
     let last = behind.next().await.expect("an item")?.cursor();
 
-    host.notes.erase("legacy person").await?;
+    host.entities.erase("legacy person").await?;
     assert_is_erased(database, "legacy person").await?;
     assert_eq!(belongings(database, "legacy person 2").await?, [1, 1, 1]);
     assert_eq!(neighbour.lines().await?, ["imported", "private", "private too"]);
     assert!(!person.exists().await?);
     assert!(person.lines().await?.is_empty(), "it is not imported again");
-    assert!(matches!(host.notes.events("legacy person", first).next().await, Some(Err(EventError::Expired))));
+    assert!(matches!(host.entities.events("legacy person", first).next().await, Some(Err(EventError::Expired))));
 
     assert_eq!(person.add("new".into()).idempotency_key("first").await?, 1, "the key is forgotten");
-    assert!(matches!(host.notes.events("legacy person", 0).next().await, Some(Err(EventError::Expired))));
-    assert!(matches!(host.notes.events("legacy person", first).next().await, Some(Err(EventError::Expired))));
-    assert_eq!(host.notes.events("legacy person", last).next().await.expect("an item")?.number(), 3);
+    assert!(matches!(host.entities.events("legacy person", 0).next().await, Some(Err(EventError::Expired))));
+    assert!(matches!(host.entities.events("legacy person", first).next().await, Some(Err(EventError::Expired))));
+    assert_eq!(host.entities.events("legacy person", last).next().await.expect("an item")?.number(), 3);
 
-    host.notes.erase("legacy unseen").await?;
-    assert!(host.notes.get("legacy unseen").lines().await?.is_empty(), "it is never imported");
-    assert_eq!(host.notes.erase("a\0").await.expect_err("an invalid id").kind(), EraseErrorKind::Failed);
+    host.entities.erase("legacy unseen").await?;
+    assert!(host.entities.get("legacy unseen").lines().await?.is_empty(), "it is never imported");
+    assert_eq!(host.entities.erase("a\0").await.expect_err("an invalid id").kind(), EraseErrorKind::Failed);
     Ok(())
 }
 
 async fn sent_messages_stay(host: &Host) -> Outcome {
-    let payer = host.notes.get("payer");
+    let payer = host.entities.get("payer");
     payer.forward("payee".into(), vec!["fail".into(), "sent before".into()]).await?;
     let task = host.wait_for_failures("payee").await;
-    host.notes.erase("payer").await?;
+    host.entities.erase("payer").await?;
     payer.forward("payee".into(), vec!["sent after".into()]).await?;
     host.tool("discard", &["payee", task["delivery_id"].as_str().expect("an id")])?;
     host.wait_for_lines("payee", &["sent before", "sent after"]).await;
@@ -65,18 +65,18 @@ async fn sent_messages_stay(host: &Host) -> Outcome {
 }
 
 async fn waiting_messages_need_force(host: &Host) -> Outcome {
-    let addressee = host.notes.get("addressee");
+    let addressee = host.entities.get("addressee");
     addressee.add("private".into()).await?;
-    host.notes.get("writer").forward("addressee".into(), vec!["fail".into(), "waiting".into()]).await?;
+    host.entities.get("writer").forward("addressee".into(), vec!["fail".into(), "waiting".into()]).await?;
     let task = host.wait_for_failures("addressee").await;
 
-    let error = host.notes.erase("addressee").await.expect_err("messages are waiting");
+    let error = host.entities.erase("addressee").await.expect_err("messages are waiting");
     assert_eq!(error.kind(), EraseErrorKind::MessagesWaiting);
     let error = host.tool("erase", &["addressee"]).expect_err("messages are waiting");
     assert!(error.contains("--force"), "{error}");
     assert_eq!(addressee.lines().await?, ["private"]);
 
-    host.notes.erase("addressee").force().await?;
+    host.entities.erase("addressee").force().await?;
     assert_eq!(addressee.add("private again".into()).await?, 1);
     assert_eq!(host.tool("erase", &["addressee", "--force"])?, "erased notes \"addressee\"\n");
     host.tool("discard", &["addressee", task["delivery_id"].as_str().expect("an id")])?;
@@ -88,9 +88,9 @@ async fn unreadable_state_is_erased(host: &Host, database: &Database) -> Outcome
     for (id, version, state) in [("garbled", 1, r#"{"lines":7}"#), ("from a later release", 9, "{}")] {
         let row = StateRow { state: Some(state.into()), ..StateRow::blank(&id.into(), version) };
         insert(database, EntityWrite { id: id.into(), state: Some(row), ..EntityWrite::default() }).await?;
-        let notes = host.notes.get(id);
+        let notes = host.entities.get(id);
         assert_eq!(notes.lines().await.expect_err("it is unreadable").failure_kind(), FailureKind::NotUnderstood);
-        host.notes.erase(id).await?;
+        host.entities.erase(id).await?;
         assert_is_erased(database, id).await?;
         assert_eq!(notes.add("new".into()).await?, 1);
     }
@@ -114,13 +114,13 @@ async fn more_rows_than_one_commit_takes_are_erased(host: &Host, database: &Data
         alarms.push((number.to_string(), u64::MAX, String::new()));
     }
     insert(database, write).await?;
-    host.notes.get("hoarder").schedule(alarms).await?;
+    host.entities.get("hoarder").schedule(alarms).await?;
     assert_eq!(belongings(database, &id).await?, [1, 1, 1]);
 
-    host.notes.erase("hoarder").timeout(DEADLINE).await?;
+    host.entities.erase("hoarder").timeout(DEADLINE).await?;
     assert_is_erased(database, &id).await?;
-    host.notes.get("hoarder").add("new".into()).await?;
-    assert_eq!(host.notes.events("hoarder", count).next().await.expect("an item")?.number(), count + 1);
+    host.entities.get("hoarder").add("new".into()).await?;
+    assert_eq!(host.entities.events("hoarder", count).next().await.expect("an item")?.number(), count + 1);
     Ok(())
 }
 

@@ -1,7 +1,6 @@
 //! One suite for stored entities, which runs against all three stores.
 
 mod agreement;
-mod database;
 mod elixir;
 mod elixir_application;
 mod elixir_operations;
@@ -17,14 +16,13 @@ mod trouble;
 
 use std::sync::Arc;
 
-use beamline::node::Epmd as EpmdConfig;
+use beamline::Outcome;
 use beamline::prelude::*;
-use beamline::{EntitySet, Outcome};
 use test_support::until_ok;
-use whole_clusters::{DEADLINE, Epmd, Program, unique};
+use whole_clusters::Program;
 
-pub(crate) use self::database::Database;
-use self::notes::{Notes, NotesClient, Outside};
+use self::notes::Notes;
+use crate::common::{Database, start_node};
 
 async fn run_suite(database: Option<Database>) -> Outcome {
     let Some(database) = database else { return Ok(()) };
@@ -49,12 +47,12 @@ async fn run_suite(database: Option<Database>) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn suite_passes_in_memory() -> Outcome {
-    run_suite(Some(Database::Memory(Default::default()))).await
+    run_suite(Some(Database::memory())).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn suite_passes_with_sqlite() -> Outcome {
-    run_suite(Some(Database::Sqlite(tempfile::tempdir()?))).await
+    run_suite(Some(Database::sqlite())).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -67,32 +65,16 @@ async fn heavy_suite_passes_behind_pgbouncer() -> Outcome {
     run_suite(Database::pooled("heavy_suite_passes_behind_pgbouncer")).await
 }
 
-/// A node that hosts [`Notes`].
-struct Host {
-    node: Node,
-    notes: EntitySet<NotesClient>,
-    outside: Arc<Outside>,
-    epmd: Epmd,
-}
-
-pub(crate) async fn start_node(epmd: &Epmd) -> Outcome<Node> {
-    let mut limits = beamline::node::Limits::default();
-    limits.call_timeout = DEADLINE;
-    Ok(Node::builder(unique("notes")).cookie("c").limits(limits).epmd(EpmdConfig::on_port(epmd.port())).start().await?)
-}
+type Host = crate::common::Host<Notes>;
 
 impl Host {
     async fn start(database: &Database) -> Outcome<Host> {
-        let epmd = Epmd::beamline();
-        let node = start_node(&epmd).await?;
-        let outside = Arc::default();
-        let notes = node.host_with::<Notes>(Arc::clone(&outside)).store(database.store());
-        let notes = notes.max_attempts(2).join_timeout(Duration::ZERO).start().await?;
-        Ok(Host { node, notes, outside, epmd })
+        Host::with_epmd(&database.store(), &Arc::default(), |notes| notes.max_attempts(2).join_timeout(Duration::ZERO))
+            .await
     }
 
     async fn wait_for_lines(&self, id: &str, expected: &[&str]) {
-        until_ok(&format!("{id} has {expected:?}"), async || match self.notes.get(id).lines().await {
+        until_ok(&format!("{id} has {expected:?}"), async || match self.entities.get(id).lines().await {
             Ok(lines) if lines == expected => Ok(()),
             other => Err(other),
         })
@@ -104,7 +86,7 @@ impl Host {
         let arguments =
             [&["stored", command, self.node.name().as_str(), "notes", "--cookie", "c", "--timeout", "60s"], rest]
                 .concat();
-        let output = Program::run("beamline", self.epmd.port(), &arguments);
+        let output = Program::run("beamline", self.epmd().port(), &arguments);
         let [text, error] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         if output.status.success() { Ok(text) } else { Err(error) }
     }

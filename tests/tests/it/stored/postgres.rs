@@ -23,11 +23,11 @@ async fn team_runs_the_schema_and_adds_its_own_rules() -> Outcome {
 
     sql("CREATE INDEX ON beamline_states_v1 (((state -> 'lines' ->> 0)::int))");
     let host = Host::start(&database).await?;
-    let add = |id: &str, line: &str| host.notes.get(id).add(line.into());
+    let add = |id: &str, line: &str| host.entities.get(id).add(line.into());
     let (first, rejected, last) = tokio::join!(add("a", "1"), add("b", "no number"), add("c", "1"));
     assert!(rejected.is_err());
     assert_eq!([first?, last?, add("b", "1").await?], [1; 3]);
-    host.notes.get("a").forward("d".into(), vec!["no number".into()]).await?;
+    host.entities.get("a").forward("d".into(), vec!["no number".into()]).await?;
     let task = host.wait_for_failures("d").await;
     assert!(task["error"].to_string().contains("SQLSTATE 22P02"), "{task}");
     assert!(sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'").parse::<u8>()? <= 6);

@@ -11,7 +11,7 @@ use super::{Database, Host};
 const HOSTILE: &str = "'\"\\ $q$); -- é😀\n$q";
 
 pub(super) async fn failed_request_changes_nothing(host: &Host) -> Outcome {
-    let notes = host.notes.get("failing");
+    let notes = host.entities.get("failing");
     notes.add("first".into()).await?;
     let long = "a".repeat(65 << 10);
     for (line, cause) in [
@@ -26,14 +26,14 @@ pub(super) async fn failed_request_changes_nothing(host: &Host) -> Outcome {
         (&long, "the limit is 65536"),
     ] {
         let (failed, neighbour) =
-            tokio::join!(notes.add_loudly(line.into()), host.notes.get("neighbour").add("fine".into()));
+            tokio::join!(notes.add_loudly(line.into()), host.entities.get("neighbour").add("fine".into()));
         let error = failed.expect_err("it fails").to_string();
         assert!(error.contains(cause), "{error}");
         neighbour?;
     }
-    assert!(host.notes.get("\0").lines().await.expect_err("an invalid id").to_string().contains("NUL"));
+    assert!(host.entities.get("\0").lines().await.expect_err("an invalid id").to_string().contains("NUL"));
     assert_eq!(host.tool("show", &["failing"])?, "version 1, 32 bytes, last event 1\n");
-    assert!(!host.notes.get("listener").exists().await?);
+    assert!(!host.entities.get("listener").exists().await?);
     notes.add_loudly("second".into()).await?;
     host.wait_for_lines("failing", &["first", "second", "echo"]).await;
     host.wait_for_lines("listener", &["heard"]).await;
@@ -41,7 +41,7 @@ pub(super) async fn failed_request_changes_nothing(host: &Host) -> Outcome {
 }
 
 pub(super) async fn key_remembers_replies_and_refusals(host: &Host) -> Outcome {
-    let notes = host.notes.get(HOSTILE);
+    let notes = host.entities.get(HOSTILE);
     let add = |line: &str, key: &str| notes.add(line.into()).idempotency_key(key);
     assert_eq!(tokio::try_join!(add(HOSTILE, HOSTILE), add(HOSTILE, HOSTILE), add("b", "b"))?, (1, 1, 2));
     assert_eq!(add("fail", "fault").await.expect_err("a fault").failure_kind(), FailureKind::Fault);
@@ -54,14 +54,14 @@ pub(super) async fn key_remembers_replies_and_refusals(host: &Host) -> Outcome {
     for key in ["b", "refusal", "", "\0", &"k".repeat(256)] {
         assert_eq!(add("other", key).await.expect_err("an invalid key").failure_kind(), FailureKind::InvalidRequest);
     }
-    assert_eq!(host.notes.get("keys are per entity").add("other".into()).idempotency_key("b").await?, 1);
+    assert_eq!(host.entities.get("keys are per entity").add("other".into()).idempotency_key("b").await?, 1);
     Ok(())
 }
 
 pub(super) async fn entity_is_imported_listed_and_deleted(host: &Host, database: &Database) -> Outcome {
-    let notes = host.notes.get("legacy 1");
+    let notes = host.entities.get("legacy 1");
     assert_eq!(notes.add("secret".into()).await?, 2);
-    assert!(host.notes.get("legacy 2").exists().await?);
+    assert!(host.entities.get("legacy 2").exists().await?);
     assert_eq!(database.store().list::<Notes>(Some("legacy")).await?[..2], ["legacy 1", "legacy 2"]);
     assert!(!host.tool("show", &["legacy 1"])?.contains("secret"));
     assert!(host.tool("show", &["legacy 1", "--state"])?.contains("secret"));
@@ -79,13 +79,13 @@ pub(super) async fn entity_is_imported_listed_and_deleted(host: &Host, database:
     assert_eq!(host.tool("show", &["legacy 1"])?, "the entity does not exist\n");
     assert!(host.tool("list", &["--after", "legacy"])?.starts_with("legacy 2\n"));
     assert_eq!(notes.add("again".into()).await?, 1);
-    assert_eq!(host.notes.events("legacy 1", 1).next().await.expect("an item")?.decode::<Added>()?.line, "again");
-    Ok(host.notes.get("legacy 2").delete().await?)
+    assert_eq!(host.entities.events("legacy 1", 1).next().await.expect("an item")?.decode::<Added>()?.line, "again");
+    Ok(host.entities.get("legacy 2").delete().await?)
 }
 
 pub(super) async fn events_follow_from_any_number(host: &Host) -> Outcome {
     let read = async |after: u64| -> Outcome {
-        let mut events = host.notes.events("events", after);
+        let mut events = host.entities.events("events", after);
         for number in after + 1..=80 {
             let event = events.next().await.expect("an item")?;
             assert_eq!((event.number(), event.name()), (number, "Added"));
@@ -95,12 +95,12 @@ pub(super) async fn events_follow_from_any_number(host: &Host) -> Outcome {
     };
     let write = async {
         for number in 1..=80 {
-            host.notes.get("events").add(number.to_string()).idempotency_key(number).await?;
+            host.entities.get("events").add(number.to_string()).idempotency_key(number).await?;
         }
         Ok(())
     };
     tokio::try_join!(read(0), write)?;
     read(7).await?;
-    assert!(matches!(host.notes.events("events", u64::MAX).next().await, Some(Err(EventError::Restored))));
+    assert!(matches!(host.entities.events("events", u64::MAX).next().await, Some(Err(EventError::Restored))));
     Ok(())
 }

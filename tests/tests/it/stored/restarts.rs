@@ -11,17 +11,17 @@ use super::notes::Unwanted;
 use super::{Database, Host, start_node};
 
 pub(super) async fn restore_is_noticed(host: &Host, database: &Database) -> Outcome {
-    let [idle, busy] = ["idle", "busy"].map(|id| host.notes.get(id));
+    let [idle, busy] = ["idle", "busy"].map(|id| host.entities.get(id));
     tokio::try_join!(idle.add("kept".into()), busy.add("kept".into()))?;
     let restore = database.back_up();
     tokio::try_join!(idle.add("lost".into()), busy.add("lost".into()))?;
-    let mut reader = host.notes.events("busy", 1);
+    let mut reader = host.entities.events("busy", 1);
     let cursor = reader.next().await.expect("an item")?.cursor();
     restore();
     assert_eq!(busy.add("reuses 2".into()).idempotency_key("a").await?, 2);
     assert!(matches!(reader.next().await, Some(Err(EventError::Restored))));
     busy.add("third".into()).await?;
-    assert!(matches!(host.notes.events("busy", cursor).next().await, Some(Err(EventError::Restored))));
+    assert!(matches!(host.entities.events("busy", cursor).next().await, Some(Err(EventError::Restored))));
     host.wait_for_lines("idle", &["kept"]).await;
     Ok(())
 }
@@ -103,7 +103,7 @@ async fn host<E: StoredEntity<Shared = ()>>(node: &Node, database: &Database) ->
 
 pub(super) async fn deployment_and_rollback_lose_nothing(old: Host, database: &Database) -> Outcome {
     let epmd = Epmd::beamline();
-    old.notes.get("sleeper").schedule(vec![("wake".into(), 1500, "woken".into())]).await?;
+    old.entities.get("sleeper").schedule(vec![("wake".into(), 1500, "woken".into())]).await?;
     assert!(old.node.drain(DEADLINE).await);
 
     let node = start_node(&epmd).await?;
@@ -115,11 +115,11 @@ pub(super) async fn deployment_and_rollback_lose_nothing(old: Host, database: &D
     assert!(node.drain(DEADLINE).await);
 
     let old = Host::start(database).await?;
-    assert_eq!(old.notes.get("shared").add("old".into()).await?, 2);
-    assert!(!old.notes.get("legacy 2").exists().await?, "a deleted entity is not imported again");
+    assert_eq!(old.entities.get("shared").add("old".into()).await?, 2);
+    assert!(!old.entities.get("legacy 2").exists().await?, "a deleted entity is not imported again");
     host::<Fan>(&old.node, database).await?.get("ada").star("shared".into()).await?;
     assert!(!old.wait_for_failures("shared").await["due"].is_null(), "it is not parked");
-    let has_expired = async || matches!(old.notes.events("shared", 0).next().await, Some(Err(EventError::Expired)));
+    let has_expired = async || matches!(old.entities.events("shared", 0).next().await, Some(Err(EventError::Expired)));
     until_async("the first event expires", has_expired).await;
     until_async("the alarm fires", async || {
         old.tool("show", &["sleeper", "--state"]).is_ok_and(|text| text.contains("woken"))
@@ -143,9 +143,9 @@ pub(super) async fn deployment_and_rollback_lose_nothing(old: Host, database: &D
     assert!(node.drain(DEADLINE).await);
 
     let old = Host::start(database).await?;
-    let error = old.notes.get("shared").delete().await.expect_err("a newer version");
+    let error = old.entities.get("shared").delete().await.expect_err("a newer version");
     assert_eq!(error.failure_kind(), FailureKind::NotUnderstood);
     assert!(old.tool("show", &["shared", "--state"])?.contains(r#"{"count":2,"stars":6}"#));
-    assert_eq!(old.notes.get("idle").lines().await?, ["kept"]);
+    assert_eq!(old.entities.get("idle").lines().await?, ["kept"]);
     Ok(())
 }

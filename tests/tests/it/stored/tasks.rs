@@ -11,7 +11,7 @@ use super::notes::{NotesClient, Unwanted};
 pub(super) async fn alarms_are_replaced_and_cancelled(host: &Host) -> Outcome {
     // The first two are due together, and the first cancels the second.
     let alarms = [("first", 0, "cancel"), ("second", 0, "cancelled"), ("third", 0, "replaced"), ("third", 500, "last")];
-    host.notes
+    host.entities
         .get("alarms")
         .schedule(alarms.map(|(name, delay, line)| (name.into(), delay, line.into())).into())
         .await?;
@@ -22,7 +22,7 @@ pub(super) async fn alarms_are_replaced_and_cancelled(host: &Host) -> Outcome {
 /// A store looks for an entity's next alarms in another way if it has 200 or more.
 pub(super) async fn due_alarms_run_before_the_next_call(host: &Host) -> Outcome {
     for count in [3, 250] {
-        let notes = host.notes.get(format!("{count} alarms"));
+        let notes = host.entities.get(format!("{count} alarms"));
         let lines = Vec::from_iter((0..count).map(|number| format!("{number:03}")));
         let mut alarms = Vec::from_iter(lines.iter().map(|line| (line.clone(), 0, line.clone())));
         alarms.push(("later".into(), 3_600_000, "too early".into()));
@@ -35,7 +35,7 @@ pub(super) async fn due_alarms_run_before_the_next_call(host: &Host) -> Outcome 
 }
 
 pub(super) async fn failing_alarm_keeps_its_id_until_an_operator_retries_it(host: &Host) -> Outcome {
-    host.notes.get("card").schedule(vec![("pay".into(), 0, "charge".into())]).await?;
+    host.entities.get("card").schedule(vec![("pay".into(), 0, "charge".into())]).await?;
     let task = host.wait_for_failures("card").await;
     let id = task["delivery_id"].as_str().expect("an id");
     let parked = host.tool("parked", &[])?;
@@ -53,12 +53,12 @@ pub(super) async fn failing_alarm_keeps_its_id_until_an_operator_retries_it(host
 
 pub(super) async fn failing_message_holds_up_only_its_own_queue(host: &Host) -> Outcome {
     let numbers: Vec<String> = (0..70).map(|number| number.to_string()).collect();
-    let sender = host.notes.get("sender");
+    let sender = host.entities.get("sender");
     sender.forward("stuck".into(), vec!["before".into(), "panic".into()]).await?;
     let task = host.wait_for_failures("sender").await;
     sender.forward("stuck".into(), numbers.clone()).await?;
     sender.forward("free".into(), vec!["passed".into()]).await?;
-    host.notes.get("other sender").forward("stuck".into(), vec!["passed".into()]).await?;
+    host.entities.get("other sender").forward("stuck".into(), vec!["passed".into()]).await?;
     host.wait_for_lines("free", &["passed"]).await;
     host.wait_for_lines("stuck", &["before", "passed"]).await;
     host.tool("discard", &["stuck", task["delivery_id"].as_str().expect("an id")])?;

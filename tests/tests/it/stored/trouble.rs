@@ -4,18 +4,13 @@ use beamline::prelude::*;
 use beamline::{Context, Outcome};
 use serde_json::Value;
 use test_support::until_async;
-use whole_clusters::{DEADLINE, Postgres, Program, Site, wait_until};
+use whole_clusters::{DEADLINE, Program, Site, wait_until};
 
 use super::{Database, Host};
 
 /// The host can still read and renew its lease after this.
 pub(super) const REVOKE: &str = "REVOKE INSERT ON beamline_states_v1 FROM app";
 pub(super) const GRANT: &str = "GRANT INSERT ON beamline_states_v1 TO app";
-
-pub(super) fn server(database: &Database) -> &Postgres {
-    let Database::Postgres { server, .. } = database else { panic!("not PostgreSQL") };
-    server
-}
 
 /// A host, and the tools that look at it.
 struct Operator {
@@ -26,15 +21,15 @@ struct Operator {
 impl Operator {
     async fn start(database: &Database) -> Outcome<Operator> {
         let host = Host::start(database).await?;
-        host.notes.get("ada").add("first".into()).await?;
-        let dashboard = Site::start(host.epmd.port(), &["dashboard", host.node.name().as_str(), "--cookie", "c"]);
+        host.entities.get("ada").add("first".into()).await?;
+        let dashboard = Site::start(host.epmd().port(), &["dashboard", host.node.name().as_str(), "--cookie", "c"]);
         Ok(Operator { host, dashboard })
     }
 
     /// Runs `beamline` against the host, and returns its exit code and all of its output.
     fn run(&self, command: &[&str], rest: &[&str]) -> (Option<i32>, String) {
         let target = [self.host.node.name().as_str(), "--cookie", "c"];
-        let output = Program::run("beamline", self.host.epmd.port(), &[command, &target, rest].concat());
+        let output = Program::run("beamline", self.host.epmd().port(), &[command, &target, rest].concat());
         (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     }
 
@@ -84,7 +79,7 @@ async fn heavy_tools_show_that_the_database_is_down() -> Outcome {
     let operator = Operator::start(&database).await?;
     operator.wait_until_clear();
 
-    server(&database).stop();
+    database.server().stop();
     operator.wait_until_shown("BL701", &["cannot serve the entities of notes", "refused"]);
     let (code, report) = operator.doctor();
     assert_eq!(code, Some(1), "{report}");
@@ -93,7 +88,7 @@ async fn heavy_tools_show_that_the_database_is_down() -> Outcome {
         operator.findings().iter().any(|finding| finding["key"] == "entities notes" && finding["is_error"] == true)
     );
 
-    server(&database).resume();
+    database.server().resume();
     operator.wait_until_clear();
     Ok(())
 }
@@ -102,19 +97,19 @@ async fn heavy_tools_show_that_the_database_is_down() -> Outcome {
 async fn tools_show_why_commits_fail() -> Outcome {
     let Some(database) = Database::postgres("tools_show_why_commits_fail") else { return Ok(()) };
     let operator = Operator::start(&database).await?;
-    let notes = operator.host.notes.get("ada");
+    let notes = operator.host.entities.get("ada");
 
     database.sql(REVOKE);
     let call = tokio::spawn(notes.add("second".into()).idempotency_key(2).timeout(10 * DEADLINE));
     operator.wait_until_shown("BL701", &["cannot serve the entities of notes", "permission denied"]);
-    assert!(!operator.host.notes.is_ready());
+    assert!(!operator.host.entities.is_ready());
     let (_, hosts) = operator.run(&["services"], &["--entities", "--timeout", "60s"]);
     assert!(hosts.contains("up, failing"), "{hosts}");
 
     database.sql(GRANT);
     assert_eq!(call.await??, 2);
     operator.wait_until_clear();
-    until_async("the host is ready", async || operator.host.notes.is_ready()).await;
+    until_async("the host is ready", async || operator.host.entities.is_ready()).await;
     Ok(())
 }
 
@@ -128,7 +123,8 @@ async fn doctor_lists_who_can_read_states_or_send_messages() -> Outcome {
         assert!(report.contains(&format!("read states or events, besides superusers: {readers}\n")), "{report}");
         assert!(report.contains(&format!("send messages, besides superusers: {senders}\n")), "{report}");
     };
-    server(&database)
+    database
+        .server()
         .execute(&["CREATE ROLE reports; CREATE ROLE ada NOINHERIT IN ROLE reports; CREATE ROLE \"Web API\""]);
     assert_roles("app", "app");
     database
@@ -170,7 +166,7 @@ async fn heavy_tools_show_rejections_and_messages_without_a_host() -> Outcome {
     operator.wait_until_shown("BL704", &["2 messages waiting for depot"]);
 
     database.sql("ALTER TABLE beamline_states_v1 ADD CONSTRAINT discreet CHECK (state::text NOT LIKE '%private%')");
-    assert!(operator.host.notes.get("bob").add("private".into()).await.is_err());
+    assert!(operator.host.entities.get("bob").add("private".into()).await.is_err());
     operator.wait_until_shown("BL703", &["an entity of notes", "SQLSTATE 23514 in discreet"]);
     let (code, report) = operator.doctor();
     assert_eq!(code, Some(0), "these are warnings: {report}");

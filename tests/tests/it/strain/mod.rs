@@ -18,7 +18,7 @@ use self::worker::{Outside, Worker, WorkerClient};
 
 fn start_server(test: &str) -> Option<Arc<Postgres>> {
     let server = Postgres::start(test)?;
-    server.execute(&["CREATE USER app PASSWORD 'hunter2'", "GRANT CREATE ON SCHEMA public TO app"]);
+    server.create_app_user();
     Some(Arc::new(server))
 }
 

@@ -9,24 +9,18 @@ mod time;
 
 use beamline::prelude::*;
 use beamline::stored::{Store, StoredEntity};
-use beamline::{EntitySet, ErrorChain, Outcome};
+use beamline::{ErrorChain, Outcome};
 
-/// A node that hosts one kind.
-struct Host<E: StoredEntity> {
-    node: Node,
-    entities: EntitySet<E::Client>,
-    store: Store,
-}
+use crate::common::Host;
 
 impl<E: StoredEntity<Shared = ()>> Host<E> {
-    async fn start(store: Store) -> Outcome<Host<E>> {
+    async fn alone(store: Store) -> Outcome<Host<E>> {
         let node = beamline::testing::node().await?;
-        let entities = node.host::<E>().store(store.clone()).join_timeout(Duration::ZERO).start().await?;
-        Ok(Host { node, entities, store })
+        Host::with_options(node, &store, &(), |builder| builder.join_timeout(Duration::ZERO)).await
     }
 
     async fn new() -> Outcome<Host<E>> {
-        Host::start(Store::memory()).await
+        Host::alone(Store::memory()).await
     }
 
     async fn stop(self) -> Store {
@@ -37,7 +31,7 @@ impl<E: StoredEntity<Shared = ()>> Host<E> {
 
     /// Replaces the host with one of this release.
     async fn deploy<Next: StoredEntity<Shared = ()>>(self) -> Outcome<Host<Next>> {
-        Host::start(self.stop().await).await
+        Host::alone(self.stop().await).await
     }
 }
 

@@ -85,7 +85,7 @@ async fn no_call_is_accepted_after_the_end() -> Outcome {
     try_join_all((10..30).map(|id| host.entities.get(id).open(60_000))).await?;
     let store = host.stop().await;
     store.advance_clock(Duration::from_hours(1));
-    let host = Host::<Auction>::start(store).await?;
+    let host = Host::<Auction>::alone(store).await?;
     let accepted = try_join_all((10..30).map(|id| host.entities.get(id).bid().idempotency_key("late"))).await?;
     assert_eq!(accepted, [false; 20]);
     Ok(())

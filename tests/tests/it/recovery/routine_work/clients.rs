@@ -8,11 +8,10 @@ use std::time::{Duration, Instant};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
+use whole_clusters::bank::{BankHost, post};
 use whole_clusters::{DEADLINE, HOST, Postgres, Program, wait_until};
 
 use super::books::{ACCOUNTS, Action, Books, OPENING, Reply, Request};
-use crate::bank::load::post;
-use crate::recovery::host::Host;
 
 /// The first accounts change all the time. They are few, because a restore ends the sessions of the shards that have changed,
 /// which would hide a wrong read there.
@@ -54,7 +53,7 @@ pub(super) struct Clients {
 
 impl Clients {
     /// Opens one account through the bank, and copies its rows for the others.
-    pub(super) fn open_accounts(hosts: &[Host], server: &Postgres) -> Clients {
+    pub(super) fn open_accounts(hosts: &[BankHost], server: &Postgres) -> Clients {
         assert_eq!(hosts[0].deposit("0", &OPENING.to_string(), OPENING), OPENING);
         for table in ["beamline_states_v1", "beamline_events_v1", "beamline_keys_v1"] {
             server.execute(&[&format!(

@@ -13,12 +13,12 @@ use std::time::Instant;
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use whole_clusters::bank::BankHost;
 use whole_clusters::{DEADLINE, Epmd, free_port, unique, wait_until};
 
 use self::clients::Clients;
 use self::operator::Operator;
 use self::provider::Provider;
-use super::host::Host;
 use super::servers::{self, MAIN, PASSWORD, USER};
 
 const HOSTS: u32 = 3;
@@ -86,9 +86,9 @@ fn run(test: &str, isolation: &str, route: Route, rounds: usize) {
     println!("the books are exact after {} requests", clients.books().entries.len());
 }
 
-fn start_hosts(epmd: &Epmd, url: &str, provider: &Provider) -> Vec<Host> {
+fn start_hosts(epmd: &Epmd, url: &str, provider: &Provider) -> Vec<BankHost> {
     let variables = [("LIBCLUSTER_STRATEGY", "local_epmd"), ("PAYOUT_URL", &provider.url)];
-    let spawn = |_| Host::spawn_with(epmd, url, free_port(), &["--name", &unique("bank")], &variables);
+    let spawn = |_| BankHost::spawn_with(epmd, url, free_port(), &["--name", &unique("bank")], &variables);
     let hosts = Vec::from_iter((0..HOSTS).map(spawn));
     wait_until("each host has its share", 2 * DEADLINE, || {
         let shares = Vec::from_iter(hosts.iter().map(|host| host.metric("beamline_entity_shards", "account")));

@@ -114,7 +114,7 @@ async fn compare_with_memory(database: Option<Database>, seeds: Range<u64>) -> O
 
 #[tokio::test]
 async fn sqlite_agrees_with_memory() -> Outcome {
-    compare_with_memory(Some(Database::Sqlite(tempfile::tempdir()?)), 0..8).await
+    compare_with_memory(Some(Database::sqlite()), 0..8).await
 }
 
 #[tokio::test]
@@ -124,6 +124,6 @@ async fn postgres_agrees_with_memory() -> Outcome {
 
 #[tokio::test]
 async fn long_stores_agree_on_more_histories() -> Outcome {
-    compare_with_memory(Some(Database::Sqlite(tempfile::tempdir()?)), 8..72).await?;
+    compare_with_memory(Some(Database::sqlite()), 8..72).await?;
     compare_with_memory(Database::postgres("long_stores_agree_on_more_histories"), 8..72).await
 }
