@@ -31,6 +31,8 @@ jobs:
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-nextest,cargo-deny
+      # Without namespaces, the tests of partitions would be skipped.
+      - run: unshare --net --mount --pid --fork true
       - run: CI=true cargo xtask test
       - run: cargo xtask clippy
       - run: cargo test --workspace --all-features --doc
