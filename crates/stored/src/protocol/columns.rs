@@ -10,7 +10,8 @@
 //! | a job's result | `KIND` | `ID` | `job KIND ID` | its name | |
 //!
 //! No kind of entity has a space in its name. Other releases read and write these rows, so give no column another meaning. A
-//! new fact is a named field in a job's [`Record`], or a new versioned form of a request.
+//! new fact is a named field in a job's [`Record`], or a new versioned form of a request. An older host drops such a field
+//! whenever it writes the row, so the field needs a default that is safe.
 
 use beamline_term::Term;
 use beamline_term::serde::from_term;

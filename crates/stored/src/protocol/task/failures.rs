@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::backoff::Backoff;
 use beamline_term::{Term, escape_controls};
 use rand::{Rng, RngExt};
 
 use super::{Failures, Form, Job, Progress, Series, Task, Work, new_delivery_id};
+use crate::protocol::columns::Content;
 use crate::protocol::jobs::Ending;
-use crate::protocol::rows::{TaskStep, Time};
+use crate::protocol::rows::{Queue, TaskStep, Time};
 use crate::protocol::wire::Verdict;
 
-const FIRST_DELAY: Duration = Duration::from_secs(1);
-const MAX_DELAY: Duration = Duration::from_secs(60);
+const RETRIES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 const MAX_ERROR_LENGTH: usize = 1000;
 
 const JOB_CRASHED: &str = "its host died or was cut off while it ran";
@@ -149,7 +150,7 @@ fn use_attempt(task: &mut Task, earlier: u32) -> u32 {
 /// Jitter keeps tasks that failed together from retrying in the same commit, and separates a job that kills its host from
 /// those that ran next to it.
 fn backoff(task: &Task, doublings: u32, random: &mut impl Rng) -> Duration {
-    let pause = MAX_DELAY.min(FIRST_DELAY * 2_u32.pow(doublings.min(16)));
+    let pause = (0..=doublings.min(16)).fold(Duration::ZERO, |pause, _| RETRIES.after(pause));
     match task.work {
         Work::Job(_) => pause.mul_f64(random.random_range(0.75..1.25)),
         _ => pause + Duration::from_millis(random.random_range(0..500)),
@@ -159,7 +160,9 @@ fn backoff(task: &Task, doublings: u32, random: &mut impl Rng) -> Duration {
 /// Stores a task that has failed where it waits for its retry or for an operator.
 fn keep(task: &Task, mut failed: Task, now: Time) -> Vec<TaskStep> {
     match &mut failed.work {
-        Work::Outbox { queue } => {
+        Work::Outbox { queue } | Work::Unknown { queue: Queue { name: queue, .. }, .. }
+            if task.queue().content() == Content::Outbox =>
+        {
             // All transactions share a queue, so this message leaves it instead of holding up the others.
             queue.clone_from(&task.delivery_id);
             return task.finish(now).into_iter().chain([failed.put()]).collect();

@@ -154,6 +154,7 @@ fn failures_and_crashes_lead_to_these_rows() {
         (outbox(0), fault(), PLAIN, "Retried", "k/a/d retrying 1"),
         (outbox(0), Crash, PLAIN, "Marked", "k/a/ due 0 Shared"),
         (outbox(1), Hopeless("new".into()), PLAIN, "Parked", "unblock, k/a/d parked 2"),
+        (TaskRow { on_refusal: record(1, 0), ..outbox(0) }, unknown(), PLAIN, "Retried", "k/a/d retrying 1"),
         (result(2), fault(), PLAIN, "Parked", "k/a/n parked 3"),
         (result(0), Crash, PLAIN, "Marked", "k/a/n due 0 Shared"),
         (job(9, 1), fault(), PLAIN, "Retried", "k jobs/m/n retrying 10 used 2"),
