@@ -2,7 +2,7 @@
 //! cleanly on a normal-sized stack, without allocating the memory that it claims.
 
 use std::collections::HashSet;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 
 use ::serde::{Deserialize, Serialize};
 use beamline_term::codec::{Decoder, encode, tag};
@@ -137,8 +137,9 @@ fn maps_of_equal_size_do_not_share_a_hash() {
         encode::nil(&mut bytes);
     }
     let term = Term::decode(&bytes.into()).expect("a map of maps");
-    let keys: HashSet<&Term> = term.as_map().expect("a map").iter().map(|(key, _)| key).collect();
-    assert_eq!(keys.len(), count as usize);
+    let state = BuildHasherDefault::<DefaultHasher>::default();
+    let hashes: HashSet<u64> = term.as_map().expect("a map").iter().map(|(key, _)| state.hash_one(key)).collect();
+    assert_eq!(hashes.len(), count as usize);
 }
 
 #[test]
