@@ -13,10 +13,8 @@ use serde::de::DeserializeOwned;
 pub use self::erase::{Erase, EraseError, EraseErrorKind, EraseRequest};
 pub use self::events::{Event, EventError, EventStream, StoredSet};
 pub use self::request::{StoredRequest, request};
+use crate::protocol::times::FAILOVER_TIME as DEFAULT_TIMEOUT;
 use crate::protocol::wire::Builtin;
-
-/// Long enough for the lease of a crashed host to expire.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Sends a request that can run twice, and again after any failure that may pass, until it has a reply or `limit` is over.
 fn repeat<T: DeserializeOwned>(entity: &Entity<()>, request: &Builtin, limit: Duration) -> EntityCall<T> {

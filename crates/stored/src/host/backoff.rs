@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::backoff::jittered;
+
 use crate::protocol::times::next_pause;
 
 /// The last pause.
@@ -15,7 +17,7 @@ impl Pauses {
     }
 }
 
-/// The jitter keeps the hosts from returning all at once.
 pub(super) async fn sleep_about(time: Duration) {
-    tokio::time::sleep(time.mul_f64(rand::random_range(0.75..1.0))).await;
+    let time = jittered(&mut rand::rng(), time);
+    tokio::time::sleep(time).await;
 }

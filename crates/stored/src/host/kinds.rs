@@ -14,15 +14,15 @@ use tracing::warn;
 use super::backoff::Pauses;
 use super::health::Activity;
 use super::panics::spawn_watched;
+use super::telemetry::LOG_INTERVAL;
 use super::{Host, maintenance, poller};
 use crate::error::{Cause, Problem, StoreError};
 use crate::lock;
 use crate::protocol::recovery::Recovery;
 use crate::store::{IfMissing, Store};
 
-/// How long an `App` waits for its database, and how often it says so.
+/// How long an `App` waits for its database.
 const START_PATIENCE: Duration = Duration::from_secs(60);
-const START_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 struct NodeStores(Mutex<Vec<Arc<Kinds>>>);
@@ -136,7 +136,7 @@ async fn open(node: &Node, store: &Store) -> Result<String, StoreError> {
             return Err(error);
         }
         if Instant::now() >= next_log {
-            next_log = Instant::now() + START_LOG_INTERVAL;
+            next_log = Instant::now() + LOG_INTERVAL;
             let left = START_PATIENCE.saturating_sub(started.elapsed()).as_secs_f32().round();
             warn!("waiting up to {left} s for the database: {}", escape_controls(&ErrorChain(&error).to_string()));
         }

@@ -14,7 +14,7 @@ use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::queries::{Backlog, Unhosted};
 
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long the status shows a rejection.
 const REJECTION_MEMORY: Duration = Duration::from_secs(60);

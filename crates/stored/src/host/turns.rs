@@ -14,12 +14,11 @@ use crate::lock;
 use crate::protocol::agenda::Turn;
 use crate::protocol::rows::Id;
 use crate::protocol::task::Isolation;
+use crate::protocol::times::MAX_PAUSE;
 use crate::protocol::wire::Builtin;
 
 /// How much longer than its slowest task a turn can take.
 const TURN_MARGIN: Duration = Duration::from_secs(30);
-
-const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// How long a staggered task has before the next one starts.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -66,7 +65,7 @@ async fn work<P>(host: Arc<Host>, quarantine: Arc<Quarantine>, entity: Entity<P>
                 .await
         };
         if quarantine.admit(&host, isolation, call).await.is_err() {
-            sleep(RETRY_DELAY).await;
+            sleep(MAX_PAUSE).await;
             if host.has_shard(host.shard_of(&id)) {
                 host.request_turn(&id, Turn::since(since));
             }

@@ -42,8 +42,18 @@ pub(crate) const ROUND: Duration = TICK.saturating_mul(10);
 /// Expiry goes back this far, which includes the round before the last.
 pub(crate) const EXPIRY_OVERLAP: Duration = ROUND.saturating_mul(2);
 
+/// Long enough for the lease of a crashed host to expire. Clients retry for this long by default, and a poll goes back
+/// this far when a shard arrives.
+pub(crate) const FAILOVER_TIME: Duration = Duration::from_secs(30);
+
+/// How long a reader waits for an event before it asks again. A draining node waits for the calls that it has passed on.
+pub(crate) const EVENT_WAIT: Duration = Duration::from_secs(1);
+
+/// How long an entity adds to its tail after a reader's last request, which allows for a reader that is late.
+pub(crate) const FEED_TIME: Duration = EVENT_WAIT.saturating_mul(5);
+
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long requests must fail before the host is not ready. That takes several attempts, even at the longest pause.
 pub(crate) const TOLERANCE: Duration = MAX_PAUSE.saturating_mul(3);

@@ -16,17 +16,12 @@ use crate::protocol::cursor::Cursor;
 use crate::protocol::queries::ask;
 use crate::protocol::rows::{EventRow, JSON, PAGE};
 use crate::protocol::tail::Tail;
+use crate::protocol::times::{EVENT_WAIT, FEED_TIME};
 use crate::protocol::tree::Tree;
 use crate::protocol::wire::{EventForm, Page, WireEvent};
 
-/// How long a reader waits for an event before it asks again. A draining node waits for the calls that it has passed on.
-const WAIT: Duration = Duration::from_secs(1);
-
 /// By then, the reader has asked again.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long an entity adds to its tail after a reader's last request.
-const FEED_TIME: Duration = Duration::from_secs(5);
 
 /// What an entity keeps while it has readers.
 pub(super) struct Feed {
@@ -78,7 +73,7 @@ pub(super) fn read<E: StoredEntity>(
         Ok(false) => {
             let mut next = feed.waiting.get_or_insert_default().subscribe();
             hosting::spawn_task(node, async move {
-                let _ = timeout(WAIT, next.changed()).await;
+                let _ = timeout(EVENT_WAIT, next.changed()).await;
                 let news = next.borrow().clone();
                 match news {
                     Some(news) => reply(&news.session, &caller, page(news.events.clone(), cursor, form, E::EVENTS)),

@@ -37,11 +37,9 @@ use crate::protocol::agenda::Turn;
 use crate::protocol::journal::{Position, Progress};
 use crate::protocol::rows::{Change, Id, TaskStep, Time};
 use crate::protocol::task::Address;
+use crate::protocol::times::ROUND;
 use crate::protocol::wire::{Builtin, Erasure};
 use crate::protocol::{MAX_ID_SIZE, check_name};
-
-/// How old a message is taken to be if its sender's release does not send its time. A sweep finds an older one.
-const WAKE_AGE: Duration = Duration::from_secs(5);
 
 /// Why a request has no result.
 #[derive(Debug, thiserror::Error)]
@@ -296,7 +294,8 @@ impl<E: StoredEntity> GenServer for StoredServer<E> {
             Ok(Builtin::Sent(kind, id, number, due)) if !kind.is_empty() => {
                 Turn::for_message((kind, id), number, Time(due).max(Time::MIN))
             }
-            _ => Turn::since(self.host.now().before(WAKE_AGE)),
+            // The sender's release does not send the message's time. A sweep finds an older one.
+            _ => Turn::since(self.host.now().before(ROUND)),
         };
         self.host.request_turn(&self.id, turn);
         Next::Wait

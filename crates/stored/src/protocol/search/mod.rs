@@ -19,13 +19,10 @@ use super::agenda::Agenda;
 use super::queries::{DueGroup, ask};
 use super::rows::{LIST, Shard, Time};
 use super::scan::Scan;
-use super::times::{DELIVERY_TIME, POLL_INTERVAL, POLL_OVERLAP};
+use super::times::{DELIVERY_TIME, FAILOVER_TIME, POLL_INTERVAL, POLL_OVERLAP};
 
 /// A query that takes longer covers less the next time.
 const SLOW: Duration = Duration::from_secs(1);
-
-/// A poll goes back this far when a shard arrives. The sweep finds those tasks too, but only after any older backlog.
-const FAILOVER_TIME: Duration = Duration::from_secs(30);
 
 /// Routine work rests for this multiple of the time that it has taken, which limits what it costs next to an old transaction.
 const REST_FACTOR: u32 = 50;
@@ -77,6 +74,7 @@ impl Search {
         let has_arrivals = view.shards.iter().any(|shard| self.shards.binary_search(shard).is_err());
         if has_arrivals {
             self.restart();
+            // The sweep finds these tasks too, but only after any older backlog.
             self.poll.move_to(self.poll.position().min(view.time.before(FAILOVER_TIME)));
         }
         self.shards.clone_from(&view.shards);
