@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use super::tasks::{Step, step};
 use super::{LazyEntity, Obstacle, Session};
-use crate::context::Effect;
 use crate::entity::StoredEntity;
 use crate::protocol::queries::{NextAlarm, QueueStart, ask};
 use crate::protocol::rows::{PAGE, TaskStep, Time};
@@ -70,27 +69,26 @@ async fn run_page<E: StoredEntity>(
         let name = row.queue.name.clone();
         let task = row.decode();
         let Some(due) = task.progress.time().filter(|_| !passed.contains(&name)) else { continue };
-        match step(entity, session, &task, due, Isolation::Shared).await? {
-            Step::Ran { changed_alarms } | Step::Failed { changed_alarms } => {
-                for change in changed_alarms {
-                    match change {
-                        AlarmChange::Set(name, time) => {
-                            passed.insert(name);
-                            set = set.min(time);
-                        }
-                        AlarmChange::Cancelled(name) => drop(passed.insert(name)),
-                        AlarmChange::AllCancelled => return Ok(Time::MAX),
-                    }
-                }
-            }
+        if let Step::Needs(_) = step(entity, session, &task, due, Isolation::Shared).await? {
             // It may have killed a host, so it waits for a turn of its own.
-            Step::Needs(_) => drop(passed.insert(name)),
+            passed.insert(name);
+        }
+        for change in session.changed_alarms.drain(..) {
+            match change {
+                AlarmChange::Set(name, time) => {
+                    passed.insert(name);
+                    set = set.min(time);
+                }
+                AlarmChange::Cancelled(name) => drop(passed.insert(name)),
+                AlarmChange::AllCancelled => return Ok(Time::MAX),
+            }
         }
     }
     Ok(set)
 }
 
 /// What a task has done to its entity's alarms.
+#[derive(Clone)]
 pub(super) enum AlarmChange {
     Set(String, Time),
     Cancelled(String),
@@ -98,17 +96,11 @@ pub(super) enum AlarmChange {
 }
 
 impl AlarmChange {
-    /// Returns the alarms that these steps set, apart from those that have failed.
-    pub(super) fn set_by(steps: &[TaskStep]) -> Vec<AlarmChange> {
-        steps.iter().filter_map(TaskStep::new_alarm).map(|(name, due)| AlarmChange::Set(name.to_owned(), due)).collect()
-    }
-
-    pub(super) fn of(effect: &Effect, now: Time) -> Option<AlarmChange> {
-        match effect {
-            Effect::Alarm { name, time, .. } => Some(AlarmChange::Set(name.clone(), time.resolve(now))),
-            Effect::Cancel(name) => Some(AlarmChange::Cancelled(name.clone())),
-            Effect::Delete => Some(AlarmChange::AllCancelled),
-            Effect::Send { .. } | Effect::Emit { .. } | Effect::Jobs(_) | Effect::Save => None,
+    pub(super) fn of(step: &TaskStep) -> Option<AlarmChange> {
+        match step {
+            TaskStep::Cancel { queue, .. } if queue.is_alarm() => Some(AlarmChange::Cancelled(queue.name.clone())),
+            TaskStep::CancelAlarms { .. } => Some(AlarmChange::AllCancelled),
+            _ => step.new_alarm().map(|(name, due)| AlarmChange::Set(name.to_owned(), due)),
         }
     }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use tracing::{error, warn};
 
-use super::alarms::AlarmChange;
 use super::{Obstacle, Session};
 use crate::entity::{AlarmMethod, StoredEntity};
 use crate::protocol::columns::{Content, Stage};
@@ -18,18 +17,12 @@ pub(super) fn options<E: StoredEntity>(task: &Task, form: &Form) -> AlarmMethod 
     E::ALARMS.iter().find(|alarm| applies && alarm.names.contains(&&*task.method)).copied().unwrap_or_default()
 }
 
-/// Stores what follows a failure. Also returns the alarms that this has set.
-pub(super) fn record(
-    session: &mut Session,
-    task: &Task,
-    failure: &Failure,
-    policy: Policy,
-) -> (Fate, Vec<AlarmChange>) {
+/// Stores what follows a failure.
+pub(super) fn record(session: &mut Session, task: &Task, failure: &Failure, policy: Policy) -> Fate {
     let (fate, steps) = after_failure(task, failure, policy, session.host.now(), &mut rand::rng());
     log(session, task, &fate);
-    let changed_alarms = AlarmChange::set_by(&steps);
     session.write_steps(steps);
-    (fate, changed_alarms)
+    fate
 }
 
 fn log(Session { host, id, .. }: &Session, Task { work, method, delivery_id, .. }: &Task, fate: &Fate) {

@@ -25,6 +25,7 @@ use beamline_term::Term;
 use beamline_term::serde::from_term;
 use serde::Serialize;
 
+use self::alarms::AlarmChange;
 use self::casts::CastReport;
 use self::inbox::Inbox;
 use self::known_jobs::{JobChange, KnownJobs};
@@ -80,6 +81,8 @@ struct Session {
     position: Position,
     /// No alarm is due before this, unless it has failed. It is `None` until the store was asked.
     next_alarm: Option<Time>,
+    /// What the running call or task has done to alarms. Those may be among the tasks that were read with it.
+    changed_alarms: Vec<AlarmChange>,
     /// Whether the running request has written. Its commit then shows that this host still has the shard.
     has_written: bool,
     /// The end of the entity's last leeway. With a slow store, its next tasks and methods share that instead of waiting for their own.
@@ -96,6 +99,7 @@ impl Session {
         for (_, due) in change.steps.iter().filter_map(TaskStep::new_alarm) {
             self.next_alarm = self.next_alarm.map(|next| next.min(due));
         }
+        self.changed_alarms.extend(change.steps.iter().filter_map(AlarmChange::of));
         self.has_written |= change.size() > 0;
         let changed_jobs = Vec::from_iter(change.steps.iter().filter_map(|step| JobChange::of(&self.host, step)));
         self.host.write(&mut self.position, &self.id, change);
@@ -209,6 +213,7 @@ impl<E: StoredEntity> StoredServer<E> {
                     id: Arc::clone(&self.id),
                     position,
                     next_alarm: None,
+                    changed_alarms: Vec::new(),
                     has_written: false,
                     leeway_until: Arc::default(),
                     jobs: None,
@@ -266,6 +271,9 @@ impl<E: StoredEntity> StoredServer<E> {
             if let Obstacle::Lost = obstacle {
                 self.session = None;
             }
+        }
+        if let Some(session) = &mut self.session {
+            session.changed_alarms = Vec::new();
         }
         let is_done = self.entity.loaded.as_ref().is_some_and(|loaded| must_stop(&loaded.cx));
         if is_done { Next::stop() } else { Next::Wait }

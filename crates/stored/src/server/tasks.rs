@@ -5,7 +5,7 @@
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use beamline_methods::internal::{Handled, Incoming, storage};
+use beamline_methods::internal::{Handled, Incoming};
 use beamline_node::internal::hosting;
 use beamline_node::internal::hosting::describe_panic;
 use beamline_term::Term;
@@ -14,11 +14,9 @@ use futures_util::FutureExt;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 
-use super::alarms::{self, AlarmChange};
-use super::failures;
 use super::inbox::Page;
 use super::loaded::{Invocation, Loaded, message};
-use super::{LazyEntity, Obstacle, Session};
+use super::{LazyEntity, Obstacle, Session, alarms, failures};
 use crate::entity::StoredEntity;
 use crate::lock;
 use crate::protocol::MAX_ITEM_SIZE;
@@ -38,7 +36,7 @@ pub(crate) const TASK_TIMEOUT: Duration = Duration::from_secs(60);
 const CLOCK_SKEW: Duration = Duration::from_secs(5);
 
 enum Attempt {
-    Done(Vec<AlarmChange>),
+    Done,
     Failed(String),
     /// No sender can be told.
     Refused(String),
@@ -46,13 +44,8 @@ enum Attempt {
 
 /// What has become of a due task.
 pub(super) enum Step {
-    /// The alarms that it has changed may be among those that were read with it.
-    Ran {
-        changed_alarms: Vec<AlarmChange>,
-    },
-    Failed {
-        changed_alarms: Vec<AlarmChange>,
-    },
+    Ran,
+    Failed,
     /// It has not started, because it needs more isolation.
     Needs(Isolation),
 }
@@ -122,13 +115,11 @@ async fn run_page<E: StoredEntity>(
         let is_isolated = granted != Isolation::Shared
             && task.isolation(may_have_killed(entity, session, task, due.since)) != Isolation::Shared;
         match step(entity, session, task, due.since, granted).await? {
-            Step::Ran { changed_alarms } => are_alarms_stale |= !changed_alarms.is_empty(),
-            Step::Failed { changed_alarms } => {
-                are_alarms_stale |= !changed_alarms.is_empty();
-                blocked = Some(queue);
-            }
+            Step::Ran => {}
+            Step::Failed => blocked = Some(queue),
             Step::Needs(needed) => return Ok(Some(needed)),
         }
+        are_alarms_stale |= !session.changed_alarms.is_empty();
         if is_isolated {
             return Ok(Some(Isolation::Shared));
         }
@@ -145,6 +136,7 @@ pub(super) async fn step<E: StoredEntity>(
     due: Time,
     granted: Isolation,
 ) -> Result<Step, Obstacle> {
+    session.changed_alarms.clear();
     let is_suspect = may_have_killed(entity, session, task, due);
     let needed = task.isolation(is_suspect);
     if needed > granted {
@@ -155,10 +147,11 @@ pub(super) async fn step<E: StoredEntity>(
     }
     // It may have been unblocked since it was read. Without a time, no poll would find it again after an interruption.
     let with_time = || task.clone().at(task.progress.time().unwrap_or(due));
-    let (fate, changed_alarms) = fail::<E>(session, &with_time(), &Failure::Crash);
-    if fate != Fate::Marked {
-        return Ok(Step::Failed { changed_alarms });
+    if fail::<E>(session, &with_time(), &Failure::Crash) != Fate::Marked {
+        return Ok(Step::Failed);
     }
+    // A mark rewrites an alarm's row, but does not set it again.
+    session.changed_alarms.clear();
     session.host.remember_mark(entity.token, &task.delivery_id);
     session.committed().await?;
     let attempt = run_task(entity, session, task).await;
@@ -192,17 +185,17 @@ async fn run_task<E: StoredEntity>(
         format!("{}.{}", task.owner.kind, task.method)
     });
     let failure = match isolated_attempt(entity, session, task).instrument(span).await {
-        Ok(Attempt::Done(changed_alarms)) => {
+        Ok(Attempt::Done) => {
             entity.inbox.finished(task);
-            return Ok(Step::Ran { changed_alarms });
+            return Ok(Step::Ran);
         }
         Ok(Attempt::Failed(error)) | Err(Obstacle::Import(error)) => Failure::Fault(error, None),
         Ok(Attempt::Refused(error)) => Failure::Hopeless(error),
         Err(Obstacle::NotUnderstood(error)) => Failure::NotUnderstood(error),
         Err(obstacle) => return Err(obstacle),
     };
-    let (_, changed_alarms) = fail::<E>(session, task, &failure);
-    Ok(Step::Failed { changed_alarms })
+    fail::<E>(session, task, &failure);
+    Ok(Step::Failed)
 }
 
 /// Runs a task, and also counts as its failure what goes wrong outside its method.
@@ -255,11 +248,8 @@ async fn attempt<E: StoredEntity>(
             if let Form::Series(series) = form {
                 steps.push(series.next_run(task, &request, now, &mut rand::rng()).put());
             }
-            let mut changed_alarms = AlarmChange::set_by(&steps);
-            let effects = storage(&loaded.cx).list.iter().flatten();
-            changed_alarms.extend(effects.filter_map(|effect| AlarmChange::of(effect, now)));
             match loaded.save(session, Change { steps, ..Change::default() }) {
-                Ok(()) => return Ok(Attempt::Done(changed_alarms)),
+                Ok(()) => return Ok(Attempt::Done),
                 Err(error) => Attempt::Failed(error.to_string()),
             }
         }
@@ -267,7 +257,7 @@ async fn attempt<E: StoredEntity>(
             Attempt::Refused(describe_refusal(&reply))
         }
         Handled::Refused(reply) => {
-            return_refusal(loaded, session, task, &reply).map_or_else(Attempt::Failed, |()| Attempt::Done(Vec::new()))
+            return_refusal(loaded, session, task, &reply).map_or_else(Attempt::Failed, |()| Attempt::Done)
         }
         Handled::Fault(error) => Attempt::Failed(error),
     };
@@ -312,7 +302,7 @@ fn return_refusal<E: StoredEntity>(
     Ok(())
 }
 
-fn fail<E: StoredEntity>(session: &mut Session, task: &Task, failure: &Failure) -> (Fate, Vec<AlarmChange>) {
+fn fail<E: StoredEntity>(session: &mut Session, task: &Task, failure: &Failure) -> Fate {
     let options = Form::of(task).map(|(form, _)| failures::options::<E>(task, &form)).unwrap_or_default();
     let max_attempts = options.limits.attempts.unwrap_or(session.host.settings.max_attempts);
     failures::record(session, task, failure, Policy { max_attempts, has_handler: options.has_handler })
