@@ -10,6 +10,7 @@ use crate::protocol::ValueError;
 pub struct StoreError(Problem);
 
 #[derive(Debug, thiserror::Error)]
+#[cfg_attr(not(feature = "postgres"), allow(dead_code, reason = "only PostgreSQL has all of these problems"))]
 pub(crate) enum Problem {
     #[error("cannot use the store's URL; it must start with postgres:// or sqlite:")]
     Url,
@@ -28,23 +29,19 @@ pub(crate) enum Problem {
     Default(&'static str, #[source] ValueError),
     #[error(transparent)]
     Hosting(beamline_entities::SetupError),
-    #[cfg(feature = "postgres")]
     #[error("cannot create a store in a database with the encoding {0}; create the database with ENCODING 'UTF8'")]
     Encoding(String),
-    #[cfg(feature = "postgres")]
     #[error(
         "cannot run step {} of the store's schema: {reason}; run the output of `beamline stored schema postgres --after {done}` \
          as the owner of its tables and functions",
         done + 1
     )]
     MissingStep { done: usize, reason: String },
-    #[cfg(feature = "postgres")]
     #[error(
         "cannot find the store: the search_path is empty, probably because pg_dump or pg_restore ran through a pooler; \
          make the pooler reconnect, and connect those programs directly to the server"
     )]
     NoPath,
-    #[cfg(any(feature = "postgres", feature = "sqlite"))]
     #[error(
         "cannot use the store: its tables are gone or empty; restore a backup, or restart the nodes to begin a new store"
     )]
@@ -100,31 +97,8 @@ impl StoreError {
         }
     }
 
-    /// Returns whether the schema lacks a step that the host may not run.
-    pub(crate) fn lacks_step(&self) -> bool {
-        match self.0 {
-            #[cfg(feature = "postgres")]
-            Problem::MissingStep { .. } => true,
-            _ => false,
-        }
-    }
-
-    /// Returns whether the connection's `search_path` is empty.
-    pub(crate) fn lacks_path(&self) -> bool {
-        match self.0 {
-            #[cfg(feature = "postgres")]
-            Problem::NoPath => true,
-            _ => false,
-        }
-    }
-
-    /// Returns whether the database is there, but has no store.
-    pub(crate) fn is_missing(&self) -> bool {
-        match self.0 {
-            #[cfg(any(feature = "postgres", feature = "sqlite"))]
-            Problem::Missing => true,
-            _ => false,
-        }
+    pub(crate) fn problem(&self) -> &Problem {
+        &self.0
     }
 }
 

@@ -17,7 +17,7 @@ use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::columns::job_lists;
 use crate::protocol::queries::ask;
-use crate::protocol::recovery::{Found, Reopen, Verdict};
+use crate::protocol::recovery::{Reopen, Verdict};
 use crate::protocol::rows::Time;
 use crate::protocol::search::{Beat, PAGE_PAUSE, rest_after};
 use crate::protocol::times::{EXPIRY_OVERLAP, ROUND, TICK};
@@ -78,35 +78,18 @@ pub(super) async fn run(kinds: Arc<Kinds>) {
     }
 }
 
-fn found(result: &Result<String, StoreError>) -> Found<'_> {
-    match result {
-        Ok(identity) => Found::Store { identity },
-        Err(error) if error.is_missing() => Found::NoStore,
-        Err(error) if error.lacks_step() => Found::NoStep,
-        Err(error) if error.lacks_path() => Found::NoPath,
-        Err(_) => Found::OtherError,
-    }
-}
-
 impl Maintenance {
     /// Opens the store again, if `Recovery` asks for that.
     async fn recover(&mut self, now: Duration) {
         let kinds = &self.kinds;
-        let Some(Reopen { creates, restored_kinds }) = lock(&kinds.recovery).next_request(now) else { return };
-        for host in kinds.hosts().iter().filter(|host| restored_kinds.contains(host.kind)) {
-            lock(&host.search).restart();
-            self.expiry.since = Time::MIN;
-        }
+        let Some(Reopen { creates }) = lock(&kinds.recovery).next_request(now) else { return };
         let started = Instant::now();
         let if_missing = if creates { IfMissing::Create(kinds.identity()) } else { IfMissing::Fail };
         let result = kinds.store.backend.open(if_missing).await;
         let polls_fail = kinds.hosts().iter().any(|host| host.health.is_failing(Activity::Polling));
-        let verdict = lock(&kinds.recovery).answered(found(&result), polls_fail, now);
+        let verdict = lock(&kinds.recovery).answered(result.as_deref(), polls_fail, now);
         if creates && result.is_ok() {
             warn!("the store's tables were gone, so this node has created them again, as only a node on loopback does");
-        }
-        if verdict == Verdict::Replaced {
-            warn!("the database now holds another store, as after a restore, and this node goes on with that");
         }
         match (verdict, result) {
             (Verdict::Unusable, Err(error)) => kinds.record(Activity::Polling, started, Some(&error)),
@@ -114,13 +97,17 @@ impl Maintenance {
             (Verdict::Outdated, Err(error)) => {
                 warn!("new hosts will not start: {}", escape_controls(&error.to_string()))
             }
-            (Verdict::Returned | Verdict::Replaced, Ok(identity)) => {
-                for host in kinds.hosts() {
-                    host.placement.set_identity(&identity);
-                    lock(&host.search).restart();
-                }
+            (Verdict::Replaced, _) => {
+                warn!("the database now holds another store, as after a restore, and this node goes on with that")
             }
             (_, result) => drop(kinds.observe(result)),
+        }
+        if lock(&kinds.recovery).take_restore() {
+            self.expiry.since = Time::MIN;
+            for host in kinds.hosts() {
+                host.placement.set_identity(&kinds.identity());
+                lock(&host.search).restart();
+            }
         }
     }
 

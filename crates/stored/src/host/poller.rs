@@ -31,7 +31,7 @@ pub(super) async fn run(kinds: Arc<Kinds>) {
             backoff = Pauses::default();
             sleep(pause.unwrap_or(POLL_INTERVAL)).await;
         } else {
-            lock(&kinds.recovery).polled(None);
+            lock(&kinds.recovery).poll_failed();
             backoff.pause().await;
         }
     }

@@ -110,14 +110,14 @@ fn carry_out(host: &Host, kinds: &Kinds, effects: Vec<Effect<Output>>) {
             }
             Effect::Refused(count) => {
                 warn!(kind, "the store has refused the writes of {count} shards, so their entities load again");
-                lock(&kinds.recovery).lost_stamps(kind);
+                lock(&kinds.recovery).suspect_restore();
             }
             Effect::Restored(count) => {
                 warn!(
                     kind,
                     "{count} shards have changed in the store, as after a restore, so their entities load again"
                 );
-                lock(&kinds.recovery).lost_stamps(kind);
+                lock(&kinds.recovery).suspect_restore();
             }
             Effect::Finished { time, changes } => host.telemetry.record_commit(time, changes),
         }

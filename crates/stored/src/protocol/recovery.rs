@@ -4,8 +4,9 @@
 //! that a writer has lost. Each has the same cure. The node opens the store again, which upgrades an older backup's
 //! schema and shows its identity.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
+
+use crate::error::{Cause, Problem, StoreError};
 
 /// How long a node in development waits for a restore before it creates a dropped store again.
 const RESTORE_GRACE: Duration = Duration::from_secs(5);
@@ -18,7 +19,8 @@ pub(crate) struct Recovery {
     state: StoreState,
     /// Whether a sign has arrived since the last attempt began. That attempt's answer may be older than the sign.
     is_suspect: bool,
-    restored_kinds: BTreeSet<&'static str>,
+    /// Whether the store may have rows that the hosts have already passed.
+    was_restored: bool,
 }
 
 /// What the last attempt to open the store has found.
@@ -37,37 +39,23 @@ enum StoreState {
 pub(crate) struct Reopen {
     /// Whether to create a missing store, with the known identity.
     pub(crate) creates: bool,
-    /// The kinds that have lost stamps, and must look for tasks and expired rows from the beginning.
-    pub(crate) restored_kinds: BTreeSet<&'static str>,
-}
-
-#[derive(Clone, Copy)]
-pub(crate) enum Found<'a> {
-    Store { identity: &'a str },
-    NoStore,
-    NoStep,
-    NoPath,
-    OtherError,
 }
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Verdict {
-    /// Nothing new is known.
+    /// There is nothing to report, apart from any error.
     Unchanged,
     /// The hosts cannot work, and this attempt's error says why.
     Unusable,
     /// A restore has left a newer step's functions behind. Running hosts work without that step, but new ones do not.
     Outdated,
-    /// The store was missing, so all kinds must search it.
-    Returned,
-    /// It has another identity. All kinds must announce that, and search it.
+    /// It has another identity.
     Replaced,
 }
 
 impl Recovery {
     pub(crate) fn new(identity: String, is_development: bool) -> Recovery {
-        let restored_kinds = BTreeSet::new();
-        Recovery { identity, is_development, state: StoreState::Open, is_suspect: false, restored_kinds }
+        Recovery { identity, is_development, state: StoreState::Open, is_suspect: false, was_restored: false }
     }
 
     pub(crate) fn identity(&self) -> &str {
@@ -79,14 +67,25 @@ impl Recovery {
         self.state == StoreState::Open
     }
 
-    /// Records the identity that a poll has found. It has none if it fails, or if the store has noticed new tables.
+    /// Records the identity that a poll has found. There is none if the tables are empty or new.
     pub(crate) fn polled(&mut self, identity: Option<&str>) {
-        self.is_suspect |= identity != Some(self.identity());
+        if identity != Some(self.identity()) {
+            self.suspect_restore();
+        }
     }
 
-    pub(crate) fn lost_stamps(&mut self, kind: &'static str) {
+    pub(crate) fn poll_failed(&mut self) {
         self.is_suspect = true;
-        self.restored_kinds.insert(kind);
+    }
+
+    pub(crate) fn suspect_restore(&mut self) {
+        self.is_suspect = true;
+        self.was_restored = true;
+    }
+
+    /// Returns whether all kinds must now announce the identity, and look for tasks and expired rows from the beginning.
+    pub(crate) fn take_restore(&mut self) -> bool {
+        self.is_open() && std::mem::take(&mut self.was_restored)
     }
 
     pub(crate) fn next_request(&mut self, now: Duration) -> Option<Reopen> {
@@ -94,26 +93,38 @@ impl Recovery {
             return None;
         }
         let is_given_up = matches!(self.state, StoreState::Missing { since } if now >= since + RESTORE_GRACE);
-        let restored_kinds = std::mem::take(&mut self.restored_kinds);
-        Some(Reopen { creates: is_given_up && self.is_development, restored_kinds })
+        Some(Reopen { creates: is_given_up && self.is_development })
     }
 
-    pub(crate) fn answered(&mut self, found: Found<'_>, polls_fail: bool, sent_at: Duration) -> Verdict {
+    /// Records the identity that an attempt has found, or its error.
+    pub(crate) fn answered(
+        &mut self,
+        found: Result<&str, &StoreError>,
+        polls_fail: bool,
+        sent_at: Duration,
+    ) -> Verdict {
+        let found = found.map_err(StoreError::problem);
         let was_missing = matches!(self.state, StoreState::Missing { .. });
+        self.was_restored |= was_missing;
         self.state = match found {
-            Found::NoStore if was_missing => self.state,
-            Found::NoStore => StoreState::Missing { since: sent_at },
-            Found::NoStep | Found::NoPath if polls_fail => StoreState::Unusable,
+            Err(Problem::Missing) if was_missing => self.state,
+            Err(Problem::Missing) => StoreState::Missing { since: sent_at },
+            Err(Problem::MissingStep { .. } | Problem::NoPath) if polls_fail => StoreState::Unusable,
             _ => StoreState::Open,
         };
         match found {
             _ if !self.is_open() => Verdict::Unusable,
-            Found::NoStep => Verdict::Outdated,
-            Found::Store { identity } if identity != self.identity => {
+            Err(Problem::MissingStep { .. }) => Verdict::Outdated,
+            // A poll reports new tables only once, so no other sign may follow.
+            Err(Problem::Unavailable(Cause::Outage | Cause::Interrupted, _)) if !polls_fail => {
+                self.is_suspect = true;
+                Verdict::Unchanged
+            }
+            Ok(identity) if identity != self.identity => {
                 identity.clone_into(&mut self.identity);
+                self.was_restored = true;
                 Verdict::Replaced
             }
-            Found::Store { .. } if was_missing => Verdict::Returned,
             _ => Verdict::Unchanged,
         }
     }
@@ -124,33 +135,35 @@ mod tests {
     use super::*;
 
     const START: Duration = Duration::ZERO;
-    const SAME: Found<'_> = Found::Store { identity: "a" };
+    const SAME: Result<&str, &StoreError> = Ok("a");
 
     fn reopening(is_development: bool) -> Recovery {
         let mut recovery = Recovery::new("a".to_owned(), is_development);
         recovery.polled(Some("a"));
         assert_eq!(recovery.next_request(START), None);
-        recovery.polled(None);
+        recovery.poll_failed();
         assert!(recovery.next_request(START).is_some());
         recovery
     }
 
     #[test]
-    fn only_an_unusable_store_is_tried_again() {
+    fn unusable_store_is_tried_again() {
+        let no_step = StoreError::new(Problem::MissingStep { done: 1, reason: String::new() });
         for (found, polls_fail, verdict) in [
             (SAME, true, Verdict::Unchanged),
-            (Found::Store { identity: "b" }, false, Verdict::Replaced),
-            (Found::NoStore, false, Verdict::Unusable),
-            (Found::NoStep, true, Verdict::Unusable),
-            (Found::NoStep, false, Verdict::Outdated),
-            (Found::NoPath, true, Verdict::Unusable),
-            (Found::NoPath, false, Verdict::Unchanged),
-            (Found::OtherError, true, Verdict::Unchanged),
+            (Ok("b"), false, Verdict::Replaced),
+            (Err(&StoreError::new(Problem::Missing)), false, Verdict::Unusable),
+            (Err(&no_step), true, Verdict::Unusable),
+            (Err(&no_step), false, Verdict::Outdated),
+            (Err(&StoreError::new(Problem::NoPath)), true, Verdict::Unusable),
+            (Err(&StoreError::new(Problem::NoPath)), false, Verdict::Unchanged),
+            (Err(&StoreError::unavailable("down")), true, Verdict::Unchanged),
         ] {
             let mut recovery = reopening(false);
             assert_eq!(recovery.answered(found, polls_fail, START), verdict);
             assert_eq!(recovery.next_request(START).is_some(), verdict == Verdict::Unusable);
             assert_eq!(recovery.identity() == "b", verdict == Verdict::Replaced);
+            assert_eq!(recovery.take_restore(), verdict == Verdict::Replaced);
         }
     }
 
@@ -158,12 +171,27 @@ mod tests {
     fn missing_store_is_only_created_in_development_and_after_a_wait() {
         for is_development in [false, true] {
             let mut recovery = reopening(is_development);
-            recovery.answered(Found::NoStore, true, START);
+            recovery.answered(Err(&StoreError::new(Problem::Missing)), true, START);
             assert!(!recovery.next_request(RESTORE_GRACE / 2).expect("an attempt").creates);
-            recovery.answered(Found::NoStore, true, RESTORE_GRACE / 2);
+            recovery.answered(Err(&StoreError::new(Problem::Missing)), true, RESTORE_GRACE / 2);
             assert_eq!(recovery.next_request(RESTORE_GRACE).expect("an attempt").creates, is_development);
-            assert_eq!(recovery.answered(SAME, true, RESTORE_GRACE), Verdict::Returned);
+            assert!(!recovery.take_restore());
+            assert_eq!(recovery.answered(SAME, true, RESTORE_GRACE), Verdict::Unchanged);
+            assert!(recovery.take_restore());
         }
+    }
+
+    #[test]
+    fn empty_identity_is_a_restore_that_an_interrupted_attempt_does_not_settle() {
+        let mut recovery = Recovery::new("a".to_owned(), false);
+        recovery.polled(None);
+        assert!(recovery.next_request(START).is_some());
+        recovery.answered(Err(&StoreError::unavailable("down")), false, START);
+        assert!(recovery.take_restore());
+        recovery.polled(Some("a"));
+        assert!(recovery.next_request(START).is_some());
+        recovery.answered(SAME, false, START);
+        assert_eq!(recovery.next_request(START), None);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::*;
 use crate::error::{Cause, store_error};
 use crate::protocol::journal::{Position, Progress};
-use crate::protocol::recovery::{Found, Recovery, Verdict};
+use crate::protocol::recovery::{Recovery, Verdict};
 use crate::protocol::rows::Change;
 use crate::protocol::times::TRUST_TIME;
 
@@ -128,9 +128,10 @@ fn answer_is_lost_then_the_probe_succeeds_then_the_database_is_restored() {
     bench.answer(Answer::Fences(Ok(vec![FENCE])));
 
     let mut recovery = Recovery::new("store".to_owned(), false);
-    recovery.lost_stamps("kind");
-    assert_eq!(recovery.next_request(bench.now).expect("an attempt").restored_kinds, ["kind"].into());
-    assert_eq!(recovery.answered(Found::Store { identity: "store" }, false, bench.now), Verdict::Unchanged);
+    recovery.suspect_restore();
+    assert!(recovery.next_request(bench.now).is_some());
+    assert_eq!(recovery.answered(Ok("store"), false, bench.now), Verdict::Unchanged);
+    assert!(recovery.take_restore());
     assert_eq!(recovery.next_request(bench.now), None);
 
     bench.writer.claim(CLAIM, "claim");
