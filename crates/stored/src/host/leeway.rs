@@ -7,8 +7,8 @@
 //! most `TRUST_TIME` after the commit's answer, less any time for which the host was frozen.
 //!
 //! The query can be too slow as well. So an entity that has waited for two slow commits itself gets the same leeway
-//! without one, in [`Host::confirmed`]. That rule ensures progress, and the query saves those two commits. Replies rely
-//! on neither.
+//! without one, in [`Host::confirmed`]. That rule ensures progress, but cannot replace the query: it misses an eviction
+//! while the last commit's answer is on its way. Replies rely on neither.
 
 use std::sync::Arc;
 use std::time::Duration;
