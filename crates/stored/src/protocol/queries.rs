@@ -2,6 +2,9 @@
 //!
 //! No answer costs more with a backlog. A deleted row stays in PostgreSQL's indexes while any older transaction is open, so
 //! each question about tasks also says where to start.
+//!
+//! A new query needs an answer in all three stores, a step of PostgreSQL's schema with its copy in the Mix package, and a
+//! case in `tests/tests/it/stored/agreement`.
 #![allow(missing_docs, reason = "the schema documents the columns")]
 
 use serde::de::DeserializeOwned;

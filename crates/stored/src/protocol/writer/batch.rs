@@ -3,8 +3,9 @@
 //! A batch is sent until the store answers, and its stamps let it apply only once. After a failure, the writer *probes*
 //! the same shards with empty writes until one succeeds, so an outage costs no copies of the data.
 //!
-//! If the first probe succeeds, the cause is in the data. A rejected batch is halved, and a slow one is sent entity by
-//! entity, until one entity fails alone. Its requests fail and it loads again, while its shard's session goes on.
+//! A rejected batch is halved at once. One that gets stuck, or is interrupted three times, while its probes succeed is sent
+//! entity by entity. In the end, one entity fails alone. Its requests fail and it loads again,
+//! while its shard's session goes on.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
