@@ -20,10 +20,11 @@ pub(super) async fn run(kinds: Arc<Kinds>) {
     loop {
         let started = Instant::now();
         let is_check = started >= next_check;
-        if is_check {
+        let result = poll(&kinds, is_check).await;
+        // A failed check is repeated, or the success of a plain poll would hide it.
+        if is_check && result.is_ok() {
             next_check = started + CHECK_INTERVAL;
         }
-        let result = poll(&kinds, is_check).await;
         if !matches!(result, Ok(None)) && lock(&kinds.recovery).is_open() {
             kinds.record(Activity::Polling, started, result.as_ref().err());
         }

@@ -48,7 +48,10 @@ impl Store {
 
 /// Reads the answer to a query. One that is missing or has other rows is an error.
 pub(crate) fn rows<Q: Ask>(answer: Value) -> Result<Vec<Q::Row>, StoreError> {
-    serde_json::from_value(answer).map_err(StoreError::unavailable)
+    serde_json::from_value(answer).map_err(|error| {
+        let query = std::any::type_name::<Q>().rsplit("::").next().unwrap_or_default();
+        StoreError::unavailable(format!("cannot read the answer to the query {query}: {error}"))
+    })
 }
 
 #[cfg(test)]

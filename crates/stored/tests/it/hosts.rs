@@ -74,6 +74,21 @@ async fn host_whose_task_panics_is_unready_and_frees_its_shards() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
+async fn host_that_cannot_read_its_stamps_is_unready() -> Outcome {
+    let (valve, store) = valve();
+    let node = testing::node().await?;
+    let flags = node.host::<Flag>().store(store).start().await?;
+    flags.get(0).set().await?;
+    assert!(flags.is_ready());
+    valve.fence_answer.get_or_init(|| "unreadable".into());
+    tokio::time::sleep(Duration::from_secs(7)).await;
+    assert!(!flags.is_ready());
+    let status = hosts_on(&node, node.name(), DEADLINE).await?.remove(0);
+    assert!(status.trouble.is_some_and(|trouble| trouble.contains("the query Fences")));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn restarted_host_says_that_it_waits_for_its_earlier_lease() -> Outcome {
     let store = Store::memory();
     let start = || Node::builder("a@localhost").cookie("c").listen(beamline::node::Listen::Off).start();

@@ -20,6 +20,8 @@ pub(crate) struct Valve {
     queries: Arc<std::sync::Mutex<Vec<Query>>>,
     /// Queries for the stamps wait while the test has locked this.
     pub(crate) fence_queries: Arc<Mutex<()>>,
+    /// What queries for the stamps return from now on.
+    pub(crate) fence_answer: Arc<OnceLock<Json>>,
     /// The requests that panic from now on.
     pub(crate) panics: Arc<OnceLock<Panic>>,
 }
@@ -82,7 +84,13 @@ impl Backend for Valve {
             if !time.is_zero() {
                 tokio::time::sleep(time).await;
             }
-            self.memory.read(questions).await
+            let mut answers = self.memory.read(questions).await?;
+            for (question, answer) in questions.iter().zip(&mut answers) {
+                if let (Query::Fences {}, Some(planted)) = (&question.query, self.fence_answer.get()) {
+                    answer.clone_from(planted);
+                }
+            }
+            Ok(answers)
         })
     }
 
