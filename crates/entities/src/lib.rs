@@ -145,7 +145,7 @@ pub mod internal {
     pub use crate::lease::{Fenced, Fencer, Renewed, Renewer, renewing_leases, share_connections, with_primaries};
     #[cfg(feature = "postgres")]
     pub use crate::lease::{LeaseTable, postgres_leases};
-    pub use crate::protocol::TRUST_TIME;
+    pub use crate::protocol::times::TRUST_TIME;
     pub use crate::status::{HostStatus, Location, hosts_on, locate_on};
 
     /// Returns the shard of an id.

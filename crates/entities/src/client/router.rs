@@ -21,6 +21,7 @@ use super::routes::{Host, LinkId, Routes};
 use super::waiter::Waiter;
 use crate::error::{Failure, SetupError};
 use crate::frame::Kind;
+use crate::protocol::times::SILENCE_TIME;
 use crate::protocol::{Announcement, Capability, HostId, Shard, States, Status, Token, hash};
 use crate::status::Location;
 use crate::{SCOPE, frame, lock};
@@ -30,7 +31,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// The silent ticks after which the router asks for a sign of life.
 const PROBE_TICKS: u32 = 4;
 /// The silent ticks after which a host's requests wait.
-const SILENT_TICKS: u32 = 10;
+const SILENT_TICKS: u32 = (SILENCE_TIME.as_millis() / TICK.as_millis()) as u32;
 
 /// While more than this waits to be sent to a host, new requests for it are refused.
 const MAX_QUEUED_BYTES: usize = 1 << 30;

@@ -12,16 +12,11 @@ use beamline_term::{Term, atom};
 
 use super::Host;
 use crate::client::{Entities, EntityCall};
+use crate::protocol::times::{MAX_MARGIN, OVERTIME};
 use crate::{lock, status};
 
 /// How long a call through `:erpc` waits, which does not send its timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// The time reserved for reporting to the caller that its call did not run. It is at most a tenth of the timeout.
-const MAX_MARGIN: Duration = Duration::from_millis(250);
-
-/// The service's own timeout comes first, because its callers expect that error.
-const OVERTIME: Duration = Duration::from_secs(1);
 
 /// The hosts on one node, by kind.
 #[derive(Default)]

@@ -46,6 +46,7 @@ use crate::client::Router;
 use crate::clock::{Clock, micros, new_host_id};
 use crate::frame::Kind;
 use crate::lease::{Keeper, Leases};
+use crate::protocol::times::GRACE_PERIOD;
 use crate::protocol::{Announcement, Effect, HostId, Layout, Member, Needs, Shard, Status, Surroundings, Token, hash};
 use crate::status::HostStatus;
 use crate::{frame, lock};
@@ -57,7 +58,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 const FETCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A pause counts from half of the tick time, but not before this. No peer gives up on a host that soon.
-const MIN_PAUSE: Duration = Duration::from_secs(3);
+const MIN_PAUSE: Duration = GRACE_PERIOD;
 
 /// The longest time for which a busy host collects its inputs before it acts on them, and at most a tenth of its lease.
 const MAX_REST: Duration = Duration::from_secs(1);
@@ -262,7 +263,7 @@ impl Host {
         let latest = self.step(fetches);
         let now = self.clock.now();
         let listeners = u32::try_from(lock(&self.audience).clients.len()).unwrap_or(u32::MAX);
-        let limit = self.table.settings.leases.as_ref().map_or(MAX_REST, |leases| MAX_REST.min(leases.time / 10));
+        let limit = self.table.settings.leases.as_ref().map_or(MAX_REST, |leases| MAX_REST.min(leases.times.slack));
         let rest = now.saturating_sub(started).saturating_mul(listeners).min(limit);
         // A timer would take longer than that.
         let earliest = if rest < Duration::from_millis(1) { now } else { now + rest };

@@ -32,7 +32,7 @@ impl Placement {
     /// Renews the host's lease, and asks the other hosts to wait for all of it. Gives the store one lease time to record that.
     pub async fn ask_for_patience(&self) -> Option<PatienceGuard> {
         let host = self.host()?;
-        let lease_time = host.table.settings.leases.as_ref()?.time;
+        let lease_time = host.table.settings.leases.as_ref()?.times.whole;
         let now = host.clock.now();
         host.change_patience(|requests| {
             requests.open += 1;

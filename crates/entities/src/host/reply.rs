@@ -11,12 +11,10 @@ use beamline_term::{Pid, Term};
 use crate::clock::Clock;
 use crate::frame::{Kind, Refusal, Refused};
 use crate::protocol::Shard;
+use crate::protocol::times::REPLY_TIME;
 
 /// With this many queued bytes, a reply may wait for so long that it needs a deadline.
 const BACKLOG: usize = 256 << 10;
-
-/// A caller waits for its reply at most this long after the deadline for the start.
-const REPLY_TIME: Duration = Duration::from_millis(1250);
 
 /// A connected router, with the queue for its replies.
 pub(super) struct Client {

@@ -22,9 +22,6 @@ use super::{Fencer, Leases, StoreError, StoreFuture};
 use crate::clock::Clock;
 use crate::protocol::{HostId, Needs, Outcome, Record, Renewal, Tenancy, hash};
 
-/// The time from one attempt to the next, if it fails. It is shorter for a short lease.
-const MAX_RETRY_DELAY: Duration = Duration::from_millis(500);
-
 /// The longest pause after another host has written first, unless requests are slow.
 const COLLISION_DELAY: Duration = Duration::from_millis(20);
 
@@ -88,7 +85,7 @@ impl Keeper {
         Keeper {
             leases: leases.clone(),
             clock,
-            tenancy: Tenancy::new(id, node.clone(), clock.started, shards, leases.time).with_phase(phase),
+            tenancy: Tenancy::new(id, node.clone(), clock.started, shards, leases.times.whole).with_phase(phase),
             fencer: None,
             errors: counter!("beamline_lease_errors_total", "node" => node, "name" => name.clone()),
             evictions: Counter::noop(),
@@ -111,7 +108,7 @@ impl Keeper {
         loop {
             changes.mark_unchanged();
             let is_done = tenant.needs().is_done;
-            let limit = self.leases.time / 3;
+            let limit = self.leases.times.request_limit;
             let started = self.clock.now();
             let result = timeout(limit, self.exchange(tenant)).await;
             let result = result.unwrap_or_else(|_| Err(format!("no response within {limit:.1?}").into()));
@@ -133,7 +130,7 @@ impl Keeper {
                 Err(_) if is_done => return,
                 // The store may just have found its new primary.
                 Err(_) if was_working => {}
-                Err(_) => self.clock.sleep_until(started + MAX_RETRY_DELAY.min(self.leases.time / 20)).await,
+                Err(_) => self.clock.sleep_until(started + self.leases.times.retry_delay).await,
             }
         }
     }
@@ -141,7 +138,7 @@ impl Keeper {
     /// Reads the record and writes it back if necessary.
     async fn exchange(&mut self, tenant: &impl Tenant) -> Result<Exchanged, StoreError> {
         let store = Arc::clone(&self.leases.store);
-        let patience = self.leases.time / 10;
+        let patience = self.leases.times.slack;
         loop {
             let started = self.clock.now();
             let text = hedged(patience, || store.read(&self.name)).await?;
@@ -211,7 +208,7 @@ impl Keeper {
         let Some(fencer) = self.fencer.as_ref().filter(|_| !unfenced.is_empty()) else { return Duration::MAX };
         let tokens = unfenced.iter().map(|(shard, token)| (*shard, token.get())).collect();
         // The next renewal must not wait for longer.
-        let fenced = timeout(self.leases.time / 10, fencer.fence(tokens)).await.unwrap_or_default();
+        let fenced = timeout(self.leases.times.slack, fencer.fence(tokens)).await.unwrap_or_default();
         self.tenancy.fenced(&fenced, self.clock.now())
     }
 

@@ -26,6 +26,7 @@ pub(crate) use self::keeper::{Keeper, Tenant};
 #[cfg(feature = "postgres")]
 pub use self::postgres::{LeaseTable, postgres_leases};
 pub use self::renewer::{Renewed, Renewer};
+use crate::protocol::times::LeaseTimes;
 
 type StoreError = Box<dyn Error + Send + Sync>;
 type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'a>>;
@@ -99,7 +100,7 @@ impl<S: LeaseStore> DynStore for S {
 pub struct Leases {
     store: Arc<dyn DynStore>,
     renewer: Option<Arc<dyn Renewer>>,
-    pub(crate) time: Duration,
+    pub(crate) times: LeaseTimes,
     /// What a store with standbys knows about its servers. Hosts tell each other when one is superseded.
     pub(crate) primaries: Option<Arc<Mutex<Primaries>>>,
 }
@@ -116,13 +117,14 @@ pub fn renewing_leases(store: impl LeaseStore + Renewer + Clone) -> Leases {
 
 /// Returns leases with the connections of `first`, and the lease time of `own`.
 pub fn share_connections(first: &Leases, own: &Leases) -> Leases {
-    Leases { time: own.time, ..first.clone() }
+    Leases { times: own.times, ..first.clone() }
 }
 
 impl Leases {
     /// Uses your own store.
     pub fn new(store: impl LeaseStore) -> Leases {
-        Leases { store: Arc::new(store), renewer: None, time: Duration::from_secs(10), primaries: None }
+        let times = LeaseTimes::new(Duration::from_secs(10));
+        Leases { store: Arc::new(store), renewer: None, times, primaries: None }
     }
 
     /// **Feature `postgres`:** Uses the table `beamline_leases_v1`, and creates it if it is missing.
@@ -154,7 +156,7 @@ impl Leases {
     /// In Kubernetes, only one of several overlapping renewals succeeds. Raise this time if a read and a write together
     /// take longer than about half of it, divided by the number of hosts.
     pub fn lease_time(mut self, time: Duration) -> Leases {
-        self.time = time.clamp(Duration::from_secs(1), Duration::from_secs(3600));
+        self.times = LeaseTimes::new(time.clamp(Duration::from_secs(1), Duration::from_secs(3600)));
         self
     }
 
@@ -190,6 +192,6 @@ impl Leases {
 
 impl fmt::Debug for Leases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Leases").field("time", &self.time).finish_non_exhaustive()
+        f.debug_struct("Leases").field("time", &self.times.whole).finish_non_exhaustive()
     }
 }

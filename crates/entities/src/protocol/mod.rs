@@ -14,6 +14,7 @@ mod shares;
 mod tenancy;
 #[cfg(test)]
 mod tests;
+pub(crate) mod times;
 mod token;
 
 use std::collections::BTreeMap;
@@ -24,7 +25,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::announcement::{Announcement, Capability, Layout, Stage, Status};
 pub(crate) use self::eviction::Evidence;
-pub use self::eviction::TRUST_TIME;
 pub(crate) use self::member::{Effect, Loss, Member, Notice, StopReason, Surroundings};
 pub(crate) use self::record::{Record, RecordError};
 pub(crate) use self::tenancy::{Needs, Outcome, Renewal, Tenancy, Validity};

@@ -1,7 +1,7 @@
 //! The times of a host that depend on each other. A time that stands alone is next to its use.
 //!
 //! Trust derives from [`TRUST_TIME`], on which all releases agree, and which an evicting host waits out. The times of
-//! a lease are fractions of the lease time, in `protocol/tenancy` of `beamline-entities`.
+//! a lease are fractions of the lease time, in `protocol/times` of `beamline-entities`.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Taking the shards of a host before its lease has expired. Only hosts of stored entities do that, or allow it.
 //!
-//! Such a host trusts a shard for [`TRUST_TIME`] after it has sent a write that the shard's fence let through. So another host can
+//! Such a host trusts a shard for `TRUST_TIME` after it has sent a write that the shard's fence let through. So another host can
 //! *evict* it at any time: it moves the shards into its own entry as *seized*, replaces their fences, and frees them once that trust
 //! has run out. A wrong suspicion only costs a reload. To keep it rare, a suspect can first answer by writing its entry.
 //!
@@ -23,20 +23,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::record::Entry;
+use super::times::{LeaseTimes, MAX_READ_GAP, POLL_INTERVAL, REST_TIME, SILENCE_TIME};
 use super::{HostId, Record, Shard, Token};
-
-/// How long a host can rely on a shard after it has sent a write there. All releases must agree on this.
-pub const TRUST_TIME: Duration = Duration::from_millis(500);
-
-/// How long a seized shard rests after it was fenced. The clocks' rates can differ by a tenth.
-const REST_TIME: Duration = Duration::from_millis(TRUST_TIME.as_millis() as u64 * 112 / 100);
 
 /// How long a suspect has to answer. A living host notices a closed connection at once, and silence about when its peer does.
 const PATIENCE_IF_DISCONNECTED: Duration = Duration::from_millis(250);
-const PATIENCE_IF_SILENT: Duration = Duration::from_secs(1);
-
-/// After a longer time without a read, the store may have been down for the suspect too.
-const MAX_READ_GAP: Duration = Duration::from_secs(1);
+const PATIENCE_IF_SILENT: Duration = SILENCE_TIME;
 
 /// A host that was evicted while it lived asks for another second of patience each time, up to this, and for this long.
 const MAX_EXTRA_PATIENCE: Duration = Duration::from_secs(5);
@@ -179,7 +171,7 @@ impl Evictor {
             if now >= end {
                 condemned.push(*id);
             } else {
-                self.deadline = self.deadline.min(end).min(now + MAX_READ_GAP / 4);
+                self.deadline = self.deadline.min(end).min(now + POLL_INTERVAL);
             }
         }
         // A stranger has no entry to seize shards with, unless it replaces all others.
@@ -201,7 +193,7 @@ impl Evictor {
         let asked = Duration::from_millis(entry.patience.unwrap_or(0));
         let base = if suspicion.has_answered || !(is_disconnected || evidence.silent.contains(&id)) {
             // It only writes when its next renewal is due.
-            Duration::from_millis(entry.milliseconds) / 5 + PATIENCE_IF_SILENT + asked
+            LeaseTimes::new(Duration::from_millis(entry.milliseconds)).renewal_interval + PATIENCE_IF_SILENT + asked
         } else if is_disconnected && !is_isolated {
             PATIENCE_IF_DISCONNECTED
         } else {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::status::ANNOUNCEMENT_TIME;
 use super::{Effect, Loss, Member, Notice, Peer, Phase, StopReason};
+use crate::protocol::times::LeaseTimes;
 use crate::protocol::{Evidence, HostId, Needs, Outcome, Shard, Stage, Status, Token, Validity};
 
 /// How many unconfirmed writes are remembered for a shard. If an older one arrives, its states count as outdated.
@@ -22,7 +23,7 @@ pub(super) struct Lease {
     entries: BTreeSet<HostId>,
     /// The other hosts that have been seen to write to the store.
     renewing: BTreeSet<HostId>,
-    renewal_interval: Duration,
+    times: LeaseTimes,
     learned_at: Duration,
     /// Whether the entities have been killed because the lease was not renewed.
     is_enforced: bool,
@@ -84,8 +85,8 @@ impl Member {
         self.lease.as_ref().is_some_and(|lease| lease.renewing.contains(&id))
     }
 
-    pub(super) fn renewal_interval(&self) -> Duration {
-        self.lease.as_ref().map_or(Duration::ZERO, |lease| lease.renewal_interval)
+    pub(super) fn lease_times(&self) -> LeaseTimes {
+        self.lease.as_ref().map(|lease| lease.times).unwrap_or_default()
     }
 
     /// Records a write before it is sent. If its response is lost, its tokens must not be mistaken for another host's.
@@ -122,7 +123,7 @@ impl Member {
     pub(crate) fn apply(&mut self, outcome: Outcome, now: Duration) {
         // A lease that has lapsed in the meantime stops the entities, even though it is now renewed.
         self.step(now);
-        let Outcome { stranger, validity, held, grants, active, entries, renewing, renewal_interval } = outcome;
+        let Outcome { stranger, validity, held, grants, active, entries, renewing, times } = outcome;
         self.stranger = stranger;
         if self.stranger.is_some() && self.lease.is_none() {
             return;
@@ -149,8 +150,7 @@ impl Member {
                 Stage::Offered(_) => {}
             }
         }
-        self.lease =
-            Some(Lease { validity, active, entries, renewing, renewal_interval, learned_at: now, is_enforced: false });
+        self.lease = Some(Lease { validity, active, entries, renewing, times, learned_at: now, is_enforced: false });
     }
 
     pub(super) fn lease_obstacle(&mut self) -> Option<Notice> {

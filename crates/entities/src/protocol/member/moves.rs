@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::peers::GRACE_PERIOD;
 use super::{Effect, Loss, Member, Notice, StopReason};
 use crate::protocol::announcement::Holding;
+use crate::protocol::times::GRACE_PERIOD;
 use crate::protocol::{Announcement, HostId, Shard, Stage, States, Status, Token};
 
 /// How long an offer waits for the store to release its shard. The successor can also wait for that, but only polls.

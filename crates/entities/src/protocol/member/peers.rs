@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use super::Member;
 use crate::protocol::announcement::Absent;
+use crate::protocol::times::GRACE_PERIOD;
 use crate::protocol::{Announcement, HostId, Shard, Status};
-
-/// How long a host keeps its shards after its connection has closed. Calls outlast it with their default timeout.
-pub(super) const GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// How long a crash counts against a node, and how many are remembered.
 const CRASH_MEMORY: Duration = Duration::from_secs(600);

@@ -38,17 +38,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Member, Notice, Peer};
+use crate::protocol::times::WITNESS_TIME;
 use crate::protocol::{Announcement, HostId, Status};
-
-/// How long the witness can take to read the record and to report that, in addition to the time between two renewals. It is
-/// longer than a frozen witness needs to count as silent.
-const PATIENCE: Duration = Duration::from_secs(3);
-
-/// For how many renewal intervals a witness that cannot read the record still announces its lease.
-const STALE_RENEWALS: u32 = 3;
-
-/// How many renewal intervals a new host waits for a witness to return. After that, its own store is the replacement.
-const OUTAGE_RENEWALS: u32 = 15;
 
 #[derive(Clone, PartialEq)]
 pub(super) enum Sharing {
@@ -104,6 +95,7 @@ impl Member {
             // An older release does not announce them, so this host must see it write.
             None => self.has_seen_renewal(witness.id),
         };
+        let times = self.lease_times();
         let since = match self.sharing {
             _ if is_seen && sees_witness => return Sharing::Confirmed,
             Sharing::Denied { .. } if witness.is_member() => return denied,
@@ -113,8 +105,8 @@ impl Member {
             Sharing::Confirmed | Sharing::Unwitnessed { .. } => self.now,
         };
         // A witness that has just lost a shared store looks the same as one across a replication, until its lease lapses.
-        let renewals = if is_seen || sees_witness { STALE_RENEWALS } else { 1 };
-        let is_over = self.is_due(since + PATIENCE + renewals * self.renewal_interval());
+        let wait = if is_seen || sees_witness { times.stop_after } else { times.renewal_interval };
+        let is_over = self.is_due(since + WITNESS_TIME + wait);
         if is_over { denied } else { Sharing::Doubted { since } }
     }
 
@@ -131,7 +123,7 @@ impl Member {
             (Sharing::Denied { has_left: false, .. }, None) if has_data => self.sharing.clone(),
             _ if expects_witness && !self.is_established => {
                 let since = if let Sharing::Unwitnessed { since } = self.sharing { since } else { self.now };
-                let is_over = self.is_due(since + OUTAGE_RENEWALS * self.renewal_interval());
+                let is_over = self.is_due(since + self.lease_times().witness_outage);
                 self.is_established = is_over;
                 if is_over { Sharing::Confirmed } else { Sharing::Unwitnessed { since } }
             }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::peers::GRACE_PERIOD;
 use super::{Effect, Loss, Member, Notice, StopReason, Surroundings};
+use crate::protocol::times::GRACE_PERIOD;
 use crate::protocol::{Announcement, Stage, Status, Token};
 
 /// How long the hosts on the nodes that discovery has just connected can take to show up.

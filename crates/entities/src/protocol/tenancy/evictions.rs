@@ -31,7 +31,7 @@ impl Tenancy {
     }
 
     pub(super) fn notice_own_eviction(&mut self, now: Duration) -> bool {
-        let renewed_at = self.renewed_at.filter(|renewed_at| now < *renewed_at + self.lease_time);
+        let renewed_at = self.renewed_at.filter(|renewed_at| now < *renewed_at + self.times.whole);
         let (Some(evictor), Some(renewed_at)) = (&mut self.evictor, renewed_at) else { return false };
         evictor.record_own_eviction(renewed_at)
     }
@@ -49,7 +49,7 @@ impl Tenancy {
         let judge = Judge {
             id: self.id,
             node: &self.node,
-            lease_time: self.lease_time,
+            lease_time: self.times.whole,
             is_new: self.renewed_at.is_none(),
             is_stranger: own.is_none() && stranger(others, needs, &self.node).is_some(),
         };

@@ -17,12 +17,10 @@ use std::time::Duration;
 pub(crate) use self::renewal::Renewal;
 use super::eviction::{Evictor, Evidence};
 use super::record::Entry;
+use super::times::{LeaseTimes, POLL_INTERVAL};
 use super::{HostId, Record, RecordError, Shard, Token};
 
-/// How often a host reads the record while it waits for another host.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
-
-/// The same while shards are seized, which only lasts a moment.
+/// How often a waiting host reads the record while shards are seized, which only lasts a moment.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The same for the standby of a singleton, which waits all the time.
@@ -34,7 +32,7 @@ pub(crate) struct Tenancy {
     /// When the host started, in microseconds since 1970.
     started: u64,
     shards: u16,
-    lease_time: Duration,
+    times: LeaseTimes,
     /// The host renews its lease whenever this plus its time is a multiple of the renewal interval.
     phase: Duration,
     /// When this host began its last write that succeeded.
@@ -101,7 +99,7 @@ pub(crate) struct Outcome {
     pub(crate) entries: BTreeSet<HostId>,
     /// The other hosts that have been seen to write to this store.
     pub(crate) renewing: BTreeSet<HostId>,
-    pub(crate) renewal_interval: Duration,
+    pub(crate) times: LeaseTimes,
 }
 
 /// The times at which a host gives up its work, unless it has renewed its lease.
@@ -129,7 +127,7 @@ impl Tenancy {
             node,
             started,
             shards,
-            lease_time,
+            times: LeaseTimes::new(lease_time),
             phase: Duration::ZERO,
             renewed_at: None,
             read_at: Duration::ZERO,
@@ -167,7 +165,7 @@ impl Tenancy {
             && let Some(stranger) = stranger(&record, needs, &self.node)
         {
             let outcome = Outcome { stranger: Some(stranger), ..Outcome::default() };
-            let next_read = self.next_deadline(now).min(now + self.renewal_interval());
+            let next_read = self.next_deadline(now).min(now + self.times.renewal_interval);
             return Ok(Plan {
                 write: None,
                 outcome,
@@ -212,7 +210,7 @@ impl Tenancy {
             entry.renewed = record.revision;
         }
         let validity =
-            Validity { stop_at: renewed_at + self.lease_time * 6 / 10, kill_at: renewed_at + self.lease_time * 9 / 10 };
+            Validity { stop_at: renewed_at + self.times.stop_after, kill_at: renewed_at + self.times.kill_after };
         let outcome = Outcome {
             stranger: None,
             validity,
@@ -221,7 +219,7 @@ impl Tenancy {
             active,
             entries: record.hosts.keys().copied().collect(),
             renewing: self.renewing.clone(),
-            renewal_interval: self.renewal_interval(),
+            times: self.times,
         };
         let renewal =
             if is_due && !is_done { self.renewal(&read, record.revision, !has_changes, &outcome) } else { None };
@@ -243,13 +241,9 @@ impl Tenancy {
         expiries.chain(self.evictor.as_ref().map(Evictor::deadline)).min().unwrap_or(Duration::MAX)
     }
 
-    fn renewal_interval(&self) -> Duration {
-        self.lease_time / 5
-    }
-
     /// Returns when the renewal after this one is due, which is at most one interval later.
     fn next_renewal(&self, renewed_at: Duration) -> Duration {
-        let interval = self.renewal_interval();
+        let interval = self.times.renewal_interval;
         let into_interval = (renewed_at + self.phase).as_nanos() % interval.as_nanos();
         renewed_at + interval - Duration::from_nanos(into_interval as u64)
     }
@@ -264,10 +258,10 @@ impl Tenancy {
 
     /// Removes the hosts whose entries have not changed for a whole lease time.
     fn remove_expired(&mut self, record: &mut Record, now: Duration) {
-        if now > std::mem::replace(&mut self.read_at, now) + self.lease_time / 2 {
+        if now > std::mem::replace(&mut self.read_at, now) + self.times.outage {
             // The store may have been down for the others too, so they get time to renew.
             for (_, expiry) in self.expiries.values_mut() {
-                *expiry = (now + self.lease_time / 2).max(*expiry);
+                *expiry = (now + self.times.outage).max(*expiry);
             }
         }
         let mut expiries = BTreeMap::new();
@@ -301,13 +295,13 @@ impl Tenancy {
     fn entry(&self, old: Option<Entry>, others: &Record, needs: &Needs, now: Duration) -> Entry {
         let is_unheard = |id: &HostId| needs.heard.as_ref().is_some_and(|heard| !heard.contains(id));
         let patience = |evictor: &Evictor| match needs.patience_asked_at {
-            Some(_) => self.lease_time,
+            Some(_) => self.times.whole,
             None => evictor.extra_patience(now),
         };
         Entry {
             node: self.node.clone(),
             renewed: old.as_ref().map_or(0, |old| old.renewed),
-            milliseconds: self.lease_time.as_millis() as u64,
+            milliseconds: self.times.whole.as_millis() as u64,
             shards: old.as_ref().map(|old| &(&old.shards - &old.seized) & &needs.kept).unwrap_or_default(),
             unheard: others.hosts.keys().copied().filter(is_unheard).collect(),
             patience: self.evictor.as_ref().map(|evictor| patience(evictor).as_millis() as u64),
@@ -338,7 +332,7 @@ impl Tenancy {
     fn active_hosts(&mut self, record: &Record, now: Duration) -> BTreeSet<HostId> {
         let since = |id| (id, self.cut_off.get(&id).copied().unwrap_or(now));
         self.cut_off = record.cut_off_hosts().into_iter().map(since).collect();
-        let is_active = |id: &HostId| self.cut_off.get(id).is_none_or(|since| now < *since + self.lease_time / 3);
+        let is_active = |id: &HostId| self.cut_off.get(id).is_none_or(|since| now < *since + self.times.cut_off_delay);
         record.hosts.keys().copied().filter(is_active).collect()
     }
 

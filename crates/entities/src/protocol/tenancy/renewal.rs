@@ -48,7 +48,7 @@ impl Tenancy {
             active,
             entries: read.hosts.keys().copied().collect(),
             renewing: planned.renewing.clone(),
-            renewal_interval: planned.renewal_interval,
+            times: planned.times,
         };
         let old = entry.heading(self.id, entry.renewed);
         Some(Renewal { old, new: entry.heading(self.id, renewed), is_whole_plan, outcome })
