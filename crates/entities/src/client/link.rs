@@ -55,9 +55,7 @@ impl Link {
             channel.run(&self.router.node, &self).await;
         }
     }
-}
 
-impl Link {
     /// Passes frames to the routes, and collects the wakers of the calls that they end.
     fn apply(&self, frames: impl Iterator<Item = Frame>, wakers: &mut Vec<Waker>) -> Result<(), ProtocolError> {
         let mut routes = self.router.routes();

@@ -7,13 +7,13 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
+use beamline_node::internal::backoff::{Backoff, jittered};
 use tokio::task;
 use tokio::time::Instant;
 
 use crate::error::Failure;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const MAX_PAUSE: Duration = Duration::from_secs(1);
+const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Whether a repeated request keeps its place among the others of its task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,15 +42,14 @@ pub(super) struct Attempts {
 
 impl Attempts {
     pub(super) fn new(retry: Retry) -> Attempts {
-        Attempts { retry, pause: FIRST_PAUSE, failure: None }
+        Attempts { retry, pause: Duration::ZERO, failure: None }
     }
 
     /// Records a failure, and returns the pause before the next attempt.
     pub(super) fn fail(&mut self, failure: Failure) -> Duration {
         self.failure = Some(self.verdict(failure));
-        let pause = self.pause.mul_f64(rand::random_range(0.5..1.0));
-        self.pause = MAX_PAUSE.min(2 * self.pause);
-        pause
+        self.pause = PAUSES.after(self.pause);
+        jittered(&mut rand::rng(), self.pause)
     }
 
     pub(super) fn take_failure(&mut self) -> Option<Failure> {

@@ -22,7 +22,7 @@ use super::waiter::Waiter;
 use crate::error::{Failure, SetupError};
 use crate::frame::Kind;
 use crate::protocol::times::SILENCE_TIME;
-use crate::protocol::{Announcement, Capability, HostId, Shard, States, Status, Token, hash};
+use crate::protocol::{Announcement, HostId, REQUESTS, Shard, States, Status, Token, WAITS, hash};
 use crate::status::Location;
 use crate::{SCOPE, frame, lock};
 
@@ -216,8 +216,8 @@ impl Router {
             return Err(ProtocolError("the announcement of another host"));
         }
         self.tell_observer(|observer| observer.announced(announcement.clone()));
-        host.takes_requests = announcement.can(Capability::Requests);
-        host.takes_waits = announcement.can(Capability::Waits);
+        host.takes_requests = announcement.capabilities.contains(REQUESTS);
+        host.takes_waits = announcement.capabilities.contains(WAITS);
         host.announcement = Some(announcement);
         routes.update();
         Ok(())

@@ -18,9 +18,6 @@ pub(super) enum Cause {
 }
 
 impl Cause {
-    const ALL: [Cause; 6] =
-        [Cause::OtherStore, Cause::OtherLayout, Cause::Commit, Cause::Lease, Cause::Strangers, Cause::CutOff];
-
     fn label(self) -> &'static str {
         match self {
             Cause::OtherStore => "other_store",
@@ -62,11 +59,11 @@ impl Trouble {
         if let Some(error) = self.lease_error.as_ref().filter(|_| !is_member) {
             current.insert(Cause::Lease, format!("cannot use the lease store: {error}"));
         }
-        for cause in Cause::ALL {
-            if current.contains_key(&cause) != self.current.contains_key(&cause) {
+        for cause in current.keys().chain(self.current.keys()) {
+            if current.contains_key(cause) != self.current.contains_key(cause) {
                 let mut labels = labels.to_vec();
                 labels.push(("cause", cause.label().to_owned()));
-                gauge!("beamline_entity_trouble", &labels).set(u8::from(current.contains_key(&cause)));
+                gauge!("beamline_entity_trouble", &labels).set(u8::from(current.contains_key(cause)));
             }
         }
         self.current = current;

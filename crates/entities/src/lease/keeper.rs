@@ -118,8 +118,7 @@ impl Keeper {
                 Ok(Exchanged::Last) => return,
                 Ok(Exchanged::Renewal) => {}
                 Ok(Exchanged::WholePlan { next_read }) => {
-                    self.tenancy.record_latency(self.clock.now().saturating_sub(started));
-                    let next_read = next_read.min(self.fence().await);
+                    let next_read = next_read.min(self.continue_evictions(started).await);
                     tokio::select! {
                         biased;
                         Ok(()) = changes.changed() => {}
@@ -202,14 +201,19 @@ impl Keeper {
         self.write_time = self.clock.now().saturating_sub(planned_at);
     }
 
-    /// Fences the seized shards that still need it. Returns when to read the record again at the latest.
-    async fn fence(&mut self) -> Duration {
-        let unfenced = self.tenancy.unfenced(self.clock.now());
-        let Some(fencer) = self.fencer.as_ref().filter(|_| !unfenced.is_empty()) else { return Duration::MAX };
+    /// Notes how long the last exchange took, and fences the seized shards that still need it. Returns when to read the
+    /// record again at the latest.
+    async fn continue_evictions(&mut self, exchange_started: Duration) -> Duration {
+        let (Some(evictor), Some(fencer)) = (&mut self.tenancy.evictor, &self.fencer) else { return Duration::MAX };
+        evictor.record_latency(self.clock.now().saturating_sub(exchange_started));
+        let unfenced = evictor.unfenced(self.clock.now());
+        if unfenced.is_empty() {
+            return Duration::MAX;
+        }
         let tokens = unfenced.iter().map(|(shard, token)| (*shard, token.get())).collect();
         // The next renewal must not wait for longer.
         let fenced = timeout(self.leases.times.slack, fencer.fence(tokens)).await.unwrap_or_default();
-        self.tenancy.fenced(&fenced, self.clock.now())
+        evictor.fenced(&fenced, self.clock.now())
     }
 
     /// Logs each new cause of failure once, and the recovery.

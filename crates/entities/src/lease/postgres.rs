@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
-use super::{LeaseStore, Leases, Renewed, Renewer, renewing_leases, with_primaries};
+use super::{LeaseStore, Leases, Renewed, Renewer, StoreError, renewing_leases, with_primaries};
 use crate::lock;
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS beamline_leases_v1 (name text PRIMARY KEY, record text NOT NULL)";
@@ -85,10 +85,7 @@ pub fn postgres_leases(database: &Arc<Database>, table: LeaseTable) -> Leases {
     let shared = Shared {
         pool: Pool::new(database, LIMITS),
         table,
-        reads: Mutex::default(),
-        swaps: Mutex::default(),
-        renewals: Mutex::default(),
-        confirmations: Mutex::default(),
+        queue: Mutex::default(),
         last_read_was_shared: AtomicBool::new(false),
     };
     with_primaries(renewing_leases(PostgresStore(Arc::new(shared))), Arc::clone(database.primaries_handle()))
@@ -100,14 +97,11 @@ struct PostgresStore(Arc<Shared>);
 struct Shared {
     pool: Arc<Pool>,
     table: LeaseTable,
-    reads: Mutex<Vec<Request>>,
-    swaps: Mutex<Vec<Request>>,
-    renewals: Mutex<Vec<Request>>,
-    confirmations: Mutex<Vec<Request>>,
+    queue: Mutex<Vec<Request>>,
     last_read_was_shared: AtomicBool,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Operation {
     Read,
     Swap,
@@ -116,6 +110,7 @@ enum Operation {
 }
 
 struct Request {
+    operation: Operation,
     name: String,
     expected: Option<String>,
     replacement: Option<String>,
@@ -130,11 +125,11 @@ impl PostgresStore {
         name: &str,
         expected: Option<&str>,
         replacement: Option<&str>,
-    ) -> Result<Option<String>, Box<dyn std::error::Error + Send + Sync>> {
+    ) -> Result<Option<String>, StoreError> {
         let (answer, answered) = oneshot::channel();
         let expected = expected.map(str::to_owned);
         let replacement = replacement.map(str::to_owned);
-        lock(self.0.queue(operation)).push(Request { name: name.to_owned(), expected, replacement, answer });
+        lock(&self.0.queue).push(Request { operation, name: name.to_owned(), expected, replacement, answer });
         // One task for each request is always enough to empty the queue. Most of them find it empty.
         tokio::spawn(Arc::clone(&self.0).send_batch(operation));
         Ok(answered.await??)
@@ -152,25 +147,16 @@ impl PostgresStore {
 }
 
 impl Shared {
-    fn queue(&self, operation: Operation) -> &Mutex<Vec<Request>> {
-        match operation {
-            Operation::Read => &self.reads,
-            Operation::Swap => &self.swaps,
-            Operation::Renew => &self.renewals,
-            Operation::Confirm => &self.confirmations,
-        }
-    }
-
     async fn send_batch(self: Arc<Self>, operation: Operation) {
         // A swap that waits is more likely to collide with another node's, so it only does if others are about to follow.
-        if matches!(operation, Operation::Read) || self.last_read_was_shared.load(Relaxed) {
+        if operation == Operation::Read || self.last_read_was_shared.load(Relaxed) {
             sleep(GATHER_TIME).await;
         }
         let mut batch = self.take_batch(operation);
         if batch.is_empty() {
             return;
         }
-        if matches!(operation, Operation::Read) {
+        if operation == Operation::Read {
             self.last_read_was_shared.store(batch.len() > 1, Relaxed);
         }
         let names: Vec<String> = batch.iter().map(|request| request.name.clone()).collect();
@@ -205,12 +191,12 @@ impl Shared {
         }
     }
 
-    /// Takes the waiting requests, but only one for each name.
+    /// Takes an operation's waiting requests, but only one for each name.
     fn take_batch(&self, operation: Operation) -> Vec<Request> {
-        let mut queue = lock(self.queue(operation));
+        let mut queue = lock(&self.queue);
         let mut batch: Vec<Request> = Vec::new();
         for request in std::mem::take(&mut *queue) {
-            if batch.iter().any(|other| other.name == request.name) {
+            if request.operation != operation || batch.iter().any(|other| other.name == request.name) {
                 queue.push(request);
             } else {
                 batch.push(request);
@@ -247,7 +233,7 @@ async fn wait_until_abandoned(batch: &mut [Request]) {
 }
 
 impl LeaseStore for PostgresStore {
-    type Error = Box<dyn std::error::Error + Send + Sync>;
+    type Error = StoreError;
 
     async fn read(&self, name: &str) -> Result<Option<String>, Self::Error> {
         self.ask(Operation::Read, name, None, None).await

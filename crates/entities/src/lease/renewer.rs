@@ -1,10 +1,9 @@
 //! The request with which a store lets many hosts renew their entries in one record at the same time.
 
-use std::error::Error;
-use std::pin::Pin;
+use super::StoreFuture;
 
 /// Whether a [`Renewer`] has found the text to replace.
-pub type Renewed<'a> = Pin<Box<dyn Future<Output = Result<bool, Box<dyn Error + Send + Sync>>> + Send + 'a>>;
+pub type Renewed<'a> = StoreFuture<'a, bool>;
 
 /// A lease store that can change a part of a record, whatever has happened to the rest.
 pub trait Renewer: Send + Sync {

@@ -21,6 +21,11 @@ use super::{HostId, MAX_SHARDS, Shard, Token};
 /// What a host of version 1 sees of a kind that it cannot serve. Any other number of shards makes it stand by.
 const DECOY_SHARDS: u16 = 4093;
 
+/// The capability of a host that takes `REQUEST` frames, and answers with `FAILURE` and `UNKNOWN`.
+pub(crate) const REQUESTS: &str = "requests";
+/// The capability of a host that holds those requests while their shard stops, and takes `WAIT` frames.
+pub(crate) const WAITS: &str = "waits";
+
 /// The whole public state of one host. Version 1 has none of the fields with a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Announcement {
@@ -43,8 +48,9 @@ pub(crate) struct Announcement {
     pub(crate) round: u64,
     /// The latest round that it has seen from each host with claims.
     pub(crate) seen: BTreeMap<HostId, u64>,
+    /// The parts of the protocol that version 1 lacks. Routers use one only with hosts that announce it.
     #[serde(default)]
-    capabilities: BTreeSet<String>,
+    pub(crate) capabilities: BTreeSet<String>,
     /// The hosts that do not respond, and still keep their shards. A new host cannot ask them itself.
     #[serde(default)]
     pub(crate) absent: BTreeMap<HostId, Absent>,
@@ -78,15 +84,6 @@ pub(crate) struct Announcement {
     /// The encoded announcement that this one is a decoy for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     actual: Option<Binary>,
-}
-
-/// A part of the protocol that version 1 lacks. Routers use it only with hosts that announce it.
-#[derive(Clone, Copy)]
-pub(crate) enum Capability {
-    /// The host takes `REQUEST` frames, and answers with `FAILURE` and `UNKNOWN`.
-    Requests,
-    /// The host holds those requests while their shard stops, and takes `WAIT` frames.
-    Waits,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -160,9 +157,7 @@ impl Announcement {
             claims: BTreeSet::new(),
             round: 0,
             seen: BTreeMap::new(),
-            capabilities: [Capability::Requests, Capability::Waits]
-                .map(|capability| capability.name().to_owned())
-                .into(),
+            capabilities: [REQUESTS, WAITS].map(str::to_owned).into(),
             absent: BTreeMap::new(),
             probation: BTreeMap::new(),
             unused: BTreeMap::new(),
@@ -196,10 +191,6 @@ impl Announcement {
             announcement = from_bytes(&Bytes::copy_from_slice(actual)).ok()?;
         }
         Some(announcement).filter(|announcement| announcement.is_valid() && announcement.actual.is_none())
-    }
-
-    pub(crate) fn can(&self, capability: Capability) -> bool {
-        self.capabilities.contains(capability.name())
     }
 
     /// Returns whether both hosts get responses from the same members.
@@ -251,15 +242,6 @@ impl Announcement {
     /// Returns the shards whose entities take calls.
     pub(crate) fn running(&self) -> impl Iterator<Item = Shard> {
         self.holdings.iter().filter(|(_, holding)| holding.stage == Stage::Running).map(|(shard, _)| *shard)
-    }
-}
-
-impl Capability {
-    fn name(self) -> &'static str {
-        match self {
-            Capability::Requests => "requests",
-            Capability::Waits => "waits",
-        }
     }
 }
 

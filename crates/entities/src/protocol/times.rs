@@ -24,6 +24,9 @@ pub(crate) const GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// How often a host reads the record while it waits for another host, or suspects one.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The same while shards are seized, which only lasts a moment.
+pub(super) const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
+
 /// After a longer time without a read, the store may have been down for the suspect too.
 pub(super) const MAX_READ_GAP: Duration = POLL_INTERVAL.saturating_mul(4);
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use beamline_node::internal::backoff::Backoff;
 use beamline_term::{Term, atom, escape_controls};
 use tracing::{error, warn};
 
@@ -89,7 +90,7 @@ impl Table {
         }
         self.metrics.record_start(false);
         self.refuse_queue(slot, Refusal::StartFailed, &reason);
-        let delay = previous.map_or(FIRST_START_DELAY, |delay| MAX_START_DELAY.min(2 * delay));
+        let delay = Backoff::new(FIRST_START_DELAY, MAX_START_DELAY).after(previous.unwrap_or_default());
         table.failures.insert(Arc::clone(&slot.id), StartFailure { reason, delay, retry_at: self.clock.now() + delay });
     }
 

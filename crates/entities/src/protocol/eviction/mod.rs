@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::record::Entry;
-use super::times::{LeaseTimes, MAX_READ_GAP, POLL_INTERVAL, REST_TIME, SILENCE_TIME};
+use super::times::{EVICTION_INTERVAL, LeaseTimes, MAX_READ_GAP, POLL_INTERVAL, REST_TIME, SILENCE_TIME};
 use super::{HostId, Record, Shard, Token};
 
 /// How long a suspect has to answer. A living host notices a closed connection at once, and silence about when its peer does.
@@ -47,7 +47,7 @@ pub(crate) struct Evidence {
     pub(crate) has_searched: bool,
 }
 
-pub(super) struct Evictor {
+pub(crate) struct Evictor {
     /// Tells apart the nodes whose names are only unique on one machine.
     pub(super) machine: Option<u64>,
     suspicions: BTreeMap<HostId, Suspicion>,
@@ -103,7 +103,8 @@ impl Evictor {
         }
     }
 
-    pub(super) fn record_latency(&mut self, time: Duration) {
+    /// Records how long an exchange with the store has taken, which a suspect's answer takes too.
+    pub(crate) fn record_latency(&mut self, time: Duration) {
         self.latency = time.max(self.latency * 3 / 4);
     }
 
@@ -230,18 +231,20 @@ impl Evictor {
 
     /// Returns the fences to set. The record that seizes their shards must be in the store, or the evicted host could neither
     /// write nor learn why.
-    pub(super) fn unfenced(&self, now: Duration) -> Vec<(Shard, Token)> {
+    pub(crate) fn unfenced(&self, now: Duration) -> Vec<(Shard, Token)> {
         let unfenced = self.seized.iter().filter(|(_, seizure)| !seizure.is_fenced && now < seizure.free_at);
         unfenced.map(|(shard, seizure)| (*shard, seizure.token)).collect()
     }
 
-    /// Records that the store has confirmed a new fence.
-    pub(super) fn fenced(&mut self, shard: Shard, now: Duration) {
-        if let Some(seizure) = self.seized.get_mut(&shard) {
+    /// Records that the store has confirmed these fences, and returns when to read the record again at the latest.
+    pub(crate) fn fenced(&mut self, shards: &[Shard], now: Duration) -> Duration {
+        for shard in shards {
+            let Some(seizure) = self.seized.get_mut(shard) else { continue };
             seizure.is_fenced = true;
             seizure.free_at = seizure.free_at.min(now + REST_TIME);
             self.deadline = self.deadline.min(seizure.free_at);
         }
+        if self.unfenced(now).is_empty() { self.deadline } else { now + EVICTION_INTERVAL }
     }
 }
 

@@ -36,8 +36,9 @@ impl Store {
                 return millis;
             }
             let now = Duration::from_millis(millis);
-            let shards = Vec::from_iter(tenancy.unfenced(now).into_iter().map(|(shard, _)| shard));
-            tenancy.fenced(&shards, now);
+            let evictor = tenancy.evictor.as_mut().expect("a host that evicts");
+            let shards = Vec::from_iter(evictor.unfenced(now).into_iter().map(|(shard, _)| shard));
+            evictor.fenced(&shards, now);
         }
         unreachable!("a lease expires")
     }

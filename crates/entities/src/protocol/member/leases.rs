@@ -10,20 +10,14 @@ use std::time::Duration;
 use super::status::ANNOUNCEMENT_TIME;
 use super::{Effect, Loss, Member, Notice, Peer, Phase, StopReason};
 use crate::protocol::times::LeaseTimes;
-use crate::protocol::{Evidence, HostId, Needs, Outcome, Shard, Stage, Status, Token, Validity};
+use crate::protocol::{Evidence, HostId, Needs, Outcome, Shard, Stage, Status, Token};
 
 /// How many unconfirmed writes are remembered for a shard. If an older one arrives, its states count as outdated.
 const MAX_UNUSED: usize = 16;
 
 /// What the host last learned from the store.
 pub(super) struct Lease {
-    validity: Validity,
-    /// The hosts that have a lease and are not cut off.
-    active: BTreeSet<HostId>,
-    entries: BTreeSet<HostId>,
-    /// The other hosts that have been seen to write to the store.
-    renewing: BTreeSet<HostId>,
-    times: LeaseTimes,
+    outcome: Outcome,
     learned_at: Duration,
     /// Whether the entities have been killed because the lease was not renewed.
     is_enforced: bool,
@@ -42,7 +36,7 @@ impl Member {
         }
         needs.heard = Some(self.peers.iter().filter(|(_, peer)| peer.responds()).map(|(id, _)| *id).collect());
         for (id, peer) in &self.peers {
-            let is_missing = self.lease.as_ref().is_some_and(|lease| !lease.entries.contains(id));
+            let is_missing = self.lease.as_ref().is_some_and(|lease| !lease.outcome.entries.contains(id));
             if peer.announcement.has_lease() && (is_missing || !peer.announcement.is_member()) {
                 needs.newcomers.insert(*id);
             }
@@ -78,15 +72,16 @@ impl Member {
 
     /// Returns the hosts in the record, unless this host's own lease has lapsed.
     pub(super) fn valid_lease_entries(&self) -> Option<BTreeSet<HostId>> {
-        self.lease.as_ref().filter(|lease| self.now < lease.validity.stop_at).map(|lease| lease.entries.clone())
+        let outcome = &self.lease.as_ref()?.outcome;
+        (self.now < outcome.validity.stop_at).then(|| outcome.entries.clone())
     }
 
     pub(super) fn has_seen_renewal(&self, id: HostId) -> bool {
-        self.lease.as_ref().is_some_and(|lease| lease.renewing.contains(&id))
+        self.lease.as_ref().is_some_and(|lease| lease.outcome.renewing.contains(&id))
     }
 
     pub(super) fn lease_times(&self) -> LeaseTimes {
-        self.lease.as_ref().map(|lease| lease.times).unwrap_or_default()
+        self.lease.as_ref().map(|lease| lease.outcome.times).unwrap_or_default()
     }
 
     /// Records a write before it is sent. If its response is lost, its tokens must not be mistaken for another host's.
@@ -123,8 +118,8 @@ impl Member {
     pub(crate) fn apply(&mut self, outcome: Outcome, now: Duration) {
         // A lease that has lapsed in the meantime stops the entities, even though it is now renewed.
         self.step(now);
-        let Outcome { stranger, validity, held, grants, active, entries, renewing, times } = outcome;
-        self.stranger = stranger;
+        let Outcome { stranger, validity, held, grants, .. } = &outcome;
+        self.stranger.clone_from(stranger);
         if self.stranger.is_some() && self.lease.is_none() {
             return;
         }
@@ -150,7 +145,7 @@ impl Member {
                 Stage::Offered(_) => {}
             }
         }
-        self.lease = Some(Lease { validity, active, entries, renewing, times, learned_at: now, is_enforced: false });
+        self.lease = Some(Lease { outcome, learned_at: now, is_enforced: false });
     }
 
     pub(super) fn lease_obstacle(&mut self) -> Option<Notice> {
@@ -161,7 +156,7 @@ impl Member {
             let node = self.stranger.clone().filter(|_| !is_early)?;
             return Some(if node == self.own.node { Notice::Namesake } else { Notice::Strangers(node) });
         }
-        if self.is_due(self.lease.as_ref()?.validity.stop_at) {
+        if self.is_due(self.lease.as_ref()?.outcome.validity.stop_at) {
             return Some(Notice::LeaseLapsed);
         }
         self.lacks_lease(self.own.id).then_some(Notice::CutOff)
@@ -171,19 +166,19 @@ impl Member {
     /// return within a short time of each other, and each keeps its own.
     pub(super) fn is_outlasted(&mut self) -> bool {
         let has_working_peer = self.responding().any(|peer| peer.status == Status::Up);
-        let validity = self.lease.as_ref().map(|lease| lease.validity).unwrap_or_default();
+        let times = self.lease_times();
         if !self.own.keeps_states || !has_working_peer {
             self.outlasted_since = None;
             return self.obstacle == Some(Notice::CutOff);
         }
         let since = *self.outlasted_since.get_or_insert(self.now);
-        self.is_due(since + (validity.kill_at - validity.stop_at))
+        self.is_due(since + (times.kill_after - times.stop_after))
     }
 
     /// Kills the entities that have not stopped when the lease is about to expire.
     pub(super) fn enforce_lease(&mut self) {
         let Some(lease) = self.lease.as_ref().filter(|lease| !lease.is_enforced) else { return };
-        if self.is_due(lease.validity.kill_at)
+        if self.is_due(lease.outcome.validity.kill_at)
             && let Some(lease) = &mut self.lease
         {
             lease.is_enforced = true;
@@ -192,7 +187,7 @@ impl Member {
     }
 
     pub(super) fn lacks_lease(&self, id: HostId) -> bool {
-        self.lease.as_ref().is_some_and(|lease| !lease.active.contains(&id))
+        self.lease.as_ref().is_some_and(|lease| !lease.outcome.active.contains(&id))
     }
 
     /// Returns whether a peer is silent and has no lease. The connection to it can stay open for a whole tick time.

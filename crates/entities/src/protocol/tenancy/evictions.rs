@@ -3,33 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{EVICTION_INTERVAL, Needs, Tenancy, stranger};
+use super::{Needs, Tenancy, stranger};
 use crate::protocol::eviction::Judge;
 use crate::protocol::record::Entry;
 use crate::protocol::{Record, Shard, Token};
 
 impl Tenancy {
-    /// Records how long an exchange with the store has taken, which a suspect's answer takes too.
-    pub(crate) fn record_latency(&mut self, time: Duration) {
-        if let Some(evictor) = &mut self.evictor {
-            evictor.record_latency(time);
-        }
-    }
-
-    /// Returns the seized shards that need new fences, with their tokens. The last plan must have been carried out.
-    pub(crate) fn unfenced(&self, now: Duration) -> Vec<(Shard, Token)> {
-        self.evictor.as_ref().map(|evictor| evictor.unfenced(now)).unwrap_or_default()
-    }
-
-    /// Records that the store has confirmed these fences, and returns when to read the record again at the latest.
-    pub(crate) fn fenced(&mut self, shards: &[Shard], now: Duration) -> Duration {
-        let Some(evictor) = &mut self.evictor else { return Duration::MAX };
-        for shard in shards {
-            evictor.fenced(*shard, now);
-        }
-        if evictor.unfenced(now).is_empty() { evictor.deadline() } else { now + EVICTION_INTERVAL }
-    }
-
     pub(super) fn notice_own_eviction(&mut self, now: Duration) -> bool {
         let renewed_at = self.renewed_at.filter(|renewed_at| now < *renewed_at + self.times.whole);
         let (Some(evictor), Some(renewed_at)) = (&mut self.evictor, renewed_at) else { return false };

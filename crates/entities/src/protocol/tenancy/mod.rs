@@ -17,13 +17,10 @@ use std::time::Duration;
 pub(crate) use self::renewal::Renewal;
 use super::eviction::{Evictor, Evidence};
 use super::record::Entry;
-use super::times::{LeaseTimes, POLL_INTERVAL};
+use super::times::{EVICTION_INTERVAL, LeaseTimes, POLL_INTERVAL};
 use super::{HostId, Record, RecordError, Shard, Token};
 
-/// How often a waiting host reads the record while shards are seized, which only lasts a moment.
-const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The same for the standby of a singleton, which waits all the time.
+/// How often the standby of a singleton reads the record. It waits all the time.
 const STANDBY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Tenancy {
@@ -46,7 +43,7 @@ pub(crate) struct Tenancy {
     /// Since when each host has been cut off.
     cut_off: BTreeMap<HostId, Duration>,
     /// Set if this host evicts others, and can be evicted.
-    evictor: Option<Evictor>,
+    pub(crate) evictor: Option<Evictor>,
 }
 
 /// What a host's entry should become.
@@ -68,6 +65,7 @@ pub(crate) struct Needs {
 }
 
 /// The next step with the store.
+#[derive(Default)]
 pub(crate) struct Plan {
     /// The record that must replace the one that was read, before the rest applies.
     pub(crate) write: Option<Record>,
@@ -121,7 +119,6 @@ pub(crate) struct Grant {
 
 impl Tenancy {
     pub(crate) fn new(id: HostId, node: String, started: u64, shards: u16, lease_time: Duration) -> Tenancy {
-        let expiries = BTreeMap::new();
         Tenancy {
             id,
             node,
@@ -131,7 +128,7 @@ impl Tenancy {
             phase: Duration::ZERO,
             renewed_at: None,
             read_at: Duration::ZERO,
-            expiries,
+            expiries: BTreeMap::new(),
             renewing: BTreeSet::new(),
             cut_off: BTreeMap::new(),
             evictor: None,
@@ -166,15 +163,7 @@ impl Tenancy {
         {
             let outcome = Outcome { stranger: Some(stranger), ..Outcome::default() };
             let next_read = self.next_deadline(now).min(now + self.times.renewal_interval);
-            return Ok(Plan {
-                write: None,
-                outcome,
-                renewal: None,
-                next_read,
-                evicted,
-                was_evicted,
-                is_done: needs.is_done,
-            });
+            return Ok(Plan { outcome, next_read, was_evicted, is_done: needs.is_done, ..Plan::default() });
         }
 
         let mut entry = self.entry(old_entry, &record, needs, now);

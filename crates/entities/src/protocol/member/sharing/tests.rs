@@ -129,11 +129,12 @@ impl Cluster {
             host.tenancy.written(now);
         }
         host.member.apply(plan.outcome, now);
-        let seized = Vec::from_iter(host.tenancy.unfenced(now).into_iter().map(|(shard, _)| shard));
+        let evictor = host.tenancy.evictor.as_mut().unwrap();
+        let seized = Vec::from_iter(evictor.unfenced(now).into_iter().map(|(shard, _)| shard));
         if !seized.is_empty() {
             self.used.insert(host.database);
         }
-        host.next_read = plan.next_read.min(host.tenancy.fenced(&seized, now));
+        host.next_read = plan.next_read.min(evictor.fenced(&seized, now));
         host.needs = needs;
     }
 
