@@ -1,16 +1,8 @@
 //! Asks the catalog which roles can read states or send messages.
 
-use std::sync::Arc;
-
-use beamline_external::postgres::{Pool, Statement};
-
-use super::query;
-use crate::error::StoreError;
-use crate::store::Roles;
-
 /// This ignores row security, because the views and the outbox bypass it. In the privilege functions, `public` means every role.
 /// It lists `NOINHERIT` members, which can use `SET ROLE`, and readers of the keys, whose stored replies can contain state.
-const ROLES: &str = ", candidates AS (
+pub(super) const ROLES: &str = ", candidates AS (
     SELECT rolname AS name FROM pg_roles WHERE NOT rolsuper AND NOT starts_with(rolname, 'pg_') UNION ALL SELECT 'public'
 ), granted AS MATERIALIZED (
     SELECT DISTINCT name, privilege FROM candidates, (VALUES
@@ -28,7 +20,3 @@ const ROLES: &str = ", candidates AS (
     'readers', ARRAY(SELECT name FROM listed WHERE privilege = 'SELECT' ORDER BY name),
     'senders', ARRAY(SELECT name FROM listed WHERE privilege = 'INSERT' ORDER BY name)
 )::text FROM server";
-
-pub(super) async fn roles(pool: &Arc<Pool>) -> Result<Option<Roles>, StoreError> {
-    query(pool, || Statement::read(ROLES)).await
-}

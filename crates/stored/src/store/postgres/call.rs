@@ -1,12 +1,15 @@
 //! A call to one of the schema's functions, with named arguments.
 
 use beamline_external::postgres::{Parameter, Statement};
+use serde::Serialize;
 use tokio_postgres::types::{ToSql, Type};
 
 #[derive(Default)]
 pub(super) struct Call {
     arguments: Vec<String>,
     parameters: Vec<Parameter>,
+    /// Whether to leave out an argument without rows. The function then skips its table.
+    pub(super) skips_empty: bool,
 }
 
 /// A value that can be in an array.
@@ -35,8 +38,10 @@ impl Call {
         self.add(name, Parameter::new(value, kind), "");
     }
 
-    pub(super) fn json(&mut self, name: &'static str, text: &str) {
-        self.add(name, Parameter::new(text, Type::TEXT), "::json");
+    pub(super) fn json(&mut self, name: &'static str, rows: &[impl Serialize]) {
+        if !(self.skips_empty && rows.is_empty()) {
+            self.add(name, Parameter::new(super::json(rows), Type::TEXT), "::json");
+        }
     }
 
     /// Adds an array with one value of each row.
@@ -46,7 +51,9 @@ impl Call {
         rows: &'a [Row],
         value: impl Fn(&'a Row) -> T,
     ) {
-        self.value(name, Vec::from_iter(rows.iter().map(value)), T::ARRAY);
+        if !(self.skips_empty && rows.is_empty()) {
+            self.value(name, Vec::from_iter(rows.iter().map(value)), T::ARRAY);
+        }
     }
 
     fn add(&mut self, name: &str, parameter: Parameter, cast: &str) {

@@ -1,11 +1,9 @@
 //! Turns a batch into the arguments of `beamline_commit_v2`.
 
 use beamline_external::postgres::Statement;
-use serde::Serialize;
 use tokio_postgres::types::Type;
 
 use super::call::Call;
-use super::json;
 use super::restores::Mask;
 use crate::protocol::rows::{Encoded, EventRow, KeyRow, ShardWrite, StateRow, TaskRow};
 use crate::protocol::task_sets::{Entity, Owned, Place, TaskSets};
@@ -33,38 +31,17 @@ pub(super) fn statement(kind: &'static str, writes: &[ShardWrite], mask: Mask) -
     call.value("new_stamp", restamping.map(|write| mask.apply(write.new).0), Type::INT8);
 
     // A batch that changes nothing tests whether the store takes writes, so it must reach every table.
-    let keeps_empty = writes.iter().all(|write| write.entities.is_empty() && write.new == write.old);
-    let mut sets = Sets { call, keeps_empty };
-    sets.columns(&states, add_states);
-    sets.columns(&events, add_events);
-    sets.columns(&keys, add_keys);
-    sets.columns(&tasks.removed, add_removed_tasks);
-    sets.columns(&tasks.put, add_tasks);
-    sets.json("erased", &erased);
-    sets.json("cancelled_alarms", &tasks.cancelled_alarms);
-    sets.json("blocked_queues", &tasks.blocked);
-    sets.json("unblocked_queues", &tasks.unblocked);
-    sets.call.write("beamline_commit_v2")
-}
-
-/// Adds sets of rows. The function skips one that is left out.
-struct Sets {
-    call: Call,
-    keeps_empty: bool,
-}
-
-impl Sets {
-    fn columns<Row>(&mut self, rows: &[Row], add: fn(&mut Call, &[Row])) {
-        if self.keeps_empty || !rows.is_empty() {
-            add(&mut self.call, rows);
-        }
-    }
-
-    fn json(&mut self, name: &'static str, rows: &[impl Serialize]) {
-        if self.keeps_empty || !rows.is_empty() {
-            self.call.json(name, &json(rows));
-        }
-    }
+    call.skips_empty = restamping.is_some() || writes.iter().any(|write| !write.entities.is_empty());
+    add_states(&mut call, &states);
+    add_events(&mut call, &events);
+    add_keys(&mut call, &keys);
+    add_removed_tasks(&mut call, &tasks.removed);
+    add_tasks(&mut call, &tasks.put);
+    call.json("erased", &erased);
+    call.json("cancelled_alarms", &tasks.cancelled_alarms);
+    call.json("blocked_queues", &tasks.blocked);
+    call.json("unblocked_queues", &tasks.unblocked);
+    call.write("beamline_commit_v2")
 }
 
 fn add_states(call: &mut Call, states: &[Owned<&StateRow>]) {

@@ -104,7 +104,7 @@ impl Backend for Postgres {
         let statement = move || {
             let mut call = Call::default();
             call.value("the_kind", kind, Type::TEXT);
-            call.json("claims", &json(claims));
+            call.json("claims", claims);
             call.write("beamline_take_v2")
         };
         Box::pin(async move {
@@ -138,6 +138,6 @@ impl Backend for Postgres {
     }
 
     fn roles(&self) -> StoreFuture<'_, Option<Roles>> {
-        Box::pin(access::roles(&self.reads))
+        Box::pin(query(&self.reads, || Statement::read(access::ROLES)))
     }
 }

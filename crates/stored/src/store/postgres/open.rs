@@ -7,7 +7,7 @@ use serde::Deserialize;
 use tokio_postgres::error::SqlState;
 use tracing::{info, warn};
 
-use super::query;
+use super::{ATTEMPTS, query};
 use crate::error::{Cause, Problem, StoreError};
 use crate::store::{IfMissing, POSTGRES_STEPS};
 
@@ -29,8 +29,8 @@ const INSPECT: &str = r"SELECT json_build_object(
     END
 )::text FROM server";
 
-const READ_IDENTITY: &str =
-    "SELECT coalesce(to_json((SELECT min(identity) FROM beamline_store_v1)), 'null')::text FROM server";
+/// Under REPEATABLE READ, a statement that has waited for a restore finds no row. The empty text makes the pool ask again.
+const READ_IDENTITY: &str = "SELECT coalesce((SELECT min(identity) FROM beamline_store_v1), '') FROM server";
 
 #[derive(Deserialize)]
 struct Schema {
@@ -79,12 +79,8 @@ pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<Stri
 }
 
 async fn read_identity(pool: &Arc<Pool>) -> Result<Option<String>, StoreError> {
-    let read = || query(pool, || Statement::read(READ_IDENTITY));
-    match read().await? {
-        // Under REPEATABLE READ, a statement that has waited for a restore finds no row.
-        None => read().await,
-        found => Ok(found),
-    }
+    let identity = pool.run_repeating(ATTEMPTS, || Statement::read(READ_IDENTITY)).await?;
+    Ok(Some(identity).filter(|identity| !identity.is_empty()))
 }
 
 fn check_encoding(encoding: &str, has_store: bool) -> Result<(), StoreError> {

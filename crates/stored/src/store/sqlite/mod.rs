@@ -23,12 +23,9 @@ const TAKE: &str = "INSERT INTO beamline_fences_v1
     ON CONFLICT DO UPDATE SET (token, stamp) = (excluded.token, excluded.stamp) WHERE token <= excluded.token
     RETURNING shard, token, stamp";
 
-#[derive(Clone)]
-struct Sqlite(File);
-
 pub(super) fn store(location: &str) -> Result<Store, StoreError> {
-    let sqlite = Sqlite(File::new(location)?);
-    Ok(custom_store(sqlite.clone(), renewing_leases(sqlite)))
+    let file = File::new(location)?;
+    Ok(custom_store(file.clone(), renewing_leases(file)))
 }
 
 /// Runs a statement whose named parameters are the fields of `values`, and returns its rows as objects.
@@ -99,24 +96,24 @@ fn open(db: &Connection, if_missing: IfMissing) -> rusqlite::Result<Option<Strin
     read_identity(db)
 }
 
-impl Backend for Sqlite {
+impl Backend for File {
     fn open(&self, if_missing: IfMissing) -> StoreFuture<'_, String> {
         let access = if matches!(if_missing, IfMissing::Fail) { Access::Write } else { Access::Create };
         Box::pin(async move {
-            self.0.transaction(access, |db| open(db, if_missing)).await?.ok_or(StoreError::new(Problem::Missing))
+            self.transaction(access, |db| open(db, if_missing)).await?.ok_or(StoreError::new(Problem::Missing))
         })
     }
 
     fn take<'a>(&'a self, kind: &'static str, claims: &'a [Claim]) -> StoreFuture<'a, Vec<Fence>> {
         let claims = json!({ "claims": claims });
         Box::pin(async move {
-            rows::<ask::Fences>(self.0.transaction(Access::Write, move |db| run(db, TAKE, kind, &claims)).await?.into())
+            rows::<ask::Fences>(self.transaction(Access::Write, move |db| run(db, TAKE, kind, &claims)).await?.into())
         })
     }
 
     fn commit<'a>(&'a self, kind: &'static str, writes: &'a [ShardWrite]) -> StoreFuture<'a, Vec<Shard>> {
         let writes = writes.to_vec();
-        Box::pin(self.0.transaction(Access::Write, move |db| {
+        Box::pin(self.transaction(Access::Write, move |db| {
             let mut owned = Vec::new();
             for write in writes {
                 owned.extend(commit::apply(db, kind, &write)?.then_some(write.shard));
@@ -127,7 +124,7 @@ impl Backend for Sqlite {
 
     fn read<'a>(&'a self, questions: &'a [Question]) -> StoreFuture<'a, Vec<Value>> {
         let questions = questions.to_vec();
-        Box::pin(self.0.transaction(Access::Read, move |db| {
+        Box::pin(self.transaction(Access::Read, move |db| {
             let answer =
                 |Question { kind, query }: &Question| run(db, queries::sql(query), kind, query).map(Value::from);
             questions.iter().map(answer).collect()
@@ -135,7 +132,7 @@ impl Backend for Sqlite {
     }
 
     fn expire(&self, since: Time, until: Time) -> StoreFuture<'_, Option<Time>> {
-        Box::pin(self.0.transaction(Access::Write, move |db| {
+        Box::pin(self.transaction(Access::Write, move |db| {
             let mut has_more = false;
             for table in ["beamline_keys_v1", "beamline_events_v1"] {
                 let expired =
@@ -148,13 +145,13 @@ impl Backend for Sqlite {
     }
 }
 
-impl LeaseStore for Sqlite {
+impl LeaseStore for File {
     type Error = StoreError;
 
     async fn read(&self, name: &str) -> Result<Option<String>, StoreError> {
         let sql = "SELECT record FROM beamline_leases_v1 WHERE name = :name";
         let values = json!({ "name": name });
-        let rows = self.0.transaction(Access::Read, move |db| run(db, sql, "", &values)).await?;
+        let rows = self.transaction(Access::Read, move |db| run(db, sql, "", &values)).await?;
         Ok(rows.first().and_then(|row| row["record"].as_str()).map(str::to_owned))
     }
 
@@ -164,17 +161,17 @@ impl LeaseStore for Sqlite {
             None => "INSERT INTO beamline_leases_v1 VALUES (:name, :new) ON CONFLICT DO NOTHING RETURNING 1",
         };
         let values = json!({ "name": name, "old": old, "new": new });
-        Ok(!self.0.transaction(Access::Write, move |db| run(db, sql, "", &values)).await?.is_empty())
+        Ok(!self.transaction(Access::Write, move |db| run(db, sql, "", &values)).await?.is_empty())
     }
 }
 
-impl Renewer for Sqlite {
+impl Renewer for File {
     fn renew<'a>(&'a self, name: &'a str, old: &'a str, new: &'a str) -> Renewed<'a> {
         let sql = "UPDATE beamline_leases_v1 SET record = replace(record, :old, :new)
             WHERE name = :name AND instr(record, :old) > 0 RETURNING 1";
         let values = json!({ "name": name, "old": old, "new": new });
-        Box::pin(async move {
-            Ok(!self.0.transaction(Access::Write, move |db| run(db, sql, "", &values)).await?.is_empty())
-        })
+        Box::pin(
+            async move { Ok(!self.transaction(Access::Write, move |db| run(db, sql, "", &values)).await?.is_empty()) },
+        )
     }
 }
