@@ -72,6 +72,8 @@ impl Rig {
     /// Returns whether the connection of `psql` is encrypted, or `None` if it fails.
     fn psql(&self, url: &str, variables: Variables<'_>) -> Option<bool> {
         let mut psql = self.command(&self.server.programs().join("psql"), variables);
+        // Before version 14, psql does not look for this file in `HOME`.
+        psql.env("PGPASSFILE", self.file(".pgpass"));
         psql.args(["-XAtw", url, "-c", "SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()"]);
         let output = psql.output().expect("psql should start");
         output.status.success().then(|| output.stdout.starts_with(b"t"))
