@@ -71,6 +71,7 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
 /// | --- | --- | --- |
 /// | `#[alarm]` | a method | An alarm can run it. It takes `timeout = "30s"`, `attempts = 5` and `on_give_up = METHOD`. |
 /// | `#[job]` | a private function with `Job<Self>` instead of `self` | It runs outside the entity's turn. It takes `timeout`, `attempts` and `concurrency`. |
+/// | `#[blocking]` | a `#[job]` that is not `async` | It runs on a thread of its own. |
 /// | `#[on_result]` | a private method | It takes a job's result as its last parameter. |
 /// | `#[on_refusal]` | a private method | It takes the refusal of a message as its last parameter. |
 /// | `#[import]` | a private method | It fills in the state of an entity that was never stored. |

@@ -14,7 +14,7 @@ use beamline_node::internal::is_loopback_host;
 use crate::admin;
 use crate::entity::StoredEntity;
 use crate::error::{Problem, StoreError};
-use crate::host::jobs::{Executor, Function, Jobs};
+use crate::host::jobs::{Executor, Function, Jobs, Threads};
 use crate::host::{Host, Kinds, Settings};
 use crate::job::JobMethod;
 use crate::protocol::SHARDS;
@@ -60,8 +60,10 @@ impl<E: StoredEntity> WithStore<E> for HostBuilder<E> {
 
 fn executor<E: StoredEntity>(job: &'static JobMethod<E>, environment: &Arc<Environment<E>>) -> Arc<Executor> {
     let shared = Arc::clone(environment);
-    let function: Function = Box::new(move |id, assignment| job.start(&shared, id, assignment));
-    Executor::new(&environment.node, (E::Client::KIND, job.names), job.limits, job.concurrency, function)
+    let function: Function =
+        Box::new(move |id, assignment, is_abandoned| job.start(&shared, id, assignment, is_abandoned));
+    let threads = Threads::new(job.is_blocking);
+    Executor::new(&environment.node, (E::Client::KIND, job.names), job.limits, job.concurrency, threads, function)
 }
 
 /// A builder that makes a node a host of the stored entities `E`. Get one from [`WithStore::store`].

@@ -16,6 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::entity::{NamedEvent, Receiver, StoredEntity};
 use crate::event_type::name_of;
 use crate::job::ResultHandler;
+use crate::job_lookup;
 use crate::protocol::rows::{Encoded, Id, TaskStep, Time};
 use crate::protocol::{MAX_ID_SIZE, MAX_ITEM_SIZE, MAX_NAME_SIZE, ValueError, check_name, json};
 use crate::store::Backend;
@@ -55,7 +56,21 @@ pub trait StoredContext<E: StoredEntity>: sealed::Sealed<E> {
     /// this name fails its request.
     #[must_use = "call a `#[job]` method on this"]
     fn job(&mut self, name: impl Display) -> E::Jobs<'_> {
-        JobStarter { effects: self.effects_mut(), name: name.to_string() }.into()
+        JobStarter { effects: self.effects_mut(), name: name.to_string(), if_in_use: IfInUse::Fail }.into()
+    }
+
+    /// Like [`job`](Self::job), but does nothing if the name is in use. That job goes on with its own arguments and handler.
+    #[must_use = "call a `#[job]` method on this"]
+    fn job_unless_exists(&mut self, name: impl Display) -> E::Jobs<'_> {
+        JobStarter { effects: self.effects_mut(), name: name.to_string(), if_in_use: IfInUse::Skip }.into()
+    }
+
+    /// Returns whether this name is in use, so that [`job`](Self::job) would fail the request.
+    ///
+    /// A job exists from `cx.job(..)` until its `#[on_result]` method starts, also if it was cancelled. No other request can
+    /// change the answer while this method runs. It can take a query; if that fails, the method is cancelled.
+    fn job_exists(&self, name: impl Display) -> impl Future<Output = bool> + Send {
+        self.effects().job_exists(name.to_string())
     }
 
     /// Tries to stop the job with this name, if there is one. Unless it already has a result, that is now an error of the kind
@@ -206,6 +221,18 @@ pub struct Effects {
 }
 
 impl Effects {
+    async fn job_exists(&self, name: String) -> bool {
+        if self.jobs.iter().flatten().any(|(other, effect)| *other == name && matches!(effect, JobEffect::Start { .. }))
+        {
+            return true;
+        }
+        if check_name("a job's name", &name, MAX_NAME_SIZE).is_err() {
+            return false;
+        }
+        let id = job_lookup::ask(name).await;
+        id.is_some() && id != self.delivery_id
+    }
+
     fn emit<T: Serialize + DeserializeOwned>(&mut self, name: &'static str, event: &T) {
         let text = check_name("an event's name", name, MAX_NAME_SIZE)
             .and_then(|()| json::encode_checked("an event", event, MAX_ITEM_SIZE));
@@ -224,23 +251,30 @@ pub(crate) enum Effect {
 }
 
 pub(crate) enum JobEffect {
-    Start { call: StoredCall, on_result: Term },
+    Start { call: StoredCall, on_result: Term, if_in_use: IfInUse },
     Cancel,
+}
+
+/// What becomes of a new job whose name is in use.
+pub(crate) enum IfInUse {
+    Fail,
+    Skip,
 }
 
 /// A job that still needs its method.
 pub struct JobStarter<'a> {
     effects: &'a mut Effects,
     name: String,
+    if_in_use: IfInUse,
 }
 
 impl JobStarter<'_> {
     /// Records the job.
     pub fn start<T>(self, method: &str, arguments: Arguments<impl Serialize>, on_result: ResultHandler<T>) {
-        let JobStarter { effects, name } = self;
+        let JobStarter { effects, name, if_in_use } = self;
         effects.jobs.push(check_name("a job's name", &name, MAX_NAME_SIZE).and_then(|()| {
             let call = StoredCall::new(method, arguments.encode("a job")?);
-            Ok((name, JobEffect::Start { call, on_result: on_result.request? }))
+            Ok((name, JobEffect::Start { call, on_result: on_result.request?, if_in_use }))
         }));
     }
 }

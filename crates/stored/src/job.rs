@@ -5,6 +5,7 @@ use std::fmt;
 use std::future::ready;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use beamline_methods::internal::{Environment, Reply, new_context};
@@ -18,7 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::context::Refused;
 use crate::protocol::ValueError;
-use crate::protocol::jobs::{Assignment, Ending, Report};
+use crate::protocol::jobs::{Assignment, Ending, Report, milliseconds};
 use crate::protocol::task::{Limits, error_text};
 use crate::stored_call::{Arguments, check_argument};
 
@@ -29,6 +30,7 @@ pub struct Job<E: EntityType> {
     cx: Context<E>,
     id: String,
     attempt: u32,
+    is_abandoned: Arc<AtomicBool>,
 }
 
 impl<E: EntityType> Job<E> {
@@ -42,7 +44,7 @@ impl<E: EntityType> Job<E> {
         self.cx.id()
     }
 
-    /// Returns the number of this attempt, from 1. It stays the same after a drain has interrupted the job.
+    /// Returns the number of this attempt, from 1. It stays the same after a snooze, and after a drain has interrupted the job.
     pub fn attempt(&self) -> u32 {
         self.attempt
     }
@@ -61,6 +63,25 @@ impl<E: EntityType> Job<E> {
     pub fn retry_after<R>(&self, delay: Duration, error: impl Into<Box<dyn Error + Send + Sync>>) -> Failure<R> {
         Failure::Fault(Box::new(RetryAfter { delay, error: error.into() }))
     }
+
+    /// Returns an error that makes the job run again after `delay`, without using up an attempt: `return Err(job.snooze(delay))`.
+    ///
+    /// The job waits in the store, and leaves its slot to others. Nothing limits how often it snoozes, so pass it a deadline if
+    /// it needs one. A run that snoozes counts as a start for [`JobError::may_have_taken_effect`].
+    ///
+    /// If the entity has moved to a host of version 0.1.2, the job waits in memory instead. A drain then ends the wait early,
+    /// and a crash uses up an attempt.
+    pub fn snooze<R>(&self, delay: Duration) -> Failure<R> {
+        Failure::Fault(Box::new(Snooze(delay)))
+    }
+
+    /// Returns whether this attempt should stop: the job was cancelled, has a result, has timed out, or a drain has interrupted it.
+    ///
+    /// The host drops an `async` job's future then, but cannot stop a thread. So ask this between the steps of a `#[blocking]`
+    /// job, which keeps its slot until it returns. Its value is then ignored, and its next attempt may already be running.
+    pub fn is_cancelled(&self) -> bool {
+        self.is_abandoned.load(Relaxed)
+    }
 }
 
 impl<E: EntityType> fmt::Debug for Job<E> {
@@ -75,6 +96,10 @@ struct RetryAfter {
     delay: Duration,
     error: Box<dyn Error + Send + Sync>,
 }
+
+#[derive(Debug, thiserror::Error)]
+#[error("the job snoozes for {0:?}")]
+struct Snooze(Duration);
 
 /// Why a job has no value. An `#[on_result]` method gets it, and `R` is the job's refusal.
 #[derive(Debug)]
@@ -184,6 +209,8 @@ pub struct JobMethod<E: EntityType> {
     pub limits: Limits,
     /// How many can run at once on a host.
     pub concurrency: Option<u32>,
+    /// Whether it has `#[blocking]`. Its future then does all of its work in the first poll.
+    pub is_blocking: bool,
     /// Calls [`run_job`] with these arguments.
     pub run: fn(Job<E>, &Term) -> JobFuture,
 }
@@ -197,13 +224,14 @@ impl<E: EntityType> JobMethod<E> {
         environment: &Arc<Environment<E>>,
         entity_id: &str,
         assignment: &Assignment,
+        is_abandoned: Arc<AtomicBool>,
     ) -> BoxFuture<'static, Report> {
         let request = assignment.request.term();
         let (Some([_, arguments]), Ok(id)) = (request.as_ref().and_then(Term::as_tuple), entity_id.parse()) else {
             return Box::pin(ready(Report::NotUnderstood("its request or its entity's id is invalid".to_owned())));
         };
         let cx = new_context(Arc::clone(environment), id, 0);
-        (self.run)(Job { cx, id: assignment.id.clone(), attempt: assignment.attempt }, arguments).0
+        (self.run)(Job { cx, id: assignment.id.clone(), attempt: assignment.attempt, is_abandoned }, arguments).0
     }
 }
 
@@ -228,9 +256,11 @@ fn report<T: Serialize + DeserializeOwned, R: Refusal>(outcome: Outcome<T, R>) -
     let stored = match outcome {
         Ok(value) => encode_result(value).map(Report::Value),
         Err(Failure::Refused(refusal)) => encode_result(Reply::<(), R>(Err(refusal))).map(Report::Refused),
+        Err(Failure::Fault(error)) if let Some(&Snooze(delay)) = error.downcast_ref() => {
+            Ok(Report::Snoozed(milliseconds(delay)))
+        }
         Err(Failure::Fault(error)) => {
-            let delay =
-                error.downcast_ref::<RetryAfter>().map(|retry| retry.delay.as_millis().try_into().unwrap_or(u64::MAX));
+            let delay = error.downcast_ref::<RetryAfter>().map(|retry| milliseconds(retry.delay));
             Ok(Report::Fault(error_text(&ErrorChain(&*error).to_string()), delay))
         }
     };

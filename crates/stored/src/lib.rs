@@ -63,6 +63,17 @@
 //! - While commits take over half a second, a late answer from the database can let an evicted host act for another
 //!   100 ms. It still commits nothing.
 //!
+//! # Jobs
+//!
+//! An `async` job runs on the program's runtime, but its thread hands its other tasks over while the job computes. Of each
+//! method, one job fewer than the runtime has workers computes at a time, and at least one. The wait for that counts toward
+//! its timeout. A `current_thread` runtime can only pause between the steps of jobs, so use `#[blocking]` there for
+//! steps of a second or more.
+//!
+//! After two crashes in a row, a job is a suspect, and suspects start a quarter of a second apart. After three, or after
+//! two if it has one attempt left, it runs with no other suspect on its node. So such jobs run one after the other, however
+//! long they take. After five, it ends as `Failed`. A fault or a snooze clears the count, and so does a host of version 0.1.2.
+//!
 //! # Changing the state
 //!
 //! Add a field with `#[serde(default)]`. An older host keeps the fields that it does not know, at any depth, under the
@@ -109,7 +120,7 @@
 // | `builder`, `admin`, `concern` | starting a host, and what operators ask it |
 // | `server` | running one entity's requests, alarms and messages |
 // | `client`, `http`, `statement` | what callers use |
-// | `context`, `event_type`, `job`, `stored_call` | what methods use |
+// | `context`, `event_type`, `job`, `job_lookup`, `stored_call` | what methods use |
 // | `host` | the tasks that write, read, find due work and run jobs for a node's kinds |
 // | `store` | the three stores |
 // | `protocol` | the rules and the formats, without I/O |
@@ -126,6 +137,7 @@ mod host;
 #[cfg(feature = "axum")]
 pub mod http;
 mod job;
+mod job_lookup;
 mod protocol;
 mod server;
 mod statement;

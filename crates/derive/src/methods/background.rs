@@ -126,12 +126,15 @@ pub(super) fn job_items(block: &Block, implementor: &Type, kind: &LitStr) -> Res
         let arguments = arguments_struct(method);
         let fields = argument_fields(method);
         let check = result.check();
-        let outcome = result.outcome(quote!(<#implementor>::#ident(__job, #(__arguments.#fields),*).await));
+        let is_blocking = !method.is_async;
+        let wait = method.is_async.then(|| quote!(.await));
+        let outcome = result.outcome(quote!(<#implementor>::#ident(__job, #(__arguments.#fields),*) #wait));
         methods.push(quote! {
             __stored::JobMethod {
                 names: &[#(#names),*],
                 limits: #limits,
                 concurrency: #concurrency,
+                is_blocking: #is_blocking,
                 run: |__job, __term| {
                     #check
                     __stored::run_job(__term, |__arguments: #arguments| async move { #outcome })

@@ -113,7 +113,9 @@ fn requests(block: &Block) -> impl Iterator<Item = &Method> {
 
 fn check(method: &Method) -> Result<()> {
     let Method { attributes, parameters, result, .. } = method;
-    method.refuse_if(!method.is_async, "make this method `async`")?;
+    let blocks = attributes.has("job") && attributes.has("blocking");
+    method.refuse_if(!method.is_async && !blocks, "make this method `async`")?;
+    method.refuse_if(method.is_async && blocks, "a `#[blocking]` job has a thread of its own; remove `async`")?;
     method
         .refuse_if(method.item.is_some(), "a stream would hold up the entity's other requests; put it in a service")?;
     if is_hook(method) {
@@ -122,7 +124,6 @@ fn check(method: &Method) -> Result<()> {
         return method.refuse_if(!parameters.is_empty(), "a hook only takes `self` and the context");
     }
     if attributes.has("job") {
-        attributes.allow(&["job", "alias"], "a job")?;
         method.refuse_if(method.is_exported, "only its entity can start a job; remove `pub`")?;
         return method.refuse_if(method.takes_context, "a job has no context; use the methods of `Job`");
     }

@@ -36,6 +36,9 @@ pub(super) fn check(method: &Method, is_stored: bool) -> Result<()> {
         return attributes
             .allow(&["one_way", "timer", "on_start", "on_stop", "positional", "alias"], "an entity without `stored`");
     }
+    if attributes.has("job") {
+        return attributes.allow(&["job", "blocking", "alias"], "a job");
+    }
     attributes.allow(
         &["alarm", "on_refusal", "job", "on_result", "import", "positional", "alias"],
         "a stored entity, which has messages, alarms and `#[import]`",

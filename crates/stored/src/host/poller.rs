@@ -74,6 +74,7 @@ async fn poll(kinds: &Kinds, is_check: bool) -> Result<Option<Duration>, StoreEr
         }
         if let Some(ticket) = fences {
             let fences = answers.take(ticket)?;
+            host.jobs.owners.record(&fences);
             if lock(&host.writer).compare_fences(fences) {
                 host.has_writes.notify_one();
             }

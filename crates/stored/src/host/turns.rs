@@ -14,14 +14,12 @@ use crate::lock;
 use crate::protocol::agenda::Turn;
 use crate::protocol::rows::Id;
 use crate::protocol::task::Isolation;
+use crate::protocol::times::HEAD_START;
 use crate::protocol::times::MAX_PAUSE;
 use crate::protocol::wire::Builtin;
 
 /// How much longer than its slowest task a turn can take.
 const TURN_MARGIN: Duration = Duration::from_secs(30);
-
-/// How long a staggered task has before the next one starts.
-const HEAD_START: Duration = Duration::from_millis(250);
 
 /// Keeps the turns of all kinds on a node apart, as far as each needs.
 #[derive(Default)]

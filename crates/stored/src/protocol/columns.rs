@@ -49,6 +49,17 @@ struct Record {
     starts: u32,
     failures: u32,
     runner: Option<Runner>,
+    // Version 0.1.2 lacks the following fields.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    crashes: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    place: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_attempts: Option<u32>,
+}
+
+fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 const RECORD_VERSION: u8 = 1;
@@ -185,8 +196,10 @@ fn decode_work(queue: &Queue, on_refusal: Option<&Encoded>) -> Option<Work> {
         (Content::Outbox, None) => Some(Work::Outbox { queue: name }),
         (Content::Job(Stage::Finished), None) => Some(Work::JobResult { name }),
         (Content::Job(Stage::Waiting | Stage::Running), Some(record)) => {
-            let Record { version, on_result, starts, failures, runner } = from_term(&record.term()?).ok()?;
-            (version == RECORD_VERSION).then_some(Work::Job(Job { name, on_result, starts, failures, runner }))
+            let Record { version, on_result, starts, failures, runner, crashes, place, max_attempts } =
+                from_term(&record.term()?).ok()?;
+            let job = Job { name, on_result, starts, failures, runner, crashes, place, max_attempts };
+            (version == RECORD_VERSION).then_some(Work::Job(job))
         }
         _ => None,
     }
@@ -222,8 +235,18 @@ impl Task {
         let Task { shard, work, number, delivery_id, method, request, trace, progress, mark, .. } = self;
         let on_refusal = match work {
             Work::Message { on_refusal, .. } | Work::Unknown { on_refusal, .. } => on_refusal,
-            Work::Job(Job { on_result, starts, failures, runner, .. }) => {
-                Some(Encoded::of(&Record { version: RECORD_VERSION, on_result, starts, failures, runner }))
+            Work::Job(Job { on_result, starts, failures, runner, crashes, place, max_attempts, .. }) => {
+                let version = RECORD_VERSION;
+                Some(Encoded::of(&Record {
+                    version,
+                    on_result,
+                    starts,
+                    failures,
+                    runner,
+                    crashes,
+                    place,
+                    max_attempts,
+                }))
             }
             Work::Alarm { .. } | Work::Outbox { .. } | Work::JobResult { .. } => None,
         };

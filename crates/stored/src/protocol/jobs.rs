@@ -1,5 +1,7 @@
 //! What an entity and the host that runs its job tell each other.
 
+use std::time::Duration;
+
 use beamline_term::Term;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +47,13 @@ pub(crate) enum Report {
     Interrupted,
     /// Another release may be able to run it.
     NotUnderstood(String),
+    /// It wants to run again after this many milliseconds. Version 0.1.2 rejects this.
+    Snoozed(u64),
+}
+
+/// Returns a delay as a report has it.
+pub(crate) fn milliseconds(delay: Duration) -> u64 {
+    delay.as_millis().try_into().unwrap_or(u64::MAX)
 }
 
 /// What the entity gets. The flags say whether some attempt may have done the work.

@@ -66,7 +66,7 @@ pub(crate) enum ValueError {
     WouldDrop(String),
     #[error("a `&self` method has changed the state; make it `&mut self`, or remove the kind's `immutable_reads`")]
     MutatingRead,
-    #[error("cannot start the job {0:?}: another has that name until its result has arrived")]
+    #[error("cannot start the job {0:?}: another has that name until its result has arrived; see `job_unless_exists`")]
     JobExists(String),
     #[error("cannot read the stored state: {0}")]
     Unreadable(String),

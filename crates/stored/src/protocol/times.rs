@@ -52,6 +52,9 @@ pub(crate) const EVENT_WAIT: Duration = Duration::from_secs(1);
 /// How long an entity adds to its tail after a reader's last request, which allows for a reader that is late.
 pub(crate) const FEED_TIME: Duration = EVENT_WAIT.saturating_mul(5);
 
+/// How long a staggered task or job has before the next one starts.
+pub(crate) const HEAD_START: Duration = Duration::from_millis(250);
+
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(1);
 

@@ -35,6 +35,8 @@ pub(crate) enum Builtin {
     StartJobs(Runner, Vec<(JobKey, Time)>),
     /// Says how the start of a job with this number has ended. A repeat changes nothing.
     EndJob(JobKey, u32, Report),
+    /// Asks whether a job still has no result. Version 0.1.2 rejects this.
+    AwaitsJob(JobKey),
 }
 
 impl Builtin {

@@ -13,10 +13,10 @@ use beamline_node::internal::gate::{self, Gate};
 use beamline_node::internal::hosting::describe_panic;
 use futures_util::FutureExt;
 
-use super::{Obstacle, Session, inbox};
-use crate::lock;
+use super::{Obstacle, Session, inbox, jobs};
 use crate::protocol::journal::Progress;
 use crate::protocol::task::Task;
+use crate::{job_lookup, lock};
 
 /// A gate that closes by itself when the host's trust in the shard runs out.
 struct MethodGate {
@@ -72,12 +72,16 @@ pub(super) async fn guard(
     let state = State { open_until: if is_durable { trusted_until } else { Duration::ZERO }, waiting: Vec::new() };
     let gate = Arc::new(MethodGate { clock: session.host.clock, state: Mutex::new(state) });
     let method = pin!(gate::scope(Arc::clone(&gate) as _, AssertUnwindSafe(method).catch_unwind()));
-    tokio::select! {
-        biased;
-        result = method => Ok(result.unwrap_or_else(|panic| Handled::Fault(describe_panic(panic.as_ref())))),
-        // Most methods never get here, and need no room for this future.
-        obstacle = async { Box::pin(tend(&gate, session, message, is_durable)).await } => Err(obstacle),
-    }
+    let work = async {
+        tokio::select! {
+            biased;
+            result = method => Ok(result.unwrap_or_else(|panic| Handled::Fault(describe_panic(panic.as_ref())))),
+            // Most methods never get here, and need no room for this future.
+            obstacle = async { Box::pin(tend(&gate, session, message, is_durable)).await } => Err(obstacle),
+            obstacle = jobs::answer_lookups(session) => Err(obstacle),
+        }
+    };
+    job_lookup::scope(work).await
 }
 
 /// Opens the gate whenever that is wanted and safe. Returns why it never will be again.

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use super::known_jobs::{find, learn_names};
 use super::loaded::task;
 use super::{Obstacle, Session, failures};
-use crate::context::{Effect, Effects, JobEffect};
+use crate::context::{Effect, Effects, IfInUse, JobEffect};
+use crate::host::Host;
+use crate::job_lookup::{self, Lookup};
 use crate::protocol::ValueError;
 use crate::protocol::jobs::{Assignment, JobKey, Report, Runner};
 use crate::protocol::rows::{TaskStep, Time};
-use crate::protocol::task::{Job, JobEnd, Policy, Task, Work};
+use crate::protocol::task::{Job, JobEnd, JobStart, Policy, Task, Work};
 
 fn take(found: &mut BTreeMap<String, Task>, key: &JobKey) -> Option<Task> {
     found.get(&key.name).filter(|task| task.delivery_id == key.id)?;
@@ -41,8 +43,9 @@ fn plan(
     for effect in wanted {
         let (name, effect) = effect?;
         let next = match effect {
+            JobEffect::Start { if_in_use: IfInUse::Skip, .. } if jobs.contains_key(&name) => continue,
             JobEffect::Start { .. } if jobs.contains_key(&name) => return Err(ValueError::JobExists(name)),
-            JobEffect::Start { call, on_result } => {
+            JobEffect::Start { call, on_result, .. } => {
                 let new = task(session, session.address(), Work::Job(Job::new(name.clone(), on_result)), call);
                 steps.push(new.clone().put());
                 new
@@ -60,7 +63,29 @@ fn plan(
     Ok(steps)
 }
 
-/// Marks jobs as running. The reply leaves after that commit, so a crash is never free.
+/// Answers a running method's questions about its jobs. Returns why it cannot.
+pub(super) async fn answer_lookups(session: &Session) -> Obstacle {
+    loop {
+        let lookups = job_lookup::next().await;
+        let names = lookups.iter().map(|lookup| lookup.name.clone()).collect();
+        // The method has begun, so its entity must load again.
+        let Ok(found) = Box::pin(find(session, names)).await else { return Obstacle::Lost };
+        for Lookup { name, answer } in lookups {
+            let _ = answer.send(found.get(&name).map(|task| task.delivery_id.clone()));
+        }
+    }
+}
+
+pub(super) async fn is_unfinished(session: &Session, key: &JobKey) -> Result<bool, Obstacle> {
+    Ok(find(session, vec![key.name.clone()]).await?.values().any(|task| task.is_unfinished_job(&key.id)))
+}
+
+/// A host that lacks a method leaves the limit to the next one that starts the job.
+fn max_attempts(host: &Host, method: &str) -> u32 {
+    host.jobs.limits(method).map_or(u32::MAX, |limits| limits.attempts.unwrap_or(host.settings.max_attempts))
+}
+
+/// Marks those jobs as running that have a slot on this host. The reply leaves after that commit, so a crash is never free.
 pub(super) async fn start(
     session: &mut Session,
     runner: &Runner,
@@ -71,15 +96,23 @@ pub(super) async fn start(
     for (key, due) in wanted {
         let Some(task) = take(&mut found, key) else { continue };
         let Some(job) = task.job() else { continue };
-        match &job.runner {
-            // It has missed the reply to its last request.
-            Some(current) if current == runner => assignments.extend(task.assignment()),
-            None if task.progress.time() == Some(*due) => {
-                let running = job.start(&task, runner, session.host.now());
+        let max_attempts = max_attempts(&session.host, &task.method);
+        let admit = |isolation| session.host.jobs.admit(runner, &key.id, isolation, session.position);
+        match job.may_start(&task, runner, *due, max_attempts) {
+            JobStart::Allowed(isolation) if admit(isolation) => {
+                let running = job.start(&task, runner, max_attempts, session.host.now());
                 session.write_steps(task.replace(running.clone()));
                 assignments.extend(running.assignment());
             }
-            _ => {}
+            JobStart::Repeated(isolation) => {
+                // It is marked already. If its runner has lost the slot, that gives it back.
+                admit(isolation);
+                assignments.extend(task.assignment());
+            }
+            JobStart::Exhausted(failure) => {
+                failures::record(session, &task, &failure, Policy { max_attempts, has_handler: false });
+            }
+            JobStart::Allowed(_) | JobStart::Outdated => {}
         }
     }
     Ok(assignments)
@@ -94,7 +127,7 @@ pub(super) async fn end(session: &mut Session, key: &JobKey, start: u32, report:
         JobEnd::Outdated => return Ok(false),
         JobEnd::Becomes(next) => session.write_steps(task.replace(*next)),
         JobEnd::Failed(failure) => {
-            let max_attempts = host.jobs.max_attempts(&task.method).unwrap_or(host.settings.max_attempts);
+            let max_attempts = job.max_attempts.unwrap_or_else(|| max_attempts(host, &task.method));
             failures::record(session, &task, &failure, Policy { max_attempts, has_handler: false });
         }
     }

@@ -253,6 +253,10 @@ impl<E: StoredEntity> StoredServer<E> {
                 let assignments = Box::pin(jobs::start(session, &runner, &wanted)).await?;
                 session.reply(caller, &assignments);
             }
+            Some(Builtin::AwaitsJob(key)) => {
+                let is_unfinished = Box::pin(jobs::is_unfinished(session, &key)).await?;
+                session.acknowledge(caller, &is_unfinished);
+            }
             Some(Builtin::EndJob(key, start, report)) => {
                 let was_news = Box::pin(jobs::end(session, &key, start, report)).await?;
                 session.reply(caller, &was_news);

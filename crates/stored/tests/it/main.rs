@@ -2,6 +2,8 @@
 
 mod commits;
 mod hosts;
+mod job_choices;
+mod job_faults;
 mod shortcuts;
 mod slow;
 mod valve;

@@ -2,24 +2,24 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use beamline_node::Node;
 use beamline_node::internal::hosting::{MethodName, continue_trace, describe_panic};
 use futures_util::FutureExt;
 use metrics::{Gauge, Histogram, gauge, histogram};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 
-use super::Function;
+use super::ticket::Slot;
+use super::{Function, Threads};
 use crate::protocol::jobs::{Assignment, Report};
 use crate::protocol::rows::Encoded;
 use crate::protocol::task::Limits;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_hours(1);
-const DEFAULT_CONCURRENCY: u32 = 100;
 
 /// How many jobs can wait for their entities, in addition to those that run.
 const MAX_UNSETTLED: usize = 1000;
@@ -30,6 +30,7 @@ pub(crate) struct Executor {
     pub(super) names: &'static [&'static str],
     pub(super) limits: Limits,
     function: Function,
+    threads: Threads,
     /// One for each job that runs or is about to.
     pub(super) slots: Arc<Semaphore>,
     /// One for each job that the host has taken.
@@ -45,15 +46,17 @@ impl Executor {
         (kind, names): (&'static str, &'static [&'static str]),
         limits: Limits,
         concurrency: Option<u32>,
+        threads: Threads,
         function: Function,
     ) -> Arc<Executor> {
-        let concurrency = concurrency.unwrap_or(DEFAULT_CONCURRENCY) as usize;
+        let concurrency = concurrency.unwrap_or(threads.default_concurrency()) as usize;
         let labels = [("node", node.name().to_string()), ("kind", kind.to_owned()), ("method", names[0].to_owned())];
         Arc::new(Executor {
             kind,
             names,
             limits,
             function,
+            threads,
             slots: Arc::new(Semaphore::new(concurrency)),
             room: Arc::new(Semaphore::new(concurrency + MAX_UNSETTLED)),
             running: AtomicU64::new(0),
@@ -66,28 +69,60 @@ impl Executor {
         self.running.load(Relaxed)
     }
 
-    /// Runs one attempt, unless it is stopped first. The caller has a slot.
-    pub(super) async fn attempt(&self, entity_id: &str, assignment: &Assignment, stop: &Notify) -> Report {
+    /// Runs one attempt. Dropping the future stops it, or tells its thread to stop.
+    pub(super) async fn attempt(self: &Arc<Self>, entity_id: &str, assignment: Assignment, slot: Slot) -> Report {
         let carrier = assignment.trace.as_ref().and_then(Encoded::bytes);
         let span = continue_trace(carrier, || format!("{}.{}", self.kind, self.names[0]));
-        let limit = self.limits.timeout.unwrap_or(DEFAULT_TIMEOUT);
-        let work = AssertUnwindSafe(async { (self.function)(entity_id, assignment).await }).catch_unwind();
-        let work = MethodName::new(self.kind, self.names[self.names.len() - 1]).scope(work);
-        let started = Instant::now();
-        self.running.fetch_add(1, Relaxed);
-        self.running_gauge.increment(1);
-        let report = tokio::select! {
-            biased;
-            () = stop.notified() => Report::Interrupted,
-            result = timeout(limit, work).instrument(span) => match result {
-                Ok(Ok(report)) => report,
-                Ok(Err(panic)) => Report::Fault(describe_panic(panic.as_ref()), None),
-                Err(_) => Report::Fault(format!("it did not finish within {limit:?}"), None),
-            },
+        let interest = Interest::default();
+        let is_abandoned = Arc::clone(&interest.is_abandoned);
+        let entity_id = entity_id.to_owned();
+        let running = Running::begin(self, slot);
+        let work = async move {
+            let report = (running.executor.function)(&entity_id, &assignment, is_abandoned).await;
+            drop(running);
+            report
         };
-        self.running.fetch_sub(1, Relaxed);
-        self.running_gauge.decrement(1);
-        self.durations.record(started.elapsed());
-        report
+        let work = AssertUnwindSafe(work).catch_unwind();
+        let work =
+            work.map(|result| result.unwrap_or_else(|panic| Report::Fault(describe_panic(panic.as_ref()), None)));
+        let work = MethodName::new(self.kind, self.names[self.names.len() - 1]).scope(work).instrument(span);
+        let limit = self.limits.timeout.unwrap_or(DEFAULT_TIMEOUT);
+        let result = timeout(limit, self.threads.run(Box::pin(work))).await;
+        result.unwrap_or_else(|_| Report::Fault(format!("it did not finish within {limit:?}"), None))
+    }
+}
+
+/// Tells a job when the host no longer waits for it.
+#[derive(Default)]
+struct Interest {
+    is_abandoned: Arc<AtomicBool>,
+}
+
+impl Drop for Interest {
+    fn drop(&mut self) {
+        self.is_abandoned.store(true, Relaxed);
+    }
+}
+
+/// Counts a job and holds its slot for as long as its code runs, which on a thread can be longer than its attempt.
+struct Running {
+    executor: Arc<Executor>,
+    started: Instant,
+    _slot: Slot,
+}
+
+impl Running {
+    fn begin(executor: &Arc<Executor>, slot: Slot) -> Running {
+        executor.running.fetch_add(1, Relaxed);
+        executor.running_gauge.increment(1);
+        Running { executor: Arc::clone(executor), started: Instant::now(), _slot: slot }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.executor.running.fetch_sub(1, Relaxed);
+        self.executor.running_gauge.decrement(1);
+        self.executor.durations.record(self.started.elapsed());
     }
 }

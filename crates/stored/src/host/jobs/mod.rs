@@ -1,11 +1,16 @@
 //! Runs the jobs of one kind on a node. It never writes a job's row, but asks the job's entity to.
 
 mod attempt;
+mod cancellation;
 mod lane;
 mod orphans;
+mod quarantine;
 mod search;
+mod threads;
+mod ticket;
 
 use std::collections::HashMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -15,23 +20,27 @@ use beamline_node::Node;
 use beamline_node::internal::hosting::{self, DrainGuard, Participant};
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::attempt::Executor;
+use self::cancellation::Owners;
 use self::lane::Lane;
 pub(crate) use self::orphans::Liveness;
 pub use self::orphans::MODULE;
 use self::orphans::Orphans;
 pub(super) use self::search::search_page;
+pub(crate) use self::threads::Threads;
+use self::ticket::{Stop, Taken};
 use super::Host;
 use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::columns::{Content, JobLists, Stage, job_owner};
 use crate::protocol::jobs::{Assignment, JobKey, Report, Runner};
+use crate::protocol::journal::Position;
 use crate::protocol::queries::{DueJob, ask};
 use crate::protocol::rows::{Queue, TaskRow, Time};
-use crate::protocol::task::Task;
+use crate::protocol::task::{Isolation, Limits, Task};
 use crate::protocol::wire::Builtin;
 
 /// How long one request to an entity is repeated, and the pause before the next.
@@ -43,8 +52,8 @@ const WAITING_ROWS_SIZE: usize = 8 << 20;
 /// The size of a cached row without its terms, assuming short names.
 const ROW_OVERHEAD: usize = 600;
 
-/// Runs one attempt, for the entity with this id.
-pub(crate) type Function = Box<dyn Fn(&str, &Assignment) -> BoxFuture<'static, Report> + Send + Sync>;
+/// Runs one attempt, for the entity with this id. The flag is set when the attempt should stop.
+pub(crate) type Function = Box<dyn Fn(&str, &Assignment, Arc<AtomicBool>) -> BoxFuture<'static, Report> + Send + Sync>;
 
 pub(crate) struct Jobs {
     pub(crate) lists: JobLists,
@@ -52,16 +61,11 @@ pub(crate) struct Jobs {
     executors: Vec<Arc<Executor>>,
     lanes: Vec<Arc<Lane>>,
     /// The jobs that this host has taken, by id: from before it asks their entities, until those have its reports.
-    taken: Mutex<HashMap<String, Taken>>,
+    taken: Mutex<HashMap<String, Arc<Taken>>>,
+    pub(super) owners: Owners,
     orphans: Orphans,
     waiting_rows: Arc<Semaphore>,
     drain_limit: watch::Sender<Option<Duration>>,
-}
-
-struct Taken {
-    stop: Arc<Notify>,
-    /// The time under which its lane has come across it again.
-    passed: Time,
 }
 
 impl Jobs {
@@ -76,6 +80,7 @@ impl Jobs {
             executors,
             lanes,
             taken: Mutex::default(),
+            owners: Owners::default(),
             orphans: Orphans::default(),
             waiting_rows: Arc::new(Semaphore::new(WAITING_ROWS_SIZE)),
             drain_limit: watch::Sender::new(None),
@@ -94,8 +99,14 @@ impl Jobs {
         [self.lists.waiting, self.lists.running].contains(&&*task.queue.kind) && self.lane(&task.method).is_some()
     }
 
-    pub(crate) fn max_attempts(&self, method: &str) -> Option<u32> {
-        self.lane(method)?.executor.limits.attempts
+    pub(crate) fn limits(&self, method: &str) -> Option<Limits> {
+        Some(self.lane(method)?.executor.limits)
+    }
+
+    /// Returns whether an entity may write a job's start, after this position. It may not for its former host, whose slots
+    /// it cannot see.
+    pub(crate) fn admit(&self, runner: &Runner, id: &str, isolation: Isolation, position: Position) -> bool {
+        *runner == self.runner && lock(&self.taken).get(id).is_some_and(|taken| taken.admit(isolation, position))
     }
 
     /// Returns room to remember a waiting job's row, if any is left.
@@ -136,7 +147,7 @@ impl Jobs {
     /// Ends any attempt at a job that has its result.
     pub(crate) fn stop(&self, id: &str) {
         if let Some(taken) = lock(&self.taken).get(id) {
-            taken.stop.notify_one();
+            taken.stop(Stop::HasResult);
         }
         self.orphans.stop(id);
     }
@@ -193,7 +204,7 @@ async fn drain(host: Arc<Host>) {
     let _guard = DrainGuard::new(&host.node);
     let _ = timeout(limit / 10 * 7, jobs.wait_until_idle()).await;
     for taken in lock(&jobs.taken).values() {
-        taken.stop.notify_one();
+        taken.stop(Stop::Drain);
     }
     let _ = timeout(limit / 10, jobs.wait_until_idle()).await;
 }
@@ -223,6 +234,12 @@ async fn read_page(host: &Host, list: &'static str, query: ask::DueJobs) -> Resu
     let rest = jobs.extract_if(.., |job| job.sender_kind.is_empty()).next().map_or(Time::MAX, |marker| marker.due);
     jobs.sort_by_key(|job| job.due);
     Ok((jobs, rest))
+}
+
+/// Reads a job in any stage.
+async fn read_job(host: &Host, job: &DueJob) -> Result<Option<Task>, Arc<StoreError>> {
+    let query = ask::NamedJobs { sender_kind: job.sender_kind.clone(), names: vec![job.name.clone()] };
+    Ok(host.read(query).await?.pop().filter(|row| row.delivery_id == job.delivery_id).map(TaskRow::decode))
 }
 
 /// Sends a request that is safe to repeat to an entity, wherever that runs. Returns `None` after a failure and a pause.

@@ -12,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::report;
+use super::{read_job, report};
 use crate::host::Host;
 use crate::lock;
 use crate::protocol::jobs::{Report, Runner};
-use crate::protocol::queries::{DueJob, ask};
+use crate::protocol::queries::DueJob;
 use crate::protocol::rows::Time;
 
 /// The module that every host of a stored kind exports.
@@ -30,6 +30,9 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// The same if the shard's last host has died within [`RECENT`], since that was most likely the runner.
 const SHORT_PATIENCE: Duration = Duration::from_millis(250);
 const RECENT: Duration = Duration::from_secs(5);
+
+/// How often a runner is told to stop a job, until it answers.
+const STOP_REQUESTS: u32 = 10;
 
 /// What a runner says about a job.
 #[derive(Clone, Copy, Deserialize, Serialize)]
@@ -101,20 +104,27 @@ async fn watch(host: &Host, job: &DueJob, (runner, start): (Runner, u32), stop: 
             Liveness::Dead => return report(host, job, start, Report::Crashed).await,
         }
         if timeout(INTERVAL, stop.notified()).await.is_ok() {
-            if let Some(peer) = connected_node(host, &runner) {
-                let call = host.node.call(&peer, (MODULE, "stop_job"), (host.kind, &job.delivery_id));
-                let _: Result<bool, _> = call.timeout(PATIENCE).await;
-            }
+            return tell_to_stop(host, &runner, &job.delivery_id).await;
+        }
+    }
+}
+
+/// A runner of version 0.1.2 does not find out by itself.
+async fn tell_to_stop(host: &Host, runner: &Runner, id: &str) {
+    for _ in 0..STOP_REQUESTS {
+        if let Some(peer) = connected_node(host, runner)
+            && let Ok(true) = host.node.call(&peer, (MODULE, "stop_job"), (host.kind, id)).timeout(PATIENCE).await
+        {
             return;
         }
+        sleep(INTERVAL).await;
     }
 }
 
 async fn find_runner(host: &Host, job: &DueJob) -> Option<(Runner, u32)> {
     loop {
-        let query = ask::NamedJobs { sender_kind: job.sender_kind.clone(), names: vec![job.name.clone()] };
-        if let Ok(mut rows) = host.read(query).await {
-            return rows.pop().filter(|row| row.delivery_id == job.delivery_id)?.decode().run();
+        if let Ok(found) = read_job(host, job).await {
+            return found?.run();
         }
         sleep(INTERVAL).await;
     }

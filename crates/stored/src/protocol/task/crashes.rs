@@ -1,10 +1,19 @@
-//! Finds the alarm or message that kills or blocks its host, without blaming those that ran next to it.
+//! Finds the task that kills or blocks its host, without blaming those that ran next to it.
 //!
 //! Such a task never reports a failure. So after a host has died, the next one commits a mark before it starts a task that was
 //! due then, and the end of the task removes the mark. If the mark is still there after another death, the task starts with
 //! more isolation. It is parked once its host has died while it ran alone.
+//!
+//! A job needs no mark, since each start is committed. It counts its crashes, and gains isolation in the same way. It can run
+//! for hours, so it is only kept apart from other suspected jobs.
 
-use super::Task;
+use super::{Job, Task};
+
+/// A job is given up after this many crashes in a row. That is one more than an alarm next to it can cause.
+pub(super) const MAX_JOB_CRASHES: u32 = 5;
+
+/// Up to this many crashes in a row, a job starts again at once. After more, the hosts get time to come back.
+pub(super) const PROMPT_JOB_CRASHES: u32 = 2;
 
 /// What a task may run next to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,7 +22,7 @@ pub(crate) enum Isolation {
     Shared,
     /// No other suspect starts at about the same time, so the quick ones are cleared before the next death.
     Staggered,
-    /// No other task runs on the node.
+    /// No other alarm or message runs on the node, or for a job, no other suspect.
     Alone,
 }
 
@@ -33,5 +42,17 @@ impl Task {
     pub(crate) fn isolation(&self, may_have_killed: bool) -> Isolation {
         let mark = if may_have_killed { self.next_mark() } else { self.mark };
         mark.unwrap_or(Isolation::Shared)
+    }
+}
+
+impl Job {
+    /// One crash is an ordinary failover. A suspect with one attempt left cannot afford another next to the culprit.
+    pub(super) fn isolation(&self, max_attempts: u32) -> Isolation {
+        let attempts_left = max_attempts.saturating_sub(self.failures);
+        match self.crashes {
+            0 | 1 => Isolation::Shared,
+            2 if attempts_left > 1 => Isolation::Staggered,
+            _ => Isolation::Alone,
+        }
     }
 }

@@ -6,6 +6,7 @@ use beamline_node::internal::backoff::Backoff;
 use beamline_term::{Term, escape_controls};
 use rand::{Rng, RngExt};
 
+use super::crashes::{MAX_JOB_CRASHES, PROMPT_JOB_CRASHES};
 use super::{Failures, Form, Job, Progress, Series, Task, Work, new_delivery_id};
 use crate::protocol::columns::Content;
 use crate::protocol::jobs::Ending;
@@ -16,6 +17,7 @@ const RETRIES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_sec
 const MAX_ERROR_LENGTH: usize = 1000;
 
 const JOB_CRASHED: &str = "its host died or was cut off while it ran";
+const JOB_KILLS_HOSTS: &str = "its host died in five attempts in a row, twice with no other suspect next to it";
 const KILLS_HOSTS: &str = "its host died or hung three times while it ran, the last time alone";
 
 /// The options of an `#[alarm]` or a `#[job]`. `None` stands for the default.
@@ -81,19 +83,28 @@ pub(crate) fn after_failure(
 ) -> (Fate, Vec<TaskStep>) {
     let earlier = task.progress.failures().map_or(0, |failures| failures.count);
     let mut failed = Task { mark: None, ..task.clone() };
-    let (error, pause) = match failure {
+    let (error, retry) = match failure {
         Failure::Fault(error, wanted) => {
             let used = use_attempt(&mut failed, earlier);
+            if let Work::Job(job) = &mut failed.work {
+                job.crashes = 0;
+            }
             let doublings = if task.job().is_some() { earlier } else { used - 1 };
             let pause = wanted.unwrap_or_else(|| backoff(task, doublings, random));
-            (error.as_str(), (used < policy.max_attempts).then_some(pause))
+            (error.as_str(), (used < policy.max_attempts).then_some(now.after(pause)))
         }
-        Failure::NotUnderstood(error) => (error.as_str(), Some(backoff(task, earlier, random))),
+        Failure::NotUnderstood(error) => (error.as_str(), Some(now.after(backoff(task, earlier, random)))),
         Failure::Hopeless(error) => (error.as_str(), None),
-        Failure::Crash if task.job().is_some() => {
+        Failure::Crash if let Some(job) = task.job() => {
+            let crashes = job.crashes.saturating_add(1);
+            failed.work = Work::Job(Job { crashes, ..job.clone() });
             let used = use_attempt(&mut failed, earlier);
-            let pause = if used == 1 { Duration::ZERO } else { backoff(task, earlier, random) };
-            (JOB_CRASHED, (used < policy.max_attempts).then_some(pause))
+            match crashes {
+                MAX_JOB_CRASHES.. => (JOB_KILLS_HOSTS, None),
+                _ if used >= policy.max_attempts => (JOB_CRASHED, None),
+                ..=PROMPT_JOB_CRASHES => (JOB_CRASHED, Some(job.former_place(task, now))),
+                _ => (JOB_CRASHED, Some(now.after(backoff(task, crashes - 1, random)))),
+            }
         }
         Failure::Crash => match task.next_mark() {
             None => (KILLS_HOSTS, None),
@@ -103,8 +114,8 @@ pub(crate) fn after_failure(
     let error = error_text(error);
     let attempts = earlier.saturating_add(1);
     let failures = Failures { count: attempts, last_error: Some(error.clone()) };
-    if let Some(pause) = pause {
-        failed.progress = Progress::Retrying(failures, now.after(pause));
+    if let Some(time) = retry {
+        failed.progress = Progress::Retrying(failures, time);
         return (Fate::Retried { error, attempts }, keep(task, failed, now));
     }
     if let Some(job) = task.job() {
@@ -147,8 +158,7 @@ fn use_attempt(task: &mut Task, earlier: u32) -> u32 {
     failures
 }
 
-/// Jitter keeps tasks that failed together from retrying in the same commit, and separates a job that kills its host from
-/// those that ran next to it.
+/// Jitter keeps tasks that failed together from retrying in the same commit.
 fn backoff(task: &Task, doublings: u32, random: &mut impl Rng) -> Duration {
     let pause = (0..=doublings.min(16)).fold(Duration::ZERO, |pause, _| RETRIES.after(pause));
     match task.work {

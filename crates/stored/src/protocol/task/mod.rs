@@ -13,7 +13,7 @@ pub(crate) use self::alarms::{Form, Series};
 pub(crate) use self::crashes::Isolation;
 pub use self::failures::Limits;
 pub(crate) use self::failures::{Failure, Fate, Policy, after_failure, after_verdict, error_text};
-pub(crate) use self::jobs::{Job, JobEnd};
+pub(crate) use self::jobs::{Job, JobEnd, JobStart};
 use super::rows::{Encoded, Id, Queue, Shard, TaskStep, Time};
 
 #[derive(Clone, Debug)]

@@ -77,6 +77,13 @@ fn job(attempts: u32, failures: u32) -> TaskRow {
     TaskRow { on_refusal: record(1, failures), ..row(["k running", "", "job k a", "n"], attempts) }
 }
 
+/// Returns a running job that has waited under the time 2, and has had this many crashes.
+fn crashed(crashes: u32) -> TaskRow {
+    let task = job(1, 1).decode();
+    let job = Job { crashes, place: Some(Time(2)), max_attempts: Some(3), ..task.job().expect("a job").clone() };
+    Task { work: Work::Job(job), ..task }.encode()
+}
+
 fn marked(row: TaskRow, level: usize) -> TaskRow {
     TaskRow { error: Some(MARKS[level].into()), ..row }
 }
@@ -161,6 +168,8 @@ fn failures_and_crashes_lead_to_these_rows() {
         (job(2, 2), fault(), PLAIN, "GivenUp", "k/a/n due 0"),
         (job(2, 2), unknown(), PLAIN, "Retried", "k jobs/m/n retrying 3 used 2"),
         (job(0, 0), Hopeless("new".into()), PLAIN, "GivenUp", "k/a/n due 0"),
+        (crashed(3), Crash, PLAIN, "Retried", "k jobs/m/n retrying 2 used 2"),
+        (crashed(4), Crash, PLAIN, "GivenUp", "k/a/n due 0"),
         (job(0, 0), Crash, PLAIN, "Retried", "k jobs/m/n retrying 1 used 1"),
         (job(0, 0), Crash, Policy { max_attempts: 1, ..PLAIN }, "GivenUp", "k/a/n due 0"),
     ];
@@ -181,8 +190,10 @@ fn retries_come_after_these_milliseconds() {
         (series(4, 1), unknown(), 16_000..=16_500),
         (job(4, 1), fault(), 12_000..=20_000),
         (job(4, 1), Failure::Fault("new".into(), Some(Duration::from_millis(7))), 7..=7),
-        (job(4, 0), Failure::Crash, 0..=0),
-        (job(1, 1), Failure::Crash, 1500..=2500),
+        // These go back to their place in the queue.
+        (job(4, 0), Failure::Crash, -995..=-995),
+        (crashed(1), Failure::Crash, -998..=-998),
+        (crashed(2), Failure::Crash, 3000..=5000),
     ];
     for (row, failure, expected) in cases {
         for seed in 0..20 {
@@ -191,6 +202,24 @@ fn retries_come_after_these_milliseconds() {
             let [_, TaskStep::Put(TaskRow { due: Some(due), .. })] = &steps[..] else { panic!("{steps:?}") };
             assert!(expected.contains(&(due.0 - NOW.0)), "{due:?} after {failure:?} of {row:?}");
         }
+    }
+}
+
+#[test]
+fn start_depends_on_crashes_and_attempts() {
+    let (runner, _) = job(0, 0).decode().run().expect("it runs");
+    let cases = [
+        (0, 1, r#"Exhausted(Hopeless("old"))"#),
+        (1, 2, "Allowed(Shared)"),
+        (2, 3, "Allowed(Staggered)"),
+        (2, 2, "Allowed(Alone)"),
+        (3, 20, "Allowed(Alone)"),
+    ];
+    for (crashes, max_attempts, expected) in cases {
+        let task = crashed(crashes).decode();
+        let waiting = Job { runner: None, ..task.job().expect("a job").clone() };
+        assert_eq!(format!("{:?}", waiting.may_start(&task, &runner, Time(5), max_attempts)), expected);
+        assert!(matches!(waiting.may_start(&task, &runner, Time(4), max_attempts), JobStart::Outdated));
     }
 }
 
@@ -217,6 +246,7 @@ fn only_a_result_counts_from_an_earlier_start() {
         (Report::Refused(1.into()), ["k/a/n due 0"; 2]),
         (Report::Unstorable("e".into()), [r#"Hopeless("e")"#; 2]),
         (Report::Interrupted, ["outdated", "k jobs/m/n retrying 1 used 1"]),
+        (Report::Snoozed(7), ["outdated", "k jobs/m/n retrying 1 used 1"]),
         (Report::Crashed, ["outdated", "Crash"]),
         (Report::NotUnderstood("e".into()), ["outdated", r#"NotUnderstood("e")"#]),
         (Report::Fault("e".into(), Some(7)), ["outdated", r#"Fault("e", Some(7ms))"#]),
@@ -242,6 +272,7 @@ fn rows_are_written_as_they_were_read() {
         outbox(1),
         result(1),
         job(2, 1),
+        crashed(2),
         row(["k", "a b", "job k a b", ""], 0),
     ];
     let unknown = [

@@ -1,0 +1,120 @@
+//! Runs a job's code where it cannot hold up the runtime's other tasks, such as the renewal of the lease.
+
+use std::future::poll_fn;
+use std::sync::{Mutex, OnceLock};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::block_in_place;
+use tokio::time::{Instant, sleep_until};
+
+use crate::lock;
+use crate::protocol::jobs::Report;
+
+/// A shorter step needs no rest after it, because Tokio looks for I/O after some dozens of polls.
+const SHORT_STEP: Duration = Duration::from_millis(1);
+const MAX_REST: Duration = Duration::from_millis(50);
+
+type Work = BoxFuture<'static, Report>;
+
+/// Where the jobs of one method run.
+pub(crate) enum Threads {
+    /// Each has a thread until it ends.
+    Blocking,
+    /// They take turns on the runtime.
+    Shared(Turns),
+}
+
+pub(crate) struct Turns {
+    permits: OnceLock<Semaphore>,
+    /// With a single thread, no job runs before this.
+    rest_until: Mutex<Option<Instant>>,
+}
+
+impl Threads {
+    pub(crate) fn new(is_blocking: bool) -> Threads {
+        if is_blocking {
+            Threads::Blocking
+        } else {
+            Threads::Shared(Turns { permits: OnceLock::new(), rest_until: Mutex::default() })
+        }
+    }
+
+    /// A hundred threads that compute would leave the runtime too little of the cores.
+    pub(super) fn default_concurrency(&self) -> u32 {
+        match self {
+            Threads::Blocking => 10,
+            Threads::Shared(_) => 100,
+        }
+    }
+
+    /// Dropping this future drops `work`, unless a thread has it.
+    pub(super) async fn run(&self, work: Work) -> Report {
+        match self {
+            Threads::Blocking => run_on_thread(work).await,
+            Threads::Shared(turns) => turns.run(work).await,
+        }
+    }
+}
+
+impl Turns {
+    async fn run(&self, mut work: Work) -> Report {
+        let runtime = Handle::current();
+        let permits = self.permits.get_or_init(|| Semaphore::new(runtime.metrics().num_workers().max(2) - 1));
+        loop {
+            let turn = permits.acquire().await;
+            let rest_until = lock(&self.rest_until).take();
+            if let Some(time) = rest_until {
+                sleep_until(time).await;
+            }
+            let step = poll_fn(|context| Poll::Ready(self.step(&runtime, &mut work, context))).await;
+            drop(turn);
+            match step {
+                Poll::Ready(report) => return report,
+                Poll::Pending => next_poll().await,
+            }
+        }
+    }
+
+    fn step(&self, runtime: &Handle, work: &mut Work, context: &mut Context<'_>) -> Poll<Report> {
+        if runtime.runtime_flavor() == RuntimeFlavor::MultiThread {
+            // Leaving a worker free is not enough: there may be only one, and an idle one does not take over the I/O.
+            // `block_on` restores the budget that makes a job yield while all that it awaits is ready.
+            return block_in_place(|| runtime.block_on(async { work.poll_unpin(context) }));
+        }
+        let started = Instant::now();
+        let step = work.poll_unpin(context);
+        let time = started.elapsed();
+        if time > SHORT_STEP {
+            *lock(&self.rest_until) = Some(Instant::now() + MAX_REST.min(time / 2));
+        }
+        step
+    }
+}
+
+/// Waits until something else wakes this task.
+async fn next_poll() {
+    let mut answer = Poll::Pending;
+    poll_fn(|_| std::mem::replace(&mut answer, Poll::Ready(()))).await;
+}
+
+async fn run_on_thread(work: Work) -> Report {
+    let (done, result) = oneshot::channel();
+    let runtime = Handle::current();
+    let is_alone = runtime.runtime_flavor() == RuntimeFlavor::CurrentThread;
+    let run = move || {
+        let _context = runtime.enter();
+        let _ = done.send(work.now_or_never());
+    };
+    // Jobs must not fill Tokio's pool, or keep a drained program from ending. But a test's paused clock only waits for that pool.
+    if is_alone {
+        tokio::task::spawn_blocking(run);
+    } else if let Err(error) = std::thread::Builder::new().name("beamline-job".to_owned()).spawn(run) {
+        return Report::Fault(format!("cannot start its thread: {error}"), None);
+    }
+    result.await.ok().flatten().unwrap_or_else(|| Report::Fault("its thread has ended early".to_owned(), None))
+}
