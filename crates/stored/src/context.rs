@@ -60,6 +60,8 @@ pub trait StoredContext<E: StoredEntity>: sealed::Sealed<E> {
     }
 
     /// Like [`job`](Self::job), but does nothing if the name is in use. That job goes on with its own arguments and handler.
+    ///
+    /// A cancelled job and a parked result also keep their names. To replace a job, start the next from its `#[on_result]` method.
     #[must_use = "call a `#[job]` method on this"]
     fn job_unless_exists(&mut self, name: impl Display) -> E::Jobs<'_> {
         JobStarter { effects: self.effects_mut(), name: name.to_string(), if_in_use: IfInUse::Skip }.into()

@@ -79,6 +79,7 @@ impl<E: EntityType> Job<E> {
     ///
     /// The host drops an `async` job's future then, but cannot stop a thread. So ask this between the steps of a `#[blocking]`
     /// job, which keeps its slot until it returns. Its value is then ignored, and its next attempt may already be running.
+    /// An `async` job must reach an `await` instead, because the answer does not change while it computes.
     pub fn is_cancelled(&self) -> bool {
         self.is_abandoned.load(Relaxed)
     }

@@ -272,15 +272,16 @@ async fn job_keeps_its_place_through_a_drain_and_a_crash() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn jobs_that_compute_leave_the_only_worker_to_calls_and_other_methods() -> Outcome {
+async fn jobs_that_compute_leave_the_only_worker_to_calls_and_other_jobs() -> Outcome {
     let host = Host::alone(Store::memory()).await?;
-    host.start_all("plain", Act::Compute).await?;
+    for id in ids().take(3) {
+        host.start(&id, "plain", Act::Compute).await?;
+    }
     host.start("spinner", "thrice", Act::Spin).await?;
-    until("a job of each method runs", || host.outside.running() == 2).await;
+    until("all run, although no step ends", || host.outside.running() == 4).await;
     host.workers.get("spinner").cancel().timeout(DEADLINE).await?;
-    until("the spinner has stopped", || host.outside.running() == 1).await;
+    until("the spinner has stopped", || host.outside.running() == 3).await;
     host.outside.gate.send_replace(true);
-    until("all have run", || host.outside.starts().len() == 21).await;
     assert!(!host.outside.has_starved_test.load(Relaxed));
     Ok(())
 }

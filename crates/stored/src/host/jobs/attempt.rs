@@ -9,11 +9,10 @@ use beamline_node::Node;
 use beamline_node::internal::hosting::{MethodName, continue_trace, describe_panic};
 use futures_util::FutureExt;
 use metrics::{Gauge, Histogram, gauge, histogram};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 use tracing::Instrument;
 
-use super::ticket::Slot;
 use super::{Function, Threads};
 use crate::protocol::jobs::{Assignment, Report};
 use crate::protocol::rows::Encoded;
@@ -70,7 +69,12 @@ impl Executor {
     }
 
     /// Runs one attempt. Dropping the future stops it, or tells its thread to stop.
-    pub(super) async fn attempt(self: &Arc<Self>, entity_id: &str, assignment: Assignment, slot: Slot) -> Report {
+    pub(super) async fn attempt(
+        self: &Arc<Self>,
+        entity_id: &str,
+        assignment: Assignment,
+        slot: OwnedSemaphorePermit,
+    ) -> Report {
         let carrier = assignment.trace.as_ref().and_then(Encoded::bytes);
         let span = continue_trace(carrier, || format!("{}.{}", self.kind, self.names[0]));
         let interest = Interest::default();
@@ -87,8 +91,8 @@ impl Executor {
             work.map(|result| result.unwrap_or_else(|panic| Report::Fault(describe_panic(panic.as_ref()), None)));
         let work = MethodName::new(self.kind, self.names[self.names.len() - 1]).scope(work).instrument(span);
         let limit = self.limits.timeout.unwrap_or(DEFAULT_TIMEOUT);
-        let result = timeout(limit, self.threads.run(Box::pin(work))).await;
-        result.unwrap_or_else(|_| Report::Fault(format!("it did not finish within {limit:?}"), None))
+        let result = self.threads.run(Box::pin(work), limit).await;
+        result.unwrap_or_else(|| Report::Fault(format!("it did not finish within {limit:?}"), None))
     }
 }
 
@@ -108,11 +112,11 @@ impl Drop for Interest {
 struct Running {
     executor: Arc<Executor>,
     started: Instant,
-    _slot: Slot,
+    _slot: OwnedSemaphorePermit,
 }
 
 impl Running {
-    fn begin(executor: &Arc<Executor>, slot: Slot) -> Running {
+    fn begin(executor: &Arc<Executor>, slot: OwnedSemaphorePermit) -> Running {
         executor.running.fetch_add(1, Relaxed);
         executor.running_gauge.increment(1);
         Running { executor: Arc::clone(executor), started: Instant::now(), _slot: slot }

@@ -38,7 +38,6 @@ impl Quarantine {
         };
         let _first = self.entrance.lock().await;
         let places = Arc::clone(&self.places).acquire_many_owned(count).await.ok();
-        // This also lets the last suspect's result commit before this one can kill the host.
         sleep(HEAD_START).await;
         Grant { isolation, _places: places }
     }

@@ -1,16 +1,16 @@
 //! Runs a job's code where it cannot hold up the runtime's other tasks, such as the renewal of the lease.
 
 use std::future::poll_fn;
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::task::block_in_place;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::lock;
 use crate::protocol::jobs::Report;
@@ -18,6 +18,9 @@ use crate::protocol::jobs::Report;
 /// A shorter step needs no rest after it, because Tokio looks for I/O after some dozens of polls.
 const SHORT_STEP: Duration = Duration::from_millis(1);
 const MAX_REST: Duration = Duration::from_millis(50);
+
+/// Steps that take longer lose their turns. They may be waiting for the next job, or never end.
+const LONG_STEP: Duration = Duration::from_millis(250);
 
 type Work = BoxFuture<'static, Report>;
 
@@ -29,19 +32,17 @@ pub(crate) enum Threads {
     Shared(Turns),
 }
 
+#[derive(Default)]
 pub(crate) struct Turns {
-    permits: OnceLock<Semaphore>,
+    /// The next job in line holds this lock.
+    permits: tokio::sync::Mutex<Option<Arc<Semaphore>>>,
     /// With a single thread, no job runs before this.
     rest_until: Mutex<Option<Instant>>,
 }
 
 impl Threads {
     pub(crate) fn new(is_blocking: bool) -> Threads {
-        if is_blocking {
-            Threads::Blocking
-        } else {
-            Threads::Shared(Turns { permits: OnceLock::new(), rest_until: Mutex::default() })
-        }
+        if is_blocking { Threads::Blocking } else { Threads::Shared(Turns::default()) }
     }
 
     /// A hundred threads that compute would leave the runtime too little of the cores.
@@ -52,32 +53,48 @@ impl Threads {
         }
     }
 
-    /// Dropping this future drops `work`, unless a thread has it.
-    pub(super) async fn run(&self, work: Work) -> Report {
+    /// Returns `None` if `work` exceeds its limit. That or dropping this future drops it, unless a thread has it.
+    pub(super) async fn run(&self, work: Work, limit: Duration) -> Option<Report> {
         match self {
-            Threads::Blocking => run_on_thread(work).await,
-            Threads::Shared(turns) => turns.run(work).await,
+            Threads::Blocking => timeout(limit, run_on_thread(work)).await.ok(),
+            Threads::Shared(turns) => turns.run(work, limit).await,
         }
     }
 }
 
 impl Turns {
-    async fn run(&self, mut work: Work) -> Report {
+    /// The waits for a turn do not count against the time.
+    async fn run(&self, mut work: Work, mut time_left: Duration) -> Option<Report> {
         let runtime = Handle::current();
-        let permits = self.permits.get_or_init(|| Semaphore::new(runtime.metrics().num_workers().max(2) - 1));
         loop {
-            let turn = permits.acquire().await;
-            let rest_until = lock(&self.rest_until).take();
-            if let Some(time) = rest_until {
-                sleep_until(time).await;
-            }
+            let turn = self.next_turn(&runtime).await;
+            let started = Instant::now();
             let step = poll_fn(|context| Poll::Ready(self.step(&runtime, &mut work, context))).await;
             drop(turn);
-            match step {
-                Poll::Ready(report) => return report,
-                Poll::Pending => next_poll().await,
+            if let Poll::Ready(report) = step {
+                return Some(report);
             }
+            let wait = time_left.checked_sub(started.elapsed()).filter(|wait| !wait.is_zero())?;
+            let _ = timeout(wait, next_poll()).await;
+            time_left = time_left.saturating_sub(started.elapsed());
         }
+    }
+
+    async fn next_turn(&self, runtime: &Handle) -> OwnedSemaphorePermit {
+        let mut permits = self.permits.lock().await;
+        let turn = loop {
+            let count = runtime.metrics().num_workers().max(2) - 1;
+            let current = permits.get_or_insert_with(|| Arc::new(Semaphore::new(count)));
+            match timeout(LONG_STEP, Arc::clone(current).acquire_owned()).await {
+                Ok(Ok(turn)) => break turn,
+                _ => *permits = None,
+            }
+        };
+        let rest_until = lock(&self.rest_until).take();
+        if let Some(time) = rest_until {
+            sleep_until(time).await;
+        }
+        turn
     }
 
     fn step(&self, runtime: &Handle, work: &mut Work, context: &mut Context<'_>) -> Poll<Report> {
@@ -117,4 +134,22 @@ async fn run_on_thread(work: Work) -> Report {
         return Report::Fault(format!("cannot start its thread: {error}"), None);
     }
     result.await.ok().flatten().unwrap_or_else(|| Report::Fault("its thread has ended early".to_owned(), None))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn wait_for_a_turn_does_not_count_against_the_limit() {
+        let turns = Turns::default();
+        for (time, has_report) in [(LONG_STEP / 4, true), (LONG_STEP, false)] {
+            let _other = turns.next_turn(&Handle::current()).await;
+            let work = async move {
+                tokio::time::sleep(time).await;
+                Report::Interrupted
+            };
+            assert_eq!(turns.run(Box::pin(work), LONG_STEP / 2).await.is_some(), has_report);
+        }
+    }
 }

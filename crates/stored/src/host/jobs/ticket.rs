@@ -28,9 +28,11 @@ use crate::protocol::wire::Builtin;
 /// whenever that has cost a job its start, so the jobs of an entity that is always slow still run.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What an attempt holds while it runs.
-pub(super) struct Slot {
-    _permit: OwnedSemaphorePermit,
+/// What a job needs to start.
+struct Slot {
+    /// It has this while its code runs.
+    permit: OwnedSemaphorePermit,
+    /// It has this until its report is committed, because the next suspect may kill the host.
     grant: Grant,
 }
 
@@ -45,13 +47,15 @@ pub(super) enum Stop {
 enum Stage {
     /// Its entity has not got to it yet.
     Offered(Slot),
-    /// It has left its slot to others, or to its attempt.
-    #[default]
+    /// It has left its slot to others.
     Empty,
     /// Its entity has not started it, for want of a slot with this isolation.
     Deferred(Isolation),
     /// Its start is written, in this session.
     Admitted(Slot, Position),
+    /// Its entity has answered, so a late copy of the request starts nothing.
+    #[default]
+    Answered,
 }
 
 /// The part of a ticket that the lane, the entity and a drain reach by the job's id.
@@ -83,6 +87,7 @@ impl Taken {
         let slot = match std::mem::take(&mut *stage) {
             Stage::Offered(slot) | Stage::Admitted(slot, _) => Some(slot),
             Stage::Empty | Stage::Deferred(_) => self.free_slot(),
+            Stage::Answered => return false,
         };
         *stage = match slot {
             Some(slot) if slot.grant.isolation >= isolation => Stage::Admitted(slot, position),
@@ -93,7 +98,7 @@ impl Taken {
 
     fn free_slot(&self) -> Option<Slot> {
         let permit = Arc::clone(&self.lane.executor.slots).try_acquire_owned().ok()?;
-        Some(Slot { _permit: permit, grant: Grant::default() })
+        Some(Slot { permit, grant: Grant::default() })
     }
 }
 
@@ -150,7 +155,7 @@ fn release_idle_slots(tickets: &[Ticket]) -> bool {
         match *stage {
             Stage::Admitted(_, position) if host.progress(position) != Progress::Lost => is_starting = true,
             Stage::Admitted(..) | Stage::Offered(_) => *stage = Stage::Empty,
-            Stage::Empty | Stage::Deferred(_) => {}
+            Stage::Empty | Stage::Deferred(_) | Stage::Answered => {}
         }
     }
     is_starting
@@ -171,7 +176,7 @@ impl Ticket {
         }
         let taken = Arc::new(Taken {
             lane: Arc::clone(lane),
-            stage: Mutex::new(Stage::Offered(Slot { _permit: slot, grant: Grant::default() })),
+            stage: Mutex::new(Stage::Offered(Slot { permit: slot, grant: Grant::default() })),
             stop: SetOnce::new(),
             passed: Mutex::new(Time::MAX),
         });
@@ -204,10 +209,13 @@ impl Ticket {
 
     async fn offer_again(mut self, isolation: Isolation) {
         let host = Arc::clone(&self.host);
+        if isolation == Isolation::Alone {
+            self.warn("a job's hosts keep dying, so it waits to run without other suspects");
+        }
         let slot = async {
             let grant = hosting::extension::<Quarantine>(&host.node).enter(isolation).await;
             let permit = Arc::clone(&self.taken.lane.executor.slots).acquire_owned().await;
-            permit.map(|permit| Slot { _permit: permit, grant })
+            permit.map(|permit| Slot { permit, grant })
         };
         tokio::select! {
             biased;
@@ -227,18 +235,20 @@ impl Ticket {
         let (slot, position) = match stage {
             Stage::Admitted(slot, position) => (slot, Some(position)),
             Stage::Offered(slot) => (slot, None),
-            Stage::Empty | Stage::Deferred(_) => return report(host, job, start, Report::Interrupted).await,
+            Stage::Empty | Stage::Deferred(_) | Stage::Answered => {
+                return report(host, job, start, Report::Interrupted).await;
+            }
         };
         let outcome = tokio::select! {
             biased;
             reason = taken.stop.wait() => {
                 if *reason == Stop::Drain {
-                    self.log_interruption();
+                    self.warn("the drain has interrupted a job, which will start again");
                 }
                 Report::Interrupted
             }
             () = cancellation::wait(host, job, position) => Report::Interrupted,
-            outcome = taken.lane.executor.attempt(job.entity_id(), assignment, slot) => outcome,
+            outcome = taken.lane.executor.attempt(job.entity_id(), assignment, slot.permit) => outcome,
         };
         match outcome {
             Report::Snoozed(delay) => Box::pin(self.snooze(start, Duration::from_millis(delay))).await,
@@ -246,7 +256,7 @@ impl Ticket {
         }
     }
 
-    fn log_interruption(&self) {
+    fn warn(&self, message: &str) {
         let Ticket { host, job, taken, .. } = self;
         warn!(
             kind = host.kind,
@@ -254,7 +264,7 @@ impl Ticket {
             method = taken.lane.method,
             name = ?job.name,
             job_id = job.delivery_id,
-            "the drain has interrupted a job, which will start again"
+            "{message}"
         );
     }
 
