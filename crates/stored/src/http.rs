@@ -18,7 +18,7 @@
 //! }
 //!
 //! async fn events(counters: Counters, Path(id): Path<String>, last_event_id: Cursor) -> impl IntoResponse {
-//!     counters.events(id, last_event_id)
+//!     counters.events(id, last_event_id).named()
 //! }
 //! # fn main() {}
 //! ```
@@ -61,19 +61,42 @@ impl<S: Sync> FromRequestParts<S> for IdempotencyKey {
     }
 }
 
-/// **Feature `axum`:** reads the header `Last-Event-ID`, which a browser sends when it reconnects. Without it, the cursor is 0.
+/// **Feature `axum`:** reads the header `Last-Event-ID`, which a browser sends when it reconnects.
+///
+/// Without it, a stream starts at the oldest event that is kept. That cursor equals 0 and prints as 0, but a 0 that you parse or
+/// pass yourself reports a gap once the first event has expired.
 impl<S: Sync> FromRequestParts<S> for Cursor {
     type Rejection = HttpError;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Cursor, HttpError> {
         let last = header(parts, "Last-Event-ID")?.filter(|id| !id.is_empty());
-        last.unwrap_or("0").parse().map_err(|error| HttpError::new(StatusCode::BAD_REQUEST, error))
+        let Some(last) = last else { return Ok(Cursor { skips_expired: true, ..Cursor::default() }) };
+        last.parse().map_err(|error| HttpError::new(StatusCode::BAD_REQUEST, error))
     }
 }
 
 fn header<'a>(parts: &'a Parts, name: &str) -> Result<Option<&'a str>, HttpError> {
     let text = parts.headers.get(name).map(|value| value.to_str()).transpose();
     text.map_err(|_| HttpError::new(StatusCode::BAD_REQUEST, format!("the header {name} must be ASCII")))
+}
+
+impl EventStream {
+    /// **Feature `axum`:** gives each server-sent event its [name](crate::Event::name) as its type. A page then gets it through
+    /// `addEventListener(name, ..)` instead of `onmessage`.
+    ///
+    /// The stream and the browser use the types `gap`, `open` and `error` themselves. Those names and the empty one get a `_` at
+    /// their end, also if they already have some. Line breaks and `%` are percent-encoded. So no two names share a type.
+    pub fn named(mut self) -> EventStream {
+        self.is_named = true;
+        self
+    }
+}
+
+fn event_type(name: &str) -> String {
+    match name.trim_end_matches('_') {
+        "" | "gap" | "open" | "error" => format!("{name}_"),
+        _ => name.replace('%', "%25").replace('\n', "%0A").replace('\r', "%0D"),
+    }
 }
 
 /// **Feature `axum`:** sends server-sent events, each with its cursor as its id and its JSON as its data.
@@ -83,8 +106,12 @@ fn header<'a>(parts: &'a Parts, name: &str) -> Result<Option<&'a str>, HttpError
 impl IntoResponse for EventStream {
     fn into_response(self) -> Response {
         let draining = self.node.draining();
-        let events = self.map(|event| match event {
-            Ok(event) => Ok(Event::default().id(event.cursor().to_string()).data(event.json())),
+        let is_named = self.is_named;
+        let events = self.map(move |event| match event {
+            Ok(event) => {
+                let head = if is_named { Event::default().event(event_type(event.name())) } else { Event::default() };
+                Ok(head.id(event.cursor().to_string()).data(event.json()))
+            }
             Err(error @ EventError::Unavailable(_)) => Err(error),
             Err(gap) => Ok(Event::default().event("gap").data(gap.to_string())),
         });

@@ -33,6 +33,8 @@ impl<C: EntityClient + Receiver> StoredSet<C> for EntitySet<C> {
         EventStream {
             #[cfg(feature = "axum")]
             node: beamline_entities::internal::node_of(&reader.entity),
+            #[cfg(feature = "axum")]
+            is_named: false,
             events: stream::try_unfold(reader, Reader::next).boxed(),
         }
     }
@@ -107,6 +109,8 @@ pub struct EventStream {
     /// A weak handle to the reader's node.
     #[cfg(feature = "axum")]
     pub(crate) node: beamline_node::Node,
+    #[cfg(feature = "axum")]
+    pub(crate) is_named: bool,
     events: BoxStream<'static, Result<Event, EventError>>,
 }
 
@@ -144,15 +148,39 @@ impl Reader {
                 self.cursor = event.cursor();
                 return Ok(Some((event, self)));
             }
-            let request = Builtin::Events(self.cursor.to_string(), EventForm::Json);
-            self.page = match repeat::<Page<String>>(&self.entity, &request, DEFAULT_TIMEOUT)
-                .await
-                .map_err(EventError::Unavailable)?
-            {
-                Ok(events) => events.into(),
+            match self.ask(self.cursor).await? {
+                Ok(events) => self.page = events.into(),
+                Err(Gap::Expired) if self.cursor.skips_expired => self.cursor.number = self.last_expired().await?,
                 Err(Gap::Expired) => return Err(EventError::Expired),
                 Err(Gap::Restored) => return Err(EventError::Restored),
-            };
+            }
         }
+    }
+
+    async fn ask(&self, cursor: Cursor) -> Result<Page<String>, EventError> {
+        let request = Builtin::Events(cursor.to_string(), EventForm::Json);
+        repeat(&self.entity, &request, DEFAULT_TIMEOUT).await.map_err(EventError::Unavailable)
+    }
+
+    /// Finds the end of the gap after the cursor by doubling and then halving, which works with hosts of every release.
+    async fn last_expired(&self) -> Result<u64, EventError> {
+        let mut gone = self.cursor.number.saturating_add(1);
+        let mut step = 1_u64;
+        while gone < u64::MAX && self.is_gone(gone.saturating_add(step)).await? {
+            gone = gone.saturating_add(step);
+            step = step.saturating_mul(2);
+        }
+        while step > 1 {
+            step /= 2;
+            if self.is_gone(gone.saturating_add(step)).await? {
+                gone = gone.saturating_add(step);
+            }
+        }
+        Ok(gone)
+    }
+
+    async fn is_gone(&self, number: u64) -> Result<bool, EventError> {
+        // With a tag that does not match, a host neither sends events nor waits for one.
+        Ok(matches!(self.ask(Cursor::tagged(number - 1, 0)).await?, Err(Gap::Expired)))
     }
 }

@@ -13,13 +13,26 @@ use super::wire::Gap;
 ///
 /// After a database is restored, new events reuse the numbers of the lost ones. A cursor from an [`Event`](crate::Event) notices
 /// that. A bare number only does while the entity has fewer events. The default is the place before the first event.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, Eq)]
 pub struct Cursor {
     pub(crate) number: u64,
     pub(crate) tag: Option<u32>,
+    /// Whether its reader has asked for no place, and so starts at the oldest event that is kept. No host sees this.
+    pub(crate) skips_expired: bool,
+}
+
+/// Compares the places, so the cursor of a request without `Last-Event-ID` equals the default.
+impl PartialEq for Cursor {
+    fn eq(&self, other: &Cursor) -> bool {
+        (self.number, self.tag) == (other.number, other.tag)
+    }
 }
 
 impl Cursor {
+    pub(crate) fn tagged(number: u64, tag: u32) -> Cursor {
+        Cursor { tag: Some(tag), ..number.into() }
+    }
+
     /// Checks this against the entity's last event, and returns whether there are later ones.
     pub(crate) fn is_behind(self, last_event: u64, last_tag: u32) -> Result<bool, Gap> {
         let is_another = self.number == last_event && self.tag.is_some_and(|tag| tag != last_tag);
@@ -40,7 +53,7 @@ impl Cursor {
 
 impl From<u64> for Cursor {
     fn from(number: u64) -> Cursor {
-        Cursor { number, tag: None }
+        Cursor { number, tag: None, skips_expired: false }
     }
 }
 
@@ -58,7 +71,7 @@ impl FromStr for Cursor {
 
     fn from_str(text: &str) -> Result<Cursor, ParseIntError> {
         match text.split_once('-') {
-            Some((number, tag)) => Ok(Cursor { number: number.parse()?, tag: Some(u32::from_str_radix(tag, 16)?) }),
+            Some((number, tag)) => Ok(Cursor::tagged(number.parse()?, u32::from_str_radix(tag, 16)?)),
             None => text.parse::<u64>().map(Cursor::from),
         }
     }

@@ -130,7 +130,7 @@ fn page(rows: Vec<EventRow>, cursor: Cursor, form: EventForm, types: &[EventType
                 Err(_) => break,
             },
         };
-        events.push(WireEvent { number, cursor: Cursor { number, tag: Some(tag) }.to_string(), name, data });
+        events.push(WireEvent { number, cursor: Cursor::tagged(number, tag).to_string(), name, data });
     }
     Ok(Ok(events))
 }

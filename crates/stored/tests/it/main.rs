@@ -4,6 +4,8 @@ mod commits;
 mod hosts;
 mod job_choices;
 mod job_faults;
+#[cfg(feature = "axum")]
+mod http;
 mod shortcuts;
 mod slow;
 mod valve;
