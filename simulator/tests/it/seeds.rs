@@ -151,6 +151,7 @@ fn long_each_planted_defect_is_found_in_its_trouble() {
         ("jobs", "lost-tasks", "has no result"),
         ("jobs", "cancelled-wait", "before its commit"),
         ("jobs", "wrong-order", "has overtaken"),
+        ("culprits", "alarms-first", "before a deadline"),
         ("culprits", "no-marks", "has killed more than"),
         ("culprits", "last-marks", "the innocent job"),
         ("culprits", "hidden-cause", "was sent more than"),

@@ -18,7 +18,7 @@ use beamline_term::serde::from_term;
 use serde::{Deserialize, Serialize};
 
 use super::jobs::Runner;
-use super::queries::{QueueStart, TaskReport};
+use super::queries::{DueQueue, QueueStart, TaskReport};
 use super::rows::{Encoded, Id, Queue, TaskRow, TaskStep, Time};
 use super::task::{Address, Failures, Isolation, Job, Progress, Task, Work};
 
@@ -137,9 +137,15 @@ impl Queue {
     }
 }
 
+impl DueQueue {
+    pub(crate) fn is_alarm(&self) -> bool {
+        self.sender_kind.is_empty()
+    }
+}
+
 impl QueueStart {
-    pub(crate) fn of_alarm(name: &str) -> QueueStart {
-        QueueStart { sender_kind: String::new(), name: name.to_owned(), number: ALARM_NUMBER }
+    pub(crate) fn of_outbox() -> QueueStart {
+        QueueStart { sender_kind: TRANSACTION.to_owned(), name: String::new(), number: 0 }
     }
 }
 

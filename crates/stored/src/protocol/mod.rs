@@ -11,6 +11,7 @@ pub(crate) mod jobs;
 pub(crate) mod journal;
 pub(crate) mod json;
 mod migration;
+pub(crate) mod order;
 pub(crate) mod queries;
 pub(crate) mod recovery;
 pub(crate) mod repeats;

@@ -8,11 +8,14 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::{Obstacle, Session};
+use super::{Obstacle, Session, alarms};
+use crate::entity::StoredEntity;
 use crate::protocol::agenda::{Arrival, Sender, Turn};
+use crate::protocol::order::{Alarms, Page};
 use crate::protocol::queries::{DueQueue, QueueStart, ask};
 use crate::protocol::rows::{MAX_PAGE, PAGE, PAGE_BYTES, Queue, TaskRow, Time};
 use crate::protocol::task::{Task, Work};
+use crate::protocol::times::FAILOVER_TIME;
 
 /// The most senders whose progress an entity remembers.
 const MAX_SENDERS: usize = 10_000;
@@ -29,27 +32,87 @@ pub(super) struct Inbox {
     pub(super) keeps_up: bool,
     /// When the first method of its turn has started. The wait for a slow store before that must not use up the turn.
     pub(super) working_since: Option<Instant>,
-}
-
-pub(super) struct Page {
-    /// The queue with the oldest due task comes first. There is at least one.
-    queues: Vec<DueQueue>,
-    pub(super) tasks: Vec<Task>,
-    /// Whether the store may have more due tasks for this turn.
-    pub(super) is_full: bool,
+    /// Whether the running task's queue needs no unblocking.
+    pub(super) is_queue_timed: bool,
+    /// No entity's message from before this is left, or is still expected to commit.
+    cleared: Option<Time>,
 }
 
 impl Inbox {
-    /// Returns `None` if the turn has no task that is due by `until`. The entity's changes must be committed.
-    pub(super) async fn read(&self, session: &Session, turn: Turn, until: Time) -> Result<Option<Page>, Obstacle> {
-        let Session { host, id, .. } = session;
-        let size = if self.keeps_up { MAX_PAGE } else { PAGE };
-        let queues: Vec<DueQueue> = match turn.since {
-            Some(since) => host.read(ask::DueQueues { id: Arc::clone(id), since, until, size }).await?,
-            None => self.announced(turn.arrivals),
+    fn page_size(&self) -> usize {
+        if self.keeps_up { MAX_PAGE } else { PAGE }
+    }
+
+    /// Returns a turn's page, unless it has no task that is due by `now`. The entity's changes must be committed.
+    pub(super) async fn read_turn<E: StoredEntity>(
+        &mut self,
+        session: &mut Session,
+        mut turn: Turn,
+        now: Time,
+    ) -> Result<Option<(Page, Alarms)>, Obstacle> {
+        let expects_alarm = !E::TIMERS.is_empty() && session.next_alarm.is_none_or(|next| next <= now);
+        if expects_alarm && self.started < PAGE {
+            // That spares most alarms a second search.
+            turn.since = turn.since.and(Some(Time::MIN));
+        }
+        let earliest = turn.earliest();
+        let Turn { since, arrivals, .. } = turn;
+        let first_page = async {
+            let queues = match since {
+                Some(since) => self.search(session, since, now).await?,
+                None => self.announced(arrivals),
+            };
+            let lacks_earlier = since != Some(Time::MIN) && queues.iter().any(DueQueue::is_alarm);
+            if lacks_earlier { Ok(None) } else { self.read(session, queues, since.is_some()).await.map(Some) }
         };
+        let (page, alarms) = tokio::try_join!(biased; first_page, alarms::read::<E>(session, now))?;
+        session.next_alarm = Some(alarms.earliest());
+        let page = match page {
+            Some(page) if since == Some(Time::MIN) || alarms.earliest() > now => page,
+            _ => {
+                let queues = self.search_all(session, earliest.min(alarms.earliest()), now).await?;
+                self.read(session, queues, true).await?
+            }
+        };
+        Ok((!page.queues.is_empty()).then_some((page, alarms)))
+    }
+
+    async fn search(&self, session: &Session, since: Time, until: Time) -> Result<Vec<DueQueue>, Obstacle> {
+        let query = ask::DueQueues { id: Arc::clone(&session.id), since, until, size: self.page_size() };
+        Ok(session.host.read(query).await?)
+    }
+
+    /// Finds the oldest due queues, also before the earliest `known` task. A busy entity leaves out the time that it has
+    /// cleared, where the store would pass over all of its deleted rows for every alarm.
+    pub(super) async fn search_all(
+        &mut self,
+        session: &Session,
+        known: Time,
+        now: Time,
+    ) -> Result<Vec<DueQueue>, Obstacle> {
+        let mut since = Time::MIN;
+        if let Some(cleared) = self.cleared.filter(|_| self.started >= PAGE) {
+            // An application's transaction can commit any time after its message.
+            let query = ask::NextTasks { id: Arc::clone(&session.id), queues: vec![QueueStart::of_outbox()], size: 1 };
+            let outbox = session.host.read(query).await?.pop().and_then(|head| head.due);
+            since = cleared.min(known).min(outbox.unwrap_or(Time::MAX));
+        }
+        let queues = self.search(session, since, now).await?;
+        self.cleared = Some(queues.first().map_or(now, |queue| queue.since).min(now.before(FAILOVER_TIME)));
+        Ok(queues)
+    }
+
+    /// Reads the first tasks of these queues.
+    pub(super) async fn read(
+        &self,
+        session: &Session,
+        queues: Vec<DueQueue>,
+        is_from_search: bool,
+    ) -> Result<Page, Obstacle> {
+        let Session { host, id, .. } = session;
+        let size = self.page_size();
         if queues.is_empty() {
-            return Ok(None);
+            return Ok(Page { queues, is_from_search, rows: Vec::new(), is_full: false });
         }
         let mut starts = Vec::new();
         for queue in &queues {
@@ -60,7 +123,7 @@ impl Inbox {
         let tasks = host.read(ask::NextTasks { id: Arc::clone(id), queues: starts, size }).await?;
         let is_cut = tasks.len() >= PAGE && tasks.iter().map(TaskRow::size).sum::<usize>() > PAGE_BYTES / 2;
         let is_full = is_cut || tasks.len() == size || queues.iter().map(|queue| queue.count).sum::<usize>() >= size;
-        Ok(Some(Page { queues, tasks: tasks.into_iter().map(TaskRow::decode).collect(), is_full }))
+        Ok(Page { queues, is_from_search, rows: tasks, is_full })
     }
 
     /// Returns the queues with announced messages that may not have run yet.
@@ -100,15 +163,4 @@ pub(super) async fn wait_until_durable(session: &Session, message: Option<&Task>
     let query = ask::NextTasks { id: Arc::clone(&session.id), queues: vec![start], size: 1 };
     let found = Box::pin(session.host.read(query)).await.map_err(|_| Obstacle::Lost)?;
     if found.first().is_some_and(|task| task.delivery_id == message.delivery_id) { Ok(()) } else { Err(Obstacle::Lost) }
-}
-
-impl Page {
-    /// Returns the time of the oldest due task.
-    pub(super) fn since(&self) -> Time {
-        self.queues.first().map_or(Time::MIN, |queue| queue.since)
-    }
-
-    pub(super) fn due_part_of(&self, queue: &Queue) -> Option<&DueQueue> {
-        self.queues.iter().find(|due| due.sender_kind == queue.sender_kind && due.name == queue.name)
-    }
 }

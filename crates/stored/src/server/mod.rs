@@ -25,7 +25,6 @@ use beamline_term::Term;
 use beamline_term::serde::from_term;
 use serde::Serialize;
 
-use self::alarms::AlarmChange;
 use self::casts::CastReport;
 use self::inbox::Inbox;
 use self::known_jobs::{JobChange, KnownJobs};
@@ -36,6 +35,7 @@ use crate::error::StoreError;
 use crate::host::{Host, LOST, Output};
 use crate::protocol::agenda::Turn;
 use crate::protocol::journal::{Position, Progress};
+use crate::protocol::order::{AlarmChange, keep_time_moving};
 use crate::protocol::rows::{Change, Id, TaskStep, Time};
 use crate::protocol::task::Address;
 use crate::protocol::times::ROUND;
@@ -54,6 +54,8 @@ enum Obstacle {
     Store(#[from] Arc<StoreError>),
     #[error("too many changes are waiting for the store")]
     Overloaded,
+    #[error("a due alarm waits for an earlier task that may have killed a host")]
+    Suspect,
     #[error("{LOST}")]
     Lost,
 }
@@ -66,7 +68,7 @@ impl Obstacle {
     fn report(&self, caller: &dyn ReplyTo) {
         match self {
             Obstacle::NotUnderstood(reason) => caller.reject(reason),
-            Obstacle::Import(_) | Obstacle::Store(_) => caller.unavailable(&self.to_string()),
+            Obstacle::Import(_) | Obstacle::Store(_) | Obstacle::Suspect => caller.unavailable(&self.to_string()),
             Obstacle::Overloaded => caller.overloaded(),
             Obstacle::Lost => caller.fail(&LOST.into()),
         }
@@ -83,6 +85,8 @@ struct Session {
     next_alarm: Option<Time>,
     /// What the running call or task has done to alarms. Those may be among the tasks that were read with it.
     changed_alarms: Vec<AlarmChange>,
+    /// The time of the alarm whose effects are being written.
+    alarm_time: Option<Time>,
     /// Whether the running request has written. Its commit then shows that this host still has the shard.
     has_written: bool,
     /// The end of the entity's last leeway. With a slow store, its next tasks and methods share that instead of waiting for their own.
@@ -95,7 +99,10 @@ impl Session {
         Address { kind: self.host.kind.to_owned(), id: Arc::clone(&self.id) }
     }
 
-    fn write(&mut self, change: Change) {
+    fn write(&mut self, mut change: Change) {
+        if let Some(time) = self.alarm_time {
+            keep_time_moving(&mut change.steps, time, self.host.now());
+        }
         for (_, due) in change.steps.iter().filter_map(TaskStep::new_alarm) {
             self.next_alarm = self.next_alarm.map(|next| next.min(due));
         }
@@ -214,6 +221,7 @@ impl<E: StoredEntity> StoredServer<E> {
                     position,
                     next_alarm: None,
                     changed_alarms: Vec::new(),
+                    alarm_time: None,
                     has_written: false,
                     leeway_until: Arc::default(),
                     jobs: None,

@@ -14,13 +14,13 @@ use futures_util::FutureExt;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 
-use super::inbox::Page;
 use super::loaded::{Invocation, Loaded, message};
-use super::{LazyEntity, Obstacle, Session, alarms, failures};
+use super::{LazyEntity, Obstacle, Session, failures};
 use crate::entity::StoredEntity;
 use crate::lock;
 use crate::protocol::MAX_ITEM_SIZE;
 use crate::protocol::agenda::Turn;
+use crate::protocol::order::{Alarms, Entry, Page, Plan};
 use crate::protocol::rows::{Change, Encoded, MAX_PAGE, TaskStep, Time};
 use crate::protocol::task::{Failure, Fate, Form, Isolation, Policy, Task, Work};
 use crate::protocol::wire::{method_of, with_refusal};
@@ -59,77 +59,80 @@ pub(super) async fn run_due<E: StoredEntity>(
     let granted = turn.isolation;
     session.committed().await?;
     let now = session.host.now();
-    let (page, next_alarm) =
-        tokio::try_join!(biased; entity.inbox.read(session, turn, now), alarms::next_time::<E>(session))?;
-    session.next_alarm = Some(next_alarm);
-    let Some(page) = page else { return Ok(false) };
-    if page.tasks.iter().any(|task| !task.work.is_alarm()) {
-        // A message can be visible before a standby has it, and a failover would then take it back.
-        session.host.depend_on_next_commit(&mut session.position, &session.id);
-    }
-    let next = run_page(entity, session, &page, granted, now).await?;
+    let Some((page, alarms)) = entity.inbox.read_turn::<E>(session, turn, now).await? else { return Ok(false) };
+    let since = page.queues.first().map_or(Time::MIN, |queue| queue.since);
+    let is_full = page.is_full;
+    let (plan, is_blocked) = prepare(session, page, &alarms, now);
+    let unfinished = run_plan(entity, session, plan, granted).await?;
+    entity.inbox.keeps_up = unfinished.is_none() && !is_blocked;
+    let next = unfinished.or((is_full || is_blocked).then_some(Isolation::Shared));
     if let Some(isolation) = next {
-        session.host.request_turn(&session.id, Turn { isolation, ..Turn::since(page.since()) });
+        session.host.request_turn(&session.id, Turn { isolation, ..Turn::since(since) });
     }
     Ok(next.is_some())
 }
 
-/// Returns the isolation for the next turn, if one is needed.
-async fn run_page<E: StoredEntity>(
+/// Orders a page with the tasks that were due by `until`. Also returns whether that has blocked a queue.
+pub(super) fn prepare(session: &mut Session, page: Page, alarms: &Alarms, until: Time) -> (Plan, bool) {
+    if page.rows.iter().any(|row| !row.queue.is_alarm()) {
+        // A message can be visible before a standby has it, and a failover would then take it back.
+        session.host.depend_on_next_commit(&mut session.position, &session.id);
+    }
+    let mut plan = Plan::new(page, alarms, session.host.now().max(until));
+    let is_blocked = !plan.blocks.is_empty();
+    for block in plan.blocks.drain(..) {
+        session.write_steps(vec![block]);
+    }
+    (plan, is_blocked)
+}
+
+/// Returns the isolation for the next turn, if the plan needs one.
+async fn run_plan<E: StoredEntity>(
     entity: &mut LazyEntity<E>,
     session: &mut Session,
-    page: &Page,
+    mut plan: Plan,
     granted: Isolation,
-    now: Time,
 ) -> Result<Option<Isolation>, Obstacle> {
     let started = Instant::now();
-    let mut has_more = page.is_full;
     entity.inbox.keeps_up = false;
     entity.inbox.working_since = None;
-    let mut blocked = None;
-    let mut are_alarms_stale = false;
-    for task in &page.tasks {
-        let queue = task.queue();
-        if blocked.as_ref() == Some(&queue) {
-            // The next turn clears its time.
-            has_more = true;
-            continue;
-        }
-        let worked = entity.inbox.working_since.unwrap_or(started).elapsed();
-        if worked >= TIME_SLICE || (are_alarms_stale && task.work.is_alarm()) {
-            return Ok(Some(Isolation::Shared));
-        }
-        let Some(due) = page.due_part_of(&queue) else { continue };
-        if task.progress.holds_up_queue(now) {
-            session.write_steps(vec![TaskStep::Block { queue: queue.clone(), number: due.number }]);
-            blocked = Some(queue);
-            continue;
-        }
-        // The sender's clock can be ahead.
-        let sent = task.progress.time().unwrap_or(due.since).min(now);
-        if !task.work.is_alarm() && session.next_alarm.is_some_and(|next| next < sent) {
-            alarms::run_until(entity, session, sent.before(Duration::from_millis(1))).await?;
-            are_alarms_stale = true;
-        }
+    while entity.inbox.working_since.unwrap_or(started).elapsed() < TIME_SLICE
+        && let Some(entry) = plan.take(Time::MAX)
+    {
         // Without a grant, a task that needs isolation does not start.
         let is_isolated = granted != Isolation::Shared
-            && task.isolation(may_have_killed(entity, session, task, due.since)) != Isolation::Shared;
-        match step(entity, session, task, due.since, granted).await? {
-            Step::Ran => {}
-            Step::Failed => blocked = Some(queue),
-            Step::Needs(needed) => return Ok(Some(needed)),
+            && entry.task.isolation(may_have_killed(entity, session, &entry.task, entry.since)) != Isolation::Shared;
+        if let Step::Needs(needed) = advance(entity, session, &mut plan, &entry, granted).await? {
+            return Ok(Some(needed));
         }
-        are_alarms_stale |= !session.changed_alarms.is_empty();
         if is_isolated {
             return Ok(Some(Isolation::Shared));
         }
     }
-    entity.inbox.keeps_up = blocked.is_none();
-    Ok(has_more.then_some(Isolation::Shared))
+    Ok((!plan.is_finished()).then_some(Isolation::Shared))
+}
+
+/// Runs a task of a plan, and tells that what it has changed.
+pub(super) async fn advance<E: StoredEntity>(
+    entity: &mut LazyEntity<E>,
+    session: &mut Session,
+    plan: &mut Plan,
+    entry: &Entry,
+    granted: Isolation,
+) -> Result<Step, Obstacle> {
+    entity.inbox.is_queue_timed = entry.is_queue_timed;
+    let step = step(entity, session, &entry.task, entry.since, granted).await?;
+    if let Step::Failed = step {
+        plan.failed(entry);
+    }
+    for change in &session.changed_alarms {
+        plan.apply(change);
+    }
+    Ok(step)
 }
 
 /// Runs a task that became due at this time, with the precautions that it needs.
-pub(super) async fn step<E: StoredEntity>(
+async fn step<E: StoredEntity>(
     entity: &mut LazyEntity<E>,
     session: &mut Session,
     task: &Task,
@@ -217,6 +220,7 @@ async fn isolated_attempt<E: StoredEntity>(
     }
     result.unwrap_or_else(|panic| {
         entity.loaded = None;
+        session.alarm_time = None;
         Ok(Attempt::Failed(describe_panic(panic.as_ref())))
     })
 }
@@ -235,20 +239,25 @@ async fn attempt<E: StoredEntity>(
     entity.get(session).await?;
     session.confirmed().await?;
     entity.inbox.working_since.get_or_insert_with(Instant::now);
+    let is_queue_timed = entity.inbox.is_queue_timed;
     let loaded = entity.get(session).await?;
-    if let Some(due) = task.progress.time().filter(|_| task.work.is_alarm()) {
+    let alarm_time = task.progress.time().filter(|_| task.work.is_alarm());
+    if let Some(due) = alarm_time {
         session.host.telemetry.record_alarm(session.host.now().since(due));
     }
     let handled = timeout(limit, loaded.run(session, work, Some(task))).await;
+    let now = session.host.now();
+    let mut steps = if is_queue_timed { vec![task.removal()] } else { task.finish(now) };
     let attempt = match handled.unwrap_or_else(|_| Ok(Handled::Fault(format!("it did not finish within {limit:?}"))))? {
         Handled::Done(_) => {
-            let now = session.host.now();
-            // These go first, so that the method can set its own alarm again, or end its series.
-            let mut steps = task.finish(now);
+            // The steps go first, so that the method can set its own alarm again, or end its series.
             if let Form::Series(series) = form {
                 steps.push(series.next_run(task, &request, now, &mut rand::rng()).put());
             }
-            match loaded.save(session, Change { steps, ..Change::default() }) {
+            session.alarm_time = alarm_time;
+            let saved = loaded.save(session, Change { steps, ..Change::default() });
+            session.alarm_time = None;
+            match saved {
                 Ok(()) => return Ok(Attempt::Done),
                 Err(error) => Attempt::Failed(error.to_string()),
             }
@@ -257,7 +266,7 @@ async fn attempt<E: StoredEntity>(
             Attempt::Refused(describe_refusal(&reply))
         }
         Handled::Refused(reply) => {
-            return_refusal(loaded, session, task, &reply).map_or_else(Attempt::Failed, |()| Attempt::Done)
+            return_refusal(loaded, session, task, &reply, steps).map_or_else(Attempt::Failed, |()| Attempt::Done)
         }
         Handled::Fault(error) => Attempt::Failed(error),
     };
@@ -288,6 +297,7 @@ fn return_refusal<E: StoredEntity>(
     session: &mut Session,
     task: &Task,
     reply: &[u8],
+    mut steps: Vec<TaskStep>,
 ) -> Result<(), String> {
     const UNEXPECTED: &str = "it was refused, and its sender's release expected no refusal";
     let Work::Message { sender, on_refusal: Some(handler) } = &task.work else { return Err(UNEXPECTED.to_owned()) };
@@ -296,7 +306,6 @@ fn return_refusal<E: StoredEntity>(
     let encoded = encode("a refusal", &request, 2 * MAX_ITEM_SIZE).map_err(|error| error.to_string())?;
     let call = StoredCall::new(method_of(&request), encoded);
     let answer = message(session, &mut loaded.row, sender.clone(), call, None);
-    let mut steps = task.finish(session.host.now());
     steps.push(answer.put());
     session.write(Change { state: Some(loaded.row.clone()), steps, ..Change::default() });
     Ok(())

@@ -60,7 +60,8 @@ impl Default for Memory {
 }
 
 impl Memory {
-    pub(super) fn advance(&self, time: Duration) {
+    /// Moves its clock forward.
+    pub fn advance(&self, time: Duration) {
         let mut origin = lock(&self.origin);
         *origin = origin.after(time);
     }

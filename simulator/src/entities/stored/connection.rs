@@ -28,6 +28,9 @@ use crate::{lock, random_millis};
 /// How often a write that waits asks whether the standby has it.
 const STANDBY_POLL: Duration = Duration::from_millis(5);
 
+/// How far each machine's clock is behind that of the one before it.
+pub(super) const CLOCK_LAG: Duration = Duration::from_millis(100);
+
 /// The documented time for which a commit confirms its shards.
 const TRUST_TIME: Duration = Duration::from_millis(500);
 
@@ -248,10 +251,16 @@ impl Backend for Connection {
             let server = self.connect()?;
             self.travel(&server, None).await?;
             let mut answers = at_once(Backend::read(&server.memory, questions));
+            let is_alarm = |queue: &Json| queue["sender_kind"] == "";
             for (Question { query, .. }, answer) in questions.iter().zip(&mut answers) {
                 match (self.database.defect, query, answer) {
                     (Some(Defect::WrongOrder), Query::NextTasks { .. }, Json::Array(tasks)) => tasks.reverse(),
                     (Some(Defect::StaleReads), Query::State { .. }, Json::Array(rows)) => rows.clear(),
+                    (Some(Defect::AlarmsFirst), Query::DueQueues { .. }, Json::Array(queues))
+                        if queues.iter().any(is_alarm) =>
+                    {
+                        queues.retain(is_alarm)
+                    }
                     // Half of the entities seem to have too many keys to know all of them, so they look them up.
                     (_, Query::Keys { .. }, Json::Array(keys)) if rand::random() => {
                         keys.resize(PAGE, serde_json::json!({ "name": "old" }));
@@ -271,7 +280,7 @@ impl Backend for Connection {
 
     /// Each machine's clock is a little further behind, but never before 1970.
     fn now(&self) -> Time {
-        Time(now().as_millis() as i64 - 100 * i64::from(self.host.0)).max(Time::MIN)
+        Time(now().saturating_sub(CLOCK_LAG * u32::from(self.host.0)).as_millis() as i64)
     }
 }
 

@@ -10,7 +10,7 @@ use beamline::prelude::*;
 use beamline::stored::internal::{Cause, Query, TaskRow, with_shards};
 use beamline::{EntitySet, ErrorChain};
 
-use super::connection::Connection;
+use super::connection::{CLOCK_LAG, Connection};
 use super::database::Database;
 use super::worker::{Job, Kills, Nature, Way, Worker, WorkerClient};
 use super::{Program, SETTLE_LIMIT, is_calm, poison, start_world};
@@ -50,7 +50,8 @@ struct Order {
     id: u8,
     job: Job,
     way: Way,
-    is_answered: bool,
+    placed: Duration,
+    answered: Option<Duration>,
 }
 
 impl Order {
@@ -98,6 +99,7 @@ pub(super) fn run(nodes: u16, database: Database) -> Result<String, Violation> {
     run.order_innocents(random_millis(1000..=5000))?;
     run.settle()?;
     check_workers(&shared)?;
+    check_deadlines(&shared, CLOCK_LAG * u32::from(nodes))?;
     run.world.shut_down()?;
     let jobs = lock(&shared.orders).len();
     let kills = Vec::from_iter(lock(&shared.kills).values().copied());
@@ -132,7 +134,7 @@ impl Run {
     fn order(&mut self, id: u8, nature: Nature, way: Way) -> Job {
         let mut orders = lock(&self.shared.orders);
         let job = Job { number: orders.len() as u32, nature, length: random_length() };
-        let order = Order { id, job, way, is_answered: false };
+        let order = Order { id, job, way, placed: now(), answered: None };
         orders.push(order);
         self.send(order);
         job
@@ -224,7 +226,8 @@ impl Run {
             if !is_calm(&self.world) {
                 continue;
             }
-            let open = Vec::from_iter(lock(&self.shared.orders).iter().copied().filter(|order| !order.is_answered));
+            let open =
+                Vec::from_iter(lock(&self.shared.orders).iter().copied().filter(|order| order.answered.is_none()));
             if open.is_empty() && parked.len() == tasks.len() && self.steps.is_empty() {
                 return Ok(());
             }
@@ -286,7 +289,9 @@ async fn call(app: Arc<App>, shared: Shared, order: Order) {
         app.ledger.fail(format!("job {} was acknowledged, although it cannot be committed", job.number));
     }
     // The caller of a job that must fail gives up after one try.
-    orders[job.number as usize].is_answered |= result.is_ok() || must_fail;
+    if result.is_ok() || must_fail {
+        orders[job.number as usize].answered.get_or_insert(now());
+    }
 }
 
 /// Checks that each innocent job has taken effect once and in order, and that each guilty task is parked.
@@ -313,6 +318,29 @@ fn check_workers(shared: &Shared) -> Result<(), Violation> {
             };
             if last_places.insert(from, place) > Some(place) {
                 return Err(format!("{job:?} was overtaken on its way to worker {id}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no alarm has overtaken a message that was committed before its time, by clocks that differ by less than `skew`.
+fn check_deadlines(shared: &Shared, skew: Duration) -> Result<(), Violation> {
+    let orders = lock(&shared.orders);
+    for id in 0..COMMON_IDS {
+        // A rejected commit also fails the innocent messages in it, and no alarm waits for those.
+        if orders.iter().any(|order| order.is_poison() && order.worker() == id) {
+            continue;
+        }
+        let mut passed = Duration::ZERO;
+        for (_, job) in shared.database.state::<Worker>("worker", id).done {
+            let Order { way, placed, answered, .. } = orders[job.number as usize];
+            match way {
+                Way::Alarm(delay) => passed = passed.max(placed + Duration::from_millis(delay.into())),
+                Way::Message { .. } if answered.is_some_and(|committed| committed + skew < passed) => {
+                    return Err(format!("{job:?} was committed before a deadline of worker {id}, but came after it"));
+                }
+                _ => {}
             }
         }
     }

@@ -19,6 +19,8 @@ pub enum Defect {
     LostTasks,
     /// Returns due tasks in the wrong order
     WrongOrder,
+    /// Hides an entity's messages while it has a due alarm
+    AlarmsFirst,
     /// Stores alarms as due at once
     EarlyAlarms,
     /// Sometimes drops events

@@ -114,7 +114,7 @@ async fn message_that_was_sent_after_the_end_runs_after_it() -> Outcome {
     host.store.advance_clock(Duration::from_hours(1));
     host.entities.get(1).bid().await?;
     let host = host.deploy::<Auction>().await?;
-    // A call would run the alarm ahead of both messages. No real time passes.
+    // No real time passes.
     sleep(Duration::from_secs(60)).await;
     assert_eq!(host.entities.get(1).counts().await?.0, 1);
     Ok(())

@@ -149,7 +149,7 @@ impl Task {
         vec![self.removal(), next.put()]
     }
 
-    fn removal(&self) -> TaskStep {
+    pub(crate) fn removal(&self) -> TaskStep {
         let queue = self.queue();
         match self.work {
             Work::Job(_) => TaskStep::Cancel { queue, number: self.number },
