@@ -128,7 +128,7 @@ async fn read_changes_no_outcome_after_downtime() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
-async fn long_transaction_precedes_the_alarm_of_a_busy_entity() -> Outcome {
+async fn old_transaction_precedes_the_alarm_of_a_busy_entity() -> Outcome {
     let (valve, store) = valve();
     let (_node, diaries) = start(&store).await?;
     let diary = diaries.get(0);
