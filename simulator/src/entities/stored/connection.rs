@@ -217,6 +217,7 @@ impl Backend for Connection {
         Box::pin(async move {
             let server = self.connect()?;
             let sent = Instant::now();
+            self.database.delays.wait(self.host, Traffic::Commits).await;
             let mut writes = writes.to_vec();
             for write in writes.iter_mut().flat_map(|write| &mut write.entities) {
                 damage(self.database.defect, write);

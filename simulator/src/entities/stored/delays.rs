@@ -17,6 +17,8 @@ pub(super) enum Traffic {
     All,
     /// The requests that write a lease record.
     LeaseWrites,
+    /// The requests that commit changes of entities.
+    Commits,
 }
 
 #[derive(Debug)]

@@ -34,6 +34,8 @@ pub(super) struct Trail {
     /// The starts that have returned a value.
     pub(super) successes: Vec<u32>,
     pub(super) has_refused: bool,
+    /// The attempts that have returned a fault.
+    used_attempts: Vec<u32>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
@@ -47,7 +49,11 @@ pub(super) enum Ending {
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(super) enum Entry {
     Started(u32),
-    Cancelled { name: u32 },
+    /// Its name was in use.
+    Skipped(u32),
+    Cancelled {
+        name: u32,
+    },
     Ended(u32, Ending),
     Received(u32),
 }
@@ -70,8 +76,15 @@ impl Drop for Running<'_> {
 #[beamline::entity(kind = "employer", id = u8, shared = Machine, stored)]
 impl Employer {
     pub async fn order(&mut self, cx: &mut Context<Self>, number: u32) {
-        self.entries.push(Entry::Started(number));
-        cx.job(number % NAMES).work(number, |employer| employer.worked(number));
+        let name = number % NAMES;
+        if rand::random() {
+            self.entries.push(Entry::Started(number));
+            cx.job(name).work(number, |employer| employer.worked(number));
+        } else {
+            let exists = cx.job_exists(name).await;
+            self.entries.push(if exists { Entry::Skipped(number) } else { Entry::Started(number) });
+            cx.job_unless_exists(name).work(number, |employer| employer.worked(number));
+        }
     }
 
     pub async fn cancel(&mut self, cx: &mut Context<Self>, name: u32) {
@@ -87,13 +100,20 @@ impl Employer {
         sleep(if rand::random_ratio(1, 4) { random_millis(0..=5000) } else { random_millis(0..=100) }).await;
         let mut trails = lock(&machine.shared.trails);
         let trail = trails.entry(number).or_default();
-        match rand::random_range(0..10) {
-            0..3 => Err("it has failed".into()),
-            3 => Err(job.retry_after(random_millis(0..=50), "it is busy")),
+        match rand::random_range(0..12) {
+            0..3 => {
+                trail.used_attempts.push(job.attempt());
+                Err("it has failed".into())
+            }
+            3 => {
+                trail.used_attempts.push(job.attempt());
+                Err(job.retry_after(random_millis(0..=50), "it is busy"))
+            }
             4 | 5 => {
                 trail.has_refused = true;
                 Err(Failure::Refused("no".to_owned()))
             }
+            6 | 7 => Err(job.snooze(random_millis(0..=1500))),
             _ => {
                 trail.successes.push(start);
                 Ok(start)
@@ -143,6 +163,9 @@ fn check_start(job: &Job<Employer>, number: u32) -> u32 {
         ledger.fail(format!("job {number} has two ids, or shares one"));
     }
     let trail = trails.entry(number).or_default();
+    if trail.used_attempts.contains(&job.attempt()) {
+        ledger.fail(format!("job {number} repeats an attempt that has failed"));
+    }
     job.id().clone_into(&mut trail.id);
     trail.starts += 1;
     trail.starts

@@ -1,6 +1,8 @@
 //! A run that checks the promises of docs/guide/jobs.md, through faults of the nodes, the network and the store.
 
+mod drills;
 mod employer;
+mod trainee;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -12,6 +14,7 @@ use beamline::stored::internal::{Time, with_shards};
 use tokio::time::sleep;
 
 use self::employer::{Employer, EmployerClient, Ending, Entry, Machine, NAMES, PERIOD_MS, Trail};
+use self::trainee::{Outside, Trainee};
 use super::connection::Connection;
 use super::database::Database;
 use super::server::Server;
@@ -32,6 +35,7 @@ pub(crate) struct Shared {
     database: Database,
     trails: Arc<Mutex<BTreeMap<u32, Trail>>>,
     history: Arc<Mutex<History>>,
+    outside: Arc<Mutex<Outside>>,
 }
 
 #[derive(Default)]
@@ -53,14 +57,18 @@ struct Commit {
 
 pub(super) async fn start(node: &Node, host: Host, shared: &Shared, ledger: &Ledger) {
     let machine = Machine { shared: shared.clone(), ledger: ledger.clone(), running: 0.into() };
-    let builder = node.host_with::<Employer>(machine).store(Connection::new(&shared.database, host).store());
+    let connection = Connection::new(&shared.database, host);
+    let store = connection.store();
+    let builder = node.host_with::<Employer>(machine).store(store.clone());
     let builder = builder.idle_timeout(random_millis(1..=2000)).max_attempts(u32::MAX);
+    with_shards(builder, SHARDS).start().await.expect("the store opens");
+    let builder = node.host_with::<Trainee>((connection, Arc::clone(&shared.outside))).store(store);
     with_shards(builder, SHARDS).start().await.expect("the store opens");
 }
 
-/// Runs one round of faults, and returns a summary.
+/// Runs one round of faults and then the drills, and returns a summary.
 pub(super) fn run(nodes: u16, database: Database) -> Result<String, Violation> {
-    let shared = Shared { database, trails: Arc::default(), history: Arc::default() };
+    let shared = Shared { database, trails: Arc::default(), history: Arc::default(), outside: Arc::default() };
     let mut world = start_world(nodes, Program::Jobs(shared.clone()))?;
     chaos::inject_faults(&mut world, |world, host| {
         disturb(world, host, &shared.database.links, |app| act(app, shared.clone()));
@@ -74,10 +82,11 @@ pub(super) fn run(nodes: u16, database: Database) -> Result<String, Violation> {
         check_messages(&shared, id, &entries)?;
         check_series(&shared, &ticks)?;
     }
+    let drill = drills::run(&mut world, &shared)?;
     world.shut_down()?;
     let trails = lock(&shared.trails);
     let starts: u32 = trails.values().map(|trail| trail.starts).sum();
-    Ok(format!("{nodes} nodes, {:.0?} simulated, {} jobs with {starts} starts", now(), trails.len()))
+    Ok(format!("{nodes} nodes, {:.0?} simulated, {} jobs with {starts} starts, then {drill}", now(), trails.len()))
 }
 
 fn id_of(number: u32) -> u8 {
@@ -149,6 +158,10 @@ fn check_jobs(shared: &Shared, id: u8, entries: &[Entry]) -> Result<(), Violatio
             Entry::Started(number) if open.insert(number % NAMES, (number, false)).is_some() => {
                 return Err(format!("job {number} has started under a name in use"));
             }
+            Entry::Skipped(number) if !open.contains_key(&(number % NAMES)) => {
+                return Err(format!("job {number} was skipped, although its name was free"));
+            }
+            Entry::Skipped(number) => drop(missing.remove(&number)),
             Entry::Cancelled { name } => drop(open.entry(name).and_modify(|(_, is_cancelled)| *is_cancelled = true)),
             Entry::Ended(number, ending) => {
                 let job = open.remove(&(number % NAMES)).filter(|(other, _)| *other == number);
