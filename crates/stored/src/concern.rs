@@ -9,6 +9,7 @@ use beamline_node::{CallError, Node, NodeName};
 
 use crate::admin::statuses_on;
 use crate::host::Status;
+use crate::protocol::columns::kind_of_list;
 
 /// A problem with the entities on one node. It displays as a sentence whose subject, the node, is left out.
 ///
@@ -24,6 +25,10 @@ pub enum Concern {
     Rejection { kind: String, cause: String },
     /// This many messages wait for a kind that no node hosts.
     Unhosted { kind: String, messages: u64 },
+    /// This many jobs belong to a kind that no node hosts.
+    UnhostedJobs { kind: String, jobs: u64 },
+    /// This many jobs in the host's shards have a method that its release lacks.
+    Stranded { kind: String, method: String, jobs: u64 },
 }
 
 impl Concern {
@@ -48,11 +53,21 @@ impl Concern {
             if let Some(cause) = &status.rejection {
                 concerns.push(Concern::Rejection { kind: status.kind.clone(), cause: cause.clone() });
             }
+            for (method, &jobs) in &status.stranded_jobs {
+                concerns.push(Concern::Stranded { kind: status.kind.clone(), method: method.clone(), jobs });
+            }
             // All kinds of a node report the same ones.
             unhosted.extend(status.unhosted.iter().map(|waiting| (&waiting.kind, waiting.messages)));
         }
+        let mut unhosted_jobs = BTreeMap::new();
         for (kind, messages) in unhosted {
-            concerns.push(Concern::Unhosted { kind: kind.clone(), messages });
+            match kind_of_list(kind) {
+                Some(kind) => *unhosted_jobs.entry(kind).or_default() += messages,
+                None => concerns.push(Concern::Unhosted { kind: kind.clone(), messages }),
+            }
+        }
+        for (kind, jobs) in unhosted_jobs {
+            concerns.push(Concern::UnhostedJobs { kind: kind.to_owned(), jobs });
         }
         concerns
     }
@@ -64,6 +79,12 @@ impl Concern {
             Concern::Standby { kind } => format!("is on standby for the entities of {kind}, and reports no cause"),
             Concern::Rejection { kind, .. } => {
                 format!("could not commit a change to an entity of {kind} within the last minute")
+            }
+            Concern::Stranded { kind, method, jobs } => {
+                format!("cannot run {} of {kind}, because it lacks the method {method}", count_jobs(*jobs))
+            }
+            Concern::UnhostedJobs { kind, jobs } => {
+                format!("sees {} of {kind}, which no node hosts", count_jobs(*jobs))
             }
             Concern::Unhosted { kind, messages: 1 } => {
                 format!("sees 1 message waiting for {kind}, which no node hosts")
@@ -78,7 +99,10 @@ impl Concern {
     pub fn cause(&self) -> Option<&str> {
         match self {
             Concern::Trouble { cause, .. } | Concern::Rejection { cause, .. } => Some(cause),
-            Concern::Standby { .. } | Concern::Unhosted { .. } => None,
+            Concern::Standby { .. }
+            | Concern::Unhosted { .. }
+            | Concern::UnhostedJobs { .. }
+            | Concern::Stranded { .. } => None,
         }
     }
 
@@ -86,6 +110,10 @@ impl Concern {
     pub fn is_error(&self) -> bool {
         matches!(self, Concern::Trouble { .. })
     }
+}
+
+fn count_jobs(count: u64) -> String {
+    if count == 1 { "1 job".to_owned() } else { format!("{count} jobs") }
 }
 
 impl fmt::Display for Concern {

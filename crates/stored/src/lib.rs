@@ -161,7 +161,7 @@ pub use store::Store;
 /// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admin::{EntityReport, roles_on, statuses_on};
+    pub use crate::admin::{EntityReport, Operator, Tally, WorkSummary, roles_on, statuses_on};
     pub use crate::builder::with_shards;
     pub use crate::client::request;
     pub use crate::concern::{Concern, concerns_on};
@@ -177,6 +177,7 @@ pub mod internal {
     pub use crate::protocol::rows::*;
     pub use crate::protocol::task::Limits;
     pub use crate::protocol::wire::{Erasure, Verdict};
+    pub use crate::protocol::work::{Decision, Selection, WorkGroup, WorkState};
     pub use crate::statement::StatementBuilder;
     pub use crate::store::{
         Backend, IfMissing, Memory, POSTGRES_STEPS, Roles, SQLITE_STEPS, StoreFuture, backend, custom_store,

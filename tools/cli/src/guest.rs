@@ -27,6 +27,16 @@ pub(crate) async fn with_guest<F>(target: &str, connection: &ConnectArguments, r
 where
     F: AsyncFnOnce(&Node, &NodeName) -> Result<Exit, CliError>,
 {
+    with_guest_then(target, connection, request, async |exit| Ok(exit)).await
+}
+
+/// Like [`with_guest`], and then stays connected for `rest`, which has no time limit.
+pub(crate) async fn with_guest_then<Reply, T>(
+    target: &str,
+    connection: &ConnectArguments,
+    request: impl AsyncFnOnce(&Node, &NodeName) -> Result<Reply, CliError>,
+    rest: impl AsyncFnOnce(Reply) -> Result<T, CliError>,
+) -> Result<T, CliError> {
     reach::enter(&connection.cookie, &connection.ports).await?;
     let deadline = Instant::now() + connection.timeout;
     // If resolving uses up the time, the timeout message still needs a node name.
@@ -42,7 +52,7 @@ where
         CliError::new(Exit::Timeout, format!("no reply from {peer} within {after:?}; {advice}"))
     };
     let node = timeout_at(deadline, start_guest(&flags, &peer, "rpc", limits)).await.map_err(timed_out)??;
-    let result = timeout_at(deadline, request(&node, &peer)).await;
+    let result = async { rest(timeout_at(deadline, request(&node, &peer)).await.map_err(timed_out)??).await }.await;
     node.stop().await;
-    result.map_err(timed_out)?
+    result
 }

@@ -87,6 +87,8 @@
 #[doc(hidden)]
 pub mod application;
 #[doc(hidden)]
+pub mod bulk;
+#[doc(hidden)]
 pub mod checks;
 #[doc(hidden)]
 pub mod client;

@@ -6,8 +6,10 @@ use beamline_entities::internal::{hosts_on, locate_on};
 pub use beamline_service::internal::ReplicaRow;
 use beamline_service::internal::replicas_on;
 #[doc(hidden)]
-pub use beamline_stored::internal::{Concern, Status as StoredStatus, TaskReport, Verdict};
-use beamline_stored::internal::{MODULE, statuses_on};
+pub use beamline_stored::internal::{
+    Concern, Decision, LIST, Selection, Status as StoredStatus, TaskReport, Verdict, WorkGroup, WorkState, WorkSummary,
+};
+use beamline_stored::internal::{MODULE, Operator, statuses_on};
 
 use super::client::{DEFAULT_TIMEOUT, NodeClient};
 use super::error::QueryError;
@@ -49,13 +51,34 @@ pub async fn failed_work(client: &NodeClient<'_>, kind: &str) -> Result<Vec<Task
     result.map_err(|error| QueryError::of(client.peer(), "Beamline.Stored.parked", error))
 }
 
-/// Retries or discards what has this kind, entity and delivery id. Returns whether it was still failing.
+/// Returns a client for a stored kind's work.
+#[doc(hidden)]
+pub fn operator(client: &NodeClient<'_>, kind: &str) -> Operator {
+    Operator {
+        node: client.node().weak(),
+        peer: client.peer().clone(),
+        kind: kind.to_owned(),
+        timeout: DEFAULT_TIMEOUT,
+    }
+}
+
+/// Counts a stored kind's work by method, for up to 10 s. Returns `None` for a host of an older release.
+#[doc(hidden)]
+pub async fn work_summary(client: &NodeClient<'_>, kind: &str) -> Result<Option<WorkSummary>, QueryError> {
+    let result = operator(client, kind).count(2 * DEFAULT_TIMEOUT).await;
+    match result.map_err(|error| QueryError::of(client.peer(), "Beamline.Stored.count_page", error)) {
+        Err(QueryError::Missing { .. }) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Retries or discards what has this kind, entity and delivery id.
 #[doc(hidden)]
 pub async fn settle(
     client: &NodeClient<'_>,
     [kind, id, delivery_id]: [&str; 3],
     verdict: Verdict,
-) -> Result<bool, QueryError> {
-    let call = client.node().call(client.peer(), (MODULE, "settle"), (kind, id, delivery_id, verdict));
-    call.timeout(DEFAULT_TIMEOUT).await.map_err(|error| QueryError::of(client.peer(), "Beamline.Stored.settle", error))
+) -> Result<Decision, QueryError> {
+    let result = operator(client, kind).decide(id, delivery_id, verdict).await;
+    result.map_err(|error| QueryError::of(client.peer(), "Beamline.Stored.decide", error))
 }

@@ -94,7 +94,8 @@ impl EraseRequest {
         EraseRequest { entity, id, is_forced: false, timeout: DEFAULT_TIMEOUT }
     }
 
-    /// Erases the entity even if messages are waiting for it. They stay, and are delivered to the emptied entity.
+    /// Erases the entity even if messages are waiting for it. They stay, and are delivered to the emptied entity. Its jobs
+    /// go on too, and it gets their results.
     pub fn force(self) -> EraseRequest {
         EraseRequest { is_forced: true, ..self }
     }
@@ -144,7 +145,7 @@ pub enum EraseErrorKind {
 
 #[derive(Debug, thiserror::Error)]
 enum Problem {
-    #[error("cannot erase the entity: messages are waiting for it; try again once they are delivered, or force it")]
+    #[error("cannot erase the entity: jobs or messages are waiting for it; try again once they are done, or force it")]
     MessagesWaiting,
     #[error("cannot erase the entity: its owner runs an older release of Beamline; upgrade all hosts of its kind")]
     OlderRelease,

@@ -2,6 +2,7 @@
 //!
 //! It makes one request at a time, so it never takes the last connection from the entities.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -156,8 +157,11 @@ impl Maintenance {
             let since = lock(&host.search).sweep.oldest().unwrap_or(until);
             let shards = host.placement.running();
             let tasks = questions.add(host.kind, ask::Backlog { shards: shards.clone(), since, until });
+            let stranded = job_lists(host.kind).map(|list| {
+                questions.add("", ask::Stranded { list, known: host.jobs.methods(), shards: shards.clone() })
+            });
             let query = ask::Backlog { shards, since: host.jobs.oldest().min(until), until };
-            backlogs.push((host, tasks, questions.add(host.jobs.lists.waiting, query)));
+            backlogs.push((host, tasks, questions.add(host.jobs.lists.waiting, query), stranded));
         }
         let mut hosted = hosted_kinds(&kinds.node);
         hosted.extend(hosts.iter().map(|host| host.kind.to_owned()));
@@ -169,7 +173,15 @@ impl Maintenance {
         let mut unhosted = answers.take(unhosted)?;
         unhosted.retain(|kind| kind.messages > 0);
         let mut counted = unhosted.iter().map(|kind| kind.messages).sum::<u64>();
-        for (host, tasks, jobs) in backlogs {
+        for (host, tasks, jobs, lists) in backlogs {
+            let mut stranded = BTreeMap::new();
+            for list in lists {
+                for group in answers.take(list)? {
+                    *stranded.entry(group.method).or_default() += group.jobs;
+                    counted += group.jobs;
+                }
+            }
+            host.telemetry.set_stranded_jobs(stranded);
             let backlog = answers.take(tasks)?.pop().unwrap_or_default();
             let jobs = answers.take(jobs)?.pop().unwrap_or_default();
             counted += backlog.due + backlog.parked + jobs.due;

@@ -5,6 +5,7 @@ mod health;
 pub(crate) mod jobs;
 mod kinds;
 mod leeway;
+mod lookup;
 mod maintenance;
 mod panics;
 mod poller;

@@ -1,5 +1,6 @@
 //! A host's metrics, its status for the tools, and the log of its store's errors.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, Once};
 use std::time::Duration;
 
@@ -48,6 +49,9 @@ pub struct Status {
     /// The jobs that run on this host.
     #[serde(default)]
     pub running_jobs: u64,
+    /// The number of jobs in this host's shards, for each method that it lacks.
+    #[serde(default)]
+    pub stranded_jobs: BTreeMap<String, u64>,
 }
 
 pub(crate) struct Telemetry {
@@ -63,6 +67,7 @@ pub(crate) struct Telemetry {
     due: Gauge,
     parked: Gauge,
     waiting_jobs: Gauge,
+    stranded_jobs: Gauge,
     errors: Counter,
     pub(crate) failed_tasks: Counter,
     pub(crate) given_up: Counter,
@@ -84,6 +89,7 @@ impl Telemetry {
             due: gauge!("beamline_stored_backlog", &labels),
             parked: gauge!("beamline_stored_parked", &labels),
             waiting_jobs: gauge!("beamline_stored_jobs_waiting", &labels),
+            stranded_jobs: gauge!("beamline_stored_unrunnable_jobs", &labels),
             errors: counter!("beamline_stored_errors_total", &labels),
             given_up: counter!("beamline_stored_given_up_total", &labels),
             failed_tasks: counter!("beamline_stored_failed_attempts_total", &labels),
@@ -129,6 +135,18 @@ impl Telemetry {
     pub(super) fn set_waiting_jobs(&self, count: u64) {
         self.waiting_jobs.set(count as f64);
         lock(&self.status).waiting_jobs = count;
+    }
+
+    pub(super) fn set_stranded_jobs(&self, counts: BTreeMap<String, u64>) {
+        self.stranded_jobs.set(counts.values().sum::<u64>() as f64);
+        let mut status = lock(&self.status);
+        for (method, jobs) in counts.iter().filter(|(method, _)| !status.stranded_jobs.contains_key(*method)) {
+            warn!(
+                kind = self.kind,
+                method, jobs, "this host has jobs whose method it lacks; see `beamline stored work`"
+            );
+        }
+        status.stranded_jobs = counts;
     }
 
     pub(super) fn set_backlog(&self, backlog: Backlog, unhosted: Vec<Unhosted>) {

@@ -21,6 +21,7 @@ use super::jobs::Runner;
 use super::queries::{DueQueue, QueueStart, TaskReport};
 use super::rows::{Encoded, Id, Queue, TaskRow, TaskStep, Time};
 use super::task::{Address, Failures, Isolation, Job, Progress, Task, Work};
+use super::work::WorkState;
 
 /// The sender's kind of a message from the outbox.
 pub(crate) const TRANSACTION: &str = "a transaction";
@@ -40,6 +41,10 @@ const MARKS: [(Isolation, &str); 3] = [
     (Isolation::Staggered, "its host died while it ran, so it was started again"),
     (Isolation::Alone, "its host died twice while it ran, so it was started alone"),
 ];
+
+/// A parked task has no time, so its error ends with that of its first failure: this text, 13 digits and `]`. An older release
+/// shows that as part of the error.
+const SINCE: &str = " [failing since ";
 
 /// What the columns of a job have no place for.
 #[derive(Deserialize, Serialize)]
@@ -78,6 +83,11 @@ pub(crate) fn job_lists(kind: &str) -> [String; 2] {
     [WAITING_SUFFIX, RUNNING_SUFFIX].map(|suffix| [kind, suffix].concat())
 }
 
+/// Returns the kind of entity whose jobs are in this list, if it is one of the [`JobLists`].
+pub(crate) fn kind_of_list(list: &str) -> Option<&str> {
+    list.strip_suffix(WAITING_SUFFIX).or(list.strip_suffix(RUNNING_SUFFIX))
+}
+
 /// Returns the `sender_kind` of an entity's jobs, by which they are found in any stage.
 pub(crate) fn job_sender(kind: &str, id: &str) -> String {
     format!("{JOB_PREFIX}{kind} {id}")
@@ -110,6 +120,14 @@ pub(crate) enum Stage {
 }
 
 impl Stage {
+    fn label(self) -> &'static str {
+        match self {
+            Stage::Waiting => "waiting job",
+            Stage::Running => "running job",
+            Stage::Finished => "finished job",
+        }
+    }
+
     fn of(kind: &str) -> Stage {
         if kind.ends_with(WAITING_SUFFIX) {
             Stage::Waiting
@@ -180,7 +198,8 @@ impl TaskRow {
             .filter(|work| !matches!(queue.content(), Content::Job(_)) || queue_of(&owner, work, &method) == queue)
             .unwrap_or(Work::Unknown { queue, on_refusal });
         let mark = decode_mark(error.as_deref());
-        let failures = Failures { count: attempts, last_error: error.filter(|_| mark.is_none()) };
+        let (text, since) = error.as_deref().filter(|_| mark.is_none()).map(split_error).unzip();
+        let failures = Failures { count: attempts, last_error: text.map(str::to_owned), since: since.flatten() };
         let progress = match (attempts, due) {
             (0, Some(time)) => Progress::Due(time),
             (0, None) => Progress::Blocked,
@@ -208,6 +227,16 @@ fn decode_work(queue: &Queue, on_refusal: Option<&Encoded>) -> Option<Work> {
             (version == RECORD_VERSION).then_some(Work::Job(job))
         }
         _ => None,
+    }
+}
+
+/// Splits a stored error into its text and the time of the task's first failure.
+pub(crate) fn split_error(error: &str) -> (&str, Option<Time>) {
+    match error.strip_suffix(']').and_then(|rest| rest.rsplit_once(SINCE)) {
+        Some((text, time)) if time.len() == 13 && time.bytes().all(|byte| byte.is_ascii_digit()) => {
+            (text, time.parse().ok().map(Time))
+        }
+        _ => (error, None),
     }
 }
 
@@ -257,7 +286,10 @@ impl Task {
             Work::Alarm { .. } | Work::Outbox { .. } | Work::JobResult { .. } => None,
         };
         let due = progress.time();
-        let Failures { count: attempts, last_error } = progress.failures().cloned().unwrap_or_default();
+        let Failures { count: attempts, mut last_error, since } = progress.failures().cloned().unwrap_or_default();
+        if let (Some(error), Some(Time(since))) = (&mut last_error, since) {
+            error.push_str(&format!("{SINCE}{since:013}]"));
+        }
         let mark = MARKS.into_iter().find(|(level, _)| mark == Some(*level));
         let error = mark.map(|(_, text)| text.to_owned()).or(last_error);
         TaskRow { queue, number, shard, delivery_id, method, request, on_refusal, trace, due, attempts, error }
@@ -274,15 +306,22 @@ impl TaskReport {
         }
     }
 
+    /// Returns the stage of a job in a report that was made for an operator.
+    pub(crate) fn stage(&self) -> Option<Stage> {
+        [Stage::Waiting, Stage::Running, Stage::Finished].into_iter().find(|stage| stage.label() == self.sender_kind)
+    }
+
+    /// Returns the state of the task in a report that was made for an operator.
+    pub fn state(&self) -> WorkState {
+        WorkState::of(self.stage() == Some(Stage::Running), self.attempts > 0, self.due.is_some())
+    }
+
     /// Puts a job under its entity, with its stage as its sender's kind. Hides the crash mark of a task that has not failed.
     pub(crate) fn for_operator(mut self) -> TaskReport {
         self.error.take_if(|error| self.attempts == 0 && decode_mark(Some(error)).is_some());
+        self.error = self.error.map(|error| split_error(&error).0.to_owned());
         let Some((kind, id)) = job_owner(&self.sender_kind) else { return self };
-        let stage = match Stage::of(&self.kind) {
-            Stage::Waiting => "waiting job",
-            Stage::Running => "running job",
-            Stage::Finished => "finished job",
-        };
+        let stage = Stage::of(&self.kind).label();
         TaskReport { kind: kind.to_owned(), id: id.to_owned(), sender_kind: stage.to_owned(), ..self }
     }
 }

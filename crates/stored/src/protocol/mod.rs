@@ -6,6 +6,7 @@ pub(crate) mod absence;
 pub(crate) mod agenda;
 pub(crate) mod columns;
 pub(crate) mod cursor;
+pub(crate) mod decisions;
 pub(crate) mod fingerprint;
 pub(crate) mod jobs;
 pub(crate) mod journal;
@@ -27,6 +28,7 @@ pub(crate) mod times;
 pub(crate) mod tree;
 mod unknown;
 pub(crate) mod wire;
+pub(crate) mod work;
 pub(crate) mod writer;
 
 use std::fmt;

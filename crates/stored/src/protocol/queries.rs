@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::rows::{EventRow, Fence, Id, KeyRow, Shard, StateRow, TaskRow, Time};
 
+/// The most tasks in an answer to [`Query::Walk`], and so the most that a bulk command changes at once.
+pub const WALK: usize = 250;
+
 /// A query about one kind. Its answer is a list of rows.
 #[derive(Clone, Debug, Serialize)]
 pub struct Question {
@@ -105,6 +108,61 @@ queries! {
     FailedTask { delivery_id: String } -> TaskRow;
     /// One row.
     Belongings { id: Id } -> Belongings;
+    /// An entity's job with this delivery id, in any stage. It goes through all of that entity's jobs.
+    Job { sender_kind: String, delivery_id: String } -> TaskRow;
+    /// The groups among the next `size` tasks of the kind `list`, which need not have a host.
+    Counts { list: String, start: Place, size: usize } -> TaskCount;
+    /// Those of the same tasks that have one of these methods and enough failures, and in any case the one whose ordinal is
+    /// `size`. They come in the order of their keys, and end after [`WALK`]. In one request, both queries see the same tasks.
+    Walk { list: String, start: Place, size: usize, methods: Vec<String>, least_attempts: u32 } -> TaskEntry;
+    /// The jobs in this list and these shards whose methods are not `known`.
+    Stranded { list: String, known: Vec<String>, shards: Vec<Shard> } -> Stranded;
+}
+
+/// A task's key within its kind. No key comes before the default.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Place {
+    pub id: String,
+    pub sender_kind: String,
+    pub name: String,
+    pub number: u64,
+}
+
+/// A task in a walk.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct TaskEntry {
+    pub id: String,
+    pub sender_kind: String,
+    pub name: String,
+    pub number: u64,
+    pub delivery_id: String,
+    pub method: String,
+    pub due: Option<Time>,
+    pub attempts: u32,
+    /// Its position among all tasks from the query's start, beginning with 1.
+    pub ordinal: usize,
+}
+
+/// The tasks that agree in the first four fields, with their earliest times.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct TaskCount {
+    pub method: String,
+    /// `alarm`, `message`, or `result` for any row of a job.
+    pub sort: String,
+    /// 1 if they have failed.
+    pub failed: u8,
+    /// 1 if they have a time.
+    pub timed: u8,
+    pub count: u64,
+    pub due: Option<Time>,
+    pub failing_since: Option<Time>,
+}
+
+/// The jobs of a method that their host lacks. The count stops at 100 000.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Stranded {
+    pub method: String,
+    pub jobs: u64,
 }
 
 /// An alarm, a message or a job, without its request.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::jobs::{JobKey, Report, Runner};
 use super::rows::Time;
+use super::work::{Selection, Target};
 
 const TAG: &str = "beamline_stored_v1";
 
@@ -29,8 +30,10 @@ pub(crate) enum Builtin {
     Sent(String, String, u64, i64),
     /// Erases the entity's data, if forced also while messages wait for it. The reply is an [`Erasure`].
     Erase(bool),
-    /// Decides about the task with this delivery id. The reply is whether there is such a task that has failed.
+    /// Decides about the task with this delivery id. The reply is whether that took effect. Only older releases need it.
     Settle(String, Verdict),
+    /// Decides about these tasks, unless they have left the selection. The reply has a `Decision` for each.
+    Decide(Vec<Target>, Verdict, Option<Selection>),
     /// Marks those of these jobs as running that still wait for these times. The reply has an `Assignment` for each.
     StartJobs(Runner, Vec<(JobKey, Time)>),
     /// Says how the start of a job with this number has ended. A repeat changes nothing.
@@ -61,7 +64,7 @@ impl Builtin {
     }
 }
 
-/// What an operator does with an alarm, a message or a job that has failed.
+/// What an operator does with an alarm, a message or a job.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
@@ -69,6 +72,16 @@ pub enum Verdict {
     Retry,
     /// Remove it.
     Discard,
+}
+
+impl Verdict {
+    /// Returns the name of its command.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Verdict::Retry => "retry",
+            Verdict::Discard => "discard",
+        }
+    }
 }
 
 /// How a request to erase an entity has ended.

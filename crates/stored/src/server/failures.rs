@@ -6,10 +6,10 @@ use tracing::{error, warn};
 
 use super::{Obstacle, Session};
 use crate::entity::{AlarmMethod, StoredEntity};
-use crate::protocol::columns::{Content, Stage};
-use crate::protocol::queries::ask;
-use crate::protocol::task::{Failure, Fate, Form, Policy, Task, Work, after_failure, after_verdict};
+use crate::protocol::decisions::{carry_out, judge};
+use crate::protocol::task::{Failure, Fate, Form, Policy, Task, Work, after_failure};
 use crate::protocol::wire::Verdict;
+use crate::protocol::work::{Decision, Selection, Target};
 
 /// Returns the options of a task. They are the defaults unless it runs an `#[alarm]` method as an alarm.
 pub(super) fn options<E: StoredEntity>(task: &Task, form: &Form) -> AlarmMethod {
@@ -53,30 +53,49 @@ fn log(Session { host, id, .. }: &Session, Task { work, method, delivery_id, .. 
     host.telemetry.failed_tasks.increment(1);
 }
 
-/// Retries or discards a task that has failed. Returns whether there is such a task.
-pub(super) async fn settle(session: &mut Session, delivery_id: String, verdict: Verdict) -> Result<bool, Obstacle> {
-    let Some(task) = find_failed(session, delivery_id).await? else { return Ok(false) };
-    warn!(kind = session.host.kind, id = ?session.id, method = task.method, delivery_id = task.delivery_id, ?verdict, "an operator has decided");
-    // Without its record, a job could get no result.
-    if let Work::Unknown { queue, .. } = &task.work
-        && matches!(queue.content(), Content::Job(Stage::Waiting | Stage::Running))
-    {
-        return Ok(false);
+/// Retries or discards tasks, in one commit. Returns a decision for each.
+pub(super) async fn decide(
+    session: &mut Session,
+    targets: &[Target],
+    verdict: Verdict,
+    selection: Option<&Selection>,
+) -> Result<Vec<Decision>, Obstacle> {
+    session.committed().await?;
+    let Session { host, id, .. } = &*session;
+    let mut decisions = Vec::new();
+    let mut steps = Vec::new();
+    for task in host.read_targets(id, targets).await? {
+        let Some(task) = task else {
+            decisions.push(Decision::Gone);
+            continue;
+        };
+        let decision = match judge(&task, verdict, selection) {
+            Decision::Retried if task.job().is_some() && !host.jobs.methods().contains(&task.method) => {
+                Decision::LacksMethod
+            }
+            decision => decision,
+        };
+        decisions.push(decision);
+        if !decision.took_effect() {
+            continue;
+        }
+        // A bulk retry loses nothing, so it is only logged once for each page.
+        if selection.is_none() || decision != Decision::Retried {
+            let Task { method, delivery_id, .. } = &task;
+            warn!(kind = host.kind, ?id, method, delivery_id, ?verdict, "an operator has decided: {decision}");
+        }
+        if decision == Decision::Cancelled {
+            host.jobs.keep_in_reach(&task);
+        }
+        steps.extend(carry_out(task, verdict, host.now(), &mut rand::rng()));
     }
-    session.write_steps(after_verdict(task, verdict, session.host.now(), &mut rand::rng()));
-    Ok(true)
+    session.write_steps(steps);
+    Ok(decisions)
 }
 
-async fn find_failed(session: &Session, delivery_id: String) -> Result<Option<Task>, Obstacle> {
-    let Session { host, id, .. } = session;
+/// Decides about one task for an older host or tool. Returns whether that took effect.
+pub(super) async fn settle(session: &mut Session, delivery_id: String, verdict: Verdict) -> Result<bool, Obstacle> {
     session.committed().await?;
-    for kind in [host.kind, host.jobs.lists.waiting, host.jobs.lists.running] {
-        // An operator's text must not fail the queries of other entities, so this one goes alone.
-        let query = ask::FailedTask { delivery_id: delivery_id.clone() };
-        if let Some(row) = host.store.read(kind, query).await.map_err(Arc::new)?.pop() {
-            let task = row.decode();
-            return Ok((task.owner.id == *id && task.has_failed()).then_some(task));
-        }
-    }
-    Ok(None)
+    let target = session.host.find_target(&session.id, &delivery_id).await.map_err(Arc::new)?;
+    Ok(decide(session, target.as_slice(), verdict, None).await?.pop().is_some_and(Decision::took_effect))
 }

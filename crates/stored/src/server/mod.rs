@@ -269,6 +269,10 @@ impl<E: StoredEntity> StoredServer<E> {
                 let was_news = Box::pin(jobs::end(session, &key, start, report)).await?;
                 session.reply(caller, &was_news);
             }
+            Some(Builtin::Decide(targets, verdict, selection)) => {
+                let decisions = Box::pin(failures::decide(session, &targets, verdict, selection.as_ref())).await?;
+                session.reply(caller, &decisions);
+            }
             Some(Builtin::Settle(delivery_id, verdict)) => {
                 let was_found = Box::pin(failures::settle(session, delivery_id, verdict)).await?;
                 session.reply(caller, &was_found);

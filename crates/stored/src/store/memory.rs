@@ -1,5 +1,7 @@
 //! The store for tests. It scans its tables, so it is only quick while they are small.
 
+mod survey;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -153,13 +155,19 @@ impl Tables {
                     }
                 }
                 TaskStep::Unblock { queue, due } => {
-                    let last = self.tasks.values_mut().rfind(|task| task.queue == queue);
-                    if let Some(last) = last.filter(|task| task.attempts == 0) {
+                    let last = self.tasks.range_mut((queue.clone(), 0)..=(queue, u64::MAX)).next_back();
+                    if let Some((_, last)) = last.filter(|(_, task)| task.attempts == 0) {
                         last.due = Some(due);
                     }
                 }
             }
         }
+    }
+
+    fn tasks_from<'a>(&'a self, kind: &'a str, start: &Place) -> impl Iterator<Item = &'a TaskRow> + use<'a> {
+        let Place { id, sender_kind, name, number } = start.clone();
+        let first = (Queue { kind: kind.to_owned(), id: id.into(), sender_kind, name }, number);
+        self.tasks.range(first..).map(|(_, task)| task).take_while(move |task| task.queue.kind == kind)
     }
 
     fn answer(&mut self, identity: u64, &Question { kind, ref query }: &Question) -> Value {
@@ -259,6 +267,22 @@ impl Tables {
             }
             Query::FailedTask { delivery_id } => {
                 list(tasks().filter(|task| task.error.is_some() && task.delivery_id == *delivery_id), 1)
+            }
+            Query::Job { sender_kind, delivery_id } => {
+                let jobs = self.tasks.values().filter(|task| task.queue.sender_kind == *sender_kind);
+                list(jobs.filter(|job| job.delivery_id == *delivery_id), 1)
+            }
+            Query::Counts { list: kind, start, size } => {
+                json!(survey::counts(self.tasks_from(kind, start).take(*size)))
+            }
+            Query::Walk { list: kind, start, size, methods, least_attempts } => {
+                let is_wanted = |task: &TaskRow| methods.contains(&task.method) && task.attempts >= *least_attempts;
+                let window = (1..=*size).zip(self.tasks_from(kind, start));
+                list(window.filter(|(ordinal, task)| ordinal == size || is_wanted(task)).map(survey::entry), WALK)
+            }
+            Query::Stranded { list: kind, known, shards } => {
+                let jobs = self.tasks_from(kind, &Place::default());
+                json!(survey::by_method(jobs.filter(|job| shards.contains(&job.shard) && !known.contains(&job.method))))
             }
             Query::Belongings { id } => json!([Belongings {
                 events: events.values().any(|row| row.id == *id).into(),

@@ -7,6 +7,7 @@ mod hosts;
 mod http;
 mod job_choices;
 mod job_faults;
+mod operators;
 mod shortcuts;
 mod slow;
 mod valve;

@@ -1,5 +1,6 @@
--- Step 3 of Beamline's stored entities: no request takes a rebuilt table for an empty or older one, and the outbox repairs its
--- numbering. It adds and changes no table, and holds up no host. The functions that it corrects keep their rights and settings.
+-- Step 3 of Beamline's stored entities: no request takes a rebuilt table for an empty or older one, the outbox repairs its
+-- numbering, and operators can count and walk through work. It adds and changes no table, and holds up no host.
+-- The functions that it corrects keep their rights and settings.
 DO $step$
 DECLARE
     store record;
@@ -30,7 +31,7 @@ END IF;
 -- The functions belong next to the tables.
 PERFORM set_config('search_path', store.schema::regnamespace::text, true);
 
-IF store.number >= 3 AND to_regproc('beamline_checked_v3') IS NOT NULL THEN
+IF store.number >= 3 AND to_regproc('beamline_checked_v3') IS NOT NULL AND to_regproc('beamline_walk_v3') IS NOT NULL THEN
     PERFORM set_config('search_path', caller_path, true);
     RETURN;
 END IF;
@@ -160,6 +161,100 @@ FOR routine IN SELECT oid, prosrc FROM pg_proc WHERE oid = to_regproc('beamline_
     ALTER FUNCTION beamline_send_v1
         SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off;
 END LOOP;
+
+-- The queries for operators ------------------------------------------------------------------------------------------------
+--
+-- They use the indexes that exist, so they cost healthy work nothing. Being STABLE, those of one request see the same rows.
+
+IF to_regproc('beamline_walk_v3') IS NULL THEN
+    -- The order selects the index by sender.
+    CREATE OR REPLACE FUNCTION beamline_job_v3(the_sender_kind text, the_delivery_id text)
+    RETURNS json LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN (
+        SELECT json_agg(answer) FROM (
+            SELECT * FROM beamline_tasks_v1 WHERE sender_kind = the_sender_kind AND number > 0 AND delivery_id = the_delivery_id
+            ORDER BY name LIMIT 1
+        ) answer
+    ); END $$;
+
+    -- Counts a page of a kind's tasks. An error ends with the time of its task's first failure.
+    CREATE OR REPLACE FUNCTION beamline_counts_v3(the_list text, the_start json, the_size integer)
+    RETURNS json LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN (
+        SELECT json_agg(answer) FROM (
+            SELECT method, CASE WHEN sender_kind = '' THEN 'alarm' WHEN sender_kind LIKE 'job %' THEN 'result' ELSE 'message' END AS sort,
+                (attempts > 0)::integer AS failed, (due IS NOT NULL)::integer AS timed, count(*), min(due) AS due,
+                min(substr(ending, 17, 13)::bigint) FILTER (WHERE ending ~ '^ [[]failing since [0-9]{13}]') AS failing_since
+            FROM (
+                SELECT method, sender_kind, attempts, due, right(error, 30) AS ending FROM beamline_tasks_v1
+                WHERE kind = the_list AND (id, sender_kind, name, number)
+                    >= (the_start ->> 'id', the_start ->> 'sender_kind', the_start ->> 'name', (the_start ->> 'number')::bigint)
+                ORDER BY id, sender_kind, name, number LIMIT the_size
+            ) page GROUP BY 1, 2, 3, 4
+        ) answer
+    ); END $$;
+
+    -- The first wanted tasks of such a page, and the last task of a full one, after which the walk goes on.
+    CREATE FUNCTION beamline_walk_v3(the_list text, the_start json, the_size integer, the_methods text[], the_least_attempts integer)
+    RETURNS json LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN (
+        SELECT json_agg(answer) FROM (
+            SELECT * FROM (
+                SELECT *, row_number() OVER (ROWS UNBOUNDED PRECEDING) AS ordinal FROM (
+                    SELECT id, sender_kind, name, number, delivery_id, method, due, attempts FROM beamline_tasks_v1
+                    WHERE kind = the_list AND (id, sender_kind, name, number)
+                        >= (the_start ->> 'id', the_start ->> 'sender_kind', the_start ->> 'name', (the_start ->> 'number')::bigint)
+                    ORDER BY id, sender_kind, name, number LIMIT the_size
+                ) page
+            ) numbered WHERE ordinal = the_size OR method = ANY (the_methods) AND attempts >= the_least_attempts LIMIT 250
+        ) answer
+    ); END $$;
+
+    -- The jobs whose method a host lacks. A waiting job's id is its method, so the recursion jumps past those of the known ones.
+    CREATE OR REPLACE FUNCTION beamline_stranded_v3(the_list text, the_known text[], the_shards integer[])
+    RETURNS json LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN (
+        WITH RECURSIVE ids (id) AS (
+            (SELECT id FROM beamline_tasks_v1 WHERE kind = the_list ORDER BY id LIMIT 1)
+            UNION ALL
+            SELECT (SELECT id FROM beamline_tasks_v1 WHERE kind = the_list AND id > ids.id ORDER BY id LIMIT 1)
+            FROM ids WHERE id IS NOT NULL
+        )
+        SELECT json_agg(answer) FROM (
+            SELECT method, count(*) AS jobs FROM ids, LATERAL (
+                SELECT method, shard FROM beamline_tasks_v1 WHERE (kind, id) = (the_list, ids.id) LIMIT 100000
+            ) job
+            WHERE ids.id <> ALL (the_known) AND shard = ANY (the_shards) AND method <> ALL (the_known) GROUP BY method
+        ) answer
+    ); END $$;
+
+    -- They get the settings that step 2 explains, and the owner and the rights of the function that lists parked work.
+    FOR routine IN
+        SELECT added.oid::regprocedure AS name, added.proowner AS creator, model.proowner AS owner,
+            coalesce(added.proacl, acldefault('f', added.proowner)) AS defaults,
+            coalesce(model.proacl, acldefault('f', model.proowner)) AS rights
+        FROM pg_proc added JOIN pg_proc model ON model.oid = to_regproc('beamline_parked_v2')
+        WHERE added.pronamespace = store.schema
+            AND added.proname IN ('beamline_job_v3', 'beamline_counts_v3', 'beamline_walk_v3', 'beamline_stranded_v3')
+    LOOP
+        EXECUTE format('ALTER FUNCTION %s SET plan_cache_mode = force_generic_plan SET enable_seqscan = off '
+            || 'SET enable_bitmapscan = off SET enable_sort = off SET jit = off', routine.name);
+        FOR grantee_name IN
+            SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
+            FROM aclexplode(routine.defaults) WHERE grantee <> routine.creator
+        LOOP
+            EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s', routine.name, grantee_name);
+        END LOOP;
+        BEGIN
+            EXECUTE format('ALTER FUNCTION %s OWNER TO %s', routine.name, routine.owner::regrole);
+        EXCEPTION WHEN insufficient_privilege THEN
+            -- That owner cannot create anything in this schema, so it only gets the right below.
+        END;
+        FOR grantee_name IN
+            SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
+                || CASE WHEN is_grantable THEN ' WITH GRANT OPTION' ELSE '' END
+            FROM aclexplode(routine.rights)
+        LOOP
+            EXECUTE format('GRANT EXECUTE ON FUNCTION %s TO %s', routine.name, grantee_name);
+        END LOOP;
+    END LOOP;
+END IF;
 
 IF store.number < 3 THEN
     -- An operator may have added to the comment.

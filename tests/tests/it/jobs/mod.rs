@@ -1,6 +1,7 @@
 //! Jobs, repeating alarms, and messages from an application's transactions.
 
 mod agent;
+mod bulk;
 mod hosts;
 mod outbox;
 mod rules;

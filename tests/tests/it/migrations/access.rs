@@ -76,6 +76,9 @@ fn assert_kept(before: &BTreeSet<String>, after: &BTreeSet<String>) {
             "beamline_outbox_numbers_v1" => {
                 vec!["owner app", "right app=rwU/app", "right backup=r*/app", "right guest=rw/app"]
             }
+            "beamline_job_v3" | "beamline_counts_v3" | "beamline_walk_v3" | "beamline_stranded_v3" => {
+                access(after, "beamline_parked_v2")
+            }
             _ => access(before, predecessor(name)),
         };
         assert_eq!(access(after, name), expected, "{name}");

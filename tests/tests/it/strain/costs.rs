@@ -44,6 +44,9 @@ fn calls() -> Vec<String> {
             "due_jobs_v2('k jobs', 'm', '{1}', '{}', 1000000, 9000000)",
             "due_jobs_v2('k jobs', 'm', '{2}', '{}', 1000000, 9000000)",
             "due_jobs_v2('k jobs', 'other', '{1}', '{}', 0, 9000000)",
+            r#"walk_v3('k', '{"id": "r", "sender_kind": "k", "name": "s", "number": 1000000}', 10000, '{m}', 0)"#,
+            r#"counts_v3('k', '{"id": "r", "sender_kind": "k", "name": "s", "number": 1000000}', 1000)"#,
+            "stranded_v3('k jobs', '{m}', '{1}')",
             "expire_v2(1000000, 1000100)",
         ]
         .map(|call| format!("beamline_{call}")),

@@ -56,7 +56,7 @@ Pages:
   /n/NODE/memory               Memory by category, and allocators
   /n/NODE/distribution         Traffic and queue size for each peer
   /n/NODE/functions?module=M   Modules and their exported functions
-  /n/NODE/stored/KIND          Failing and parked work
+  /n/NODE/stored/KIND          Alarms, messages and jobs
 
   NODE can omit the host if the name is unique. Process lists take the
   parameters sort, dir, limit and q, which searches pids, names and functions.

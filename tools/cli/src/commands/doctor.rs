@@ -100,6 +100,7 @@ Entities:
   BL703  The database rejected an entity's change, or could not finish it,
          within the last minute.
   BL704  Messages wait for a kind that no connected node hosts.
+  BL706  Jobs cannot run, because their method or their kind is gone.
 
   Only BL701 is an error. The `beamline stored` commands print the problems of
   their kind to stderr before they run.";

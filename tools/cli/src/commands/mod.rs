@@ -113,7 +113,7 @@ pub(crate) enum Command {
     Ping(TargetArguments),
     /// List the cluster's services, with each replica's load and errors, and its entities
     Services(services::ServicesArguments),
-    /// Inspect stored entities, and retry or discard their parked alarms and messages
+    /// Inspect stored entities, and retry or discard their alarms, messages and jobs
     #[command(subcommand)]
     Stored(stored::StoredCommand),
     /// Write typed Rust or Elixir calls for a module on a node

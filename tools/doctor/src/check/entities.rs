@@ -58,6 +58,12 @@ fn finding(target: &NodeName, concern: &Concern) -> Finding {
         Concern::Rejection { kind, .. } => {
             ("BL703", format!("see which alarms and messages fail: beamline stored parked {target} {kind}"))
         }
+        Concern::Stranded { kind, .. } => {
+            ("BL706", format!("deploy the method, or discard its jobs; see: beamline stored work {target} {kind}"))
+        }
+        Concern::UnhostedJobs { kind, .. } => {
+            ("BL706", format!("start a node that hosts {kind}; see its jobs: beamline stored work {target} {kind}"))
+        }
         Concern::Unhosted { kind, .. } => {
             ("BL704", format!("start a node that hosts {kind}, and connect it to {target}"))
         }

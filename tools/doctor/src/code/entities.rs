@@ -45,4 +45,13 @@ pub(super) const CODES: &[Code] = &[
         "The doctor asked the node which entities it hosts, and got no usable reply.",
         "Run the doctor again, with a longer `--timeout` if the node is busy.",
     ),
+    warning(
+        "BL706",
+        Entities,
+        "jobs cannot run, because their method or their kind is gone",
+        "A job runs on its entity's host. That host's release lacks the job's method, as after a rollback or a \
+         renaming without an alias, or no node hosts the kind. The jobs stay in the store.",
+        "Deploy a release that has the method or an alias for it. To cancel the jobs instead, run `beamline stored \
+         discard` with `--method` and `--state waiting,running,failing`, which needs a host of the kind.",
+    ),
 ];

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use beamline_node::Node;
+use beamline_observe::bulk::BulkRuns;
 use beamline_observe::recording::Recording;
 use maud::{Markup, html};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -50,6 +51,7 @@ struct SiteState {
     sampler: Sampler,
     recording: Option<Arc<Recording>>,
     last_known: LastKnownPages,
+    bulk_runs: BulkRuns,
     permissions: Permissions,
     access: Access,
     live_pages: Arc<Semaphore>,
@@ -70,6 +72,7 @@ impl Site {
                 sampler,
                 recording,
                 last_known,
+                bulk_runs: BulkRuns::default(),
                 permissions,
                 access,
                 live_pages,
@@ -127,6 +130,11 @@ impl Site {
     /// Returns the recording, if the site replays one.
     pub(crate) fn recording(&self) -> Option<&Arc<Recording>> {
         self.inner.recording.as_ref()
+    }
+
+    /// Returns the bulk retries and discards that visitors have started.
+    pub(crate) fn bulk_runs(&self) -> &BulkRuns {
+        &self.inner.bulk_runs
     }
 
     pub(super) fn last_known(&self) -> &LastKnownPages {

@@ -91,6 +91,11 @@ impl Jobs {
         self.lanes.len()
     }
 
+    /// Returns the names and aliases of the jobs that this host can run.
+    pub(crate) fn methods(&self) -> Vec<String> {
+        self.lanes.iter().map(|lane| lane.method.to_owned()).collect()
+    }
+
     fn lane(&self, method: &str) -> Option<&Arc<Lane>> {
         self.lanes.iter().find(|lane| lane.method == method)
     }

@@ -113,7 +113,8 @@ pub(crate) fn after_failure(
     };
     let error = error_text(error);
     let attempts = earlier.saturating_add(1);
-    let failures = Failures { count: attempts, last_error: Some(error.clone()) };
+    let since = task.progress.failures().and_then(|failures| failures.since).or(Some(now));
+    let failures = Failures { count: attempts, last_error: Some(error.clone()), since };
     if let Some(time) = retry {
         failed.progress = Progress::Retrying(failures, time);
         return (Fate::Retried { error, attempts }, keep(task, failed, now));

@@ -82,6 +82,8 @@ pub(crate) struct Failures {
     pub(crate) count: u32,
     /// It is lost when the task gets a crash mark.
     pub(crate) last_error: Option<String>,
+    /// The time of the first failure. It is lost with the error, and when the task fails on an older host.
+    pub(crate) since: Option<Time>,
 }
 
 pub(crate) fn new_delivery_id(random: &mut impl Rng) -> String {

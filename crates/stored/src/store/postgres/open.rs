@@ -25,7 +25,7 @@ const INSPECT: &str = r"SELECT json_build_object(
         WHEN to_regproc('beamline_commit_v2') IS NULL THEN 1
         ELSE least(
             coalesce(substring(obj_description(to_regclass('beamline_store_v1'), 'pg_class') FROM '^Beamline schema ([0-9]+)')::integer, 1),
-            CASE WHEN to_regproc('beamline_checked_v3') IS NULL THEN 2 END)
+            CASE WHEN to_regproc('beamline_checked_v3') IS NULL OR to_regproc('beamline_walk_v3') IS NULL THEN 2 END)
     END
 )::text FROM server";
 

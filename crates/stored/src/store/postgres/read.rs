@@ -21,7 +21,7 @@ type Signature = (&'static str, &'static [(&'static str, &'static str)]);
 type Group = Vec<Option<Vec<Value>>>;
 
 /// This function takes the whole list of questions.
-const NEXT_TASKS: Signature = ("next_tasks", &[]);
+const NEXT_TASKS: Signature = ("next_tasks_v2", &[]);
 
 fn signature(query: &Query) -> Signature {
     const KIND: (&str, &str) = ("kind", "text");
@@ -30,28 +30,34 @@ fn signature(query: &Query) -> Signature {
     const SINCE: (&str, &str) = ("since", "bigint");
     const UNTIL: (&str, &str) = ("until", "bigint");
     const SIZE: (&str, &str) = ("size", "integer");
+    const LIST: (&str, &str) = ("list", "text");
+    const START: (&str, &str) = ("start", "json");
     match query {
-        Query::Identity {} => ("identity", &[]),
-        Query::Fences {} => ("fences", &[KIND]),
-        Query::State { .. } => ("state", &[KIND, ID]),
-        Query::Key { .. } => ("key", &[KIND, ID, ("key", "text"), ("now", "bigint")]),
-        Query::Keys { .. } => ("keys", &[KIND, ID]),
-        Query::UsedKeys { .. } => ("used_keys", &[KIND, ID, ("keys", "text[]")]),
-        Query::Events { .. } => ("events", &[KIND, ID, ("after", "bigint")]),
-        Query::DueQueues { .. } => ("due_queues", &[KIND, ID, SINCE, UNTIL, SIZE]),
+        Query::Identity {} => ("identity_v2", &[]),
+        Query::Fences {} => ("fences_v2", &[KIND]),
+        Query::State { .. } => ("state_v2", &[KIND, ID]),
+        Query::Key { .. } => ("key_v2", &[KIND, ID, ("key", "text"), ("now", "bigint")]),
+        Query::Keys { .. } => ("keys_v2", &[KIND, ID]),
+        Query::UsedKeys { .. } => ("used_keys_v2", &[KIND, ID, ("keys", "text[]")]),
+        Query::Events { .. } => ("events_v2", &[KIND, ID, ("after", "bigint")]),
+        Query::DueQueues { .. } => ("due_queues_v2", &[KIND, ID, SINCE, UNTIL, SIZE]),
         Query::NextTasks { .. } => NEXT_TASKS,
-        Query::NextAlarms { .. } => ("next_alarms", &[KIND, ID, SINCE]),
-        Query::DueEntities { .. } => ("due_entities", &[KIND, SHARDS, ("skipped", "text[]"), SINCE, UNTIL]),
-        Query::Backlog { .. } => ("backlog", &[KIND, SHARDS, SINCE, UNTIL]),
-        Query::Unhosted { .. } => ("unhosted", &[("hosted", "text[]")]),
-        Query::Ids { .. } => ("ids", &[KIND, ("first", "text")]),
-        Query::Tasks { .. } => ("tasks", &[KIND, ID]),
-        Query::Parked {} => ("parked", &[KIND]),
-        Query::FailedTask { .. } => ("failed_task", &[KIND, ("delivery_id", "text")]),
-        Query::NamedJobs { .. } => ("named_jobs", &[("sender_kind", "text"), ("names", "text[]")]),
-        Query::Jobs { .. } => ("jobs", &[("sender_kind", "text")]),
-        Query::DueJobs { .. } => ("due_jobs", &[KIND, ID, SHARDS, ("skipped", "text[]"), SINCE, UNTIL]),
-        Query::Belongings { .. } => ("belongings", &[KIND, ID]),
+        Query::NextAlarms { .. } => ("next_alarms_v2", &[KIND, ID, SINCE]),
+        Query::DueEntities { .. } => ("due_entities_v2", &[KIND, SHARDS, ("skipped", "text[]"), SINCE, UNTIL]),
+        Query::Backlog { .. } => ("backlog_v2", &[KIND, SHARDS, SINCE, UNTIL]),
+        Query::Unhosted { .. } => ("unhosted_v2", &[("hosted", "text[]")]),
+        Query::Ids { .. } => ("ids_v2", &[KIND, ("first", "text")]),
+        Query::Tasks { .. } => ("tasks_v2", &[KIND, ID]),
+        Query::Parked {} => ("parked_v2", &[KIND]),
+        Query::FailedTask { .. } => ("failed_task_v2", &[KIND, ("delivery_id", "text")]),
+        Query::NamedJobs { .. } => ("named_jobs_v2", &[("sender_kind", "text"), ("names", "text[]")]),
+        Query::Jobs { .. } => ("jobs_v2", &[("sender_kind", "text")]),
+        Query::DueJobs { .. } => ("due_jobs_v2", &[KIND, ID, SHARDS, ("skipped", "text[]"), SINCE, UNTIL]),
+        Query::Belongings { .. } => ("belongings_v2", &[KIND, ID]),
+        Query::Job { .. } => ("job_v3", &[("sender_kind", "text"), ("delivery_id", "text")]),
+        Query::Counts { .. } => ("counts_v3", &[LIST, START, SIZE]),
+        Query::Walk { .. } => ("walk_v3", &[LIST, START, SIZE, ("methods", "text[]"), ("least_attempts", "integer")]),
+        Query::Stranded { .. } => ("stranded_v3", &[LIST, ("known", "text[]"), SHARDS]),
     }
 }
 
@@ -59,7 +65,7 @@ fn signature(query: &Query) -> Signature {
 /// `ARRAY(SELECT beamline_keys_v2(the_kind => kind, the_id => id) FROM json_to_recordset($1::json) AS question (kind text, id text))`.
 fn call((name, arguments): Signature, parameter: usize) -> String {
     if (name, arguments) == NEXT_TASKS {
-        return format!("beamline_{name}_v2(questions => ${parameter}::json)");
+        return format!("beamline_{name}(questions => ${parameter}::json)");
     }
     let named =
         Vec::from_iter(arguments.iter().map(|(argument, _)| format!("the_{argument} => {argument}"))).join(", ");
@@ -68,9 +74,7 @@ fn call((name, arguments): Signature, parameter: usize) -> String {
         // A record needs a column.
         columns.push_str("kind text");
     }
-    format!(
-        "ARRAY(SELECT beamline_{name}_v2({named}) FROM json_to_recordset(${parameter}::json) AS question ({columns}))"
-    )
+    format!("ARRAY(SELECT beamline_{name}({named}) FROM json_to_recordset(${parameter}::json) AS question ({columns}))")
 }
 
 pub(super) async fn read(

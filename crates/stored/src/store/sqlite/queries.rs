@@ -120,6 +120,44 @@ pub(super) fn sql(query: &Query) -> &'static str {
             "SELECT * FROM beamline_tasks_v1 WHERE kind = :kind AND error NOT NULL AND delivery_id = :delivery_id
             ORDER BY due LIMIT 1"
         }
+        Query::Job { .. } => {
+            "SELECT * FROM beamline_tasks_v1 WHERE sender_kind = :sender_kind AND number > 0 AND delivery_id = :delivery_id LIMIT 1"
+        }
+        Query::Counts { .. } => {
+            "SELECT method, CASE WHEN sender_kind = '' THEN 'alarm' WHEN sender_kind GLOB 'job *' THEN 'result' ELSE 'message' END AS sort,
+                attempts > 0 AS failed, due NOT NULL AS timed, count(*) AS count, min(due) AS due,
+                min(CAST(substr(ending, 17, 13) AS integer)) FILTER (
+                    WHERE ending GLOB ' [[]failing since ?????????????]' AND substr(ending, 17, 13) NOT GLOB '*[^0-9]*'
+                ) AS failing_since
+            FROM (
+                SELECT method, sender_kind, attempts, due, substr(error, -30) AS ending FROM beamline_tasks_v1
+                WHERE kind = :list AND (id, sender_kind, name, number)
+                    >= (:start ->> 'id', :start ->> 'sender_kind', :start ->> 'name', :start ->> 'number')
+                ORDER BY id, sender_kind, name, number LIMIT :size
+            ) GROUP BY 1, 2, 3, 4"
+        }
+        // The rows keep the order of the primary key. Sorting them again would read all of them before the last limit applies.
+        Query::Walk { .. } => {
+            "SELECT * FROM (
+                SELECT *, row_number() OVER () AS ordinal FROM (
+                    SELECT id, sender_kind, name, number, delivery_id, method, due, attempts FROM beamline_tasks_v1
+                    WHERE kind = :list AND (id, sender_kind, name, number)
+                        >= (:start ->> 'id', :start ->> 'sender_kind', :start ->> 'name', :start ->> 'number')
+                    ORDER BY id, sender_kind, name, number LIMIT :size
+                )
+            ) WHERE ordinal = :size OR method IN (SELECT value FROM json_each(:methods)) AND attempts >= :least_attempts LIMIT 250"
+        }
+        // A waiting job's id is its method, so the recursion jumps past the jobs of the known ones.
+        Query::Stranded { .. } => {
+            "WITH RECURSIVE ids (id) AS (
+                SELECT min(id) FROM beamline_tasks_v1 WHERE kind = :list
+                UNION ALL SELECT (SELECT min(id) FROM beamline_tasks_v1 WHERE kind = :list AND id > ids.id) FROM ids WHERE id NOT NULL
+            ) SELECT method, count(*) AS jobs FROM (
+                SELECT method, shard FROM beamline_tasks_v1
+                WHERE kind = :list AND id IN (SELECT id FROM ids EXCEPT SELECT value FROM json_each(:known)) LIMIT 100000
+            ) WHERE shard IN (SELECT value FROM json_each(:shards)) AND method NOT IN (SELECT value FROM json_each(:known))
+            GROUP BY method"
+        }
         Query::Belongings { .. } => {
             "SELECT EXISTS (SELECT 1 FROM beamline_events_v1 WHERE (kind, id) = (:kind, :id)) AS events,
                 EXISTS (SELECT 1 FROM beamline_keys_v1 WHERE (kind, id) = (:kind, :id)) AS keys,

@@ -206,7 +206,13 @@ impl History {
 
     fn task(&mut self, queue: Queue, owner: &str) -> TaskRow {
         let number = self.number();
-        let (attempts, error) = self.pick([(0, None), (0, None), (0, Some("a crash mark")), (2, Some("e"))]);
+        let failure = if number.is_multiple_of(3) {
+            "e [failing since 123456789012x]".to_owned()
+        } else {
+            format!("é [failing since {number:013}]")
+        };
+        let (attempts, error) =
+            self.pick([(0, None), (0, None), (0, Some("a crash mark")), (2, Some(failure.as_str()))]);
         let row = json!({
             "kind": queue.kind, "id": queue.id, "sender_kind": queue.sender_kind, "name": queue.name,
             "number": if queue.is_alarm() { 0 } else { number }, "shard": shard_of(owner), "delivery_id": number.to_string(),

@@ -37,6 +37,28 @@ pub(super) fn generate(history: &mut History, step: usize, tasks: &[TaskRow]) ->
     }
     queues.shuffle(&mut history.random);
 
+    let (walked, start) = match sample.filter(|_| !is_wide).cloned() {
+        Some(TaskRow { queue: Queue { kind, id, sender_kind, name }, number, .. }) => {
+            (kind, Place { id: id.to_string(), sender_kind, name, number: number + step as u64 % 2 })
+        }
+        None => (kind.to_owned(), Place::default()),
+    };
+    let window = if is_wide { LIST } else { 3 };
+    let methods = if is_wide { NAMES.map(str::to_owned).into() } else { names.clone() };
+    let job = tasks.iter().rfind(|task| task.queue.sender_kind == sender_kind);
+    let for_operators = [
+        Query::Counts { list: walked.clone(), start: start.clone(), size: window },
+        Query::Walk { list: walked, start, size: window, methods, least_attempts: (step % 4 == 2).into() },
+        Query::Stranded {
+            list: list.to_owned(),
+            known: names.iter().filter(|name| !name.is_empty()).cloned().collect(),
+            shards: shards.clone(),
+        },
+        Query::Job {
+            sender_kind: sender_kind.clone(),
+            delivery_id: job.or(sample).map(|task| task.delivery_id.clone()).unwrap_or_default(),
+        },
+    ];
     let about_entities = [
         Query::Identity {},
         Query::Fences {},
@@ -63,6 +85,7 @@ pub(super) fn generate(history: &mut History, step: usize, tasks: &[TaskRow]) ->
         [Query::DueJobs { id: method.into(), shards, skipped: vec![sender_kind], since, until }, Query::Parked {}];
     let mut questions = Vec::from(about_entities.map(|query| Question { kind, query }));
     questions.extend(about_jobs.map(|query| Question { kind: list, query }));
+    questions.extend(for_operators.map(|query| Question { kind: "", query }));
     questions.shuffle(&mut history.random);
     questions
 }
@@ -176,7 +199,12 @@ pub(super) async fn compare(memory: &Memory, question: &Question, answers: [Valu
         Query::Parked {} => {
             typed::<TaskReport>(answers, place).ordered_by(|row| row.due.map(Reverse)).same_set().has(LIST)
         }
-        Query::NamedJobs { .. } | Query::FailedTask { .. } => typed::<TaskRow>(answers, place).same_set().has(1),
+        Query::Counts { .. } => typed::<TaskCount>(answers, place).same_set().sum(|row| row.count as usize) == LIST,
+        Query::Walk { .. } => typed::<TaskEntry>(answers, place).same_list().has(WALK),
+        Query::Stranded { .. } => typed::<Stranded>(answers, place).same_set().has(1),
+        Query::Job { .. } | Query::NamedJobs { .. } | Query::FailedTask { .. } => {
+            typed::<TaskRow>(answers, place).same_set().has(1)
+        }
         Query::Jobs { .. } => {
             typed::<TaskReport>(answers, place).same_list().ordered_by(|row| row.name.clone()).has(LIST)
         }

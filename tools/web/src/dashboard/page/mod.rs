@@ -1,6 +1,7 @@
 //! The dashboard's pages. Each module defines a page's parameters, loads its data and renders it.
 
 mod applications;
+mod bulk_work;
 mod charts;
 mod checks;
 mod cluster;
@@ -78,5 +79,6 @@ pub(crate) fn routes(site: &Site, router: Router<Site>) -> Router<Site> {
     let router = route::<functions::Functions>(router);
     let router = router.route(snapshot::FILE, get(snapshot::file));
     let router = failed_work::actions(site, route::<failed_work::FailedWork>(router));
+    let router = bulk_work::routes(site, router);
     process::actions(site, router)
 }

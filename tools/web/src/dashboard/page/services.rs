@@ -214,7 +214,7 @@ fn entities(site: &Site, hosts: &[HostStatus], params: &Params, view: &View) -> 
             }
             @if let Some(host) = view.stored.iter().find(|host| host.kind == *kind) {
                 (storage(site, kind, &view.stored))
-                p { a href=(site.path(&failed_work::path(&host.node, kind))) { "Failing and parked work" } }
+                p { a href=(site.path(&failed_work::path(&host.node, kind))) { "Alarms, messages and jobs" } }
             }
         }
     }

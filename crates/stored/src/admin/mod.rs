@@ -1,6 +1,10 @@
 //! The functions through which the tools see a node's stored kinds. They never show the arguments of an alarm, a message or a job.
 
-use std::collections::BTreeMap;
+mod operator;
+mod survey;
+mod verdicts;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,6 +15,7 @@ use beamline_service::internal::empty_if_missing;
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
+pub use self::operator::{Operator, Tally, WorkSummary};
 use crate::client::{EraseErrorKind, EraseRequest};
 use crate::host::jobs::{Liveness, MODULE};
 use crate::host::{Host, Status};
@@ -19,6 +24,7 @@ use crate::protocol::columns::job_sender;
 use crate::protocol::queries::{Ask, TaskReport, ask};
 use crate::protocol::rows::{Id, LIST, StateRow};
 use crate::protocol::wire::{Builtin, Erasure, Verdict};
+use crate::protocol::work::{Bookmark, BulkStep, Decision, Selection, WorkGroup};
 use crate::store::Roles;
 
 #[derive(Default)]
@@ -54,12 +60,21 @@ pub(crate) fn register(host: &Arc<Host>) {
     lock(&hosts.0).insert(host.kind, Arc::clone(host));
     let hosts = Arc::downgrade(&hosts);
     let all = move || hosts.upgrade().map(|hosts| lock(&hosts.0).clone()).unwrap_or_default();
-    let [for_ids, for_show, for_parked, for_settle, for_erase, for_liveness, for_stop] = [(); 7].map(|()| {
+    let [for_ids, for_show, for_decide, for_page, for_settle, for_erase, for_liveness, for_stop] = [(); 8].map(|()| {
         let all = all.clone();
         move |kind: String| {
             all()
                 .remove(kind.as_str())
                 .ok_or_else(|| Raise::runtime_error(format!("this node hosts no stored kind {kind:?}")))
+        }
+    });
+    // Any host can read the work of a kind that is gone.
+    let [for_parked, for_count] = [(); 2].map(|()| {
+        let all = all.clone();
+        move |kind: &str| {
+            let mut hosts = all();
+            let host = hosts.remove(kind).or_else(|| hosts.into_values().next());
+            host.ok_or_else(|| Raise::runtime_error("this node hosts no stored kind"))
         }
     });
     let for_roles = all.clone();
@@ -70,7 +85,10 @@ pub(crate) fn register(host: &Arc<Host>) {
         .function("roles", move || roles(for_roles().into_values().next()))
         .function("ids", move |kind, after| ids(for_ids(kind), after))
         .function("show", move |kind, id, with_state| show(for_show(kind), id, with_state))
-        .function("parked", move |kind| parked(for_parked(kind)))
+        .function("parked", move |kind: String| parked(for_parked(&kind), kind))
+        .function("count_page", move |kind: String, from| count_page(for_count(&kind), kind, from))
+        .function("decide", move |kind, id, text, verdict| decide(for_decide(kind), id, text, verdict))
+        .function("decide_page", move |kind, order, from, limit| decide_page(for_page(kind), order, from, limit))
         .function("settle", move |kind, id, delivery_id, verdict| settle(for_settle(kind), id, delivery_id, verdict))
         .function("job_liveness", move |kind, incarnation, id| job_liveness(for_liveness(kind), incarnation, id))
         .function("stop_job", move |kind, id| stop_job(for_stop(kind), id))
@@ -115,14 +133,37 @@ async fn show(host: Found, id: Id, with_state: bool) -> Result<EntityReport, Rai
     })
 }
 
-async fn parked(host: Found) -> Result<Vec<TaskReport>, Raise> {
+async fn parked(host: Found, kind: String) -> Result<Vec<TaskReport>, Raise> {
     let host = host?;
     let mut tasks = Vec::new();
-    for kind in [host.kind, host.jobs.lists.waiting, host.jobs.lists.running] {
-        tasks.extend(read_tasks(&host, kind, ask::Parked {}).await?);
+    if host.kind == kind {
+        for kind in [host.kind, host.jobs.lists.waiting, host.jobs.lists.running] {
+            tasks.extend(read_tasks(&host, kind, ask::Parked {}).await?);
+        }
     }
+    let stranded = survey::stranded_jobs(&host, &kind).await.map_err(Raise::from_error)?;
+    let ids = BTreeSet::from_iter(stranded.iter().map(|job| &job.delivery_id));
+    tasks.retain(|task| !ids.contains(&task.delivery_id));
+    tasks.extend(stranded);
     tasks.truncate(LIST);
     Ok(tasks)
+}
+
+async fn count_page(host: Found, kind: String, from: Bookmark) -> Result<(Vec<WorkGroup>, Option<Bookmark>), Raise> {
+    survey::count(&*host?, &kind, from).await.map_err(Raise::from_error)
+}
+
+async fn decide(host: Found, id: Id, text: String, verdict: Verdict) -> Result<Decision, Raise> {
+    verdicts::decide_one(&*host?, id, &text, verdict).await
+}
+
+async fn decide_page(
+    host: Found,
+    order: (Selection, Verdict),
+    from: Bookmark,
+    limit: usize,
+) -> Result<BulkStep, Raise> {
+    verdicts::decide_page(&*host?, order, from, limit).await
 }
 
 async fn read_tasks(

@@ -1,22 +1,19 @@
-//! `beamline stored`: shows and erases stored entities, and decides about their failed alarms, messages and jobs, through any host of their kind.
+//! `beamline stored`: shows and erases stored entities, and decides about their alarms, messages and jobs, through any host of their kind.
+
+mod kind;
+mod work;
 
 use std::time::{Duration, SystemTime};
 
-use beamline_entities::internal::hosts_on;
-use beamline_node::{Node, NodeName};
-use beamline_stored::internal::{
-    Concern, EntityReport, Erasure, LIST, MODULE, POSTGRES_STEPS, SQLITE_STEPS, TaskReport, Time, Verdict, statuses_on,
-};
+use beamline_stored::internal::{EntityReport, Erasure, LIST, POSTGRES_STEPS, SQLITE_STEPS, TaskReport, Time, Verdict};
 use beamline_term::escape_controls;
-use clap::{Args, Subcommand, ValueEnum};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use clap::{Subcommand, ValueEnum};
 
-use crate::connection::ConnectArguments;
+use self::kind::{KindArguments, Needs};
+use self::work::TaskArguments;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::guest::with_guest;
-use crate::output::{describe_concern, print, print_json, print_table};
+use crate::output::{print, print_json, print_table};
 
 /// The end of the year 9999, which is the last time that can be printed.
 const LAST_TIME: i64 = 253_402_300_799_000;
@@ -41,11 +38,19 @@ pub(super) enum StoredCommand {
         #[arg(long)]
         state: bool,
     },
-    /// List the alarms and messages that are parked, and then those and the jobs that are being retried
+    /// Count the waiting, running, failing and parked work of each method
+    ///
+    /// OLDEST is the time since the work became due, started, or first failed. It is `-` if none is due yet, or if it has
+    /// failed on an older release. If no node hosts the kind, NODE can be any host of the same database.
+    Work(KindArguments),
+    /// List up to 1000 alarms, messages and jobs that are parked or being retried, or whose job method NODE lacks
     Parked(KindArguments),
-    /// Run an alarm, a message or a job that has failed again now
+    /// Run failing or parked work again now, with all of its attempts
     Retry(TaskArguments),
-    /// Remove an alarm or a message that has failed. Its sender is not notified. A job is cancelled instead
+    /// Cancel jobs, or remove alarms and messages that have failed
+    ///
+    /// A message's sender is not notified. A repeating alarm only skips this run. A job stops, and its entity gets the result
+    /// Cancelled. That also replaces a finished job's result if its handler fails; discard it again to deliver nothing.
     Discard(TaskArguments),
     /// Erase an entity's state, events, idempotency keys and alarms. Its id and the messages that it has sent stay
     Erase {
@@ -73,42 +78,28 @@ pub(super) enum Database {
     Sqlite,
 }
 
-#[derive(Debug, Args)]
-pub(super) struct KindArguments {
-    /// Any host of the kind, as NAME@HOST or just NAME for a local node
-    node: String,
-    /// The kind of entity
-    kind: String,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
-    #[command(flatten)]
-    connection: ConnectArguments,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct TaskArguments {
-    #[command(flatten)]
-    kind: KindArguments,
-    /// The id of the entity that has the alarm or the job, or receives the message
-    id: String,
-    /// Its delivery id, as `show` and `parked` print it
-    delivery_id: String,
-}
-
 pub(super) async fn run(command: &StoredCommand) -> Result<Exit, CliError> {
     match command {
-        StoredCommand::List { kind, after } => print_ids(kind, &kind.call::<Vec<_>>("ids", (&kind.kind, after)).await?),
-        StoredCommand::Show { kind, id, state } => {
-            print_entity(kind, &kind.call("show", (&kind.kind, id, state)).await?)
+        StoredCommand::List { kind, after } => {
+            print_ids(kind, &kind.call::<Vec<_>>(Needs::Host, "ids", (&kind.kind, after)).await?)
         }
-        StoredCommand::Parked(kind) => match kind.call::<Vec<TaskReport>>("parked", (&kind.kind,)).await? {
-            tasks if kind.json => print_json(&tasks),
-            tasks if tasks.is_empty() => eprintln!("nothing is parked or being retried"),
-            tasks => print_tasks(&tasks),
-        },
-        StoredCommand::Retry(task) => settle(task, Verdict::Retry).await?,
-        StoredCommand::Discard(task) => settle(task, Verdict::Discard).await?,
+        StoredCommand::Show { kind, id, state } => {
+            let report: EntityReport = kind.call(Needs::Host, "show", (&kind.kind, id, state)).await?;
+            print_entity(kind, &report);
+            warn_if_cut(&report.tasks);
+        }
+        StoredCommand::Work(kind) => work::list(kind).await?,
+        StoredCommand::Parked(kind) => {
+            let tasks: Vec<TaskReport> = kind.call(Needs::Store, "parked", (&kind.kind,)).await?;
+            match tasks.as_slice() {
+                tasks if kind.json => print_json(&tasks),
+                [] => eprintln!("nothing is parked or being retried"),
+                tasks => print_tasks(tasks),
+            }
+            warn_if_cut(&tasks);
+        }
+        StoredCommand::Retry(task) => return work::decide(task, Verdict::Retry).await,
+        StoredCommand::Discard(task) => return work::decide(task, Verdict::Discard).await,
         StoredCommand::Erase { kind, id, force } => erase(kind, id, *force).await?,
         StoredCommand::Schema { database: Database::Postgres, after } => print_steps(&POSTGRES_STEPS, *after)?,
         StoredCommand::Schema { database: Database::Sqlite, after } => print_steps(&SQLITE_STEPS, *after)?,
@@ -116,67 +107,20 @@ pub(super) async fn run(command: &StoredCommand) -> Result<Exit, CliError> {
     Ok(Exit::Ok)
 }
 
-impl KindArguments {
-    async fn call<T: DeserializeOwned + Send + 'static>(
-        &self,
-        function: &'static str,
-        arguments: impl Serialize,
-    ) -> Result<T, CliError> {
-        let KindArguments { node, kind, connection, .. } = self;
-        let mut reply = None;
-        with_guest(node, connection, async |node: &Node, peer: &NodeName| {
-            let timeout = connection.timeout;
-            let (mut hosts, mut statuses) =
-                tokio::try_join!(hosts_on(node, peer, timeout), statuses_on(node, peer, timeout))?;
-            hosts.retain(|host| host.kind == *kind);
-            statuses.retain(|status| status.kind == *kind);
-            if statuses.is_empty() {
-                return Ok(Exit::Ok);
-            }
-            // These come first, because the call may only time out.
-            for concern in Concern::all(&hosts, &statuses) {
-                eprintln!("{}", describe_concern(peer, &concern));
-            }
-            match node.call(peer, (MODULE, function), arguments).timeout(timeout).await {
-                Ok(value) => reply = Some(value),
-                Err(error) if error.is_not_understood() => {
-                    let message =
-                        format!("{peer} runs an older release of Beamline, which lacks this command; upgrade it");
-                    return Err(CliError::new(Exit::Failure, message));
-                }
-                Err(error) => return Err(error.into()),
-            }
-            Ok(Exit::Ok)
-        })
-        .await?;
-        let node = if node.is_empty() { "that node" } else { node };
-        reply.ok_or_else(|| {
-            CliError::new(
-                Exit::Failure,
-                format!("{node} hosts no stored kind {kind:?}; `beamline services` lists the hosts"),
-            )
-        })
-    }
-}
-
-async fn settle(TaskArguments { kind, id, delivery_id }: &TaskArguments, verdict: Verdict) -> Result<(), CliError> {
-    if kind.call("settle", (&kind.kind, id, delivery_id, verdict)).await? {
-        return Ok(());
-    }
-    Err(CliError::new(Exit::Failure, format!("{id:?} has no failed alarm, message or job with that delivery id")))
-}
-
 async fn erase(kind: &KindArguments, id: &str, is_forced: bool) -> Result<(), CliError> {
     // The host gives up before this command does, so that its error can say why.
     let timeout_ms = u32::try_from(kind.connection.timeout.as_millis() * 4 / 5).unwrap_or(u32::MAX);
-    match kind.call("erase", (&kind.kind, id, is_forced, timeout_ms)).await? {
+    match kind.call(Needs::Host, "erase", (&kind.kind, id, is_forced, timeout_ms)).await? {
         Erasure::Erased if kind.json => print_json(&Erasure::Erased),
         Erasure::Erased => print(&format!("erased {} {id:?}", kind.kind)),
         Erasure::MessagesWaiting => {
-            let advice = "`beamline stored show` lists them; try again once they are delivered, or pass --force";
-            let message = format!("cannot erase {id:?}: messages are waiting for it; {advice}");
+            let advice = "`beamline stored show` lists them; try again once they are done, or pass --force";
+            let message = format!("cannot erase {id:?}: jobs or messages are waiting for it; {advice}");
             return Err(CliError::new(Exit::Failure, message));
         }
+    }
+    if is_forced {
+        eprintln!("any jobs and waiting messages stay, and the emptied entity gets them and their results");
     }
     Ok(())
 }
@@ -194,10 +138,11 @@ fn print_steps(steps: &[&str], after: usize) -> Result<(), CliError> {
 
 fn print_ids(kind: &KindArguments, ids: &[String]) {
     if kind.json {
-        return print_json(&ids);
-    }
-    for id in ids {
-        print(&escape_controls(id));
+        print_json(&ids);
+    } else {
+        for id in ids {
+            print(&escape_controls(id));
+        }
     }
     if ids.len() == LIST {
         eprintln!("there may be more; pass the last id to --after");
@@ -239,7 +184,10 @@ fn print_tasks(tasks: &[TaskReport]) {
         ]);
     }
     print_table(&["TO", "FROM", "METHOD", "DUE", "FAILURES", "DELIVERY ID", "ERROR"], 7, rows);
+}
+
+fn warn_if_cut(tasks: &[TaskReport]) {
     if tasks.len() == LIST {
-        eprintln!("only the first {LIST} are shown");
+        eprintln!("only the first {LIST} are shown; `beamline stored work` counts all");
     }
 }

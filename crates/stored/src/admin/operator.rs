@@ -1,0 +1,143 @@
+//! The tools' side of counting, retrying and discarding. A host keeps nothing between two requests, so a tool can stop at any time.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use beamline_node::{CallError, Node, NodeName};
+use serde::Serialize;
+use tokio::time::Instant;
+
+use super::EntityReport;
+use super::verdicts::PAGE_TIME;
+use crate::host::jobs::MODULE;
+use crate::protocol::columns::Stage;
+use crate::protocol::queries::TaskReport;
+use crate::protocol::rows::LIST;
+use crate::protocol::wire::Verdict;
+use crate::protocol::work::{Bookmark, BulkStep, Decision, Selection, WorkGroup};
+
+/// A client for the work of one kind, on all of its hosts.
+#[derive(Clone, Debug)]
+pub struct Operator {
+    /// The tool's node.
+    pub node: Node,
+    /// The host that it asks.
+    pub peer: NodeName,
+    /// The kind of entity.
+    pub kind: String,
+    /// The time limit of each request. In bulk, the entities get another minute.
+    pub timeout: Duration,
+}
+
+/// A kind's work by method and state. It is no snapshot: work that changes during the count can be missed or counted twice.
+#[derive(Clone, Debug, Serialize)]
+pub struct WorkSummary {
+    /// The groups, in the order of their methods.
+    pub groups: Vec<WorkGroup>,
+    /// Whether the count has ended in time.
+    pub is_complete: bool,
+}
+
+/// What a bulk command has done so far.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Tally {
+    /// The number of tasks for each decision.
+    pub decisions: BTreeMap<Decision, u64>,
+    /// Whether it has stopped at its limit, with selected work left.
+    pub has_more: bool,
+}
+
+impl Tally {
+    /// Returns the number of tasks.
+    pub fn total(&self) -> u64 {
+        self.decisions.values().sum()
+    }
+
+    /// Returns whether each of these tasks was changed, or no longer needed that.
+    pub fn is_success(&self) -> bool {
+        self.decisions.keys().all(|decision| decision.took_effect() || *decision == Decision::Gone)
+    }
+}
+
+impl Operator {
+    /// Counts the work, for about this long at most.
+    pub async fn count(&self, limit: Duration) -> Result<WorkSummary, CallError> {
+        let started = Instant::now();
+        let mut groups = BTreeMap::new();
+        let mut next = Some(Bookmark::default());
+        while let Some(from) = next.take_if(|_| started.elapsed() < limit) {
+            let call = self.node.call(&self.peer, (MODULE, "count_page"), (&self.kind, from));
+            let (page, rest): (Vec<WorkGroup>, _) = call.timeout(self.timeout).await?;
+            for part in page {
+                let key = (part.method.clone(), part.state, part.sort.clone());
+                let group = groups.entry(key).or_insert(WorkGroup { count: 0, ..part });
+                group.count += part.count;
+                group.age_seconds = group.age_seconds.max(part.age_seconds);
+            }
+            next = rest;
+        }
+        Ok(WorkSummary { groups: groups.into_values().collect(), is_complete: next.is_none() })
+    }
+
+    /// Retries or discards up to `limit` selected tasks, and reports its progress after each page.
+    ///
+    /// The limit is the number that the operator has agreed to. It also ends the command if new work keeps failing.
+    pub async fn decide_all(
+        &self,
+        selection: &Selection,
+        verdict: Verdict,
+        limit: u64,
+        mut report: impl FnMut(&Tally),
+    ) -> Result<Tally, CallError> {
+        let mut tally = Tally::default();
+        let mut next = Some(Bookmark::default());
+        while let Some(from) = next {
+            let arguments = (&self.kind, (selection, verdict), from, limit.saturating_sub(tally.total()));
+            let call = self.node.call(&self.peer, (MODULE, "decide_page"), arguments);
+            let step: BulkStep = call.timeout(self.timeout.saturating_add(PAGE_TIME)).await?;
+            for decision in step.decisions {
+                *tally.decisions.entry(decision).or_default() += 1;
+            }
+            tally.has_more = step.has_more;
+            report(&tally);
+            next = step.next.filter(|_| !step.has_more);
+        }
+        Ok(tally)
+    }
+
+    /// Retries or discards an entity's task with this delivery id, or its job with this name.
+    pub async fn decide(&self, id: &str, text: &str, verdict: Verdict) -> Result<Decision, CallError> {
+        let call = self.node.call(&self.peer, (MODULE, "decide"), (&self.kind, id, text, verdict));
+        match call.timeout(self.timeout).await {
+            Err(error) if error.is_not_understood() => self.decide_through_older_host(id, text, verdict).await,
+            result => result,
+        }
+    }
+
+    /// An older host only says whether it has found the task, so this looks at the task first.
+    async fn decide_through_older_host(&self, id: &str, text: &str, verdict: Verdict) -> Result<Decision, CallError> {
+        let Operator { node, peer, kind, timeout } = self;
+        let EntityReport { mut tasks, .. } =
+            node.call(peer, (MODULE, "show"), (kind, id, false)).timeout(*timeout).await?;
+        let is_cut = tasks.len() == LIST;
+        if is_cut {
+            let failed: Vec<TaskReport> = node.call(peer, (MODULE, "parked"), (kind,)).timeout(*timeout).await?;
+            tasks.extend(failed.into_iter().filter(|task| task.id == id));
+        }
+        let is_meant = |task: &&TaskReport| task.delivery_id == text || (task.stage().is_some() && task.name == text);
+        let Some(task) = tasks.iter().find(is_meant) else {
+            return Ok(if is_cut { Decision::OlderHost } else { Decision::Gone });
+        };
+        let (if_found, otherwise) = match (verdict, task.stage()) {
+            (Verdict::Retry, Some(Stage::Running)) => return Ok(Decision::Running),
+            (Verdict::Discard, Some(Stage::Finished)) => return Ok(Decision::OlderHost),
+            (Verdict::Retry, Some(_)) => (Decision::Retried, Decision::NotFailed),
+            (Verdict::Retry, None) => (Decision::Retried, Decision::Gone),
+            (Verdict::Discard, Some(_)) => (Decision::Cancelled, Decision::OlderHost),
+            (Verdict::Discard, None) => (Decision::Discarded, Decision::Gone),
+        };
+        let call = node.call(peer, (MODULE, "settle"), (kind, id, &task.delivery_id, verdict));
+        let was_found: bool = call.timeout(*timeout).await?;
+        Ok(if was_found { if_found } else { otherwise })
+    }
+}

@@ -1,0 +1,239 @@
+//! What an operator sees of a kind's work, and what a retry or a discard does to it.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use beamline::prelude::*;
+use beamline::stored::internal::Decision::*;
+use beamline::stored::internal::Verdict::{Discard, Retry};
+use beamline::stored::internal::{MODULE, Operator, Query, Selection, Tally, TaskReport, WALK, WorkState, concerns_on};
+use beamline::stored::{Job, JobError, Store};
+use beamline::{Context, EntitySet, Outcome, testing};
+use serde::{Deserialize, Serialize};
+use test_support::DEADLINE;
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+
+use crate::valve::valve;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+thread_local! {
+    static IS_BROKEN: Cell<bool> = const { Cell::new(false) };
+    /// Each attempt that hangs has a receiver.
+    static HANGING: watch::Sender<()> = watch::Sender::new(());
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct Desk(Vec<String>);
+
+#[beamline::entity(kind = "desk", id = u16, stored)]
+impl Desk {
+    pub async fn lines(&self) -> Vec<String> {
+        self.0.clone()
+    }
+
+    pub async fn note(&mut self, line: String) -> Outcome {
+        self.0.push(line);
+        if IS_BROKEN.get() { Err("it is broken".into()) } else { Ok(()) }
+    }
+
+    pub async fn send(&mut self, cx: &mut Context<Self>, to: u16) {
+        cx.send::<Desk>(to).note("mail".to_owned());
+    }
+
+    pub async fn repeat(&mut self, cx: &mut Context<Self>) {
+        cx.repeating_alarm("series", cx.now(), 10 * SECOND).tick();
+    }
+
+    #[alarm(attempts = 9)]
+    async fn tick(&mut self) -> Outcome {
+        self.note("tick".to_owned()).await
+    }
+
+    pub async fn order(&mut self, cx: &mut Context<Self>, first: u16, count: u16, hangs: bool) {
+        for name in first..first + count {
+            cx.job(name).work(hangs, |desk| desk.worked());
+        }
+    }
+
+    #[job(concurrency = 1, attempts = 5)]
+    async fn work(_job: Job<Self>, hangs: bool) {
+        if hangs {
+            let _ = HANGING.with(watch::Sender::subscribe).changed().await;
+        }
+    }
+
+    #[on_result]
+    async fn worked(&mut self, result: Result<(), JobError>) -> Outcome {
+        match result {
+            Ok(()) => self.note("done".to_owned()).await,
+            Err(error) => self.note(format!("{:?} {}", error.kind(), error.may_have_taken_effect())).await,
+        }
+    }
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct DeskWithoutJobs(Vec<String>);
+
+#[beamline::entity(kind = "desk", id = u16, stored)]
+impl DeskWithoutJobs {
+    pub async fn ping(&self) {}
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct Shelf;
+
+#[beamline::entity(kind = "shelf", id = u16, stored)]
+impl Shelf {
+    pub async fn ping(&self) {}
+}
+
+async fn new_operator() -> Outcome<Operator> {
+    let node = testing::node().await?;
+    Ok(Operator { peer: node.name().clone(), node, kind: "desk".to_owned(), timeout: DEADLINE })
+}
+
+async fn start(store: Store) -> Outcome<(Operator, EntitySet<DeskClient>)> {
+    let operator = new_operator().await?;
+    let desks = operator.node.host::<Desk>().store(store).max_attempts(1).start().await?;
+    Ok((operator, desks))
+}
+
+/// Returns the groups of work after a second.
+async fn summary(operator: &Operator) -> Outcome<Vec<String>> {
+    sleep(SECOND).await;
+    let groups = operator.count(Duration::MAX).await?.groups;
+    Ok(groups.iter().map(|group| format!("{} {} {}", group.count, group.state.as_str(), group.method)).collect())
+}
+
+async fn listed(operator: &Operator) -> Outcome<Vec<TaskReport>> {
+    Ok(operator.node.call(&operator.peer, (MODULE, "parked"), ("desk",)).await?)
+}
+
+fn select(method: &str, state: WorkState) -> Selection {
+    Selection { method: method.to_owned(), states: vec![state] }
+}
+
+#[tokio::test(start_paused = true)]
+async fn healthy_jobs_can_be_discarded_but_not_retried() -> Outcome {
+    let (valve, store) = valve();
+    let (operator, desks) = start(store).await?;
+    desks.get(1).order(0, 1, true).await?;
+    sleep(SECOND).await;
+    desks.get(1).order(1, 1100, true).await?;
+    assert_eq!(summary(&operator).await?, ["1100 waiting work", "1 running work"]);
+    assert_eq!(operator.decide("1", "0", Retry).await?, Running);
+    assert_eq!(operator.decide("1", "1", Retry).await?, NotFailed);
+
+    let last = valve.memory.tasks().into_iter().find(|job| job.queue.name == "999").expect("a job").delivery_id;
+    assert_eq!(operator.decide("2", &last, Discard).await?, Gone);
+    assert_eq!(operator.decide("1", &last, Discard).await?, Cancelled);
+    let tally = operator.decide_all(&select("work", WorkState::Waiting), Discard, 2000, |_| {}).await?;
+    assert_eq!(tally.decisions, BTreeMap::from([(Cancelled, 1099)]));
+    assert_eq!(summary(&operator).await?, ["1 running work"]);
+    assert_eq!(desks.get(1).lines().await?, ["Cancelled false"; 1100]);
+
+    desks.erase(1).force().await?;
+    assert_eq!(HANGING.with(watch::Sender::receiver_count), 1);
+    assert_eq!(operator.decide("1", "0", Discard).await?, Cancelled);
+    assert_eq!(summary(&operator).await?, [""; 0]);
+    assert_eq!(HANGING.with(watch::Sender::receiver_count), 0);
+    assert_eq!(desks.get(1).lines().await?, ["Cancelled true"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn discarded_result_becomes_a_cancellation_before_it_is_dropped() -> Outcome {
+    let (operator, desks) = start(Store::memory()).await?;
+    IS_BROKEN.set(true);
+    desks.get(1).order(0, 2, false).await?;
+    for expected in [ResultReplaced, ResultDropped] {
+        assert_eq!(summary(&operator).await?, ["2 parked worked"]);
+        assert_eq!(operator.decide("1", "0", Discard).await?, expected);
+    }
+    IS_BROKEN.set(false);
+    assert_eq!(operator.decide("1", "1", Discard).await?, ResultReplaced);
+    assert_eq!(summary(&operator).await?, [""; 0]);
+    assert_eq!(desks.get(1).lines().await?, ["Cancelled true"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_series_ages_from_its_first_failure_and_survives_a_discard() -> Outcome {
+    let (operator, desks) = start(Store::memory()).await?;
+    IS_BROKEN.set(true);
+    desks.get(1).repeat().await?;
+    sleep(SECOND * 13 / 2).await;
+    assert_eq!(operator.count(Duration::MAX).await?.groups[0].age_seconds, Some(6));
+    let alarm = listed(&operator).await?.remove(0);
+    assert_eq!(alarm.error.as_deref(), Some("it is broken"));
+    assert_eq!(operator.decide("1", &alarm.delivery_id, Discard).await?, RunSkipped);
+    let tally = operator.decide_all(&select("tick", WorkState::Waiting), Discard, 1, |_| {}).await?;
+    assert_eq!(tally.total(), 0);
+    assert_eq!(summary(&operator).await?, ["1 waiting tick"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn bulk_retry_ends_keeps_its_limit_and_can_be_interrupted() -> Outcome {
+    let (valve, store) = valve();
+    let (operator, desks) = start(store).await?;
+    let parked = select("note", WorkState::Parked);
+    IS_BROKEN.set(true);
+    for sender in 0..300 {
+        desks.get(sender).send(sender % 2).await?;
+    }
+    assert_eq!(summary(&operator).await?, ["300 parked note"]);
+    assert_eq!(operator.decide_all(&parked, Retry, u64::MAX, |_| {}).await?.total(), 300);
+    assert_eq!(summary(&operator).await?, ["300 parked note"]);
+
+    IS_BROKEN.set(false);
+    assert!(operator.decide_all(&parked, Retry, 10, |_| {}).await?.has_more);
+    assert_eq!(summary(&operator).await?, ["290 parked note"]);
+    let has_begun = Notify::new();
+    let report = |tally: &Tally| {
+        assert_eq!(tally.total(), WALK as u64);
+        has_begun.notify_one();
+    };
+    tokio::select! {
+        biased;
+        () = has_begun.notified() => {}
+        _ = operator.decide_all(&parked, Retry, 290, report) => panic!("it should have been interrupted"),
+    }
+    assert!(operator.decide_all(&parked, Retry, 290, |_| {}).await?.is_success());
+    assert_eq!(summary(&operator).await?, [""; 0]);
+    for id in 0..2 {
+        assert_eq!(desks.get(id).lines().await?.len(), 150);
+    }
+    assert_eq!(valve.count(|query| matches!(query, Query::FailedTask { .. })), 0);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_show_when_their_kind_or_their_method_is_gone() -> Outcome {
+    let store = Store::memory();
+    let (first, desks) = start(store.clone()).await?;
+    desks.get(1).order(0, 3, true).await?;
+    assert_eq!(summary(&first).await?, ["2 waiting work", "1 running work"]);
+    assert!(listed(&first).await?.is_empty());
+    first.node.stop().await;
+
+    let operator = new_operator().await?;
+    let concerns = async || -> Outcome<Vec<String>> {
+        sleep(40 * SECOND).await;
+        Ok(concerns_on(&operator.node, &operator.peer, DEADLINE).await?.1.iter().map(ToString::to_string).collect())
+    };
+    operator.node.host::<Shelf>().store(store.clone()).start().await?;
+    assert_eq!(concerns().await?, ["sees 3 jobs of desk, which no node hosts"]);
+    assert_eq!(summary(&operator).await?, ["2 waiting work", "1 running work"]);
+    assert_eq!(listed(&operator).await?.len(), 3);
+
+    operator.node.host::<DeskWithoutJobs>().store(store).start().await?;
+    assert_eq!(concerns().await?, ["cannot run 3 jobs of desk, because it lacks the method work"]);
+    assert_eq!(listed(&operator).await?.len(), 3);
+    let all = Selection { method: "work".to_owned(), states: WorkState::ALL.into() };
+    assert_eq!(operator.decide_all(&all, Discard, 3, |_| {}).await?.decisions, BTreeMap::from([(Cancelled, 3)]));
+    assert_eq!(concerns().await?, [""; 0]);
+    Ok(())
+}
