@@ -265,7 +265,7 @@ mod tests {
 }
 
 // Compile the examples in the README and the manual as doctests.
-#[cfg(all(doctest, feature = "stored"))]
+#[cfg(all(doctest, feature = "app"))]
 #[doc = include_str!("../README.md")]
 struct Readme;
 

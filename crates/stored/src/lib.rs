@@ -66,9 +66,9 @@
 //! # Jobs
 //!
 //! An `async` job runs on the program's runtime, but its thread hands its other tasks over while the job computes. Of each
-//! method, one job fewer than the runtime has workers computes at a time, and at least one. The next ones go ahead after a
-//! quarter of a second, and that wait does not count toward a timeout. A `current_thread` runtime can only pause between the
-//! steps of jobs, so use `#[blocking]` there for steps of a second or more.
+//! method, one job fewer than the runtime has workers computes at a time, and at least one. If no step ends within a
+//! quarter of a second, more go ahead, at growing intervals. That wait does not count toward a timeout. A `current_thread` runtime
+//! can only pause between the steps of jobs, so use `#[blocking]` there for steps of a second or more.
 //!
 //! After two crashes in a row, a job is a suspect, and suspects start a quarter of a second apart. After three, or after
 //! two if it has one attempt left, it runs with no other suspect on its node. So such jobs run one after the other, however

@@ -1,6 +1,7 @@
 //! Runs a job's code where it cannot hold up the runtime's other tasks, such as the renewal of the lease.
 
 use std::future::poll_fn;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -19,7 +20,8 @@ use crate::protocol::jobs::Report;
 const SHORT_STEP: Duration = Duration::from_millis(1);
 const MAX_REST: Duration = Duration::from_millis(50);
 
-/// Steps that take longer lose their turns. They may be waiting for the next job, or never end.
+/// Steps that take longer lose their turns. They may be waiting for the next job, or never end. The time grows with
+/// the steps that still run, so that jobs which only compute do not gain ever more threads.
 const LONG_STEP: Duration = Duration::from_millis(250);
 
 type Work = BoxFuture<'static, Report>;
@@ -36,6 +38,7 @@ pub(crate) enum Threads {
 pub(crate) struct Turns {
     /// The next job in line holds this lock.
     permits: tokio::sync::Mutex<Option<Arc<Semaphore>>>,
+    running_steps: AtomicUsize,
     /// With a single thread, no job runs before this.
     rest_until: Mutex<Option<Instant>>,
 }
@@ -69,7 +72,9 @@ impl Turns {
         loop {
             let turn = self.next_turn(&runtime).await;
             let started = Instant::now();
+            self.running_steps.fetch_add(1, Relaxed);
             let step = poll_fn(|context| Poll::Ready(self.step(&runtime, &mut work, context))).await;
+            self.running_steps.fetch_sub(1, Relaxed);
             drop(turn);
             if let Poll::Ready(report) = step {
                 return Some(report);
@@ -85,7 +90,8 @@ impl Turns {
         let turn = loop {
             let count = runtime.metrics().num_workers().max(2) - 1;
             let current = permits.get_or_insert_with(|| Arc::new(Semaphore::new(count)));
-            match timeout(LONG_STEP, Arc::clone(current).acquire_owned()).await {
+            let rounds = (self.running_steps.load(Relaxed) / count).max(1);
+            match timeout(LONG_STEP * rounds as u32, Arc::clone(current).acquire_owned()).await {
                 Ok(Ok(turn)) => break turn,
                 _ => *permits = None,
             }

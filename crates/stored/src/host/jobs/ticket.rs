@@ -251,7 +251,7 @@ impl Ticket {
             outcome = taken.lane.executor.attempt(job.entity_id(), assignment, slot.permit) => outcome,
         };
         match outcome {
-            Report::Snoozed(delay) => Box::pin(self.snooze(start, Duration::from_millis(delay))).await,
+            Report::Snoozed(delay) => Box::pin(self.snooze(start, Duration::from_millis(delay), slot.grant)).await,
             outcome => report(host, job, start, outcome).await,
         }
     }
@@ -269,14 +269,16 @@ impl Ticket {
     }
 
     /// An older host cannot store a snooze. The job then waits here, and is reported as interrupted when its time is up.
-    async fn snooze(&self, start: u32, delay: Duration) {
+    async fn snooze(&self, start: u32, delay: Duration, grant: Grant) {
         let Ticket { host, job, taken, .. } = self;
+        let mut grant = Some(grant);
         let until = host.now().after(delay);
         loop {
             let request = Builtin::EndJob(job.key(), start, Report::Snoozed(milliseconds(until.since(host.now()))));
             if ask_entity::<bool>(host, job.entity_id(), &request).await.is_some() {
                 return;
             }
+            drop(grant.take());
             if host.now() >= until || host.node.is_draining() || taken.stop.initialized() {
                 return report(host, job, start, Report::Interrupted).await;
             }
