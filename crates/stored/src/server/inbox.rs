@@ -13,7 +13,7 @@ use crate::entity::StoredEntity;
 use crate::protocol::agenda::{Arrival, Sender, Turn};
 use crate::protocol::order::{Alarms, Page};
 use crate::protocol::queries::{DueQueue, QueueStart, ask};
-use crate::protocol::rows::{MAX_PAGE, PAGE, PAGE_BYTES, Queue, TaskRow, Time};
+use crate::protocol::rows::{MAX_PAGE, PAGE, PAGE_BYTES, Queue, TaskRow, TaskStep, Time};
 use crate::protocol::task::{Task, Work};
 use crate::protocol::times::FAILOVER_TIME;
 
@@ -32,8 +32,8 @@ pub(super) struct Inbox {
     pub(super) keeps_up: bool,
     /// When the first method of its turn has started. The wait for a slow store before that must not use up the turn.
     pub(super) working_since: Option<Instant>,
-    /// Whether the running task's queue needs no unblocking.
-    pub(super) is_queue_timed: bool,
+    /// The steps that replace the unblocking of the running task's queue.
+    pub(super) release: Option<Vec<TaskStep>>,
     /// No entity's message from before this is left, or is still expected to commit.
     cleared: Option<Time>,
 }

@@ -120,7 +120,7 @@ pub(super) async fn advance<E: StoredEntity>(
     entry: &Entry,
     granted: Isolation,
 ) -> Result<Step, Obstacle> {
-    entity.inbox.is_queue_timed = entry.is_queue_timed;
+    entity.inbox.release.clone_from(&entry.release);
     let step = step(entity, session, &entry.task, entry.since, granted).await?;
     if let Step::Failed = step {
         plan.failed(entry);
@@ -239,7 +239,7 @@ async fn attempt<E: StoredEntity>(
     entity.get(session).await?;
     session.confirmed().await?;
     entity.inbox.working_since.get_or_insert_with(Instant::now);
-    let is_queue_timed = entity.inbox.is_queue_timed;
+    let release = entity.inbox.release.take();
     let loaded = entity.get(session).await?;
     let alarm_time = task.progress.time().filter(|_| task.work.is_alarm());
     if let Some(due) = alarm_time {
@@ -247,7 +247,10 @@ async fn attempt<E: StoredEntity>(
     }
     let handled = timeout(limit, loaded.run(session, work, Some(task))).await;
     let now = session.host.now();
-    let mut steps = if is_queue_timed { vec![task.removal()] } else { task.finish(now) };
+    let mut steps = match release {
+        Some(release) => [task.removal()].into_iter().chain(release).collect(),
+        None => task.finish(now),
+    };
     let attempt = match handled.unwrap_or_else(|_| Ok(Handled::Fault(format!("it did not finish within {limit:?}"))))? {
         Handled::Done(_) => {
             // The steps go first, so that the method can set its own alarm again, or end its series.

@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::queries::{DueQueue, NextAlarm};
 use super::rows::{PAGE, Queue, TaskRow, TaskStep, Time};
-use super::task::Task;
+use super::task::{Progress, Task};
 
 /// What an entity has read.
 pub(crate) struct Page {
@@ -90,8 +90,8 @@ pub(crate) struct Entry {
     pub(crate) time: Time,
     /// When its queue became due.
     pub(crate) since: Time,
-    /// Whether its queue's last message is known to have a time. Unblocking the queue would only overwrite that.
-    pub(crate) is_queue_timed: bool,
+    /// The steps that free the messages behind a retry, if the page has them all. Unblocking would date the last one anew.
+    pub(crate) release: Option<Vec<TaskStep>>,
 }
 
 /// The tasks of a page that have yet to run.
@@ -122,7 +122,7 @@ impl Plan {
             // The sender's clock can be ahead.
             let times = times_in_queue(&tasks, if lacks_oldest { due.since } else { now });
             let is_whole = !page.is_full || rows.peek().is_some();
-            let is_queue_timed = is_whole && tasks.last().is_some_and(|last| last.progress.time().is_some());
+            let mut release = (is_whole && tasks[0].has_failed()).then(|| release_in_place(&tasks, &times));
             // The messages behind a later retry could fill every page, and so hide that alarm.
             let last_retry = if due.since <= missing_alarm { now.min(missing_alarm) } else { now };
             for (task, time) in tasks.into_iter().zip(times) {
@@ -130,7 +130,13 @@ impl Plan {
                     plan.blocks.push(TaskStep::Block { queue, number: due.number });
                     break;
                 }
-                plan.entries.push_back(Entry { task, queue: queue.clone(), time, since: due.since, is_queue_timed });
+                plan.entries.push_back(Entry {
+                    task,
+                    queue: queue.clone(),
+                    time,
+                    since: due.since,
+                    release: release.take(),
+                });
             }
         }
         plan.entries.make_contiguous().sort_by_key(|entry| (entry.time, entry.queue.is_alarm()));
@@ -164,6 +170,14 @@ impl Plan {
 
     pub(crate) fn is_finished(&self) -> bool {
         self.entries.is_empty() && self.missing_message == Time::MAX
+    }
+}
+
+/// Stores the place of a queue's last message if that is blocked, so that the queue keeps it when a turn ends early.
+fn release_in_place(tasks: &[Task], times: &[Time]) -> Vec<TaskStep> {
+    match tasks.last().zip(times.last()) {
+        Some((last, &time)) if matches!(last.progress, Progress::Blocked) => last.replace(last.clone().at(time)),
+        _ => Vec::new(),
     }
 }
 
