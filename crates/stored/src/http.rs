@@ -102,7 +102,7 @@ fn event_type(name: &str) -> String {
 /// **Feature `axum`:** sends server-sent events, each with its cursor as its id and its JSON as its data.
 ///
 /// The response ends when the node drains or the entity is unavailable, and a browser then resumes by itself. If the next event
-/// is gone, it ends with an event named `gap`.
+/// is gone, it ends with an event named `gap`. A page must then call `close()`, or the browser keeps asking for the same place.
 impl IntoResponse for EventStream {
     fn into_response(self) -> Response {
         let draining = self.node.draining();
