@@ -53,9 +53,9 @@ impl Tally {
         self.decisions.values().sum()
     }
 
-    /// Returns whether each of these tasks was changed, or no longer needed that.
+    /// Returns whether all counted work was changed, or no longer needed that. At the limit, newer work may have taken its place.
     pub fn is_success(&self) -> bool {
-        self.decisions.keys().all(|decision| decision.took_effect() || *decision == Decision::Gone)
+        !self.has_more && self.decisions.keys().all(|decision| decision.took_effect() || *decision == Decision::Gone)
     }
 }
 

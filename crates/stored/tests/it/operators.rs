@@ -189,7 +189,9 @@ async fn bulk_retry_ends_keeps_its_limit_and_can_be_interrupted() -> Outcome {
     assert_eq!(summary(&operator).await?, ["300 parked note"]);
 
     IS_BROKEN.set(false);
-    assert!(operator.decide_all(&parked, Retry, 10, |_| {}).await?.has_more);
+    let limited = operator.decide_all(&parked, Retry, 10, |_| {}).await?;
+    assert!(limited.has_more);
+    assert!(!limited.is_success());
     assert_eq!(summary(&operator).await?, ["290 parked note"]);
     let has_begun = Notify::new();
     let report = |tally: &Tally| {

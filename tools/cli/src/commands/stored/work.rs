@@ -17,7 +17,10 @@ const BULK_HELP: &str = "\
 With --method, the command shows how much work it has found, asks, and then
 changes no more than that, 250 at a time. It is safe to interrupt and repeat.
 --timeout applies to each step, and the entities get another minute. The exit
-code is 1 if some of the counted work is unchanged or not confirmed.
+code is 1 if some of the selected work is left, unchanged or not confirmed.
+
+A discard also takes work that has entered the selection since the count. It
+drops a failing result that is already Cancelled, as after an earlier discard.
 
 NODE must run this release for --method. For entities on older hosts, it is
 slower and only changes work that has failed.";
