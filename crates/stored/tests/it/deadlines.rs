@@ -29,7 +29,8 @@ impl Diary {
     pub async fn write(&mut self, cx: &mut Context<Self>, line: String, sent: SystemTime) -> Outcome {
         match line.as_str() {
             "fail" => return Err("as requested".into()),
-            "slow" => sleep(Duration::from_millis(150)).await,
+            "flaky" if cx.now() < sent + MINUTE => return Err("not yet".into()),
+            "slow" | "flaky" => sleep(Duration::from_millis(150)).await,
             "cancel" => cx.cancel_alarm("END"),
             "move" => self.set(cx, "END".into(), sent + MINUTE * 5 / 2).await,
             _ => {}
@@ -123,6 +124,27 @@ async fn read_changes_no_outcome_after_downtime() -> Outcome {
             let lines = after_downtime(&format!("{script} LAST"), wait).await?;
             assert_eq!(lines.trim_end_matches(" STUCK"), format!("{expected} LAST"), "read after {wait:?}");
         }
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn messages_behind_a_slow_retry_keep_their_place() -> Outcome {
+    for wait in [Duration::ZERO, Duration::from_secs(7)] {
+        let (valve, store) = valve();
+        let (node, diaries) = start(&store).await?;
+        let authors = node.host::<Author>().store(store.clone()).start().await?;
+        diaries.get(0).set("END".into(), system_time(valve.now()) + 5 * MINUTE).await?;
+        for line in ["flaky", "slow", "paid"] {
+            authors.get(1).send(line.into()).await?;
+        }
+        sleep(Duration::from_secs(5)).await;
+        node.drain(MINUTE).await;
+        assert_eq!(valve.memory.tasks().iter().filter(|task| task.due.is_none()).count(), 2, "they are blocked");
+        valve.memory.advance(10 * MINUTE);
+        let (_node, diaries) = start(&store).await?;
+        sleep(wait).await;
+        assert_eq!(diaries.get(0).lines().await?, "flaky slow paid END", "read after {wait:?}");
     }
     Ok(())
 }
