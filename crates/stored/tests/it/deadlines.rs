@@ -130,21 +130,36 @@ async fn read_changes_no_outcome_after_downtime() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn messages_behind_a_slow_retry_keep_their_place() -> Outcome {
+    behind_a_retry(1, "flaky slow paid END").await
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_queue_behind_a_retry_follows_the_alarm_with_and_without_a_read() -> Outcome {
+    behind_a_retry(70, &format!("flaky END slow{}", " paid".repeat(70))).await
+}
+
+async fn behind_a_retry(payments: usize, expected: &str) -> Outcome {
     for wait in [Duration::ZERO, Duration::from_secs(7)] {
         let (valve, store) = valve();
         let (node, diaries) = start(&store).await?;
         let authors = node.host::<Author>().store(store.clone()).start().await?;
         diaries.get(0).set("END".into(), system_time(valve.now()) + 5 * MINUTE).await?;
-        for line in ["flaky", "slow", "paid"] {
+        for line in ["flaky", "slow"].into_iter().chain(vec!["paid"; payments]) {
             authors.get(1).send(line.into()).await?;
         }
         sleep(Duration::from_secs(5)).await;
         node.drain(MINUTE).await;
-        assert_eq!(valve.memory.tasks().iter().filter(|task| task.due.is_none()).count(), 2, "they are blocked");
+        assert_eq!(
+            valve.memory.tasks().iter().filter(|task| task.due.is_none()).count(),
+            payments + 1,
+            "they are blocked"
+        );
         valve.memory.advance(10 * MINUTE);
         let (_node, diaries) = start(&store).await?;
         sleep(wait).await;
-        assert_eq!(diaries.get(0).lines().await?, "flaky slow paid END", "read after {wait:?}");
+        diaries.get(0).lines().await?;
+        sleep(Duration::from_secs(3)).await;
+        assert_eq!(diaries.get(0).lines().await?, expected, "read after {wait:?}");
     }
     Ok(())
 }

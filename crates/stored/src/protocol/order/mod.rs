@@ -1,7 +1,8 @@
 //! The order in which an entity runs its alarms, messages and results, whatever has woken it.
 //!
 //! They run by their stored times, and each queue from its head. So an alarm follows the messages from before its time, and
-//! precedes the later ones. A task that has failed counts from its retry, and so do the messages behind it.
+//! precedes the later ones. A task that has failed counts from its retry, and so do the messages that it has blocked.
+//! If those exceed a page, they count from when it succeeds.
 //!
 //! A page has whole queues, with the oldest first, and only its last one can be cut short. So a page with an alarm has every
 //! earlier message, if its search went back far enough. It can also have messages that must wait for an alarm which it lacks.
@@ -119,10 +120,10 @@ impl Plan {
             let is_meant = |due: &&DueQueue| due.sender_kind == queue.sender_kind && due.name == queue.name;
             let Some(due) = page.queues.iter().find(is_meant) else { continue };
             let lacks_oldest = page.is_from_search && tasks.iter().all(|task| task.progress.time() != Some(due.since));
+            let is_whole = !page.is_full || rows.peek().is_some();
+            let mut release = (is_whole && tasks[0].has_failed()).then(|| release_in_place(&mut tasks));
             // The sender's clock can be ahead.
             let times = times_in_queue(&tasks, if lacks_oldest { due.since } else { now });
-            let is_whole = !page.is_full || rows.peek().is_some();
-            let mut release = (is_whole && tasks[0].has_failed()).then(|| release_in_place(&tasks, &times));
             // The messages behind a later retry could fill every page, and so hide that alarm.
             let last_retry = if due.since <= missing_alarm { now.min(missing_alarm) } else { now };
             for (task, time) in tasks.into_iter().zip(times) {
@@ -173,12 +174,14 @@ impl Plan {
     }
 }
 
-/// Stores the place of a queue's last message if that is blocked, so that the queue keeps it when a turn ends early.
-fn release_in_place(tasks: &[Task], times: &[Time]) -> Vec<TaskStep> {
-    match tasks.last().zip(times.last()) {
-        Some((last, &time)) if matches!(last.progress, Progress::Blocked) => last.replace(last.clone().at(time)),
-        _ => Vec::new(),
-    }
+/// Gives the last blocked message the time of the retry, so that the queue keeps its place when a turn ends early.
+fn release_in_place(tasks: &mut [Task]) -> Vec<TaskStep> {
+    let Some(time) = tasks[0].progress.time() else { return Vec::new() };
+    let Some(last) = tasks.iter_mut().rfind(|task| matches!(task.progress, Progress::Blocked)) else {
+        return Vec::new();
+    };
+    last.progress = Progress::Due(time);
+    last.replace(last.clone())
 }
 
 fn first_missing_alarm(page: &Page, alarms: &Alarms) -> Time {
@@ -191,14 +194,13 @@ fn first_missing_alarm(page: &Page, alarms: &Alarms) -> Time {
 }
 
 /// Returns times that never fall. A message was sent no later than those behind it, whatever their clocks say. One that was
-/// blocked has lost its time, and follows the one before it at once.
+/// blocked has lost its time, and takes that of the next, as the store's search does.
 fn times_in_queue(tasks: &[Task], mut latest: Time) -> Vec<Time> {
     let mut times = vec![Time::MIN; tasks.len()];
     for (task, time) in tasks.iter().zip(&mut times).rev() {
-        if let Some(stored) = task.progress.time() {
-            latest = latest.min(stored);
-            *time = if task.has_failed() { stored } else { latest };
-        }
+        let stored = task.progress.time().unwrap_or(latest);
+        latest = latest.min(stored);
+        *time = if task.has_failed() { stored } else { latest };
     }
     let mut previous = Time::MIN;
     for time in &mut times {
