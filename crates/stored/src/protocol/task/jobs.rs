@@ -129,7 +129,9 @@ impl Job {
             _ if !is_current => JobEnd::Outdated,
             Report::Interrupted => becomes(self.clone().wait(task, self.former_place(task, now))),
             Report::Snoozed(delay) => {
-                becomes(Job { crashes: 0, ..self.clone() }.wait(task, now.after(Duration::from_millis(delay))))
+                // It no longer shows as failing, but its record keeps the attempts that are used up.
+                let time = now.after(Duration::from_millis(delay));
+                becomes(Job { crashes: 0, ..self.clone() }.wait(task, time).afresh(time))
             }
             Report::NotUnderstood(error) => JobEnd::Failed(Failure::NotUnderstood(error)),
             Report::Crashed => JobEnd::Failed(Failure::Crash),

@@ -246,7 +246,7 @@ fn only_a_result_counts_from_an_earlier_start() {
         (Report::Refused(1.into()), ["k/a/n due 0"; 2]),
         (Report::Unstorable("e".into()), [r#"Hopeless("e")"#; 2]),
         (Report::Interrupted, ["outdated", "k jobs/m/n retrying 1 used 1"]),
-        (Report::Snoozed(7), ["outdated", "k jobs/m/n retrying 1 used 1"]),
+        (Report::Snoozed(7), ["outdated", "k jobs/m/n due 0 used 1"]),
         (Report::Crashed, ["outdated", "Crash"]),
         (Report::NotUnderstood("e".into()), ["outdated", r#"NotUnderstood("e")"#]),
         (Report::Fault("e".into(), Some(7)), ["outdated", r#"Fault("e", Some(7ms))"#]),
