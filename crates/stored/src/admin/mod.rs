@@ -62,11 +62,7 @@ pub(crate) fn register(host: &Arc<Host>) {
     let all = move || hosts.upgrade().map(|hosts| lock(&hosts.0).clone()).unwrap_or_default();
     let [for_ids, for_show, for_decide, for_page, for_settle, for_erase, for_liveness, for_stop] = [(); 8].map(|()| {
         let all = all.clone();
-        move |kind: String| {
-            all()
-                .remove(kind.as_str())
-                .ok_or_else(|| Raise::runtime_error(format!("this node hosts no stored kind {kind:?}")))
-        }
+        move |kind: String| all().remove(kind.as_str()).ok_or_else(|| not_hosted(&kind))
     });
     // Any host can read the work of a kind that is gone.
     let [for_parked, for_count] = [(); 2].map(|()| {
@@ -74,7 +70,7 @@ pub(crate) fn register(host: &Arc<Host>) {
         move |kind: &str| {
             let mut hosts = all();
             let host = hosts.remove(kind).or_else(|| hosts.into_values().next());
-            host.ok_or_else(|| Raise::runtime_error("this node hosts no stored kind"))
+            host.ok_or_else(|| not_hosted(kind))
         }
     });
     let for_roles = all.clone();
@@ -97,6 +93,10 @@ pub(crate) fn register(host: &Arc<Host>) {
 }
 
 type Found = Result<Arc<Host>, Raise>;
+
+fn not_hosted(kind: &str) -> Raise {
+    Raise::runtime_error(format!("this node hosts no stored kind {kind:?}"))
+}
 
 /// All kinds of a node have the same store, so any of their hosts can answer.
 async fn roles(host: Option<Arc<Host>>) -> Result<Option<Roles>, Raise> {
@@ -142,6 +142,10 @@ async fn parked(host: Found, kind: String) -> Result<Vec<TaskReport>, Raise> {
         }
     }
     let stranded = survey::stranded_jobs(&host, &kind).await.map_err(Raise::from_error)?;
+    let has_messages = host.telemetry.status().unhosted.iter().any(|gone| gone.kind == kind);
+    if host.kind != kind && stranded.is_empty() && !has_messages {
+        return Err(not_hosted(&kind));
+    }
     let ids = BTreeSet::from_iter(stranded.iter().map(|job| &job.delivery_id));
     tasks.retain(|task| !ids.contains(&task.delivery_id));
     tasks.extend(stranded);
