@@ -82,9 +82,17 @@ pub(super) async fn open_where<T, Accepted: Future<Output = Result<T, ServiceErr
     Err(with_ignored_settings(server, error))
 }
 
-/// A wrong password or a refused server explains more than a standby that is down.
+/// A wrong password, or a server that is refused or read-only, explains more than a standby that is down.
 fn more_telling(earlier: ServiceError, later: ServiceError) -> ServiceError {
     match earlier {
+        // The client has no code for this error.
+        ServiceError::Unreachable { ref reason, .. }
+            if reason.contains("does not allow writes")
+                && let ServiceError::Unreachable { service, address, reason: other } = &later =>
+        {
+            let reason = format!("one server does not allow writes, and another has failed: {other}");
+            ServiceError::Unreachable { service, address: address.clone(), reason }
+        }
         ServiceError::Unreachable { .. } | ServiceError::TimedOut { .. } => later,
         _ => earlier,
     }
@@ -242,5 +250,18 @@ async fn within<T>(
     match timeout(limit, step).await {
         Ok(result) => result,
         Err(_) => Err(ServiceError::TimedOut { service: SERVICE, address: server.address.clone(), after: limit }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_that_is_down_does_not_hide_a_read_only_one() {
+        let [read_only, down] = ["database does not allow writes", "Connection refused"]
+            .map(|reason| ServiceError::Unreachable { service: SERVICE, address: "a,b".into(), reason: reason.into() });
+        let text = more_telling(read_only, down).to_string();
+        assert!(text.contains("does not allow writes, and another has failed: Connection refused"), "{text}");
     }
 }
