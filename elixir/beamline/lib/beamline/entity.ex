@@ -70,6 +70,8 @@ defmodule Beamline.Entity do
   Returns an endless stream of a stored entity's `t:event/0`s, in order and without a gap. It takes the entity's
   generated module or its kind, which decides the form of the data; see `Beamline.Event`.
 
+  Each stream makes its own requests. If many processes follow one entity, use `subscribe/3`.
+
   It raises `{:entity, :expired, message}` if the next event has expired or was erased, and `{:entity, :restored, message}` if
   the store no longer has the last one that was read.
 
@@ -100,7 +102,11 @@ defmodule Beamline.Entity do
       def handle_info(%Beamline.Event{data: %{balance: balance}}, socket), do: ..
 
   The subscription waits through failovers and outages, and ends when the caller exits. It sends nothing while the
-  caller has 100 messages in its mailbox, and catches up from the store later.
+  caller has 100 messages in its mailbox, and catches up from the store later. It checks a full mailbox less and less
+  often, but at least once a second.
+
+  The subscriptions of one VM that name the same module or kind, and the same id, share their requests to the entity.
+  An event therefore crosses the network once for all that have caught up, and a slow subscriber holds up no other.
 
   It is a process that is linked to the caller. If the next event has expired or was erased, or a restore has lost the
   last one, it exits with a `Beamline.Error`. A LiveView then mounts again, and reads the current state.

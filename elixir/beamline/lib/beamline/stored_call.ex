@@ -30,7 +30,7 @@ defmodule Beamline.StoredCall do
   def page(kind, id, {cursor, form}, options) do
     timeout = max(Keyword.get(options, :timeout, @timeout), @patience)
 
-    case repeat(kind, id, {:events, cursor, form}, nil, timeout) do
+    case repeat(kind, id, {:events, cursor, form}, nil, timeout, Keyword.take(options, [:to])) do
       {:ok, []} -> {[], cursor}
       {:ok, events} -> {events, List.last(events).cursor}
       {:error, gap} -> :erlang.error({:entity, gap, "cannot follow the events after #{cursor}"})
@@ -56,8 +56,8 @@ defmodule Beamline.StoredCall do
       :erlang.error({:entity, :not_understood, "#{cause}: #{message}"})
   end
 
-  defp repeat(kind, id, request, probe, timeout) do
-    options = [probe: probe && arguments(id, probe)]
+  defp repeat(kind, id, request, probe, timeout, route \\ []) do
+    options = [probe: probe && arguments(id, probe)] ++ route
     call = &Call.attempt({kind, :call, 2}, arguments(id, request), [timeout: &1] ++ options, nil)
     deadline = if timeout == :infinity, do: :infinity, else: now() + timeout
     patience = if probe, do: :infinity, else: @patience

@@ -1,16 +1,15 @@
 defmodule Beamline.Subscription do
   @moduledoc false
-  # The process that reads an entity's events for one subscriber. It holds at most one page, and the store holds the rest.
+  # The process that passes an entity's events to one subscriber, at that subscriber's pace. It holds at most one page, and
+  # asks a shared `Reader` for the next. Only this process has the cursor, so no crash of a reader can lose or repeat an event.
 
-  require Logger
-
-  alias Beamline.{EntityCall, Error, Event, Failure, Route}
+  alias Beamline.{EntityCall, Event, Failure, Instances, Route}
+  alias Beamline.Subscription.{Reader, Readers}
 
   @max_queued 100
-  # How often a full mailbox is checked.
-  @queue_interval 10
-  # The pause after a request that has failed despite its own retries.
-  @failure_pause 1000
+  # How often a full mailbox is checked. The interval grows, or thousands of stuck subscribers would keep the VM busy.
+  @min_queue_interval 10
+  @max_queue_interval 1000
 
   @spec start_link(EntityCall.source(), String.t(), String.t() | non_neg_integer()) :: {:ok, pid()}
   def start_link(%{kind: kind} = source, id, position) do
@@ -21,12 +20,24 @@ defmodule Beamline.Subscription do
       raise ArgumentError, ":after must be an event's number or cursor, not #{inspect(position)}"
 
     Route.started?(kind, []) || Failure.report(:transport, {:exit, {:noproc, mfa}, []}, mfa, [])
-    start(source, id, &follow(&1, cursor, nil))
+    topic = {Instances.current(kind), source, id}
+    since = System.monotonic_time()
+
+    start(source, id, fn state ->
+      # The link ignores a normal exit.
+      Process.monitor(state.subscriber)
+      follow(state, join(topic), cursor, since)
+    end)
   end
 
   @doc "Sends the events of a stub."
   @spec replay(EntityCall.source(), String.t(), Enumerable.t()) :: {:ok, pid()}
-  def replay(source, id, events), do: start(source, id, fn state -> Enum.each(events, &deliver(state, &1)) end)
+  def replay(source, id, events) do
+    start(source, id, fn state ->
+      exit_with(state.subscriber)
+      Enum.each(events, &deliver(state, &1))
+    end)
+  end
 
   @spec stop(pid()) :: :ok
   def stop(subscription) do
@@ -47,14 +58,10 @@ defmodule Beamline.Subscription do
 
   defp start(source, id, work) do
     subscriber = self()
-
-    Task.start_link(fn ->
-      exit_with(subscriber)
-      work.(%{source: source, id: id, subscriber: subscriber})
-    end)
+    Task.start_link(fn -> work.(%{kind: source.kind, id: id, subscriber: subscriber}) end)
   end
 
-  # The link ignores a normal exit, and a request can wait for half a minute.
+  # The link ignores a normal exit, and a stub can wait for ever.
   defp exit_with(subscriber) do
     subscription = self()
 
@@ -64,39 +71,50 @@ defmodule Beamline.Subscription do
     end)
   end
 
-  defp follow(state, cursor, last_failure) do
-    case read(state, cursor) do
-      {:error, %Error{kind: :invalid_request} = error} ->
-        exit(error)
+  defp join(topic) do
+    pid = Readers.ensure_started(topic)
+    Reader.join(pid)
+    %{topic: topic, pid: pid, monitor: Process.monitor(pid)}
+  end
 
-      {:error, error} ->
-        if error.kind != last_failure, do: Logger.warning("a subscription is waiting: #{error.message}")
-        Process.sleep(@failure_pause)
-        follow(state, cursor, error.kind)
+  # `since` is when this subscription started or last paused. What the reader got before that may have been erased by now.
+  defp follow(%{subscriber: subscriber} = state, %{pid: pid, monitor: monitor} = reader, cursor, since) do
+    Reader.ask(pid, cursor, since)
 
-      {events, cursor} ->
-        Enum.each(events, &deliver(state, &1))
-        follow(state, cursor, nil)
+    receive do
+      {^pid, {:ok, events}} ->
+        paused? = :paused in Enum.map(events, &deliver(state, &1))
+        follow(state, reader, List.last(events).cursor, if(paused?, do: System.monotonic_time(), else: since))
+
+      {^pid, {:failed, class, reason, stack}} ->
+        :erlang.raise(class, reason, stack)
+
+      {:DOWN, ^monitor, _, _, _} ->
+        follow(state, join(reader.topic), cursor, since)
+
+      {:DOWN, _ref, _, ^subscriber, _} ->
+        exit(:shutdown)
     end
   end
 
-  defp read(state, cursor) do
-    EntityCall.page(state.source, state.id, cursor, on_failure: :raise)
-  rescue
-    error in Error -> {:error, error}
-  end
-
   defp deliver(state, event) do
-    await_room(state.subscriber)
-    fields = %{kind: state.source.kind, id: state.id, subscription: self()}
-    send(state.subscriber, Map.merge(%Event{}, Map.merge(event, fields)))
+    pace = await_room(state.subscriber, @min_queue_interval, :at_once)
+    send(state.subscriber, %{Map.merge(%Event{}, event) | kind: state.kind, id: state.id, subscription: self()})
+    pace
   end
 
   # Acknowledgements would need code in each subscriber.
-  defp await_room(subscriber) do
-    with {:message_queue_len, count} when count >= @max_queued <- Process.info(subscriber, :message_queue_len) do
-      Process.sleep(@queue_interval)
-      await_room(subscriber)
+  defp await_room(subscriber, interval, pace) do
+    case Process.info(subscriber, :message_queue_len) do
+      {:message_queue_len, count} when count >= @max_queued ->
+        receive do
+          {:DOWN, _ref, _, ^subscriber, _} -> exit(:shutdown)
+        after
+          interval -> await_room(subscriber, min(interval + div(interval, 2), @max_queue_interval), :paused)
+        end
+
+      _room_or_gone ->
+        pace
     end
   end
 end
