@@ -74,6 +74,7 @@ pub mod internal {
     pub use crate::packing::{
         NEWEST_VERSION as NEWEST_PACKING, OLDEST_VERSION as OLDEST_PACKING, OUTDATED, Unpacked, Unpacker,
     };
+    pub use crate::replica::{MAX_INLINE_SIZE, serve_forwarder};
     pub use crate::resource::Holder;
     pub use crate::running::{Job, RunningCalls};
     pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, empty_if_missing, replicas_on};
@@ -113,7 +114,7 @@ pub trait Services: sealed::Sealed {
 
 impl Services for Node {
     async fn serve(&self, module: Module) -> Result<(), PgError> {
-        replica::serve(self, module).await
+        replica::serve(self, module, replica::Work::Any).await
     }
 
     fn service(&self, name: &'static str) -> Client {

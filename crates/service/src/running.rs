@@ -91,16 +91,26 @@ impl RunningCalls {
     /// Runs a job in a task. `finish` receives its outcome, or `None` if it was cancelled or timed out.
     pub fn spawn(
         &self,
-        Job { call, context }: Job,
+        job: Job,
         timeout: Option<Duration>,
         finish: impl FnOnce(Option<Result<Vec<u8>, Raise>>) + Send + 'static,
     ) {
+        tokio::spawn(self.register(job, timeout, finish));
+    }
+
+    /// Like [`Self::spawn`], but returns the task's future.
+    pub(crate) fn register<F: FnOnce(Option<Result<Vec<u8>, Raise>>) + Send + 'static>(
+        &self,
+        Job { call, context }: Job,
+        timeout: Option<Duration>,
+        finish: F,
+    ) -> impl Future<Output = ()> + Send + use<F> {
         let id = context.id;
         let (_cancel, cancelled) = oneshot::channel();
         lock(&self.table).insert(id, RunningCall { context: Arc::clone(&context), _cancel });
         let table = Arc::clone(&self.table);
         let (guard, threads_done) = self.caller.output.waits_for_threads().then(oneshot::channel).unzip();
-        tokio::spawn(async move {
+        async move {
             let outcome = tokio::select! {
                 biased;
                 _ = cancelled => None,
@@ -114,7 +124,7 @@ impl RunningCalls {
                 let _ = threads_done.await;
             }
             finish(outcome);
-        });
+        }
     }
 
     /// Lets a stream send more items, unless it has ended.

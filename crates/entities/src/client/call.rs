@@ -9,6 +9,7 @@ use std::time::Duration;
 use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_node::internal::{gate, hosting};
+use beamline_service::internal::MAX_INLINE_SIZE;
 use beamline_term::codec::Decoder;
 use beamline_term::serde;
 use bytes::Bytes;
@@ -33,6 +34,7 @@ pub struct EntityCall<T> {
     id: Arc<str>,
     timeout: Duration,
     margin_millis: u16,
+    is_forwarded: bool,
     retry: Option<Retry>,
     /// The entity that waits for this call.
     waiter: Option<Arc<Waiter>>,
@@ -49,6 +51,11 @@ enum State {
     Failed(EntityError),
     Sent {
         number: u64,
+        started: Instant,
+    },
+    /// A forwarded call has yielded, so that decoding this reply does not hold up its session.
+    LargeReply {
+        reply: Box<Bytes>,
         started: Instant,
     },
     Done,
@@ -69,6 +76,7 @@ impl<T> EntityCall<T> {
             id: Arc::clone(id),
             timeout,
             margin_millis: 0,
+            is_forwarded: false,
             retry: None,
             waiter: None,
             state,
@@ -83,8 +91,10 @@ impl<T> EntityCall<T> {
         self
     }
 
-    /// Gives up earlier on a request that has not started, so that the error reaches the original caller in time.
-    pub(crate) fn with_margin(mut self, margin: Duration) -> EntityCall<T> {
+    /// Marks a call that a host's service passes on. If it has not started, it gives up earlier by `margin`, so that the
+    /// error reaches the original caller in time.
+    pub(crate) fn forwarded(mut self, margin: Duration) -> EntityCall<T> {
+        self.is_forwarded = true;
         self.margin_millis = u16::try_from(margin.as_millis()).unwrap_or(u16::MAX);
         self
     }
@@ -141,7 +151,14 @@ impl<T> Future for EntityCall<T> {
         if let State::Sent { number, started } = self.state {
             let outcome = ready!(self.router.routes().poll(number, context.waker()));
             self.stop_waiting(number);
-            return Poll::Ready(self.finish(outcome, started));
+            return match outcome {
+                Ok(reply) if self.is_forwarded && reply.len() > MAX_INLINE_SIZE => {
+                    self.state = State::LargeReply { reply: Box::new(reply), started };
+                    context.waker().wake_by_ref();
+                    Poll::Pending
+                }
+                outcome => Poll::Ready(self.finish(outcome, started)),
+            };
         }
         ready!(gate::poll_opened(context));
         if let State::Failed(_) = self.state {
@@ -151,11 +168,13 @@ impl<T> Future for EntityCall<T> {
         let (kind, body) = match std::mem::replace(&mut self.state, State::Done) {
             State::New { kind, body } => (kind, body),
             State::Failed(error) => return Poll::Ready(Err(error)),
+            State::LargeReply { reply, started } => return Poll::Ready(self.finish(Ok(*reply), started)),
             State::Sent { .. } | State::Done => panic!("`EntityCall` polled after completion"),
         };
         let started = Instant::now();
         let mut request = Request::new(kind, hash(&self.id), body, started, self.timeout);
         request.margin_millis = self.margin_millis;
+        request.is_forwarded = self.is_forwarded;
         request.attempts = self.retry.map(Attempts::new).map(Box::new);
         self.waiter = Waiter::current();
         match self.router.send(request, self.waiter.as_ref(), context.waker()) {

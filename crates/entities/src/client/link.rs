@@ -35,6 +35,8 @@ impl Link {
         let host = Host {
             node,
             outbox: Arc::clone(&outbox),
+            process: None,
+            local_session: None,
             announcement: None,
             takes_requests: false,
             takes_waits: false,
@@ -51,6 +53,9 @@ impl Link {
     }
 
     async fn run(self, me: Process, listener: Pid) {
+        if let Some(host) = self.router.routes().hosts.get_mut(&self.id) {
+            host.process = Some(me.pid().clone());
+        }
         if let Some(channel) = Channel::open(me, &listener).await {
             channel.run(&self.router.node, &self).await;
         }

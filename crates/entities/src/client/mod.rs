@@ -10,11 +10,13 @@ mod request;
 mod retries;
 mod router;
 mod routes;
+mod shortcut;
 mod waiter;
 
 pub use self::call::{EntityCall, with_retry};
 pub use self::handle::{Entities, Entity, cast_as, node_of};
 pub use self::retries::Retry;
 pub(crate) use self::router::{Observer, Router, scope};
+pub(crate) use self::shortcut::{LocalSession, Shortcut};
 pub(crate) use self::waiter::{CALLER, Caller, Waiter};
 pub use self::waiter::{queued_requests, time_in_queue};

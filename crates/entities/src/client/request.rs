@@ -1,10 +1,11 @@
 //! A pending request, and how it is sent to a host of either version.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
+use beamline_service::internal::MAX_INLINE_SIZE;
 use tokio::task;
 use tokio::time::Instant;
 
@@ -26,6 +27,8 @@ pub(super) struct Request {
     pub(super) timeout: Duration,
     /// The end of the timeout, during which the request no longer starts.
     pub(super) margin_millis: u16,
+    /// Whether the host's service passes it on for a caller without a router.
+    pub(super) is_forwarded: bool,
     pub(super) progress: Progress,
     pub(super) waker: Option<Waker>,
     /// Set if the request can be repeated.
@@ -59,6 +62,7 @@ impl Request {
             started,
             timeout,
             margin_millis: 0,
+            is_forwarded: false,
             progress: Progress::Waiting,
             waker: None,
             attempts: None,
@@ -106,6 +110,21 @@ impl Request {
 
     fn start_within(&self) -> Duration {
         self.timeout.saturating_sub(Duration::from_millis(self.margin_millis.into()))
+    }
+
+    /// Sends the request over the [shortcut](super::shortcut) if it can, and returns whether it did.
+    pub(super) fn take_shortcut(&mut self, host: &Host, shard: Shard, owner: Owner, number: u64) -> bool {
+        let is_small_call = self.kind == Kind::Call && self.body.len() <= MAX_INLINE_SIZE;
+        if self.is_forwarded
+            && is_small_call
+            && self.sender.is_none()
+            && let Some(session) = host.local_session.as_ref().and_then(Weak::upgrade)
+            && session.try_call(shard, RequestHead { number, token: owner.token }, self.start_within(), &self.body)
+        {
+            self.progress = Progress::Sent(owner);
+            return true;
+        }
+        false
     }
 
     pub(super) fn send(&mut self, host: &Host, shard: Shard, owner: Owner, number: u64, waited: Duration) {

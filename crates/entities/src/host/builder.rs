@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use beamline_node::internal::hosting;
 use beamline_node::{GenServer, Node};
-use beamline_service::Services;
+use beamline_service::internal::serve_forwarder;
 use beamline_term::serde::write;
 use serde::Serialize;
 
@@ -155,7 +155,7 @@ impl<S: GenServer> EntitiesBuilder<S> {
         if let Some(storage) = &host.table.settings.storage {
             storage.placement.attach(&host);
         }
-        node.serve(exports::service(&host)).await.map_err(|source| SetupError::Scope { kind, source })?;
+        serve_forwarder(&node, exports::service(&host)).await.map_err(|source| SetupError::Scope { kind, source })?;
         host.start(exits, pg).await;
         Ok(Entities::new(Arc::clone(&host.router)))
     }

@@ -89,5 +89,5 @@ fn read_id(id: &Term) -> Result<String, Raise> {
 
 async fn forward<T>(call: EntityCall<T>) -> Result<T, Raise> {
     let timeout = call_timeout().unwrap_or(DEFAULT_TIMEOUT);
-    Ok(call.timeout(timeout + OVERTIME).with_margin(MAX_MARGIN.min(timeout / 10) + OVERTIME).await?)
+    Ok(call.timeout(timeout + OVERTIME).forwarded(MAX_MARGIN.min(timeout / 10) + OVERTIME).await?)
 }

@@ -7,7 +7,9 @@ use std::time::Duration;
 use beamline_node::internal::hosting::ReplyTo;
 use beamline_service::internal::Outbox;
 use beamline_term::{Pid, Term};
+use bytes::Bytes;
 
+use crate::client::Shortcut;
 use crate::clock::Clock;
 use crate::frame::{Kind, Refusal, Refused};
 use crate::protocol::Shard;
@@ -21,6 +23,8 @@ pub(super) struct Client {
     /// The router's link process.
     pub(super) pid: Pid,
     pub(super) outbox: Outbox,
+    /// Set if it is this host's own router.
+    pub(super) shortcut: Option<Shortcut>,
     pub(super) clock: Clock,
     /// The number of requests that have no reply yet.
     pub(super) unanswered: AtomicUsize,
@@ -35,6 +39,7 @@ pub(super) struct PendingReply {
     is_answered: AtomicBool,
     /// Whether the request came in a frame of version 1, whose router does not expect a stopping shard to hold it.
     pub(super) is_version_1: bool,
+    pub(super) took_shortcut: bool,
     /// When the caller gives up, in the host's microseconds.
     pub(super) deadline: Option<u64>,
     /// The mark and the depth of the [`Wait`](crate::frame::Wait) that followed the request, or 0.
@@ -51,6 +56,7 @@ impl PendingReply {
             shard,
             is_answered: AtomicBool::new(false),
             is_version_1: true,
+            took_shortcut: false,
             deadline: None,
             mark: AtomicU64::new(0),
             depth: AtomicU8::new(0),
@@ -79,9 +85,17 @@ impl PendingReply {
         self.answer(kind, &[], &Refused::encode(kind, self.number, refusal, text));
     }
 
-    fn answer(&self, kind: Kind, head: &[u8], body: &[u8]) {
-        if !self.is_answered.swap(true, Relaxed) {
+    /// Returns `false` if the request already has its answer.
+    fn mark_answered(&self) -> bool {
+        let is_first = !self.is_answered.swap(true, Relaxed);
+        if is_first {
             self.client.unanswered.fetch_sub(1, Relaxed);
+        }
+        is_first
+    }
+
+    fn answer(&self, kind: Kind, head: &[u8], body: &[u8]) {
+        if self.mark_answered() {
             let queued = self.client.outbox.push_slice(kind as u8, self.shard.into(), head, body);
             if let Some(deadline) = self.deadline.filter(|_| queued > BACKLOG) {
                 let left = Duration::from_micros(deadline.saturating_sub(self.client.clock.micros()));
@@ -100,7 +114,12 @@ impl ReplyTo for PendingReply {
         if reply.len() > self.client.max_reply_size {
             return self.refuse(Refusal::Exited, "the reply is larger than `Limits::max_message`");
         }
-        self.send(reply);
+        let Some(shortcut) = self.client.shortcut.as_ref().filter(|_| self.took_shortcut) else {
+            return self.send(reply);
+        };
+        if self.mark_answered() {
+            shortcut.reply(self.number, Bytes::copy_from_slice(reply));
+        }
     }
 
     fn reject(&self, explanation: &str) {

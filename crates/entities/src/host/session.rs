@@ -1,7 +1,8 @@
 //! The process that takes the requests of one router, and sends it the replies and this host's announcements.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use beamline_node::Process;
 use beamline_node::internal::hosting;
@@ -13,6 +14,7 @@ use bytes::Bytes;
 use super::Host;
 use super::reply::{Client, PendingReply};
 use super::slot::Request;
+use crate::client::{LocalSession, Shortcut};
 use crate::clock::micros;
 use crate::frame::{self, Body, Headers, Kind, Refusal, RequestHead, Wait};
 use crate::protocol::Shard;
@@ -24,16 +26,19 @@ struct Session {
 
 pub(super) async fn run(host: Arc<Host>, me: Process, router: Pid) {
     let Some(channel) = Channel::accept(me, router.clone()).await else { return };
-    let client = Arc::new(Client {
-        pid: router,
-        outbox: Outbox::with_roles(Some(host.node.clone()), Kind::role),
-        clock: host.clock,
-        unanswered: AtomicUsize::new(0),
-        max_reply_size: crate::max_term_size(&host.node),
+    let session = Arc::new_cyclic(|session: &Weak<Session>| {
+        let client = Arc::new(Client {
+            shortcut: Shortcut::open(&host.router, &router, session.clone()),
+            pid: router,
+            outbox: Outbox::with_roles(Some(host.node.clone()), Kind::role),
+            clock: host.clock,
+            unanswered: AtomicUsize::new(0),
+            max_reply_size: crate::max_term_size(&host.node),
+        });
+        Session { host, client }
     });
-    host.subscribe(&client);
-    let session = Session { host, client };
-    channel.run(&session.host.node, &session).await;
+    session.host.subscribe(&session.client);
+    channel.run(&session.host.node, &*session).await;
 }
 
 impl Session {
@@ -73,6 +78,21 @@ impl Session {
             waiter.pass_on(wait);
         }
         Ok(())
+    }
+}
+
+impl LocalSession for Session {
+    fn try_call(&self, shard: Shard, head: RequestHead, start_within: Duration, body: &[u8]) -> bool {
+        let body = Bytes::copy_from_slice(body);
+        let Ok(Body { id, trace, term }) = Body::read(&body) else { return false };
+        let now = self.host.clock.micros();
+        self.host.table.deliver_if_running(shard, head.token, id, now, || {
+            let mut reply = PendingReply::new(&self.client, shard, head.number);
+            reply.is_version_1 = false;
+            reply.took_shortcut = true;
+            reply.deadline = Some(now.saturating_add(micros(start_within)));
+            Request { term, trace, is_cast: false, reply: Arc::new(reply), arrived: now }
+        })
     }
 }
 

@@ -5,6 +5,7 @@
 mod calls;
 mod common;
 mod drains;
+mod forwarding;
 mod leases;
 mod life_cycle;
 mod metrics;

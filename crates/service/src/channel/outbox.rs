@@ -153,7 +153,7 @@ impl Outbox {
     }
 
     /// Keeps new frames from waking the writer, until it is polled again.
-    pub(super) fn forget_waker(&self) {
+    pub(crate) fn forget_waker(&self) {
         lock(&self.state).waker = None;
     }
 

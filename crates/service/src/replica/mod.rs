@@ -1,5 +1,6 @@
 //! A node's replicas. Each is a process in its service's `pg` group, which starts a [`session`] for every client.
 
+mod lone_call;
 mod session;
 mod statistics;
 
@@ -14,6 +15,7 @@ use beamline_term::{Atom, Pid, Term, atom};
 use bytes::Bytes;
 use tokio::sync::OnceCell;
 
+pub use self::lone_call::MAX_INLINE_SIZE;
 use self::session::Session;
 use self::statistics::FunctionStatistics;
 use crate::channel::listen;
@@ -46,9 +48,24 @@ struct Exports {
     functions: HashMap<(Atom, usize), Arc<FunctionStatistics>>,
     /// The term of the `READY` frame.
     description: Vec<u8>,
+    work: Work,
 }
 
-pub(crate) async fn serve(node: &Node, module: Module) -> Result<(), PgError> {
+/// What the functions of a replica do.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) enum Work {
+    #[default]
+    Any,
+    Forwarding,
+}
+
+/// Serves a module whose functions only pass a request on, and so can run in a session's task. They must yield before
+/// they decode a reply above [`MAX_INLINE_SIZE`], which moves them to another task.
+pub async fn serve_forwarder(node: &Node, module: Module) -> Result<(), PgError> {
+    serve(node, module, Work::Forwarding).await
+}
+
+pub(crate) async fn serve(node: &Node, module: Module, work: Work) -> Result<(), PgError> {
     let pg = node.pg(SCOPE)?;
     let name = hosting::module_name(&module);
     crate::context::mark_service(&module);
@@ -58,7 +75,7 @@ pub(crate) async fn serve(node: &Node, module: Module) -> Result<(), PgError> {
     let replica = {
         let mut replicas = lock(&replicas.0);
         let replica = replicas.entry(name).or_insert_with(|| Replica::new(node, name));
-        replica.read_exports();
+        replica.read_exports(work);
         Arc::clone(replica)
     };
     let listener = Arc::clone(&replica);
@@ -98,7 +115,7 @@ impl Replica {
     }
 
     /// Updates the exports from the node's function table. Known functions keep their statistics.
-    fn read_exports(&self) {
+    fn read_exports(&self, work: Work) {
         let old = self.exports.load();
         let mut names = hosting::exports(&self.node, self.name);
         names.sort();
@@ -119,7 +136,7 @@ impl Replica {
             (Term::atom("packing"), packing::OLDEST_VERSION.into()),
             (Term::atom("newest_packing"), packing::NEWEST_VERSION.into()),
         ]));
-        self.exports.store(Arc::new(Exports { functions, description }));
+        self.exports.store(Arc::new(Exports { functions, description, work }));
     }
 
     fn accept(self: &Arc<Self>, client: Pid) -> bool {

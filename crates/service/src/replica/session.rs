@@ -1,5 +1,7 @@
 //! The process that serves the calls of one client. When the client exits or disconnects, its calls are cancelled.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,8 +12,9 @@ use beamline_term::serde::from_bytes;
 use beamline_term::{Atom, Pid, Term, atom};
 use tokio::time::Instant;
 
+use super::lone_call::{LoneCall, MAX_INLINE_SIZE};
 use super::statistics::{Ending, FunctionStatistics};
-use super::{Exports, Replica};
+use super::{Exports, Replica, Work};
 use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
 use crate::context::Output;
 use crate::frame::{self, CallHeader, Frame};
@@ -29,6 +32,7 @@ pub(super) struct Session {
     client: Pid,
     outbox: Arc<Outbox>,
     calls: RunningCalls,
+    lone_call: LoneCall,
     /// The exports that the client knows.
     announced: Mutex<Arc<Exports>>,
     unpacker: Mutex<Unpacker>,
@@ -51,13 +55,28 @@ impl Session {
         let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
         let holder = Holder::new(client.clone(), Some(replica.node.name().to_atom()));
         let calls = RunningCalls::new(Arc::clone(&outbox) as _, Some(holder));
-        Session { replica, client, outbox, calls, announced: Mutex::default(), unpacker: Mutex::default() }
+        Session {
+            replica,
+            client,
+            outbox,
+            calls,
+            lone_call: LoneCall::default(),
+            announced: Mutex::default(),
+            unpacker: Mutex::default(),
+        }
     }
 
     pub(super) async fn run(self, me: Process) {
         let Some(channel) = Channel::accept(me, self.client.clone()).await else { return };
         self.announce(&self.replica.exports.load());
-        channel.run(&self.replica.node, &self).await;
+        let mut channel = pin!(channel.run(&self.replica.node, &self));
+        poll_fn(|context| {
+            self.lone_call.finish_or_spawn(&self.outbox, context);
+            let polled = channel.as_mut().poll(context);
+            self.lone_call.start(context);
+            polled
+        })
+        .await;
     }
 
     /// Describes the exports to the client, unless it knows them.
@@ -101,7 +120,8 @@ impl Session {
         let is_stream = kind == frame::STREAM;
         let call = hosting::dispatch(node, self.client.node(), (module, key.0.as_str()), arguments, header.trace);
         let mut job = self.calls.prepare_after(batch.finished.take(), id, call, is_stream, header.timeout);
-        if let Some(outcome) = job.try_inline() {
+        let can_stay = batch.exports.work == Work::Forwarding && size <= MAX_INLINE_SIZE;
+        if !can_stay && let Some(outcome) = job.try_inline() {
             batch.finished = Some(job.finish());
             statistics.record(reply(&self.outbox, id, form.apply(outcome)), started);
             return Ok(());
@@ -109,7 +129,7 @@ impl Session {
         let guards = (DrainGuard::for_call(node, &self.client), hosting::count_call(node, size));
         let running = statistics.start();
         let outbox = Arc::clone(&self.outbox);
-        self.calls.spawn(job, header.timeout, move |outcome| {
+        let call = self.calls.register(job, header.timeout, move |outcome| {
             let ending = match outcome {
                 Some(outcome) => reply(&outbox, id, form.apply(outcome)),
                 None if is_stream => Ending::Ok,
@@ -118,6 +138,11 @@ impl Session {
             running.finish(ending, started);
             drop(guards);
         });
+        if can_stay {
+            self.lone_call.keep_or_spawn(call);
+        } else {
+            tokio::spawn(call);
+        }
         Ok(())
     }
 }

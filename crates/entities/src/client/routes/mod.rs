@@ -7,18 +7,20 @@
 mod repeats;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use beamline_node::NodeName;
 use beamline_node::internal::hosting::InputMeter;
 use beamline_service::internal::Outbox;
+use beamline_term::Pid;
 use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::request::{Progress, Request};
 use super::retries::Pauses;
+use super::shortcut::LocalSession;
 use crate::error::Failure;
 use crate::frame::{Kind, Refusal, Refused, Wait};
 use crate::protocol::{Announcement, Shard, Stage, Token, shard_of};
@@ -49,6 +51,10 @@ pub(super) struct Routes {
 pub(super) struct Host {
     pub(super) node: NodeName,
     pub(super) outbox: Arc<Outbox>,
+    /// The link's process, once it runs.
+    pub(super) process: Option<Pid>,
+    /// Set if this router belongs to that host.
+    pub(super) local_session: Option<Weak<dyn LocalSession>>,
     pub(super) announcement: Option<Announcement>,
     /// Its capabilities.
     pub(super) takes_requests: bool,
@@ -126,7 +132,9 @@ impl Routes {
             if host.is_full {
                 return self.refuse_as_full(number, request);
             }
-            request.send(host, shard, owner, number, Duration::ZERO);
+            if !request.take_shortcut(host, shard, owner, number) {
+                request.send(host, shard, owner, number, Duration::ZERO);
+            }
             self.requests.insert(number, request);
             return Ok(number);
         }

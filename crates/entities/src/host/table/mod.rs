@@ -1,6 +1,6 @@
 //! The entities on this node, by shard. Sessions deliver requests here, and the host opens and closes the shards.
 //!
-//! The locks are taken in this order: a shard, the list of last uses, a slot.
+//! The locks are taken in this order: the router's routes, a shard, the list of last uses, a slot.
 
 mod closing;
 mod exits;
@@ -99,6 +99,28 @@ impl Table {
         if let Some(waker) = waker {
             waker.wake();
         }
+    }
+
+    /// Queues a request if its shard is open and its entity needs no start, and returns whether that was so.
+    pub(super) fn deliver_if_running(
+        self: &Arc<Self>,
+        shard: Shard,
+        token: Token,
+        id: &str,
+        now: u64,
+        request: impl FnOnce() -> Request,
+    ) -> bool {
+        let Some(mut table) = self.shards.get(usize::from(shard)).map(lock) else { return false };
+        let is_open = table.token == Some(token) && matches!(table.phase, Phase::Open) && !self.is_thawing(now);
+        if !is_open || !table.slots.contains_key(id) {
+            return false;
+        }
+        let waker = self.enqueue(&mut table, shard, id, request(), now);
+        drop(table);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+        true
     }
 
     /// Queues a request, and starts its entity if necessary. Returns the waker of an entity that was waiting.

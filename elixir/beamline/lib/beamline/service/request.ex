@@ -51,6 +51,7 @@ defmodule Beamline.Service.Request do
   end
 
   defp choose(%{target: :any, tried: []}, [%{status: :ready} = link], _now), do: link
+  defp choose(%{target: {:key, _key}, tried: []}, [%{status: :ready} = link], _now), do: link
 
   defp choose(%{target: :any, tried: tried}, links, now),
     do: Choice.less_busy(for(%{status: :ready} = link <- links, link.pid not in tried, do: link), now)
