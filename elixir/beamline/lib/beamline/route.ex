@@ -23,6 +23,11 @@ defmodule Beamline.Route do
     {config, config.timeout, resource(arguments) || :any}
   end
 
+  def read(module, arguments, key: key) when is_binary(key) do
+    config = config(module, Instances.current(module))
+    {config, config.timeout, resource(arguments) || {:key, key}}
+  end
+
   def read(module, arguments, options) do
     to = options[:to]
     config = config(module, child(module, to))
