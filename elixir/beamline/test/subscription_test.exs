@@ -4,7 +4,7 @@ defmodule Beamline.SubscriptionTest do
   import Beamline.TestHelper
 
   alias Beamline.{Entity, Error, Event, Instances, Replica, Service}
-  alias Beamline.Subscription.{Readers, RecentEvents}
+  alias Beamline.Subscription.{Pacing, Readers, RecentEvents}
 
   # It answers like a host of stored entities, with whatever the test sends it.
   defmodule Host do
@@ -193,6 +193,12 @@ defmodule Beamline.SubscriptionTest do
     assert_receive {:EXIT, ^task, %Error{reason: {:entity, :expired, _message}}}
     answer("0", {:ok, events(1..1)})
     take(subscriber, 1..1)
+  end
+
+  test "on a busy VM, a reader gives way only for the time that it has earned" do
+    for _ <- 1..(20 * System.schedulers_online()), do: spawn_link(fn -> Stream.run(Stream.cycle([1])) end)
+    assert Pacing.give_way(0, 64) <= 0
+    assert Pacing.give_way(-1000, 64) == -360
   end
 
   test "the recent events are limited in number, size and age" do

@@ -6,6 +6,7 @@ defmodule Beamline.Subscription do
   alias Beamline.{EntityCall, Event, Failure, Instances, Route}
   alias Beamline.Subscription.{Reader, Readers}
 
+  @small_page 4
   @max_queued 100
   # How often a full mailbox is checked. The interval grows, or thousands of stuck subscribers would keep the VM busy.
   @min_queue_interval 10
@@ -84,7 +85,10 @@ defmodule Beamline.Subscription do
     receive do
       {^pid, {:ok, events}} ->
         paused? = :paused in Enum.map(events, &deliver(state, &1))
-        follow(state, reader, List.last(events).cursor, if(paused?, do: System.monotonic_time(), else: since))
+        cursor = List.last(events).cursor
+        # An idle subscription would keep a heap of that size.
+        if length(events) > @small_page, do: :erlang.garbage_collect()
+        follow(state, reader, cursor, if(paused?, do: System.monotonic_time(), else: since))
 
       {^pid, {:failed, class, reason, stack}} ->
         :erlang.raise(class, reason, stack)

@@ -11,7 +11,7 @@ defmodule Beamline.Subscription.Reader do
   require Logger
 
   alias Beamline.{EntityCall, Error}
-  alias Beamline.Subscription.RecentEvents
+  alias Beamline.Subscription.{Pacing, RecentEvents}
 
   # The pause after a request that has failed despite its own retries.
   @failure_pause 1000
@@ -22,9 +22,16 @@ defmodule Beamline.Subscription.Reader do
   @type topic :: {GenServer.name(), EntityCall.source(), String.t()}
 
   # `requests` maps a cursor to the questions that wait for it, latest first. `last_cursor` maps the number of the last
-  # event that has arrived, as text, to its cursor.
+  # event that has arrived, as text, to its cursor. `allowance` belongs to `Pacing`.
   @derive {Inspect, only: [:topic]}
-  defstruct [:topic, subscriptions: MapSet.new(), requests: %{}, recent: %RecentEvents{}, last_cursor: %{}]
+  defstruct [
+    :topic,
+    subscriptions: MapSet.new(),
+    requests: %{},
+    recent: %RecentEvents{},
+    last_cursor: %{},
+    allowance: 0
+  ]
 
   @doc "Keeps the reader running until the calling subscription exits."
   @spec join(pid()) :: term()
@@ -106,9 +113,14 @@ defmodule Beamline.Subscription.Reader do
   end
 
   defp answer(questions, answer, state) do
-    for question <- questions, do: send(question.from, {self(), answer})
-    state
+    Enum.reduce(questions, state, fn question, state ->
+      send(question.from, {self(), answer})
+      %{state | allowance: Pacing.give_way(state.allowance, weight(answer))}
+    end)
   end
+
+  defp weight({:ok, events}), do: length(events)
+  defp weight(_failure), do: 1
 
   defp repeat(cursor, last_failure, questions, state) do
     case Enum.filter(questions, &MapSet.member?(state.subscriptions, &1.from)) do
