@@ -113,6 +113,11 @@ execute(Node, ["calls", Kind, Callers, Limit]) ->
         none -> reply("failed unsupported call kind: ~s", [Kind]);
         Call -> calls(Call, list_to_integer(Callers), limit(Limit))
     end;
+execute(Node, ["deposits", Subscribers, Limit]) ->
+    case call(generated_stored, Node) of
+        none -> reply("failed: the Mix package is missing", []);
+        _ -> deposits(list_to_integer(Subscribers), limit(Limit))
+    end;
 execute(Node, ["oneway", Size, Limit]) ->
     one_way(Node, list_to_integer(Size), limit(Limit));
 execute(Node, ["connect", Count, Pause]) ->
@@ -156,7 +161,33 @@ call(generated_users, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':user
 call(generated_members, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':members/1, members());
 call(generated_orders, Node) -> with_generated(Node, fun 'Elixir.Bench.Rows':orders/1, orders());
 call(generated_entity, Node) -> with_generated(Node, fun(Value) -> 'Elixir.Bench.Room':echo(0, Value) end, 42);
+call(generated_stored, Node) -> with_generated(Node, fun(Value) -> 'Elixir.Bench.Till':echo(0, Value) end, 42);
 call(_, _) -> none.
+
+%% Times deposits to a new entity. It reports once each subscriber has every event, so that they slow down no other row.
+deposits(Count, Limit) ->
+    Id = erlang:system_time(),
+    Deposit = fun() -> 'Elixir.Bench.Till':deposit(Id, 1) end,
+    Subscribe = fun() -> 'Elixir.Beamline.Entity':subscribe('Elixir.Bench.Till', Id), subscriber(0) end,
+    Subscribers = [spawn_link(Subscribe) || _ <- lists:seq(1, Count)],
+    await_event(Subscribers, Deposit()),
+    Start = now_ns(),
+    Latencies = caller(Deposit, Limit, Start, Start, 0, []),
+    await_event(Subscribers, 1 + length(Latencies)),
+    Elapsed = now_ns() - Start,
+    [Subscriber ! stop || Subscriber <- Subscribers],
+    report("calls", Latencies, Elapsed).
+
+await_event(Subscribers, Number) ->
+    [Subscriber ! {await, Number, self()} || Subscriber <- Subscribers],
+    [receive caught_up -> ok end || _ <- Subscribers].
+
+subscriber(Last) ->
+    receive
+        #{number := Number} -> subscriber(Number = Last + 1);
+        {await, Last, From} -> From ! caught_up, subscriber(Last);
+        stop -> ok
+    end.
 
 with_generated(Node, Echo, Value) ->
     case load_package() of
@@ -172,7 +203,7 @@ start_generated(Node) ->
     define_struct(hd(members())),
     define_struct(hd(orders())),
     'Elixir.Code':compile_string(erpc:call(Node, bench, sources, [])),
-    ['Elixir.Beamline.Service':start_link([{name, Name}]) || Name <- [rows, room]].
+    ['Elixir.Beamline.Service':start_link([{name, Name}]) || Name <- [rows, room, till]].
 
 %% The example's fields become the defaults, so a reply gets its __meta__ back.
 define_struct(Example) ->

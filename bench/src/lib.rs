@@ -7,6 +7,7 @@
 //! | command | reply |
 //! | --- | --- |
 //! | `calls KIND CALLERS LIMIT` | `calls COUNT NANOSECONDS P50 P99`, latencies in nanoseconds |
+//! | `deposits SUBSCRIBERS LIMIT` | like `calls`, timed until each subscriber has every event; only in `bench.erl` |
 //! | `oneway SIZE LIMIT` | `oneway COUNT NANOSECONDS`, timed until the receiver confirms every message |
 //! | `connect COUNT PAUSEms` | `connect COUNT NANOSECONDS P50 P99`, for establishing new connections |
 //!

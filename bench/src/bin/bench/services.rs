@@ -22,9 +22,10 @@ const OTP_STRUCTS: &str = "OTP `erpc`, 20 structs";
 const GENERATED_ECTO: &str = "Elixir to Rust, generated, 20 Ecto rows";
 const OTP_ECTO: &str = "OTP `erpc`, 20 Ecto rows";
 const TO_ENTITY: &str = "Elixir to a Rust entity";
+const TO_STORED: &str = "Elixir to a stored entity, a read";
 const TONIC_MAPS: &str = "tonic, 20 maps";
 
-const ROWS: [Row; 18] = [
+const ROWS: [Row; 19] = [
     Row::new(BASELINE, Program::Tokio, "echo"),
     Row::new(RUST, Program::Beamline, "service"),
     Row::new(BEAMLINE, Program::Beamline, "erpc"),
@@ -33,6 +34,7 @@ const ROWS: [Row; 18] = [
     Row::new(OTP, Program::Otp, "erpc"),
     Row::to(GENERATED, Program::Otp, Program::Beamline, "generated"),
     Row::to(TO_ENTITY, Program::Otp, Program::Beamline, "generated_entity"),
+    Row::to(TO_STORED, Program::Otp, Program::Beamline, "generated_stored"),
     Row::new(RUST_MAPS, Program::Beamline, "service_users"),
     Row::to(TO_ELIXIR_MAPS, Program::Beamline, Program::Otp, "service_users"),
     Row::to(TO_RUST_MAPS, Program::Otp, Program::Beamline, "service_users"),
@@ -46,12 +48,13 @@ const ROWS: [Row; 18] = [
 ];
 
 /// Each row, and the one that it is compared with.
-const COMPARISONS: [(&str, &str); 12] = [
+const COMPARISONS: [(&str, &str); 13] = [
     (GENERATED, OTP),
     (GENERATED_MAPS, OTP_MAPS),
     (GENERATED_STRUCTS, OTP_STRUCTS),
     (GENERATED_ECTO, OTP_ECTO),
     (TO_ENTITY, OTP),
+    (TO_STORED, OTP),
     (TO_RUST, OTP),
     (TO_ELIXIR, OTP),
     (RUST, OTP),
@@ -64,6 +67,12 @@ const COMPARISONS: [(&str, &str); 12] = [
 const PACED: [Row; 2] = [
     Row::new("alone", Program::Beamline, "service_paced"),
     Row::new("next to a stream of 64 KiB items", Program::Beamline, "service_flooded"),
+];
+
+/// The kind is the number of subscribers.
+const FOLLOWED: [Row; 2] = [
+    Row::to("no subscriber", Program::Otp, Program::Beamline, "0"),
+    Row::to("5000 subscribers", Program::Otp, Program::Beamline, "5000"),
 ];
 
 pub fn services(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
@@ -82,12 +91,29 @@ pub fn services(testbed: &Testbed, options: &Options, results: &mut ResultsSecti
         table.row(&[vec![row.to_owned()], ratios.collect()].concat());
     }
     results.append(&format!("### Calls per second, as a multiple of `erpc` between BEAM nodes\n\n{}", table.finish()));
+    measure_followed(testbed, options, results);
     let paced = measure_paced(testbed, options, results);
     results.compare("p99", &paced, [PACED[1].label, PACED[0].label], |sample| 1.0 / sample.p99, 0.41);
     if let [_, one_core, lone, many] = &sets[..] {
         check_floors(one_core, lone, many, results);
     }
     Ok(())
+}
+
+fn measure_followed(testbed: &Testbed, options: &Options, results: &mut ResultsSection) {
+    let mut pairs = Pairs::new(testbed, two_cores());
+    let set = pairs.measure(&FOLLOWED, options, |row, _| format!("deposits {} 100x", row.kind));
+    let mut table = Table::new(&["deposits from Elixir, stored in memory", "events/s to all", "p50 µs", "p50 vs none"]);
+    for measured in &set.rows {
+        let label = measured.row.label;
+        table.row(&[
+            label.to_owned(),
+            measured.failed.clone().unwrap_or_else(|| rate(set.median(label, Sample::rate))),
+            format_optional(set.median(label, |sample| sample.p50 / 1e3)),
+            format_optional(set.ratio(label, FOLLOWED[0].label, |sample| sample.p50)),
+        ]);
+    }
+    results.append(&format!("### Subscribers on one VM, two cores\n\n{}\n\n{}", heading(&set), table.finish()));
 }
 
 fn measure_paced(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Measurements {

@@ -1,8 +1,9 @@
-//! The service and the entity that Elixir calls through generated modules.
+//! The service and the entities that Elixir calls through generated modules.
 
-use beamline::Bindings;
 use beamline::prelude::*;
+use beamline::stored::Store;
 use beamline::term::serde::native;
+use beamline::{Bindings, Context};
 use beamline_bench::protocol::Error;
 use beamline_bench::user::User;
 use chrono::{DateTime, Utc};
@@ -77,11 +78,37 @@ impl Room {
     }
 }
 
-/// Returns the functions that describe and start both, so that they change no other measurement.
+#[derive(Default, Deserialize, Serialize)]
+struct Till {
+    cents: u64,
+}
+
+#[derive(Deserialize, Serialize)]
+struct Deposited {
+    cents: u64,
+}
+
+#[beamline::entity(kind = "till", id = u64, stored, events(Deposited))]
+impl Till {
+    pub async fn echo(&self, value: i64) -> i64 {
+        value
+    }
+
+    pub async fn deposit(&mut self, cx: &mut Context<Self>, cents: u64) -> u64 {
+        self.cents += cents;
+        cx.emit(Deposited { cents });
+        self.cents
+    }
+}
+
+/// Returns the functions that describe and start them, so that they change no other measurement.
 pub fn starter(node: &Node) -> Module {
     let node = node.weak();
     let sources = async || {
-        Ok(format!("{}{}", Bindings::elixir::<RowsClient>("Bench.Rows"), Bindings::elixir::<RoomClient>("Bench.Room")))
+        let rows = Bindings::elixir::<RowsClient>("Bench.Rows");
+        let room = Bindings::elixir::<RoomClient>("Bench.Room");
+        let till = Bindings::elixir::<TillClient>("Bench.Till");
+        Ok(format!("{rows}{room}{till}"))
     };
     Module::new("bench").function("sources", sources).function("generated", move || {
         let node = node.clone();
@@ -92,5 +119,6 @@ pub fn starter(node: &Node) -> Module {
 
 async fn start(node: &Node) -> Result<(), Error> {
     node.host::<Room>().join_timeout(Duration::ZERO).start().await?;
+    node.host::<Till>().store(Store::memory()).join_timeout(Duration::ZERO).start().await?;
     Ok(node.serve(Rows.into()).await?)
 }
