@@ -77,6 +77,7 @@ defmodule Beamline.SubscriptionTest do
   end
 
   defp reader, do: Readers.ensure_started({Host, %{kind: Host, events: []}, to_string(Process.get(:id))})
+  defp spin, do: spin()
   defp queued(pid), do: elem(Process.info(pid, :message_queue_len), 1)
 
   test "one answer serves all that have caught up, also one that came with a bare number" do
@@ -196,7 +197,7 @@ defmodule Beamline.SubscriptionTest do
   end
 
   test "on a busy VM, a reader gives way only for the time that it has earned" do
-    for _ <- 1..(20 * System.schedulers_online()), do: spawn_link(fn -> Stream.run(Stream.cycle([1])) end)
+    for _ <- 1..(20 * System.schedulers_online()), do: spawn_link(&spin/0)
     assert Pacing.give_way(0, 64) <= 0
     assert Pacing.give_way(-1000, 64) == -360
   end

@@ -51,16 +51,26 @@ pub(crate) fn start_with_package(otp: Otp, epmd: &Epmd, cookie: &str) -> Beam {
     beam.eval("Code.put_compiler_option(:no_warn_undefined, :all)");
     let library = Path::new(env!("CARGO_MANIFEST_DIR")).join("../elixir/beamline/lib");
     let mut files = Vec::new();
-    for folder in ["beamline", "beamline/service", "beamline/replica", "beamline/packing", "."] {
+    for folder in ["beamline", "beamline/service", "beamline/replica", "beamline/packing", "beamline/subscription", "."]
+    {
         for entry in std::fs::read_dir(library.join(folder)).expect("the package's folder") {
             files.extend(Some(entry.expect("an entry").path()).filter(|path| path.is_file()));
         }
     }
     // A struct must be compiled before the modules that use it.
     files.sort_by_key(|file| {
-        !["channel.ex", "error.ex", "event.ex", "failures.ex", "owners.ex", "request.ex", "resource.ex"]
-            .iter()
-            .any(|name| file.ends_with(name))
+        ![
+            "channel.ex",
+            "error.ex",
+            "event.ex",
+            "failures.ex",
+            "owners.ex",
+            "recent_events.ex",
+            "request.ex",
+            "resource.ex",
+        ]
+        .iter()
+        .any(|name| file.ends_with(name))
     });
     let sources: Vec<_> = files.iter().map(|file| std::fs::read_to_string(file).expect("a source file")).collect();
     // A file's modules depend on the structs of the others, so any change must compile all of them again.
