@@ -23,6 +23,8 @@ pub enum Concern {
     Standby { kind: String },
     /// The store could not take the changes of an entity of this kind within the last minute.
     Rejection { kind: String, cause: String },
+    /// The host's release has recently failed to read a task of this kind, or the task's entity.
+    Unreadable { kind: String, cause: String },
     /// This many messages wait for a kind that no node hosts.
     Unhosted { kind: String, messages: u64 },
     /// This many jobs belong to a kind that no node hosts.
@@ -53,6 +55,9 @@ impl Concern {
             if let Some(cause) = &status.rejection {
                 concerns.push(Concern::Rejection { kind: status.kind.clone(), cause: cause.clone() });
             }
+            if let Some(cause) = &status.unreadable {
+                concerns.push(Concern::Unreadable { kind: status.kind.clone(), cause: cause.clone() });
+            }
             for (method, &jobs) in &status.stranded_jobs {
                 concerns.push(Concern::Stranded { kind: status.kind.clone(), method: method.clone(), jobs });
             }
@@ -80,6 +85,7 @@ impl Concern {
             Concern::Rejection { kind, .. } => {
                 format!("could not commit a change to an entity of {kind} within the last minute")
             }
+            Concern::Unreadable { kind, .. } => format!("cannot read a message or an alarm of {kind}"),
             Concern::Stranded { kind, method, jobs } => {
                 format!("cannot run {} of {kind}, because it lacks the method {method}", count_jobs(*jobs))
             }
@@ -98,7 +104,9 @@ impl Concern {
     /// Returns the cause that the node has reported.
     pub fn cause(&self) -> Option<&str> {
         match self {
-            Concern::Trouble { cause, .. } | Concern::Rejection { cause, .. } => Some(cause),
+            Concern::Trouble { cause, .. } | Concern::Rejection { cause, .. } | Concern::Unreadable { cause, .. } => {
+                Some(cause)
+            }
             Concern::Standby { .. }
             | Concern::Unhosted { .. }
             | Concern::UnhostedJobs { .. }

@@ -20,6 +20,9 @@ pub(super) const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the status shows a rejection.
 const REJECTION_MEMORY: Duration = Duration::from_secs(60);
 
+/// How long it shows a task that the host cannot read. That exceeds the longest pause between its attempts.
+const UNREADABLE_MEMORY: Duration = Duration::from_secs(90);
+
 /// One stored kind on one node. The averages are over roughly the last 20 values.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Status {
@@ -43,6 +46,9 @@ pub struct Status {
     /// Why the store could not take an entity's changes, if that happened within the last minute.
     #[serde(default)]
     pub rejection: Option<String>,
+    /// Why this release could not read a message, an alarm or its entity, if that happened within the last 90 seconds.
+    #[serde(default)]
+    pub unreadable: Option<String>,
     /// The jobs of this host's shards that are due, and wait for their limit on concurrency.
     #[serde(default)]
     pub waiting_jobs: u64,
@@ -59,6 +65,7 @@ pub(crate) struct Telemetry {
     status: Mutex<Status>,
     logged_at: Mutex<Option<Instant>>,
     last_rejection: Mutex<Option<(Instant, String)>>,
+    last_unreadable: Mutex<Option<(Instant, String)>>,
     leftover_warning: Once,
     rejections: Counter,
     commit_time: Histogram,
@@ -81,6 +88,7 @@ impl Telemetry {
             status: Mutex::new(Status { kind: kind.to_owned(), node: node.name().to_string(), ..Status::default() }),
             logged_at: Mutex::default(),
             last_rejection: Mutex::default(),
+            last_unreadable: Mutex::default(),
             leftover_warning: Once::new(),
             rejections: counter!("beamline_stored_rejections_total", &labels),
             commit_time: histogram!("beamline_stored_commit_seconds", &labels),
@@ -98,12 +106,21 @@ impl Telemetry {
 
     pub(crate) fn status(&self) -> Status {
         let recent = lock(&self.last_rejection).clone().filter(|(time, _)| time.elapsed() < REJECTION_MEMORY);
-        Status { rejection: recent.map(|(_, error)| error), ..lock(&self.status).clone() }
+        let unreadable = lock(&self.last_unreadable).clone().filter(|(time, _)| time.elapsed() < UNREADABLE_MEMORY);
+        Status {
+            rejection: recent.map(|(_, error)| error),
+            unreadable: unreadable.map(|(_, error)| error),
+            ..lock(&self.status).clone()
+        }
     }
 
     pub(super) fn record_rejection(&self, error: &str) {
         self.rejections.increment(1);
         *lock(&self.last_rejection) = Some((Instant::now(), error.to_owned()));
+    }
+
+    pub(crate) fn record_unreadable(&self, error: &str) {
+        *lock(&self.last_unreadable) = Some((Instant::now(), error.to_owned()));
     }
 
     pub(super) fn record_commit(&self, time: Duration, changes: usize) {

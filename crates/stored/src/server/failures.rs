@@ -20,12 +20,17 @@ pub(super) fn options<E: StoredEntity>(task: &Task, form: &Form) -> AlarmMethod 
 /// Stores what follows a failure.
 pub(super) fn record(session: &mut Session, task: &Task, failure: &Failure, policy: Policy) -> Fate {
     let (fate, steps) = after_failure(task, failure, policy, session.host.now(), &mut rand::rng());
-    log(session, task, &fate);
+    log(session, task, failure, &fate);
     session.write_steps(steps);
     fate
 }
 
-fn log(Session { host, id, .. }: &Session, Task { work, method, delivery_id, .. }: &Task, fate: &Fate) {
+fn log(
+    Session { host, id, .. }: &Session,
+    Task { work, method, delivery_id, .. }: &Task,
+    failure: &Failure,
+    fate: &Fate,
+) {
     let kind = host.kind;
     let what = match work {
         Work::Alarm { .. } => "an alarm",
@@ -34,8 +39,24 @@ fn log(Session { host, id, .. }: &Session, Task { work, method, delivery_id, .. 
         Work::JobResult { .. } => "the handler of a job's result",
         Work::Unknown { .. } => "a task",
     };
+    // Jobs whose methods are gone have a report of their own.
+    let is_unreadable =
+        matches!(failure, Failure::NotUnderstood(_)) && !matches!(work, Work::Job(_) | Work::JobResult { .. });
     match fate {
         Fate::Marked => return,
+        // It is not parked, because its sender's release may be newer than this host's.
+        Fate::Retried { error, attempts } if is_unreadable => {
+            host.telemetry.record_unreadable(error);
+            let advice = "deploy a release that can read it, or see `beamline stored parked`";
+            error!(
+                kind,
+                ?id,
+                method,
+                delivery_id,
+                attempts,
+                "{what} cannot be read, and will be retried: {error}; {advice}"
+            )
+        }
         Fate::Retried { error, attempts } => {
             warn!(kind, ?id, method, attempts, "{what} has failed, and will be retried: {error}")
         }

@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use beamline::prelude::*;
 use beamline::stored::internal::Decision::*;
 use beamline::stored::internal::Verdict::{Discard, Retry};
-use beamline::stored::internal::{MODULE, Operator, Query, Selection, Tally, TaskReport, WALK, WorkState, concerns_on};
-use beamline::stored::{Job, JobError, Store};
+use beamline::stored::internal::{
+    Backend, MODULE, Operator, Query, Selection, Tally, TaskReport, WALK, WorkState, concerns_on,
+};
+use beamline::stored::{Job, JobError, Statement, Store};
 use beamline::{Context, EntitySet, Outcome, testing};
 use serde::{Deserialize, Serialize};
 use test_support::DEADLINE;
@@ -237,5 +239,44 @@ async fn jobs_show_when_their_kind_or_their_method_is_gone() -> Outcome {
     let all = Selection { method: "work".to_owned(), states: WorkState::ALL.into() };
     assert_eq!(operator.decide_all(&all, Discard, 3, |_| {}).await?.decisions, BTreeMap::from([(Cancelled, 3)]));
     assert_eq!(concerns().await?, [""; 0]);
+    Ok(())
+}
+
+#[beamline::entity(kind = "desk", stored)]
+trait LooseDesk {
+    async fn note(&mut self, line: Option<String>);
+}
+
+async fn concerns_after(operator: &Operator, time: Duration) -> Outcome<String> {
+    sleep(time).await;
+    Ok(concerns_on(&operator.node, &operator.peer, DEADLINE).await?.1.iter().map(ToString::to_string).collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn unreadable_message_is_reported_at_once_and_stays_so() -> Outcome {
+    for (id, line, cause) in [("007", Some("a".to_owned()), "the id is invalid"), ("7", None, "expected a string")] {
+        let (valve, store) = valve();
+        let (operator, _desks) = start(store).await?;
+        assert_eq!(concerns_after(&operator, SECOND).await?, "");
+        valve.memory.send(Statement::to::<LooseDeskClient>(id).note(line)?.parameter(), 1, valve.now(), 256)?;
+        for seconds in [1, 120] {
+            let concerns = concerns_after(&operator, seconds * SECOND).await?;
+            assert!(concerns.contains(cause), "{concerns}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_for_a_newer_release_runs_after_the_deployment() -> Outcome {
+    let (valve, store) = valve();
+    let old = new_operator().await?;
+    old.node.host::<DeskWithoutJobs>().store(store.clone()).max_attempts(1).start().await?;
+    valve.memory.send(Statement::to::<Desk>(7).note("new".to_owned())?.parameter(), 1, valve.now(), 256)?;
+    assert!(concerns_after(&old, 5 * SECOND).await?.starts_with("cannot read a message"));
+    old.node.drain(DEADLINE).await;
+    let (new, desks) = start(store).await?;
+    assert_eq!(concerns_after(&new, 20 * SECOND).await?, "");
+    assert_eq!(desks.get(7).lines().await?, ["new"]);
     Ok(())
 }

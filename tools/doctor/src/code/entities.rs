@@ -54,4 +54,12 @@ pub(super) const CODES: &[Code] = &[
         "Deploy a release that has the method or an alias for it. To cancel the jobs instead, run `beamline stored \
          discard` with `--method` and `--state waiting,running,failing`, which needs a host of the kind.",
     ),
+    warning(
+        "BL707",
+        Entities,
+        "a host cannot read a message or an alarm",
+        "Within the last 90 seconds, the host's release rejected the method, an argument, or the entity's id or state. \
+         Either the sender has a newer release, or it has committed an invalid message. The host keeps retrying it.",
+        "Deploy a release that can read it. Otherwise find it with `beamline stored parked`, and discard it.",
+    ),
 ];

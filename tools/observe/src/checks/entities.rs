@@ -43,6 +43,7 @@ fn finding(node: &NodeName, concern: &Concern) -> Finding {
         Concern::Trouble { kinds, .. } => format!("entities {}", kinds.join(" ")),
         Concern::Standby { kind } => format!("standby {kind}"),
         Concern::Rejection { kind, .. } => format!("rejection {kind}"),
+        Concern::Unreadable { kind, .. } => format!("unreadable {kind}"),
         Concern::Stranded { kind, method, .. } => format!("stranded {kind} {method}"),
         Concern::UnhostedJobs { kind, .. } => format!("{UNHOSTED}{kind} jobs"),
         Concern::Unhosted { kind, .. } => format!("{UNHOSTED}{kind}"),
