@@ -1,9 +1,12 @@
 //! What `#[service]` and `#[entity]` know about an `impl` block. A service also publishes its methods in its documentation.
 
+use beamline_term::internal::Rule;
 use beamline_term::serde::shape::Shape;
 use beamline_term::serde::to_term;
 use beamline_term::{Atom, atom};
 use serde::{Deserialize, Serialize};
+
+use crate::written::Written;
 
 /// The exported methods of a service or an entity.
 pub struct Declaration {
@@ -16,7 +19,7 @@ pub struct Declaration {
     /// The methods.
     pub methods: Vec<Method>,
     /// The types of the events that a stored entity has declared.
-    pub events: Vec<Shape>,
+    pub events: Vec<(Shape, Written)>,
 }
 
 /// What a [`Declaration`] declares.
@@ -49,6 +52,9 @@ pub struct Method {
     pub mode: Mode,
     /// Whether an entity gets the parameters in a tuple instead of a map.
     pub is_positional: bool,
+    /// How its reply, or each item of its stream, is written.
+    #[serde(default)]
+    pub written: Written,
 }
 
 /// How the caller gets a method's result.
@@ -80,24 +86,31 @@ pub struct Parameter {
     /// Whether its structs skip the keys that its shape lacks.
     #[serde(default)]
     pub ignores_other_fields: bool,
+    /// The type with the aliases that `shape` lacks, if there are any and its structs skip all other keys.
+    #[serde(default)]
+    pub shape_with_aliases: Option<Shape>,
+    /// What it can be read from. Only the module of a stored entity needs that, so a service does not publish it.
+    #[serde(skip)]
+    pub rule: Rule,
+}
+
+/// Returns a hash of the types of a method's required parameters, if they have structs and all of those ignore other fields.
+///
+/// A caller that has the same one knows which fields the method reads, and need not send the others.
+pub fn fingerprint(parameters: &[Parameter]) -> Option<u32> {
+    let mut shapes = Vec::new();
+    for parameter in parameters.iter().filter(|parameter| !parameter.has_default) {
+        match &parameter.shape_with_aliases {
+            Some(shape) => shapes.push(shape),
+            None if parameter.ignores_other_fields => shapes.push(&parameter.shape),
+            None => return None,
+        }
+    }
+    let term = to_term(&shapes).ok().filter(|_| shapes.iter().any(|shape| has_struct(shape)))?;
+    Some(term.phash2(u32::MAX))
 }
 
 impl Method {
-    /// Returns a hash of the types of the required parameters, if they have structs and all of those ignore other fields.
-    ///
-    /// A caller that has the same one knows which fields the method reads, and need not send the others.
-    pub fn fingerprint(&self) -> Option<u32> {
-        let mut shapes = Vec::new();
-        for parameter in self.parameters.iter().filter(|parameter| !parameter.has_default) {
-            if !parameter.ignores_other_fields {
-                return None;
-            }
-            shapes.push(&parameter.shape);
-        }
-        let term = to_term(&shapes).ok().filter(|_| shapes.iter().any(|shape| has_struct(shape)))?;
-        Some(term.phash2(u32::MAX))
-    }
-
     /// Returns the name in the source code, and the one that callers send.
     pub(crate) fn names(&self) -> [&Atom; 2] {
         [&self.name, &self.wire_name]

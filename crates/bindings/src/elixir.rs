@@ -146,7 +146,7 @@ pub(crate) fn doc_attribute(attribute: &str, text: &str) -> String {
 }
 
 /// Escapes text so that it can neither end a string nor interpolate code.
-fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let escaped = text.chars().map(|character| match character {
         '"' | '\\' => format!("\\{character}"),
         _ if is_invisible(character) => character.escape_unicode().to_string(),
@@ -178,6 +178,7 @@ mod tests {
             refusal: None,
             mode: Mode::Call,
             is_positional: false,
+            written: Default::default(),
         };
         let function = |name, method| Function { name, doc: None, parameters: Vec::new(), result: Shape::Any, method };
         let functions = vec![function(name("count"), Some(method)), function(name("extra"), None)];

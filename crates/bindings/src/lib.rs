@@ -6,12 +6,14 @@ pub mod declaration;
 pub mod docs;
 pub mod elixir;
 pub mod elixir_client;
+mod elixir_rules;
 mod elixir_types;
 mod layout;
 mod names;
 pub mod rust;
 pub mod rust_client;
 mod rust_types;
+pub mod written;
 
 use beamline_term::Atom;
 use beamline_term::serde::shape::Shape;

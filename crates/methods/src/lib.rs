@@ -28,10 +28,10 @@ pub use service::{ItemSink, ServiceCall, ServiceStream};
 /// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use beamline_bindings::declaration::{Declaration, Method, Mode, Parameter, Subject};
+    pub use beamline_bindings::declaration::{Declaration, Method, Mode, Parameter, Subject, fingerprint};
     pub use beamline_node::internal::hosting::{mark_alias, mark_method};
     pub use beamline_service::internal::mark_service;
-    pub use beamline_term::internal::ignores_other_fields;
+    pub use beamline_term::internal::{Rule, ignores_other_fields, shape_with_aliases};
     pub use serde;
 
     pub use crate::entity::{
@@ -41,7 +41,9 @@ pub mod internal {
     pub use crate::failure::IntoOutcome;
     pub use crate::refusal::Reply;
     pub use crate::service::{call, finish_call, publish, stream};
-    pub use crate::value::{Given, NotResult, Probe, Returned, is_default, is_nil, parameter_shape, value_shape};
+    pub use crate::value::{
+        Given, NotResult, Probe, Returned, is_default, is_nil, parameter_shape, value_shape, written,
+    };
 }
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;

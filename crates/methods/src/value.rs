@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::mem::discriminant;
 
+use beamline_bindings::written::Written;
 use beamline_term::internal::argument_shape;
 use beamline_term::serde::shape::Shape;
 use beamline_term::serde::to_term;
@@ -10,6 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer, ser};
 
 use crate::failure::Outcome;
+use crate::refusal::{Refusal, Reply};
 
 /// A type that a method can take or return.
 #[diagnostic::on_unimplemented(
@@ -29,6 +31,11 @@ pub fn parameter_shape<T: Value>() -> Shape {
 /// Describes a result's type.
 pub fn value_shape<T: Value>() -> Shape {
     Shape::of::<T>()
+}
+
+/// Describes how a reply is written.
+pub fn written<T: Value, R: Refusal>() -> Written {
+    Written::of::<Reply<T, R>>()
 }
 
 /// Returns whether a caller can leave an argument out. Comparing terms spares its type a `PartialEq`.

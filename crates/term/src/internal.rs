@@ -10,6 +10,7 @@ use crate::serde::Error;
 pub use crate::serde::passthrough::is_native_format;
 use crate::serde::shape::Shape;
 pub use crate::serde::shape::everyday::{EITHER_FORM, IP_ADDRESS};
+pub use crate::serde::shape::rule::{FieldRule, Rule, VariantRule};
 
 /// Deserializes the reply to a call.
 ///
@@ -22,6 +23,16 @@ pub fn read_reply<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Resul
 /// Describes the terms that a function's argument can be read from.
 pub fn argument_shape<T: DeserializeOwned>() -> Shape {
     Shape::of_argument::<T>()
+}
+
+/// Adds the aliases that an argument's [shape](argument_shape) lacks, if there are any and its structs skip all other keys.
+pub fn shape_with_aliases<T: DeserializeOwned>() -> Option<Shape> {
+    Shape::with_aliases::<T>()
+}
+
+/// Removes the aliases from a result's shape, if there are any.
+pub fn shape_without_aliases<T: DeserializeOwned>() -> Option<Shape> {
+    Shape::without_aliases::<T>()
 }
 
 /// Returns whether every struct in an argument ignores the keys that its [shape](argument_shape) lacks.

@@ -30,6 +30,11 @@ pub(super) fn describer(method: &Method) -> Ident {
     format_ident!("__describe_{}", method.ident)
 }
 
+/// Returns the name of the function that describes only its parameters, which takes less time.
+pub(super) fn parameters_describer(method: &Method) -> Ident {
+    format_ident!("__parameters_{}", method.ident)
+}
+
 /// Implements `GeneratedClient`.
 pub(super) fn describe(block: &Block, name: &LitStr, subject: TokenStream, events: &[Type]) -> TokenStream {
     let client = block.client();
@@ -46,7 +51,10 @@ pub(super) fn describe(block: &Block, name: &LitStr, subject: TokenStream, event
                     subject: __support::Subject::#subject,
                     doc: ::core::convert::From::from(#doc),
                     methods: ::std::vec![#(#describers()),*],
-                    events: ::std::vec![#(__support::value_shape::<#events>()),*],
+                    events: ::std::vec![#((
+                        __support::value_shape::<#events>(),
+                        __support::written::<#events, ::beamline::methods::NoRefusal>(),
+                    )),*],
                 }
             }
         }
@@ -55,11 +63,13 @@ pub(super) fn describe(block: &Block, name: &LitStr, subject: TokenStream, event
 
 fn describe_method(method: &Method) -> TokenStream {
     let function = describer(method);
+    let parameters_function = parameters_describer(method);
     let names = describe_names(&method.names);
     let doc = method.attributes.doc();
     let parameters = method.parameters.iter().map(describe_parameter);
     let value = method.item.as_ref().unwrap_or(&method.result.value);
     let refusal = method.result.refusal();
+    let written_refusal = if method.item.is_some() { quote!(::beamline::methods::NoRefusal) } else { quote!(#refusal) };
     let mode = match method.item {
         Some(_) => quote!(Stream),
         None if method.attributes.has("one_way") => quote!(OneWay),
@@ -70,15 +80,20 @@ fn describe_method(method: &Method) -> TokenStream {
     quote! {
         #check
 
+        fn #parameters_function() -> ::std::vec::Vec<__support::Parameter> {
+            ::std::vec![#(#parameters),*]
+        }
+
         fn #function() -> __support::Method {
             __support::Method {
                 #names,
                 doc: ::core::convert::From::from(#doc),
-                parameters: ::std::vec![#(#parameters),*],
+                parameters: #parameters_function(),
                 value: __support::value_shape::<#value>(),
                 refusal: <#refusal as ::beamline::methods::Refusal>::shape(),
                 mode: __support::Mode::#mode,
                 is_positional: #is_positional,
+                written: __support::written::<#value, #written_refusal>(),
             }
         }
     }
@@ -98,6 +113,8 @@ fn describe_parameter(Parameter { names, ty, default, is_default_unknown, .. }: 
             has_default: #has_default,
             defaults_to_nil: #defaults_to_nil,
             ignores_other_fields: __support::ignores_other_fields::<#ty>(),
+            shape_with_aliases: __support::shape_with_aliases::<#ty>(),
+            rule: __support::Rule::of::<#ty>(),
         }
     }
 }

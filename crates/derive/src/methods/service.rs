@@ -177,10 +177,11 @@ fn export(method: &Method, implementor: &Type) -> Result<TokenStream> {
     let limit = method.attributes.limit()?;
     let limit = limit.map(|(running, queued)| replace_self(quote!(.limit(#running, #queued)), implementor));
     let describe = client::describer(method);
+    let parameters = client::parameters_describer(method);
     let mut code = quote! {
         __module = __support::mark_method(#original #doc #idempotent #limit, || __support::publish(&#describe()), || {
             static __FINGERPRINT: ::std::sync::OnceLock<::core::option::Option<::core::primitive::u32>> = ::std::sync::OnceLock::new();
-            *__FINGERPRINT.get_or_init(|| #describe().fingerprint())
+            *__FINGERPRINT.get_or_init(|| __support::fingerprint(&#parameters()))
         });
     };
     let arity = arity(method);

@@ -64,7 +64,7 @@ impl Prices {
     }
 }
 
-fn assert_formatted(beam: &mut Beam, source: &str) {
+pub(crate) fn assert_formatted(beam: &mut Beam, source: &str) {
     let hex: String = source.bytes().map(|byte| format!("{byte:02X}")).collect();
     let difference = beam.eval(&format!(
         r#"source = Base.decode16!("{hex}");
@@ -130,6 +130,8 @@ fn any_name_reaches_its_method(otp: Otp) {
             has_default: false,
             defaults_to_nil: false,
             ignores_other_fields: true,
+            shape_with_aliases: None,
+            rule: Default::default(),
         };
         methods.push(Method {
             wire_name: name.clone(),
@@ -140,6 +142,7 @@ fn any_name_reaches_its_method(otp: Otp) {
             refusal: None,
             mode: Mode::Call,
             is_positional: false,
+            written: Default::default(),
         });
         module = module.function(text, move |_: Term| async move { Ok(text) });
     }
@@ -193,9 +196,17 @@ fn shape() -> impl Strategy<Value = Shape> {
 }
 
 fn method() -> impl Strategy<Value = Method> {
-    let parameter = (name(), name(), shape(), any::<bool>()).prop_map(|(name, wire_name, shape, has_default)| {
-        Parameter { name, wire_name, shape, has_default, defaults_to_nil: false, ignores_other_fields: true }
-    });
+    let parameter =
+        (name(), name(), shape(), any::<bool>()).prop_map(|(name, wire_name, shape, has_default)| Parameter {
+            name,
+            wire_name,
+            shape,
+            has_default,
+            defaults_to_nil: false,
+            ignores_other_fields: true,
+            shape_with_aliases: None,
+            rule: Default::default(),
+        });
     (name(), vec(parameter, 0..7), shape(), proptest::option::of(shape())).prop_map(
         |(name, parameters, value, refusal)| Method {
             wire_name: name.clone(),
@@ -206,6 +217,7 @@ fn method() -> impl Strategy<Value = Method> {
             refusal,
             mode: Mode::Call,
             is_positional: false,
+            written: Default::default(),
         },
     )
 }
@@ -217,7 +229,7 @@ fn heavy_any_signature_passes_the_formatter(otp: Otp) {
     let methods = method();
     for subject in [Subject::Service, Subject::Entity("u64"), Subject::Stored("u64")].repeat(130) {
         let methods = vec![methods.new_tree(&mut runner).expect("a method").current()];
-        let events = vec![methods[0].value.clone()];
+        let events = vec![(methods[0].value.clone(), Default::default())];
         let declaration = Declaration { name: atom("cart"), subject, doc: String::new(), methods, events };
         assert_formatted(
             &mut beam,

@@ -134,6 +134,7 @@ defmodule Bank.Account do
       :target => :account,
       :parameters => [{:cents, :integer}],
       :optional => [{:from, :from}],
+      :accepts => [{:cents, :u64}, {:from, {:option, :text}}],
       :reply => {
         :union,
         [
@@ -153,6 +154,7 @@ defmodule Bank.Account do
       :target => :account,
       :parameters => [{:to, :binary}, {:cents, :integer}],
       :optional => [{:after_ms, :after_ms}],
+      :accepts => [{:to, :text}, {:cents, :u64}, {:after_ms, :u64}],
       :reply => {
         :union,
         [
@@ -165,6 +167,7 @@ defmodule Bank.Account do
       :subject => :entity,
       :target => :account,
       :parameters => [{:cents, :integer}],
+      :accepts => [{:cents, :u64}],
       :reply => {
         :union,
         [
@@ -183,6 +186,7 @@ defmodule Bank.Account do
       :subject => :entity,
       :target => :account,
       :parameters => [{:key, :binary}, {:was_paid, :boolean}],
+      :accepts => [{:key, :text}, {:was_paid, :boolean}],
       :reply => :boolean
     }
   }

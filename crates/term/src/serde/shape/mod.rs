@@ -2,6 +2,7 @@
 
 pub(crate) mod everyday;
 mod probe;
+pub(crate) mod rule;
 mod type_name;
 
 use serde::de::DeserializeOwned;
@@ -97,6 +98,19 @@ impl Shape {
         explorer.ignores_other_fields
     }
 
+    /// Adds the aliases that an argument's shape lacks, if there are any and its structs skip all other keys.
+    pub(crate) fn with_aliases<T: DeserializeOwned>() -> Option<Shape> {
+        let mut explorer = Explorer { aliases: Aliases::All, ..Explorer::new::<T>(Form::Either) };
+        let shape = explorer.describe();
+        (explorer.ignores_other_fields && shape != Shape::of_argument::<T>()).then_some(shape)
+    }
+
+    /// Removes the aliases from a result's shape, if there are any.
+    pub(crate) fn without_aliases<T: DeserializeOwned>() -> Option<Shape> {
+        let shape = Explorer { aliases: Aliases::None, ..Explorer::new::<T>(Form::Own) }.describe();
+        (shape != Shape::of::<T>()).then_some(shape)
+    }
+
     /// Describes a type that cannot be deserialized, from its name. This recognises the common types of the standard
     /// library and of this crate. Other types are [`Any`](Shape::Any).
     pub fn from_type_name<T: ?Sized>() -> Shape {
@@ -133,12 +147,22 @@ enum Form {
     Either,
 }
 
+/// Which aliases are described as fields. Serde lists them all.
+#[derive(Clone, Copy)]
+enum Aliases {
+    All,
+    /// A generated Rust client sends every `Option`, so it would send such a field twice.
+    ExceptOfOptions,
+    None,
+}
+
 /// A depth-first walk over a type, which sends one [`Probe`] to each of its values.
 struct Explorer {
     deserialize: fn(Probe<'_>) -> Finding,
     path: Vec<Step>,
-    /// The Rust names of the structs and enums along the path.
-    enclosing: Vec<&'static str>,
+    /// The Rust names of the structs and enums along the path, each with a further name if that is ambiguous.
+    enclosing: Vec<(&'static str, &'static str)>,
+    aliases: Aliases,
     budget: usize,
     form: Form,
     ignores_other_fields: bool,
@@ -150,6 +174,7 @@ impl Explorer {
             deserialize: |probe| T::deserialize(probe).err().unwrap_or(Finding::Unknown),
             path: Vec::new(),
             enclosing: Vec::new(),
+            aliases: Aliases::ExceptOfOptions,
             budget: MAX_VALUES,
             form,
             ignores_other_fields: true,
@@ -167,6 +192,10 @@ impl Explorer {
         value
     }
 
+    fn ask(&mut self, step: Step) -> Finding {
+        self.at(step, |this| this.probe())
+    }
+
     fn child(&mut self, index: usize) -> Shape {
         self.at(Step::Child(index), Explorer::describe)
     }
@@ -178,7 +207,7 @@ impl Explorer {
         self.budget -= 1;
         let ignored_other_fields = self.ignores_other_fields;
         let own = self.describe_own_form();
-        let Finding::Everyday(kind) = self.at(Step::Identify, |this| this.probe()) else { return own };
+        let Finding::Everyday(kind) = self.ask(Step::Identify) else { return own };
         if self.form == Form::Elixir && kind != Everyday::Set {
             // The fields of its own form, as in a `SystemTime`, are not part of the shape.
             self.ignores_other_fields = ignored_other_fields;
@@ -219,6 +248,9 @@ impl Explorer {
             Finding::Everyday(_)
             | Finding::MissingField(_)
             | Finding::DuplicateField(_)
+            | Finding::Request(_)
+            | Finding::Key(_)
+            | Finding::TooShort(_)
             | Finding::Ignored
             | Finding::Complete
             | Finding::Unknown => Shape::Any,
@@ -226,10 +258,10 @@ impl Explorer {
     }
 
     fn named(&mut self, rust: &'static str, name: &str, describe: impl FnOnce(&mut Explorer) -> Shape) -> Shape {
-        if self.enclosing.contains(&rust) {
+        if self.enclosing.contains(&(rust, "")) {
             return Shape::Any;
         }
-        self.enclosing.push(rust);
+        self.enclosing.push((rust, ""));
         let shape = describe(self);
         self.enclosing.pop();
         Shape::Named(name.to_owned(), shape.into())
@@ -239,16 +271,10 @@ impl Explorer {
         if fields.contains(&marker::REST) {
             return Shape::Map(Shape::Any.into(), Shape::Any.into());
         }
-        self.ignores_other_fields &= matches!(self.at(Step::OtherField, |this| this.probe()), Finding::Ignored);
-        // Supply the fields that the type misses, until it stops asking.
-        let mut required = Vec::new();
-        while let Finding::MissingField(field) = self.at(Step::Fields(required.clone()), |this| this.probe())
-            && !required.contains(&field)
-        {
-            required.push(field);
-        }
+        self.ignores_other_fields &= matches!(self.ask(Step::OtherField), Finding::Ignored);
+        let required = self.required_fields();
         let fields = fields.iter().enumerate().filter_map(|(index, name)| {
-            if self.is_alias_of_option(index, name) {
+            if self.is_hidden(index, name) {
                 self.ignores_other_fields = false;
                 return None;
             }
@@ -257,11 +283,27 @@ impl Explorer {
         Shape::Struct(StructModule::from_type_name(name).map(|module| module.atom()), fields.collect())
     }
 
-    /// Serde lists aliases among the fields. A generated client sends every `Option`, so it would send that field twice.
-    fn is_alias_of_option(&mut self, index: usize, name: &'static str) -> bool {
-        let twice = self.at(Step::Fields(vec![name, name]), |this| this.probe());
-        matches!(twice, Finding::DuplicateField(own) if own != name)
-            && matches!(self.at(Step::Child(index), |this| this.probe()), Finding::Option)
+    /// Supplies the fields that a struct misses, until it stops asking or rejects a placeholder.
+    fn required_fields(&mut self) -> Vec<&'static str> {
+        let mut required = Vec::new();
+        while let Finding::MissingField(field) = self.ask(Step::Fields(required.clone()))
+            && !required.contains(&field)
+        {
+            required.push(field);
+        }
+        required
+    }
+
+    fn is_hidden(&mut self, index: usize, name: &'static str) -> bool {
+        match self.aliases {
+            Aliases::All => false,
+            Aliases::ExceptOfOptions => self.is_alias(name) && matches!(self.ask(Step::Child(index)), Finding::Option),
+            Aliases::None => self.is_alias(name),
+        }
+    }
+
+    fn is_alias(&mut self, name: &'static str) -> bool {
+        matches!(self.ask(Step::Fields(vec![name, name])), Finding::DuplicateField(own) if own != name)
     }
 
     fn variant(&mut self, tag: &'static str) -> Shape {

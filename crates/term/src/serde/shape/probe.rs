@@ -5,9 +5,11 @@
 
 use std::any::type_name;
 use std::fmt::Display;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::mem::discriminant;
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
-use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, VariantAccess, Visitor};
+use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, MapAccess, VariantAccess, Visitor};
 
 use super::{MAX_DEPTH, Shape, everyday};
 use crate::serde::everyday::{Everyday, is_system_time};
@@ -23,8 +25,27 @@ pub(super) enum Step {
     Fields(Vec<&'static str>),
     /// Asks whether Elixir has its own form for the value.
     Identify,
-    /// Offers a struct a field that it does not have.
+    /// Offers a struct a field, or an enum a variant, that it does not have.
     OtherField,
+    /// Enters a field, and offers no other.
+    Field(&'static str),
+    /// Asks a struct which of its fields has this key.
+    Key(&'static str),
+    /// Offers a tuple only this many elements.
+    Elements(usize),
+    /// Asks for the [`Request`].
+    Request,
+}
+
+/// How a type has called the deserializer.
+#[derive(Debug)]
+pub(super) struct Request {
+    /// The name of a newtype or a unit struct, or of the method for a leaf.
+    pub(super) name: &'static str,
+    /// The Rust name of the visitor.
+    pub(super) visitor: &'static str,
+    /// The Rust name of the visitor's result.
+    pub(super) value: &'static str,
 }
 
 /// The value at the end of a path.
@@ -53,6 +74,11 @@ pub(super) enum Finding {
     MissingField(&'static str),
     /// The own name of a field that was offered twice.
     DuplicateField(&'static str),
+    Request(Request),
+    /// A number that is the same for all keys of one field.
+    Key(u64),
+    /// A sequence of this length needs more elements.
+    TooShort(usize),
     /// The value is skipped.
     Ignored,
     /// The struct or variant needs no further values.
@@ -63,6 +89,10 @@ pub(super) enum Finding {
 impl de::Error for Finding {
     fn custom<T: Display>(_: T) -> Finding {
         Finding::Unknown
+    }
+
+    fn invalid_length(length: usize, _: &dyn de::Expected) -> Finding {
+        Finding::TooShort(length)
     }
 
     fn missing_field(field: &'static str) -> Finding {
@@ -98,6 +128,16 @@ impl<'a> Probe<'a> {
         }
     }
 
+    /// Stops if the path asks for the request.
+    fn report<'de, V: Visitor<'de>>(self, name: &'static str) -> Result<(), Finding> {
+        match self.path {
+            Some([Step::Request]) => {
+                Err(Finding::Request(Request { name, visitor: type_name::<V>(), value: type_name::<V::Value>() }))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Stops with `finding` at the end of the path. Otherwise returns the child to enter, and its probe.
     fn enter(self, finding: Finding) -> Result<(usize, Probe<'a>), Finding> {
         match self.path {
@@ -120,6 +160,7 @@ impl IntoDeserializer<'_, Finding> for Probe<'_> {
 macro_rules! leaves {
     ($($shape:expr, $visit:ident $placeholder:tt: $($method:ident)*;)*) => {
         $($(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+            self.report::<V>(stringify!($method))?;
             let kind = Everyday::of::<V::Value>();
             self.identify(kind)?;
             self.enter(Finding::Leaf($shape))?;
@@ -155,16 +196,19 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         if let Some([Step::Identify]) = self.path { Err(Finding::Ignored) } else { self.deserialize_any(visitor) }
     }
 
-    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Finding> {
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Finding> {
+        self.report::<V>(name)?;
         self.deserialize_unit(visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+        self.report::<V>("")?;
         let (_, inner) = self.enter(Finding::Option)?;
         if inner.path.is_some() { visitor.visit_some(inner) } else { visitor.visit_none() }
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value, Finding> {
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Finding> {
+        self.report::<V>(name)?;
         let finding = match name {
             marker::TERM | marker::ATOM => Finding::Leaf(Shape::from_type_name::<V::Value>()),
             marker::KEYWORD | marker::PROPLIST => Finding::Leaf(Shape::List(Shape::Any.into())),
@@ -179,14 +223,19 @@ impl<'de> Deserializer<'de> for Probe<'_> {
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
         self.identify(Everyday::of::<V::Value>())?;
+        self.report::<V>("")?;
         let (_, element) = self.enter(Finding::List)?;
         visitor.visit_seq(SeqDeserializer::new(element.path.map(Probe::along).into_iter()))
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, Finding> {
         self.identify(Everyday::of::<V::Value>())?;
-        let (target, inner) = self.enter(Finding::Tuple(length))?;
-        let elements = (0..length).map(|index| if index == target { inner } else { self.placeholder() });
+        self.report::<V>("")?;
+        let (count, (target, inner)) = match self.path {
+            Some([Step::Elements(count)]) => (*count, (0, self.placeholder())),
+            _ => (length, self.enter(Finding::Tuple(length))?),
+        };
+        let elements = (0..count).map(|index| if index == target { inner } else { self.placeholder() });
         visitor.visit_seq(SeqDeserializer::new(elements))
     }
 
@@ -200,6 +249,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Finding> {
+        self.report::<V>("")?;
         let (target, inner) = self.enter(Finding::Map)?;
         let key = if target == 0 { inner } else { self.placeholder() };
         visitor.visit_map(MapDeserializer::new(inner.path.map(|_| (key, inner)).into_iter()))
@@ -212,9 +262,14 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         visitor: V,
     ) -> Result<V::Value, Finding> {
         self.identify(is_system_time(name, fields).then_some(Everyday::DateTime))?;
-        let visit = |names: &[&'static str], value: Self| {
-            visitor.visit_map(MapDeserializer::new(names.iter().map(|name| (*name, value))))
-        };
+        self.report::<V>("")?;
+        if let Some([Step::Key(key)]) = self.path {
+            return visitor.visit_map(Entries { names: &[key], value: None });
+        }
+        let visit = |names: &[&'static str], value: Self| visitor.visit_map(Entries { names, value: Some(value) });
+        if let Some([Step::Field(key), rest @ ..]) = self.path {
+            return visit(&[key], Probe::along(rest));
+        }
         if let Some([Step::Fields(offered)]) = self.path {
             return visit(offered, self.placeholder()).and(Err(Finding::Complete));
         }
@@ -232,8 +287,37 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         visitor: V,
     ) -> Result<V::Value, Finding> {
         self.identify(Everyday::of::<V::Value>())?;
+        self.report::<V>("")?;
+        if let Some([Step::OtherField]) = self.path {
+            return visitor.visit_enum(Variant("$other", Probe::along(&[])));
+        }
         let (target, inner) = self.enter(Finding::Enum { rust: type_name::<V>(), name, variants })?;
         visitor.visit_enum(Variant(variants.get(target).ok_or(Finding::Unknown)?, inner))
+    }
+}
+
+/// The fields that a struct is offered.
+struct Entries<'n, 'a> {
+    names: &'n [&'static str],
+    /// The probe for each value. Without one, the probe stops at the first key.
+    value: Option<Probe<'a>>,
+}
+
+impl<'de> MapAccess<'de> for Entries<'_, '_> {
+    type Error = Finding;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Finding> {
+        let Some(name) = self.names.split_off_first() else { return Ok(None) };
+        let key = seed.deserialize(IntoDeserializer::<Finding>::into_deserializer(*name))?;
+        match self.value {
+            Some(_) => Ok(Some(key)),
+            // A derived struct reads its keys into an enum with a variant for each field.
+            None => Err(Finding::Key(BuildHasherDefault::<DefaultHasher>::new().hash_one(discriminant(&key)))),
+        }
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Finding> {
+        seed.deserialize(self.value.ok_or(Finding::Unknown)?)
     }
 }
 
