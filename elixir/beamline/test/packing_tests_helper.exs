@@ -132,7 +132,7 @@ defmodule Beamline.PackingTests do
 
   # Returns the forms in which the argument and the reply have travelled.
   defp echo(value, %{write: write, read: read} = codec) do
-    record = fn result, key -> tap(result, &Process.put(key, if(&1 || key == :read, do: :packed))) end
+    record = fn result, key -> tap(result, &Process.put(key, if(is_binary(&1) or key == :read, do: :packed))) end
     codec = %{codec | write: &record.(write.(&1, &2), :write), read: &record.(read.(&1, &2), :read)}
     reply = Call.call({Fixture, :echo, 1}, [value], [], codec)
     assert reply === value

@@ -19,8 +19,14 @@ defmodule Beamline.Layout do
   @typedoc "A struct of which only the integers travel. These need version 2."
   @type compact :: :date | :time | :naive_date_time | :utc_date_time | :decimal
 
-  @typedoc "A type in a generated module. It can also be `{:struct, module, fields}` or `{:values, type}`."
+  @typedoc """
+  A type in a generated module. It can also be `{:struct, module, fields}`, `{:values, type}`, or `{:skipping, skipped, type}`
+  with the fields that Rust can leave out of that type.
+  """
   @type type :: atom() | tuple()
+
+  # Each field that Rust can skip doubles the layouts of its map.
+  @max_skipped 3
 
   @calendar [calendar: {:atom, Calendar.ISO}]
   @date [year: {:bytes, 2}, month: {:bytes, 1}, day: {:bytes, 1}]
@@ -41,6 +47,7 @@ defmodule Beamline.Layout do
          |> Map.merge(%{MapSet => :any, Range => :any, Beamline.Resource => :any})
 
   @spec of(type()) :: t()
+  def of({:skipping, skipped, type}), do: of(vary(type, skipped, @max_skipped))
   def of({:values, _type}), do: :any
   def of({:tuple, types}), do: {:tuple, Enum.map(types, &of/1)}
   def of({:map, fields}), do: {:map, for({key, type} <- Enum.uniq_by(fields, &elem(&1, 0)), do: {key, of(type)})}
@@ -65,6 +72,29 @@ defmodule Beamline.Layout do
   def of({:struct, module, fields}), do: of({:map, [{:__struct__, {:atom, module}} | fields]})
   def of(layout), do: layout
 
+  # Replaces each map with the union of the maps that Rust can write for it. Nested maps share the budget.
+  defp vary({:struct, module, fields}, skipped, budget),
+    do: union(for fields <- subsets(module, fields, skipped, budget), do: {:struct, module, fields})
+
+  defp vary({:map, fields}, skipped, budget),
+    do: union(for fields <- subsets(nil, fields, skipped, budget), do: {:map, fields})
+
+  defp vary({:list, type}, skipped, budget), do: {:list, vary(type, skipped, budget)}
+
+  defp vary({kind, types}, skipped, budget) when kind in [:tuple, :union],
+    do: {kind, Enum.map(types, &vary(&1, skipped, budget))}
+
+  defp vary(type, _skipped, _budget), do: type
+
+  defp subsets(module, fields, skipped, budget) do
+    keys = Enum.take(for({^module, key, _absence} <- skipped, List.keymember?(fields, key, 0), do: key), budget)
+    fields = for {key, type} <- fields, do: {key, vary(type, skipped, budget - length(keys))}
+    Enum.reduce(keys, [fields], fn key, subsets -> subsets ++ Enum.map(subsets, &List.keydelete(&1, key, 0)) end)
+  end
+
+  defp union([type]), do: type
+  defp union(types), do: {:union, types}
+
   @doc "Returns whether Rust always sends all fields of this struct."
   @spec known?(module()) :: boolean()
   def known?(module), do: is_map_key(@known, module)
@@ -75,6 +105,25 @@ defmodule Beamline.Layout do
     {module, fields} = Map.fetch!(@compact, name)
     [{:__struct__, {:atom, module}} | fields]
   end
+
+  @doc """
+  Returns the usual case of a row with times or decimals, in which each is `{:first, compact, size}` of its union. That
+  takes one binary for the whole row. Returns `nil` for a row without any, or with nested rows, whose code it would double.
+  """
+  @spec usual(t()) :: tuple() | nil
+  def usual({:map, fields}) do
+    usual = for {key, layout} <- fields, do: {key, first(layout)}
+    if usual != fields and not any?({:tuple, Keyword.values(fields)}, &match?({:map, _fields}, &1)), do: {:map, usual}
+  end
+
+  def usual(_layout), do: nil
+
+  defp first({:union, [name, :any]}) when is_map_key(@compact, name), do: {:first, name, size({:map, fields(name)})}
+  defp first(layout), do: layout
+
+  defp size({:bytes, size}), do: size
+  defp size(:integer), do: 8
+  defp size(layout), do: layout |> children() |> Enum.map(&size/1) |> Enum.sum()
 
   @doc "Returns whether packing would leave out any keys."
   @spec has_map?(type()) :: boolean()
@@ -91,6 +140,7 @@ defmodule Beamline.Layout do
   def children({kind, types}) when kind in [:tuple, :union], do: types
   def children({:map, fields}), do: Keyword.values(fields)
   def children({:struct, _module, fields}), do: Keyword.values(fields)
+  def children({:skipping, _skipped, type}), do: [type]
   def children(_leaf), do: []
 
   @doc "Returns whether a union's tag is all of its value."

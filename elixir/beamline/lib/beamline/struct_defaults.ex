@@ -6,20 +6,27 @@ defmodule Beamline.StructDefaults do
   alias Beamline.Layout
 
   @typedoc """
-  The structs that a type names. Each has the keys under which there can be further ones, and the empty values of the
-  fields that Rust may leave out.
+  The structs that a type names. Each has the keys under which there can be further ones, the empty values of the
+  fields that Rust may leave out, and the values of those that it is known to leave out.
   """
-  @type plan :: [{module(), [atom()] | :all, [{atom(), nil | [] | %{}}]}]
+  @type plan :: [{module(), [atom()] | :all, [{atom(), nil | [] | %{}}], keyword()}]
+
+  @typedoc "A field that Rust can leave out, and what the generator knows about its value then."
+  @type skipped :: {module() | nil, atom(), {:value, term()} | :not_empty | :unknown}
 
   @typedoc "The current defaults of a plan's structs, each with its keys."
   @type t :: %{module() => {map(), [atom()] | :all}}
 
   @spec plan(Layout.type()) :: plan()
   def plan(type) do
+    skipped = skipped(type)
+
     for {module, versions} <- Enum.group_by(structs(type), &elem(&1, 0), &elem(&1, 1)) do
       keys = for fields <- versions, {key, type} <- fields, nests?(type), uniq: true, do: key
       empty = for fields <- versions, {key, type} <- fields, value <- empty(type), uniq: true, do: {key, value}
-      {module, if([] in versions, do: :all, else: keys), empty}
+      not_empty = for {^module, key, :not_empty} <- skipped, do: key
+      known = for {^module, key, {:value, value}} <- skipped, do: {key, value}
+      {module, if([] in versions, do: :all, else: keys), Keyword.drop(empty, not_empty), known}
     end
   end
 
@@ -28,7 +35,11 @@ defmodule Beamline.StructDefaults do
   def fill(value, plan), do: walk(value, load(plan))
 
   @spec load(plan()) :: t()
-  def load(plan), do: Map.new(plan, fn {module, keys, empty} -> {module, {clear(defaults(module), empty), keys}} end)
+  def load(plan) do
+    Map.new(plan, fn {module, keys, empty, known} ->
+      {module, {module |> defaults() |> clear(empty) |> replace(known), keys}}
+    end)
+  end
 
   @doc "Fills a part of a packed reply that has travelled as a term."
   @spec fill_part(term(), t()) :: term()
@@ -48,6 +59,12 @@ defmodule Beamline.StructDefaults do
   defp clear(defaults, empty) do
     Map.merge(defaults, for({key, value} <- empty, Map.get(defaults, key) != nil, into: %{}, do: {key, value}))
   end
+
+  defp replace(defaults, []), do: defaults
+  defp replace(defaults, [{key, value} | known]), do: defaults |> Map.replace(key, value) |> replace(known)
+
+  defp skipped({:skipping, skipped, _type}), do: skipped
+  defp skipped(type), do: Enum.flat_map(Layout.children(type), &skipped/1)
 
   defp empty({:union, types}), do: if({:atom, nil} in types, do: [nil], else: [])
   defp empty({:list, _type}), do: [[]]

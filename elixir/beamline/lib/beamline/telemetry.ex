@@ -8,9 +8,28 @@ defmodule Beamline.Telemetry do
   @spec span(boolean(), atom(), mfa(), (() -> result)) :: result when result: var
   def span(false, _event, _location, work), do: work.()
 
+  def span(true, :call, location, work) do
+    metadata = metadata(location)
+    apply(:telemetry, :span, [[:beamline, :call], metadata, fn -> with_notes(metadata, work) end])
+  end
+
   def span(true, event, location, work) do
     metadata = metadata(location)
     apply(:telemetry, :span, [[:beamline, event], metadata, fn -> {work.(), metadata} end])
+  end
+
+  @doc "Records how the running call has travelled, for the end of its span. The last attempt counts."
+  @spec note(:packed | :packed_reply, boolean()) :: term()
+  def note(key, value) do
+    with %{} = notes <- Process.get(__MODULE__), do: Process.put(__MODULE__, %{notes | key => value})
+  end
+
+  defp with_notes(metadata, work) do
+    Process.put(__MODULE__, %{packed: false, packed_reply: false})
+    result = work.()
+    {result, Map.merge(metadata, Process.get(__MODULE__, %{}))}
+  after
+    Process.delete(__MODULE__)
   end
 
   @doc "Starts a span that does not fit into one function."

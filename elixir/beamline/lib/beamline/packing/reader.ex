@@ -72,8 +72,12 @@ defmodule Beamline.Packing.Reader do
   defp read({:map, fields}, _var), do: read_map(fields)
 
   defp read({:list, layout}, var) do
-    {segments, value} = read(layout)
-    {sized(var, 32), quote(do: for(<<unquote_splicing(segments), _end <- unquote(var)>>, do: unquote(value)))}
+    {sized(var, 32), elements(Layout.usual(layout), layout, var)}
+  end
+
+  defp read({:first, compact, size}, _var) do
+    {segments, value} = read(compact)
+    {[quote(do: unquote(size) :: 40) | segments], value}
   end
 
   defp read({:union, members}, tag) do
@@ -81,18 +85,41 @@ defmodule Beamline.Packing.Reader do
       {[tag], quote(do: elem({unquote_splicing(Keyword.values(members))}, unquote(tag)))}
     else
       bytes = variable()
-      clauses = members |> Enum.with_index(&clause/2) |> Enum.concat()
+      clauses = members |> Enum.with_index(&clauses/2) |> Enum.concat()
       {[tag | sized(bytes, 32)], quote(do: case({unquote(tag), unquote(bytes)}, do: unquote(clauses)))}
     end
   end
 
   defp read(compact, _var), do: read_map(Layout.fields(compact))
 
+  defp elements(nil, layout, var) do
+    {segments, value} = read(layout)
+    quote(do: for(<<unquote_splicing(segments), _end <- unquote(var)>>, do: unquote(value)))
+  end
+
+  defp elements(usual, layout, var) do
+    {usual_segments, usual_value} = read(usual)
+    {segments, value} = read(layout)
+
+    quote generated: true do
+      next = fn
+        <<unquote_splicing(usual_segments), _end, rest::binary>>, next -> [unquote(usual_value) | next.(rest, next)]
+        <<unquote_splicing(segments), _end, rest::binary>>, next -> [unquote(value) | next.(rest, next)]
+        <<>>, _next -> []
+      end
+
+      next.(unquote(var), next)
+    end
+  end
+
   defp read_map(fields) do
     {keys, layouts} = Enum.unzip(fields)
     {segments, values} = read_all(layouts)
     {segments, {:%{}, [], Enum.zip(keys, values)}}
   end
+
+  defp clauses(layout, tag),
+    do: if(usual = Layout.usual(layout), do: clause(usual, tag), else: []) ++ clause(layout, tag)
 
   defp clause(layout, tag) do
     {segments, value} = read(layout)

@@ -4,27 +4,34 @@ defmodule Beamline.Packing.Writer do
   # that write its lists and unions, and segments. A value that does not fit matches no clause.
 
   alias Beamline.Layout
+  alias Beamline.Packing.Forms
 
   # Rust unpacks on the thread that reads other calls too.
   @max_size 256 * 1024
   @max_leaf_size 0xFFFF
   # Larger integers are bignums, which are slow to compare with.
   @max_integer 2 ** 59 - 1
+  @not_loaded [Ecto.Association.NotLoaded, Ash.NotLoaded]
   @placeholders %{integer: 0, float: 0.0, binary: ""}
 
   defstruct [:pattern, guards: [], steps: [], segments: []]
 
-  @doc "Defines a function that returns the bytes, or `nil` if a value does not fit. With `trim?`, maps can have more keys."
-  @spec define(atom(), Layout.t()) :: Macro.t()
+  @doc """
+  Defines a function that returns the bytes, `:too_large`, or `nil` if a value does not fit. With `trim?`, maps can have
+  more keys.
+  """
+  @spec define(atom(), Forms.template()) :: Macro.t()
   def define(name, layout) do
     part = write(layout)
 
     quote generated: true do
       def unquote(name)(value, trim?) when is_boolean(trim?) do
         bytes = case(value, do: unquote(clause(part, binary(part.segments))))
-        if byte_size(bytes) <= unquote(@max_size), do: bytes
-      rescue
-        _mismatch in [CaseClauseError, FunctionClauseError] -> nil
+        if byte_size(bytes) <= unquote(@max_size), do: bytes, else: :too_large
+      catch
+        :error, {:case_clause, _value} -> nil
+        :error, :function_clause -> nil
+        :too_large -> :too_large
       end
     end
   end
@@ -36,8 +43,11 @@ defmodule Beamline.Packing.Writer do
   def list([element | rest], bytes, append) when byte_size(bytes) <= @max_size,
     do: list(rest, append.(element, bytes), append)
 
+  def list([_element | _rest], _bytes, _append), do: throw(:too_large)
+
   @doc "Encodes a value of an unknown type, for the compiled code."
   @spec any(term()) :: binary()
+  def any(atom) when is_atom(atom), do: :erlang.term_to_binary(atom)
   def any(value), do: any(value, :erlang.external_size(value))
 
   defp any(value, size) when size <= @max_leaf_size, do: :erlang.term_to_binary(value)
@@ -83,11 +93,24 @@ defmodule Beamline.Packing.Writer do
 
   defp write({:map, fields}, var), do: write_map(fields, var, &quote(do: trim? or unquote(&1)))
 
+  defp write({:forms, place, fields}, var) do
+    columns = Enum.with_index(fields, &column(&1, &2, var))
+    form = sum(for column <- columns, do: column.bits)
+    trimmed? = quote(do: map_size(unquote(var)) != unquote(sum(for column <- columns, do: column.count)))
+    size = sum(for column <- columns, do: quote(do: byte_size(unquote(column.bytes))))
+    index = quote(do: Forms.index(unquote(place), unquote(form), unquote(trimmed?)))
+    segments = Enum.flat_map(columns, &whole(&1.bytes))
+    part = in_step(var, index, &[&1, quote(do: unquote(size) :: 32) | segments])
+    # Rust must see that an association is not loaded, even if all fields are optional.
+    guards = for module <- @not_loaded, do: quote(do: not is_struct(unquote(var), unquote(module)))
+    %{part | guards: [quote(do: is_map(unquote(var))) | guards], steps: Enum.map(columns, & &1.step) ++ part.steps}
+  end
+
   defp write({:list, layout}, var) do
-    element = write(layout)
+    elements = for layout <- [Layout.usual(layout), layout], layout != nil, do: write(layout)
     bytes = variable()
-    clause = clause(element, binary(whole(bytes) ++ element.segments ++ [0]))
-    append = quote(generated: true, do: fn element, unquote(bytes) -> case(element, do: unquote(clause)) end)
+    clauses = Enum.flat_map(elements, &clause(&1, binary(whole(bytes) ++ &1.segments ++ [0])))
+    append = quote(generated: true, do: fn element, unquote(bytes) -> case(element, do: unquote(clauses)) end)
     part = in_step(var, quote(do: unquote(__MODULE__).list(unquote(var), <<>>, unquote(append))), &sized(&1, 32))
     %{part | guards: [quote(do: is_list(unquote(var)))]}
   end
@@ -98,7 +121,48 @@ defmodule Beamline.Packing.Writer do
     in_step(var, quote(generated: true, do: case(unquote(var), do: unquote(clauses))), segments)
   end
 
+  defp write({:first, compact, size}, var) do
+    part = write(compact, var)
+    %{part | segments: [<<0, size::32>> | part.segments]}
+  end
+
   defp write(compact, var), do: write_map(Layout.fields(compact), var, & &1)
+
+  # Writes a field in any of its states. `count` is 1 if the map has it.
+  defp column({key, layout}, index, map) do
+    [bits, count, bytes] = variables = for _ <- 1..3, do: variable()
+    choices = if layout == :any, do: [], else: for(choice <- choices(layout), do: {:usual, choice})
+
+    present =
+      for {state, part} <- choices ++ [term: hd(choices(:any))] do
+        clause(
+          %{part | pattern: {:%{}, [], [{key, part.pattern}]}},
+          {:{}, [], [Forms.bits(state, index), 1, bytes(part.segments)]}
+        )
+      end
+
+    # Rust also reads a field whose key is a string, so that must not be trimmed.
+    other = variable()
+    absent = leaf(other, quote(do: not is_map_key(unquote(other), unquote(Atom.to_string(key)))), [])
+    clauses = Enum.concat(present) ++ clause(absent, {:{}, [], [Forms.bits(:missing, index), 0, ""]})
+    step = quote(generated: true, do: {unquote_splicing(variables)} = case(unquote(map), do: unquote(clauses)))
+    %{step: step, bits: bits, count: count, bytes: bytes}
+  end
+
+  defp choices(:boolean), do: [%__MODULE__{pattern: false, segments: [0]}, %__MODULE__{pattern: true, segments: [1]}]
+
+  defp choices({:optional, scalar}) do
+    part = write(scalar)
+    placeholder = if scalar == :binary, do: <<0::16>>, else: <<0::64>>
+    [%__MODULE__{pattern: nil, segments: [0, placeholder]}, %{part | segments: [1 | part.segments]}]
+  end
+
+  defp choices(layout), do: [write(layout)]
+
+  defp bytes([{:"::", _meta, [bytes, {:binary, _, _}]}]), do: bytes
+  defp bytes(segments), do: binary(segments)
+
+  defp sum(terms), do: Enum.reduce(terms, 0, &quote(do: unquote(&2) + unquote(&1)))
 
   defp write_map(fields, var, guard) do
     {keys, layouts} = Enum.unzip(fields)
