@@ -29,6 +29,7 @@ mod failover;
 mod fencing;
 mod foreign_nodes;
 mod funs;
+mod generated;
 mod guest_names;
 mod healing;
 mod incident;

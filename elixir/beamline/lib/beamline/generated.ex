@@ -3,7 +3,7 @@ defmodule Beamline.Generated do
   # What generated modules run. Users commit those, so `@beamline_v1`, `@beamline_stored_v1` and `call/3` must keep
   # their forms; `crates/bindings/src/elixir_client.rs` writes them.
 
-  alias Beamline.{Call, EntityCall, Layout, Options, Outbox, Packing, StructDefaults, Stubs}
+  alias Beamline.{Call, EntityCall, Layout, Options, Outbox, Packing, Rule, StructDefaults, Stubs}
 
   @typedoc "The names that a module sends for its methods, and the kind of entity that it calls, if any."
   @type description :: %{names: [atom()], kinds: [atom()], stored: EntityCall.source() | nil}
@@ -13,9 +13,9 @@ defmodule Beamline.Generated do
     methods = Module.get_attribute(module, :beamline_v1)
     stored = Module.get_attribute(module, :beamline_stored_v1)
     codecs = Module.concat(module, BeamlineCodecs)
-    {methods, code} = methods |> Enum.map(&compile(&1, module, codecs)) |> Enum.unzip()
+    {methods, code} = methods |> Enum.map(&(&1 |> add_rules(stored, module) |> compile(module, codecs))) |> Enum.unzip()
     kinds = for {_name, %{subject: :entity, target: kind}} <- methods, uniq: true, do: kind
-    description = %{names: for({_name, method} <- methods, do: method.sent_as), kinds: kinds, stored: stored}
+    description = %{names: for({_name, method} <- methods, do: method.sent_as), kinds: kinds, stored: source(stored)}
 
     if Enum.any?(code) do
       Module.create(codecs, [quote(do: @moduledoc(false)) | code], Macro.Env.location(env))
@@ -72,8 +72,16 @@ defmodule Beamline.Generated do
     [id | values] = arguments
     repo = Options.validate!(options, [:outbox])[:outbox]
     id = EntityCall.id!(method.target, id)
+    Outbox.check_id!(method.mfa, method.id, id)
+    values = Enum.zip_with(method.keys, values, &prepare!(method, &1, &2))
+
+    given =
+      for {name, value} <- Enum.uniq_by(given, &elem(&1, 0)), do: {name, prepare!(method, method.optional[name], value)}
+
     Outbox.send(repo, {method.target, id}, method.sent_as, entity_request(method, values, given))
   end
+
+  defp prepare!(method, key, value), do: Outbox.prepare!(method.mfa, key, Keyword.get(method.accepts, key, :any), value)
 
   defp split_options(_method, []), do: {[], []}
   defp split_options(method, options), do: Keyword.split(options, Keyword.keys(method.optional))
@@ -120,19 +128,48 @@ defmodule Beamline.Generated do
   defp fill(reply, nil, structs), do: StructDefaults.fill(reply, structs)
   defp fill(filled_by_codec, _codec, _structs), do: filled_by_codec
 
+  defp source(nil), do: nil
+
+  defp source(%{skipped: skipped} = stored),
+    do: %{kind: stored.kind, events: [{:skipping, skipped, {:union, stored.events}}]}
+
+  defp source(stored), do: Map.take(stored, [:kind, :events])
+
+  defp add_rules(entry, nil, _module), do: entry
+
+  defp add_rules({name, description}, stored, module) do
+    accepts = description[:accepts] || old_rules(description.parameters, specs(module, name))
+    {name, Map.merge(description, %{accepts: accepts, id: Map.get(stored, :id, :any)})}
+  end
+
+  # In a module without rules, only the spec shows that a parameter is unsigned. The id comes first there.
+  defp old_rules(parameters, specs) do
+    for {{key, type}, index} <- Enum.with_index(parameters, 1) do
+      unsigned? = match?({:non_neg_integer, _meta, []}, Enum.at(specs, index))
+      {key, Rule.from_type(if unsigned?, do: :unsigned, else: type)}
+    end
+  end
+
+  defp specs(module, name) do
+    for {:spec, {:"::", _, [{^name, _, parameters}, _result]}, _position} <- Module.get_attribute(module, :spec) || [],
+        parameter <- parameters,
+        do: parameter
+  end
+
   defp compile({name, description}, module, codecs) do
     method = Map.merge(%{sent_as: name, mode: :call, positional: false, optional: []}, description)
     {keys, types} = Enum.unzip(method.parameters)
+    reply = if skipped = method[:skipped], do: {:skipping, skipped, method.reply}, else: method.reply
     arity = if method.subject == :entity, do: 1 + length(keys), else: length(keys)
 
     {codec, code} =
       if method.mode != :stream and Layout.has_map?({:tuple, [method.reply | types]}),
-        do: Packing.compile(codecs, name, argument_types(method, types), method.reply),
+        do: Packing.compile(codecs, name, argument_types(method, types), reply),
         else: {nil, nil}
 
     codec = codec && %{codec | fingerprint: method[:fingerprint]}
-    compiled = %{mfa: {module, name, arity}, keys: keys, codec: codec, structs: StructDefaults.plan(method.reply)}
-    {{name, method |> Map.drop([:parameters, :reply, :fingerprint]) |> Map.merge(compiled)}, code}
+    compiled = %{mfa: {module, name, arity}, keys: keys, codec: codec, structs: StructDefaults.plan(reply)}
+    {{name, method |> Map.drop([:parameters, :reply, :skipped, :fingerprint]) |> Map.merge(compiled)}, code}
   end
 
   defp argument_types(%{subject: :service}, types), do: types

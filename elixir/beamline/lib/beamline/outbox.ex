@@ -5,7 +5,7 @@ defmodule Beamline.Outbox do
 
   import Bitwise
 
-  alias Beamline.{Config, Instances, Telemetry}
+  alias Beamline.{Argument, Config, Instances, Rule, Scalar, Telemetry}
 
   @insert "INSERT INTO outbox_to_beamline_v1 (message) VALUES ($1)"
   @select "SELECT kind, id, request FROM beamline_tasks_v1 WHERE sender_kind = 'a transaction' ORDER BY number"
@@ -16,7 +16,6 @@ defmodule Beamline.Outbox do
 
   @spec send(module(), {atom(), String.t()}, atom(), term()) :: {:ok, :sent}
   def send(repo, {kind, id}, method, request) do
-    check_id!(id)
     request = :erlang.term_to_binary(request, minor_version: 2)
 
     byte_size(request) - 1 <= @max_request_size ||
@@ -36,11 +35,29 @@ defmodule Beamline.Outbox do
     end
   end
 
-  # An error from the database would abort the caller's transaction.
-  defp check_id!(id) do
+  @doc "Raises unless an entity can have this id."
+  @spec check_id!(mfa(), Rule.t(), String.t()) :: true
+  def check_id!(function, rule, id) do
+    # An error from the database would abort the caller's transaction.
     (byte_size(id) <= @max_id_size and String.valid?(id) and not String.contains?(id, <<0>>)) ||
       raise ArgumentError, "the id of a stored entity must be UTF-8 without NUL, and have at most 1024 bytes"
+
+    form = if rule == :uuid, do: "in lower case and with dashes", else: "without a plus, spaces or leading zeros"
+    Scalar.id?(rule, id) || refuse!(function, "the id must be #{Scalar.describe(rule)}, #{form}")
   end
+
+  @doc "Returns an argument as it is stored. Raises if the method could not read it."
+  @spec prepare!(mfa(), atom(), Rule.t(), term()) :: term()
+  def prepare!(function, name, rule, value) do
+    case Argument.prepare(rule, value) do
+      {:ok, value} -> value
+      {:error, path, problem} -> refuse!(function, "#{name}#{path}: #{problem}")
+    end
+  end
+
+  @spec refuse!(mfa(), String.t()) :: no_return()
+  defp refuse!({module, name, arity}, reason),
+    do: raise(ArgumentError, "cannot send #{Exception.format_mfa(module, name, arity)}: #{reason}")
 
   defp base64(<<131, term::binary>>), do: Base.encode64(term)
 

@@ -36,6 +36,8 @@ fn modules_of_6bcbdaee_still_call_their_bank(otp: Otp) {
     assert_eq!(beam.eval("receive do: (%Beamline.Event{number: 3, data: data} -> data.cents)"), "50");
 
     compile(&mut beam, "defmodule Repo, do: def(query!(sql, [message]), do: send(self(), {:query, sql, message}))");
+    let mistake = r#"try do Bank.Account.deposit("carol", "700", outbox: Repo) rescue ArgumentError -> :refused end"#;
+    assert_eq!(beam.eval(mistake), ":refused");
     assert_eq!(beam.eval(r#"Bank.Account.deposit("carol", 9, outbox: Repo)"#), "{:ok, :sent}");
     let statement = beam.eval(r#"receive do: ({:query, sql, message} -> String.replace(sql, "$1", "'#{message}'"))"#);
     database.sql(&serde_json::from_str::<String>(&statement).expect("a string"));

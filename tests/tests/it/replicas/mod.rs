@@ -19,6 +19,8 @@ use beamline::term::{Binary, term};
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Site, for_each_otp, unique, wait_until};
 
+pub(crate) use self::methods::assert_formatted;
+
 for_each_otp!(; long: rust_calls_an_elixir_service, both_languages_call_pricing);
 
 const COOKIE: &str = "c";

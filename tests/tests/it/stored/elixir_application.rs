@@ -187,7 +187,7 @@ fn message_from_a_transaction_arrives(otp: Otp) {
     assert_eq!(equal.unwrap_or_default(), ["3"]);
     let priced = database.sql(r#"SELECT count(*) FROM beamline_events WHERE data -> 'price' = '"1"'"#);
     assert_eq!(priced.unwrap_or_default(), ["6"]);
-    for mistake in ["<<0>>, 1,", "<<255>>, 1,", "7, :binary.copy(<<1>>, 70_000),", "7, 1, idempotency_key: 1,"] {
+    for mistake in ["<<0>>, 1,", "<<255>>, 1,", "7, :binary.copy(<<?1>>, 70_000),", "7, 1, idempotency_key: 1,"] {
         let code = format!("try do Till.sell({mistake} outbox: Repo) rescue ArgumentError -> :refused end");
         assert_eq!(beam.eval(&code), ":refused", "{mistake}");
     }
