@@ -37,6 +37,25 @@ fn app_waits_for_a_late_database() {
     assert!(!bank.host.program.log().contains("hunter2"));
 }
 
+#[test]
+fn host_warns_about_a_store_in_another_schema() {
+    let Some(engine) = Engine::postgres("host_warns_about_a_store_in_another_schema") else { return };
+    let database = engine.empty();
+    database.run(&format!("CREATE SCHEMA storefront; SET search_path = storefront; {}", engine.first_step()));
+    database.run("REVOKE ALL ON SCHEMA storefront FROM app");
+    for warning in ["the schema public, but there already is one in storefront", "no host has opened in storefront"] {
+        let bank = Bank::start(&database.url());
+        bank.host.wait_for_log(warning);
+        bank.stop();
+    }
+
+    // Two applications can share a database.
+    database.run("GRANT ALL ON SCHEMA storefront TO app; INSERT INTO storefront.beamline_store_v1 VALUES ('other')");
+    let bank = Bank::start(&database.url());
+    bank.host.wait_for_log("serving HTTP");
+    assert!(!bank.host.program.log().contains("storefront"), "{}", bank.host.program.log());
+}
+
 /// A team's migration has the lock for as long as its transaction is open.
 #[test]
 fn heavy_app_waits_for_another_migration() {

@@ -12,6 +12,7 @@
 mod access;
 mod call;
 mod commit;
+mod neighbours;
 mod open;
 mod read;
 mod restores;

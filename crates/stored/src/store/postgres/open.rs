@@ -7,6 +7,7 @@ use serde::Deserialize;
 use tokio_postgres::error::SqlState;
 use tracing::{info, warn};
 
+use super::neighbours::{Age, warn_about_others};
 use super::{ATTEMPTS, query};
 use crate::error::{Cause, Problem, StoreError};
 use crate::store::{IfMissing, POSTGRES_STEPS};
@@ -48,6 +49,7 @@ pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<Stri
         return Err(StoreError::new(Problem::NoPath));
     }
     let found = if schema.has_tables { read_identity(pool).await? } else { None };
+    let may_create = matches!(if_missing, IfMissing::Create(_));
     let identity = match (&found, if_missing) {
         (Some(identity), IfMissing::Fail) => identity.clone(),
         (None, IfMissing::Fail) => return Err(StoreError::new(Problem::Missing)),
@@ -64,6 +66,9 @@ pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<Stri
         warn!(
             "cannot add the column `data` to the views: {failure}; run `beamline stored schema postgres` as their owner"
         );
+    }
+    if may_create {
+        warn_about_others(pool, if found.is_some() { Age::Existing } else { Age::New }).await;
     }
     if found.is_some() {
         return Ok(identity);
