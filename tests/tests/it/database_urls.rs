@@ -169,6 +169,22 @@ fn store_fails_at_once_if_the_connection_cannot_be_secured() {
 }
 
 #[test]
+fn store_checks_the_certificate_as_a_repo_would() {
+    let Some(rig) = Rig::start("database_urls::store_checks_the_certificate_as_a_repo_would") else { return };
+    let unverified = rig.url("postgres?ssl=true&ssl_verify=none&application_name=unverified");
+    let login = rig.wait_for_line(&Program::spawn(rig.bank(&unverified, &[])), "application_name=unverified");
+    assert!(login.contains("SSL enabled"), "{login}");
+    let without_tls = Program::spawn(rig.bank(&rig.url("only_plain?ssl=true&ssl_verify=none"), &[]));
+    wait_for_log(&without_tls, "no pg_hba.conf entry");
+    assert!(rig.refusal(&rig.url("postgres?sslmode=verify-full&ssl_verify=none"), &[]).contains("sslrootcert=FILE"));
+
+    let named = rig.url(&format!("postgres?ssl=true&sslrootcert={}&ssl_server_name=", rig.file("certs/ca.crt")));
+    assert!(rig.refusal(&format!("{named}other.test"), &[]).contains("certificate"));
+    let any_name = format!("{named}disable&application_name=any_name");
+    rig.wait_for_line(&Program::spawn(rig.bank(&any_name, &[])), "application_name=any_name");
+}
+
+#[test]
 fn store_warns_once_about_each_ignored_setting_and_stays_in_its_schema() {
     let test = "database_urls::store_warns_once_about_each_ignored_setting_and_stays_in_its_schema";
     let Some(rig) = Rig::start(test) else { return };

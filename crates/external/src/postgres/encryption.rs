@@ -108,11 +108,21 @@ impl Encryption {
         }
         options.certfile = options.certfile.or(sources.value("sslcert", "PGSSLCERT").map(Into::into));
         options.keyfile = options.keyfile.or(sources.value("sslkey", "PGSSLKEY").map(Into::into));
+        if options.server_name_indication.is_none() {
+            options.server_name_indication = sources.url.get("ssl_server_name").map(str::to_owned);
+        }
+        let has_keys = keys.ssl.is_some() || keys.ssl_opts != SslOptions::default();
+        // A mode that names its check keeps it.
+        let may_skip_check = sources.url.get("ssl") == Some("true") && !has_keys;
+        match sources.key("ssl_verify") {
+            Some(verify) if verify.value == "none" && may_skip_check => options.verify_none = true,
+            Some(verify) => sources.ignored.push(Ignored::new(verify.name, "its only use is ssl=true&ssl_verify=none")),
+            None => {}
+        }
         // A mode that also accepts plain text gains nothing from rejecting a certificate.
         options.verify_none |= mode.is_optional();
         // Anyone can get a certificate from the system's CAs, so the name is still checked without a CA file.
         options.skips_name_check = mode == Mode::VerifyCa && options.cacertfile.is_some();
-        let has_keys = keys.ssl.is_some() || keys.ssl_opts != SslOptions::default();
         Ok(Encryption { mode, binding, options, has_keys })
     }
 

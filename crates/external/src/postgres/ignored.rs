@@ -11,7 +11,7 @@ use super::url::Url;
 /// The keys that have an effect, separated by spaces.
 const USED_KEYS: &str = "application_name channel_binding connect_timeout dbname fallback_application_name host keepalives \
     keepalives_count keepalives_idle keepalives_interval options passfile password port socket socket_dir ssl sslcert sslkey \
-    requiressl sslmode sslrootcert target_session_attrs tcp_user_timeout user";
+    requiressl ssl_server_name ssl_verify sslmode sslrootcert target_session_attrs tcp_user_timeout user";
 
 /// The keys for Ecto's own pool, which are expected in a URL that is shared with an Elixir application.
 const ECTO_KEYS: &str = "idle_interval ownership_timeout pool_count pool_size pool_timeout prepare queue_interval \

@@ -56,6 +56,8 @@
 //! | `socket_dir`, `socket` | | Ecto's keys for a socket's folder and for its path |
 //! | `requiressl` | `PGREQUIRESSL` | 1 means `require`, unless `sslmode` is set |
 //! | `ssl` | | Ecto's `true` means `require`, and `false` means `disable`. It overrides `sslmode`. |
+//! | `ssl_verify` | | `none`, together with `ssl=true`, requires TLS and accepts any certificate, like Erlang's `verify_none` |
+//! | `ssl_server_name` | | the name that the certificate must have instead of the host's, or `disable` for any name |
 //! | `channel_binding` | `PGCHANNELBINDING` | `prefer` (default), `disable`, or `require`, which needs TLS and SCRAM |
 //! | `target_session_attrs` | `PGTARGETSESSIONATTRS` | `any`, `read-write` or `primary` |
 //! | `application_name`, `fallback_application_name` | `PGAPPNAME` | the name in `pg_stat_activity`; the default is `beamline` |
@@ -86,8 +88,7 @@
 //!
 //! The other differences are:
 //!
-//! - `sslmode=require` verifies the certificate. To encrypt without that, use `prefer`, with `channel_binding=require`
-//!   to rule out plain text.
+//! - `sslmode=require` verifies the certificate. To encrypt without that, use `ssl=true&ssl_verify=none`.
 //! - A verified certificate needs a subject alternative name, and must not be a CA's own certificate.
 //! - `allow` and `prefer` do not use `sslrootcert`, and files in `~/.postgresql` are not read.
 //! - The default host is `localhost`, not a Unix socket.
