@@ -57,7 +57,9 @@ pub struct App {
 impl App {
     /// Sets up logging, and starts the node and its discovery. It exits the program after `--help` or an invalid flag.
     ///
-    /// Without a configuration, the node listens on loopback, and joins the other copies of this program.
+    /// Without a configuration, the node listens on loopback, and joins the copies of this program that come from the
+    /// same checkout. A checkout is a Cargo workspace, and each copy records its own in `~/.cache/beamline`. If it cannot
+    /// write there, it joins the numbered copies of any checkout, as releases before 0.1.3 do.
     ///
     /// From now on, SIGTERM or Ctrl-C drains the node, even if the program has not reached [`run`](App::run).
     ///

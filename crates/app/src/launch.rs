@@ -3,20 +3,20 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use beamline_cluster::{Reports, Running, StartFailure, Strategy, Topologies, Topology};
+use beamline_cluster::{Topologies, Topology};
 use beamline_flags::{CookieError, FlagError, NodeFlags};
 use beamline_node::epmd::{Auto, Client, DEFAULT_PORT, Daemon, EpmdError};
 use beamline_node::internal::is_loopback_host;
 use beamline_node::{Environment, Epmd, ErlFlags, Family, Node, NodeBuilder, NodeName, StartError};
 use tracing::info;
 
+use crate::checkout::Checkout;
 use crate::cookie::{self, Origin};
+use crate::copies::{Copies, dev_stem, program_name};
 use crate::error::Problem;
 
 /// How many copies of a program can run on one machine without a configuration.
 pub(crate) const MAX_COPIES: u16 = 100;
-
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long epmd may need to notice that the last run of the program has ended.
 const RELEASE_TIME: Duration = Duration::from_millis(100);
@@ -45,6 +45,7 @@ impl Reach {
         };
         Ok(match (origin, name(flags)?) {
             (Origin::Generated, _) | (_, None) => Reach::Loopback,
+            (_, Some(name)) if name.host() == "127.0.0.1" && dev_stem(name.alive()).is_some() => Reach::Loopback,
             (Origin::HomeFile, Some(name)) if is_loopback_host(name.host()) => Reach::OnRequest,
             _ => Reach::Network,
         })
@@ -57,6 +58,8 @@ pub(crate) async fn start(
     reach: Reach,
     configure: Configure<'_>,
 ) -> Result<Node, Problem> {
+    let program = program_name();
+    let checkout = Checkout::find(flags.epmd_port());
     let node = match (reach, name(flags)?) {
         (Reach::Network | Reach::OnRequest, _) => configure(flags.builder()?).start().await?,
         (Reach::Loopback, Some(_)) => {
@@ -65,13 +68,16 @@ pub(crate) async fn start(
         }
         (Reach::Loopback, None) => {
             prepare_for_loopback(flags, topologies)?;
-            let program = program_name();
-            if topologies.is_empty() {
-                topologies.push(Topology::new("copies", Copies(program.clone())));
-            }
-            start_with_free_name(flags.clone(), &program, configure).await?
+            start_with_free_name(flags.clone(), &program, checkout.as_ref(), configure).await?
         }
     };
+    let has_name_from_user = name(flags)?.is_some_and(|name| dev_stem(name.alive()).is_none());
+    if let Some(copies) = Copies::announce(&node, &program, checkout)
+        && !has_name_from_user
+        && topologies.is_empty()
+    {
+        topologies.push(Topology::new("copies", copies));
+    }
     info!("started {}{}", node.name(), if reach == Reach::Loopback { ", for this machine only" } else { "" });
     node.export(beamline_logs::module(&node));
     log_iex_command(&node, flags)?;
@@ -152,11 +158,22 @@ async fn start_on_loopback(flags: &NodeFlags, configure: Configure<'_>) -> Resul
     Ok(builder.epmd(Epmd::Auto(epmd)).start().await?)
 }
 
-async fn start_with_free_name(mut flags: NodeFlags, program: &str, configure: Configure<'_>) -> Result<Node, Problem> {
+async fn start_with_free_name(
+    mut flags: NodeFlags,
+    program: &str,
+    checkout: Option<&Checkout>,
+    configure: Configure<'_>,
+) -> Result<Node, Problem> {
+    let running = Client::local(flags.epmd_port()).names().await.unwrap_or_default();
     let mut number = 1;
     let mut has_waited = false;
     loop {
-        flags.name = Some(format!("{program}{number}@127.0.0.1"));
+        let name = format!("{program}{number}");
+        if checkout.is_some_and(|checkout| checkout.must_avoid(&name, &running)) && number < MAX_COPIES {
+            number += 1;
+            continue;
+        }
+        flags.name = Some(format!("{name}@127.0.0.1"));
         match start_on_loopback(&flags, configure).await {
             // Under another name, a host of stored entities would wait for its predecessor.
             Err(Problem::Node(StartError::Epmd(EpmdError::NameTaken { .. }))) if !has_waited => {
@@ -167,42 +184,6 @@ async fn start_with_free_name(mut flags: NodeFlags, program: &str, configure: Co
             result => return result,
         }
     }
-}
-
-fn program_name() -> String {
-    let path = std::env::current_exe().unwrap_or_default();
-    let name = path.file_stem().map_or("node".into(), |name| name.to_string_lossy());
-    name.replace(|character: char| !character.is_ascii_alphanumeric(), "_")
-}
-
-/// Finds the copies of this program. Unlike `local_epmd`, it leaves the machine's other applications alone.
-#[derive(Debug)]
-struct Copies(String);
-
-impl Strategy for Copies {
-    fn name(&self) -> &str {
-        "Beamline.Copies"
-    }
-
-    fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
-        let epmd = Client::local(reports.epmd_port());
-        let program = self.0.clone();
-        Ok(Box::pin(async move { reports.poll(POLL_INTERVAL, || list_copies(&epmd, &program)).await }))
-    }
-
-    fn prunes(&self) -> bool {
-        false
-    }
-}
-
-async fn list_copies(epmd: &Client, program: &str) -> Result<Vec<NodeName>, EpmdError> {
-    let mut copies = Vec::new();
-    for node in epmd.names().await? {
-        if node.name.as_str().strip_prefix(program).is_some_and(|number| number.parse::<u16>().is_ok()) {
-            copies.extend(format!("{}@127.0.0.1", node.name).parse::<NodeName>());
-        }
-    }
-    Ok(copies)
 }
 
 #[cfg(test)]
@@ -220,8 +201,8 @@ mod tests {
         )?;
         let module = || beamline_node::Module::new("early").function("one", async || Ok(1));
         let mut configure = |node: NodeBuilder| node.module(module()).listen_address([127, 0, 0, 2].into());
-        let first = start_with_free_name(flags.clone(), "shop", &mut configure).await?;
-        let second = start_with_free_name(flags, "shop", &mut configure).await?;
+        let first = start_with_free_name(flags.clone(), "shop", None, &mut configure).await?;
+        let second = start_with_free_name(flags, "shop", None, &mut configure).await?;
         assert_eq!(first.call::<u8>(second.name(), ("early", "one"), ()).await?, 1);
         Ok(())
     }

@@ -19,9 +19,11 @@
 //! `beamline::guide::applications` has the flags and the rules.
 
 mod app;
+mod checkout;
 #[cfg(feature = "axum")]
 mod connection_limit;
 mod cookie;
+mod copies;
 mod error;
 #[cfg(feature = "axum")]
 mod http;

@@ -62,6 +62,44 @@ fn copies_join_each_other_on_loopback() -> beamline::Result<()> {
 }
 
 #[test]
+fn copies_only_join_those_of_their_checkout() -> beamline::Result<()> {
+    let home = tempfile::tempdir()?;
+    let epmd = Epmd::beamline();
+    // Returns the copy, and the number of its message in a room that all copies of a cluster share.
+    let start = |checkout: &str, arguments: &[&str]| -> beamline::Result<(Program, String)> {
+        let folder = home.path().join(checkout);
+        std::fs::create_dir_all(&folder)?;
+        std::fs::write(folder.join("Cargo.lock"), "")?;
+        let port = free_port();
+        let mut command = chat(home.path(), epmd.port(), arguments);
+        command.env("CARGO_MANIFEST_DIR", folder).env("PORT", port.to_string());
+        let copy = Program::spawn(command);
+        wait_until("the copy is ready", DEADLINE, || check_ready(&(HOST.to_owned(), port)));
+        Ok((copy, Program::request((HOST, port), "POST /rooms/a/messages", "hi", DEADLINE)?.1))
+    };
+    let mut copies = Vec::new();
+    for (checkout, arguments, number) in [
+        ("first", &[][..], 1),
+        ("second", &[], 1),
+        ("first", &[], 2),
+        ("third", &["--name", "chat_dev0a1b2c3d_1@127.0.0.1"], 1),
+        ("third", &["--name", "chat_dev0a1b2c3d_2@127.0.0.1"], 2),
+        ("third", &[], 3),
+    ] {
+        let (copy, reply) = start(checkout, arguments)?;
+        assert_eq!(reply, format!(r#"{{"seq":{number}}}"#), "{checkout}: {}", copy.log());
+        copies.push(copy);
+    }
+
+    // The first checkout's other copy could still dial the name that becomes free.
+    copies[0].signal("TERM");
+    copies[0].wait_for_success();
+    wait_for_log(&start("second", &[])?.0, "started chat5@");
+    wait_for_log(&start("first", &[])?.0, "started chat1@");
+    Ok(())
+}
+
+#[test]
 fn nothing_leaves_loopback_without_a_cookie_from_the_user() -> beamline::Result<()> {
     let home = tempfile::tempdir()?;
     std::fs::write(home.path().join("gossip.toml"), "[topologies.lan]\nstrategy = \"gossip\"\n")?;
