@@ -1,11 +1,24 @@
 defmodule Mix.Beamline.Cargo do
   @moduledoc false
-  # Runs Cargo, which also decides whether anything changed. Elixir 1.14 cannot parse JSON, so the diagnostics come from
-  # the rendered messages.
+  # Runs Cargo, which also decides whether anything changed. The diagnostics come from the rendered messages.
 
-  @doc "Builds a crate, for the given target or else Cargo's default."
-  @spec build(Path.t(), String.t(), String.t() | nil) :: {:ok, Path.t(), list()} | {:error, list()}
-  def build(crate, profile, target \\ nil) do
+  alias Mix.Beamline.Metadata
+
+  @type result :: {:ok, Path.t(), list()} | {:error, list()}
+
+  @doc "Builds a crate, for the given target or else Cargo's default. A program with the folder's name comes first."
+  @spec build(Path.t(), String.t(), String.t() | nil) :: result()
+  def build(crate, profile, target \\ nil),
+    do: run_build(crate, profile, if(target, do: ["--target", target], else: []))
+
+  @doc "Builds the program that `cargo run` would start."
+  @spec build_default(Path.t()) :: result()
+  def build_default(crate) do
+    name = Metadata.default_run(crate)
+    run_build(crate, "dev", if(name, do: ["--bin", name], else: []))
+  end
+
+  defp run_build(crate, profile, selection) do
     manifest = Path.expand("Cargo.toml", crate)
 
     File.exists?(manifest) ||
@@ -15,8 +28,7 @@ defmodule Mix.Beamline.Cargo do
       System.find_executable("cargo") ||
         Mix.raise("cannot build #{crate}: cargo is not on the PATH; install Rust, or set :prebuilt in mix.exs")
 
-    arguments = ~w(build --profile #{profile} --color never --message-format json-render-diagnostics)
-    arguments = if target, do: arguments ++ ["--target", target], else: arguments
+    arguments = ~w(build --profile #{profile} --color never --message-format json-render-diagnostics) ++ selection
     {status, lines} = collect(Beamline.Launcher.open(cargo, arguments, :TERM, cd: crate, line: 4096), "", [])
     {artifacts, messages} = Enum.split_with(lines, &json?/1)
     output = Enum.join(messages, "\n")
@@ -58,16 +70,23 @@ defmodule Mix.Beamline.Cargo do
   defp json?(line), do: String.starts_with?(line, ~s({"reason":))
 
   defp executable(artifacts, crate) do
-    name = Path.basename(crate)
     matches = Regex.scan(~r/"executable":"((?:[^"\\]|\\.)*)"/, Enum.join(artifacts))
 
     case for([_, path] <- matches, do: Macro.unescape_string(path)) do
       [only] ->
         only
 
+      [] ->
+        Mix.raise("cannot use #{crate}: it has no binary; add src/main.rs")
+
       paths ->
-        Enum.find(paths, &(Path.basename(&1) == name)) ||
-          Mix.raise("cannot use #{crate}: it has no binary named #{name}")
+        programs = Map.new(paths, &{Path.basename(&1), &1})
+
+        programs[Path.basename(Path.expand(crate))] || programs[Metadata.default_run(crate)] ||
+          Mix.raise(
+            "cannot choose among the binaries of #{crate} (#{Enum.join(Map.keys(programs), ", ")}); " <>
+              "set default-run in its Cargo.toml"
+          )
     end
   end
 

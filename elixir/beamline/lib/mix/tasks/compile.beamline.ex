@@ -9,7 +9,8 @@ defmodule Mix.Tasks.Compile.Beamline do
 
   ## Options under `:beamline`
 
-    * `:crates` - the crates' directories. Defaults to those in `native/` that depend on `beamline`.
+    * `:crates` - the crates' directories. Defaults to those in `native/` that depend on `beamline`. Of several
+      binaries, this uses the one with the directory's name, or else `default-run`.
     * `:profile` - the Cargo profile. Defaults to `"release"`.
     * `:target` - the Rust target to build for. Defaults to Cargo's own choice, which follows `CARGO_BUILD_TARGET`.
     * `:platform` - the key to look up in `:prebuilt`. Defaults to this machine's, such as `"linux-x86_64"`.
