@@ -2,6 +2,18 @@ defmodule Beamline.Loopback do
   @moduledoc false
   # What this VM and a Rust node on the same machine need to meet, in tests and in development.
 
+  @doc "Call this before `ensure_node/1`. Mnesia knows its tables by the node's name, and hangs if that changes."
+  @spec check_mnesia() :: :ok | {:error, String.t()}
+  def check_mnesia do
+    if not Node.alive?() and Process.whereis(:mnesia_sup) != nil do
+      {:error,
+       "cannot connect to a Rust node: this VM has no name, and giving it one now would break Mnesia; " <>
+         "start it with a name, as in: elixir --name app@127.0.0.1 -S mix TASK"}
+    else
+      :ok
+    end
+  end
+
   @doc "Makes this VM a node that accepts no connections, unless it is a node already."
   @spec ensure_node(String.t()) :: :ok
   def ensure_node(prefix) do

@@ -118,12 +118,12 @@ defmodule Beamline.Test do
       Beamline.Test.start_node!([Pricing, :cart], crate: "../pricing")
 
   The program must use `beamline::App` or `Node::from_env`. It runs as a hidden node on loopback, with a cookie of its
-  own. If this VM is not a node yet, it becomes one that accepts no connections. Without a `DATABASE_URL`, its stored
-  entities are in a SQLite file that is removed after the test.
+  own. If this VM is not a node yet, it becomes one that accepts no connections; if Mnesia runs, this raises and asks
+  for a name instead. Without a `DATABASE_URL`, its stored entities are in a SQLite file that is removed after the test.
 
   ## Options
 
-    * `:crate` - the directory of a crate, which is built with Cargo's profile `dev`.
+    * `:crate` - the directory of a crate. This builds the program that `cargo run` would start.
     * `:program` - the path of an executable, instead of `:crate`.
     * `:env` - environment variables, as pairs of strings. Others, such as `DATABASE_URL`, are inherited.
     * `:start_timeout` - the time that the node has to become ready. Defaults to 30 000 ms.

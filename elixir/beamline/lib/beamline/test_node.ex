@@ -11,11 +11,16 @@ defmodule Beamline.TestNode do
 
   @poll_interval 20
 
-  @doc "Checks the options, and builds the program."
+  @doc "Checks the options, builds the program, and makes this VM a node."
   @spec prepare!(keyword()) :: map()
   def prepare!(options) do
     options = Options.validate!(options, [:crate, :program, env: [], start_timeout: 30_000, timeout: 5000])
-    options |> Map.new() |> build!()
+    options = options |> Map.new() |> build!()
+
+    case start_distribution() do
+      :ok -> options
+      {:error, reason} -> raise reason
+    end
   end
 
   @spec start_link({[{atom(), atom()}], map()}) :: GenServer.on_start()
@@ -24,7 +29,6 @@ defmodule Beamline.TestNode do
   @impl true
   def init({clients, options}) do
     Process.flag(:trap_exit, true)
-    start_distribution()
     {node, port} = launch(options)
     for {service, name} <- clients, do: {:ok, _pid} = Service.start_for_node(name, service, node, options.timeout)
     if options.start_timeout != :infinity, do: Process.send_after(self(), :start_timeout, options.start_timeout)
@@ -53,7 +57,7 @@ defmodule Beamline.TestNode do
   defp build!(%{program: program} = options), do: %{options | program: Path.expand(program)}
 
   defp build!(%{crate: crate} = options) do
-    case Cargo.build(crate, "dev") do
+    case Cargo.build_default(crate) do
       {:ok, program, _warnings} -> Map.put(options, :program, program)
       {:error, _diagnostics} -> raise "cannot build #{crate}; see Cargo's output"
     end
@@ -62,11 +66,13 @@ defmodule Beamline.TestNode do
   defp build!(_options), do: raise(ArgumentError, "a node needs the option :crate or :program")
 
   defp start_distribution do
-    # Otherwise the first Rust node would stand in for epmd, and only until its test ends.
-    if not (Node.alive?() or match?({:ok, _names}, :erl_epmd.names({127, 0, 0, 1}))),
-      do: System.cmd("epmd", ["-daemon"])
+    with :ok <- Loopback.check_mnesia() do
+      # Otherwise the first Rust node would stand in for epmd, and only until its test ends.
+      if not (Node.alive?() or match?({:ok, _names}, :erl_epmd.names({127, 0, 0, 1}))),
+        do: System.cmd("epmd", ["-daemon"])
 
-    Loopback.ensure_node("beamline_test")
+      Loopback.ensure_node("beamline_test")
+    end
   end
 
   defp launch(options) do

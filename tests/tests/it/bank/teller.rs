@@ -64,3 +64,19 @@ fn heavy_ecto_migrates_sends_and_queries() {
     let url = format!("postgres://teller:hunter2@{HOST}:{}/teller", server.port());
     Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/ecto_test.exs"], true, "3 tests"));
 }
+
+#[test]
+fn heavy_dev_node_uses_the_store_of_its_repo() {
+    const NAME: &str = "heavy_dev_node_uses_the_store_of_its_repo";
+    if elixir_libraries(NAME, "ecto_sql").is_none() {
+        return;
+    }
+    let Some(server) = Postgres::start(NAME) else { return };
+    server.execute(&[
+        "CREATE USER teller NOINHERIT PASSWORD 'hunter2'",
+        "CREATE ROLE shop ROLE teller",
+        "CREATE DATABASE teller OWNER shop",
+    ]);
+    let url = format!("postgres://teller@{HOST}:{}/teller", server.port());
+    Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/dev_test.exs"], true, "1 test"));
+}

@@ -2,12 +2,63 @@ defmodule Beamline.Dev.Sources do
   @moduledoc false
   # Notices changes to a crate by polling, which needs no dependency and works on every file system.
 
+  alias Mix.Beamline.Metadata
+
   # The application's own calls would queue behind these in the file server.
   @options [:raw, time: :posix]
 
-  @doc "Returns the files that Cargo has listed for a program, which include those of path dependencies."
-  @spec of_program(Path.t()) :: [Path.t()]
-  def of_program(program) do
+  @settings ~w(Cargo.toml Cargo.lock .cargo/config.toml rust-toolchain rust-toolchain.toml)
+
+  @typedoc "A file, a folder's list of names, or with `:tree`, everything below a folder."
+  @type source :: {:entry | :tree, Path.t()}
+
+  @doc "Returns what to watch even if Cargo cannot read the crate."
+  @spec initial(Path.t()) :: [source()]
+  def initial(crate), do: [{:tree, Path.join(crate, "src")}, {:entry, Path.join(crate, "build.rs")} | settings(crate)]
+
+  @doc "Returns what to watch after a build. Only a good build lists the files that it has read."
+  @spec after_build(Path.t(), Mix.Beamline.Cargo.result(), [source()]) :: [source()]
+  def after_build(crate, {:ok, program, _warnings}, _before) do
+    listed = for path <- of_program(program), do: tree_unless_around(Path.expand(path, crate), crate)
+    Enum.uniq(declared(crate) ++ listed)
+  end
+
+  # The correction can also be a new file next to the one with the error.
+  def after_build(crate, {:error, diagnostics}, before) do
+    files = for %{file: file} <- diagnostics, do: file
+    folders = for file <- files, not within?(crate, Path.dirname(file)), do: Path.dirname(file)
+    Enum.uniq(before ++ declared(crate) ++ Enum.map(files ++ folders, &{:entry, &1}))
+  end
+
+  @doc "Returns the second in which a source was last changed, added or removed."
+  @spec last_change([source()]) :: integer()
+  def last_change(sources) do
+    for {kind, path} <- sources, reduce: 0 do
+      latest ->
+        own = changed_at(stat(:file.read_file_info(path, @options)))
+        Enum.max([latest, own, if(kind == :tree, do: changed_below(path), else: 0)])
+    end
+  end
+
+  defp declared(crate) do
+    {folders, packages} = Metadata.local_packages(crate)
+    initial(crate) ++ Enum.flat_map(folders, &settings/1) ++ Enum.flat_map(packages, &of_package/1)
+  end
+
+  defp settings(folder), do: for(name <- @settings, do: {:entry, Path.join(folder, name)})
+
+  defp of_package(package) do
+    for %{"kind" => [kind | _], "src_path" => file} <- package["targets"], kind not in ~w(test bench example) do
+      folder = Path.dirname(Path.expand(file))
+      if within?(package["manifest_path"], folder), do: {:entry, file}, else: {:tree, folder}
+    end
+  end
+
+  # A build script can name a folder. The crate's own also has the build's output.
+  defp tree_unless_around(path, crate),
+    do: if(File.dir?(path) and not within?(crate, path), do: {:tree, path}, else: {:entry, path})
+
+  defp of_program(program) do
     with {:ok, rule} <- File.read(program <> ".d"), [_target, files] <- String.split(rule, ": ", parts: 2) do
       for file <- String.split(files, ~r/(?<!\\)\s+/, trim: true), do: String.replace(file, "\\ ", " ")
     else
@@ -15,12 +66,7 @@ defmodule Beamline.Dev.Sources do
     end
   end
 
-  @doc "Returns the second in which a crate's own files or these others were last changed, added or removed."
-  @spec last_change(Path.t(), [Path.t()]) :: integer()
-  def last_change(crate, others) do
-    own = for name <- ~w(Cargo.toml Cargo.lock build.rs src), do: Path.join(crate, name)
-    Enum.max(Enum.map(own, &changed_below/1) ++ Enum.map(others, &changed_at(stat(:file.read_file_info(&1, @options)))))
-  end
+  defp within?(path, folder), do: String.starts_with?(path <> "/", folder <> "/")
 
   defp changed_below(path) do
     stat = stat(:file.read_link_info(path, @options))

@@ -1,0 +1,67 @@
+defmodule Beamline.DevRepoTest do
+  use ExUnit.Case
+
+  import ExUnit.CaptureLog
+
+  alias Beamline.Dev.DatabaseUrl
+
+  @moduletag :tmp_dir
+
+  # As in Ecto 3.14, the pool's options are nested in the spec of the supervisor's only child.
+  defmodule Repo do
+    def __adapter__, do: Ecto.Adapters.Postgres
+    def get_dynamic_repo, do: __MODULE__
+    def query!(_sql, [], _options), do: %{rows: [["search_path", ~S("a b\", c)], ["role", "shop"]]}
+
+    def child_spec(options) do
+      start = %{data: {DBConnection.ConnectionPool, :start_link, [{Postgrex.Protocol, [repo: __MODULE__] ++ options}]}}
+      pool = %{id: :pool, start: {Agent, :start_link, [List, :wrap, [start]]}}
+      %{id: __MODULE__, start: {Supervisor, :start_link, [[pool], [strategy: :one_for_one, name: __MODULE__]]}}
+    end
+  end
+
+  defp keys(config, folder \\ "."), do: URI.decode_query(URI.parse(DatabaseUrl.postgres(config, [], folder)).query)
+
+  test "asks the running repo and its database" do
+    password = {Keyword, :put, [:password, "a b&%"]}
+    start_supervised!({Repo, hostname: "db", port: 5, username: "me", database: "shop", configure: password})
+    assert {:ok, url} = Beamline.Dev.Repo.database_url(Repo, ".")
+    assert "postgres:///?host=db&port=5&user=me&password=a%20b%26%25&dbname=shop&" <> rest = url
+    assert URI.decode_query(rest) == %{"options" => ~S(-c search_path="a\ b\\",\ c -c role=shop), "ssl" => "false"}
+  end
+
+  test "the node gets the repo's URL, unless it is given one" do
+    start_supervised!({Repo, hostname: "db"})
+
+    for {given, expected} <- [{[], "postgres:///?host=db"}, {[{"DATABASE_URL", "sqlite:a"}], "sqlite:a"}] do
+      runner = %{crate: ".", program: "shop", repo: Repo, name: nil, env: fn -> [RELEASE_NODE: "a@b"] ++ given end}
+      assert {:ok, :a@b, env} = Beamline.Dev.Environment.prepare(runner)
+      assert env.()[:DATABASE_URL] =~ expected
+    end
+  end
+
+  test "a failure does not show the password" do
+    start_supervised!({Repo, password: "hunter2", configure: &Keyword.fetch!(&1, :region)})
+    assert {:error, reason} = Beamline.Dev.Repo.database_url(Repo, ".")
+    assert reason =~ "KeyError"
+    refute reason =~ "hunter2"
+  end
+
+  test "passes on each way to name a server" do
+    assert %{"host" => "a,b", "port" => "1,2"} = keys(endpoints: [{"a", 1}, {~c"b", 2}], hostname: "c", port: 3)
+    assert keys(socket_dir: "run", hostname: "c")["socket_dir"] == Path.expand("run")
+    assert keys(socket: "/run/.s.PGSQL.5")["socket"] == "/run/.s.PGSQL.5"
+    assert keys(parameters: [options: "endpoint=a"])["options"] == "endpoint=a"
+  end
+
+  test "passes on the TLS options", %{tmp_dir: folder} do
+    assert %{"ssl" => "true", "ssl_verify" => "none"} = keys(ssl: [verify: :verify_none])
+    assert keys(ssl: true, ssl_opts: [verify: :verify_none])["ssl_verify"] == "none"
+    files = keys(ssl: [cacertfile: ~c"ca", certfile: "/cert", keyfile: "/key", server_name_indication: ~c"db"])
+    assert %{"sslcert" => "/cert", "sslkey" => "/key", "ssl_server_name" => "db"} = files
+    assert files["sslrootcert"] == Path.expand("ca")
+    refute files["ssl_verify"]
+    assert File.read!(keys([ssl: [cacerts: ["one", {:cert, "two", nil}]]], folder)["sslrootcert"]) =~ ~r/b25l.*dHdv/s
+    assert capture_log(fn -> keys(ssl: [key: {:RSAPrivateKey, ""}]) end) =~ "TLS option :key"
+  end
+end
