@@ -51,7 +51,7 @@ pub(super) const NIL: &[u8] = b"w\x03nil";
 #[derive(Deserialize)]
 #[serde(from = "(EncodedAtom, Layout)")]
 pub(super) struct Field {
-    pub(super) key: Fragment<Vec<u8>>,
+    pub(super) key: Fragment,
     pub(super) layout: Layout,
 }
 
@@ -63,7 +63,7 @@ impl From<(EncodedAtom, Layout)> for Field {
 
 #[derive(Deserialize)]
 #[serde(from = "Atom")]
-pub(super) struct EncodedAtom(pub(super) Fragment<Vec<u8>>);
+pub(super) struct EncodedAtom(pub(super) Fragment);
 
 impl From<Atom> for EncodedAtom {
     fn from(atom: Atom) -> EncodedAtom {

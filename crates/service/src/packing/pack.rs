@@ -47,31 +47,46 @@ fn value(layout: &Layout, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
         Layout::Tuple(elements) => tuple(elements, term, out)?,
         Layout::Map(fields) => map(fields, term, out)?,
         Layout::Union(members) => union(members, term, out)?,
-        Layout::Date => integers(&DATE, &DATE_SIZES, term, out)?,
-        Layout::Time => integers(&TIME, &TIME_SIZES, term, out)?,
-        Layout::NaiveDateTime => integers(&NAIVE_DATE_TIME, &DATE_TIME_SIZES, term, out)?,
-        Layout::UtcDateTime => integers(&UTC_DATE_TIME, &DATE_TIME_SIZES, term, out)?,
-        Layout::Decimal => integers(&DECIMAL, &DECIMAL_SIZES, term, out)?,
+        Layout::Date | Layout::Time | Layout::NaiveDateTime | Layout::UtcDateTime | Layout::Decimal => {
+            known_struct(layout, term, out)?
+        }
     }
     Some(())
 }
 
+/// Each template gets its own code here, in which its bytes and sizes are constants.
+#[inline(never)]
+fn known_struct(layout: &Layout, term: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match layout {
+        Layout::Date => integers(&DATE, &DATE_SIZES, term, out),
+        Layout::Time => integers(&TIME, &TIME_SIZES, term, out),
+        Layout::NaiveDateTime => integers(&NAIVE_DATE_TIME, &DATE_TIME_SIZES, term, out),
+        Layout::UtcDateTime => integers(&UTC_DATE_TIME, &DATE_TIME_SIZES, term, out),
+        Layout::Decimal => integers(&DECIMAL, &DECIMAL_SIZES, term, out),
+        _ => None,
+    }
+}
+
+#[inline(always)]
 fn integers<const N: usize>(
     template: &Template<N>,
     sizes: &[usize; N],
     term: &mut &[u8],
     out: &mut Vec<u8>,
 ) -> Option<()> {
-    for (number, size) in template.read(term)?.into_iter().zip(sizes) {
+    let numbers = template.read(term)?;
+    let mut packed = 0_u128;
+    let mut length = 0;
+    for (number, size) in numbers.iter().zip(sizes) {
         let spare_bits = 64 - 8 * size;
         let shifted = number << spare_bits;
-        if shifted >> spare_bits != number {
+        if shifted >> spare_bits != *number {
             return None;
         }
-        // Writing all eight bytes is quicker than a copy of unknown length.
-        out.extend_from_slice(&shifted.to_be_bytes());
-        out.truncate(out.len() - 8 + size);
+        packed |= u128::from(shifted.cast_unsigned()) << 64 >> (8 * length);
+        length += size;
     }
+    out.extend_from_slice(&packed.to_be_bytes()[..length]);
     Some(())
 }
 

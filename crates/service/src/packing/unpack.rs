@@ -52,28 +52,41 @@ fn value(layout: &Layout, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
         Layout::Tuple(elements) => tuple(elements, input, out)?,
         Layout::Map(fields) => map(fields, input, out)?,
         Layout::Union(members) => union(members, input, out)?,
-        Layout::Date => integers(&DATE, &DATE_SIZES, input, out)?,
-        Layout::Time => integers(&TIME, &TIME_SIZES, input, out)?,
-        Layout::NaiveDateTime => integers(&NAIVE_DATE_TIME, &DATE_TIME_SIZES, input, out)?,
-        Layout::UtcDateTime => integers(&UTC_DATE_TIME, &DATE_TIME_SIZES, input, out)?,
-        Layout::Decimal => integers(&DECIMAL, &DECIMAL_SIZES, input, out)?,
+        Layout::Date | Layout::Time | Layout::NaiveDateTime | Layout::UtcDateTime | Layout::Decimal => {
+            known_struct(layout, input, out)?
+        }
     }
     Some(())
 }
 
+/// Each template gets its own code here, in which its bytes and sizes are constants.
+#[inline(never)]
+fn known_struct(layout: &Layout, input: &mut &[u8], out: &mut Vec<u8>) -> Option<()> {
+    match layout {
+        Layout::Date => integers(&DATE, &DATE_SIZES, input, out),
+        Layout::Time => integers(&TIME, &TIME_SIZES, input, out),
+        Layout::NaiveDateTime => integers(&NAIVE_DATE_TIME, &DATE_TIME_SIZES, input, out),
+        Layout::UtcDateTime => integers(&UTC_DATE_TIME, &DATE_TIME_SIZES, input, out),
+        Layout::Decimal => integers(&DECIMAL, &DECIMAL_SIZES, input, out),
+        _ => None,
+    }
+}
+
+#[inline(always)]
 fn integers<const N: usize>(
     template: &Template<N>,
     sizes: &[usize; N],
     input: &mut &[u8],
     out: &mut Vec<u8>,
 ) -> Option<()> {
+    let length = sizes.iter().sum();
+    let mut bytes = [0; size_of::<i128>()];
+    bytes[..length].copy_from_slice(input.split_off(..length)?);
+    let mut packed = i128::from_be_bytes(bytes);
     let mut numbers = [0; N];
     for (number, size) in numbers.iter_mut().zip(sizes) {
-        let (first, others) = input.split_off(..*size)?.split_first()?;
-        *number = first.cast_signed().into();
-        for byte in others {
-            *number = *number << 8 | i64::from(*byte);
-        }
+        *number = (packed >> (128 - 8 * size)) as i64;
+        packed <<= 8 * size;
     }
     template.write(out, numbers);
     Some(())

@@ -3,33 +3,26 @@
 const WORD_SIZE: usize = size_of::<u128>();
 
 /// Encoded bytes. Most fit into one word, so copying or comparing them is a single step instead of a call to the C library.
-#[derive(Clone, Copy)]
-pub struct Fragment<Bytes> {
-    bytes: Bytes,
+#[derive(Clone)]
+pub struct Fragment {
+    bytes: Vec<u8>,
     /// The first bytes, and which of these bits they fill.
     start: u128,
     mask: u128,
 }
 
-impl Fragment<&'static [u8]> {
-    pub(super) const fn constant(bytes: &'static [u8]) -> Self {
-        let (start, mask) = first_word(bytes);
-        Fragment { bytes, start, mask }
-    }
-}
-
-impl From<Vec<u8>> for Fragment<Vec<u8>> {
+impl From<Vec<u8>> for Fragment {
     fn from(bytes: Vec<u8>) -> Self {
         let (start, mask) = first_word(&bytes);
         Fragment { bytes, start, mask }
     }
 }
 
-impl<Bytes: AsRef<[u8]>> Fragment<Bytes> {
+impl Fragment {
     /// Returns all of its bytes.
     #[inline(always)]
     pub fn bytes(&self) -> &[u8] {
-        self.bytes.as_ref()
+        &self.bytes
     }
 
     /// Appends the bytes.
@@ -57,15 +50,12 @@ impl<Bytes: AsRef<[u8]>> Fragment<Bytes> {
     }
 }
 
-const fn first_word(bytes: &[u8]) -> (u128, u128) {
+fn first_word(bytes: &[u8]) -> (u128, u128) {
     let mut start = [0; WORD_SIZE];
     let mut mask = [0; WORD_SIZE];
-    let mut place = 0;
-    while place < bytes.len() && place < WORD_SIZE {
-        start[place] = bytes[place];
-        mask[place] = u8::MAX;
-        place += 1;
-    }
+    let length = bytes.len().min(WORD_SIZE);
+    start[..length].copy_from_slice(&bytes[..length]);
+    mask[..length].fill(u8::MAX);
     (u128::from_le_bytes(start), u128::from_le_bytes(mask))
 }
 

@@ -82,10 +82,7 @@ impl<'a> Decoder<'a> {
         &mut self,
         template: &super::template::Template<N>,
     ) -> Option<[i64; N]> {
-        let mut remaining = self.remaining;
-        let numbers = template.read(&mut remaining)?;
-        self.remaining = remaining;
-        Some(numbers)
+        template.read(&mut self.remaining)
     }
 
     /// Like [`Self::known_atom`], for one name.

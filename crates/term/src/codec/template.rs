@@ -2,14 +2,13 @@
 //!
 //! Packed calls carry just those integers. A struct in any other order matches no template, and is read like any map.
 
-use super::fragment::Fragment;
 use super::{encode, tag};
 
 /// The encoding of a struct that consists of `N` integers.
 pub struct Template<const N: usize> {
     /// The bytes before each integer.
-    before: [Fragment<&'static [u8]>; N],
-    after: Fragment<&'static [u8]>,
+    before: [&'static [u8]; N],
+    after: &'static [u8],
 }
 
 // `t` is the tag of a map, `w` of an atom, `h` of a tuple, `m` of a binary and `a` of a byte. A size or the byte follows each.
@@ -59,37 +58,44 @@ const fn date_and_time(start: &'static [u8], after: &'static [u8]) -> Template<8
     Template::new([start, MONTH, DAY, HOUR, MINUTE, SECOND, MICROSECOND, PRECISION], after)
 }
 
+/// A loop of up to eight rounds. The optimiser would keep it as a loop, in which a template's bytes are not constants.
+macro_rules! unrolled {
+    ($place:ident in ..$count:ident $body:block) => {
+        const { assert!($count <= 8) };
+        unrolled!($place, $count, $body, 0 1 2 3 4 5 6 7);
+    };
+    ($place:ident, $count:ident, $body:block, $($round:literal)*) => {
+        $(let $place = $round;
+        if $place < $count $body)*
+    };
+}
+
 impl<const N: usize> Template<N> {
-    const fn new(pieces: [&'static [u8]; N], after: &'static [u8]) -> Template<N> {
-        let mut before = [Fragment::constant(b""); N];
-        let mut place = 0;
-        while place < N {
-            before[place] = Fragment::constant(pieces[place]);
-            place += 1;
-        }
-        Template { before, after: Fragment::constant(after) }
+    const fn new(before: [&'static [u8]; N], after: &'static [u8]) -> Template<N> {
+        Template { before, after }
     }
 
-    /// Removes such a struct from the start of `term`, and returns its integers. After `None`, a part of it may be gone.
-    #[inline(always)]
+    /// Removes such a struct from the start of `term`, and returns its integers.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn read(&self, term: &mut &[u8]) -> Option<[i64; N]> {
+        let mut rest = *term;
         let mut numbers = [0; N];
-        for (number, before) in numbers.iter_mut().zip(&self.before) {
-            before.expect(term)?;
-            *number = read_integer(term)?;
-        }
-        self.after.expect(term)?;
+        unrolled!(place in ..N {
+            rest = rest.strip_prefix(self.before[place])?;
+            numbers[place] = read_integer(&mut rest)?;
+        });
+        *term = rest.strip_prefix(self.after)?;
         Some(numbers)
     }
 
     /// Writes the struct with these integers.
-    #[inline(always)]
+    #[cfg_attr(not(debug_assertions), inline(always))]
     pub fn write(&self, out: &mut Vec<u8>, numbers: [i64; N]) {
-        for (number, before) in numbers.into_iter().zip(&self.before) {
-            before.write(out);
-            encode::integer(out, number);
-        }
-        self.after.write(out);
+        unrolled!(place in ..N {
+            out.extend_from_slice(self.before[place]);
+            encode::integer(out, numbers[place]);
+        });
+        out.extend_from_slice(self.after);
     }
 }
 
@@ -99,17 +105,20 @@ pub fn read_integer(term: &mut &[u8]) -> Option<i64> {
     let (number, rest) = match *term {
         [tag::SMALL_INTEGER, byte, rest @ ..] => (i64::from(*byte), rest),
         [tag::INTEGER, a, b, c, d, rest @ ..] => (i32::from_be_bytes([*a, *b, *c, *d]).into(), rest),
-        [tag::SMALL_BIG, size, sign, rest @ ..] => {
-            let (bytes, rest) = rest.split_at_checked(usize::from(*size))?;
-            let mut digits = [0; 8];
-            digits.get_mut(..bytes.len())?.copy_from_slice(bytes);
-            let magnitude = i128::from(u64::from_le_bytes(digits));
-            (i64::try_from(if *sign == 0 { magnitude } else { -magnitude }).ok()?, rest)
-        }
+        [tag::SMALL_BIG, size, sign, rest @ ..] => read_big(*size, *sign, rest)?,
         _ => return None,
     };
     *term = rest;
     Some(number)
+}
+
+#[inline(never)]
+fn read_big(size: u8, sign: u8, term: &[u8]) -> Option<(i64, &[u8])> {
+    let (bytes, rest) = term.split_at_checked(usize::from(size))?;
+    let mut digits = [0; 8];
+    digits.get_mut(..bytes.len())?.copy_from_slice(bytes);
+    let magnitude = i128::from(u64::from_le_bytes(digits));
+    Some((i64::try_from(if sign == 0 { magnitude } else { -magnitude }).ok()?, rest))
 }
 
 #[cfg(test)]

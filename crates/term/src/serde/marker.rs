@@ -19,6 +19,8 @@ pub(super) const KEYWORD: &str = "$beamline::keyword";
 pub(super) const PROPLIST: &str = "$beamline::proplist";
 /// A value that is written in Elixir's own form. Only the probe for shapes acts on it.
 pub(super) const NATIVE: &str = "$beamline::native";
+/// A `CompactTime`, which only our own serializer gets.
+pub(super) const TIME: &str = "$beamline::time";
 /// A byte string that shares the input buffer.
 pub(super) const BYTES: &str = "$beamline::bytes";
 

@@ -1,7 +1,6 @@
 //! Reads Elixir's dates, decimals, UUIDs and addresses into the types of other crates, by offering each type the
 //! value in the form that it serializes to.
 
-use std::fmt::{Display, Write};
 use std::net::{IpAddr, Ipv6Addr};
 
 use num_bigint::BigInt;
@@ -11,6 +10,7 @@ use serde::de::{Error as _, Visitor};
 
 use super::Deserializer;
 use super::mismatch::Expecting;
+use super::short_text::ShortText;
 use super::text::is_printable;
 use super::variant::peek_struct;
 use crate::Term;
@@ -20,9 +20,6 @@ use crate::serde::error::Error;
 use crate::serde::everyday::{DECIMAL_BITS, DECIMAL_PLACES, Everyday, too_precise};
 
 pub(super) const UUID_TEXT_BYTES: usize = 36;
-
-/// The length of a time with its offset.
-const USUAL_TEXT_BYTES: usize = 32;
 
 /// The longest encoding of an address: a list of 45 characters.
 const MAX_ADDRESS_BYTES: usize = 100;
@@ -35,36 +32,47 @@ struct Decimal {
     exp: i16,
 }
 
+/// A value as its type parses it. The usual ones need no allocation.
+enum Text {
+    Short(ShortText),
+    Long(String),
+}
+
+impl Text {
+    #[inline]
+    fn as_str(&self) -> &str {
+        match self {
+            Text::Short(text) => text.as_str(),
+            Text::Long(text) => text,
+        }
+    }
+}
+
 impl<'de> Deserializer<'_, 'de> {
     /// Visits a map for a type that is parsed from a string.
     pub(super) fn struct_as_text<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match Everyday::of::<V::Value>() {
-            Some(kind) => visitor.visit_str(&self.text_of(kind)?),
+            Some(kind) => visitor.visit_str(self.text_of(kind)?.as_str()),
             None => Err(self.type_mismatch(Expecting(&visitor))),
         }
     }
 
-    fn text_of(mut self, kind: Everyday) -> Result<String, Error> {
-        let mut text = String::with_capacity(USUAL_TEXT_BYTES);
-        match kind {
-            Everyday::Date => push_date(&mut text, Date::deserialize(self)?),
-            Everyday::Time => push_time(&mut text, Time::deserialize(self)?),
-            Everyday::NaiveDateTime => push_naive(&mut text, self.naive_date_time()?),
+    fn text_of(mut self, kind: Everyday) -> Result<Text, Error> {
+        Ok(match kind {
+            Everyday::Date => Text::Short(ShortText::date(Date::deserialize(self)?)),
+            Everyday::Time => Text::Short(ShortText::time(Time::deserialize(self)?)),
+            Everyday::NaiveDateTime => Text::Short(ShortText::naive(self.naive_date_time()?)),
             Everyday::DateTime => match self.take_local_time(&UTC_DATE_TIME) {
-                Some(local) => {
-                    push_naive(&mut text, local);
-                    text.push_str("+00:00");
-                }
-                None => push_with_offset(&mut text, &DateTime::deserialize(self)?),
+                Some(local) => Text::Short(ShortText::utc(local)),
+                None => Text::Long(text_with_offset(&DateTime::deserialize(self)?)),
             },
-            Everyday::Zoned => push_zoned(&mut text, &self.date_time()?),
+            Everyday::Zoned => Text::Long(text_with_zone(&self.date_time()?)),
             Everyday::Decimal => match self.json_number()? {
-                Some(number) => text.push_str(number),
-                None => push_decimal(&mut text, self.decimal()?)?,
+                Some(number) => Text::Long(number.to_owned()),
+                None => Text::Short(decimal_text(self.decimal()?)?),
             },
             _ => return Err(self.type_mismatch("a string")),
-        }
-        Ok(text)
+        })
     }
 
     /// Consumes the next term if it matches the template and is valid. Any other is left to serde, which explains its errors.
@@ -174,14 +182,32 @@ pub(super) fn parse_uuid(text: &[u8]) -> Option<[u8; 16]> {
     if DASHES.iter().any(|place| text[*place] != b'-') {
         return None;
     }
-    let digit = |place: usize| char::from(text[place]).to_digit(16);
+    // Random digits would defeat the prediction of a branch for each.
     let mut uuid = [0; 16];
+    let mut all_bits = 0;
     for (byte, place) in uuid.iter_mut().zip(PAIRS) {
-        *byte = (digit(place)? << 4 | digit(place + 1)?) as u8;
+        let high = HEX_DIGITS[usize::from(text[place])];
+        let low = HEX_DIGITS[usize::from(text[place + 1])];
+        all_bits |= high | low;
+        *byte = high << 4 | low;
     }
-    Some(uuid)
+    (all_bits != u8::MAX).then_some(uuid)
 }
 
+/// The value of each byte as a hexadecimal digit, or `u8::MAX`.
+static HEX_DIGITS: [u8; 256] = {
+    let mut values = [u8::MAX; 256];
+    let mut byte = 0;
+    while byte < u8::MAX {
+        if let Some(value) = (byte as char).to_digit(16) {
+            values[byte as usize] = value as u8;
+        }
+        byte += 1;
+    }
+    values
+};
+
+#[inline]
 fn local_time([year, month, day, hour, minute, second, microsecond, precision]: [i64; 8]) -> Option<NaiveDateTime> {
     let byte = |number| u8::try_from(number).ok();
     let date = Date::new(year.try_into().ok()?, byte(month)?, byte(day)?).ok()?;
@@ -190,90 +216,38 @@ fn local_time([year, month, day, hour, minute, second, microsecond, precision]: 
     Some(NaiveDateTime { date, time: time.with_microsecond(fraction) })
 }
 
-/// Appends a separator and the last `WIDTH` digits of a number. `format!` would take longer than the rest of a row.
-#[inline(always)]
-fn push_digits<const WIDTH: usize>(text: &mut String, separator: &str, number: impl Into<u32>) {
-    let mut number = number.into();
-    let mut digits = [0; WIDTH];
-    for digit in digits.iter_mut().rev() {
-        *digit = b'0' + (number % 10) as u8;
-        number /= 10;
-    }
-    text.push_str(separator);
-    for digit in digits {
-        text.push(char::from(digit));
-    }
-}
-
-fn push_date(text: &mut String, date: Date) {
-    // jiff wants six digits after a sign.
-    push_digits::<4>(text, if date.year() < 0 { "-00" } else { "" }, date.year().unsigned_abs());
-    push_digits::<2>(text, "-", date.month());
-    push_digits::<2>(text, "-", date.day());
-}
-
-fn push_time(text: &mut String, time: Time) {
-    push_digits::<2>(text, "", time.hour());
-    push_digits::<2>(text, ":", time.minute());
-    push_digits::<2>(text, ":", time.second());
-    push_digits::<6>(text, ".", time.microsecond().value());
-}
-
-fn push_naive(text: &mut String, at: NaiveDateTime) {
-    push_date(text, at.date);
-    text.push('T');
-    push_time(text, at.time);
-}
-
 fn offset_seconds(at: &DateTime) -> i64 {
     i64::from(at.utc_offset) + i64::from(at.std_offset)
 }
 
-fn push_with_offset(text: &mut String, at: &DateTime) {
+fn text_with_offset(at: &DateTime) -> String {
     let offset = offset_seconds(at);
     let sign = if offset < 0 { '-' } else { '+' };
     let size = offset.unsigned_abs();
-    push_naive(text, at.local);
-    *text += &format!("{sign}{:02}:{:02}", size / 3600, size / 60 % 60);
+    let mut text = format!("{}{sign}{:02}:{:02}", ShortText::naive(at.local).as_str(), size / 3600, size / 60 % 60);
     if let seconds @ 1.. = size % 60 {
-        *text += &format!(":{seconds:02}");
+        text += &format!(":{seconds:02}");
     }
+    text
 }
 
-fn push_zoned(text: &mut String, at: &DateTime) {
+fn text_with_zone(at: &DateTime) -> String {
     // jiff knows `UTC` without a time zone database.
     let zone = if at.time_zone == "Etc/UTC" { "UTC" } else { &at.time_zone };
-    push_with_offset(text, at);
-    text.extend(["[", zone, "]"]);
+    format!("{}[{zone}]", text_with_offset(at))
 }
 
-fn push_decimal(text: &mut String, decimal: Decimal) -> Result<(), Error> {
-    if decimal.sign < 0 {
-        text.push('-');
-    }
+fn decimal_text(decimal: Decimal) -> Result<ShortText, Error> {
     let places = -i32::from(decimal.exp);
-    match decimal.coef {
-        Term::Integer(number @ 0..) if (0..=DECIMAL_PLACES).contains(&places) => push_scaled(text, number, places),
-        coefficient => {
-            let (coefficient, places) = fit_decimal(coefficient, places)?;
-            push_scaled(text, coefficient, places);
-        }
-    }
-    Ok(())
-}
-
-/// Appends a number with a point before its last digits.
-fn push_scaled(text: &mut String, coefficient: impl Display, places: i32) {
-    let places = places.unsigned_abs() as usize;
-    // Writing to a string cannot fail.
-    let _ = write!(text, "{coefficient:0>width$}", width = places + 1);
-    if places > 0 {
-        text.insert(text.len() - places, '.');
-    }
+    let (coefficient, places) = match decimal.coef {
+        Term::Integer(number @ 0..) if (0..=DECIMAL_PLACES).contains(&places) => (number.unsigned_abs().into(), places),
+        coefficient => fit_decimal(coefficient, places)?,
+    };
+    Ok(ShortText::decimal(decimal.sign < 0, coefficient, places.unsigned_abs()))
 }
 
 /// Returns the same value with a coefficient and a number of places that `rust_decimal` can hold.
-fn fit_decimal(coefficient: Term, mut places: i32) -> Result<(BigInt, i32), Error> {
+fn fit_decimal(coefficient: Term, mut places: i32) -> Result<(u128, i32), Error> {
     let mut coefficient = match coefficient {
         Term::Integer(number @ 0..) => BigInt::from(number),
         Term::BigInteger(number) if *number > BigInt::ZERO && number.bits() <= 2 * DECIMAL_BITS => *number,
@@ -294,7 +268,7 @@ fn fit_decimal(coefficient: Term, mut places: i32) -> Result<(BigInt, i32), Erro
         coefficient /= 10;
         places -= 1;
     }
-    Ok((coefficient, places))
+    Ok((coefficient.try_into().map_err(|_| too_precise())?, places))
 }
 
 /// Returns the year, and the day of the year.
@@ -321,4 +295,23 @@ fn instant_numbers(at: &DateTime, length: usize) -> Result<Vec<i64>, Error> {
     let offset = offset_seconds(at);
     numbers.extend([offset / 3600, offset / 60 % 60, offset % 60]);
     Ok(numbers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn uuid_takes_only_hexadecimal_digits() {
+        let valid = *b"0e0dc5d2-6f4c-4b7e-9D3A-5c1f0a2b3c48";
+        assert_eq!(parse_uuid(&valid), Some(0x0e0dc5d2_6f4c_4b7e_9d3a_5c1f0a2b3c48_u128.to_be_bytes()));
+        for place in 0..valid.len() {
+            for byte in 0..=u8::MAX {
+                let mut text = valid;
+                text[place] = byte;
+                let fits = if valid[place] == b'-' { byte == b'-' } else { byte.is_ascii_hexdigit() };
+                assert_eq!(parse_uuid(&text).is_some(), fits, "{byte} at {place}");
+            }
+        }
+    }
 }

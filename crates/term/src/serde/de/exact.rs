@@ -78,11 +78,11 @@ fn check_time(decoder: &Decoder<'_>) -> Result<(), Error> {
 }
 
 fn peek_text<'de>(decoder: &Decoder<'de>) -> Option<Cow<'de, str>> {
+    let tag = decoder.peek_tag().ok().filter(|tag| *tag != tag::MAP)?;
     let mut ahead = decoder.fork_at(decoder.position());
-    match ahead.peek_tag().ok()? {
+    match tag {
         tag::BINARY => std::str::from_utf8(ahead.binary_bytes().ok()?).ok().map(Cow::Borrowed),
         tag::STRING | tag::LIST => iodata::text(&mut ahead, |_| true).map(Cow::Owned),
-        tag::MAP => None,
         _ => atom_text(&mut ahead).ok(),
     }
 }

@@ -14,6 +14,7 @@ mod map_set;
 mod mismatch;
 mod opaque;
 mod rest;
+mod short_text;
 mod text;
 mod variant;
 

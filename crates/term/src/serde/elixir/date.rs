@@ -30,6 +30,7 @@ impl Date {
     ///
     /// # Errors
     /// Fails if the year is outside -9999 to 9999, or the date does not exist.
+    #[inline]
     pub fn new(year: i32, month: u8, day: u8) -> Result<Date, InvalidValue> {
         if !(-9999..=9999).contains(&year) || day < 1 || day > days_in_month(year, month) {
             return Err(InvalidValue::Date { year: year.into(), month, day });

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::{Date, ISO, InvalidValue, Microsecond, Time, check_calendar};
 use crate::Atom;
+use crate::serde::ser::CompactTime;
 
 /// An Elixir `NaiveDateTime`: a date and time without a time zone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "NaiveFields", into = "NaiveFields")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[serde(try_from = "NaiveFields")]
 pub struct NaiveDateTime {
     /// The date.
     pub date: Date,
@@ -98,7 +99,19 @@ pub struct Utc(pub(crate) NaiveDateTime);
 
 impl Serialize for Utc {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if CompactTime::is_known_to::<S>() {
+            return CompactTime { at: self.0, is_utc: true }.write(serializer);
+        }
         Fields::new(self.0, UTC, [0, 0]).serialize(serializer)
+    }
+}
+
+impl Serialize for NaiveDateTime {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if CompactTime::is_known_to::<S>() {
+            return CompactTime { at: *self, is_utc: false }.write(serializer);
+        }
+        NaiveFields::from(*self).serialize(serializer)
     }
 }
 
@@ -223,6 +236,25 @@ impl TryFrom<Fields<String>> for DateTime {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn encoded(value: &impl Serialize) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        crate::serde::write(value, &mut bytes).unwrap();
+        bytes
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn compact_times_are_written_like_their_fields(
+            microseconds in -377_705_116_800_000_000..253_402_300_800_000_000_i64,
+            precision in 0..=6_u8,
+        ) {
+            let mut at = NaiveDateTime::from_microseconds_since_1970(microseconds).unwrap();
+            at.time = at.time.with_microsecond(Microsecond::new(at.time.microsecond().value(), precision).unwrap());
+            assert_eq!(encoded(&at), encoded(&NaiveFields::from(at)));
+            assert_eq!(encoded(&Utc(at)), encoded(&DateTime::utc(at)));
+        }
+    }
 
     #[test]
     fn unix_timestamps_match_elixir() {

@@ -21,6 +21,7 @@ impl Microsecond {
     ///
     /// # Errors
     /// Fails if `value` is more than 999999 or `precision` is more than 6.
+    #[inline]
     pub fn new(value: u32, precision: u8) -> Result<Microsecond, InvalidValue> {
         match (value, precision) {
             (0..1_000_000, 0..=6) => Ok(Microsecond { value, precision }),
@@ -78,6 +79,7 @@ impl Time {
     ///
     /// # Errors
     /// Fails if `hour` is more than 23, or `minute` or `second` is more than 59.
+    #[inline]
     pub fn new(hour: u8, minute: u8, second: u8) -> Result<Time, InvalidValue> {
         match (hour, minute, second) {
             (0..24, 0..60, 0..60) => Ok(Time { hour, minute, second, microsecond: Microsecond::default() }),

@@ -169,7 +169,11 @@ impl<'a> Compound<'a> {
         Decoder::new(&written).term().unwrap_or_else(|_| Term::atom("?"))
     }
 
+    #[inline]
     pub(super) fn finish(self) -> Result<(), Error> {
+        if self.written == self.declared && self.kind != CompoundKind::List && !self.has_rest {
+            return Ok(());
+        }
         self.finish_counted().map(drop)
     }
 

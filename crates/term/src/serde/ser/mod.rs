@@ -1,5 +1,6 @@
 //! The serde serializer.
 
+mod compact_time;
 mod compound;
 mod keyword;
 mod map;
@@ -15,6 +16,7 @@ use super::passthrough;
 use super::result;
 use crate::codec::{encode, tag};
 
+pub(super) use compact_time::CompactTime;
 use compound::Compound;
 use keyword::KeywordSerializer;
 use map::MapSerializer;
@@ -45,6 +47,8 @@ pub(super) enum StringStyle {
     Charlist,
     /// The bytes are already an encoded term.
     Raw,
+    /// The bytes are those of a [`CompactTime`].
+    Time,
 }
 
 impl Style {
@@ -86,7 +90,7 @@ impl<'a> Serializer<'a> {
 
     #[inline]
     fn fields(self, module: Option<StructModule>, length: usize) -> Result<Compound<'a>, Error> {
-        let mut fields = Compound::map(self.out, self.style, length);
+        let mut fields = Compound::map(self.out, self.style, length + usize::from(module.is_some()));
         if let Some(module) = module {
             fields.module(module)?;
         }
@@ -202,18 +206,20 @@ impl<'a> ser::Serializer for Serializer<'a> {
         match self.style.text {
             StringStyle::Atom => atom(self.out, text),
             StringStyle::Charlist => self.charlist(text),
-            StringStyle::Binary | StringStyle::Raw => self.serialize_bytes(text.as_bytes()),
+            StringStyle::Binary | StringStyle::Raw | StringStyle::Time => self.serialize_bytes(text.as_bytes()),
         }
     }
 
     #[inline]
     fn serialize_bytes(self, bytes: &[u8]) -> Result<(), Error> {
-        if self.style.text == StringStyle::Raw {
-            self.out.extend_from_slice(bytes);
-            return Ok(());
+        match self.style.text {
+            StringStyle::Raw => self.out.extend_from_slice(bytes),
+            StringStyle::Time => CompactTime::expand(bytes, self.out)?,
+            _ => {
+                check_size(bytes.len())?;
+                encode::binary(self.out, bytes);
+            }
         }
-        check_size(bytes.len())?;
-        encode::binary(self.out, bytes);
         Ok(())
     }
 
@@ -257,6 +263,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
                 value.serialize(Serializer::new(out, self.style.with_strings(StringStyle::Raw)))
             }),
             marker::ATOM => value.serialize(Serializer { style: self.style.with_strings(StringStyle::Atom), ..self }),
+            marker::TIME => value.serialize(Serializer { style: self.style.with_strings(StringStyle::Time), ..self }),
             marker::CHARLIST => {
                 value.serialize(Serializer { style: self.style.with_strings(StringStyle::Charlist), ..self })
             }
