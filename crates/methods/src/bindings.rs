@@ -70,7 +70,11 @@ impl Bindings {
     pub fn elixir<C: GeneratedClient>(module: &'static str) -> Bindings {
         let module = format!("Elixir.{}", module.strip_prefix("Elixir.").unwrap_or(module));
         let module = Atom::new(&module).expect("a module's name has at most 255 characters");
-        Bindings(elixir_client::module(&C::beamline_declaration(), &module, "beamline::Bindings"))
+        Bindings::elixir_module(&C::beamline_declaration(), &module)
+    }
+
+    pub(crate) fn elixir_module(declaration: &Declaration, module: &Atom) -> Bindings {
+        Bindings(elixir_client::module(declaration, module, "beamline::Bindings"))
     }
 
     /// Returns a Rust module with the same client, and with types of its own. It needs `beamline` and `serde`.
@@ -119,7 +123,7 @@ impl Bindings {
     }
 
     /// Ignores what formatters and editors change: white space, trailing commas and a byte order mark.
-    fn matches(&self, text: &str) -> bool {
+    pub(crate) fn matches(&self, text: &str) -> bool {
         let is_significant = |character: &char| !character.is_whitespace() && !matches!(character, ',' | '\u{feff}');
         self.0.chars().filter(is_significant).eq(text.chars().filter(is_significant))
     }

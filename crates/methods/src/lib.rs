@@ -16,6 +16,7 @@ mod entity;
 mod failure;
 mod refusal;
 mod service;
+mod stale_modules;
 mod value;
 
 pub use bindings::{Bindings, BindingsError, GeneratedClient};
@@ -41,6 +42,7 @@ pub mod internal {
     pub use crate::failure::IntoOutcome;
     pub use crate::refusal::Reply;
     pub use crate::service::{call, finish_call, publish, stream};
+    pub use crate::stale_modules::warn_if_stale;
     pub use crate::value::{
         Given, NotResult, Probe, Returned, is_default, is_nil, parameter_shape, value_shape, written,
     };

@@ -155,6 +155,10 @@ fn client_impl(block: &Block, Options { kind, id, stored, .. }: &Options) -> Tok
 
         impl ::beamline::methods::EntityClient for #client {
             const KIND: &str = #kind;
+
+            fn beamline_warn_if_stale() {
+                __support::warn_if_stale::<Self>();
+            }
         }
 
         #(impl ::beamline::methods::HasId<#ids> for #client {})*

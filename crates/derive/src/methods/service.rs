@@ -149,6 +149,7 @@ fn client_method(method: &Method) -> TokenStream {
 
 fn module(block: &Block, implementor: &Type, name: &LitStr) -> Result<TokenStream> {
     let doc = documentation(block.attributes.doc());
+    let client = block.client();
     let exports = block.exported().map(|method| export(method, implementor)).collect::<Result<Vec<_>>>()?;
     Ok(quote! {
         impl ::core::convert::From<#implementor> for ::beamline::Module {
@@ -157,6 +158,7 @@ fn module(block: &Block, implementor: &Type, name: &LitStr) -> Result<TokenStrea
                 let mut __module = ::beamline::Module::new(#name) #doc;
                 #(#exports)*
                 __support::mark_service(&__module);
+                __support::warn_if_stale::<#client>();
                 __module
             }
         }

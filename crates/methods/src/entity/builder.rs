@@ -44,6 +44,7 @@ type Inherit<E> = fn(&EntityContext) -> Result<Option<E>, Error>;
 
 impl Hosting for Node {
     fn host_with<E: EntityType>(&self, shared: E::Shared) -> HostBuilder<E> {
+        E::Client::beamline_warn_if_stale();
         let environment = Arc::new(Environment::<E> { node: self.weak(), shared });
         let inherit = Arc::new(OnceLock::<Inherit<E>>::new());
         let for_entities = Arc::clone(&environment);

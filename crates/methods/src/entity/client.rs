@@ -23,6 +23,9 @@ use crate::refusal::{NoRefusal, Refusal, Reply};
 pub trait EntityClient: From<Address> {
     /// The kind of entity that it calls.
     const KIND: &str;
+
+    #[doc(hidden)]
+    fn beamline_warn_if_stale() {}
 }
 
 /// A client whose entities can be named by an `Id`: the declared type, a reference to it, or `&str` for a `String`.

@@ -3,6 +3,7 @@
 mod faults;
 pub(crate) mod load;
 mod old_modules;
+mod stale_modules;
 mod teller;
 mod upgrade;
 mod withdrawals;
