@@ -96,18 +96,16 @@ defmodule Beamline.Dev do
     end)
   end
 
-  # The variables have secrets, which must stay out of errors about other options, and out of crash reports.
+  # The variables have secrets, which a function keeps out of crash reports.
   defp validate!(options) do
-    {env, options} = Keyword.pop(options, :env, [])
-    Options.check!({:env, env})
-    options = Options.validate!(options, [:crate, :repo, :env, connect: []])
+    options = Options.validate!(options, [:crate, :repo, env: [], connect: []])
 
     options[:crate] || options[:connect] != [] ||
       raise ArgumentError, "Beamline.Dev needs the option :crate or :connect"
 
     if options[:repo], do: Repo.check!(options[:repo])
     crate = options[:crate] && Path.expand(options[:crate])
-    [crate: crate, repo: options[:repo], env: fn -> env end, peers: options[:connect]]
+    [crate: crate, repo: options[:repo], env: fn -> options[:env] end, peers: options[:connect]]
   end
 
   # Phoenix would restart a watcher that raises, again and again.

@@ -5,7 +5,7 @@ defmodule Beamline.NodeSettings do
   @doc "Raises unless this is a valid value of the option."
   @spec validate!(term()) :: :ok
   def validate!([{_, _} | _] = node) do
-    Keyword.validate!(node, [:name, :visibility])
+    Beamline.Options.validate!(node, [:name, :visibility])
     node[:name] || raise ArgumentError, "the option :node needs a :name"
 
     node[:visibility] in [nil, :visible, :rust_only, :hidden] ||

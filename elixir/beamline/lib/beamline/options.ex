@@ -4,12 +4,24 @@ defmodule Beamline.Options do
 
   @timeouts [:timeout, :start_timeout, :cancel_timeout]
 
-  @doc "Works like `Keyword.validate!/2`, and also raises for an invalid value."
+  @doc """
+  Works like `Keyword.validate!/2`, and also raises for an invalid value. That function's error would show all options,
+  with the secrets in `:env`.
+  """
   @spec validate!(keyword(), [atom() | {atom(), term()}]) :: keyword()
   def validate!(options, allowed) do
-    options = Keyword.validate!(options, allowed)
-    Enum.each(options, &check!/1)
-    options
+    Keyword.keyword?(options) || raise ArgumentError, "the options must be a keyword list"
+
+    case Keyword.validate(options, allowed) do
+      {:ok, options} ->
+        Enum.each(options, &check!/1)
+        options
+
+      {:error, keys} ->
+        names = for entry <- allowed, do: with({name, _default} <- entry, do: name)
+        problem = if Enum.all?(keys, &(&1 in names)), do: "duplicate", else: "unknown"
+        raise ArgumentError, "#{problem} keys #{inspect(keys)}, the allowed keys are: #{inspect(names)}"
+    end
   end
 
   @doc "Raises if the value of one option is invalid."
