@@ -35,7 +35,7 @@ impl Samples {
         match rule {
             Rule::Unit | Rule::Option(_) => Term::atom("nil"),
             Rule::Boolean => true.into(),
-            Rule::Integer(_) | Rule::NonZero(_) | Rule::Char | Rule::Decimal => Term::Integer(1),
+            Rule::Integer(_) | Rule::NonZero(_) | Rule::Char | Rule::Decimal { .. } => Term::Integer(1),
             Rule::F32 | Rule::F64 => Term::Float(1.0),
             Rule::Text | Rule::Bytes => self.text.into(),
             Rule::Atom => Term::atom("a"),
@@ -77,7 +77,9 @@ impl Samples {
     pub(super) fn candidates(self, rule: &Rule) -> Vec<Term> {
         match rule {
             Rule::Boolean => vec![false.into(), true.into()],
-            Rule::Integer(_) | Rule::NonZero(_) | Rule::Decimal => (-1..=SMALL_INTEGER).map(Term::Integer).collect(),
+            Rule::Integer(_) | Rule::NonZero(_) | Rule::Decimal { .. } => {
+                (-1..=SMALL_INTEGER).map(Term::Integer).collect()
+            }
             Rule::F32 | Rule::F64 => [0.0, 1.0e-30, 0.5, 1.0, -1.0, 1.0e30].map(Term::Float).into(),
             Rule::Text | Rule::Bytes => ["", " ", self.text, "Some longer text"].map(Term::from).into(),
             Rule::Option(inner) if matches!(**inner, Rule::Option(_) | Rule::Unit | Rule::Any) => {

@@ -10,6 +10,10 @@ defmodule Beamline.Scalar do
   @f32_overflow 3.4028235677973366e38
   @f32_underflow 7.006492321624085e-46
 
+  # The limits of `rust_decimal`.
+  @decimal_places 28
+  @decimal_overflow 2 ** 96
+
   @names %{
     unit: "nil",
     present: "a value",
@@ -21,7 +25,8 @@ defmodule Beamline.Scalar do
     bytes: "a binary",
     atom: "an atom",
     uuid: "a UUID",
-    decimal: "a finite decimal"
+    decimal: "a finite decimal",
+    exact_decimal: "a finite decimal of up to 28 digits (see Decimal.round/2)"
   }
 
   @doc "Returns whether Rust may read this value. A rule from a later generator accepts anything."
@@ -53,6 +58,7 @@ defmodule Beamline.Scalar do
   def fits?(:decimal, %{__struct__: Decimal, coef: coefficient}), do: is_integer(coefficient)
   def fits?(:decimal, value) when is_map(value), do: not is_struct(value) or is_struct(value, Decimal)
   def fits?(:decimal, value), do: is_number(value) or (text(value) || "") =~ ~r/\A[-+._]*\d[-+._\deE]*\z/
+  def fits?(:exact_decimal, value), do: fits?(:decimal, value) and exact?(value)
   def fits?(_later, _value), do: true
 
   @doc "Returns whether Rust would print an id in just this way. It has no entity for another form, such as `007`."
@@ -74,6 +80,30 @@ defmodule Beamline.Scalar do
       _other -> Map.get(@names, rule, "a #{rule}")
     end
   end
+
+  defp exact?(%{coef: coefficient, exp: exponent}) when is_integer(coefficient) and is_integer(exponent),
+    do: exact?(coefficient, exponent)
+
+  defp exact?(%{} = map), do: map != %{}
+  defp exact?(number) when is_number(number), do: exact?(to_string(number))
+
+  defp exact?(value) do
+    pattern = ~r/\A[-+]?(\d*)\.?(\d*)(?:e([-+]?\d+))?\z/i
+
+    case Regex.run(pattern, String.replace(text(value), "_", ""), capture: [1, 2, 3]) do
+      [whole, fraction, exponent] -> exact?(integer(whole <> fraction), integer(exponent) - byte_size(fraction))
+      nil -> false
+    end
+  end
+
+  defp exact?(0, _exponent), do: true
+  defp exact?(digits, exponent) when rem(digits, 10) == 0, do: exact?(div(digits, 10), exponent + 1)
+
+  defp exact?(digits, exponent),
+    do: abs(exponent) <= @decimal_places and digits * 10 ** max(exponent, 0) < @decimal_overflow
+
+  defp integer(""), do: 0
+  defp integer(text), do: String.to_integer(text)
 
   defp uuid?(text), do: text =~ ~r/\A[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\z/
 

@@ -26,6 +26,7 @@ defmodule Arguments do
 
   @uuid "0e0dc5d2-6f4c-4b7e-9d3a-5c1f0a2b3c4d"
   @price %{__struct__: Decimal, sign: 1, coef: 750, exp: -2}
+  @third %{@price | coef: div(10 ** 34, 3), exp: -32}
   @day ~D[2026-03-14]
   @at ~U[2026-03-14 09:26:53Z]
 
@@ -51,6 +52,7 @@ defmodule Arguments do
       order: %{amount: 1, discount: 2, lines: [%Line{}], parts: [%Order{}]},
       payments: [:cash, {:split, 1, 2}, later, %{__struct__: Voucher, code: 1}],
       numbers: {1.5, 1.5, @price},
+      decimals: {@price, [@third]},
       times: {@day, {2026, 73}, "2026-03-14T09:26:53Z", @at, %{secs: 1, nanos: 1}, @day},
       results: [:ok, {:error, {1, 2}}],
       unusual: {:Known, %{t: :Empty}, %{sku: "a"}, %Line{}, MapSet.new([1]), %{nil => 1}},
@@ -111,6 +113,29 @@ defmodule Arguments do
     assert store(Sieve, :optional, [1], count: 1, count: 256) == {:optional, %{n: 1}}
     assert store(Sieve, :positional, [1, true, 2]) == :refused
     assert store(Sieve, :positional, [1, 2, true]) == {:positional, 2, true}
+  end
+
+  def check_decimals do
+    structs =
+      for coef <- [0, 1, 8, 100, 2 ** 96 - 1, 2 ** 96, 10 ** 34, @third.coef],
+          exp <- [-32, -29, -28, -1, 0, 1, 28],
+          do: %{@price | coef: coef, exp: exp}
+
+    texts = [
+      "1.2.3",
+      "1-2",
+      "1e",
+      "1.",
+      "+1.5E+3",
+      "0." <> String.duplicate("3", 29),
+      "1." <> String.duplicate("0", 29)
+    ]
+
+    for decimal <- structs ++ texts ++ [1 - 2 ** 96, 2 ** 96, 1.0e-40, 1.0e40, 0.1 + 0.2, %{}] do
+      value = {decimal, [@third]}
+      refused? = call(:sieve, 1, {:decimals, %{value: value}}) == :refused
+      assert {decimal, store(Sieve, :decimals, [1, value]) == :refused} == {decimal, refused?}
+    end
   end
 
   def check_baggage do

@@ -131,6 +131,7 @@ sieve! {
     order: Order,
     payments: Vec<Payment>,
     numbers: (f32, f64, Decimal),
+    decimals: (Decimal, native::Rounded<Vec<Option<Decimal>>>),
     times: (chrono::NaiveDate, time::Date, jiff::Timestamp, SystemTime, Duration, elixir::Date),
     results: Vec<Result<(), (u8, u8)>>,
     unusual: (Open, Adjacent, Flat, Term, elixir::MapSet<u8>, BTreeMap<String, u8>),
@@ -155,7 +156,7 @@ fn outbox_agrees_with_calls(otp: Otp) {
     };
     super::run(otp, &modules, include_str!("arguments.exs"), serve, |beam| {
         beam.eval("Arguments.start(last_source)");
-        for check in ["ids", "messages", "baggage"] {
+        for check in ["ids", "messages", "decimals", "baggage"] {
             beam.eval(&format!("Arguments.check_{check}(); :ok"));
         }
         let mut found = Vec::new();

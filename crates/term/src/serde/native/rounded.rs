@@ -6,8 +6,9 @@ use serde::ser::{Serialize, Serializer};
 use super::NativeForm;
 use crate::codec::Decoder;
 use crate::serde::everyday::{DECIMAL_BITS, DECIMAL_PLACES};
+use crate::serde::helpers::NewtypeVisitor;
 use crate::serde::passthrough::is_native_format;
-use crate::serde::read;
+use crate::serde::{marker, read};
 use crate::{BigInt, Term};
 
 /// Rounding takes quadratic time, so a longer coefficient is refused. This is over 1000 digits.
@@ -21,6 +22,11 @@ const MAX_BITS: u64 = 4096;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rounded<T>(pub T);
 
+/// A rule recognises a [`Rounded`] by this type's name.
+#[derive(serde::Deserialize)]
+#[serde(transparent)]
+struct MayRound<T>(T);
+
 impl<T: NativeForm> Serialize for Rounded<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         super::serialize(&self.0, serializer)
@@ -30,7 +36,8 @@ impl<T: NativeForm> Serialize for Rounded<T> {
 impl<'de, T: NativeForm> Deserialize<'de> for Rounded<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Rounded<T>, D::Error> {
         if !is_native_format::<D::Error>() {
-            return super::deserialize(deserializer).map(Rounded);
+            let MayRound(value) = deserializer.deserialize_newtype_struct(marker::NATIVE, NewtypeVisitor::new())?;
+            return Ok(Rounded(value));
         }
         let term = match Term::deserialize(deserializer)? {
             Term::List(list) => Term::list(list.iter().map(|term| round(&term).unwrap_or_else(|| term.into_owned()))),

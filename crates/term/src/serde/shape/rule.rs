@@ -33,7 +33,9 @@ pub enum Rule {
     Pid,
     Reference,
     Uuid,
-    Decimal,
+    Decimal {
+        may_round: bool,
+    },
     /// A date or a time: Elixir's struct of this module, or the type's own form.
     Calendar(Atom, Box<Rule>),
     Option(Box<Rule>),
@@ -100,6 +102,15 @@ impl Rule {
             None => Some(Rule::Integer(Some(primitive(name)?))),
         }
     }
+
+    fn rounded(self) -> Rule {
+        match self {
+            Rule::Decimal { .. } => Rule::Decimal { may_round: true },
+            Rule::Option(inner) => Rule::Option(inner.rounded().into()),
+            Rule::List(element) => Rule::List(element.rounded().into()),
+            other => other,
+        }
+    }
 }
 
 impl Request {
@@ -118,7 +129,9 @@ impl Request {
 
     fn leaf(&self, shape: &Shape) -> Rule {
         match shape {
-            _ if self.is_from(&["rust_decimal"]) && self.value.starts_with("rust_decimal::") => Rule::Decimal,
+            _ if self.is_from(&["rust_decimal"]) && self.value.starts_with("rust_decimal::") => {
+                Rule::Decimal { may_round: false }
+            }
             _ if self.value.contains("rust_decimal::") => Rule::Any,
             _ if self.name == "deserialize_char" => Rule::Char,
             _ if self.name == "deserialize_f32" => Rule::F32,
@@ -172,6 +185,7 @@ impl Explorer {
             // A unit struct with a module takes a map as well as `nil`.
             Finding::Leaf(_) if StructModule::from_type_name(request.name).is_some() => Rule::Any,
             Finding::Leaf(shape) => request.leaf(&shape),
+            Finding::Native if request.value.contains("::rounded::MayRound<") => self.rule_at(0).rounded(),
             Finding::Native | Finding::Newtype => self.rule_at(0),
             Finding::Option => Rule::Option(self.rule_at(0).into()),
             Finding::List if request.is_standard() => Rule::List(self.rule_at(0).into()),
