@@ -25,6 +25,7 @@ defmodule Beamline.Dev do
 
   If this VM is not a node yet, it becomes one that accepts no connections. That would break a running Mnesia, so this then
   logs an error instead, and starts nothing. Use `iex --name shop@127.0.0.1 -S mix phx.server` in that case.
+  Elixir cannot define a module in a script after its VM has become a node, so put each `defmodule` before `start_link/1`.
 
   ## Checkouts and copies
 

@@ -28,9 +28,10 @@ defmodule Beamline.Entity do
   That also fits `Ecto.Multi.run/3`. No other option of a call applies. See `Beamline.Test.sent_messages/1` for tests.
 
   An id or an argument that does not fit its Rust type raises an `ArgumentError` before the insert. Only Rust can check
-  a type with its own parsing, such as a date in a string or an id that is neither an integer nor a UUID, and whether
-  the fields after it are missing. It reports such a message to an operator. A module from an earlier release lacks
-  ranges, required fields, variants and the types of options and ids, so generate it again.
+  a type with its own parsing, such as a date in a string, an address, serde's `tag` and `flatten`, or an id that is
+  neither an integer nor a UUID. The same goes for a missing field after such a type, or after a struct with an alias.
+  Rust reports those messages to an operator. A module from an earlier release lacks ranges, required fields, variants
+  and the types of options and ids, so generate it again.
 
   An Ecto row is stored without `__meta__`, associations, and virtual or redacted fields, unless the Rust type may read
   them. A `Term`, a map, an untagged or internally tagged enum and a struct with `flatten` may read anything. All other
