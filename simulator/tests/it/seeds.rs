@@ -111,6 +111,8 @@ fn heavy_promoted_standby_has_all_that_was_shown() -> Result<(), String> {
 
 #[test]
 fn heavy_hosts_refuse_a_superseded_primary() -> Result<(), String> {
+    // In this seed, a clock was ahead, and the new primary has lower tokens than the shards last ran under.
+    simulate_trouble("old-primary", 993..=993)?;
     simulate_trouble("old-primary", 1..=5).map(drop)
 }
 

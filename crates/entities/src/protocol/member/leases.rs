@@ -34,6 +34,11 @@ impl Member {
                 Stage::Acquiring | Stage::Releasing(_) | Stage::Offered(_) => {}
             }
         }
+        for shard in needs.wanted.iter().chain(self.own.absent.values().flat_map(|host| &host.shards)) {
+            if let Some(Some(token)) = self.highest.get(usize::from(*shard)) {
+                needs.announced.insert(*shard, *token);
+            }
+        }
         needs.heard = Some(self.peers.iter().filter(|(_, peer)| peer.responds()).map(|(id, _)| *id).collect());
         for (id, peer) in &self.peers {
             let is_missing = self.lease.as_ref().is_some_and(|lease| !lease.outcome.entries.contains(id));

@@ -38,7 +38,7 @@ impl Tenancy {
         for (id, entry) in others.hosts.extract_if(.., |id, _| !needs.is_done && condemned.contains(id)) {
             for shard in entry.shards {
                 let Some(latest) = others.tokens.get_mut(usize::from(shard)) else { continue };
-                let token = Token::after(Token::new(*latest), clock);
+                let token = needs.next_token(shard, Token::new(*latest), clock);
                 *latest = token.get();
                 evictor.seize(shard, token, self.expiries[&id].1);
                 seized.insert(shard);

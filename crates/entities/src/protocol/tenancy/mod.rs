@@ -53,6 +53,8 @@ pub(crate) struct Needs {
     pub(crate) wanted: BTreeSet<Shard>,
     /// The shards that may have running entities. All others are released.
     pub(crate) kept: BTreeSet<Shard>,
+    /// The highest announced tokens of the shards that it may acquire or seize. After a restore, the record's can be lower.
+    pub(crate) announced: BTreeMap<Shard, Token>,
     /// The hosts that respond. `None` if the hosts need not reach each other.
     pub(crate) heard: Option<BTreeSet<HostId>>,
     /// The hosts that wait for this one to find their entries. A new one is a reason to read the record.
@@ -62,6 +64,13 @@ pub(crate) struct Needs {
     pub(crate) patience_asked_at: Option<Duration>,
     /// Whether to remove the entry, once it has no seized shards.
     pub(crate) is_done: bool,
+}
+
+impl Needs {
+    /// Returns a token that the shard has not run under. Hosts and routers never go back to an earlier one.
+    fn next_token(&self, shard: Shard, recorded: Option<Token>, clock: u64) -> Token {
+        Token::after(recorded.max(self.announced.get(&shard).copied()), clock)
+    }
 }
 
 /// The next step with the store.
@@ -167,7 +176,7 @@ impl Tenancy {
         }
 
         let mut entry = self.entry(old_entry, &record, needs, now);
-        let grants = self.acquire(&mut record, &(&needs.wanted - &seized), now);
+        let grants = self.acquire(&mut record, needs, &seized, now);
         entry.shards.extend(grants.keys());
         let held = entry.shards.clone();
         // An older release knows nothing of seized shards, but leaves an entry's shards alone.
@@ -301,14 +310,21 @@ impl Tenancy {
     }
 
     /// Issues a token for each wanted shard that no other host has.
-    fn acquire(&self, others: &mut Record, wanted: &BTreeSet<Shard>, now: Duration) -> BTreeMap<Shard, Grant> {
+    fn acquire(
+        &self,
+        others: &mut Record,
+        needs: &Needs,
+        seized: &BTreeSet<Shard>,
+        now: Duration,
+    ) -> BTreeMap<Shard, Grant> {
         let mut grants = BTreeMap::new();
-        for shard in wanted {
+        for shard in needs.wanted.difference(seized) {
             if !others.hosts.values().any(|entry| entry.shards.contains(shard)) {
                 let latest = &mut others.tokens[usize::from(*shard)];
                 let previous = Token::new(*latest);
                 let was_abandoned = others.abandoned.remove(shard);
-                let grant = Grant { token: Token::after(previous, self.clock(now)), previous, was_abandoned };
+                let grant =
+                    Grant { token: needs.next_token(*shard, previous, self.clock(now)), previous, was_abandoned };
                 *latest = grant.token.get();
                 grants.insert(*shard, grant);
             }

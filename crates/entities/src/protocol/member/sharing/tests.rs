@@ -368,3 +368,29 @@ fn replicated_renewals_of_a_witness_that_announces_no_entries_confirm_no_host() 
     cluster.start("second stray", Replica);
     cluster.assert_original_wins();
 }
+
+/// The record's tokens come from a clock that was far ahead, so time does not raise them above the ones that a restore loses.
+#[test]
+fn tokens_keep_growing_after_a_restore() {
+    for owner_survives in [true, false] {
+        let mut cluster = Cluster::default();
+        let mut ahead = Record::new(LAYOUT.shards);
+        ahead.tokens.fill(1 << 60);
+        cluster.records.insert(Original, ahead.clone());
+        cluster.start("first", Original);
+        cluster.run(4);
+        cluster.start("second", Original);
+        cluster.run(4);
+        let before = cluster.records[&Original].tokens.clone();
+        if owner_survives {
+            cluster.records.insert(Original, ahead);
+        } else {
+            cluster.records.get_mut(&Original).unwrap().tokens = ahead.tokens;
+            cluster.kill("second");
+        }
+        cluster.run(15);
+        let held = cluster.hosts.values().flat_map(|host| &host.member.own.holdings);
+        let raised = held.filter(|(shard, holding)| holding.token.unwrap().get() > before[usize::from(**shard)]);
+        assert_eq!(raised.count(), if owner_survives { 4 } else { 2 });
+    }
+}
