@@ -60,8 +60,8 @@ impl Bindings {
     /// If serde skips a field of an Elixir struct, the module fills in the value that Rust had. To find that, this reads
     /// samples into your types and writes them again: both booleans, each variant, `None`, empty and other texts and
     /// collections, a few floats, and the integers from -1 to 1024 and at the types' limits. A condition that depends
-    /// on another field, or that also holds for a value outside the samples, can go unnoticed. So does one on a field with
-    /// `skip_deserializing`, which takes no sample.
+    /// on another field, or that also holds for a value outside the samples, can go unnoticed. A field with
+    /// `skip_deserializing` takes no sample, and gets the warning if its default is skipped.
     ///
     /// Unless exactly one sample is skipped, this prints a warning, and adds it to the module as a comment. So it does
     /// if your type rejects the samples. Such a field gets its default in Elixir, or is empty if it may have been.

@@ -7,12 +7,12 @@ mod samples;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use beamline_term::internal::{FieldRule, Rule, VariantRule, shape_without_aliases};
+use beamline_term::internal::{FieldRule, Rule, SKIPPED, VariantRule, shape_without_aliases};
 use beamline_term::serde::shape::Shape;
 use beamline_term::serde::{from_term, to_term};
 use beamline_term::{Atom, Term};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use self::samples::Samples;
 
@@ -51,10 +51,19 @@ pub(crate) struct Skipped {
     pub(crate) absence: Absence,
 }
 
+/// Writes a value with a mark for each skipped field.
+struct WithSkipped<T>(T);
+
+impl<T: Serialize> Serialize for WithSkipped<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_newtype_struct(SKIPPED, &self.0)
+    }
+}
+
 impl Written {
     /// Describes a type.
     pub fn of<T: Serialize + DeserializeOwned>() -> Written {
-        let structs = find_structs(&Rule::of::<T>(), |term| to_term(&from_term::<T>(term).ok()?).ok());
+        let structs = find_structs(&Rule::of::<T>(), |term| to_term(&WithSkipped(from_term::<T>(term).ok()?)).ok());
         Written { shape: shape_without_aliases::<T>(), structs }
     }
 }
@@ -78,6 +87,19 @@ pub(crate) fn skipped<'a>(types: impl IntoIterator<Item = &'a Written>) -> Vec<S
 }
 
 impl WrittenStruct {
+    /// Adds the skipped fields that take no sample, as with `skip_deserializing`.
+    fn add_unread(&mut self, written: &Term) {
+        let Some(entries) = written.as_map() else { return };
+        for (key, value) in entries.iter() {
+            if let Some(key) = key.as_atom()
+                && value.is_atom(SKIPPED)
+                && self.fields.iter().all(|(name, _)| name != key)
+            {
+                self.fields.push((key.clone(), Some(Absence::Unknown)));
+            }
+        }
+    }
+
     fn agrees(&self, field: &Atom, absence: &Absence) -> bool {
         self.fields.iter().any(|(name, own)| name == field && own.as_ref().is_none_or(|own| own == absence))
     }
@@ -164,7 +186,7 @@ impl Search<'_> {
             let key = Term::from(field.name.clone());
             let others = sample.iter().filter(|(other, _)| *other != key).cloned();
             let written = echo(Term::map(others.chain(value.map(|value| (key.clone(), value)))))?;
-            Some(written.as_map()?.get(&key).cloned())
+            Some(written.as_map()?.get(&key).filter(|value| !value.is_atom(SKIPPED)).cloned())
         };
         if self.findings.len() == self.visited {
             let fields = fields.iter().map(|field| (field.name.clone(), module.and(untested(field)))).collect();
@@ -173,11 +195,14 @@ impl Search<'_> {
         }
         let finding = &mut self.findings[self.visited];
         self.visited += 1;
-        if !finding.is_tested && echo(Term::map(sample.clone())).is_some() {
+        if !finding.is_tested
+            && let Some(written) = echo(Term::map(sample.clone()))
+        {
             finding.is_tested = true;
             for (field, (_, absence)) in fields.iter().zip(&mut finding.written.fields) {
                 *absence = test_field(self.samples, &field.rule, &|value| write(field, value));
             }
+            finding.written.add_unread(&written);
         }
         for field in fields {
             self.visit(&field.rule, &|term| write(field, Some(term))?);

@@ -21,6 +21,8 @@ pub(super) const PROPLIST: &str = "$beamline::proplist";
 pub(super) const NATIVE: &str = "$beamline::native";
 /// A `CompactTime`, which only our own serializer gets.
 pub(super) const TIME: &str = "$beamline::time";
+/// A value whose skipped fields are written too, with this name as an atom. The generator of bindings looks for those.
+pub const SKIPPED: &str = "$beamline::skipped";
 /// A byte string that shares the input buffer.
 pub(super) const BYTES: &str = "$beamline::bytes";
 

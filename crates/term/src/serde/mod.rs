@@ -322,7 +322,7 @@ mod error;
 mod everyday;
 mod helpers;
 mod json;
-mod marker;
+pub(crate) mod marker;
 mod module;
 pub mod native;
 pub(crate) mod passthrough;

@@ -144,6 +144,10 @@ struct Vague {
     currency: String,
     #[serde(default, skip_serializing_if = "is_default", serialize_with = "as_text")]
     code: u8,
+    #[serde(skip_deserializing, skip_serializing_if = "is_default")]
+    derived: bool,
+    #[serde(skip_deserializing)]
+    shown: bool,
     #[serde(default)]
     written: bool,
 }
@@ -171,7 +175,7 @@ trait Rivals {
 fn generator_warns_instead_of_guessing() {
     let source = Bindings::elixir::<DoubtsClient>("Doubts").to_string();
     let fields = source.split("cannot tell the value of ").skip(1).filter_map(|rest| rest.split(' ').next());
-    assert_eq!(Vec::from_iter(fields), [":active", ":code", ":count", ":currency"]);
+    assert_eq!(Vec::from_iter(fields), [":active", ":code", ":count", ":currency", ":derived"]);
     assert!(!source.contains(":value"), "{source}");
 
     let source = Bindings::elixir::<RivalsClient>("Rivals").to_string();

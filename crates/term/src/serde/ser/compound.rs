@@ -6,7 +6,7 @@ use serde::ser::{self, Serialize};
 use super::{Serializer, StringStyle, Style, atom, check_size};
 use crate::codec::{Decoder, encode, tag};
 use crate::serde::error::{Error, Segment};
-use crate::serde::marker::REST;
+use crate::serde::marker::{REST, SKIPPED};
 use crate::serde::module::{EXCEPTION, STRUCT, StructModule};
 use crate::serde::{json, passthrough, to_term, write};
 use crate::{Term, serde::ser::rest::RestSerializer};
@@ -294,6 +294,11 @@ macro_rules! structs {
             #[inline]
             fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Error> {
                 self.field(key, value)
+            }
+
+            #[inline]
+            fn skip_field(&mut self, key: &'static str) -> Result<(), Error> {
+                if self.style.shows_skipped && key != REST { self.field(key, &Term::atom(SKIPPED)) } else { Ok(()) }
             }
 
             #[inline]

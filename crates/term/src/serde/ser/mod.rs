@@ -36,6 +36,8 @@ pub(super) struct Serializer<'a> {
 pub(super) struct Style {
     /// Whether `None` is written as `undefined` instead of `nil`.
     pub(super) undefined: bool,
+    /// Whether a field that serde skips is written, with the atom [`marker::SKIPPED`] as its value.
+    shows_skipped: bool,
     /// The representation of strings.
     pub(super) text: StringStyle,
 }
@@ -53,7 +55,7 @@ pub(super) enum StringStyle {
 
 impl Style {
     pub(super) fn new(undefined: bool) -> Style {
-        Style { undefined, text: StringStyle::Binary }
+        Style { undefined, shows_skipped: false, text: StringStyle::Binary }
     }
 
     fn with_strings(self, text: StringStyle) -> Style {
@@ -268,6 +270,9 @@ impl<'a> ser::Serializer for Serializer<'a> {
                 value.serialize(Serializer { style: self.style.with_strings(StringStyle::Charlist), ..self })
             }
             marker::UNDEFINED => value.serialize(Serializer { style: Style { undefined: true, ..self.style }, ..self }),
+            marker::SKIPPED => {
+                value.serialize(Serializer { style: Style { shows_skipped: true, ..self.style }, ..self })
+            }
             marker::KEYWORD | marker::PROPLIST => value.serialize(KeywordSerializer::new(self.out, self.style)),
             _ => value.serialize(self),
         }
