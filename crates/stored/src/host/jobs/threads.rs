@@ -24,6 +24,9 @@ const MAX_REST: Duration = Duration::from_millis(50);
 /// the steps that still run, so that jobs which only compute do not gain ever more threads.
 const LONG_STEP: Duration = Duration::from_millis(250);
 
+/// How long a job that has ended waits for those in line. Reports that leave together share their reads and commits.
+const GATHER_TIME: Duration = Duration::from_millis(20);
+
 type Work = BoxFuture<'static, Report>;
 
 /// Where the jobs of one method run.
@@ -77,6 +80,7 @@ impl Turns {
             self.running_steps.fetch_sub(1, Relaxed);
             drop(turn);
             if let Poll::Ready(report) = step {
+                let _ = timeout(GATHER_TIME, self.permits.lock()).await;
                 return Some(report);
             }
             let wait = time_left.checked_sub(started.elapsed()).filter(|wait| !wait.is_zero())?;
