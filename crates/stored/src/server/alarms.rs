@@ -33,8 +33,8 @@ pub(super) async fn read<E: StoredEntity>(session: &Session, until: Time) -> Res
     Ok(Alarms::from_answer(session.host.read(ask::NextAlarms { id: Arc::clone(&session.id), since }).await?))
 }
 
-/// Runs tasks until no alarm is left that was due when a call arrived. The call does not wait for those that alarms set
-/// meanwhile, so one that renews itself cannot hold it up for ever.
+/// Runs tasks until no alarm is left that was due when a call arrived. The call does not wait for new alarms that these
+/// alarms set, so an alarm that renews itself cannot delay the call for ever.
 pub(super) async fn run_until<E: StoredEntity>(
     entity: &mut LazyEntity<E>,
     session: &mut Session,

@@ -112,7 +112,7 @@ async fn run_plan<E: StoredEntity>(
     Ok((!plan.is_finished()).then_some(Isolation::Shared))
 }
 
-/// Runs a task of a plan, and tells that what it has changed.
+/// Runs a task, and updates the plan if the task fails or changes an alarm.
 pub(super) async fn advance<E: StoredEntity>(
     entity: &mut LazyEntity<E>,
     session: &mut Session,

@@ -31,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const SHORT_PATIENCE: Duration = Duration::from_millis(250);
 const RECENT: Duration = Duration::from_secs(5);
 
-/// How often a runner is told to stop a job, until it answers.
+/// How many times a host asks a runner to stop a job, if the runner does not answer.
 const STOP_REQUESTS: u32 = 10;
 
 /// What a runner says about a job.

@@ -49,9 +49,9 @@ enum Stage {
     Offered(Slot),
     /// It has left its slot to others.
     Empty,
-    /// Its entity has not started it, for want of a slot with this isolation.
+    /// The entity has not started the job, because it needs a slot with this isolation.
     Deferred(Isolation),
-    /// Its start is written, in this session.
+    /// The entity has written the job's start, after this position in the journal.
     Admitted(Slot, Position),
     /// Its entity has answered, so a late copy of the request starts nothing.
     #[default]

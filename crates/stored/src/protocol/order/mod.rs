@@ -91,7 +91,8 @@ pub(crate) struct Entry {
     pub(crate) time: Time,
     /// When its queue became due.
     pub(crate) since: Time,
-    /// The steps that free the messages behind a retry, if the page has them all. Unblocking would date the last one anew.
+    /// The steps that free the messages behind a retry, if the page has them all. A plain unblock would give the last
+    /// message the current time, and it would lose its place.
     pub(crate) release: Option<Vec<TaskStep>>,
 }
 
