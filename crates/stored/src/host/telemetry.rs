@@ -63,7 +63,8 @@ pub struct Status {
 pub(crate) struct Telemetry {
     kind: &'static str,
     status: Mutex<Status>,
-    logged_at: Mutex<Option<Instant>>,
+    error_logged_at: Mutex<Option<Instant>>,
+    unreadable_state_logged_at: Mutex<Option<Instant>>,
     last_rejection: Mutex<Option<(Instant, String)>>,
     last_unreadable: Mutex<Option<(Instant, String)>>,
     leftover_warning: Once,
@@ -86,7 +87,8 @@ impl Telemetry {
         Telemetry {
             kind,
             status: Mutex::new(Status { kind: kind.to_owned(), node: node.name().to_string(), ..Status::default() }),
-            logged_at: Mutex::default(),
+            error_logged_at: Mutex::default(),
+            unreadable_state_logged_at: Mutex::default(),
             last_rejection: Mutex::default(),
             last_unreadable: Mutex::default(),
             leftover_warning: Once::new(),
@@ -123,9 +125,9 @@ impl Telemetry {
         *lock(&self.last_unreadable) = Some((Instant::now(), error.to_owned()));
     }
 
-    /// Every call to the entity fails in the same way, so this only logs if no other read has failed recently.
+    /// Every call to the entity fails in the same way, so this logs at most once in [`LOG_INTERVAL`].
     pub(crate) fn report_unreadable_state(&self, id: &str, error: &str) {
-        if lock(&self.last_unreadable).as_ref().is_none_or(|(time, _)| time.elapsed() >= UNREADABLE_MEMORY) {
+        if take_turn_to_log(&self.unreadable_state_logged_at) {
             error!(kind = self.kind, ?id, "{}", escape_controls(error));
         }
         self.record_unreadable(error);
@@ -195,12 +197,20 @@ impl Telemetry {
     /// Counts a failed request to the store, and logs it unless another was logged recently.
     pub(super) fn record_error(&self, error: &StoreError) {
         self.errors.increment(1);
-        let mut logged_at = lock(&self.logged_at);
-        if logged_at.is_none_or(|time| time.elapsed() >= LOG_INTERVAL) {
-            *logged_at = Some(Instant::now());
+        if take_turn_to_log(&self.error_logged_at) {
             error!(kind = self.kind, "{}", escape_controls(&ErrorChain(error).to_string()));
         }
     }
+}
+
+/// Returns whether [`LOG_INTERVAL`] has passed since `logged_at`, and starts the next interval if so.
+fn take_turn_to_log(logged_at: &Mutex<Option<Instant>>) -> bool {
+    let mut logged_at = lock(logged_at);
+    let is_due = logged_at.is_none_or(|time| time.elapsed() >= LOG_INTERVAL);
+    if is_due {
+        *logged_at = Some(Instant::now());
+    }
+    is_due
 }
 
 fn blend(average: &mut f64, value: f64) {

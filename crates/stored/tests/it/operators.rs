@@ -303,3 +303,23 @@ async fn state_that_a_call_cannot_read_is_reported() -> Outcome {
     assert_eq!(concerns_after(&new, 120 * SECOND).await?, "");
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn unreadable_state_is_logged_once_while_a_message_fails_too() -> Outcome {
+    let log = tempfile::NamedTempFile::new()?;
+    let _subscriber = tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen()?).finish());
+    let (valve, store) = valve();
+    let (old, desks) = start(store.clone()).await?;
+    desks.get(7).note("a".to_owned()).await?;
+    old.node.drain(DEADLINE).await;
+    let new = new_operator().await?;
+    let desks = new.node.host::<DeskWithNumber>().store(store).start().await?;
+    valve.memory.send(Statement::to::<Desk>(8).note("b".to_owned())?.parameter(), 1, valve.now(), 256)?;
+    assert!(concerns_after(&new, 5 * SECOND).await?.starts_with("cannot read a message"));
+    for _ in 0..3 {
+        assert!(desks.get(7).ping().await.is_err());
+    }
+    let log = std::fs::read_to_string(log.path())?;
+    assert_eq!(log.matches("cannot read the stored state").count(), 1, "{log}");
+    Ok(())
+}
