@@ -20,6 +20,7 @@ pub(super) struct HostMetrics {
     pub(super) labels: [(&'static str, String); 2],
     pub(super) entities: Gauge,
     pub(super) shards: Gauge,
+    conflicts: Counter,
     /// The failed and the successful starts.
     starts: [Counter; 2],
     pub(super) moves_in: AtomicU64,
@@ -31,11 +32,16 @@ pub(super) struct HostMetrics {
 impl HostMetrics {
     pub(super) fn new(node: &Node, kind: &'static str) -> HostMetrics {
         let labels = [("node", node.name().to_string()), ("kind", kind.to_owned())];
+        // Prometheus sees no increase in a counter that first appears with 1, so an alert would miss the first loss.
+        for loss in Loss::ALL {
+            loss_counter(&labels, loss).increment(0);
+        }
         HostMetrics {
             node: node.weak(),
             kind,
             entities: gauge!("beamline_entities", &labels),
             shards: gauge!("beamline_entity_shards", &labels),
+            conflicts: counter!("beamline_entity_conflicts_total", &labels),
             starts: ["error", "ok"]
                 .map(|outcome| labelled("beamline_entity_starts_total", &labels, "outcome", outcome)),
             moves_in: AtomicU64::new(0),
@@ -55,7 +61,7 @@ impl HostMetrics {
 
     pub(super) fn record_loss(&self, loss: Loss, count: usize) {
         if count > 0 {
-            labelled("beamline_entity_losses_total", &self.labels, "reason", describe(loss).0).increment(count as u64);
+            loss_counter(&self.labels, loss).increment(count as u64);
             *lock(&self.unlogged).entry(loss).or_default() += count;
             hosting::fail_drain(&self.node);
         }
@@ -75,7 +81,7 @@ impl HostMetrics {
             Notice::MovedIn => self.record_move(&self.moves_in, "in"),
             Notice::MovedOut => self.record_move(&self.moves_out, "out"),
             Notice::Conflict { shards, winner } => {
-                counter!("beamline_entity_conflicts_total", &self.labels).increment(*shards as u64);
+                self.conflicts.increment(*shards as u64);
                 if own.requirement.is_some() {
                     return warn!(kind, "{} has taken over {shards} shards", escape_controls(winner));
                 }
@@ -117,6 +123,10 @@ fn describe(loss: Loss) -> (&'static str, &'static str) {
         Loss::StartFailed => ("start_failed", "states of entities that could not start within their idle timeout"),
         Loss::Casts => ("casts", "casts that had been confirmed"),
     }
+}
+
+fn loss_counter(labels: &[(&'static str, String)], loss: Loss) -> Counter {
+    labelled("beamline_entity_losses_total", labels, "reason", describe(loss).0)
 }
 
 fn labelled(name: &'static str, labels: &[(&'static str, String)], label: &'static str, value: &str) -> Counter {

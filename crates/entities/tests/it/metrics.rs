@@ -35,6 +35,8 @@ async fn counts_entities_shards_and_moves() {
         ("beamline_entity_stops_total n1@memory list stopped", 1.0),
         ("beamline_entity_moves_total n1@memory list out", 6.0),
         ("beamline_entity_moves_total n2@memory list in", 6.0),
+        ("beamline_entity_losses_total n2@memory list crashed", 0.0),
+        ("beamline_entity_conflicts_total n2@memory list", 0.0),
         ("beamline_entity_call_seconds n1@memory list error", 1.0),
     ] {
         assert_eq!(values.get(name), Some(&expected), "{name}");

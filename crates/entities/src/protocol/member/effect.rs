@@ -99,3 +99,16 @@ pub(crate) enum Loss {
     StartFailed,
     Casts,
 }
+
+impl Loss {
+    pub(crate) const ALL: [Loss; 8] = [
+        Loss::Conflict,
+        Loss::NoHost,
+        Loss::Limit,
+        Loss::Killed,
+        Loss::Crashed,
+        Loss::Encoding,
+        Loss::StartFailed,
+        Loss::Casts,
+    ];
+}
