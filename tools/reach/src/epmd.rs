@@ -99,7 +99,7 @@ impl Epmd<'_> {
     }
 
     fn no_node(&self, reason: &str) -> ReachError {
-        let fix = "check that the node is running and has a name, as its program's log shows; if it runs without epmd, \
+        let fix = "check in the program's log that it is running and has a node name; if it runs without epmd, \
                    pass --peer-port, and if epmd has another port, pass --epmd-port";
         ReachError::new(ErrorKind::NotFound, format!("found no node in {}: {reason}", self.host.label), fix)
     }

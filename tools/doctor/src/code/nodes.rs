@@ -244,7 +244,7 @@ pub(super) const CODES: &[Code] = &[
         "BL627",
         Strategy,
         "discovery is failing on the node",
-        "The node reports that its last discovery query failed. If others of its DNS queries work, this is a warning.",
+        "The node reports that its last discovery query failed. This is only a warning if another DNS query works.",
         "Run `beamline doctor` on the node's machine, with the node's configuration.",
     ),
     warning(

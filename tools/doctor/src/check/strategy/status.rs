@@ -36,8 +36,7 @@ fn diagnose(context: &Context<'_>, topologies: &[Term], explained: bool) -> Outc
             let fix = "check that the name is spelt correctly, and that its nodes are running";
             outcome.findings.push(Finding::new("BL627", message).warning().fix(fix));
         }
-        let peers = get(topology, "peers").and_then(Term::as_list);
-        for peer in peers.into_iter().flat_map(|peers| peers.iter()) {
+        for peer in list(topology, "peers") {
             let (node, state) = (text(&peer, "node"), text(&peer, "state"));
             let failure = text(&peer, "last_failure");
             // A node that has only announced itself may belong to another cluster.
