@@ -3,7 +3,7 @@
 use beamline_node::NodeName;
 
 use crate::dialer::in_time;
-use crate::{Backend, FoundCookie, Host, ReachError};
+use crate::{Backend, ErrorKind, FoundCookie, Host, ReachError};
 
 /// The variables that can hold the cookie, in order of precedence.
 pub(crate) const VARIABLES: [&str; 3] = ["BEAMLINE_COOKIE", "RELEASE_COOKIE", "ERLANG_COOKIE"];
@@ -54,7 +54,11 @@ impl CookieSearch {
             Err(error) => search.obstacles.push(error),
         }
         match in_time(&host.label, backend.run(host, SCRIPT)).await {
-            Ok(output) => search.candidates = parse(&String::from_utf8_lossy(&output), &host.label),
+            Ok(output) => {
+                let output = String::from_utf8_lossy(&output);
+                search.candidates = parse(&output, &host.label);
+                search.obstacles.extend(missing_programs(&output, &host.label));
+            }
             Err(error) => search.obstacles.push(error),
         }
         search
@@ -76,6 +80,16 @@ impl CookieSearch {
 /// Returns whether the script's output describes a node.
 pub(crate) fn shows_node(output: &[u8]) -> bool {
     parse(&String::from_utf8_lossy(output), "").iter().any(|candidate| !matches!(candidate.owner, Owner::Unknown))
+}
+
+/// Reports the programs that the script needs and the host lacks, as a minimal image may.
+fn missing_programs(output: &str, host: &str) -> Option<ReachError> {
+    let missing: Vec<&str> = output.lines().filter_map(|line| line.strip_prefix("missing=")).collect();
+    if missing.is_empty() {
+        return None;
+    }
+    let cause = format!("cannot look for the cookie in {host}, because it lacks {}", missing.join(", "));
+    Some(ReachError::new(ErrorKind::NotFound, cause, "install them there, or pass --cookie-file"))
 }
 
 fn parse(output: &str, host: &str) -> Vec<Candidate> {

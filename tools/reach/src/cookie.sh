@@ -1,5 +1,8 @@
 # Prints the names and cookies of the nodes among this host's processes, as KEY=VALUE lines. It only reads.
 exec 2>/dev/null
+for program in cut grep head sort tr; do
+  command -v $program >/dev/null || echo missing=$program
+done
 first_line() {
   [ -f "$2" ] && printf '%s=%s\n' "$1" "$(head -c 1024 < "$2" | head -n 1)"
 }

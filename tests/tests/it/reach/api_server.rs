@@ -216,6 +216,12 @@ async fn relay(socket: &mut Socket, mut node: TcpStream) -> Outcome {
 async fn exec(mut socket: Socket, pod: &Pod, script: &str) -> Outcome {
     let Some(process) = &pod.process else { return send(&mut socket, 3, br#"{"status":"Failure"}"#).await };
     let script = script.replace("/proc/[0-9]*", &format!("/proc/{process}"));
-    send(&mut socket, 1, &Command::new("sh").args(["-c", &script]).output()?.stdout).await?;
+    let mut shell = Command::new("/bin/sh");
+    for variable in pod.container["env"].as_array().into_iter().flatten() {
+        if let (Some(name), Some(value)) = (variable["name"].as_str(), variable["value"].as_str()) {
+            shell.env(name, value);
+        }
+    }
+    send(&mut socket, 1, &shell.args(["-c", &script]).output()?.stdout).await?;
     send(&mut socket, 3, br#"{"status":"Success"}"#).await
 }
