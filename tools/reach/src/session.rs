@@ -97,6 +97,11 @@ impl Session {
         BTreeSet::from_iter(live.map(|(node, _)| node.clone())).into_iter().collect()
     }
 
+    /// Returns a host of the workload on which no node was found so far, such as a pod whose program exits at once.
+    pub fn host_without_node(&self) -> Option<Host> {
+        self.directory().hosts_without_nodes().find(|host| !self.backend().is_deleted(host)).cloned()
+    }
+
     /// Finds the host of a member, or of any other node of its cluster.
     pub async fn host_of(&self, node: &NodeName) -> Result<Host, ReachError> {
         match self.host_of_member(node) {

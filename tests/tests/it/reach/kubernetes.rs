@@ -231,6 +231,31 @@ fn explains_an_unused_cookie_variable() {
 }
 
 #[test]
+fn names_the_programs_that_a_minimal_image_lacks() {
+    let api = ApiServer::start();
+    let (node, _epmd) = rust_pod(&api, "shop-0");
+    let ports = api.script().pods["shop-0"].ports.clone();
+    let container = json!({"env": [{"name": "PATH", "value": "/nowhere"}]});
+    api.script().pods.insert("shop-0".to_owned(), Pod { ports, process: Some(node.id().to_string()), container });
+    check(&mut api.command("ping --k8s deploy/shop"), 78, &["in pod shop-0, because it lacks cut, grep, head, sort"]);
+}
+
+#[test]
+fn doctor_does_not_pass_a_rollout_whose_new_pod_has_no_node() {
+    let api = ApiServer::start();
+    let _old = rust_pod(&api, "shop-0");
+    check(&mut api.command("doctor --k8s deploy/shop"), 0, &["0 errors"]);
+    api.script().pods.insert("shop-1".to_owned(), Pod::default());
+    check(&mut api.command("doctor --k8s deploy/shop"), 3, &["cannot check pod shop-1"]);
+    check(&mut api.command("doctor shop --k8s deploy/shop"), 0, &["0 errors"]);
+
+    let mut waiting = Program::spawn(api.command("doctor --k8s deploy/shop --wait 120s"));
+    wait_for_log(&waiting, "found no node in pod shop-1", 1);
+    api.script().pods.remove("shop-1");
+    waiting.wait_for_success();
+}
+
+#[test]
 fn explains_a_node_that_is_named_like_a_tool() {
     let api = ApiServer::start();
     let _pod = named_rust_pod(&api, "shop-0", "rpc-gateway@shop-0.invalid", COOKIE);

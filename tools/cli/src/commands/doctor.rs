@@ -41,7 +41,7 @@ Exit codes:
   0  No errors (there may be warnings)
   1  Errors found
   2  Invalid arguments
-  3  The checks could not finish";
+  3  The checks could not finish, or a pod of --k8s has no node";
 
 const DOCTOR_DETAILS: &str = "\
 Connection problems are findings, so they exit with 1.
@@ -196,9 +196,21 @@ pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
     };
     write(&report);
     match Summary::of(&examinations).exit_code() {
-        0 => Ok(Exit::Ok),
+        0 => check_every_pod_has_a_node(&arguments).map(|()| Exit::Ok),
         1 => Ok(Exit::Failure),
         _ => Ok(Exit::Unfinished),
+    }
+}
+
+/// In a rollout that is stuck, the old pods pass all checks, and the new one has no node to check.
+fn check_every_pod_has_a_node(arguments: &DoctorArguments) -> Result<(), CliError> {
+    let checks_all_pods = arguments.ports.reach.k8s.is_some() && arguments.nodes.iter().all(String::is_empty);
+    match reach::host_without_node() {
+        Some(pod) if checks_all_pods => Err(CliError::new(
+            Exit::Unfinished,
+            format!("cannot check {pod}, because no node was found in it; see `kubectl logs`, or retry with --wait"),
+        )),
+        _ => Ok(()),
     }
 }
 
@@ -223,10 +235,12 @@ async fn examine_with_retries(
     let show_progress = std::io::stderr().is_terminal();
     let mut attempt = 1;
     loop {
+        // A node that is only found during the checks needs another attempt.
+        let has_every_node = check_every_pod_has_a_node(arguments).is_ok();
         let found = examine(&mut options, &arguments.nodes, &arguments.ports).await;
         let status = match &found {
             Ok(examinations) => match Summary::of(examinations) {
-                summary if summary.exit_code() == 0 => None,
+                summary if summary.exit_code() == 0 && has_every_node => None,
                 _ => Some("some checks have not passed yet".to_owned()),
             },
             Err(TargetError::Name(_)) => None,

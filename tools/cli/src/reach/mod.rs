@@ -68,6 +68,14 @@ pub(crate) fn members() -> Vec<NodeName> {
     entered().map(|entered| entered.tunnels.members()).unwrap_or_default()
 }
 
+/// Returns the label of one of the workload's hosts on which no node was found so far.
+pub(crate) fn host_without_node() -> Option<String> {
+    #[cfg(feature = "full")]
+    return Some(entered()?.session.host_without_node()?.label);
+    #[cfg(not(feature = "full"))]
+    None
+}
+
 /// Gives a tool's node the cookie of its target's cluster. One host can run nodes of several clusters.
 pub(crate) fn with_cookie(mut flags: NodeFlags, target: Option<&NodeName>) -> NodeFlags {
     let Some(entered) = entered() else { return flags };
