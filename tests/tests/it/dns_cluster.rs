@@ -178,5 +178,6 @@ fn node_with_a_short_name_says_why_it_has_no_peers() {
     let name = "prices@localhost";
     let _node = start_with_queries(&dns, &epmd, ["--sname", name], "");
     wait_for_output(&epmd, &["cluster", "status", name], &["skipped shop@127.0.0.1: long and short names"]);
-    wait_for_output(&epmd, &["doctor", name], &["BL629", "shop@127.0.0.1: long and short names"]);
+    let finding = ["BL629", "shop@127.0.0.1: long and short names", "give every node a long name"];
+    wait_for_output(&epmd, &["doctor", name], &finding);
 }

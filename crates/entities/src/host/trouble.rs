@@ -98,8 +98,8 @@ pub(super) fn describe(notice: &Notice, own: Layout) -> Option<(Cause, String)> 
         Notice::Strangers(node) => (
             Cause::Strangers,
             format!(
-                "this node hosts no entities, because it reaches none of the hosts that have leases, such as {node}; if they \
-                 are another cluster, give each cluster its own store"
+                "this node hosts no entities, because it reaches none of the hosts that have leases, such as {node}; after a \
+                 restart or a restore, wait until those leases expire; if they are another cluster, give each cluster its own store"
             ),
         ),
         Notice::Namesake => (

@@ -2,6 +2,7 @@
 
 use beamline_cluster::MODULE;
 use beamline_cluster::internal::FAILED_QUERY;
+use beamline_node::NodeName;
 use beamline_term::{Atom, Term};
 
 use super::super::{Context, Outcome};
@@ -47,7 +48,7 @@ fn diagnose(context: &Context<'_>, topologies: &[Term], explained: bool) -> Outc
             outcome.findings.push(
                 Finding::new("BL628", format!("{} discovered {node}, but cannot connect to it", context.target))
                     .evidence("says", failure)
-                    .fix(format!("on the node's machine: beamline doctor {node}")),
+                    .fix(format!("run `beamline doctor {node}` on the machine of {}", context.target)),
             );
         }
         outcome.facts.push(format!("{name} ({})", text(topology, "strategy")));
@@ -74,10 +75,14 @@ fn no_peers_finding(context: &Context<'_>, topologies: &[Term]) -> Finding {
         }
     }
     if finding.evidence.is_empty() {
+        let mut fix = "check that other nodes are running with the same strategy and settings";
         for skipped in topologies.iter().flat_map(|topology| list(topology, "skipped")).take(MAX_SHOWN) {
             finding = finding.evidence("skipped", format!("{}: {}", text(&skipped, "name"), text(&skipped, "reason")));
+            if text(&skipped, "name").parse::<NodeName>().is_ok_and(|peer| peer.is_long() != context.target.is_long()) {
+                fix = "give every node a long name, with --name or RELEASE_DISTRIBUTION=name";
+            }
         }
-        return finding.fix("check that other nodes are running with the same strategy and settings");
+        return finding.fix(fix);
     }
     finding.evidence.truncate(MAX_SHOWN);
     finding.weight = Severity::Error;
