@@ -52,7 +52,7 @@ mod selection;
 pub mod internal {
     pub use crate::connect::probe;
     pub use crate::local::is_frozen;
-    pub use crate::options::use_tunnels;
+    pub use crate::options::{set_hosts_without_nodes, use_tunnels};
 }
 
 pub use check::Check;

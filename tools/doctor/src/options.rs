@@ -93,11 +93,17 @@ pub struct Options {
     /// The error from loading the TLS settings, if loading failed. The doctor then attempts no handshake.
     pub tls_error: Option<String>,
     pub(crate) tunnels: Option<Tunnels>,
+    pub(crate) hosts_without_nodes: Vec<String>,
 }
 
 /// Makes the doctor connect only through these tunnels.
 pub fn use_tunnels(options: &mut Options, tunnels: Tunnels) {
     options.tunnels = Some(tunnels);
+}
+
+/// Makes the doctor report these hosts, such as `pod shop-0`, when it examines the first of [`Options::together`].
+pub fn set_hosts_without_nodes(options: &mut Options, labels: Vec<String>) {
+    options.hosts_without_nodes = labels;
 }
 
 impl Options {
@@ -118,6 +124,7 @@ impl Options {
             tls: None,
             tls_error: None,
             tunnels: None,
+            hosts_without_nodes: Vec::new(),
         }
     }
 

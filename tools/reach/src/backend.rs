@@ -62,6 +62,11 @@ pub trait Backend: Send + Sync + 'static {
     /// Lists the workload's running hosts. The session repeats this while it lasts.
     fn hosts(&self) -> BoxFuture<'_, Result<Vec<Host>, ReachError>>;
 
+    /// Lists the hosts that should each have a node, including those that have not started yet.
+    fn expected_hosts(&self) -> Vec<Host> {
+        Vec::new()
+    }
+
     /// Finds the host of a node that is not on one of those hosts. The name comes from the cluster, and is untrusted.
     fn host_of<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<Host, ReachError>>;
 

@@ -80,10 +80,6 @@ impl Directory {
         self.hosts.iter().flat_map(|(host, entry)| entry.nodes.keys().map(move |node| (node, host)))
     }
 
-    pub(crate) fn hosts_without_nodes(&self) -> impl Iterator<Item = &Host> {
-        self.hosts.iter().filter(|(_, entry)| entry.nodes.is_empty()).map(|(host, _)| host)
-    }
-
     /// Returns the port from a recent search, but only once: a node that restarts gets another port.
     pub(crate) fn take_port(&mut self, host: &Host, node: &NodeName, now: Instant) -> Option<u16> {
         let entry = self.hosts.get_mut(host)?;

@@ -97,9 +97,12 @@ impl Session {
         BTreeSet::from_iter(live.map(|(node, _)| node.clone())).into_iter().collect()
     }
 
-    /// Returns a host of the workload on which no node was found so far, such as a pod whose program exits at once.
-    pub fn host_without_node(&self) -> Option<Host> {
-        self.directory().hosts_without_nodes().find(|host| !self.backend().is_deleted(host)).cloned()
+    /// Returns the hosts on which no node was found so far, such as a pod that cannot start or whose program exits.
+    pub fn hosts_without_nodes(&self) -> Vec<Host> {
+        let mut hosts = self.backend().expected_hosts();
+        let directory = self.directory();
+        hosts.retain(|host| directory.members().all(|(_, searched)| searched != host));
+        hosts
     }
 
     /// Finds the host of a member, or of any other node of its cluster.

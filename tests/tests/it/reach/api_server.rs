@@ -160,11 +160,16 @@ fn describe((name, pod): (&String, &Pod)) -> Value {
     let mut container = pod.container.clone();
     container["name"] = "main".into();
     let kind = if name.contains("job") { "Job" } else { "ReplicaSet" };
+    let phase = match name.rsplit('-').next() {
+        Some("pending") => "Pending",
+        Some("evicted") => "Failed",
+        _ => "Running",
+    };
     let owners = json!([{"controller": true, "kind": kind, "name": "shop-1f"}]);
     json!({
         "metadata": {"ownerReferences": owners, "name": name, "uid": name, "labels": {"app": name.split('-').next()}},
         "spec": {"containers": [container]},
-        "status": {"phase": "Running"},
+        "status": {"phase": phase},
     })
 }
 

@@ -246,13 +246,32 @@ fn doctor_does_not_pass_a_rollout_whose_new_pod_has_no_node() {
     let _old = rust_pod(&api, "shop-0");
     check(&mut api.command("doctor --k8s deploy/shop"), 0, &["0 errors"]);
     api.script().pods.insert("shop-1".to_owned(), Pod::default());
-    check(&mut api.command("doctor --k8s deploy/shop"), 3, &["cannot check pod shop-1"]);
+    check(&mut api.command("doctor --k8s deploy/shop"), 1, &["BL608", "in pod shop-1", "1 error,", "exit 1"]);
+    check(&mut api.command("doctor --k8s deploy/shop --skip BL608"), 0, &["0 errors"]);
     check(&mut api.command("doctor shop --k8s deploy/shop"), 0, &["0 errors"]);
 
     let mut waiting = Program::spawn(api.command("doctor --k8s deploy/shop --wait 120s"));
     wait_for_log(&waiting, "found no node in pod shop-1", 1);
     api.script().pods.remove("shop-1");
     waiting.wait_for_success();
+}
+
+#[test]
+fn doctor_reports_each_crashed_or_pending_pod_once() {
+    let api = ApiServer::start();
+    let _old = ["shop-0", "shop-1"].map(|pod| rust_pod(&api, pod));
+    for pod in ["shop-crashed", "shop-pending", "shop-evicted", "shop-job-pending", "other-pending"] {
+        api.script().pods.insert(pod.to_owned(), Pod::default());
+    }
+    // The two nodes cannot connect to each other.
+    let output = api.command("doctor --k8s deploy/shop --only mesh --skip BL603 -o json").output().expect("a report");
+    let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(report["success"], false, "{report}");
+    assert_eq!(report["exit_code"], json!(output.status.code()));
+    assert_eq!(report["errors"], 2, "{report}");
+    let findings = &report["categories"][0]["checks"];
+    assert_eq!(findings[0]["error"], "no node was found in pod shop-crashed");
+    assert_eq!(findings[1]["error"], "no node was found in pod shop-pending");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use beamline_cluster::Topologies;
-use beamline_doctor::internal::is_frozen;
+use beamline_doctor::internal::{is_frozen, set_hosts_without_nodes};
 use beamline_doctor::render::{self, TextStyle};
 use beamline_doctor::{Code, CookieSource, Examination, Options, Selection, Summary};
 use beamline_flags::{TopologyFlags, short_host};
@@ -41,7 +41,7 @@ Exit codes:
   0  No errors (there may be warnings)
   1  Errors found
   2  Invalid arguments
-  3  The checks could not finish, or a pod of --k8s has no node";
+  3  The checks could not finish";
 
 const DOCTOR_DETAILS: &str = "\
 Connection problems are findings, so they exit with 1.
@@ -56,6 +56,7 @@ A check passes if:
   cookie     The node accepts the cookie.
   mesh       Every reachable node lists the others as peers. C and Java nodes
              cannot be asked for theirs. The nodes have the same net_ticktime.
+             With --k8s and no NODE, every pod of the workload has a node.
   strategy   Each local topology finds the node when run once, and the node
              reports no discovery errors.
   impact     No hash ring would give keys to a Rust node or a tool, and no Horde
@@ -196,21 +197,9 @@ pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
     };
     write(&report);
     match Summary::of(&examinations).exit_code() {
-        0 => check_every_pod_has_a_node(&arguments).map(|()| Exit::Ok),
+        0 => Ok(Exit::Ok),
         1 => Ok(Exit::Failure),
         _ => Ok(Exit::Unfinished),
-    }
-}
-
-/// In a rollout that is stuck, the old pods pass all checks, and the new one has no node to check.
-fn check_every_pod_has_a_node(arguments: &DoctorArguments) -> Result<(), CliError> {
-    let checks_all_pods = arguments.ports.reach.k8s.is_some() && arguments.nodes.iter().all(String::is_empty);
-    match reach::host_without_node() {
-        Some(pod) if checks_all_pods => Err(CliError::new(
-            Exit::Unfinished,
-            format!("cannot check {pod}, because no node was found in it; see `kubectl logs`, or retry with --wait"),
-        )),
-        _ => Ok(()),
     }
 }
 
@@ -235,12 +224,10 @@ async fn examine_with_retries(
     let show_progress = std::io::stderr().is_terminal();
     let mut attempt = 1;
     loop {
-        // A node that is only found during the checks needs another attempt.
-        let has_every_node = check_every_pod_has_a_node(arguments).is_ok();
         let found = examine(&mut options, &arguments.nodes, &arguments.ports).await;
         let status = match &found {
             Ok(examinations) => match Summary::of(examinations) {
-                summary if summary.exit_code() == 0 && has_every_node => None,
+                summary if summary.exit_code() == 0 => None,
                 _ => Some("some checks have not passed yet".to_owned()),
             },
             Err(TargetError::Name(_)) => None,
@@ -278,9 +265,14 @@ async fn examine(
             name.push_str(if is_short { "@localhost" } else { "@127.0.0.1" });
         }
     }
+    let checks_all_nodes = names.iter().all(String::is_empty);
+    if checks_all_nodes {
+        // Do this before listing the nodes, or a node that is found in between would be neither reported nor checked.
+        set_hosts_without_nodes(options, reach::hosts_without_nodes());
+    }
     let nodes = resolve_targets(&full_names, ports, "doctor").await?;
     // The nodes of one machine may belong to different clusters, unlike the pods of one workload.
-    let may_differ = names.iter().all(String::is_empty) && ports.reach.k8s.is_none();
+    let may_differ = checks_all_nodes && ports.reach.k8s.is_none();
     options.together = if may_differ { Vec::new() } else { nodes.clone() };
     if let Some(entered) = reach::entered() {
         return Ok(examine_through_tunnels(entered, options, &nodes).await);

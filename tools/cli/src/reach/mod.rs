@@ -68,12 +68,13 @@ pub(crate) fn members() -> Vec<NodeName> {
     entered().map(|entered| entered.tunnels.members()).unwrap_or_default()
 }
 
-/// Returns the label of one of the workload's hosts on which no node was found so far.
-pub(crate) fn host_without_node() -> Option<String> {
+/// Returns the labels of the workload's hosts on which no node was found so far.
+pub(crate) fn hosts_without_nodes() -> Vec<String> {
     #[cfg(feature = "full")]
-    return Some(entered()?.session.host_without_node()?.label);
-    #[cfg(not(feature = "full"))]
-    None
+    if let Some(entered) = entered() {
+        return entered.session.hosts_without_nodes().into_iter().map(|host| host.label).collect();
+    }
+    Vec::new()
 }
 
 /// Gives a tool's node the cookie of its target's cluster. One host can run nodes of several clusters.

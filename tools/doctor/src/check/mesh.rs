@@ -26,6 +26,17 @@ const RETRY_DELAY: Duration = Duration::from_millis(400);
 type PeerLists = BTreeMap<NodeName, BTreeSet<NodeName>>;
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
+    let mut outcome = check_connections(context).await;
+    // These hosts concern the whole workload, so only one node's report lists them.
+    if context.options.together.first() == Some(context.target) {
+        for host in &context.options.hosts_without_nodes {
+            outcome.findings.push(no_node_finding(host));
+        }
+    }
+    outcome
+}
+
+async fn check_connections(context: &mut Context<'_>) -> Outcome {
     if !context.supports_calls {
         return Outcome::default()
             .fact("not checked: like C and Java nodes, this node does not support function calls");
@@ -172,6 +183,12 @@ async fn missing(guest: &Node, context: &Context<'_>, peer_lists: &PeerLists, st
         missing.retain(|other| !all.contains(other));
     }
     missing
+}
+
+fn no_node_finding(host: &str) -> Finding {
+    Finding::new("BL608", format!("no node was found in {host}"))
+        .fix("look for the cause with `kubectl describe pod` and `kubectl logs`")
+        .fix("if the pod is still starting, retry with --wait 60s")
 }
 
 fn missing_peers_finding(node: &NodeName, missing: &[NodeName]) -> Finding {

@@ -193,6 +193,14 @@ pub(super) const CODES: &[Code] = &[
         "Start every node with the same `-kernel net_ticktime SECONDS`.",
     ),
     error(
+        "BL608",
+        Mesh,
+        "no node was found in a pod",
+        "A pod of the workload has not started, its program has exited, or it has not replied yet. In a rollout that \
+         is stuck, the old pods can still pass all other checks.",
+        "Look for the cause with `kubectl describe pod` and `kubectl logs`. During a rollout, pass `--wait`.",
+    ),
+    error(
         "BL621",
         Strategy,
         "the gossip secrets do not match",

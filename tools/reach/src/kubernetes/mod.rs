@@ -60,6 +60,13 @@ impl Kubernetes {
         })
     }
 
+    /// Returns the workload's pods that meet a condition, without those that are being deleted.
+    fn own_pods(&self, condition: fn(&Pod) -> bool) -> Vec<Host> {
+        let pods = self.pods.by_name();
+        let own = pods.values().filter(|pod| self.selector.matches(pod) && self.workload.may_own(pod));
+        own.filter(|pod| !pod.is_deleted() && condition(pod)).map(Pod::host).collect()
+    }
+
     fn pod_of(&self, node: &NodeName) -> Option<Host> {
         let pods = self.pods.by_name();
         let matching = pods.values().filter(|pod| !pod.has_ended() && pod.has_host(node.host()));
@@ -81,9 +88,11 @@ impl Backend for Kubernetes {
     }
 
     fn hosts(&self) -> BoxFuture<'_, Result<Vec<Host>, ReachError>> {
-        let pods = self.pods.by_name();
-        let selected = pods.values().filter(|pod| pod.is_running() && !pod.is_deleted() && self.selector.matches(pod));
-        Box::pin(std::future::ready(Ok(selected.filter(|pod| self.workload.may_own(pod)).map(Pod::host).collect())))
+        Box::pin(std::future::ready(Ok(self.own_pods(Pod::is_running))))
+    }
+
+    fn expected_hosts(&self) -> Vec<Host> {
+        self.own_pods(|pod| !pod.has_ended())
     }
 
     fn host_of<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<Host, ReachError>> {
