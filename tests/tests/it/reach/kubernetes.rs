@@ -275,6 +275,13 @@ fn doctor_reports_each_crashed_or_pending_pod_once() {
 }
 
 #[test]
+fn names_the_pending_pod_of_a_first_deployment() {
+    let api = ApiServer::start();
+    api.script().pods.insert("shop-pending".to_owned(), Pod::default());
+    check(&mut api.command("doctor --k8s deploy/shop"), 3, &["`kubectl describe pod shop-pending`"]);
+}
+
+#[test]
 fn explains_a_node_that_is_named_like_a_tool() {
     let api = ApiServer::start();
     let _pod = named_rust_pod(&api, "shop-0", "rpc-gateway@shop-0.invalid", COOKIE);
