@@ -139,35 +139,50 @@ fn heavy_histories_stay_linearizable_through_wrong_evictions() -> Result<(), Str
     Ok(())
 }
 
+/// Searches for a seed in which the checks report a planted defect as this violation.
+fn assert_found(trouble: &str, defect: &str, violation: &str) {
+    let finds = |seed: &u32| {
+        simulate(&format!("{seed} --stored --trouble {trouble} --plant {defect}"))
+            .is_err_and(|error| error.contains(violation))
+    };
+    let seed = (1..=300).find(finds).unwrap_or_else(|| panic!("no seed finds {defect}"));
+    // If the test times out, this shows which search was slow.
+    println!("seed {seed} finds {defect}");
+}
+
 #[test]
-fn long_each_planted_defect_is_found_in_its_trouble() {
-    for (trouble, defect, violation) in [
-        ("standby", "cancelled-wait", "uncommitted state"),
-        ("standby", "unreplicated-resend", "uncommitted state"),
-        ("standby", "unreplicated-takeover", "uncommitted state"),
-        ("standby", "unreplicated-empty", "which a promotion can take back"),
-        ("old-primary", "any-primary", "that it knows to be superseded"),
-        ("old-primary", "no-timelines", "that a peer knows to be superseded"),
-        ("copy", "original-leases", "outside the primary"),
-        ("jobs", "kept-tasks", "has two results"),
-        ("jobs", "lost-tasks", "has no result"),
-        ("jobs", "cancelled-wait", "before its commit"),
-        ("jobs", "wrong-order", "has overtaken"),
-        ("culprits", "alarms-first", "before a deadline"),
-        ("culprits", "no-marks", "has killed more than"),
-        ("culprits", "last-marks", "the innocent job"),
-        ("culprits", "hidden-cause", "was sent more than"),
-        ("culprits", "lasting-rejection", "for another entity's change"),
-        ("evictions", "skipped-restamp", "a stale read"),
-        ("evictions", "unchecked-empty", "a stale read"),
-        ("evictions", "unchecked-empty", "after its successor's commit"),
-    ] {
-        let finds = |seed| {
-            simulate(&format!("{seed} --stored --trouble {trouble} --plant {defect}"))
-                .is_err_and(|error| error.contains(violation))
-        };
-        assert!((1..=300).any(finds), "{defect}");
-    }
+fn long_each_planted_defect_of_replication_is_found() {
+    assert_found("standby", "cancelled-wait", "uncommitted state");
+    assert_found("standby", "unreplicated-resend", "uncommitted state");
+    assert_found("standby", "unreplicated-takeover", "uncommitted state");
+    assert_found("standby", "unreplicated-empty", "which a promotion can take back");
+    assert_found("old-primary", "any-primary", "that it knows to be superseded");
+    assert_found("old-primary", "no-timelines", "that a peer knows to be superseded");
+    assert_found("copy", "original-leases", "outside the primary");
+}
+
+#[test]
+fn long_each_planted_defect_of_jobs_is_found() {
+    assert_found("jobs", "kept-tasks", "has two results");
+    assert_found("jobs", "lost-tasks", "has no result");
+    assert_found("jobs", "cancelled-wait", "before its commit");
+    assert_found("jobs", "wrong-order", "has overtaken");
+}
+
+#[test]
+fn long_each_planted_defect_of_culprits_is_found() {
+    assert_found("culprits", "alarms-first", "before a deadline");
+    assert_found("culprits", "no-marks", "has killed more than");
+    assert_found("culprits", "last-marks", "the innocent job");
+    assert_found("culprits", "hidden-cause", "was sent more than");
+    assert_found("culprits", "lasting-rejection", "for another entity's change");
+}
+
+#[test]
+fn long_each_planted_defect_of_evictions_is_found() {
+    assert_found("evictions", "skipped-restamp", "a stale read");
+    assert_found("evictions", "unchecked-empty", "a stale read");
+    assert_found("evictions", "unchecked-empty", "after its successor's commit");
 }
 
 #[test]

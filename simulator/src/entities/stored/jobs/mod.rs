@@ -76,6 +76,9 @@ pub(super) fn run(nodes: u16, database: Database) -> Result<String, Violation> {
     })?;
     shared.database.heal();
     settle(&mut world, &shared)?;
+    if shared.database.primary().has_standby() {
+        order_without_standby(&mut world, &shared)?;
+    }
     for id in 0..IDS {
         let Employer { entries, ticks } = shared.database.state("employer", id);
         check_jobs(&shared, id, &entries)?;
@@ -87,6 +90,17 @@ pub(super) fn run(nodes: u16, database: Database) -> Result<String, Violation> {
     let trails = lock(&shared.trails);
     let starts: u32 = trails.values().map(|trail| trail.starts).sum();
     Ok(format!("{nodes} nodes, {:.0?} simulated, {} jobs with {starts} starts, then {drill}", now(), trails.len()))
+}
+
+/// Orders jobs while the standby is cut off. Random faults rarely leave a host able to start a job during such an outage.
+fn order_without_standby(world: &mut World, shared: &Shared) -> Result<(), Violation> {
+    let outage = 6 * SECOND;
+    shared.database.cut_off_standby(outage);
+    for _ in 0..IDS {
+        world.spawn(Host(0), |app| order(app, shared.clone()));
+    }
+    world.run_for(outage)?;
+    settle(world, shared)
 }
 
 fn id_of(number: u32) -> u8 {
@@ -110,12 +124,16 @@ async fn act(app: Arc<App>, shared: Shared) {
             let _ = employers.get(id_of(number)).cancel(number % NAMES).await;
         }
         2..5 => transact(&shared).await,
-        _ => {
-            let number = next(&mut lock(&shared.history).orders);
-            if employers.get(id_of(number)).order(number).idempotency_key(number).timeout(8 * SECOND).await.is_ok() {
-                lock(&shared.history).acknowledged.insert(number);
-            }
-        }
+        _ => order(Arc::clone(&app), shared).await,
+    }
+}
+
+async fn order(app: Arc<App>, shared: Shared) {
+    let _operation = app.ledger.begin(app.host, "an order");
+    let employers = app.node.entity_set::<EmployerClient>().expect("the node is a host");
+    let number = next(&mut lock(&shared.history).orders);
+    if employers.get(id_of(number)).order(number).idempotency_key(number).timeout(8 * SECOND).await.is_ok() {
+        lock(&shared.history).acknowledged.insert(number);
     }
 }
 
