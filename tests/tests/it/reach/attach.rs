@@ -66,12 +66,13 @@ fn erl_connects_and_leaves_nothing_when_killed(otp: Otp) {
 
 fn refuses_a_visible_node(otp: Otp) {
     let Some(sshd) = start(otp) else { return };
-    let code = r#"Ping = fun(Options) ->
-            {ok, _} = net_kernel:start('own@127.0.0.1', Options),
+    // Each start has its own name, because epmd may not have released the previous one yet.
+    let code = r#"Ping = fun(Name, Options) ->
+            {ok, _} = net_kernel:start(Name, Options),
             io:format("~p.", [net_adm:ping('shop@198.18.0.1')]),
             net_kernel:stop()
         end,
-        Ping(#{hidden => false}), Ping(#{}), halt()"#;
+        Ping('first@127.0.0.1', #{hidden => false}), Ping('second@127.0.0.1', #{}), halt()"#;
     let epmd = Epmd::beamline();
     let port = format!("ERL_EPMD_PORT={}", epmd.port());
     let mut command = sshd.beamline(&["attach", "--ssh", "jump", "--", "env", &port, "erl", "-noinput", "-eval", code]);
