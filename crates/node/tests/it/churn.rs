@@ -31,11 +31,12 @@ fn usage() -> Usage {
     }
 }
 
-/// Waits until the descriptor and task counts stop changing.
+/// Waits until the descriptor and task counts have not changed for three seconds. The task that expires a node's calls
+/// outlives the last call by up to two seconds, and must not count towards the baseline.
 async fn stable_usage() -> Usage {
     let mut last = usage();
     let mut same = 0;
-    while same < 10 {
+    while same < 150 {
         tokio::time::sleep(Duration::from_millis(20)).await;
         let now = usage();
         same = if (now.descriptors, now.tasks) == (last.descriptors, last.tasks) { same + 1 } else { 0 };
