@@ -67,6 +67,11 @@ pub trait Backend: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns how to find out why a host has not started yet, if there is such a host.
+    fn pending_advice(&self) -> Option<String> {
+        None
+    }
+
     /// Finds the host of a node that is not on one of those hosts. The name comes from the cluster, and is untrusted.
     fn host_of<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<Host, ReachError>>;
 

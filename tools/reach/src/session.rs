@@ -70,7 +70,10 @@ impl Session {
             let session = Session(Arc::new(shared));
             let hosts = session.due_hosts().await?;
             let Some(first) = hosts.first().cloned() else {
-                return Err(nothing_running(session.backend()));
+                let cause = format!("nothing is running for {}", session.backend().describe());
+                let advice = session.backend().pending_advice();
+                let fix = advice.as_deref().unwrap_or("scale it up, or wait until it has started");
+                return Err(ReachError::new(ErrorKind::NotFound, cause, fix));
             };
             // This runs next to the search for nodes, which saves several round trips.
             let mut early = JoinSet::new();
@@ -254,15 +257,6 @@ impl Session {
     fn directory(&self) -> MutexGuard<'_, Directory> {
         self.0.directory.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn nothing_running(backend: &dyn Backend) -> ReachError {
-    let cause = format!("nothing is running for {}", backend.describe());
-    let fix = match backend.expected_hosts().first() {
-        Some(host) => format!("run `kubectl describe {}` to see why it has not started", host.label),
-        None => "scale it up, or wait until it has started".to_owned(),
-    };
-    ReachError::new(ErrorKind::NotFound, cause, fix)
 }
 
 /// Searches new hosts. A failed listing changes nothing, and the connections report its cause.

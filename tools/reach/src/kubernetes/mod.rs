@@ -74,7 +74,7 @@ impl Kubernetes {
     }
 
     fn has_starting_pod(&self) -> bool {
-        self.pods.by_name().values().any(|pod| !pod.is_running() && !pod.has_ended())
+        self.pods.by_name().values().any(Pod::is_starting)
     }
 
     fn containers(&self, host: &Host) -> Vec<Container> {
@@ -93,6 +93,11 @@ impl Backend for Kubernetes {
 
     fn expected_hosts(&self) -> Vec<Host> {
         self.own_pods(|pod| !pod.has_ended())
+    }
+
+    fn pending_advice(&self) -> Option<String> {
+        let pending = self.own_pods(Pod::is_starting);
+        Some(format!("run `kubectl describe pod {}` to see why it has not started", pending.first()?.name))
     }
 
     fn host_of<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<Host, ReachError>> {

@@ -64,6 +64,10 @@ impl Pod {
         self.status.phase == "Running"
     }
 
+    pub(super) fn is_starting(&self) -> bool {
+        !self.is_running() && !self.has_ended()
+    }
+
     pub(super) fn is_deleted(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
