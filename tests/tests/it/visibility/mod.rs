@@ -155,7 +155,10 @@ fn other_hidden_nodes_are_left_alone(otp: Otp) {
         Beam::start_with(otp, &unique("gate"), machine.epmd.port(), "secret", "-hidden -start_epmd false");
     member.eval(&format!("true = Node.connect({}); true = Node.connect(:{c_name:?})", gateway.atom()));
     let hidden = machine.join(Visibility::Hidden, member.name());
-    let c_output = c_node.log();
+    let c_output = format!("ready\naccepted {}\n", member.name());
+    wait_until("the C node has accepted only the member", DEADLINE, || {
+        if c_node.log() == c_output { Ok(()) } else { Err(c_node.log()) }
+    });
 
     let node = machine.join(Visibility::RustOnly, member.name());
     let _supervisor = machine.supervise_singleton(&node);
