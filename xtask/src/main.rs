@@ -3,6 +3,7 @@
 //! This crate has almost no dependencies, so it builds quickly. It runs cargo and the workspace's binaries, and never
 //! links to their crates.
 
+mod apt;
 mod assets;
 mod bench;
 mod checks;

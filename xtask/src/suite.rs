@@ -114,9 +114,7 @@ fn in_sequence(report: &mut Report, scope: Scope) {
         images(report, image::build);
     }
     report.stage("tools");
-    if installer.join().is_err() {
-        report.check("tool installation", false);
-    }
+    report.failed.extend(installer.join().unwrap_or_else(|_| Err("tool installation".to_owned())).err());
     match scope {
         Scope::First | Scope::Quick => mix::format(report),
         Scope::Long => compile_fail::check(report),
@@ -139,7 +137,7 @@ fn extended(report: &mut Report) {
     let installation = |report: &mut Report| {
         images(report, image::build_for_tests);
         report.stage("tools");
-        install(Scope::Extended);
+        report.failed.extend(install(Scope::Extended).err());
         mix::dialyzer(report);
     };
     report.in_parallel(installation, |report| {
@@ -158,13 +156,14 @@ fn extended(report: &mut Report) {
     });
 }
 
-fn install(scope: Scope) {
+fn install(scope: Scope) -> Result<(), String> {
     if scope != Scope::Core {
-        tools::install(scope.is_first_tier());
+        tools::install(scope.is_first_tier())?;
     }
     if scope == Scope::Long {
         tools::install_otp28();
     }
+    Ok(())
 }
 
 /// Builds the tests, and the binaries that cluster tests start.

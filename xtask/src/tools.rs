@@ -7,10 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use crate::assets;
-use crate::run::{background_cargo, on_path, output, succeeds, target_folder};
-
-const APT: &str = "apt-get";
+use crate::run::{background_cargo, files, on_path, output, succeeds, target_folder};
+use crate::{apt, assets};
 
 /// How long a user has to read the notice before the installation starts.
 const TIME_TO_CANCEL: Duration = Duration::from_secs(10);
@@ -42,20 +40,19 @@ const EXTENDED_PACKAGES: [&str; 7] =
     ["chromium", "chromium-driver", "debootstrap", "erlang-dialyzer", "erlang-observer", "g++", "xvfb"];
 
 /// Each required library: its name in the skip log, its Debian package, and a path that the package installs.
-const LIBRARIES: [(&str, &str, &str); 7] = [
+const LIBRARIES: [(&str, &str, &str); 6] = [
     ("libei", "erlang-dev", "/usr/lib/libei.a"),
     ("jinterface", "erlang-jinterface", "/usr/share/java/OtpErlang.jar"),
     ("mnesia", "erlang-mnesia", "/usr/share/doc/erlang-mnesia"),
     ("observer", "erlang-observer", "/usr/share/doc/erlang-observer"),
-    // Debian keeps the server's programs out of the PATH.
-    ("postgres", "postgresql", "/usr/share/doc/postgresql"),
     ("pgbouncer", "pgbouncer", "/usr/sbin/pgbouncer"),
     ("sshd", SSH_SERVER, "/usr/sbin/sshd"),
 ];
 
 const SSH_SERVER: &str = "openssh-server";
 
-/// While this file exists, Debian does not start the system's SSH service. The tests start a private one.
+/// While this file exists, Debian does not start the system's SSH service, even if the user finishes an interrupted
+/// installation by hand. The tests start a private one.
 const NO_SSH_SERVICE: &str = "/etc/ssh/sshd_not_to_be_run";
 
 /// Each Debian release and the name that tests use for its Erlang version.
@@ -127,7 +124,10 @@ pub(crate) fn semver_checks() -> Option<PathBuf> {
 }
 
 pub(crate) fn main() -> ExitCode {
-    install(false);
+    if let Err(error) = install(false) {
+        println!("{error}");
+        return ExitCode::FAILURE;
+    }
     install_otp28();
     let missing = missing_packages(false);
     if missing.is_empty() && CHROOTS.iter().all(|(suite, _)| is_complete(&chroot(suite))) {
@@ -146,7 +146,7 @@ pub(crate) fn installable(tool: &str) -> bool {
     programs.any(|(program, _)| *program == word)
         || LIBRARIES.iter().any(|(name, ..)| *name == word)
         || CHROOTS.iter().any(|(_, name)| *name == word)
-        || word == "pg_repack"
+        || ["postgres", "pg_repack"].contains(&word)
 }
 
 /// Prints what [`install`] will install with apt. Call it before the build, whose output would bury the notice.
@@ -158,7 +158,8 @@ pub(crate) fn announce_installation(quick: bool) {
     println!(
         "You are root, so this command will install Erlang, Elixir, PostgreSQL and other tools, if they are missing:"
     );
-    println!("  {APT} install {}", missing.join(" "));
+    println!("  {} install {}", apt::PROGRAM, missing.join(" "));
+    println!("Their services stay stopped and disabled.");
     if std::io::stdout().is_terminal() {
         println!(
             "To install nothing, press Ctrl-C within {} s, and run it as an ordinary user.",
@@ -169,50 +170,52 @@ pub(crate) fn announce_installation(quick: bool) {
 }
 
 fn can_install() -> bool {
-    on_path(APT) && is_root()
+    on_path(apt::PROGRAM) && is_root()
 }
 
 /// Installs missing tools, or with `quick` only those of the first tier. System packages require Debian and root.
-pub(crate) fn install(quick: bool) {
+pub(crate) fn install(quick: bool) -> Result<(), String> {
     if !quick && is_root() {
         from_pypi("kubernetes-validate", &["kubernetes-validate"]);
     }
-    install_programs(quick);
+    install_programs(quick)?;
     if !quick {
         assets::unpack();
     }
+    Ok(())
 }
 
-fn install_programs(quick: bool) {
+fn install_programs(quick: bool) -> Result<(), String> {
     let missing = missing_packages(quick);
     let chroots: Vec<&str> =
         CHROOTS.iter().map(|(suite, _)| *suite).filter(|suite| !quick && !is_complete(&chroot(suite))).collect();
     if missing.is_empty() && chroots.is_empty() {
         println!("all required packages are installed");
-        return;
+        return Ok(());
     }
     println!("missing: {}", Vec::from_iter(missing.iter().map(String::as_str).chain(chroots.clone())).join(", "));
     if !can_install() {
         println!("cannot install them without apt and root, so tests that need them will be skipped");
-        return;
+        return Ok(());
     }
     if missing.iter().any(|package| package == SSH_SERVER) {
         println!("creating {NO_SSH_SERVICE}, so that this machine does not start to accept logins");
         if let Err(error) = fs::create_dir_all("/etc/ssh").and_then(|()| fs::write(NO_SSH_SERVICE, "")) {
             println!("cannot create it, so nothing is installed: {error}");
-            return;
+            return Ok(());
         }
     }
     if !missing.is_empty() {
-        succeeds(apt().arg("update"));
+        apt::update();
         // Before the update, apt may not have known the version of PostgreSQL.
-        succeeds(apt().args(["install", "--yes", "--no-install-recommends"]).args(missing_packages(quick)));
+        apt::install(&missing_packages(quick))?;
     }
     for suite in chroots {
         if let Err(reason) = create_chroot(suite) {
             println!("cannot create the {suite} chroot: {reason}");
         }
     }
+    Ok(())
 }
 
 fn missing_packages(quick: bool) -> Vec<String> {
@@ -220,11 +223,20 @@ fn missing_packages(quick: bool) -> Vec<String> {
     let all = PACKAGES.iter().chain(assets);
     let mut packages: Vec<_> = all.filter(|(program, _)| !on_path(program)).map(|(_, package)| *package).collect();
     packages.extend(LIBRARIES.iter().filter(|(.., path)| !Path::new(path).exists()).map(|(_, package, _)| *package));
+    if !has_postgres() {
+        packages.push("postgresql");
+    }
     packages.retain(|package| !quick || !EXTENDED_PACKAGES.contains(package));
     packages.sort_unstable();
     packages.dedup();
     let repack = if quick { None } else { missing_repack() };
     packages.into_iter().map(str::to_owned).chain(repack).collect()
+}
+
+/// Any version will do. Debian keeps the server's programs out of the `PATH`.
+fn has_postgres() -> bool {
+    on_path("postgres")
+        || files(Path::new("/usr/lib/postgresql")).iter().any(|version| version.join("bin/postgres").is_file())
 }
 
 /// Returns the package of `pg_repack` unless it is installed. Its name has the version of Debian's PostgreSQL.
@@ -234,12 +246,6 @@ fn missing_repack() -> Option<String> {
         dependencies.split_whitespace().find_map(|word| word.strip_prefix("postgresql-")?.parse().ok())?;
     let is_installed = Path::new(&format!("/usr/lib/postgresql/{version}/bin/pg_repack")).is_file();
     (!is_installed).then(|| format!("postgresql-{version}-repack"))
-}
-
-fn apt() -> Command {
-    let mut command = Command::new(APT);
-    command.env("DEBIAN_FRONTEND", "noninteractive").arg("--quiet");
-    command
 }
 
 fn is_root() -> bool {
