@@ -5,7 +5,11 @@ use whole_clusters::{Beam, Epmd, HOST, Otp, Program, for_each_otp, free_port, un
 use crate::common::Database;
 use crate::replicas::{compile, start_with_package};
 
-for_each_otp!(; long: modules_of_d994f9c7_still_call_their_bank, modules_of_6bcbdaee_still_call_their_bank);
+for_each_otp!(; long:
+    modules_of_d994f9c7_still_call_their_bank,
+    modules_of_6bcbdaee_still_call_their_bank,
+    modules_of_e65ff472_still_call_their_bank,
+);
 
 fn modules_of_d994f9c7_still_call_their_bank(otp: Otp) {
     let epmd = Epmd::beamline();
@@ -18,6 +22,14 @@ fn modules_of_d994f9c7_still_call_their_bank(otp: Otp) {
 }
 
 fn modules_of_6bcbdaee_still_call_their_bank(otp: Otp) {
+    call_bank_with_jobs(otp, include_str!("../../../compat/src/bin/bank_6bcbdaee/account.ex"));
+}
+
+fn modules_of_e65ff472_still_call_their_bank(otp: Otp) {
+    call_bank_with_jobs(otp, include_str!("../../../compat/src/bin/printer_e65ff472/account.ex"));
+}
+
+fn call_bank_with_jobs(otp: Otp, account_module: &str) {
     let epmd = Epmd::beamline();
     let name = unique("bank");
     let port = free_port();
@@ -26,7 +38,7 @@ fn modules_of_6bcbdaee_still_call_their_bank(otp: Otp) {
     let _bank = Program::start("bank_6bcbdaee", epmd.port(), &arguments, &[("DATABASE_URL", &database.url())]);
     Program::wait_until_ready(HOST, port);
     let mut beam = start_with_package(otp, &epmd, "c");
-    compile(&mut beam, include_str!("../../../compat/src/bin/bank_6bcbdaee/account.ex"));
+    compile(&mut beam, account_module);
     compile(&mut beam, include_str!("../../../compat/src/bin/bank_6bcbdaee/interest.ex"));
     call_bank(&mut beam, &name);
 

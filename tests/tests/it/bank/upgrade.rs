@@ -35,6 +35,17 @@ fn long_upgrade_from_6bcbdaee_and_back_with_sqlite() {
 }
 
 #[test]
+fn long_upgrade_from_e65ff472_and_back_with_postgres() {
+    let Some(database) = Database::postgres("long_upgrade_from_e65ff472_and_back_with_postgres") else { return };
+    upgrade_and_roll_back("e65ff472", &database);
+}
+
+#[test]
+fn long_upgrade_from_e65ff472_and_back_with_sqlite() {
+    upgrade_and_roll_back("e65ff472", &Database::sqlite());
+}
+
+#[test]
 fn long_host_on_a_copy_forwards_to_d994f9c7_with_postgres() {
     forwards_with_postgres("d994f9c7");
 }

@@ -108,27 +108,26 @@ impl Engine {
 
     /// Returns a copy of the store that commit d994f9c7 has written.
     pub(super) fn fixture(&self) -> Database {
-        let database = self.empty();
-        match self {
-            Engine::Postgres(_) => database.run(include_str!("d994f9c7/postgres.sql")),
-            Engine::Sqlite => std::fs::write(database.file(), include_bytes!("d994f9c7/bank.sqlite")).expect("a copy"),
-        }
-        database
+        self.restore(include_str!("d994f9c7/postgres.sql"), include_bytes!("d994f9c7/bank.sqlite"))
     }
 
     /// Returns a copy of the store that commit 6bcbdaee has written.
     pub(super) fn fixture_with_jobs(&self) -> Database {
-        const DUMP: &str = include_str!("6bcbdaee/postgres.sql");
+        self.restore(include_str!("6bcbdaee/postgres.sql"), include_bytes!("6bcbdaee/bank.sqlite"))
+    }
+
+    /// Returns a new database with the contents of PostgreSQL's dump, or of SQLite's file.
+    pub(super) fn restore(&self, dump: &str, file: &[u8]) -> Database {
         const LZ4: &str =
             "SELECT 1 FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)";
         let database = self.empty();
         match self {
             // Step 2 leaves this setting out on such a server.
             Engine::Postgres(_) if database.rows(LZ4).is_empty() => {
-                database.run(&DUMP.replace("SET default_toast_compression TO 'lz4'", ""));
+                database.run(&dump.replace("SET default_toast_compression TO 'lz4'", ""));
             }
-            Engine::Postgres(_) => database.run(DUMP),
-            Engine::Sqlite => std::fs::write(database.file(), include_bytes!("6bcbdaee/bank.sqlite")).expect("a copy"),
+            Engine::Postgres(_) => database.run(dump),
+            Engine::Sqlite => std::fs::write(database.file(), file).expect("a copy"),
         }
         database
     }

@@ -34,7 +34,10 @@ fn two_steps_create_the_schema_of_6bcbdaee(engine: &Engine) {
 }
 
 fn upgrade_keeps_every_row_and_object(engine: &Engine) {
-    let database = engine.fixture_with_jobs();
+    assert_upgrade_keeps_everything(engine, &engine.fixture_with_jobs());
+}
+
+pub(super) fn assert_upgrade_keeps_everything(engine: &Engine, database: &Database) {
     let old_schema = database.schema();
     let old_contents = database.contents();
 
@@ -56,7 +59,7 @@ fn upgrade_keeps_every_row_and_object(engine: &Engine) {
 }
 
 #[track_caller]
-fn wait_for_rows(database: &Database, query: &str, expected: &[&str]) {
+pub(super) fn wait_for_rows(database: &Database, query: &str, expected: &[&str]) {
     wait_until(query, DEADLINE, || {
         let rows = database.rows(query);
         if rows == expected { Ok(()) } else { Err(format!("{rows:?}")) }

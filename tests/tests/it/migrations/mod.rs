@@ -26,6 +26,7 @@ mod bank;
 mod database;
 mod fixtures;
 mod fixtures_with_jobs;
+mod fixtures_with_step_3;
 mod hosts;
 mod locks;
 mod outbox;
