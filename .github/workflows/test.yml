@@ -9,7 +9,6 @@ permissions:
   contents: read
 
 env:
-  CARGO_INCREMENTAL: 0
   RUSTUP_TOOLCHAIN: "1.95"
 
 jobs:
@@ -48,6 +47,7 @@ jobs:
       - uses: taiki-e/install-action@v2
         with:
           tool: cargo-nextest
+      - run: brew install elixir
       # With CI=true, a test that lacks one of Debian's tools would count as failed.
       - run: CI=false cargo xtask test
 
