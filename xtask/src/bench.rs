@@ -2,9 +2,9 @@
 
 use std::process::{Command, ExitCode, Stdio};
 
-use crate::assets;
 use crate::packages::{Packages, TARGETS};
 use crate::run::{ALLOCATOR_SETTINGS, cargo, output, root, succeeds};
+use crate::runner;
 
 const MANIFEST: &str = "bench/Cargo.toml";
 
@@ -94,7 +94,7 @@ fn stored(feature: &str, parts: &[&str]) -> bool {
 }
 
 /// Measures all rows of the table, or those whose tests start with these names.
-fn failover(rows: &[&str]) -> bool {
+pub(crate) fn failover(rows: &[&str]) -> bool {
     let rows = if rows.is_empty() { &[""] } else { rows };
     test_optimised_bank().is_some_and(|mut test| succeeds(test.args(rows.iter().map(|row| format!("{FAILOVER}{row}")))))
 }
@@ -114,7 +114,8 @@ fn test_optimised_bank() -> Option<Command> {
     }
     let mut test = cargo();
     test.args(["test", "--test", "it", "--quiet"]).args(Packages::All.arguments());
-    test.args(["--", "--test-threads=1", "--nocapture"]).env("BEAMLINE_BENCHMARK", "1");
+    test.args(["--", "--test-threads=1", "--nocapture", "--include-ignored"]).env("BEAMLINE_BENCHMARK", "1");
+    runner::prepare(&mut test);
     // The tests resolve this from the folder of their own profile.
     test.env("BEAMLINE_BANK_FOLDER", "../release");
     Some(test)
@@ -125,7 +126,7 @@ fn terms(name: &str) -> bool {
 }
 
 /// Runs the tests of each module that states a speed target, one at a time, and enforces those targets.
-fn speed_targets(filters: &[&str]) -> bool {
+pub(crate) fn speed_targets(filters: &[&str]) -> bool {
     let mut grep = Command::new("git");
     grep.current_dir(root()).args([
         "grep",
@@ -142,7 +143,8 @@ fn speed_targets(filters: &[&str]) -> bool {
     };
     let mut test = cargo();
     test.args(["test", "--tests", "--no-fail-fast", "--quiet"]).args(Packages::All.arguments());
-    test.args(["--", "--test-threads=1", "--nocapture"]).args(filters);
+    test.args(["--", "--test-threads=1", "--nocapture", "--include-ignored"]).args(filters);
+    runner::prepare(&mut test);
     test.args(["otp27", "otp28", "otp29"].iter().flat_map(|release| ["--skip", release]));
     // These need an optimised bank.
     test.args(["--skip", FAILOVER]);
@@ -151,5 +153,5 @@ fn speed_targets(filters: &[&str]) -> bool {
         test.arg(format!("{module}::"));
     }
     succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments()))
-        && succeeds(test.env("BEAMLINE_BENCHMARK", "1").envs(assets::variables()))
+        && succeeds(test.env("BEAMLINE_BENCHMARK", "1"))
 }

@@ -1,11 +1,13 @@
 //! Static checks: formatting, project rules, lints and documentation.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
 use crate::packages::{self, Packages};
 use crate::report::Report;
 use crate::run::{background_cargo, cargo, output, succeeds};
+use crate::scope::LONG;
 use crate::tidy;
 
 /// Checks the formatting of the Rust code, and the project's rules.
@@ -14,6 +16,20 @@ pub(crate) fn style(report: &mut Report) {
     report.stage("format and tidy");
     report.check("format (cargo fmt --check)", succeeds(cargo().args(["fmt", "--all", "--check"])));
     report.check("tidy (cargo xtask tidy)", tidy::passes());
+}
+
+/// Checks that a plain `cargo test` leaves out the long tests, and no others.
+pub(crate) fn long_tests_are_ignored(report: &mut Report) {
+    let long = list_tests(LONG);
+    report.check("the list of long tests", !long.is_empty());
+    for test in long.symmetric_difference(&list_tests("--ignored")) {
+        report.failed.push(format!("{test} needs both `long_` in its path and `#[ignore]`, or neither"));
+    }
+}
+
+fn list_tests(filter: &str) -> BTreeSet<String> {
+    let list = output(cargo().args(["test", "--tests"]).args(Packages::All.arguments()).args(["--", "--list", filter]));
+    list.unwrap_or_default().lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
 }
 
 /// Runs clippy with warnings as errors.
@@ -49,8 +65,7 @@ fn each_feature_alone(report: &mut Report) {
 /// Builds the documentation of the programs. The API comparison builds that of the libraries.
 pub(crate) fn program_documentation(report: &mut Report) {
     report.stage("documentation");
-    // With an example, the dependencies have the features that clippy has already checked them with.
-    let mut arguments = [Packages::All.arguments().as_slice(), &["--bins", "--example", "render_chart"]].concat();
+    let mut arguments = [Packages::All.arguments().as_slice(), &["--bins", packages::WITH_TEST_FEATURES]].concat();
     // The old programs must not be edited.
     arguments.push("--exclude=compat");
     report.check("documentation (cargo doc --bins)", rustdoc(&arguments));

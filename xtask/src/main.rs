@@ -12,9 +12,11 @@ mod demo;
 mod dist;
 mod epmds;
 mod excerpts;
+mod features;
 mod fuzz;
 mod image;
 mod links;
+mod long;
 mod manual;
 mod mix;
 mod module_layers;
@@ -23,6 +25,7 @@ mod platforms;
 mod release;
 mod report;
 mod run;
+mod runner;
 mod scope;
 mod semver;
 mod simulate;
@@ -43,7 +46,7 @@ Usage: cargo xtask COMMAND
   demo [chat]     Run a local six-node cluster, or three nodes of the chat, until you press Ctrl-C
   test            Run the formatters and the tests for every change
   test --extended Run the lints, other OTP releases, browsers, images, fuzzing and the API checks
-  test --long     Run the slow tests, before a release
+  test --long     Run the slow tests and checks in stages, before a release
   clippy          Lint all Rust code
   dialyzer        Run Dialyzer on the Mix package
   compile-fail    Check the compile errors for common mistakes

@@ -3,7 +3,7 @@
 use crate::run::root;
 
 /// The crates in `crates/`.
-const LIBRARY: [&str; 19] = [
+pub(crate) const LIBRARY: [&str; 19] = [
     "beamline",
     "beamline-app",
     "beamline-bindings",
@@ -33,6 +33,9 @@ const LIBRARY_FEATURES: &str = "beamline/dns,beamline/flags,beamline/logs,beamli
 
 /// What the tests need. `--all-targets` would also build a test binary for each program that has no tests.
 pub(crate) const TARGETS: [&str; 4] = ["--lib", "--bins", "--tests", "--examples"];
+
+/// A small example. With it, a command resolves the features of the `dev-dependencies`, and so shares the tests' build.
+pub(crate) const WITH_TEST_FEATURES: &str = "--example=render_chart";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Packages {

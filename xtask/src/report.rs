@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use crate::scope::LONG;
+
 /// The program that runs the tests.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Runner {
@@ -60,6 +62,14 @@ impl Report {
         result
     }
 
+    /// Adds the results of a stage. A test can fail in several stages, so each line names its own.
+    pub(crate) fn add(&mut self, stage: &str, results: Report) {
+        self.passed += results.passed;
+        self.failed.extend(results.failed.iter().map(|line| format!("[{stage}] {line}")));
+        self.skipped.extend(results.skipped.iter().map(|line| format!("[{stage}] {line}")));
+        self.times.extend(results.times);
+    }
+
     /// Starts a new stage and ends the previous one.
     pub(crate) fn stage(&mut self, name: &'static str) {
         println!("\n== {name}");
@@ -103,6 +113,8 @@ impl Report {
         match result {
             "ok" => self.passed += 1,
             "FAILED" => self.failed.push(name.to_owned()),
+            // The long run has a stage for these.
+            _ if name.contains(LONG) => {}
             _ if result.starts_with("ignored") => self.skipped.push(format!("{name}: marked as ignored")),
             _ => {}
         }

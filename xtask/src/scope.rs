@@ -1,10 +1,10 @@
 //! Which tests each run has. Every test belongs to exactly one of the first tier, the second tier and the long run.
 //! The long run also repeats the tests of stored entities with other versions of PostgreSQL.
 
-use crate::packages::Packages;
+use crate::packages::{Packages, TARGETS};
 
-/// The path fragment that marks a test as too slow for either tier.
-const LONG: &str = "::long_";
+/// The path fragment that marks a test as too slow for either tier. Such a test is also `#[ignore]`d, for `cargo test`.
+pub(crate) const LONG: &str = "::long_";
 
 /// The path fragments of the second tier: other OTP releases, browsers, Erlang's observer, images, a Kubernetes API
 /// server, and tests that take much CPU time.
@@ -38,6 +38,9 @@ pub(crate) const WITH_POSTGRES: [&str; 12] = [
     LONG,
 ];
 
+/// The examples that tests of the first tier start.
+const FIXTURES: [&str; 5] = ["app_fixture", "failover_bank", "next_bank", "port_fixture", "prices"];
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
     /// The first tier, for the library alone.
@@ -54,6 +57,18 @@ impl Scope {
         if self == Self::Core { Packages::Library } else { Packages::All }
     }
 
+    /// Returns the arguments that select the targets to build.
+    pub(crate) fn targets(self) -> Vec<&'static str> {
+        let mut targets = TARGETS.to_vec();
+        if matches!(self, Self::Quick | Self::First) {
+            targets.retain(|target| *target != "--examples");
+            for fixture in FIXTURES {
+                targets.extend(["--example", fixture]);
+            }
+        }
+        targets
+    }
+
     pub(crate) fn is_first_tier(self) -> bool {
         matches!(self, Self::Core | Self::Quick | Self::First)
     }
@@ -61,7 +76,7 @@ impl Scope {
     /// Returns the filters, in the form that libtest and nextest both take.
     pub(crate) fn filters(self) -> Vec<&'static str> {
         match self {
-            Self::Long => vec![LONG],
+            Self::Long => vec![LONG, "--include-ignored"],
             Self::Extended => EXTENDED.into_iter().chain(["--skip", LONG]).collect(),
             _ => EXTENDED.into_iter().chain([LONG]).flat_map(|fragment| ["--skip", fragment]).collect(),
         }

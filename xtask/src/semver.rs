@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 
+use crate::packages::WITH_TEST_FEATURES;
 use crate::report::Report;
 use crate::run::{background_cargo, cargo, low_priority, output, root, run_and_capture, succeeds, target_folder};
 use crate::{checks, tools};
 
 /// The commits whose API is promised, oldest first, with the crates that each made reachable through `beamline`. The tool
 /// cannot follow a re-export from another crate, so each is checked by itself.
-const BASELINES: [(&str, &[&str]); 4] = [
+const BASELINES: [(&str, &[&str]); 5] = [
     (
         "621c334",
         &[
@@ -41,6 +42,7 @@ const BASELINES: [(&str, &[&str]); 4] = [
     ("3f16e63", &["beamline_entities", "beamline_flags", "beamline_presence", "beamline_service"]),
     ("d994f9c7", &["beamline_app", "beamline_methods", "beamline_stored"]),
     ("6bcbdaee", &[]),
+    ("e65ff472", &[]),
 ];
 
 /// The paths that are now re-exports from another crate. The programs in `tests/compat` check them instead.
@@ -162,8 +164,7 @@ fn describe(doc: &mut Command, crates: &[&str], folder: &Path) -> std::io::Resul
         // Cargo skips rustdoc if this page is up to date, and we would then get no JSON.
         let _ = fs::remove_file(target_folder().join(format!("doc/{name}/index.html")));
     }
-    // With an example, the dependencies have the features that clippy has already checked them with.
-    doc.args(["--keep-going", "--workspace", "--all-features", "--lib", "--example", "render_chart"]);
+    doc.args(["--keep-going", "--workspace", "--all-features", "--lib", WITH_TEST_FEATURES]);
     run(doc.env("CRATES", crates.join(" ")).env("RUSTDOC", &rustdoc).env("CARGO_TARGET_DIR", target_folder()))?;
     for name in crates {
         let built = target_folder().join(format!("doc/{name}.json"));

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use crate::run::{files, output, root};
-use crate::{excerpts, links, module_layers};
+use crate::{excerpts, features, links, module_layers};
 
 /// The crates of `crates/` and `tools/` from the lowest layer up; each may depend on those before it.
 const LAYERS: [&str; 36] = [
@@ -33,10 +33,11 @@ pub(crate) fn main() -> ExitCode {
 pub(crate) fn passes() -> bool {
     let read = |file: &str| fs::read_to_string(root().join(file)).ok();
     // Git lists a deleted file until the deletion is staged.
-    let broken: Vec<String> = source_files(&root())
+    let mut broken: Vec<String> = source_files(&root())
         .iter()
         .flat_map(|file| read(file).map_or(vec![], |text| violations(file, &text)))
         .collect();
+    broken.extend(features::violations());
     for violation in &broken {
         println!("{violation}");
     }

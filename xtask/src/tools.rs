@@ -102,9 +102,13 @@ pub(crate) fn postgres(version: u8) -> Option<PathBuf> {
     from_conda(&format!("postgres{version}"), "initdb", &[&format!("postgresql={version}")])
 }
 
-/// Returns a folder for results that take long to compute. For root, it outlives the checkout.
+/// Returns a folder for results that take long to compute. It outlives the checkout, unless the user has no home.
 pub(crate) fn writable_cache() -> PathBuf {
-    if is_root() { CACHE.into() } else { target_folder().join("cache") }
+    if is_root() {
+        return CACHE.into();
+    }
+    let in_home = std::env::home_dir().map(|home| home.join(".cache/beamline-xtask"));
+    in_home.filter(|folder| fs::create_dir_all(folder).is_ok()).unwrap_or_else(|| target_folder().join("cache"))
 }
 
 /// Returns the program `cargo-semver-checks`, which is built from source if it is missing.

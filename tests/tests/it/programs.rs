@@ -168,7 +168,7 @@ fn readme_mentions_demo_and_test_commands() {
 }
 
 #[test]
-fn examples_print_what_their_comments_say() {
+fn heavy_examples_print_what_their_comments_say() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples");
     let files = std::fs::read_dir(&folder).expect("a folder").flatten();
     let names: Vec<String> =

@@ -4,8 +4,6 @@ use std::time::Instant;
 
 use super::{Demo, HOST, Node, StartError, elixir, ensure_port_free, free_port_from, page};
 
-pub(super) const BUILD: &[&str] = &["-p", "app_a", "-p", "app_b", "-p", "beamline", "--features", "beamline/cli"];
-
 const DASHBOARD_PORT: u16 = 4040;
 
 pub(super) fn nodes() -> Result<Vec<Node>, String> {

@@ -4,8 +4,6 @@ use std::time::{Duration, Instant};
 
 use super::{Demo, EXIT_POLL_INTERVAL, Node, StartError, provider, three_nodes};
 
-pub(super) const BUILD: &[&str] = &["-p", "bank", "-p", "beamline", "--features", "beamline/tool"];
-
 /// This is long enough to see the other nodes take over.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 

@@ -2,8 +2,6 @@
 
 use super::{Demo, Node, StartError};
 
-pub(super) const BUILD: &[&str] = &["-p", "chat", "-p", "beamline", "--features", "beamline/tool"];
-
 /// Waits for the cluster, and shows how to use it.
 pub(super) fn present(demo: &mut Demo, nodes: &[Node], started: &str) -> Result<(), StartError> {
     println!("{started}");

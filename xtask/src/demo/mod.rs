@@ -24,6 +24,7 @@ use self::epmd::Epmd;
 use self::folder::Folder;
 use self::processes::ChildProcesses;
 use self::tool::Tool;
+use crate::packages::{Packages, WITH_TEST_FEATURES};
 use crate::run::{cargo, poll_until, succeeds, target_folder};
 
 const USAGE: &str = "\
@@ -109,13 +110,19 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
 }
 
 fn build_programs(example: Example) -> Result<(), String> {
-    let (programs, arguments) = match example {
-        Example::Article => ("app_a, app_b", article::BUILD),
-        Example::Chat => ("chat", chat::BUILD),
-        Example::Bank => ("bank", bank::BUILD),
+    let programs: &[&str] = match example {
+        Example::Article => &["app_a", "app_b"],
+        Example::Chat => &["chat"],
+        Example::Bank => &["bank"],
     };
-    println!("Building {programs} and beamline ...");
-    if succeeds(cargo().arg("build").args(arguments)) { Ok(()) } else { Err("the build failed".to_owned()) }
+    println!("Building {} and beamline ...", programs.join(", "));
+    let mut build = cargo();
+    // With any other features, the tests and each further demo would compile most crates again.
+    build.arg("build").args(Packages::All.arguments()).args([WITH_TEST_FEATURES, "--bin=beamline"]);
+    for program in programs {
+        build.args(["--bin", program]);
+    }
+    if succeeds(&mut build) { Ok(()) } else { Err("the build failed".to_owned()) }
 }
 
 fn demo(example: Example, cookie: &str, once: bool) -> Result<(), StartError> {

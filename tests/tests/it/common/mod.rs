@@ -3,6 +3,9 @@
 pub(crate) mod database;
 mod host;
 
+use std::fs;
+use std::path::{Path, PathBuf};
+
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -39,19 +42,30 @@ pub(crate) fn remote_pid(beam: &mut Beam, variable: &str, runtime: &Runtime, nod
 }
 
 /// Builds a program of an earlier commit, unless that was done before. `program` is its path in the profile's folder.
-pub(crate) fn build_at(commit: &str, cargo_arguments: &str, program: &str) -> std::path::PathBuf {
-    let folder = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
-    let program = folder.join("target/debug").join(program);
-    std::fs::create_dir_all(&folder).expect("a folder");
+///
+/// `cargo xtask` sets `BEAMLINE_OLD_PROGRAMS`, which keeps the result for other checkouts.
+pub(crate) fn build_at(commit: &str, cargo_arguments: &str, program: &str) -> PathBuf {
+    let scratch = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let cache = std::env::var_os("BEAMLINE_OLD_PROGRAMS").map_or_else(|| scratch.join("programs"), PathBuf::from);
+    let cached = cache.join(commit).join(program);
+    fs::create_dir_all(cached.parent().expect("a folder")).expect("a folder");
     // A second test would unpack the sources again while the first compiles them.
-    let lock = std::fs::File::create(folder.with_extension("lock")).expect("a lock file");
+    let lock = fs::File::create(cache.join(commit).with_extension("lock")).expect("a lock file");
     lock.lock().expect("the lock");
+    if cached.is_file() {
+        return cached;
+    }
+    let folder = scratch.join(commit);
+    fs::create_dir_all(&folder).expect("a folder");
     let script = r#"git -C .. archive $1 | tar -x -C "$0" && cd "$0" && cargo build --target-dir target $2"#;
     let mut build = std::process::Command::new("sh");
     build.args(["-c", script]).arg(&folder).args([commit, cargo_arguments]).current_dir(env!("CARGO_MANIFEST_DIR"));
-    build.env("CARGO_PROFILE_DEV_DEBUG", "false");
-    assert!(program.is_file() || build.status().expect("sh should run").success(), "the old program should build");
-    program
+    build.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
+    assert!(build.status().expect("sh should run").success(), "the old program should build");
+    let partial = cached.with_extension("partial");
+    fs::copy(folder.join("target/debug").join(program), &partial).expect("a copy");
+    fs::rename(partial, &cached).expect("the copy should be renamed");
+    cached
 }
 
 /// Returns the bank of an earlier commit. A variable such as `BEAMLINE_BANK_6BCBDAEE` can name it, which saves building it.
