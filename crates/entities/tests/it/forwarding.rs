@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use beamline::prelude::*;
 use beamline::service::Client;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -25,8 +25,8 @@ async fn start(cluster: &mut Cluster) -> (Lists, Client) {
     (lists, service)
 }
 
-/// Makes 20 calls, one at a time, and returns how many of them ran in a task of their own.
-async fn count_calls_with_task() -> usize {
+#[tokio::test(start_paused = true)]
+async fn lone_call_needs_no_task() {
     let mut cluster = Cluster::new();
     let (_, service) = start(&mut cluster).await;
     let count_tasks = async || {
@@ -40,25 +40,6 @@ async fn count_calls_with_task() -> usize {
         reply.unwrap();
         with_task += usize::from(during > before);
     }
-    with_task
-}
-
-/// Runs `work` in paused time. Returns `None` if it has used the blocking pool.
-fn run_on_one_thread<T>(work: impl Future<Output = T>) -> Option<T> {
-    let has_used_pool = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&has_used_pool);
-    let mut builder = Builder::new_current_thread();
-    builder.enable_all().start_paused(true).on_thread_start(move || flag.store(true, Relaxed));
-    let result = builder.build().unwrap().block_on(work);
-    (!has_used_pool.load(Relaxed)).then_some(result)
-}
-
-#[test]
-fn lone_call_needs_no_task() {
-    // If a busy machine stalls a call, the node assumes that the function blocks, and moves the next calls to the blocking pool.
-    // The first run without such a stall decides.
-    let with_task = (0..100).find_map(|_| run_on_one_thread(count_calls_with_task()));
-    let with_task = with_task.expect("every run has used the blocking pool");
     // A heartbeat or a probe also wakes the session.
     assert!(with_task <= 2, "{with_task}");
 }

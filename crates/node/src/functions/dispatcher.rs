@@ -4,11 +4,11 @@ use std::any::Any;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
-use std::time::Instant;
 
 use beamline_term::codec::Decoder;
 use beamline_term::{Atom, Term};
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::{
     CallerInfo, FunctionNameRef, FunctionTable, MAX_INLINE_ARGUMENTS, Module, Raise, RunningCall, UNKNOWN_CALLER,

@@ -4,16 +4,18 @@ use std::future::poll_fn;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use beamline_term::escape_controls;
+use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::{CallFuture, Handler, InlineScore, MethodName, Raise, blocking_pool, method_name};
 use crate::process::Mfa;
 use crate::warning_limit::WarningLimit;
 
-/// A call blocks if its first poll takes longer than this.
+/// A call blocks if its first poll takes longer than this. Polls are timed on Tokio's clock, so the machine's load
+/// cannot change where a call runs in a test with paused time.
 const BLOCKING_TIME: Duration = Duration::from_millis(10);
 /// The number of consecutive calls that must not block before a function leaves the blocking pool.
 const PROBATION_CALLS: u8 = 16;
@@ -131,7 +133,7 @@ impl ExportedFunction {
     #[cold]
     fn warn_of_blocking(&self, held: &str, elapsed: Duration) {
         let Mfa { module, function, arity } = self.mfa;
-        if let Some(suppressed) = self.blocking_warnings.admit(Instant::now()) {
+        if let Some(suppressed) = self.blocking_warnings.admit(std::time::Instant::now()) {
             warn!(module, function, arity, suppressed, "a function held {held} for {elapsed:.0?}; {BLOCKING_ADVICE}");
         }
     }
@@ -141,12 +143,12 @@ impl ExportedFunction {
     pub(crate) fn log_failure(&self, raise: &Raise) {
         let Mfa { module, function, arity } = self.mfa;
         if let Some(cause) = raise.cause() {
-            if let Some(suppressed) = self.argument_warnings.admit(Instant::now()) {
+            if let Some(suppressed) = self.argument_warnings.admit(std::time::Instant::now()) {
                 warn!(module, function, arity, suppressed, "cannot decode the arguments of a call: {cause}");
             }
         } else if let Some(ServiceMethod { has_caller_left, faults }) = self.service.get()
             && !has_caller_left()
-            && let Some(suppressed) = faults.admit(Instant::now())
+            && let Some(suppressed) = faults.admit(std::time::Instant::now())
         {
             let fault = raise.message();
             error!(service = module, method = function, suppressed, "a method has failed: {}", escape_controls(&fault));
@@ -180,7 +182,7 @@ mod tests {
         let log = std::fs::read_to_string(&file).unwrap();
         assert_eq!(log.matches("held the connection's reader for 11ms").count(), 1, "{log}");
         assert!(!function.runs_inline());
-        assert_eq!(function.blocking_warnings.admit(Instant::now() + WARNING_INTERVAL), Some(2));
+        assert_eq!(function.blocking_warnings.admit(std::time::Instant::now() + WARNING_INTERVAL), Some(2));
     }
 
     #[test]

@@ -215,6 +215,7 @@ impl Module {
     ///
     /// If a call runs for more than 10 ms before it first waits, the function moves to Tokio's blocking pool until 16
     /// calls in a row have been quicker. The node logs a warning if the call held the reader, or if it happens again.
+    /// These times are measured on Tokio's clock, so blocking goes unnoticed in a test with paused time.
     ///
     /// A call with the wrong argument types fails with `function_clause`. The stack trace and the log name the argument
     /// and the field. Each kind of warning is logged at most once in 10 seconds per function.

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 use std::task::Waker;
-use std::time::Instant;
 
 use beamline_proto::control::{Control, Execute, Inbound, Message, Target};
 use beamline_proto::frame::{AliasMessage, Frame, FrameError, MAX_UNFRAGMENTED, Reply};
 use beamline_term::Reference;
 use beamline_term::codec::Decoder;
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::inbound::InboundHandler;
 use crate::call::{Calls, refuse_server_call, serve};

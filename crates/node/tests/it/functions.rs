@@ -8,7 +8,7 @@ use beamline_node::{Access, CallError, Module, Node, Raise};
 use beamline_term::{Atom, Term, term};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::common::own_epmd;
+use crate::common::{own_epmd, pair_in_memory};
 
 /// Exports a module, and returns a function that calls it from another node.
 async fn serve(modules: Vec<Module>) -> impl AsyncFn(&'static str, Term) -> Result<Term, CallError> {
@@ -74,6 +74,21 @@ async fn function_that_blocks_leaves_the_runtime_until_it_is_quick_again() {
         }
     }
     panic!("the function stayed on the blocking pool");
+}
+
+#[tokio::test(start_paused = true)]
+async fn stall_in_paused_time_leaves_a_function_on_the_runtime() {
+    let runtime = std::thread::current().id();
+    let module = shop().function("is_on_runtime", move || async move {
+        std::thread::sleep(Duration::from_millis(15));
+        Ok(std::thread::current().id() == runtime)
+    });
+    let (client, server) = pair_in_memory(Node::builder("a@m"), Node::builder("b@m").module(module)).await;
+    // The first 16 calls run in a task, and the others in the reader.
+    for number in 0..20 {
+        let is_on_runtime: bool = client.call(server.name(), ("Elixir.Shop", "is_on_runtime"), ()).await.unwrap();
+        assert!(is_on_runtime, "call {number}");
+    }
 }
 
 #[tokio::test]

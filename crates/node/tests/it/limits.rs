@@ -1,13 +1,11 @@
 //! Checks that each field of `Limits` is enforced. See `connections` for `setup_time` and `half_open`, and `replies`
 //! for `running_calls` and the other uses of `queue_reserve`.
 
-use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::common::{DEADLINE, run, until};
-use beamline_node::transport::Memory;
-use beamline_node::{CallError, DownReason, Epmd, Events, Limits, Listen, Module, Node, NodeEvent, NodeName, Route};
+use crate::common::{DEADLINE, pair_in_memory, run, until};
+use beamline_node::{CallError, DownReason, Events, Limits, Module, Node, NodeEvent};
 use beamline_term::{BigInt, Binary, Term, atom};
 use tokio::time::{Instant, timeout};
 use tracing::field::Field;
@@ -17,8 +15,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 /// Starts two nodes connected by a 64 KiB in-memory pipe. `limits` applies to `b`.
 async fn pair(limits: Limits) -> (Node, Node) {
-    let network = Memory::new();
-    let start = async |name: &str, port, limits: Limits| {
+    let builder = |name: &str| {
         let module = Module::new("Elixir.Test").function("never", || async {
             std::future::pending::<()>().await;
             Ok(())
@@ -27,16 +24,9 @@ async fn pair(limits: Limits) -> (Node, Node) {
             std::future::pending::<()>().await;
             Ok(())
         });
-        let resolver =
-            async |peer: NodeName| Ok(Route::port(Ipv4Addr::LOCALHOST.into(), if peer.alive() == "a" { 1 } else { 2 }));
-        let builder = Node::builder(name).cookie("secret").epmd(Epmd::None).transport(network.clone()).module(module);
-        builder.listen(Listen::Ports(port, port)).resolver(resolver).limits(limits).start().await.unwrap()
+        Node::builder(name).module(module)
     };
-    let a = start("a@m", 1, Limits::default()).await;
-    let b = start("b@m", 2, limits).await;
-    b.connect(a.name()).await.unwrap();
-    a.ping(b.name()).await.unwrap();
-    (a, b)
+    pair_in_memory(builder("a@m"), builder("b@m").limits(limits)).await
 }
 
 fn limits_with(set: impl FnOnce(&mut Limits)) -> Limits {

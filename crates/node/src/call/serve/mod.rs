@@ -6,13 +6,13 @@ mod exit_reason;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
-use std::time::Instant;
 
 use beamline_proto::control::{Control, ControlError, Down, Execute, Signal, SpawnRequest, Started};
 use beamline_proto::links::Watcher;
 use beamline_term::codec::{Decoder, tag};
 use beamline_term::{Atom, DecodeError, Pid, Reference};
 use bytes::Bytes;
+use tokio::time::Instant;
 use tracing::warn;
 
 use self::exit_reason::ExitReason;

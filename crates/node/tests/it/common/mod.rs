@@ -8,7 +8,8 @@ pub(crate) mod gates;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use beamline_node::{Epmd, Node, Process};
+use beamline_node::transport::Memory;
+use beamline_node::{Epmd, Listen, Node, NodeBuilder, Process, Route};
 use beamline_term::{Pid, Term, atom};
 pub(crate) use test_support::{DEADLINE, until};
 use tokio::sync::oneshot;
@@ -25,6 +26,21 @@ pub(crate) fn free_port() -> u16 {
 /// Returns epmd settings with a port that is private to the test. The first node to start serves epmd on it.
 pub(crate) fn own_epmd() -> Epmd {
     daemons::embedded_epmd(free_port())
+}
+
+/// Starts two nodes and connects them through a 64 KiB pipe in memory. Unlike sockets, it works with paused time.
+pub(crate) async fn pair_in_memory(a: NodeBuilder, b: NodeBuilder) -> (Node, Node) {
+    let network = Memory::new();
+    let start = async |builder: NodeBuilder, port, peer_port| {
+        let builder = builder.cookie("secret").epmd(Epmd::None).transport(network.clone());
+        let resolver = move |_| async move { Ok(Route::port(Ipv4Addr::LOCALHOST.into(), peer_port)) };
+        builder.listen(Listen::Ports(port, port)).resolver(resolver).start().await.unwrap()
+    };
+    let a = start(a, 1, 2).await;
+    let b = start(b, 2, 1).await;
+    b.connect(a.name()).await.unwrap();
+    a.ping(b.name()).await.unwrap();
+    (a, b)
 }
 
 /// Runs `work` in a new process and returns its result.
