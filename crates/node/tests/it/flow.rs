@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::common::gates::{HEAVY_TIMEOUT, apart, apart_with, listener, next, node};
-use crate::common::own_epmd;
-use beamline_node::{Answer, Caller, DownReason, GenServer, Limits, Node, NodeEvent, Process};
+use crate::common::{own_epmd, pair_in_memory};
+use beamline_node::{Answer, Caller, DownReason, Epmd, GenServer, Limits, Node, NodeEvent, Process};
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Binary, Creation, Origin, Pid, Reference, Term, atom};
 use test_support::{is_benchmark, speed_target};
@@ -213,8 +213,28 @@ async fn exit_does_not_overtake_a_large_message_from_the_same_process() {
     assert!(second.as_tuple().unwrap()[0].is_atom("EXIT"), "{second}");
 }
 
+/// Measures each call's wait in bytes of the transfer. Both nodes share one thread, so load cannot change the result.
+#[tokio::test(start_paused = true)]
+async fn small_calls_overtake_a_200_mb_transfer() {
+    const SIZE: usize = 200 << 20;
+    const MAX_WAIT: usize = SIZE / 50;
+    let (a, b) = pair_in_memory(node("a", &Epmd::None), node("b", &Epmd::None)).await;
+    let transfer = a.call::<usize>(b.name(), ("Elixir.Test", "size"), (Binary::from(vec![1; SIZE]),));
+    let transfer = tokio::spawn(transfer.into_future());
+    let mut received = 0;
+    while !transfer.is_finished() {
+        let call = a.call::<((Atom, usize), Term)>(b.name(), ("erlang", "statistics"), (atom("io"),));
+        let ((_, input), _) = call.await.unwrap();
+        let wait = input - received;
+        assert!(wait <= MAX_WAIT, "a call waited for {wait} bytes, after the first {received}");
+        received = input;
+    }
+    assert_eq!(transfer.await.unwrap().unwrap(), SIZE);
+    assert!(received >= SIZE - MAX_WAIT, "the last call saw only {received} bytes");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn small_calls_stay_fast_during_a_200_mb_transfer() {
+async fn small_calls_share_a_socket_with_a_200_mb_transfer() {
     // Skip the proxy, whose buffers would add latency.
     let epmd = own_epmd();
     let a = node("a", &epmd).start().await.unwrap();
