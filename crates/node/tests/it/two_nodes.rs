@@ -1,16 +1,16 @@
 //! Tests with two in-process nodes, connected over real sockets through a private epmd.
 
 use std::net::{Ipv4Addr, TcpListener};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::common::{free_port, own_epmd, until};
+use crate::common::{free_port, own_epmd, pair_in_memory, until};
 use beamline_node::{
     Call, CallError, Cause, DownReason, Epmd, Listen, Module, Node, NodeBuilder, NodeEvent, NodeSet, Raise, Request,
     Side,
 };
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Reference, Term, atom};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 fn node(name: &str, epmd: &Epmd) -> NodeBuilder {
     Node::builder(format!("{name}@127.0.0.1")).cookie("secret").epmd(epmd.clone()).module(
@@ -45,9 +45,9 @@ async fn nodes_connect_list_each_other_and_ping() {
 }
 
 /// Timeouts of a second or more do not get a dedicated timer.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn coarse_timeout_fires_on_time_for_every_kind_of_call() {
-    let (a, b) = pair().await;
+    let (a, b) = pair_in_memory(node("a", &Epmd::None), node("b", &Epmd::None)).await;
     let time = Duration::from_millis(1200);
     let late = async |call: Call<Term>| {
         let started_at = Instant::now();
@@ -55,7 +55,7 @@ async fn coarse_timeout_fires_on_time_for_every_kind_of_call() {
         assert!(matches!(&outcome, Err(CallError::Timeout { after, .. }) if *after == time), "{outcome:?}");
         let took = started_at.elapsed();
         assert!(took >= time, "{took:?}");
-        test_support::speed_target("a coarse timeout", took, time + Duration::from_secs(5));
+        assert!(took <= time + Duration::from_millis(50), "{took:?}");
     };
     for _ in 0..2 {
         tokio::join!(

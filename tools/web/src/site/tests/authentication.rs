@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::site::{MAIN, SiteConfig};
+use super::site::{MAIN, SiteConfig, skip_time};
 use super::{PASSWORD, TestSite, VIEW};
 use crate::site::Permissions;
 use crate::site::access::SessionTimeouts;
@@ -149,11 +149,11 @@ async fn throttles_correct_password_after_five_failures() {
 
 #[tokio::test]
 async fn session_ends_on_idle_timeout_and_sign_out() {
-    let timeouts = SessionTimeouts { idle: Duration::from_secs(1), absolute: Duration::from_secs(60) };
+    let timeouts = SessionTimeouts { idle: Duration::from_secs(600), absolute: Duration::from_secs(3600) };
     let site = TestSite::with(SiteConfig { timeouts, ..SiteConfig::default() }).await;
     let browser = site.signed_in().await;
     assert_eq!(browser.get("/items/one").await.status, 200);
-    tokio::time::sleep(Duration::from_millis(1100)).await;
+    skip_time(Duration::from_secs(601)).await;
     assert_eq!(browser.get("/items/one").await.status, 303);
 
     let site = TestSite::new().await;

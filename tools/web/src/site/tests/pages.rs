@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::Response;
 use super::TestSite;
 use super::browser::read_until;
-use super::site::{MAIN, SiteConfig, change};
+use super::site::{MAIN, SiteConfig, change, skip_time};
 use crate::site::access::SessionTimeouts;
 
 fn version(page: &Response) -> &str {
@@ -91,11 +91,12 @@ async fn later_updates_are_patches_on_request() {
 
 #[tokio::test]
 async fn live_page_is_notified_when_session_expires() {
-    let timeouts = SessionTimeouts { idle: Duration::from_secs(60), absolute: Duration::from_secs(2) };
+    let timeouts = SessionTimeouts { idle: Duration::from_secs(3600), absolute: Duration::from_secs(600) };
     let site = TestSite::with(SiteConfig { timeouts, ..SiteConfig::default() }).await;
     let browser = site.signed_in().await;
     let mut stream = browser.events("/items/three?refresh=1").await;
     read_until(&mut stream, "event: page").await;
+    skip_time(Duration::from_secs(601)).await;
     read_until(&mut stream, "event: over").await;
 }
 
@@ -130,9 +131,9 @@ async fn shutdown_does_not_wait_for_live_pages() {
     let site = TestSite::new().await;
     let mut stream = site.bearer(MAIN).events("/items/five?refresh=pause").await;
     read_until(&mut stream, "event: page").await;
-    let started = Instant::now();
-    site.shutdown().await;
-    speed_target("stopping a site", started.elapsed(), Duration::from_secs(2));
+    tokio::time::pause();
+    tokio::time::timeout(Duration::from_secs(1), site.shutdown()).await.expect("the open page should not delay it");
+    tokio::time::resume();
     // Stopping the node also ends the streams, whichever server hosts the site.
     let site = TestSite::new().await;
     let mut stream = site.bearer(MAIN).events("/items/five?refresh=pause").await;

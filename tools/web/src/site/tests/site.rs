@@ -38,6 +38,13 @@ pub(super) fn change() {
     CHANGED.notify_waiters();
 }
 
+/// Moves Tokio's clock forward. It cannot stay paused, because timeouts would fire while a socket has data in flight.
+pub(super) async fn skip_time(duration: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(duration).await;
+    tokio::time::resume();
+}
+
 struct Item;
 
 #[derive(Clone, Deserialize)]
