@@ -94,7 +94,7 @@ fn sites_explain_startup_failures() {
 }
 
 #[test]
-fn sites_shut_down_promptly_and_cleanly() {
+fn sites_with_open_pages_shut_down_cleanly() {
     let epmd = Epmd::beamline();
     let name = unique("app_a");
     let _node = Program::app(epmd.port(), "app_a", &name);

@@ -48,7 +48,7 @@ fn beam_node_connects_and_calls(otp: Otp) {
     assert!(noproc.contains(":noproc"), "{noproc}");
 }
 
-fn rust_node_does_not_slow_down_global(otp: Otp) {
+fn rust_node_does_not_block_global(otp: Otp) {
     let epmd = Epmd::beamline();
     let name = unique("app_b");
     let _app = app_b(&name, &epmd);
@@ -194,7 +194,7 @@ fn six_nodes_form_one_mesh_by_gossip(otp: Otp) {
 
 for_each_otp!(
     beam_node_connects_and_calls,
-    rust_node_does_not_slow_down_global,
+    rust_node_does_not_block_global,
     rust_program_calls_beam_node,
     both_sides_refuse_wrong_cookie,
     iex_connects_to_a_fixed_port_without_epmd;

@@ -138,8 +138,8 @@ fn heavy_finds_and_replays_all_three_problems(otp: Otp) {
 for_each_otp!(; long: heavy_finds_and_replays_all_three_problems);
 
 #[test]
-fn long_top_names_a_heap_leak_within_ten_seconds() {
-    Otp::Host.run("incident::long_top_names_a_heap_leak_within_ten_seconds", |otp| {
+fn long_top_names_a_heap_leak_in_its_first_row() {
+    Otp::Host.run("incident::long_top_names_a_heap_leak_in_its_first_row", |otp| {
         let mut incident = Incident::start(otp);
         incident.doomed.eval(
             "Process.register(spawn(fn -> Enum.reduce(Stream.interval(50), [], \

@@ -40,7 +40,7 @@ async fn page_works_without_javascript() {
 }
 
 #[tokio::test]
-async fn live_page_receives_changes_immediately() {
+async fn live_page_receives_changes_without_polling() {
     let site = TestSite::new().await;
     let browser = site.signed_in().await;
     let page = browser.get("/items/two").await;
