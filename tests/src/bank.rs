@@ -119,9 +119,7 @@ impl BankHost {
     /// Waits until the log contains `text`.
     #[track_caller]
     pub fn wait_for_log(&self, text: &str) {
-        wait_until(&format!("the node logs {text:?}"), DEADLINE, || {
-            self.program.log().contains(text).then_some(()).ok_or("it has not")
-        });
+        self.program.wait_for_log(text);
     }
 
     /// Returns the value of the first series with this name that has `label` in its text.

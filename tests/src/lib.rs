@@ -15,6 +15,7 @@ mod dns;
 mod foreign;
 mod kube;
 mod kubernetes;
+mod log_file;
 mod machine;
 mod network;
 mod otp;

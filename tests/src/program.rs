@@ -1,18 +1,18 @@
 //! Runs the workspace's programs as child processes.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::log_file::LogFile;
 use crate::{DEADLINE, HOST, Network, wait_until};
 
 /// A running program. It is killed when dropped, and its stderr is printed if the test fails.
 pub struct Program {
     child: Child,
-    log: Arc<Mutex<String>>,
+    log: LogFile,
 }
 
 /// Returns the path of one of the workspace's compiled programs.
@@ -76,18 +76,9 @@ impl Program {
 
     /// Like [`spawn`](Self::spawn), but does not discard the command's stdout.
     pub fn spawn_with_stdout(mut command: Command, stdout: Stdio) -> Self {
-        command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped());
-        let mut child = command.spawn().expect("the program should start");
-        let log = Arc::new(Mutex::new(String::new()));
-        let pipe = child.stderr.take().expect("a pipe");
-        let shared_log = Arc::clone(&log);
-        std::thread::spawn(move || {
-            for line in BufReader::new(pipe).lines().map_while(Result::ok) {
-                let mut log = shared_log.lock().unwrap_or_else(PoisonError::into_inner);
-                log.push_str(&line);
-                log.push('\n');
-            }
-        });
+        let log = LogFile::new();
+        command.stdin(Stdio::null()).stdout(stdout).stderr(log.writer());
+        let child = command.spawn().expect("the program should start");
         Self { child, log }
     }
 
@@ -115,9 +106,17 @@ impl Program {
         self.child.id()
     }
 
-    /// Returns everything that the program has written to stderr so far.
+    /// Returns every line that the program has written to stderr so far.
     pub fn log(&self) -> String {
-        self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.log.lines()
+    }
+
+    /// Waits until the log contains `text`.
+    #[track_caller]
+    pub fn wait_for_log(&self, text: &str) {
+        wait_until(&format!("the program logs {text:?}"), DEADLINE, || {
+            self.log().contains(text).then_some(()).ok_or("it has not")
+        });
     }
 
     /// Kills the program, like `kill -9`.
@@ -143,7 +142,7 @@ impl Program {
     #[track_caller]
     pub fn assert_running(&mut self) {
         if let Ok(Some(status)) = self.child.try_wait() {
-            panic!("the program exited with {status}; its log:\n{}", self.log());
+            panic!("the program exited with {status}; its log:\n{}", self.log.text());
         }
     }
 
@@ -206,7 +205,7 @@ impl Drop for Program {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            eprintln!("-- program log:\n{}", self.log());
+            eprintln!("-- program log:\n{}", self.log.text());
         }
     }
 }
