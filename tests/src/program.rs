@@ -6,6 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
 use crate::log_file::LogFile;
 use crate::{DEADLINE, HOST, Network, wait_until};
 
@@ -193,10 +196,15 @@ impl Program {
     }
 }
 
-/// Sends an OS signal to a child process.
+/// Sends an OS signal to a child process. For `STOP`, it waits until all threads of the process have stopped.
 pub(crate) fn send_signal(child: &Child, signal: &str) {
     let sent = Command::new("kill").arg(format!("-{signal}")).arg(child.id().to_string()).status();
     assert!(sent.expect("kill should run").success(), "cannot send the signal");
+    if signal == "STOP" {
+        // `NOWAIT` leaves an exit status for `Child::wait`.
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        retry_on_intr(|| waitid(WaitId::Pid(Pid::from_child(child)), options)).expect("the process should stop");
+    }
 }
 
 impl Drop for Program {

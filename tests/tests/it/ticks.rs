@@ -19,7 +19,7 @@ fn beam(otp: Otp, epmd: &Epmd) -> Beam {
     Beam::start_with(otp, &unique("a"), epmd.port(), COOKIE, &format!("-start_epmd false {FLAGS}"))
 }
 
-/// Asserts that detection took three to five quarters of the tick time, with some slack for a busy machine.
+/// Asserts that detection took at least three quarters of the tick time. The speed target is about five quarters.
 fn assert_in_time(took: Duration) {
     assert!(took >= TICK_TIME - TICK_INTERVAL, "{took:?}");
     speed_target("detecting a frozen node", took, TICK_TIME + TICK_INTERVAL + Duration::from_millis(700));
@@ -41,8 +41,8 @@ fn keeps_idle_connection_and_detects_frozen_beam_node(otp: Otp) {
     assert_eq!(beam.eval("receive do other -> other after 0 -> :silence end"), ":silence");
     runtime.block_on(node.ping(&peer)).expect("the ping should succeed");
 
-    beam.signal("STOP");
     let started = Instant::now();
+    beam.signal("STOP");
     let down = runtime.block_on(async { timeout(DEADLINE, events.next()).await }).expect("should not time out");
     let reason = DownReason::NetTickTimeout;
     assert_eq!(down, Some(NodeEvent::Down { node: peer, hidden: false, reason }));
@@ -61,8 +61,8 @@ fn beam_node_detects_frozen_rust_node(otp: Otp) {
     });
     assert_eq!(beam.eval(":global.sync()"), ":ok");
     beam.eval(":net_kernel.monitor_nodes(true, [:nodedown_reason])");
-    app.signal("STOP");
     let started = Instant::now();
+    app.signal("STOP");
     let down = "receive do {:nodedown, node, info} -> {node, info[:nodedown_reason]} after 15000 -> :silence end";
     assert_eq!(beam.eval(down), format!("{{:{name:?}, :net_tick_timeout}}"));
     assert_in_time(started.elapsed());

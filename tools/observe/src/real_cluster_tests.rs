@@ -140,16 +140,11 @@ fn detects_missing_connection(otp: Otp) {
 
 fn hung_node_does_not_delay_others(otp: Otp) {
     let epmd = Epmd::erlang(otp);
-    let (mut a, mut b) = (beam(otp, "a", &epmd), beam(otp, "b", &epmd));
+    let (mut a, b) = (beam(otp, "a", &epmd), beam(otp, "b", &epmd));
     assert_eq!(a.eval(&format!("Node.connect({})", b.atom())), "true");
     let observer = TestSampler::of(&[a.name()], &epmd);
     observer.until("both nodes reply", DEADLINE, |cluster| is_fully_connected(cluster, 2));
-    let os_pid = b.eval("System.pid()").trim_matches('"').to_owned();
-    let signal = |signal: &str| {
-        let status = std::process::Command::new("kill").args([signal, &os_pid]).status();
-        assert!(status.expect("kill runs").success());
-    };
-    signal("-STOP");
+    b.signal("STOP");
     let age = |cluster: &Cluster, name: &str| {
         let member = cluster.members.iter().find(|member| member.name.as_str() == name).expect("still a member");
         cluster.at.duration_since(member.sample.as_ref().expect("an earlier sample").1)
@@ -162,7 +157,7 @@ fn hung_node_does_not_delay_others(otp: Otp) {
     let is_fresh = |cluster: &Cluster| age(cluster, a.name()) < Duration::from_secs(2);
     let cluster = observer.until("b times out while a stays up to date", DEADLINE, |it| is_late(it) && is_fresh(it));
     assert!(age(&cluster, b.name()) >= Duration::from_secs(2), "the last sample should be kept");
-    signal("-CONT");
+    b.signal("CONT");
     // A node that timed out is retried soon, however long the timeout was.
     let thawed = Instant::now();
     observer.until("the node recovers", DEADLINE, |cluster| !is_late(cluster));

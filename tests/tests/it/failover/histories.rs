@@ -62,7 +62,6 @@ fn heavy_kill_and_freeze_with_sqlite() {
     let silences = || cluster.hosts[2].program.log().matches("a host has been silent").count();
     let before = silences();
     clients.freeze(&cluster.hosts[1]);
-    // The signal does not stop all of its threads at once.
     wait_until("a peer misses the host", DEADLINE, || (silences() > before).then_some(()).ok_or("none does"));
     drop(file);
     wake(&cluster, &clients, 1);
