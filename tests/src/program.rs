@@ -35,14 +35,31 @@ impl Program {
         Self::spawn(command)
     }
 
-    /// Starts an example application with the cookie `c` and waits until it replies to a ping.
+    /// Starts an example application with the cookie `c` and waits until it has started. For programs other than
+    /// `app_a` and `app_b`, that only means that the node replies to a ping.
     #[track_caller]
     pub fn app(epmd_port: u16, program: &str, name: &str) -> Self {
-        let mut app = Self::start(program, epmd_port, &["--name", name, "--cookie", "c"], &[]);
+        let arguments = ["--name", name, "--cookie", "c"];
+        if matches!(program, "app_a" | "app_b") {
+            return Self::article_app(program, epmd_port, &arguments, &[]);
+        }
+        let mut app = Self::start(program, epmd_port, &arguments, &[]);
         wait_until("the application responds", DEADLINE, || {
             app.assert_running();
             let output = Self::run("beamline", epmd_port, &["ping", name, "--cookie", "c"]);
             if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
+        });
+        app
+    }
+
+    /// Starts `app_a` or `app_b`, and waits until it has registered its name and exported all of its functions. Its
+    /// node accepts connections before that.
+    #[track_caller]
+    pub fn article_app(program: &str, epmd_port: u16, arguments: &[&str], variables: &[(&str, &str)]) -> Self {
+        let mut app = Self::start(program, epmd_port, arguments, variables);
+        wait_until("the application starts", DEADLINE, || {
+            app.assert_running();
+            app.log().contains("the application has started").then_some(()).ok_or("it has not")
         });
         app
     }
@@ -100,7 +117,7 @@ impl Program {
     /// Removes the environment variables that Beamline's programs read.
     fn clear_env(command: &mut Command) -> &mut Command {
         let ours = ["BEAMLINE_COOKIE", "BEAMLINE_CONFIG", "BEAMLINE_NODE", "LIBCLUSTER_STRATEGY", "DNS_CLUSTER_QUERY"];
-        let apps = ["START_SERVER", "PORT", "POSTFIX", "DATABASE_URL"];
+        let apps = ["START_SERVER", "PORT", "POSTFIX", "DATABASE_URL", "RUST_LOG"];
         ours.iter().chain(&apps).fold(command, |command, variable| command.env_remove(variable))
     }
 

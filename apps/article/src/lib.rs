@@ -13,6 +13,7 @@ use beamline::logs::internal::{StderrLog, directives};
 use beamline::node::{Node, StopReason};
 use beamline::registry::Entry;
 use rand::Rng;
+use tracing::info;
 
 #[doc(hidden)]
 #[allow(deprecated)]
@@ -82,6 +83,7 @@ fn invalid(problem: String) -> std::io::Error {
 /// Fails if the node stops by itself or loses its registered name to another node. The application then exits, like the
 /// Elixir original, and relies on its supervisor to restart it.
 pub async fn run(node: &Node, entry: &mut Entry) -> std::io::Result<()> {
+    info!("the application has started");
     let mut is_name_lost = false;
     let name_lost = async {
         entry.lost().await;

@@ -96,15 +96,7 @@ fn assert_finds(report: &Report, code: &str, words: &str) {
 
 fn app_b(name: &str, epmd: &Epmd, arguments: &[&str]) -> Program {
     let arguments = [&["--name", name, "--cookie", COOKIE], arguments].concat();
-    let mut app = Program::start("app_b", epmd.port(), &arguments, &[]);
-    let alive = name.split('@').next().expect("a name").to_owned();
-    wait_until("app_b is registered", DEADLINE, || {
-        app.assert_running();
-        let output = Program::run("beamline", epmd.port(), &["epmd", "-names", "-port", &epmd.port().to_string()]);
-        let printed = String::from_utf8_lossy(&output.stdout).into_owned();
-        if printed.contains(&format!("name {alive} at")) { Ok(()) } else { Err(printed) }
-    });
-    app
+    Program::article_app("app_b", epmd.port(), &arguments, &[])
 }
 
 /// Registers a name with epmd until the returned connection is closed.

@@ -34,12 +34,7 @@ fn app_b(name: &str, epmd: &Epmd, variables: &[(&str, &str)]) -> (Program, u16) 
     let port = free_port();
     let range = format!("-kernel inet_dist_listen_min {port} inet_dist_listen_max {port}");
     let arguments = ["--name", name, "--cookie", COOKIE, "--erl", &range];
-    let mut app = Program::start("app_b", epmd.port(), &arguments, variables);
-    wait_until("app_b listens", DEADLINE, || {
-        app.assert_running();
-        TcpStream::connect((HOST, port)).map(drop)
-    });
-    (app, port)
+    (Program::article_app("app_b", epmd.port(), &arguments, variables), port)
 }
 
 fn assert_peer_connects(otp: Otp, epmd: &Epmd, name: &str) {

@@ -76,17 +76,14 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
     let rust: Vec<RustNode> = (0..2).map(|_| RustNode::start(&unique("r"), &epmd)).collect();
     let program = unique("app_a");
     let variables = [("POSTFIX", "x")];
-    let mut app = Program::start("app_a", epmd.port(), &["--name", &program, "--cookie", COOKIE], &variables);
+    let mut app = Program::article_app("app_a", epmd.port(), &["--name", &program, "--cookie", COOKIE], &variables);
     // Open one connection per node; `global` completes the mesh.
     for index in 1..3 {
         let other = beams[index].atom();
         assert_eq!(beams[0].eval(&format!("Node.connect({other})")), "true");
     }
     rust.iter().for_each(|rust| rust.connect(beams[0].name()));
-    wait_until("the program is reachable", DEADLINE, || {
-        let result = beams[1].eval(&format!("Node.connect(:{program:?})"));
-        if result == "true" { Ok(()) } else { Err(result) }
-    });
+    assert_eq!(beams[1].eval(&format!("Node.connect(:{program:?})")), "true");
     for beam in &mut beams {
         beam.eval_until("length(Node.list())", "5");
         assert_eq!(beam.eval(":global.sync()"), ":ok");

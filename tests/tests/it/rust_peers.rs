@@ -8,15 +8,8 @@ use whole_clusters::{
 
 const COOKIE: &str = "secret";
 
-/// Starts app_b and waits until it replies to `beamline ping`.
 fn app_b(name: &str, epmd: &Epmd) -> Program {
-    let mut program = Program::start("app_b", epmd.port(), &["--name", name, "--cookie", COOKIE], &[]);
-    wait_until("app_b is up", DEADLINE, || {
-        program.assert_running();
-        let output = beamline(epmd, &["ping", name]);
-        if output.0 == 0 { Ok(()) } else { Err(output.2) }
-    });
-    program
+    Program::article_app("app_b", epmd.port(), &["--name", name, "--cookie", COOKIE], &[])
 }
 
 /// Runs `beamline` and returns its exit code, stdout and stderr.

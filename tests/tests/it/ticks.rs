@@ -7,7 +7,7 @@ use beamline::node::{DownReason, Epmd as EpmdConfig};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, speed_target, unique, wait_until};
+use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, speed_target, unique};
 
 const COOKIE: &str = "secret";
 const TICK_TIME: Duration = Duration::from_secs(4);
@@ -54,11 +54,8 @@ fn beam_node_detects_frozen_rust_node(otp: Otp) {
     let mut beam = beam(otp, &epmd);
     let name = unique("app_a");
     let arguments = ["--name", &name, "--cookie", COOKIE, "--erl", FLAGS];
-    let app = Program::start("app_a", epmd.port(), &arguments, &[]);
-    wait_until("the program is reachable", DEADLINE, || match beam.eval(&format!("Node.connect(:{name:?})")) {
-        result if result == "true" => Ok(()),
-        result => Err(result),
-    });
+    let app = Program::article_app("app_a", epmd.port(), &arguments, &[]);
+    assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "true");
     assert_eq!(beam.eval(":global.sync()"), ":ok");
     beam.eval(":net_kernel.monitor_nodes(true, [:nodedown_reason])");
     let started = Instant::now();
