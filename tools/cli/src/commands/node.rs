@@ -33,11 +33,11 @@ pub(super) async fn run(NodeArguments { flags, topologies }: NodeArguments) -> R
             return Err(CliError::config(error));
         }
     };
+    let mut interrupted = std::pin::pin!(shutdown_signal());
     match node.port() {
         Some(port) => eprintln!("{} is up on port {port}; press Ctrl-C to stop", node.name()),
         None => eprintln!("{} is up (not listening); press Ctrl-C to stop", node.name()),
     }
-    let mut interrupted = std::pin::pin!(shutdown_signal());
     loop {
         let event = tokio::select! {
             // The event stream closes when the node stops, so check for the stop reason first.
