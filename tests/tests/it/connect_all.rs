@@ -18,7 +18,7 @@ fn start(runtime: &Runtime, builder: NodeBuilder, epmd: &Epmd) -> Node {
     runtime.block_on(builder.start()).expect("the node should start")
 }
 
-/// Asserts that `global` can sync, register `name` and take locks on this node without delay.
+/// Asserts that `global` can sync, register `name` and take locks on this node.
 fn assert_global_works(beam: &mut Beam, name: &str) {
     let started = Instant::now();
     assert_eq!(beam.eval(":global.sync()"), ":ok");
@@ -44,7 +44,7 @@ fn node_without_connect_all_does_not_block_global(otp: Otp) {
         runtime.block_on(standalone.connect(&peer)).expect("the nodes should connect");
     }
     // The node is visible, and `global` normally waits for every visible node.
-    assert_eq!(beams[0].eval(&format!(":{:?} in Node.list()", standalone.name().as_str())), "true");
+    beams[0].eval_until(&format!(":{:?} in Node.list()", standalone.name().as_str()), "true");
     assert_global_works(&mut beams[0], "first");
     assert_global_works(&mut beams[1], "second");
     let sync = async { timeout(DEADLINE, regular.global().sync()).await };
@@ -52,6 +52,7 @@ fn node_without_connect_all_does_not_block_global(otp: Otp) {
     // A node that joins later is not blocked either.
     beams.push(Beam::start(otp, &unique("e"), epmd.port(), COOKIE));
     runtime.block_on(standalone.connect(&beams[2].name().parse().expect("a name"))).expect("the nodes should connect");
+    beams[2].eval_until("length(Node.list())", "1");
     assert_global_works(&mut beams[2], "third");
     let other = beams[0].atom();
     assert_eq!(beams[2].eval(&format!("Node.connect({other})")), "true");

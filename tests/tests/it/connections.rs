@@ -58,7 +58,8 @@ fn guest_exchanges_calls_and_stops_on_disconnect(otp: Otp) {
     assert_eq!((node.name().host(), node.port()), (HOST, None));
     assert_eq!((node.list(), node.nodes(NodeSet::Hidden)), (vec![], vec![host.clone()]));
     let name = format!(":{:?}", node.name().as_str());
-    assert_eq!(beam.eval("{Node.list(), Node.list(:hidden)}"), format!("{{[], [{name}]}}"));
+    // A BEAM node lists a connection only after it has sent the last packet of the handshake.
+    beam.eval_until("{Node.list(), Node.list(:hidden)}", &format!("{{[], [{name}]}}"));
     let sum: i64 = runtime.block_on(node.call(&host, ("Elixir.AppB", "add"), (1, 2)).into_future()).expect("a reply");
     assert_eq!(sum, 3);
     assert_eq!(beam.eval(&format!(":rpc.call({name}, :erlang, :node, [])")), name);

@@ -73,6 +73,8 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
     for name in rust.iter().map(String::as_str).chain([two.name()]) {
         assert_eq!(one.eval(&format!("Node.connect(:{name:?})")), "true");
     }
+    // The nodes exchange their names some time after they have connected.
+    one.eval_until(&format!("length(:erpc.call(:{:?}, :global, :registered_names, [])) >= 3", rust[0]), "true");
     let dashboard = Dashboard::start(one.name(), &epmd, &[]);
     let cluster = dashboard.cluster("five nodes see each other", |cluster| is_fully_connected(cluster, 5));
     let kinds = |kind: &str| array(&cluster, "nodes").iter().filter(|node| node["kind"] == kind).count();

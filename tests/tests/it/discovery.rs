@@ -171,7 +171,9 @@ fn local_epmd(otp: Otp, epmd: &Epmd) {
     late.eval_until(&format!(":{name:?} in Node.list()"), "true");
     let (hidden, waiting) = (format!("{} connected, hidden\n", hidden.name()), format!("{} waiting", foreign.name()));
     wait_for_status(epmd, &name, &[&hidden, &waiting, "cookies differ"]);
-    assert_eq!(rust.log().matches(&format!("unable to connect to :{:?}", foreign.name())).count(), 1, "{}", rust.log());
+    let warning = format!("unable to connect to :{:?}", foreign.name());
+    rust.wait_for_log(&warning);
+    assert_eq!(rust.log().matches(&warning).count(), 1, "{}", rust.log());
     assert_eq!(foreign.eval("Node.list()"), "[]");
 }
 

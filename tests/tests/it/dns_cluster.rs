@@ -166,7 +166,7 @@ fn misspelt_queries_are_reported_while_another_recovers() {
     wait_for_output(&epmd, &["cluster", "status", name], &["skipped typo1.internal", "skipped typo2.internal"]);
     wait_for_output(&epmd, &["doctor", name], &["BL627", "typo1.internal"]);
     for query in ["typo1", "typo2"] {
-        assert!(node.log().contains(query), "{}", node.log());
+        node.wait_for_log(query);
     }
 }
 

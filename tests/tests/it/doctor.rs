@@ -478,7 +478,7 @@ fn passes_healthy_mixed_cluster(otp: Otp) {
         beams[1].eval(&format!("Node.connect(:{name:?})"));
     }
     beams[1].eval_until("length(Node.list())", "3");
-    beams[0].eval_until("length(Node.list())", "3");
+    beams[1].eval_until("for peer <- Node.list(), do: length(:erpc.call(peer, :erlang, :nodes, []))", "[3, 3, 3]");
     let hosts: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
     let folder = Folder::new();
     let cookie = folder.file("cookie", COOKIE);

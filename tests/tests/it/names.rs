@@ -142,12 +142,14 @@ fn names_propagate_and_are_removed_with_their_node(otp: Otp) {
             wait_until("a killed node's name is gone", DEADLINE, || check(rust.owner("beam_2").as_deref(), None));
         speed_target("a killed node's name is gone", took, removal_limit);
     }
+    for beam in &mut beams {
+        beam.eval_until(":global.whereis_name(:beam_2)", ":undefined");
+    }
     let entry = "Enum.any?(:global.registered_names(), &(&1 == {:node_registry, \"app_a_x\"}))";
     beams[0].eval_until(entry, "true");
     app.kill();
     for beam in &mut beams {
         speed_target("a killed program's name is gone", beam.eval_until(entry, "false"), removal_limit);
-        assert_eq!(owner(beam, "beam_2"), None);
     }
 }
 

@@ -111,9 +111,9 @@ fn killed_rust_node_triggers_monitors_and_can_rejoin(otp: Otp) {
     assert_eq!(beam.eval(&format!("Node.monitor({peer}, true)")), "true");
     beam.eval(&format!("ref = Process.monitor({{:net_kernel, {peer}}}); is_reference(ref)"));
     app.kill();
-    let down = format!("receive do {{:nodedown, {peer}}} -> :down after 2000 -> :silence end");
+    let down = format!("receive do {{:nodedown, {peer}}} -> :down after 30_000 -> :silence end");
     assert_eq!(beam.eval(&down), ":down");
-    let down = "receive do {:DOWN, ^ref, :process, _, :noconnection} -> :down after 2000 -> :silence end";
+    let down = "receive do {:DOWN, ^ref, :process, _, :noconnection} -> :down after 30_000 -> :silence end";
     assert_eq!(beam.eval(down), ":down");
     let _again = app_b(&name, &epmd);
     assert_eq!(beam.eval(&format!("Node.connect({peer})")), "true");

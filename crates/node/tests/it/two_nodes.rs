@@ -232,7 +232,8 @@ async fn restarted_node_has_a_new_creation() {
     a.connect(b.name()).await.unwrap();
     let old = b.spawn(|mut me| async move { while me.receive().await.is_some() {} });
     let creation = b.creation();
-    drop(b);
+    // Unlike a drop, this waits until epmd has released the name.
+    b.stop().await;
     until("b is down", || a.list().is_empty()).await;
     let b = node("b", &epmd).start().await.unwrap();
     a.connect(b.name()).await.unwrap();
