@@ -1,24 +1,11 @@
 //! Free ports and private epmd instances.
 
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
+
+pub use test_support::free_port;
 
 use crate::{HOST, Otp, wait_until};
-
-/// Returns a port that was free a moment ago. It is below the system's ephemeral range, and each test process starts
-/// its search at a different offset to avoid collisions.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let start = std::process::id().wrapping_mul(7919);
-    for _ in 0..12_000 {
-        let port = 20_000 + (start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000) as u16;
-        if TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok() {
-            return port;
-        }
-    }
-    panic!("no port from 20000 to 32000 is free");
-}
 
 /// A private epmd for one test. It is killed when dropped.
 pub struct Epmd {

@@ -1,11 +1,13 @@
 //! What the tests of all packages share. It depends on no Beamline crate, so any of them can use it.
 
+mod ports;
 mod rules;
 mod skip;
 mod speed;
 mod system;
 mod wait;
 
+pub use ports::free_port;
 pub use rules::rules;
 pub use skip::skip;
 pub use speed::{CpuTime, is_benchmark, speed_target};

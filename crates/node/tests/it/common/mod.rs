@@ -5,23 +5,14 @@
 pub(crate) mod daemons;
 pub(crate) mod gates;
 
-use std::net::{Ipv4Addr, TcpListener};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::net::Ipv4Addr;
 
 use beamline_node::transport::Memory;
 use beamline_node::{Epmd, Listen, Node, NodeBuilder, Process, Route};
 use beamline_term::{Pid, Term, atom};
-pub(crate) use test_support::{DEADLINE, until};
+pub(crate) use test_support::{DEADLINE, free_port, until};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-
-/// Returns a free port below the ephemeral range, which the nodes themselves listen on.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let start = std::process::id().wrapping_mul(7919);
-    let mut ports = (0..).map(|_| 20_000 + (start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000) as u16);
-    ports.find(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok()).unwrap()
-}
 
 /// Returns epmd settings with a port that is private to the test. The first node to start serves epmd on it.
 pub(crate) fn own_epmd() -> Epmd {
