@@ -275,6 +275,7 @@ fn prevents_overlapping_partitions(otp: Otp) {
     // A clean disconnect does not affect the other connections.
     let disconnected = rust[0].runtime.block_on(rust[0].node.disconnect_cleanly(&names[0].parse().expect("a name")));
     assert!(disconnected && rust[0].node.list().len() == 3);
+    beams[0].eval_until("length(Node.list())", "3");
     std::thread::sleep(Duration::from_secs(1));
     assert_eq!([rust[0].node.list().len(), rust[1].node.list().len()], [3, 4]);
     let real: Vec<String> = beams.iter_mut().map(|beam| beam.eval("length(Node.list())")).collect();

@@ -484,6 +484,7 @@ async fn hanging_credential_plugin_is_reported_and_not_restarted() {
     let (_cluster, mut events) = node.start(strategy).await;
     let reason = next_failure(&mut events).await;
     assert!(reason.starts_with("cannot load the Kubernetes credentials: timed out after 0.2 s"), "{reason}");
+    test_support::until("the plugin runs", || std::fs::read(&runs).is_ok_and(|lines| !lines.is_empty())).await;
     sleep(Duration::from_millis(600)).await;
     assert_eq!(std::fs::read(&runs).unwrap().len(), 1);
     std::fs::write(release, "").unwrap();
