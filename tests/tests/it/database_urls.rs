@@ -110,11 +110,6 @@ impl Rig {
     }
 }
 
-#[track_caller]
-fn wait_for_log(program: &Program, text: &str) {
-    wait_until(text, DEADLINE, || if program.log().contains(text) { Ok(()) } else { Err(program.log()) });
-}
-
 #[test]
 fn heavy_store_connects_like_psql() {
     let Some(rig) = Rig::start("database_urls::heavy_store_connects_like_psql") else { return };
@@ -175,7 +170,7 @@ fn store_checks_the_certificate_as_a_repo_would() {
     let login = rig.wait_for_line(&Program::spawn(rig.bank(&unverified, &[])), "application_name=unverified");
     assert!(login.contains("SSL enabled"), "{login}");
     let without_tls = Program::spawn(rig.bank(&rig.url("only_plain?ssl=true&ssl_verify=none"), &[]));
-    wait_for_log(&without_tls, "no pg_hba.conf entry");
+    without_tls.wait_for_log("no pg_hba.conf entry");
     assert!(rig.refusal(&rig.url("postgres?sslmode=verify-full&ssl_verify=none"), &[]).contains("sslrootcert=FILE"));
 
     let named = rig.url(&format!("postgres?ssl=true&sslrootcert={}&ssl_server_name=", rig.file("certs/ca.crt")));
@@ -198,7 +193,7 @@ fn store_warns_once_about_each_ignored_setting_and_stays_in_its_schema() {
     let schemas = rig.server.execute(&["SELECT schemaname FROM pg_tables WHERE tablename = 'beamline_store_v1'"]);
     assert_eq!(schemas.trim(), "public");
     for name in ["`sslmod`", "PGOPTIONS", "PGHOSTADDR", "PGSERVICE"] {
-        wait_for_log(&bank, name);
+        bank.wait_for_log(name);
         assert_eq!(bank.log().matches(name).count(), 1, "{}", bank.log());
     }
     assert!(!bank.log().contains("pool_size"), "{}", bank.log());
@@ -214,7 +209,7 @@ fn connection_error_names_an_ignored_pgport() {
     let port = rig.server.port().to_string();
     assert_eq!(rig.psql(&url, &[("PGPORT", &port)]), Some(false));
     let bank = Program::spawn(rig.bank(&url, &[("PGPORT", &port)]));
-    wait_for_log(&bank, "(PGPORT is ignored");
+    bank.wait_for_log("(PGPORT is ignored");
     assert!(bank.log().contains(":5432"), "{}", bank.log());
 }
 
@@ -275,7 +270,7 @@ fn idle_connection_notices_a_server_that_has_vanished() {
     let arguments = ["node", "--name", &name, "--cookie", "c", "--peer-port", "9000"];
     let variables = [("BEAMLINE_CONFIG", topology.as_str()), ("DATABASE_URL", &url), ("RUST_LOG", "info")];
     let node = Program::start_on((&network, 1), "beamline", &arguments, &variables);
-    wait_for_log(&node, "Connected to Postgres");
+    node.wait_for_log("Connected to Postgres");
     // The strategy sends two heartbeats in its first second.
     let is_quiet =
         "SELECT count(*) FROM pg_stat_activity WHERE usename = 'app' AND state_change < now() - interval '5 s'";
@@ -284,6 +279,6 @@ fn idle_connection_notices_a_server_that_has_vanished() {
         count => Err(count),
     });
     network.cut(&[1]);
-    wait_for_log(&node, "cannot reach PostgreSQL");
+    node.wait_for_log("cannot reach PostgreSQL");
     assert!(!node.log().contains("no response within"), "{}", node.log());
 }

@@ -94,8 +94,8 @@ fn copies_only_join_those_of_their_checkout() -> beamline::Result<()> {
     // The first checkout's other copy could still dial the name that becomes free.
     copies[0].signal("TERM");
     copies[0].wait_for_success();
-    wait_for_log(&start("second", &[])?.0, "started chat5@");
-    wait_for_log(&start("first", &[])?.0, "started chat1@");
+    start("second", &[])?.0.wait_for_log("started chat5@");
+    start("first", &[])?.0.wait_for_log("started chat1@");
     Ok(())
 }
 
@@ -111,14 +111,12 @@ fn nothing_leaves_loopback_without_a_cookie_from_the_user() -> beamline::Result<
             &["--erl", "-kernel inet_dist_use_interface {0,0,0,0}"],
             &["--name", "chat@127.0.0.1", "--config", "gossip.toml"],
         ] {
-            wait_for_log(
-                &Program::spawn(chat(home.path(), free_port(), arguments)),
-                "without a name and a cookie from you",
-            );
+            Program::spawn(chat(home.path(), free_port(), arguments))
+                .wait_for_log("without a name and a cookie from you");
         }
     };
     assert_refused();
-    wait_for_log(&Program::spawn(chat(home.path(), free_port(), &["--http-port", "0"])), "with a random cookie");
+    Program::spawn(chat(home.path(), free_port(), &["--http-port", "0"])).wait_for_log("with a random cookie");
     assert_refused();
     Ok(())
 }
@@ -131,7 +129,7 @@ fn cookie_from_erl_keeps_http_on_loopback() -> beamline::Result<()> {
     std::fs::set_permissions(cookie, PermissionsExt::from_mode(0o400))?;
     let epmd = Epmd::beamline();
     let program = Program::spawn(chat(home.path(), epmd.port(), &["--name", "chat@127.0.0.1", "--http-port", "0"]));
-    wait_for_log(&program, "serving HTTP on http://127.0.0.1");
+    program.wait_for_log("serving HTTP on http://127.0.0.1");
     Ok(())
 }
 
@@ -141,11 +139,7 @@ fn fixed_port_starts_no_epmd() -> beamline::Result<()> {
     let epmd = free_port();
     let program =
         Program::spawn(chat(home.path(), epmd, &["--peer-port", &free_port().to_string(), "--http-port", "0"]));
-    wait_for_log(&program, "for this machine only");
+    program.wait_for_log("for this machine only");
     assert!(TcpStream::connect((HOST, epmd)).is_err());
     Ok(())
-}
-
-fn wait_for_log(program: &Program, text: &str) {
-    wait_until(text, DEADLINE, || if program.log().contains(text) { Ok(()) } else { Err(program.log()) });
 }

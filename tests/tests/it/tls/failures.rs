@@ -10,7 +10,7 @@ use beamline::prelude::*;
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType};
 use whole_clusters::{Beam, DEADLINE, HOST, Otp, for_each_otp, speed_target, unique};
 
-use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of, wait_for_log};
+use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of};
 
 /// Half of the setup time, which leaves room for a busy machine.
 const LIMIT: Duration = Duration::from_millis(3500);
@@ -89,7 +89,7 @@ fn assert_accept_fails(fixture: &Fixture, flags: &str, beam: &mut Beam, code: &s
     let name = unique("rust");
     let (program, started) = (fixture.program(&name, flags), Instant::now());
     assert_eq!(beam.eval(&format!("Node.connect(:{name:?})")), "false");
-    wait_for_log(&program, " (BL");
+    program.wait_for_log(" (BL");
     println!("{:?}: {}", started.elapsed(), program.log().lines().last().unwrap_or_default());
     assert!(program.log().contains(code), "expected {code}");
     speed_target(code, started.elapsed(), LIMIT);
@@ -186,7 +186,7 @@ fn long_rejects_short_lengths_inside_tls(otp: Otp) {
         :ssl.send(socket, <<?N, 0::64, 1::32, 3::16, "a@b">>); :ssl.recv(socket, 0, 2000)"#
     ).replace('\n', ";"));
     assert_eq!(received, "{:error, :closed}");
-    wait_for_log(&program, "a plain handshake inside TLS");
+    program.wait_for_log("a plain handshake inside TLS");
 }
 
 #[test]

@@ -97,7 +97,7 @@ impl Fixture {
             &["node", "--name", name, "--cookie", COOKIE],
             &[("ERL_AFLAGS", flags)],
         );
-        wait_for_log(&program, "is up on port");
+        program.wait_for_log("is up on port");
         program
     }
 }
@@ -132,11 +132,4 @@ impl Credentials {
 
 fn name_of(beam: &Beam) -> NodeName {
     beam.name().parse().expect("a name")
-}
-
-#[track_caller]
-fn wait_for_log(program: &Program, text: &str) {
-    whole_clusters::wait_until(text, Duration::from_secs(20), || {
-        if program.log().contains(text) { Ok(()) } else { Err(program.log()) }
-    });
 }

@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 use whole_clusters::{HOST, Otp, for_each_otp, unique};
 
 use super::failures::{assert_dial_fails, reissue, root_ca};
-use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of, wait_for_log};
+use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of};
 
 /// Runs a script with `openssl` in the folder of `files`. `$CA` is the folder of the fixture's CA.
 fn openssl(fixture: &Fixture, files: &Credentials, script: &str) {
@@ -151,14 +151,14 @@ fn warns_of_an_expired_certificate_and_of_a_ca_that_expires_soon() {
     let fixture = Fixture::new();
     let files = fixture.issue(Otp::Host);
     let expired = reissue(files, Some(&root_ca(&fixture)), |new| new.not_after = rcgen::date_time_ymd(2020, 1, 1));
-    wait_for_log(&fixture.program(&unique("rust"), &expired.flags()), "tls.crt has expired");
+    fixture.program(&unique("rust"), &expired.flags()).wait_for_log("tls.crt has expired");
 
     let files = fixture.issue(Otp::Host);
     let lasting = fs::read_to_string(files.path("ca.crt")).expect("a CA");
     openssl(&fixture, &files, "openssl x509 -in ca.crt -key $CA/ca.key -days 3 -out soon.crt; mv soon.crt ca.crt");
     let name = unique("rust");
     let program = fixture.program(&name, &files.flags());
-    wait_for_log(&program, "ca.crt expires in 3 days");
+    program.wait_for_log("ca.crt expires in 3 days");
     let doctor = |files: &Credentials| fixture.run(&["doctor", &name, "--cookie", COOKIE, "--erl", &files.flags()]).1;
     let report = doctor(&files);
     assert!(report.contains("BL111") && report.contains("the CA expires in 3 days"), "{report}");
