@@ -15,6 +15,7 @@ mod structs;
 mod text;
 mod walk;
 
+use std::cmp::Ordering;
 use std::fmt::{self, Formatter};
 
 use crate::Term;
@@ -51,17 +52,58 @@ pub struct Inspect<'a> {
     structs: bool,
 }
 
-/// The Elixir release whose output to match.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+/// The Elixir release whose output to match. A later release compares as greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
+// Programs can cast a variant to its number, so the numbers follow the order in which the variants were added.
 pub enum Elixir {
-    /// Up to 1.14: charlists look like `'abc'`.
-    V1_14,
-    /// 1.15 to 1.18: charlists look like `~c"abc"`. Each collection shows 50 elements, minus one per enclosing level.
-    V1_18,
-    /// 1.20: the limit applies to the total number of elements across all levels, and defaults to 200.
+    /// Up to 1.14: charlists look like `'abc'`. Each collection shows 50 elements, minus one per enclosing level.
+    V1_14 = 0,
+    /// 1.15 to 1.17: charlists look like `~c"abc"`.
+    V1_17 = 3,
+    /// 1.18: invisible characters, such as a zero-width space, are escaped.
+    V1_18 = 1,
+    /// 1.19: the limit applies to the total number of elements across all levels, and defaults to 100.
+    V1_19 = 4,
+    /// 1.20: the limit defaults to 200.
     #[default]
-    V1_20,
+    V1_20 = 2,
+}
+
+impl Elixir {
+    /// Returns the release for a result of `System.version/0`, such as `1.19.5`. An unknown version counts as the newest.
+    pub fn from_version(version: &str) -> Elixir {
+        let minor = version.strip_prefix("1.").and_then(|rest| rest.split('.').next()?.parse::<u32>().ok());
+        match minor {
+            Some(..=14) => Elixir::V1_14,
+            Some(15..=17) => Elixir::V1_17,
+            Some(18) => Elixir::V1_18,
+            Some(19) => Elixir::V1_19,
+            _ => Elixir::V1_20,
+        }
+    }
+
+    fn minor(self) -> u8 {
+        match self {
+            Elixir::V1_14 => 14,
+            Elixir::V1_17 => 17,
+            Elixir::V1_18 => 18,
+            Elixir::V1_19 => 19,
+            Elixir::V1_20 => 20,
+        }
+    }
+}
+
+impl Ord for Elixir {
+    fn cmp(&self, other: &Elixir) -> Ordering {
+        self.minor().cmp(&other.minor())
+    }
+}
+
+impl PartialOrd for Elixir {
+    fn partial_cmp(&self, other: &Elixir) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// The format for binaries.
@@ -172,7 +214,7 @@ impl fmt::Display for Inspect<'_> {
         let width = self.width.or(f.alternate().then_some(80));
         let mut document = Document::new(width.is_some());
         walk::write(self, &mut document)?;
-        document.write_to(f, width.unwrap_or(usize::MAX), self.elixir >= Elixir::V1_20)
+        document.write_to(f, width.unwrap_or(usize::MAX), self.elixir >= Elixir::V1_19)
     }
 }
 

@@ -35,32 +35,9 @@ impl Kind {
         let version: Result<String, CallError> =
             node.call(peer, ("Elixir.System", "version"), ()).timeout(timeout).kill_on_drop().await;
         match version {
-            Ok(version) => Ok(Kind::Elixir(release(&version))),
+            Ok(version) => Ok(Kind::Elixir(Elixir::from_version(&version))),
             Err(CallError::Raised { .. }) => Ok(Kind::Erlang),
             Err(error) => Err(error),
         }
-    }
-}
-
-/// Returns the Elixir release whose output format matches `version`.
-fn release(version: &str) -> Elixir {
-    let minor = version.split('.').nth(1).and_then(|minor| minor.parse::<u32>().ok()).unwrap_or(0);
-    match (version.starts_with("1."), minor) {
-        (true, ..15) => Elixir::V1_14,
-        (true, 15..19) => Elixir::V1_18,
-        _ => Elixir::V1_20,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn maps_versions_to_releases() {
-        assert_eq!(release("1.14.0"), Elixir::V1_14);
-        assert_eq!(release("1.18.4"), Elixir::V1_18);
-        assert_eq!(release("1.20.0-rc.1"), Elixir::V1_20);
-        assert_eq!(release("2.0.0"), Elixir::V1_20);
     }
 }

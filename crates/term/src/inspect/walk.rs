@@ -29,21 +29,25 @@ struct Printer<'a> {
     options: &'a Inspect<'a>,
     document: &'a mut Document,
     charlists: Charlists,
-    /// The number of elements that can still be shown: in the current collection, or in total from Elixir 1.20 on.
+    /// The number of elements that can still be shown: in the current collection, or in total from Elixir 1.19 on.
     remaining: usize,
     depth: u32,
 }
 
 impl<'a> Printer<'a> {
     fn new(options: &'a Inspect<'a>, document: &'a mut Document) -> Printer<'a> {
-        let default_limit = if options.elixir >= Elixir::V1_20 { 200 } else { 50 };
+        let default_limit = match options.elixir {
+            Elixir::V1_14 | Elixir::V1_17 | Elixir::V1_18 => 50,
+            Elixir::V1_19 => 100,
+            Elixir::V1_20 => 200,
+        };
         let remaining = options.limit.unwrap_or(default_limit);
         Printer { options, document, charlists: options.charlists, remaining, depth: 0 }
     }
 
     /// Returns `true` if nested elements count towards one overall limit.
     fn has_global_limit(&self) -> bool {
-        self.options.elixir >= Elixir::V1_20
+        self.options.elixir >= Elixir::V1_19
     }
 
     fn term(&mut self, term: &Term) -> fmt::Result {
@@ -174,7 +178,7 @@ impl<'a> Printer<'a> {
         if self.charlists == Charlists::Infer && !list.is_empty() && self.is_charlist(list) {
             let limit = self.options.printable_limit;
             let characters = list.iter().map(|element| Ok(character(&element).unwrap_or(char::REPLACEMENT_CHARACTER)));
-            let quote = if self.options.elixir >= Elixir::V1_18 {
+            let quote = if self.options.elixir >= Elixir::V1_17 {
                 self.document.write_str("~c")?;
                 '"'
             } else {

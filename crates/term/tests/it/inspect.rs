@@ -141,3 +141,23 @@ fn otp27_formatting_matches_erlang() {
 fn otp29_formatting_matches_erlang() {
     compare_erlang(in_chroot(SID, "erl"), "otp29_formatting_matches_erlang", "otp29");
 }
+
+#[test]
+fn each_version_has_its_limit_and_escapes() {
+    let list = Term::charlist(&"\u{1}".repeat(300));
+    let invisible = Term::Binary("\u{200b}".into());
+    for (version, limit, is_escaped) in [
+        ("1.14.0", 50, false),
+        ("1.17.3", 50, false),
+        ("1.18.4", 50, true),
+        ("1.19.5", 100, true),
+        ("1.20.0-rc.1", 200, true),
+        ("2.0.0", 200, true),
+    ] {
+        let print = |term| Inspect::new(term).like(Elixir::from_version(version)).to_string();
+        assert_eq!(print(&list).matches('1').count(), limit, "{version}");
+        assert_eq!(print(&invisible) == r#""\u200B""#, is_escaped, "{version}");
+    }
+    assert_eq!(Elixir::from_version("1.14.5"), Elixir::V1_14);
+    assert_eq!(Elixir::from_version("1.15.0"), Elixir::V1_17);
+}
