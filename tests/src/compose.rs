@@ -91,7 +91,7 @@ impl Drop for Compose {
 /// Returns the command line that runs compose, or the missing prerequisite: the engine, compose or the images.
 pub fn compose_program() -> Result<Vec<&'static str>, &'static str> {
     if !succeeds(Command::new("docker").arg("info")) {
-        return Err("a Docker engine");
+        return Err("docker (a running engine)");
     }
     let plugin = succeeds(Command::new("docker").args(["compose", "version"]));
     if !plugin && !succeeds(Command::new("docker-compose").arg("version")) {
@@ -107,6 +107,15 @@ pub fn compose_program() -> Result<Vec<&'static str>, &'static str> {
 #[track_caller]
 pub fn docker(arguments: &[&str]) -> String {
     checked_output(Command::new("docker").args(arguments))
+}
+
+/// Returns whether this user can run [`with_hosts`]. Otherwise it records a skip for `test`.
+pub fn can_replace_hosts(test: &str) -> bool {
+    let is_allowed = succeeds(Command::new("unshare").args(["--mount", "true"]));
+    if !is_allowed {
+        skip(test, "root (mount namespaces)");
+    }
+    is_allowed
 }
 
 /// Returns a command that sees `file` as `/etc/hosts`. The rest of the machine is unaffected.

@@ -8,9 +8,6 @@ use std::process::{Child, Command, Stdio};
 
 use crate::{HOST, Network, free_port, skip, unique, wait_until};
 
-/// Searched explicitly because it is not on every user's PATH.
-const SBIN: &str = "/usr/sbin";
-
 /// A running DNS server. Dropping it stops the server and removes its files.
 pub struct DnsServer {
     folder: PathBuf,
@@ -123,7 +120,7 @@ impl DnsServer {
         let reads = || self.log().matches("read ").count();
         let before = reads();
         let child = self.child.as_ref().expect("should run");
-        let sent = Command::new("kill").args(["-HUP", &child.id().to_string()]).status();
+        let sent = test_support::kill_command().args(["-HUP", &child.id().to_string()]).status();
         assert!(sent.expect("kill").success());
         wait_until(
             "dnsmasq reads its hosts",
@@ -198,9 +195,7 @@ impl Drop for DnsServer {
 }
 
 fn program(test: &str, name: &str) -> Option<String> {
-    let paths = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&paths).chain([PathBuf::from(SBIN)]);
-    let found = folders.map(|folder| folder.join(name)).find(|path| path.is_file());
+    let found = test_support::find_program(name);
     if found.is_none() {
         skip(test, name);
     }

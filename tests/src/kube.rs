@@ -27,12 +27,8 @@ impl KubeApiServer {
             skip(test, "kube-apiserver (test assets that are not in the repository)");
             return None;
         }
-        for needed in ["etcd", "kubectl", "curl", "jq", "openssl"] {
-            let found = Command::new("which").arg(needed).stdout(Stdio::null()).status();
-            if !found.is_ok_and(|status| status.success()) {
-                skip(test, needed);
-                return None;
-            }
+        if !test_support::has_programs(test, &["etcd", "kubectl", "curl", "jq", "openssl"]) {
+            return None;
         }
         let run = std::env::temp_dir().join(unique("kube").replace('@', "_"));
         let tools = run.join("tools/bin");

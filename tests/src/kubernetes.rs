@@ -22,18 +22,15 @@ impl Kubernetes {
     /// prerequisite is missing.
     pub fn start(test: &str, dns_cache: Option<u32>) -> Option<Self> {
         let Some(scripts) = std::env::var_os("BEAMLINE_KUBERNETES").map(PathBuf::from) else {
-            skip(test, "kubernetes (scripts that are not in the repository: see CONTRIBUTING.md)");
+            skip(test, "kubernetes (scripts that are not in the repository)");
             return None;
         };
         let has_programs = Path::new(FOLDER).join("tools/bin/kubelet").is_file();
         let programs =
             ["containerd", "runc", "ctr", "iptables", "nft", "openssl", "ip", "cc", "docker", "/usr/lib/cni/bridge"];
         let programs = programs.into_iter().chain((!has_programs).then_some("micromamba"));
-        for program in programs {
-            if !Command::new("which").arg(program).stdout(Stdio::null()).status().is_ok_and(|status| status.success()) {
-                skip(test, program);
-                return None;
-            }
+        if !test_support::has_programs(test, &Vec::from_iter(programs)) {
+            return None;
         }
         let mut start = Command::new(scripts.join("start.sh"));
         start.arg(FOLDER).env_remove("DNS_CACHE").envs(dns_cache.map(|seconds| ("DNS_CACHE", seconds.to_string())));

@@ -29,7 +29,7 @@ mod terminal;
 
 pub use beam::Beam;
 pub use chrome::Chrome;
-pub use compose::{Compose, compose_program, docker, with_hosts};
+pub use compose::{Compose, can_replace_hosts, compose_program, docker, with_hosts};
 pub use display::Display;
 pub use dns::DnsServer;
 pub use foreign::Foreign;

@@ -32,6 +32,9 @@ pub fn run_on_machine(test: &str, host_name: &str, hosts: &str, script: &str) ->
         skip(test, "root (namespaces)");
         return None;
     }
+    if !test_support::has_programs(test, &["ip", "hostname"]) {
+        return None;
+    }
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/machines");
     std::fs::create_dir_all(&folder).expect("a folder");
     let file = folder.join(format!("hosts-{test}"));

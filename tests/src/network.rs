@@ -145,7 +145,7 @@ impl Network {
             let inside = String::from_utf8_lossy(&inside).into_owned();
             if !inside.trim().is_empty() {
                 // The nodes have stopped by now, but the epmd that they started is still running.
-                let _ = Command::new("kill").arg("-9").args(inside.split_whitespace()).status();
+                let _ = test_support::kill_command().arg("-9").args(inside.split_whitespace()).status();
             }
             // The namespace might not exist.
             ip(&["netns", "delete", &name]);

@@ -111,7 +111,9 @@ impl Sshd {
     pub fn signal_client(&self, argument: &str, signal: &str) {
         let candidates = processes_with(argument);
         let ids = self.client_processes().into_iter().filter(|id| candidates.contains(id));
-        assert!(Command::new("kill").args(["-s", signal]).args(ids).status().expect("kill should run").success());
+        assert!(
+            test_support::kill_command().args(["-s", signal]).args(ids).status().expect("kill should run").success()
+        );
     }
 
     /// Waits until the client has no process and no temporary file.

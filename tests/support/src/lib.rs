@@ -1,6 +1,7 @@
 //! What the tests of all packages share. It depends on no Beamline crate, so any of them can use it.
 
 mod ports;
+mod programs;
 mod rules;
 mod skip;
 mod speed;
@@ -8,6 +9,7 @@ mod system;
 mod wait;
 
 pub use ports::free_port;
+pub use programs::{find_program, has_programs, kill_command, output_of};
 pub use rules::rules;
 pub use skip::skip;
 pub use speed::{CpuTime, is_benchmark, speed_target};

@@ -3,10 +3,17 @@
 use std::fs::OpenOptions;
 use std::io::Write;
 
+use crate::programs::advice;
+
 /// Records that a test could not run, on stderr and in the file named by `BEAMLINE_SKIP_LOG`. `cargo xtask test` builds
 /// its list of skipped tests from that file.
+///
+/// `needs` starts with the name of the tool. The record adds how to get it, from the table in `programs.rs`.
 pub fn skip(test: &str, needs: &str) {
-    let line = format!("skipped: {test}: needs {needs}\n");
+    let line = match advice(needs) {
+        Some(advice) => format!("skipped: {test}: needs {needs}; {advice}\n"),
+        None => format!("skipped: {test}: needs {needs}\n"),
+    };
     eprint!("{line}");
     let Some(path) = std::env::var_os("BEAMLINE_SKIP_LOG") else {
         return;

@@ -267,6 +267,9 @@ fn check_shell(compose: &Compose) {
 
 /// Connects from this host as the article does: through the published port, without epmd and without listening.
 fn check_published_ports() {
+    if !whole_clusters::can_replace_hosts("calls through the published ports") {
+        return;
+    }
     let hosts = file("hosts");
     fs::write(&hosts, "127.0.0.1 localhost app-a1.docker app-b1.docker\n").expect("a file");
     for (node, call, port) in [("app-a1", "AppA.hello()", "9000"), ("app-b1", "AppB.hello()", "10000")] {

@@ -203,6 +203,9 @@ fn long_compose_section_matches_its_output() {
         Ok(program) => program.join(" "),
         Err(needs) => return skip(test, needs),
     };
+    if !whole_clusters::can_replace_hosts(test) {
+        return;
+    }
     let mut reader = Reader::new("article-compose", compose);
     // Clean up before the test, in case an earlier run was killed, and afterwards, even if this one fails.
     let down =

@@ -3,7 +3,6 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Site, for_each_otp, unique, wait_until};
 
@@ -56,7 +55,7 @@ fn ctrl_c_cancels_cells_and_prints_the_report(otp: Otp) {
     let arguments = ["--node", &name, "--cookie", "c", "--timeout", "1m", "-o", "json"];
     let running = command(epmd.port(), &file, &arguments).spawn().expect("should start");
     beam.eval_until("is_pid(Process.whereis(:cell))", "true");
-    Command::new("kill").args(["-s", "INT", &running.id().to_string()]).status().expect("kill should run");
+    test_support::kill_command().args(["-s", "INT", &running.id().to_string()]).status().expect("kill should run");
     let output = running.wait_with_output().expect("should exit");
     assert_eq!(output.status.code(), Some(130), "{output:?}");
     let report = json(&output);

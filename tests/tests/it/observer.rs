@@ -224,13 +224,13 @@ const TAB_TIMEOUT: Duration = Duration::from_secs(30);
 fn observer_gui_shows_every_tab() {
     const TEST: &str = "observer_gui_shows_every_tab";
     let Some(display) = Display::start(1000, 700) else {
-        return skip(TEST, "Xvfb (Debian's xvfb)");
+        return skip(TEST, "Xvfb");
     };
     let mut fixture = Fixture::new(Otp::Host, Some(&display.name()));
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/observer.exs");
     fixture.eval(&format!("length(Code.compile_file({:?}))", script.to_string_lossy()));
     if fixture.eval("Gui.available?") == "false" {
-        return skip(TEST, "observer (Debian's erlang-observer)");
+        return skip(TEST, "observer");
     }
     fixture.eval("observer = Gui.start()");
     let name = fixture.node.name().to_string();

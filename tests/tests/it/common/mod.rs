@@ -73,3 +73,13 @@ pub(crate) fn old_bank(commit: &str) -> String {
     std::env::var(format!("BEAMLINE_BANK_{}", commit.to_uppercase()))
         .unwrap_or_else(|_| build_at(commit, "--package bank", "bank").display().to_string())
 }
+
+/// Returns whether the `PATH` has OpenSSL 3 or later, and otherwise records a skip. LibreSSL has other options.
+pub(crate) fn has_openssl() -> bool {
+    let version = test_support::output_of(std::process::Command::new("openssl").arg("version")).unwrap_or_default();
+    let is_usable = version.starts_with("OpenSSL ") && !version.starts_with("OpenSSL 1.");
+    if !is_usable {
+        test_support::skip(std::thread::current().name().unwrap_or("a test"), "openssl (OpenSSL 3 or later)");
+    }
+    is_usable
+}

@@ -152,6 +152,9 @@ fn reports_a_pooler_in_transaction_mode() {
 
 #[test]
 fn verify_none_accepts_version_1_certificates() {
+    if !crate::common::has_openssl() {
+        return;
+    }
     let Some(server) = start("directories::postgres::verify_none_accepts_version_1_certificates") else { return };
     let script = "openssl req -new -key data/server.key -subj /CN=n -out csr
         v1=$(openssl x509 -help 2>&1 | grep -o -- -x509v1 || true)

@@ -49,6 +49,9 @@ fn log_lines_respect_no_color() {
 
 #[test]
 fn generates_completions_and_man_pages() {
+    if !test_support::has_programs("generates_completions_and_man_pages", &["bash"]) {
+        return;
+    }
     let beamline = || Command::new(path("beamline"));
     for shell in ["zsh", "fish"] {
         let script = beamline().args(["completions", shell]).output().expect("beamline should start").stdout;

@@ -9,6 +9,7 @@ use whole_clusters::{HOST, Otp, for_each_otp, unique};
 
 use super::failures::{assert_dial_fails, reissue, root_ca};
 use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of};
+use crate::common::has_openssl;
 
 /// Runs a script with `openssl` in the folder of `files`. `$CA` is the folder of the fixture's CA.
 fn openssl(fixture: &Fixture, files: &Credentials, script: &str) {
@@ -41,6 +42,9 @@ fn ping(fixture: &Fixture, files: &Credentials, peer: &str) -> (i32, String) {
 }
 
 fn verify_none_accepts_version_1_certificates(otp: Otp) {
+    if !has_openssl() {
+        return;
+    }
     let fixture = Fixture::new();
     let issue = |otp| {
         let files = without_verification(fixture.issue(otp));
@@ -64,6 +68,9 @@ fn verify_none_accepts_version_1_certificates(otp: Otp) {
 }
 
 fn names_the_algorithm_that_is_not_supported(otp: Otp) {
+    if !has_openssl() {
+        return;
+    }
     let fixture = Fixture::new();
     let own = fixture.issue(Otp::Host);
     for (curve, digest, cause) in [("P-256", "sha512", "SHA-512"), ("P-521", "sha256", "P-521")] {
@@ -78,6 +85,9 @@ fn names_the_algorithm_that_is_not_supported(otp: Otp) {
 }
 
 fn accepts_certs_keys_eccs_and_an_unneeded_password(otp: Otp) {
+    if !has_openssl() {
+        return;
+    }
     let fixture = Fixture::new();
     let theirs = fixture.issue(otp);
     let mut beam = fixture.beam(&theirs);
@@ -148,6 +158,9 @@ fn node_that_does_not_listen_skips_the_server_options() {
 
 #[test]
 fn warns_of_an_expired_certificate_and_of_a_ca_that_expires_soon() {
+    if !has_openssl() {
+        return;
+    }
     let fixture = Fixture::new();
     let files = fixture.issue(Otp::Host);
     let expired = reissue(files, Some(&root_ca(&fixture)), |new| new.not_after = rcgen::date_time_ymd(2020, 1, 1));
