@@ -2,8 +2,8 @@
 //! runs Beamline's programs as child processes, and polls conditions with a deadline. Everything that it starts is
 //! stopped when dropped.
 //!
-//! A test written as `fn name(otp: Otp)` and listed in [`for_each_otp!`] runs with OTP 25 from the PATH, and with OTP
-//! 27 and 29 from the Debian chroots that `cargo xtask tools` creates. The long run adds OTP 28.
+//! A test written as `fn name(otp: Otp)` and listed in [`for_each_otp!`] runs with the Erlang on the PATH, and with
+//! OTP 27 and 29 from the Debian chroots that `cargo xtask tools` creates. The long run adds OTP 28.
 
 pub mod bank;
 mod beam;
@@ -18,7 +18,6 @@ mod kubernetes;
 mod log_file;
 mod machine;
 mod network;
-mod otp;
 mod ports;
 mod postgres;
 mod program;
@@ -37,7 +36,6 @@ pub use kube::KubeApiServer;
 pub use kubernetes::Kubernetes;
 pub use machine::run_on_machine;
 pub use network::Network;
-pub use otp::{Otp, elixir_libraries};
 pub use ports::{Epmd, free_port};
 pub use postgres::Postgres;
 pub use program::{Program, path};
@@ -45,7 +43,7 @@ pub use proxy::Proxy;
 pub use site::{LivePage, Site};
 pub use sshd::Sshd;
 pub use terminal::Terminal;
-pub use test_support::{DEADLINE, is_benchmark, skip, speed_target, wait_until};
+pub use test_support::{DEADLINE, Otp, elixir_libraries, is_benchmark, skip, speed_target, wait_until};
 
 /// The host part of the node names in these tests.
 pub const HOST: &str = "127.0.0.1";
@@ -66,7 +64,7 @@ pub fn unique(alive: &str) -> String {
 macro_rules! for_each_otp {
     ($($every:ident),* $(,)?) => { $crate::for_each_otp!($($every),*; long:); };
     ($($every:ident),*; long: $($one:ident),* $(,)?) => {
-        $crate::for_each_otp!(@ otp25 Host: $($every,)* $($one,)*);
+        $crate::for_each_otp!(@ host_otp Host: $($every,)* $($one,)*);
         $crate::for_each_otp!(@ otp27 Trixie: $($every),*);
         $crate::for_each_otp!(@ otp29 Sid: $($every),*);
         $crate::for_each_otp!(@ long_otp27 Trixie: $($one),*);

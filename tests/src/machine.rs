@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use crate::{path, skip};
+use crate::{Otp, path, skip};
 
 /// Shell code that sets up the machine and then runs the test's script.
 const SET_UP: &str = r#"/usr/sbin/ip link set lo up && hostname "$0" && mount --bind "$1" /etc/hosts && eval "$2""#;
@@ -41,7 +41,7 @@ pub fn run_on_machine(test: &str, host_name: &str, hosts: &str, script: &str) ->
     std::fs::write(&file, hosts).expect("a hosts file");
     let mut command = Command::new("unshare");
     command.args(namespaces).args(["sh", "-c", SET_UP, host_name]).arg(&file).arg(format!("{FUNCTIONS}{script}"));
-    command.env("beamline", path("beamline")).env("HOME", &folder);
+    command.env("beamline", path("beamline")).env("HOME", &folder).env("PATH", Otp::Host.search_path());
     for variable in ["BEAMLINE_COOKIE", "BEAMLINE_NODE", "ERL_EPMD_PORT"] {
         command.env_remove(variable);
     }

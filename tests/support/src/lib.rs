@@ -1,5 +1,6 @@
 //! What the tests of all packages share. It depends on no Beamline crate, so any of them can use it.
 
+mod otp;
 mod ports;
 mod programs;
 mod rules;
@@ -8,6 +9,7 @@ mod speed;
 mod system;
 mod wait;
 
+pub use otp::{Otp, elixir_libraries};
 pub use ports::free_port;
 pub use programs::{find_program, has_programs, kill_command, output_of};
 pub use rules::rules;

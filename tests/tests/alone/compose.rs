@@ -278,13 +278,16 @@ fn check_published_ports() {
         let output = rpc.output().expect("unshare should run");
         assert_eq!(String::from_utf8_lossy(&output.stdout), ":world\n", "{}", String::from_utf8_lossy(&output.stderr));
     }
+    if !Otp::Host.is_installed("iex through the published port") {
+        return;
+    }
     let mut iex = with_hosts(&hosts, Path::new("iex"));
     iex.args(["--name", "local@app-a1.docker", "--cookie", "secret"]);
     iex.args(["--erl", "-dist_listen false -erl_epmd_port 9000"]).env("TERM", "dumb");
     // The VM does not use epmd, but would start one that outlives the test.
     iex.env("ERL_FLAGS", "-start_epmd false");
     iex.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let Ok(mut iex) = iex.spawn() else { return skip("iex through the published port", "iex") };
+    let mut iex = iex.spawn().expect("unshare should run");
     let typed = "Node.connect(:\"app-a1@app-a1.docker\")\n\
                  :rpc.call(:\"app-a1@app-a1.docker\", AppA, :hello, [])\nSystem.halt()\n";
     iex.stdin.take().expect("a pipe").write_all(typed.as_bytes()).expect("iex should accept input");

@@ -91,7 +91,11 @@ impl RunningDemo {
     fn paste(&self, text: &str) -> Terminal {
         let script = format!("cd / && exec {}", self.command(text));
         let state = folder("demo-state").display().to_string();
-        Terminal::start("sh", &["-c".to_owned(), script], &[("XDG_STATE_HOME", state)])
+        Terminal::start(
+            "sh",
+            &["-c".to_owned(), script],
+            &[("XDG_STATE_HOME", state), ("PATH", Otp::Host.search_path())],
+        )
     }
 
     /// Runs a printed command that exits by itself, and returns its output.
@@ -180,7 +184,7 @@ fn elixir_node_joins_and_calls_go_both_ways() {
     }
     let port = free_port();
     let mut command = demo(&folder("demo"), port);
-    command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    command.env("PATH", Otp::Host.search_path());
     let running = RunningDemo::start(command, port);
     assert!(running.printed.contains("AppB, :hello, [])\n  :world\n"));
     assert!(running.printed.contains("\n  \"Hello, Rust, from Elixir 1."));

@@ -9,7 +9,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use whole_clusters::{DEADLINE, Epmd, compose_program, path, skip, wait_until};
+use whole_clusters::{DEADLINE, Epmd, Otp, compose_program, path, skip, wait_until};
 
 struct Block {
     section: String,
@@ -93,7 +93,7 @@ impl Reader {
             _ => Command::new("sh"),
         };
         let programs = path("beamline").parent().expect("a folder").display().to_string();
-        let rest = std::env::var("PATH").unwrap_or_default();
+        let rest = Otp::Host.search_path();
         shell.args(["-c", &line]).current_dir(&self.folder).env("PATH", format!("{programs}:{rest}"));
         shell.env("ERL_EPMD_PORT", self.epmd.port().to_string()).env("TERM", "dumb").env("LC_ALL", "C.UTF-8");
         if line.contains(" --docker ") {
@@ -139,9 +139,8 @@ impl Reader {
     }
 
     fn iex(&self, kind: &str, step: &Step) {
-        let version = Command::new("iex").arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).status();
-        if !version.is_ok_and(|status| status.success()) {
-            return skip("the iex of docs/deploy/walkthrough.md", "iex");
+        if !Otp::Host.is_installed("the iex of docs/deploy/walkthrough.md") {
+            return;
         }
         let (mut input, mut expected) = (String::new(), Vec::new());
         for line in step.expected_output.lines() {

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use whole_clusters::{Beam, DnsServer, Epmd, Network, Program, wait_until};
+use whole_clusters::{Beam, DnsServer, Epmd, Network, Otp, Program, wait_until};
 
 const QUERY: &str = "shop.internal";
 const PORT: u16 = 4001;
@@ -25,6 +25,9 @@ fn node_name(image: &str, address: &str) -> String {
 
 /// Checks that the Rust node joins two successive deployments. `flags` is the value of `ERL_AFLAGS`.
 fn joins_every_deployment(test: &str, net: u8, flags: &str, address: fn(&Network, usize) -> String) {
+    if !Otp::Host.is_installed(test) {
+        return;
+    }
     let Some(libraries) = whole_clusters::elixir_libraries(test, "dns_cluster") else { return };
     let Some(network) = Network::new(test, net, 4) else { return };
     network.add_ipv6();
@@ -93,6 +96,9 @@ fn joins_every_deployment_over_ipv4() {
 #[test]
 fn logs_non_members_once() {
     let test = "logs_non_members_once";
+    if !Otp::Host.has_erlang(test) {
+        return;
+    }
     let Some(network) = Network::new(test, 75, 2) else { return };
     let (address, own) = (network.address(1), network.address(2));
     let Some(dns) = DnsServer::dnsmasq_on((&network, 2), test, &[&format!("{address} {QUERY}")]) else { return };

@@ -76,7 +76,7 @@ fn standalone_runtime_installs_packages_in_private() {
     if !cfg!(target_os = "linux") {
         return test_support::skip("notebook_runtime::standalone_runtime_installs_packages_in_private", "/proc");
     }
-    Otp::Host.run("notebook_runtime::standalone_runtime_installs_packages_in_private", |_| {
+    Otp::Host.run("notebook_runtime::standalone_runtime_installs_packages_in_private", |otp| {
         let file = with_cells(&[
             r#"Mix.install([{:greeter, path: "greeter"}, {:kino, "~> 0.12"}], consolidate_protocols: false)"#,
             "Greeter.hello()",
@@ -92,7 +92,7 @@ fn standalone_runtime_installs_packages_in_private() {
         let mut command = command(epmd.port(), &file, &STANDALONE);
         // The settings for the user's cluster do not apply to the runtime.
         command.args(["--sname", "short"]).env("BEAMLINE_NODE", "app").env("ERL_FLAGS", "-setcookie c");
-        let results = summaries(&json(&command.env("HOME", folder).output().unwrap()));
+        let results = summaries(&json(&command.env("HOME", folder).env("PATH", otp.search_path()).output().unwrap()));
         assert_eq!(results[..4], ["passed :ok", "passed :world", "passed [{127, 0, 0, 1}]", "passed [false, false]"]);
         assert!(results[6].ends_with("reconnect to start a new runtime"), "{results:?}");
         assert!(!folder.join(".erlang.cookie").exists());
@@ -134,7 +134,7 @@ fn heavy_standalone_runtime_never_outlives_its_notebook() {
 
 #[test]
 fn standalone_runtime_explains_why_it_cannot_start() {
-    Otp::Host.run("notebook_runtime::standalone_runtime_explains_why_it_cannot_start", |_| {
+    Otp::Host.run("notebook_runtime::standalone_runtime_explains_why_it_cannot_start", |otp| {
         let (epmd, file) = (Epmd::beamline(), with_cells(&["1"]));
         let fails_with = |reason: &str| {
             let output = command(epmd.port(), &file, &STANDALONE).env("PATH", file.parent().unwrap()).output().unwrap();
@@ -144,7 +144,7 @@ fn standalone_runtime_explains_why_it_cannot_start() {
         fails_with("elixir is not on the PATH");
         let without_mix = r#"exec elixir -e ':code.del_path(:mix)' "$@""#;
         for (script, reason) in [(without_mix, "has no Mix"), ("echo no version set >&2", "no version set")] {
-            let (elixir, path) = (file.with_file_name("elixir"), std::env::var("PATH").unwrap());
+            let (elixir, path) = (file.with_file_name("elixir"), otp.search_path());
             fs::write(&elixir, format!("#!/bin/sh\nPATH='{path}'\n{script}\n")).unwrap();
             fs::set_permissions(&elixir, fs::Permissions::from_mode(0o755)).unwrap();
             fails_with(reason);

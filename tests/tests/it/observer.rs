@@ -223,6 +223,9 @@ const TAB_TIMEOUT: Duration = Duration::from_secs(30);
 #[test]
 fn observer_gui_shows_every_tab() {
     const TEST: &str = "observer_gui_shows_every_tab";
+    if !Otp::Host.is_installed(TEST) {
+        return;
+    }
     let Some(display) = Display::start(1000, 700) else {
         return skip(TEST, "Xvfb");
     };

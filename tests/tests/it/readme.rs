@@ -27,6 +27,7 @@ fn program_prints_the_command_that_reaches_it() -> std::io::Result<()> {
     let wait_for_log =
         |text| wait_until(text, DEADLINE, || if program.log().contains(text) { Ok(()) } else { Err(program.log()) });
     wait_for_log(start_iex);
+    let variables = [&variables[..], &[("PATH", Otp::Host.search_path())]].concat();
     let mut iex = Terminal::start("sh", &["-c".to_owned(), format!("exec {start_iex}")], &variables);
     wait_for_log("node up");
     iex.assert_eval(&format!("{prompt}1> "), call, result);

@@ -225,11 +225,10 @@ pub(super) fn select(flags: Vec<Flag>) -> (Vec<Flag>, Vec<Flag>) {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
     use proptest::collection::vec;
     use proptest::prelude::*;
     use proptest::sample::select;
+    use test_support::Otp;
 
     use super::*;
 
@@ -237,9 +236,9 @@ mod tests {
     #[test]
     fn splits_a_file_like_erl() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let erl = || Command::new("erl").args(["-emu_args_exit", "-args_file"]).arg(file.path()).output();
-        if erl().is_err() {
-            return test_support::skip("environment::command_line::tests::splits_a_file_like_erl", "erl");
+        let erl = || Otp::Host.command("erl").args(["-emu_args_exit", "-args_file"]).arg(file.path()).output();
+        if !Otp::Host.has_erlang("environment::command_line::tests::splits_a_file_like_erl") {
+            return;
         }
         let pieces = ["a", "é", " ", "\t", "\n", "\u{a0}", "#", "\\", "\"", "'", "\"b #'\"", "'c\\'", "${X}", "%"];
         proptest!(|(pieces in vec(select(pieces.to_vec()), 0..14))| {

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use crate::common::daemons::{ChildGuard, has_program, name, names, node, on_loopback, real_epmd, skip};
+use crate::common::daemons::{ChildGuard, has_erlang, name, names, node, on_loopback, real_epmd, skip};
 use crate::common::{DEADLINE, free_port};
 use beamline_node::epmd::{Client, Directory, Epmd, EpmdError, Name, NodeInfo, NodeType, Registrant, Server, register};
 use beamline_proto::epmd::Request;
@@ -69,7 +69,7 @@ async fn exercise_client(port: u16) {
 
 #[tokio::test]
 async fn client_works_with_otp_epmd() {
-    if has_program("epmd") {
+    if has_erlang() {
         let port = free_port();
         let _epmd = real_epmd(port, &[]).await;
         exercise_client(port).await;
@@ -90,7 +90,7 @@ async fn stop_unregisters_a_node_in_relaxed_mode() {
     let server = Server::bind(options).await.unwrap();
     let mut ports = vec![server.port()];
     let mut real = None;
-    if has_program("epmd") {
+    if has_erlang() {
         ports.push(free_port());
         real = Some(real_epmd(ports[1], &["-relaxed_command_check"]).await);
     }
@@ -110,7 +110,7 @@ async fn stop_unregisters_a_node_in_relaxed_mode() {
 
 #[tokio::test]
 async fn otp_tools_and_nodes_work_with_our_server() {
-    if !has_program("epmd") || !has_program("erl") {
+    if !has_erlang() {
         return;
     }
     let mut server = Server::bind(on_loopback(0)).await.unwrap();

@@ -2,7 +2,7 @@
 
 use std::{net::Ipv4Addr, time::Duration};
 
-use crate::common::daemons::{embedded_epmd, has_program, names, node, on_loopback, real_epmd};
+use crate::common::daemons::{embedded_epmd, has_erlang, names, node, on_loopback, real_epmd};
 use crate::common::free_port;
 use beamline_node::epmd::{Auto, Client, Daemon, Epmd, EpmdError, Registrant, Registration, Server, register};
 use beamline_node::{ErrorChain, Node};
@@ -14,7 +14,7 @@ use tokio::{
 
 #[tokio::test]
 async fn registers_again_after_otp_epmd_restarts() {
-    if !has_program("epmd") {
+    if !has_erlang() {
         return;
     }
     let port = free_port();
@@ -31,7 +31,7 @@ async fn registers_again_after_otp_epmd_restarts() {
 
 #[tokio::test]
 async fn auto_starts_the_system_epmd() {
-    if !has_program("epmd") {
+    if !has_erlang() {
         return;
     }
     let port = free_port();
@@ -184,7 +184,7 @@ async fn restart(times: usize, epmd: &Epmd) -> Vec<u32> {
 async fn name_is_free_once_its_node_has_stopped() {
     let server = Server::bind(on_loopback(0)).await.unwrap();
     restart(50, &Epmd::External(Client::local(server.port()).address())).await;
-    if has_program("epmd") {
+    if has_erlang() {
         let port = free_port();
         let _epmd = real_epmd(port, &[]).await;
         restart(50, &Epmd::External(Client::local(port).address())).await;

@@ -7,11 +7,11 @@ use std::{env, fs};
 use whole_clusters::{Epmd, HOST, Otp, Postgres, elixir_libraries, path};
 
 /// Runs `mix test`. A script can stand in for Cargo, which would build the bank again with other features.
-fn mix_test(otp: Otp, arguments: &[&str], has_cargo: bool, summary: &str) {
-    mix_test_on(otp, None, arguments, has_cargo, summary);
+fn mix_test(otp: Otp, arguments: &[&str], has_cargo: bool, tests: usize) {
+    mix_test_on(otp, None, arguments, has_cargo, tests);
 }
 
-fn mix_test_on(otp: Otp, database_url: Option<String>, arguments: &[&str], has_cargo: bool, summary: &str) {
+fn mix_test_on(otp: Otp, database_url: Option<String>, arguments: &[&str], has_cargo: bool, tests: usize) {
     let folder = tempfile::tempdir().expect("a folder");
     if has_cargo {
         let cargo = folder.path().join("cargo");
@@ -19,8 +19,9 @@ fn mix_test_on(otp: Otp, database_url: Option<String>, arguments: &[&str], has_c
         fs::write(&cargo, format!("#!/bin/sh\necho '{artifact}'\n")).expect("a file");
         fs::set_permissions(cargo, fs::Permissions::from_mode(0o755)).expect("a mode");
     }
-    let all = env::var_os("PATH").unwrap_or_default();
-    let others = env::split_paths(&all).filter(|bin| !bin.join("cargo").exists() || bin.join("mix").exists());
+    let all = otp.search_path();
+    let others = env::split_paths(&all)
+        .filter(|bin| !bin.join("cargo").exists() || bin.join("mix").exists() || bin.join("sh").exists());
     let epmd = Epmd::beamline();
     let mut mix = otp.command("mix");
     mix.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../apps/bank/teller")).arg("test").args(arguments);
@@ -31,17 +32,19 @@ fn mix_test_on(otp: Otp, database_url: Option<String>, arguments: &[&str], has_c
     let output = mix.output().expect("mix should run");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert!(output.status.success(), "{text}");
-    assert!(text.contains(summary), "{text}");
+    // Elixir 1.20 changed the wording.
+    let summaries = [format!("{tests} test"), format!("Result: {tests} passed")];
+    assert!(summaries.iter().any(|summary| text.contains(summary)), "{text}");
 }
 
 #[test]
 fn heavy_stubs_need_no_rust() {
-    Otp::Host.run("heavy_stubs_need_no_rust", |otp| mix_test(otp, &["test/teller_test.exs"], false, "2 tests"));
+    Otp::Host.run("heavy_stubs_need_no_rust", |otp| mix_test(otp, &["test/teller_test.exs"], false, 2));
 }
 
 #[test]
 fn heavy_real_bank_runs_next_to_stubs() {
-    Otp::Host.run("heavy_real_bank_runs_next_to_stubs", |otp| mix_test(otp, &["--include=rust"], true, "3 tests"));
+    Otp::Host.run("heavy_real_bank_runs_next_to_stubs", |otp| mix_test(otp, &["--include=rust"], true, 3));
 }
 
 #[test]
@@ -50,7 +53,7 @@ fn phoenix_answers_an_overload_with_503() {
     if elixir_libraries(NAME, "phoenix").is_none() {
         return;
     }
-    Otp::Host.run(NAME, |otp| mix_test(otp, &["phoenix/account_controller_test.exs"], false, "1 test"));
+    Otp::Host.run(NAME, |otp| mix_test(otp, &["phoenix/account_controller_test.exs"], false, 1));
 }
 
 #[test]
@@ -62,7 +65,7 @@ fn heavy_ecto_migrates_sends_and_queries() {
     let Some(server) = Postgres::start(NAME) else { return };
     server.execute(&["CREATE USER teller PASSWORD 'hunter2'", "CREATE DATABASE teller OWNER teller"]);
     let url = format!("postgres://teller:hunter2@{HOST}:{}/teller", server.port());
-    Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/ecto_test.exs"], true, "3 tests"));
+    Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/ecto_test.exs"], true, 3));
 }
 
 #[test]
@@ -78,5 +81,5 @@ fn heavy_dev_node_uses_the_store_of_its_repo() {
         "CREATE DATABASE teller OWNER shop",
     ]);
     let url = format!("postgres://teller@{HOST}:{}/teller", server.port());
-    Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/dev_test.exs"], true, "1 test"));
+    Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/dev_test.exs"], true, 1));
 }

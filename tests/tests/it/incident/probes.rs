@@ -76,8 +76,8 @@ fn measures_shared_terms_before_copying(otp: Otp) {
     let expect_refusal = |beam: &mut Beam, name: &str, what: &str| {
         let (text, rise) = reveal(&site, beam, name, what);
         assert!(text.contains("a copy would take about"), "{name}: {text}");
-        // OTP 25 makes one copy of the dictionary to find the initial call.
-        assert!(rise < 40 || (name == "cache" && otp == Otp::Host), "{name}: {rise} MiB");
+        // Before OTP 27, the node makes one copy of the dictionary to find the initial call.
+        assert!(rise < 40 || (name == "cache" && otp.release() < 27), "{name}: {rise} MiB");
     };
     for (name, what) in [("rows", "state"), ("cache", "state"), ("cache", "dictionary"), ("events", "state")] {
         expect_refusal(&mut beam, name, what);
@@ -104,7 +104,7 @@ fn reveals_only_what_inspect_shows(otp: Otp) {
             assert!(text.contains(part), "{text}");
         }
     }
-    if !matches!(otp, Otp::Host) {
+    if otp.release() >= 27 {
         beam.eval("Agent.start(fn -> :proc_lib.set_label({:session, %Account{}}) end)");
         let listing = site.json(&format!("/n/{}/processes?q=session", beam.name())).1;
         assert_eq!(array(&listing["rows"]).len(), 1, "{listing}");
@@ -136,7 +136,7 @@ fn hides_probes_and_describes_unnamed_processes(otp: Otp) {
         tables["tables"][0]["name"] == r"odd\e[31m\n" && tables["tables"][0]["owner_name"] == "ets:new/2",
         "{tables}"
     );
-    if !matches!(otp, Otp::Host) {
+    if otp.release() >= 27 {
         beam.eval("Agent.start(fn -> :proc_lib.set_label(:basket); :ets.new(:labelled, []) end)");
         assert_eq!(site.json(&format!("/n/{}/ets?q=labelled", beam.name())).1["tables"][0]["owner_name"], "basket");
         let listing = site.json(&format!("/n/{}/processes?q=basket", beam.name())).1;

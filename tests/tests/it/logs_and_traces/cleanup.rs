@@ -39,7 +39,8 @@ fn mixed_cluster_is_clean_after_kill(otp: Otp) {
     assert!(trace.expect("lists:seq(1, 5, 2) from erpc:execute_call/4").contains(&erlang));
     trace.expect("lists:seq/3 --> [1,3,5] in ");
 
-    let tracer = if otp == Otp::Host { ":traced, :patterns" } else { ":sessions" };
+    // Trace sessions came with OTP 27.
+    let tracer = if otp.release() < 27 { ":traced, :patterns" } else { ":sessions" };
     assert_eq!(
         shop.beam.eval("Leftovers.on(erlang)"),
         format!("[:names, :handlers, :tables, :processes, {tracer}, :control_word]")

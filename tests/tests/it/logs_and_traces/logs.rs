@@ -36,6 +36,9 @@ fn filters_and_bounds_events(otp: Otp) {
 
 #[test]
 fn long_follows_nodes_that_join_and_restart() {
+    if !Otp::Host.is_installed("long_follows_nodes_that_join_and_restart") {
+        return;
+    }
     let mut shop = Shop::start(Otp::Host);
     let tool = Tool::start(&shop.epmd, &format!("logs @all --via {} -f", shop.name));
     tool.expect(": listening");
@@ -59,6 +62,9 @@ fn long_follows_nodes_that_join_and_restart() {
 
 #[test]
 fn long_refuses_a_ninth_reader_and_reports_the_nodes_level() {
+    if !Otp::Host.is_installed("long_refuses_a_ninth_reader_and_reports_the_nodes_level") {
+        return;
+    }
     let mut shop = Shop::start(Otp::Host);
     shop.beam.eval("Logger.configure(level: :error)");
     run(&shop.epmd, "logs --for 100ms --level info", 0, "the node's log level is error");

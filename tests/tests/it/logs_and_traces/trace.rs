@@ -84,14 +84,14 @@ mod long_limits {
             "other = spawn(Process, :sleep, [:infinity]); :erlang.trace(self(), true, [:call, tracer: other]);
             :erlang.trace_pattern({Shop, :price, 2}, true, [:local])",
         );
-        let (code, message) = if otp == Otp::Host { (1, "another tracer is active") } else { (0, ": 0 calls") };
+        let (code, message) = if otp.release() < 27 { (1, "another tracer is active") } else { (0, ": 0 calls") };
         run(&shop.epmd, command, code, message);
         shop.beam.eval(r#"Shop.order("tea", 1)"#);
         shop.beam.eval_until("Process.info(other, :message_queue_len)", "{:message_queue_len, 1}");
 
         // The other tracer's pattern stays behind, and has no limit.
         shop.beam.eval("Process.exit(other, :kill); spawn(Shop, :busy, [:counters.new(1, []), 0])");
-        let (code, message) = if otp == Otp::Host { (1, "has set trace patterns") } else { (0, ": 0 calls") };
+        let (code, message) = if otp.release() < 27 { (1, "has set trace patterns") } else { (0, ": 0 calls") };
         run(&shop.epmd, "trace Shop.factorial --for 3s", code, message);
         shop.beam.eval_until("Leftovers.on(node())", "[:patterns]");
     }

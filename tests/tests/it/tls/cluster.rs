@@ -12,8 +12,8 @@ use whole_clusters::{DEADLINE, HOST, Otp, for_each_otp, unique, wait_until};
 use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of};
 
 #[test]
-fn otp27_and_otp25_form_one_cluster_with_rust_nodes() {
-    let test = "otp27_and_otp25_form_one_cluster_with_rust_nodes";
+fn otp27_and_host_otp_form_one_cluster_with_rust_nodes() {
+    let test = "otp27_and_host_otp_form_one_cluster_with_rust_nodes";
     Otp::Host.run(test, |old| Otp::Trixie.run(test, |new| mixed_cluster([old, new])));
 }
 

@@ -14,14 +14,11 @@ impl Drop for ChildGuard {
     }
 }
 
-/// Returns true if `program` is on the `PATH`, and records a skipped test otherwise.
-pub(crate) fn has_program(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&path).any(|folder| folder.join(program).is_file());
-    if !found {
-        skip(program);
-    }
-    found
+/// Returns true if the `PATH` has a working `erl` and `epmd`, and records a skipped test otherwise.
+pub(crate) fn has_erlang() -> bool {
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or("epmd");
+    test_support::Otp::Host.has_erlang(test) && test_support::has_programs(test, &["epmd"])
 }
 
 /// Reports that the current test is skipped.
