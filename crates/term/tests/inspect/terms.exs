@@ -69,12 +69,18 @@ line/, [~r/one/, %{two: ~r/two/i}]]
 
 terms = Enum.map(atoms, &String.to_atom/1) ++ strings ++ floats ++ integers ++ lists ++ keywords ++ maps ++ tuples ++ bits ++ long ++ structs ++ funs ++ wide ++ more ++ regexes
 
+# These releases take the protocol itself for the implementation for `nil`, so their `inspect` never returns.
+terms = if Version.match?(System.version(), ">= 1.16.0 and < 1.18.3"), do: List.delete(terms, %{__struct__: nil}), else: terms
+
+# `Elixir::V1_14` puts integer keys before floats, like the VM. Later patches of 1.14 have `sort_maps`, which mixes them.
+unsorted = if Version.match?(System.version(), "< 1.15.0"), do: [%{2 => 1, 1.5 => 2}], else: []
+
 options = [[], [width: 80], [width: 40], [width: 10], [width: 0], [limit: 5], [limit: 20], [limit: 0], [limit: 5, width: 10], [limit: :infinity, width: 40], [printable_limit: 10],
   [binaries: :as_strings, width: 20], [binaries: :as_binaries, width: 20], [charlists: :as_lists, width: 40], [structs: false, width: 60]]
 
 for term <- terms do
   # A compiled pattern is only valid on its own node, so never print a regex as a plain map.
   options = if term in regexes, do: Enum.drop(options, -1), else: options
-  texts = for chosen <- options, do: inspect(term, [pretty: chosen[:width] != nil, custom_options: [sort_maps: true]] ++ chosen)
+  texts = for chosen <- options, do: inspect(term, [pretty: chosen[:width] != nil, custom_options: [sort_maps: term not in unsorted]] ++ chosen)
   IO.puts(Enum.map_join([:erlang.term_to_binary(term) | texts], "\t", &Base.encode64/1))
 end

@@ -1,4 +1,4 @@
-//! Compares formatting with real Elixir 1.14, 1.18 and 1.20, and with Erlang/OTP 25, 27 and 29.
+//! Compares formatting with the Elixir and Erlang on the `PATH`, and with those of `cargo xtask tools`.
 //!
 //! `inspect/terms.exs` prints about 400 terms with various widths, limits and other options. `inspect/terms.eval` does
 //! the same job for Erlang's formats.
@@ -10,7 +10,7 @@ use beamline_term::inspect::{Binaries, Charlists, Elixir};
 use beamline_term::print::Erlang;
 use beamline_term::{Inspect, Term};
 use bytes::Bytes;
-use test_support::skip;
+use test_support::Otp;
 
 /// A minimal decoder for the scripts' Base64 output.
 mod base64 {
@@ -64,12 +64,8 @@ const FORMATS: [fn(&Term) -> String; 7] = [
 
 /// Runs `command` and compares each string that it outputs with the result of `print` for the same term. The second
 /// argument of `print` is the string's index in its line.
-fn compare(mut command: Command, min_terms: usize, test: &str, needs: &str, print: impl Fn(&Term, usize) -> String) {
-    let output = command.env("HOME", "/").env("LC_ALL", "C.UTF-8").stdin(Stdio::null()).output();
-    // chroot exits with 125 to 127 if the directory or the program is missing.
-    let Some(output) = output.ok().filter(|output| !matches!(output.status.code(), Some(125..=127))) else {
-        return skip(test, needs);
-    };
+fn compare(mut command: Command, min_terms: usize, print: impl Fn(&Term, usize) -> String) {
+    let output = command.stdin(Stdio::null()).output().expect("the program should start");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).expect("Base64");
     let mut terms = 0;
@@ -92,54 +88,55 @@ fn compare(mut command: Command, min_terms: usize, test: &str, needs: &str, prin
     assert!(mismatches.is_empty(), "{} of {texts} differ:\n{}", mismatches.len(), mismatches.join("\n"));
 }
 
-fn compare_elixir(mut command: Command, elixir: Elixir, test: &str, needs: &str) {
+fn compare_elixir(otp: Otp) {
+    let elixir = Elixir::from_version(&otp.elixir_version());
+    let mut command = otp.command("elixir");
     command.args(["-e", include_str!("../inspect/terms.exs")]);
-    compare(command, 400, test, needs, |term, index| OPTIONS[index](Inspect::new(term).like(elixir)).to_string());
+    compare(command, 400, |term, index| OPTIONS[index](Inspect::new(term).like(elixir)).to_string());
 }
 
-fn compare_erlang(mut command: Command, test: &str, needs: &str) {
+fn compare_erlang(otp: Otp, test: &str) {
+    if !otp.has_erlang(test) {
+        return;
+    }
+    let mut command = otp.command("erl");
     command.args(["+pc", "unicode", "-noshell", "-eval", include_str!("../inspect/terms.eval")]);
-    compare(command, 80, test, needs, |term, index| FORMATS[index](term));
+    compare(command, 80, |term, index| FORMATS[index](term));
 }
-
-/// Builds a command that runs `program` in a chroot created by `cargo xtask tools`.
-fn in_chroot(root: &str, program: &str) -> Command {
-    let mut command = Command::new("/usr/sbin/chroot");
-    command.args([root, program]);
-    command
-}
-
-const TRIXIE: &str = "/var/cache/beamline/trixie";
-const SID: &str = "/var/cache/beamline/sid";
 
 #[test]
-fn otp25_inspect_equals_elixir_1_14() {
-    compare_elixir(Command::new("elixir"), Elixir::V1_14, "otp25_inspect_equals_elixir_1_14", "elixir");
+fn host_otp_inspect_equals_elixir() {
+    Otp::Host.run("host_otp_inspect_equals_elixir", compare_elixir);
 }
 
 #[test]
 fn otp27_inspect_equals_elixir_1_18() {
-    compare_elixir(in_chroot(TRIXIE, "elixir"), Elixir::V1_18, "otp27_inspect_equals_elixir_1_18", "otp27");
+    Otp::Trixie.run("otp27_inspect_equals_elixir_1_18", compare_elixir);
+}
+
+#[test]
+fn long_otp28_inspect_equals_elixir_1_19() {
+    Otp::Conda.run("long_otp28_inspect_equals_elixir_1_19", compare_elixir);
 }
 
 #[test]
 fn otp29_inspect_equals_elixir_1_20() {
-    compare_elixir(in_chroot(SID, "elixir"), Elixir::V1_20, "otp29_inspect_equals_elixir_1_20", "otp29");
+    Otp::Sid.run("otp29_inspect_equals_elixir_1_20", compare_elixir);
 }
 
 #[test]
-fn otp25_formatting_matches_erlang() {
-    compare_erlang(Command::new("erl"), "otp25_formatting_matches_erlang", "erl");
+fn host_otp_formatting_matches_erlang() {
+    compare_erlang(Otp::Host, "host_otp_formatting_matches_erlang");
 }
 
 #[test]
 fn otp27_formatting_matches_erlang() {
-    compare_erlang(in_chroot(TRIXIE, "erl"), "otp27_formatting_matches_erlang", "otp27");
+    compare_erlang(Otp::Trixie, "otp27_formatting_matches_erlang");
 }
 
 #[test]
 fn otp29_formatting_matches_erlang() {
-    compare_erlang(in_chroot(SID, "erl"), "otp29_formatting_matches_erlang", "otp29");
+    compare_erlang(Otp::Sid, "otp29_formatting_matches_erlang");
 }
 
 #[test]

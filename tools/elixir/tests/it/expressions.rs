@@ -6,17 +6,17 @@
 //! ` for a newline and `␍` for a carriage return.
 //!
 //! This crate follows Elixir 1.14, and `expressions/newer.txt` lists the expressions on which newer releases differ.
-//! Those above the blank line changed in 1.18 or 1.20. Those below it depend on the order of atom keys in maps, which
+//! Those above the blank line had changed by 1.20. Those below it depend on the order of atom keys in maps, which
 //! is undefined since OTP 26.
 
 use std::fmt::Write as _;
 use std::io::{Seek as _, Write as _};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use beamline_elixir::{EvalError, Event, Exception, Limits, Session, documentation, format, parse};
 use beamline_term::inspect::Elixir;
 use beamline_term::{Inspect, atom};
-use test_support::skip;
+use test_support::Otp;
 
 mod base64 {
     pub(super) fn decode(text: &str) -> Vec<u8> {
@@ -120,44 +120,28 @@ fn normalise(text: &str) -> String {
 }
 
 #[test]
-fn otp25_expressions_equal_elixir_1_14() {
-    expressions_equal("otp25_expressions_equal_elixir_1_14", None, Elixir::V1_14);
+fn host_otp_expressions_equal_elixir() {
+    Otp::Host.run("host_otp_expressions_equal_elixir", expressions_equal);
 }
 
 #[test]
 fn otp27_expressions_equal_elixir_1_18() {
-    expressions_equal("otp27_expressions_equal_elixir_1_18", Some("trixie"), Elixir::V1_18);
+    Otp::Trixie.run("otp27_expressions_equal_elixir_1_18", expressions_equal);
+}
+
+#[test]
+fn long_otp28_expressions_equal_elixir_1_19() {
+    Otp::Conda.run("long_otp28_expressions_equal_elixir_1_19", expressions_equal);
 }
 
 #[test]
 fn otp29_expressions_equal_elixir_1_20() {
-    expressions_equal("otp29_expressions_equal_elixir_1_20", Some("sid"), Elixir::V1_20);
+    Otp::Sid.run("otp29_expressions_equal_elixir_1_20", expressions_equal);
 }
 
-/// Returns a command that runs `elixir` on this machine, or in a chroot created by `cargo xtask tools` (which needs
-/// root). The error names the missing requirement.
-fn elixir_command(tree: Option<&str>) -> Result<Command, String> {
-    let (mut command, missing) = match tree {
-        None => (Command::new("elixir"), "elixir".to_owned()),
-        Some(tree) => {
-            let mut command = Command::new("/usr/sbin/chroot");
-            command.args([&format!("/var/cache/beamline/{tree}"), "elixir"]);
-            let name = if tree == "sid" { "otp29" } else { "otp27" };
-            (command, format!("{name} (the tree of `cargo xtask tools`, entered by chroot as root)"))
-        }
-    };
-    command.env("HOME", "/").env("LC_ALL", "C.UTF-8");
-    let mut probe = Command::new(command.get_program());
-    probe.args(command.get_args()).arg("--version").envs([("HOME", "/"), ("LC_ALL", "C.UTF-8")]);
-    let is_available = probe.stdin(Stdio::null()).output().is_ok_and(|output| output.status.success());
-    if is_available { Ok(command) } else { Err(missing) }
-}
-
-fn expressions_equal(test: &str, tree: Option<&str>, release: Elixir) {
-    let mut elixir = match elixir_command(tree) {
-        Ok(command) => command,
-        Err(missing) => return skip(test, &missing),
-    };
+fn expressions_equal(otp: Otp) {
+    let release = Elixir::from_version(&otp.elixir_version());
+    let mut elixir = otp.command("elixir");
     let syntax = lines(include_str!("../expressions/syntax.txt")).map(|line| (line, false));
     let values = lines(include_str!("../expressions/values.txt")).map(|line| (line, true));
     let examples = documentation().map(|doc| (doc.example.to_owned(), true));
@@ -180,12 +164,19 @@ fn expressions_equal(test: &str, tree: Option<&str>, release: Elixir) {
     let newer: Vec<&str> = include_str!("../expressions/newer.txt").lines().collect();
     assert!(newer.iter().all(|line| line.is_empty() || all.iter().any(|(source, _)| source == line)));
     let changed = newer.split(|line| line.is_empty()).next().unwrap_or_default();
+    let mut may_differ: Vec<&str> = Vec::new();
+    if release > Elixir::V1_14 {
+        may_differ.extend(changed);
+    }
+    if otp.release() >= 26 {
+        may_differ.extend(&newer[changed.len()..]);
+    }
     let (mut differ, mut failures) = (Vec::new(), Vec::new());
     for ((source, run), answer) in all.iter().zip(answers) {
         let columns: Vec<String> =
             answer.split('\t').map(|text| String::from_utf8_lossy(&base64::decode(text)).into_owned()).collect();
         match difference(source, *run, &columns, release) {
-            Some(_) if release != Elixir::V1_14 && newer.contains(&source.as_str()) => differ.push(source.as_str()),
+            Some(_) if may_differ.contains(&source.as_str()) => differ.push(source.as_str()),
             Some(difference) => failures.push(format!("{source}\n{difference}")),
             None => {}
         }

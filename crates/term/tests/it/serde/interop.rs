@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use beamline_term::elixir::{Date, DateTime, MapSet, Microsecond, NaiveDateTime, Range, Time};
 use beamline_term::serde::{from_bytes, to_bytes};
@@ -10,7 +10,7 @@ use beamline_term::{Atom, Term, atom, term};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use test_support::skip;
+use test_support::Otp;
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
 #[serde(rename = "%MyApp.User")]
@@ -136,20 +136,15 @@ fn rows() -> Vec<Row> {
     ]
 }
 
-/// Runs `values.exs` with the given Elixir command and compares the two tables.
-fn compare(test: &str, needs: &str, mut elixir: Command) {
+/// Runs `values.exs` with this installation and compares the two tables.
+fn compare(otp: Otp) {
+    let mut elixir = otp.command("elixir");
     let rows = rows();
     elixir.args(["-e", include_str!("values.exs"), "--"]);
     elixir.args(rows.iter().flat_map(|row| [row.name.to_owned(), data_encoding::BASE64.encode(&row.written)]));
-    elixir.env("HOME", "/").env("LC_ALL", "C.UTF-8").stdin(Stdio::null());
-    let Ok(output) = elixir.output() else {
-        return skip(test, needs);
-    };
+    let output = elixir.stdin(Stdio::null()).output().expect("elixir should start");
     let text = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
-    if !output.status.success() && (errors.contains("No such file") || errors.contains("not permitted")) {
-        return skip(test, needs);
-    }
     let mut replies = 0;
     for line in text.lines() {
         match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
@@ -164,26 +159,17 @@ fn compare(test: &str, needs: &str, mut elixir: Command) {
     assert_eq!(replies, rows.len(), "{text}\n{errors}");
 }
 
-fn in_chroot(root: &str) -> Command {
-    // chroot is not on every user's PATH, and only root can use it.
-    let mut command = Command::new("/usr/sbin/chroot");
-    command.arg(root).arg("elixir");
-    command
-}
-
 #[test]
 fn values_match_system_elixir() {
-    compare("interop::values_match_system_elixir", "elixir", Command::new("elixir"));
+    Otp::Host.run("interop::values_match_system_elixir", compare);
 }
 
 #[test]
 fn otp27_values_match_elixir() {
-    let needs = "otp27 (the chroot from `cargo xtask tools`, which requires root)";
-    compare("interop::otp27_values_match_elixir", needs, in_chroot("/var/cache/beamline/trixie"));
+    Otp::Trixie.run("interop::otp27_values_match_elixir", compare);
 }
 
 #[test]
 fn otp29_values_match_elixir() {
-    let needs = "otp29 (the chroot from `cargo xtask tools`, which requires root)";
-    compare("interop::otp29_values_match_elixir", needs, in_chroot("/var/cache/beamline/sid"));
+    Otp::Sid.run("interop::otp29_values_match_elixir", compare);
 }
