@@ -4,14 +4,12 @@
 //! `ref` returns a new reference, and others return `yes`. On the C node, `seen` returns the operation codes of the
 //! control messages that the connection has received. Both log `accepted NAME` and `closed` for each connection.
 
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 
-use crate::{DEADLINE, Program, skip, wait_until};
+use crate::{DEADLINE, Otp, Program, skip, wait_until};
 
 const SOURCES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src");
-const LIBEI: &str = "/usr/lib/libei.a";
-const JINTERFACE: &str = "/usr/share/java/OtpErlang.jar";
 
 /// A kind of node that is neither a BEAM node nor a Beamline node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,22 +24,20 @@ impl Foreign {
     /// Compiles and starts a node on [`HOST`](crate::HOST). If a tool is missing, records that the current test was
     /// skipped and returns `None`.
     pub fn start(self, name: &str, epmd_port: u16, cookie: &str) -> Option<Program> {
-        if let Some(tool) = self.missing_tool() {
-            skip(std::thread::current().name().unwrap_or(name), tool);
-            return None;
-        }
+        let library = self.find_library(std::thread::current().name().unwrap_or(name))?;
         let alive = name.split('@').next().unwrap_or_default();
         let binary = std::env::temp_dir().join(alive);
         let mut command = match self {
             Self::C => {
                 let mut compiler = Command::new("cc");
-                compiler.current_dir(SOURCES).args(["c_node.c", LIBEI, "-pthread", "-o"]).arg(&binary);
+                compiler.current_dir(SOURCES).arg("-I").arg(library.with_file_name("../include"));
+                compiler.arg("c_node.c").arg(&library).args(["-pthread", "-o"]).arg(&binary);
                 assert!(compiler.status().expect("cc should run").success(), "cannot compile the C node");
                 Command::new(&binary)
             }
             Self::Java => {
                 let mut java = Command::new("java");
-                java.current_dir(SOURCES).args(["-XX:TieredStopAtLevel=1", "-cp", JINTERFACE, "JavaNode.java"]);
+                java.current_dir(SOURCES).args(["-XX:TieredStopAtLevel=1", "-cp"]).arg(&library).arg("JavaNode.java");
                 java
             }
         };
@@ -56,15 +52,20 @@ impl Foreign {
         Some(program)
     }
 
-    fn missing_tool(self) -> Option<&'static str> {
-        let (compiler, library, path) = match self {
-            Self::C => ("cc", "libei", LIBEI),
-            Self::Java => ("javac", "jinterface", JINTERFACE),
+    /// Returns the library's file in the Erlang on the `PATH`. Records a skip if it or its compiler is missing.
+    fn find_library(self, test: &str) -> Option<PathBuf> {
+        let (compiler, name, file) = match self {
+            Self::C => ("cc", "libei", "lib/libei.a"),
+            Self::Java => ("javac", "jinterface", "priv/OtpErlang.jar"),
         };
-        let folders = std::env::var_os("PATH").unwrap_or_default();
-        if !std::env::split_paths(&folders).any(|folder| folder.join(compiler).is_file()) {
-            return Some(compiler);
+        if !Otp::Host.has_erlang(test) || !test_support::has_programs(test, &[compiler]) {
+            return None;
         }
-        (!Path::new(path).is_file()).then_some(library)
+        let applications = std::fs::read_dir(Otp::Host.root().join("lib")).expect("Erlang's applications");
+        let library = applications.flatten().map(|folder| folder.path().join(file)).find(|path| path.is_file());
+        if library.is_none() {
+            skip(test, name);
+        }
+        library
     }
 }
