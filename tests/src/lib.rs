@@ -20,6 +20,7 @@ mod machine;
 mod network;
 mod ports;
 mod postgres;
+mod postgres_programs;
 mod program;
 mod proxy;
 mod site;

@@ -3,20 +3,11 @@
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
-use std::os::unix::process::CommandExt;
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::{DEADLINE, HOST, Program, free_port, skip, unique, wait_until};
-
-/// The user that runs the server if the tests run as root, which PostgreSQL refuses.
-const NOBODY: u32 = 65534;
-
-const PGBOUNCER: &str = "/usr/sbin/pgbouncer";
-
-/// The variable that names a folder with the programs of another version than Debian's.
-const PROGRAMS: &str = "BEAMLINE_POSTGRES_BIN";
+use crate::{DEADLINE, HOST, Program, free_port, postgres_programs, skip, unique, wait_until};
 
 /// A server on loopback, with a certificate for `localhost`. TCP clients need a password. It is removed when dropped.
 pub struct Postgres {
@@ -29,8 +20,8 @@ pub struct Postgres {
 impl Postgres {
     /// Starts the server. Records a skip and returns `None` if it is not installed.
     pub fn start(test: &str) -> Option<Self> {
-        let Some(programs) = find_programs() else {
-            skip(test, "postgres");
+        let Some(programs) = postgres_programs::find() else {
+            skip(test, "postgres (a server of version 13 or later)");
             return None;
         };
         let server = Self::without_data(programs);
@@ -49,7 +40,7 @@ impl Postgres {
     fn without_data(programs: PathBuf) -> Self {
         let folder = std::env::temp_dir().join(unique("postgres").replace('@', "_"));
         fs::create_dir(&folder).expect("the folder should be created");
-        let user = (fs::metadata(&folder).expect("a folder").uid() == 0).then_some(NOBODY);
+        let user = postgres_programs::user();
         chown(&folder, user, user).expect("the owner should change");
         Self { programs, folder, port: free_port(), user }
     }
@@ -129,10 +120,10 @@ impl Postgres {
     /// Starts PgBouncer in this `pool_mode` for one account, and returns it with its port. Records a skip and returns
     /// `None` if it is not installed.
     pub fn start_pooler(&self, test: &str, mode: &str, user: &str, password: &str) -> Option<(Program, u16)> {
-        if !Path::new(PGBOUNCER).is_file() {
+        let Some(pgbouncer) = test_support::find_program("pgbouncer") else {
             skip(test, "pgbouncer");
             return None;
-        }
+        };
         let port = free_port();
         let settings = format!(
             "[databases]\n* = host={HOST} port={}\n[pgbouncer]\nlisten_addr = {HOST}\nlisten_port = {port}\n\
@@ -143,7 +134,7 @@ impl Postgres {
         fs::write(self.folder.join(&file), settings).expect("the file should be written");
         fs::write(self.folder.join("accounts"), format!("{user:?} {password:?}\n"))
             .expect("the file should be written");
-        let pooler = Program::spawn(self.command(PGBOUNCER, &[&file]));
+        let pooler = Program::spawn(self.command(pgbouncer, &[&file]));
         wait_until("PgBouncer listens", DEADLINE, || TcpStream::connect((HOST, port)).map(drop));
         Some((pooler, port))
     }
@@ -173,12 +164,9 @@ impl Postgres {
         &self.folder
     }
 
-    fn command(&self, program: &str, arguments: &[&str]) -> Command {
-        let mut command = Command::new(self.programs.join(program));
-        command.args(arguments).current_dir(&self.folder).env_clear();
-        if let Some(user) = self.user {
-            command.uid(user).gid(user);
-        }
+    fn command(&self, program: impl AsRef<Path>, arguments: &[&str]) -> Command {
+        let mut command = postgres_programs::command(&self.programs.join(program));
+        command.args(arguments).current_dir(&self.folder);
         command
     }
 
@@ -189,14 +177,6 @@ impl Postgres {
         assert!(output.status.success(), "{output:?}\n{log}");
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
-}
-
-fn find_programs() -> Option<PathBuf> {
-    if let Some(programs) = std::env::var_os(PROGRAMS) {
-        return Some(programs.into());
-    }
-    let versions = fs::read_dir("/usr/lib/postgresql").ok()?.flatten();
-    versions.map(|entry| entry.path().join("bin")).find(|bin| bin.join("initdb").is_file())
 }
 
 impl Drop for Postgres {
