@@ -21,6 +21,7 @@ mod network;
 mod ports;
 mod postgres;
 mod postgres_programs;
+mod postgres_template;
 mod program;
 mod proxy;
 mod site;

@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::postgres_template::Template;
 use crate::{DEADLINE, HOST, Program, free_port, postgres_programs, skip, unique, wait_until};
 
 /// A server on loopback, with a certificate for `localhost`. TCP clients need a password. It is removed when dropped.
@@ -19,13 +20,15 @@ pub struct Postgres {
 
 impl Postgres {
     /// Starts the server. Records a skip and returns `None` if it is not installed.
+    ///
+    /// Servers with the same `test` have different system identifiers.
     pub fn start(test: &str) -> Option<Self> {
         let Some(programs) = postgres_programs::find() else {
             skip(test, "postgres (a server of version 13 or later)");
             return None;
         };
         let server = Self::without_data(programs);
-        server.run("initdb", &["-D", "data", "-U", "admin", "-E", "UTF8", "--no-sync", "--auth-host=scram-sha-256"]);
+        server.create_data(test);
         server.create_certificate();
         let settings = format!(
             "listen_addresses = '{HOST}'\nport = {}\nunix_socket_directories = '{}'\nssl = on\nfsync = off\n",
@@ -43,6 +46,21 @@ impl Postgres {
         let user = postgres_programs::user();
         chown(&folder, user, user).expect("the owner should change");
         Self { programs, folder, port: free_port(), user }
+    }
+
+    fn create_data(&self, test: &str) {
+        let arguments = ["-D", "data", "-U", "admin", "-E", "UTF8", "--no-sync", "--auth-host=scram-sha-256"];
+        let data = self.folder.join("data");
+        let template = Template::claim(test, &self.programs, &arguments);
+        if let Some(template) = &template
+            && template.exists()
+        {
+            return template.copy_to(&data, self.user);
+        }
+        self.run("initdb", &arguments);
+        if let Some(template) = template {
+            template.create_from(&data);
+        }
     }
 
     /// Creates the user `app` with the password `hunter2`, who can create tables in the database `postgres`.
