@@ -61,21 +61,23 @@ pub fn unique(alive: &str) -> String {
 /// Generates one test per OTP release for each listed function. The functions take an [`Otp`].
 ///
 /// `for_each_otp!(a, b; long: c)` runs `c` with the newer releases only under `cargo xtask test --long`. Use it for
-/// behaviour that does not depend on the release; see CONTRIBUTING.md.
+/// behaviour that does not depend on the release; see CONTRIBUTING.md. A function that is long with every release takes
+/// its `#[ignore = "long"]` in this list.
 #[macro_export]
 macro_rules! for_each_otp {
-    ($($every:ident),* $(,)?) => { $crate::for_each_otp!($($every),*; long:); };
-    ($($every:ident),*; long: $($one:ident),* $(,)?) => {
-        $crate::for_each_otp!(@ host_otp Host: $($every,)* $($one,)*);
-        $crate::for_each_otp!(@ otp27 Trixie: $($every),*);
-        $crate::for_each_otp!(@ otp29 Sid: $($every),*);
-        $crate::for_each_otp!(@ long_otp27 Trixie: $($one),*);
-        $crate::for_each_otp!(@ long_otp28 Conda: $($every,)* $($one,)*);
-        $crate::for_each_otp!(@ long_otp29 Sid: $($one),*);
+    ($($(#[$mark:meta])? $every:ident),* $(,)?) => { $crate::for_each_otp!($($(#[$mark])? $every),*; long:); };
+    ($($(#[$mark:meta])? $every:ident),*; long: $($(#[$one_mark:meta])? $one:ident),* $(,)?) => {
+        $crate::for_each_otp!(@ host_otp Host: $($(#[$mark])? $every,)* $($(#[$one_mark])? $one,)*);
+        $crate::for_each_otp!(@ otp27 Trixie: $($(#[$mark])? $every),*);
+        $crate::for_each_otp!(@ otp29 Sid: $($(#[$mark])? $every),*);
+        $crate::for_each_otp!(@ long_otp27 Trixie: $(#[ignore = "long"] $one),*);
+        $crate::for_each_otp!(@ long_otp28 Conda: $(#[ignore = "long"] $every,)* $(#[ignore = "long"] $one,)*);
+        $crate::for_each_otp!(@ long_otp29 Sid: $(#[ignore = "long"] $one),*);
     };
-    (@ $module:ident $otp:ident: $($name:ident),* $(,)?) => {
+    (@ $module:ident $otp:ident: $($(#[$mark:meta])? $name:ident),* $(,)?) => {
         mod $module {
             $(#[test]
+            $(#[$mark])?
             fn $name() {
                 $crate::Otp::$otp.run(concat!(stringify!($module), "::", stringify!($name)), super::$name);
             })*

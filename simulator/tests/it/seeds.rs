@@ -24,6 +24,7 @@ fn heavy_fixed_seeds_pass() -> Result<(), String> {
 
 mod more_seeds {
     #[test]
+    #[ignore = "long"]
     fn long_fixed_seeds_pass() -> Result<(), String> {
         (13..=40).try_for_each(|seed| super::simulate(&seed.to_string()).map(drop))
     }
@@ -151,6 +152,7 @@ fn assert_found(trouble: &str, defect: &str, violation: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_each_planted_defect_of_replication_is_found() {
     assert_found("standby", "cancelled-wait", "uncommitted state");
     assert_found("standby", "unreplicated-resend", "uncommitted state");
@@ -162,6 +164,7 @@ fn long_each_planted_defect_of_replication_is_found() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_each_planted_defect_of_jobs_is_found() {
     assert_found("jobs", "kept-tasks", "has two results");
     assert_found("jobs", "lost-tasks", "has no result");
@@ -170,6 +173,7 @@ fn long_each_planted_defect_of_jobs_is_found() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_each_planted_defect_of_culprits_is_found() {
     assert_found("culprits", "alarms-first", "before a deadline");
     assert_found("culprits", "no-marks", "has killed more than");
@@ -179,6 +183,7 @@ fn long_each_planted_defect_of_culprits_is_found() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_each_planted_defect_of_evictions_is_found() {
     assert_found("evictions", "skipped-restamp", "a stale read");
     assert_found("evictions", "unchecked-empty", "a stale read");
@@ -186,6 +191,7 @@ fn long_each_planted_defect_of_evictions_is_found() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_each_planted_defect_of_a_store_is_found() {
     for (defect, violation) in [
         ("no-fence", "taken effect twice"),

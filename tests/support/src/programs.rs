@@ -62,7 +62,9 @@ pub(crate) fn advice(needs: &str) -> Option<String> {
 
 fn debian_packages(tool: &str) -> Option<&str> {
     Some(match tool {
-        "bash" | "containerd" | "curl" | "hostname" | "iptables" | "jq" | "openssl" | "runc" | "sqlite3" => tool,
+        "bash" | "containerd" | "curl" | "git" | "hostname" | "iptables" | "jq" | "openssl" | "runc" | "sqlite3" => {
+            tool
+        }
         "/usr/lib/cni/bridge" => "containernetworking-plugins",
         "Xvfb" => "xvfb",
         "cc" => "gcc",

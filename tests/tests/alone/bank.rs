@@ -69,6 +69,7 @@ fn under_load(database: &Postgres, entry: &RwLock<(&str, u16)>, restart: impl Fn
 }
 
 #[test]
+#[ignore = "long"]
 fn long_pods_roll_with_exact_balances() {
     const NAME: &str = "long_pods_roll_with_exact_balances";
     let Some(database) = Postgres::start(NAME) else { return };

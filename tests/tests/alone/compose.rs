@@ -72,6 +72,7 @@ fn six_containers_form_one_healthy_cluster() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_docker_cluster_recovers_from_failures() {
     let Some(compose) = start("long_docker_cluster_recovers_from_failures") else { return };
     check_images();
@@ -87,6 +88,7 @@ fn long_docker_cluster_recovers_from_failures() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_images_build_from_source() {
     let test = "long_images_build_from_source";
     let original = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/compose.yaml");
@@ -118,6 +120,7 @@ fn offline_build() -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_six_containers_connect_over_tls() {
     let (folder, deploy) =
         (tempfile::tempdir().expect("a folder"), Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy"));

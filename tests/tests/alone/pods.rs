@@ -21,12 +21,14 @@ pub(crate) const FOLDERS: [(&str, &str); 4] = [
 const LIMIT: Duration = Duration::from_secs(120);
 
 #[test]
+#[ignore = "long"]
 fn long_rolling_restarts_lose_nothing() {
     restart_all_folders("long_rolling_restarts_lose_nothing", None);
 }
 
 /// Uses DNS caching, like clusters set up by older kubeadm releases.
 #[test]
+#[ignore = "long"]
 fn long_rolling_restarts_with_cached_names_lose_nothing() {
     restart_all_folders("long_rolling_restarts_with_cached_names_lose_nothing", Some(30));
 }

@@ -10,6 +10,7 @@ use crate::pods::{FOLDERS, wait_until_connected};
 const LIMIT: Duration = Duration::from_secs(120);
 
 #[test]
+#[ignore = "long"]
 fn long_tools_reach_each_folder_and_follow_a_rolling_restart() {
     let Some(cluster) = Kubernetes::start("long_tools_reach_each_folder_and_follow_a_rolling_restart", None) else {
         return;

@@ -196,6 +196,7 @@ fn local_sections_match_their_output() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_compose_section_matches_its_output() {
     let test = "long_compose_section_matches_its_output";
     let compose = match compose_program() {

@@ -96,6 +96,7 @@ fn shows_the_tree_of_a_large_supervisor(otp: Otp) {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_shows_the_tree_of_200_000_children() {
     Otp::Host.run("bounded_work::long_shows_the_tree_of_200_000_children", |otp| check_tree(otp, 200_000));
 }

@@ -239,6 +239,7 @@ fn nodes(epmd: &Epmd, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_survives_ten_million_junk_datagrams() {
     const COUNT: u32 = 10_000_000;
     let epmd = Epmd::beamline();

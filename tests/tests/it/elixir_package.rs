@@ -7,7 +7,11 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 use whole_clusters::{DEADLINE, Epmd, Otp, for_each_otp, path, wait_until};
 
-for_each_otp!(; long: package_tests_pass, heavy_program_exits_when_vm_is_killed, long_release_contains_program);
+for_each_otp!(; long:
+    package_tests_pass,
+    heavy_program_exits_when_vm_is_killed,
+    #[ignore = "long"] long_release_contains_program,
+);
 
 /// Copies the package and its test program to where `otp` can see them, and returns a `mix` command that runs there.
 fn mix(otp: Otp) -> (TempDir, Command) {
@@ -67,6 +71,7 @@ fn repository() -> &'static Path {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_example_with_tantivy_runs_in_a_release() {
     Otp::Host.run("long_example_with_tantivy_runs_in_a_release", example_with_tantivy_runs_in_a_release);
 }
@@ -78,6 +83,7 @@ fn example_with_tantivy_runs_in_a_release(otp: Otp) {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_program_built_at_621c334_works() {
     Otp::Host.run("long_program_built_at_621c334_works", program_built_at_621c334_works);
 }

@@ -57,6 +57,7 @@ fn half_handshake(number: u32) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_survives_a_thousand_junk_connections() {
     Otp::Host.run("long_survives_a_thousand_junk_connections", |otp| {
         let epmd = Epmd::beamline();
@@ -93,6 +94,7 @@ fn long_survives_a_thousand_junk_connections() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_survives_100_000_junk_datagrams() {
     Otp::Host.run("long_survives_100_000_junk_datagrams", |otp| {
         let epmd = Epmd::beamline();

@@ -154,6 +154,7 @@ fn kubeconfig_topology(kube: &KubeApiServer, topology: &str, config: &str) -> St
 }
 
 #[test]
+#[ignore = "long"]
 fn long_watch_follows_pod_changes() {
     let Some(kube) = KubeApiServer::start("long_watch_follows_pod_changes") else { return };
     create_pods(&kube, 6);
@@ -229,6 +230,7 @@ fn long_watch_follows_pod_changes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_polling_survives_api_errors() {
     let Some(kube) = KubeApiServer::start("long_polling_survives_api_errors") else { return };
     create_pods(&kube, 4);

@@ -134,7 +134,7 @@ for_each_otp!(
     accepts_the_largest_integer;
     long:
     accepts_many_large_messages_at_once,
-    long_accepts_thirty_messages_of_60_mb_with_default_limits,
+    #[ignore = "long"] long_accepts_thirty_messages_of_60_mb_with_default_limits,
     mailbox_accepts_a_huge_message_between_small_ones,
     changes_the_tick_time_like_otp,
 );

@@ -664,6 +664,7 @@ async fn calls_from_a_process_carry_its_pid() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
 async fn long_calls_over_the_limit_are_refused() {
     let (a, b) = pair().await;
     a.connect(b.name()).await.unwrap();

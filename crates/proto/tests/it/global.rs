@@ -538,6 +538,7 @@ fn tables_converge_after_random_faults() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_tables_converge_after_random_faults() {
     run_seeds(5000);
 }

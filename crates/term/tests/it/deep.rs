@@ -102,6 +102,7 @@ fn all_operations(name: &str, wrap: Wrap) {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_deep_terms_do_not_overflow_the_stack() {
     for (name, wrap) in WRAPS {
         println!("{name}");

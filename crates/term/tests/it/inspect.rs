@@ -115,6 +115,7 @@ fn otp27_inspect_equals_elixir_1_18() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_otp28_inspect_equals_elixir_1_19() {
     Otp::Conda.run("long_otp28_inspect_equals_elixir_1_19", compare_elixir);
 }

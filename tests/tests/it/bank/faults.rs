@@ -102,6 +102,7 @@ fn heavy_balances_are_exact_with_postgres() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_balances_are_exact_with_postgres() {
     let test = "long_balances_are_exact_with_postgres";
     let Some((network, database)) = Network::new(test, 91, 3).zip(Database::postgres(test)) else { return };

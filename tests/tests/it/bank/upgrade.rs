@@ -13,54 +13,64 @@ use crate::common::old_bank;
 const SHARDS: u64 = 256;
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_d994f9c7_and_back_with_postgres() {
     let Some(database) = Database::postgres("long_upgrade_from_d994f9c7_and_back_with_postgres") else { return };
     upgrade_and_roll_back("d994f9c7", &database);
 }
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_d994f9c7_and_back_with_sqlite() {
     upgrade_and_roll_back("d994f9c7", &Database::sqlite());
 }
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_6bcbdaee_and_back_with_postgres() {
     let Some(database) = Database::postgres("long_upgrade_from_6bcbdaee_and_back_with_postgres") else { return };
     upgrade_and_roll_back("6bcbdaee", &database);
 }
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_6bcbdaee_and_back_with_sqlite() {
     upgrade_and_roll_back("6bcbdaee", &Database::sqlite());
 }
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_e65ff472_and_back_with_postgres() {
     let Some(database) = Database::postgres("long_upgrade_from_e65ff472_and_back_with_postgres") else { return };
     upgrade_and_roll_back("e65ff472", &database);
 }
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_e65ff472_and_back_with_sqlite() {
     upgrade_and_roll_back("e65ff472", &Database::sqlite());
 }
 
 #[test]
+#[ignore = "long"]
 fn long_host_on_a_copy_forwards_to_d994f9c7_with_postgres() {
     forwards_with_postgres("d994f9c7");
 }
 
 #[test]
+#[ignore = "long"]
 fn long_host_on_a_copy_forwards_to_d994f9c7_with_sqlite() {
     forwards_with_sqlite("d994f9c7");
 }
 
 #[test]
+#[ignore = "long"]
 fn long_host_on_a_copy_forwards_to_6bcbdaee_with_postgres() {
     forwards_with_postgres("6bcbdaee");
 }
 
 #[test]
+#[ignore = "long"]
 fn long_host_on_a_copy_forwards_to_6bcbdaee_with_sqlite() {
     forwards_with_sqlite("6bcbdaee");
 }

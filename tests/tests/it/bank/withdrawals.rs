@@ -149,6 +149,7 @@ fn stop(node: &mut Program) {
 
 /// A withdrawal is only held after two minutes of pauses.
 #[test]
+#[ignore = "long"]
 fn long_books_are_exact_after_kills_and_a_deployment() -> beamline::Result<()> {
     let Some(database) = Database::postgres("long_books_are_exact_after_kills_and_a_deployment") else { return Ok(()) };
     let mut bank = Bank::new(database)?;
@@ -166,6 +167,7 @@ fn long_books_are_exact_after_kills_and_a_deployment() -> beamline::Result<()> {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7() -> beamline::Result<()> {
     let test = "long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7";
     let Some(database) = Database::postgres(test) else { return Ok(()) };
@@ -193,6 +195,7 @@ fn long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7() -> beamline::Result
 }
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_6bcbdaee_and_back_keeps_jobs() -> beamline::Result<()> {
     let Some(database) = Database::postgres("long_upgrade_from_6bcbdaee_and_back_keeps_jobs") else { return Ok(()) };
     let old_release = old_bank("6bcbdaee");

@@ -8,6 +8,7 @@ use super::{NEEDS, OpenNotebook};
 const END: &str = "\u{e010}";
 
 #[test]
+#[ignore = "long"]
 fn long_widgets_work_in_the_page_and_the_report() {
     let test = "long_widgets_work_in_the_page_and_the_report";
     Otp::Host.run(test, |otp| {

@@ -125,6 +125,7 @@ fn heavy_rooms_in_postgres_survive_a_frozen_node() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_rooms_in_postgres_survive_every_other_fault() {
     let Some(mut chat) = Chat::new("long_rooms_in_postgres_survive_every_other_fault", 82) else { return };
     let load = chat.start();
@@ -155,6 +156,7 @@ fn long_rooms_in_postgres_survive_every_other_fault() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_kubernetes_leases_survive_partitions() {
     let test = "long_kubernetes_leases_survive_partitions";
     let Some(mut chat) = Chat::new(test, 83) else { return };

@@ -6,6 +6,7 @@ use super::load::{Address, Load, check_ready};
 use super::wait_for_shares;
 
 #[test]
+#[ignore = "long"]
 fn long_upgrade_from_3f16e63_and_back_loses_nothing() {
     let old = crate::common::build_at("3f16e63", "--package chat", "chat");
     let old = old.to_str().unwrap();

@@ -150,6 +150,7 @@ where
 }
 
 #[test]
+#[ignore = "long"]
 fn long_number_still_fits_other_types() {
     let text = "123456789012.123456789012345678";
     let error = from_term::<Decimal>(&text.into()).unwrap_err().to_string();

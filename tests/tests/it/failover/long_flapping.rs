@@ -37,6 +37,7 @@ fn keep_cores_busy(duration: Duration) {
 }
 
 #[test]
+#[ignore = "long"]
 fn busy_cores_move_no_shards() {
     let Some(server) = start_postgres("failover::long_flapping::busy_cores_move_no_shards") else { return };
     server.execute(&["ALTER SYSTEM SET max_connections = 500"]);

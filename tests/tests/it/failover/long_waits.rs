@@ -51,6 +51,7 @@ fn lose_first_host(hosts: &mut [BankHost], fault: impl FnOnce(&mut BankHost)) ->
 }
 
 #[test]
+#[ignore = "long"]
 fn host_is_killed() {
     with_each_store("failover::long_waits::host_is_killed", |store, url| {
         let wait = lose_first_host(&mut Cluster::of_three(url, &[]).hosts, |host| host.program.kill());
@@ -60,6 +61,7 @@ fn host_is_killed() {
 
 /// SQLite is left out: a host that freezes while it writes keeps the file locked.
 #[test]
+#[ignore = "long"]
 fn host_freezes() {
     let Some(server) = start_postgres("failover::long_waits::host_freezes") else { return };
     let mut cluster = Cluster::of_three(&local_url(&server), &[]);
@@ -68,6 +70,7 @@ fn host_freezes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn machine_vanishes() {
     let test = "failover::long_waits::machine_vanishes";
     let Some((network, server)) = Network::new(test, 121, 3).zip(start_postgres(test)) else { return };
@@ -80,6 +83,7 @@ fn machine_vanishes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn rolling_deployment() {
     with_each_store("failover::long_waits::rolling_deployment", |store, url| {
         let mut cluster = Cluster::of_three(url, &[]);
@@ -96,6 +100,7 @@ fn rolling_deployment() {
 }
 
 #[test]
+#[ignore = "long"]
 fn lone_node_starts() {
     with_each_store("failover::long_waits::lone_node_starts", |store, url| {
         let epmd = Epmd::beamline();
@@ -133,11 +138,13 @@ fn promote_after(test: &str, outage: Duration) {
 }
 
 #[test]
+#[ignore = "long"]
 fn primary_vanishes_briefly() {
     promote_after("failover::long_waits::primary_vanishes_briefly", Duration::ZERO);
 }
 
 #[test]
+#[ignore = "long"]
 fn primary_vanishes_beyond_the_lease() {
     promote_after("failover::long_waits::primary_vanishes_beyond_the_lease", Duration::from_secs(20));
 }

@@ -33,6 +33,7 @@ fn heavy_host_with_the_option_is_not_evicted() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_host_of_d994f9c7_is_not_evicted() {
     let old = crate::common::old_bank("d994f9c7");
     keeps_whole_lease("failover::whole_leases::long_host_of_d994f9c7_is_not_evicted", &old, &[]);

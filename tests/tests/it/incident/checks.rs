@@ -117,6 +117,7 @@ fn heavy_silently_isolated_node_is_one_finding() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_silence_between_rust_nodes_is_found_and_dropped() {
     let Some(network) = Network::new("incident::checks::long_silence_between_rust_nodes_is_found_and_dropped", 64, 3)
     else {
@@ -146,6 +147,7 @@ fn long_silence_between_rust_nodes_is_found_and_dropped() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_large_node_does_not_hold_up_the_others() {
     Otp::Host.run("incident::checks::long_large_node_does_not_hold_up_the_others", |otp| {
         let epmd = Epmd::beamline();
@@ -162,6 +164,7 @@ fn long_large_node_does_not_hold_up_the_others() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_healthy_cluster_has_no_finding_in_ten_minutes() {
     Otp::Host.run("incident::checks::long_healthy_cluster_has_no_finding_in_ten_minutes", |otp| {
         let epmd = Epmd::beamline();

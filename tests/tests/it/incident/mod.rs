@@ -138,6 +138,7 @@ fn heavy_finds_and_replays_all_three_problems(otp: Otp) {
 for_each_otp!(; long: heavy_finds_and_replays_all_three_problems);
 
 #[test]
+#[ignore = "long"]
 fn long_top_names_a_heap_leak_in_its_first_row() {
     Otp::Host.run("incident::long_top_names_a_heap_leak_in_its_first_row", |otp| {
         let mut incident = Incident::start(otp);
@@ -162,6 +163,7 @@ fn long_top_names_a_heap_leak_in_its_first_row() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_sole_survivor_reports_the_killed_node_but_no_tools() {
     Otp::Host.run("incident::long_sole_survivor_reports_the_killed_node_but_no_tools", |otp| {
         let epmd = Epmd::beamline();

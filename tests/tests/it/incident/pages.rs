@@ -17,6 +17,7 @@ fn assert_fits(chrome: &Chrome, name: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_pages_fit_a_phone_and_outlive_their_node() {
     const NAME: &str = "incident::pages::long_pages_fit_a_phone_and_outlive_their_node";
     let Some(chrome) = Chrome::start() else { return skip(NAME, "chromium") };

@@ -113,6 +113,7 @@ fn reveals_only_what_inspect_shows(otp: Otp) {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_reveal_reads_one_process_at_a_time_and_gives_up() {
     Otp::Host.run("incident::probes::long_reveal_reads_one_process_at_a_time_and_gives_up", |otp| {
         let (site, mut beam, _epmd) = start(otp);

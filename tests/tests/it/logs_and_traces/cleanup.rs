@@ -53,7 +53,12 @@ fn mixed_cluster_is_clean_after_kill(otp: Otp) {
 mod long_faults {
     use super::*;
 
-    for_each_otp!(cleans_up_after_each_fault, cleans_up_for_a_stalled_tool);
+    for_each_otp!(
+        #[ignore = "long"]
+        cleans_up_after_each_fault,
+        #[ignore = "long"]
+        cleans_up_for_a_stalled_tool
+    );
 
     fn cleans_up_after_each_fault(otp: Otp) {
         let mut shop = Shop::start(otp);

@@ -35,6 +35,7 @@ fn filters_and_bounds_events(otp: Otp) {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_follows_nodes_that_join_and_restart() {
     if !Otp::Host.is_installed("long_follows_nodes_that_join_and_restart") {
         return;
@@ -61,6 +62,7 @@ fn long_follows_nodes_that_join_and_restart() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_refuses_a_ninth_reader_and_reports_the_nodes_level() {
     if !Otp::Host.is_installed("long_refuses_a_ninth_reader_and_reports_the_nodes_level") {
         return;

@@ -6,7 +6,12 @@ use whole_clusters::{Otp, for_each_otp};
 
 use super::{Shop, run};
 
-for_each_otp!(trace_costs_under_five_percent, skipped_events_cost_less_than_shown_ones);
+for_each_otp!(
+    #[ignore = "long"]
+    trace_costs_under_five_percent,
+    #[ignore = "long"]
+    skipped_events_cost_less_than_shown_ones
+);
 
 const WINDOW: Duration = Duration::from_secs(2);
 const ROUNDS: usize = 15;

@@ -25,7 +25,14 @@ fn shows_calls_and_stops_at_the_limit(otp: Otp) {
 mod long_limits {
     use super::*;
 
-    for_each_otp!(limits_rate_time_and_size, leaves_other_tracers_alone, pairs_calls_with_results);
+    for_each_otp!(
+        #[ignore = "long"]
+        limits_rate_time_and_size,
+        #[ignore = "long"]
+        leaves_other_tracers_alone,
+        #[ignore = "long"]
+        pairs_calls_with_results
+    );
 
     fn pairs_calls_with_results(otp: Otp) {
         let mut shop = Shop::start(otp);

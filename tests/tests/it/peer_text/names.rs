@@ -4,7 +4,7 @@ use whole_clusters::{Beam, Epmd, Otp, Program, Terminal, for_each_otp, unique};
 
 use super::run;
 
-for_each_otp!(; long: tools_reuse_their_names, long_guests_leave_no_atoms);
+for_each_otp!(; long: tools_reuse_their_names, #[ignore = "long"] long_guests_leave_no_atoms);
 
 #[test]
 fn commands_accept_names_as_others_print_them() {

@@ -185,6 +185,7 @@ fn real_channel_gets_presence_diffs() {
 
 /// Prints the Rust node's traffic and memory for 100 000 entries in each direction.
 #[test]
+#[ignore = "long"]
 fn long_shares_100_000_entries() {
     let test = "phoenix::presence::long_shares_100_000_entries";
     // These are the defaults. Phoenix scans all entries for each delta, so with a short period it falls behind any peer.

@@ -199,12 +199,14 @@ fn streams_a_gigabyte(otp: Otp, visibility: Visibility) {
 }
 
 #[test]
+#[ignore = "long"]
 fn visible_replicas_survive_faults() {
     Otp::Host
         .run("replicas::long_load::visible_replicas_survive_faults", |otp| survives_faults(otp, Visibility::Visible));
 }
 
 #[test]
+#[ignore = "long"]
 fn rust_only_replicas_survive_faults() {
     Otp::Host.run("replicas::long_load::rust_only_replicas_survive_faults", |otp| {
         survives_faults(otp, Visibility::RustOnly)
@@ -212,6 +214,7 @@ fn rust_only_replicas_survive_faults() {
 }
 
 #[test]
+#[ignore = "long"]
 fn visible_replicas_stream_a_gigabyte() {
     Otp::Host.run("replicas::long_load::visible_replicas_stream_a_gigabyte", |otp| {
         streams_a_gigabyte(otp, Visibility::Visible)
@@ -219,6 +222,7 @@ fn visible_replicas_stream_a_gigabyte() {
 }
 
 #[test]
+#[ignore = "long"]
 fn rust_only_replicas_stream_a_gigabyte() {
     Otp::Host.run("replicas::long_load::rust_only_replicas_stream_a_gigabyte", |otp| {
         streams_a_gigabyte(otp, Visibility::RustOnly)

@@ -249,8 +249,8 @@ fn closes_a_silent_client_after_the_setup_time() {
 
 for_each_otp!(
     reports_why_the_peer_rejects_us,
-    long_reports_why_we_reject_the_peer,
-    long_an_intermediate_ca_must_follow_the_certificate,
-    long_rejects_short_lengths_inside_tls;
+    #[ignore = "long"] long_reports_why_we_reject_the_peer,
+    #[ignore = "long"] long_an_intermediate_ca_must_follow_the_certificate,
+    #[ignore = "long"] long_rejects_short_lengths_inside_tls;
     long: reports_a_plain_peer_and_an_old_version
 );

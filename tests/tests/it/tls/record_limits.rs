@@ -108,6 +108,7 @@ fn build_sender() -> PathBuf {
 
 /// Crosses the real limit of AES-GCM, which is 2^24 records.
 #[test]
+#[ignore = "long"]
 fn long_twenty_million_records_arrive() {
     const COUNT: u64 = 20_000_000;
     Otp::Host.run("long_twenty_million_records_arrive", |otp| {

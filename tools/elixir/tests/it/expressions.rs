@@ -130,6 +130,7 @@ fn otp27_expressions_equal_elixir_1_18() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_otp28_expressions_equal_elixir_1_19() {
     Otp::Conda.run("long_otp28_expressions_equal_elixir_1_19", expressions_equal);
 }

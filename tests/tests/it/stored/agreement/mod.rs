@@ -123,6 +123,7 @@ async fn postgres_agrees_with_memory() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn long_stores_agree_on_more_histories() -> Outcome {
     compare_with_memory(Some(Database::sqlite()), 8..72).await?;
     compare_with_memory(Database::postgres("long_stores_agree_on_more_histories"), 8..72).await

@@ -24,6 +24,7 @@ fn handles_repeated_patterns() {
 
 /// Uses enough input to expose quadratic behaviour.
 #[test]
+#[ignore = "long"]
 fn long_repeated_patterns_take_linear_time() {
     check_repeated_patterns(100_000);
 }
