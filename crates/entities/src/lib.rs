@@ -141,7 +141,7 @@ pub mod internal {
     pub use crate::client::{Retry, cast_as, node_of, queued_requests, time_in_queue, with_retry};
     pub use crate::clock::Clock;
     pub use crate::host::storage::*;
-    pub use crate::host::{PatienceGuard, stored_host, unready_kinds};
+    pub use crate::host::{PatienceGuard, stored_host, unready_kinds, with_server_name};
     pub use crate::lease::{Fenced, Fencer, Renewed, Renewer, renewing_leases, share_connections, with_primaries};
     #[cfg(feature = "postgres")]
     pub use crate::lease::{LeaseTable, postgres_leases};

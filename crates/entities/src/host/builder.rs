@@ -1,20 +1,21 @@
 //! The settings with which a node hosts a kind of entity.
 
+use std::any::type_name;
 use std::fmt::{self, Display};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_node::internal::hosting;
+use beamline_node::internal::{SyncBoxFuture, hosting};
 use beamline_node::{GenServer, Node};
 use beamline_service::internal::serve_forwarder;
 use beamline_term::serde::write;
 use serde::Serialize;
 
-use super::entity::{Behaviour, EntityContext, IntoEntity, loader};
+use super::entity::{Behaviour, EntityContext, IntoEntity, Launcher, loader};
 use super::storage::Storage;
 use super::{Host, Settings, exports};
-use crate::client::{Entities, scope};
+use crate::client::{Entities, Router, scope};
 use crate::error::SetupError;
 use crate::lease::Leases;
 use crate::protocol::MAX_SHARDS;
@@ -48,7 +49,8 @@ impl<S: GenServer> EntitiesBuilder<S> {
             leases: None,
             storage: None,
         };
-        EntitiesBuilder { node: node.weak(), kind, behaviour: Behaviour { load: loader(start), save: None }, settings }
+        let behaviour = Behaviour { server_name: type_name::<S>(), load: loader(start), save: None };
+        EntitiesBuilder { node: node.weak(), kind, behaviour, settings }
     }
 
     /// Passes each entity's state to its successor when its shard moves, in a drain or a rebalance. The state also
@@ -144,11 +146,23 @@ impl<S: GenServer> EntitiesBuilder<S> {
     /// Fails if the number of shards is out of range, or the kind's name is in use on this node.
     pub async fn start(self) -> Result<Entities<S::Call>, SetupError> {
         let EntitiesBuilder { node, kind, behaviour, settings } = self;
+        start_host(node, kind, settings, Arc::new(behaviour)).await.map(Entities::new)
+    }
+}
+
+/// A generic or `async` function would put all of the host's tasks into each crate that calls it.
+fn start_host(
+    node: Node,
+    kind: &'static str,
+    settings: Settings,
+    launcher: Arc<dyn Launcher>,
+) -> SyncBoxFuture<'static, Result<Arc<Router>, SetupError>> {
+    Box::pin(async move {
         if !(1..=MAX_SHARDS).contains(&settings.shards) {
             return Err(SetupError::Shards { kind, shards: settings.shards });
         }
         let pg = scope(&node, kind)?;
-        let (host, exits) = Host::new(&node, kind, settings, Arc::new(behaviour));
+        let (host, exits) = Host::new(&node, kind, settings, launcher);
         if !hosting::exports(&node, kind).is_empty() || !exports::register(&node, &host) {
             return Err(SetupError::NameTaken { kind });
         }
@@ -157,13 +171,19 @@ impl<S: GenServer> EntitiesBuilder<S> {
         }
         serve_forwarder(&node, exports::service(&host)).await.map_err(|source| SetupError::Scope { kind, source })?;
         host.start(exits, pg).await;
-        Ok(Entities::new(Arc::clone(&host.router)))
-    }
+        Ok(Arc::clone(&host.router))
+    })
 }
 
 /// Makes the builder's host one of stored entities.
 pub fn stored_host<S>(mut builder: EntitiesBuilder<S>, storage: Storage) -> EntitiesBuilder<S> {
     builder.settings.storage = Some(storage);
+    builder
+}
+
+/// Sets the type that traces and process lists show instead of `S`.
+pub fn with_server_name<S>(mut builder: EntitiesBuilder<S>, name: &'static str) -> EntitiesBuilder<S> {
+    builder.behaviour.server_name = name;
     builder
 }
 

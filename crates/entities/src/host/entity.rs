@@ -130,6 +130,7 @@ pub(crate) trait Launcher: Send + Sync {
 }
 
 pub(crate) struct Behaviour<S> {
+    pub(crate) server_name: &'static str,
     pub(crate) load: Box<Load<S>>,
     pub(crate) save: Option<Box<Save<S>>>,
 }
@@ -175,6 +176,10 @@ struct SlotFeed<S> {
 
 impl<S: GenServer> Feed<S> for SlotFeed<S> {
     type Scope = (&'static str, Arc<dyn Caller>);
+
+    fn server_name(&self) -> &'static str {
+        self.behaviour.server_name
+    }
 
     fn enter(&self) -> Self::Scope {
         self.slot.is_waiting.store(false, Relaxed);

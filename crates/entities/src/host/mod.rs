@@ -32,7 +32,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
-pub use self::builder::{EntitiesBuilder, stored_host};
+pub use self::builder::{EntitiesBuilder, stored_host, with_server_name};
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
 pub use self::exports::unready_kinds;

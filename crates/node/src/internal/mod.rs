@@ -10,6 +10,7 @@ pub mod tunnel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -32,6 +33,9 @@ use crate::tool_name;
 use crate::visibility::Visibility;
 pub use crate::warning_limit::WarningLimit;
 pub use crate::watchdog::Watchdog;
+
+/// A [`BoxFuture`](crate::transport::BoxFuture) for a public `async fn` whose future must stay `Sync`.
+pub type SyncBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + Sync + 'a>>;
 
 /// Delays between retries.
 pub mod backoff {

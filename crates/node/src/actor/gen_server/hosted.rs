@@ -44,6 +44,11 @@ pub trait Feed<S>: Send + 'static {
     /// What the server's code can learn about itself.
     type Scope: Send;
 
+    /// Returns the type that traces and process lists show for the server.
+    fn server_name(&self) -> &'static str {
+        type_name::<S>()
+    }
+
     /// Reports that the server is about to run its code.
     fn enter(&self) -> Self::Scope;
 
@@ -117,6 +122,7 @@ pub(crate) fn spawn<S: GenServer, F: Feed<S>>(
     load: impl Future<Output = Result<S, Term>> + Send + 'static,
     feed: F,
 ) -> Pid {
+    let entry_point = EntryPoint::Server(feed.server_name());
     let run = |me| {
         let starting = Box::pin(F::within(feed.enter(), Hosted::start(load, me, feed)));
         async move {
@@ -132,7 +138,7 @@ pub(crate) fn spawn<S: GenServer, F: Feed<S>>(
             stopping.await;
         }
     };
-    spawn_process(calls, calls.processes().caller_process(), StartMode::None, EntryPoint::server::<S>(), run).0
+    spawn_process(calls, calls.processes().caller_process(), StartMode::None, entry_point, run).0
 }
 
 /// Keeps the decoder out of a request's future. Above 1 KiB, glibc takes much longer to allocate that.
@@ -254,7 +260,8 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
                 return Continue(None);
             }
         };
-        let span = trace.map_or_else(Span::none, |trace| Carrier(trace).server_span(|| type_name::<S>().to_owned()));
+        let span =
+            trace.map_or_else(Span::none, |trace| Carrier(trace).server_span(|| self.feed.server_name().to_owned()));
         let process = Arc::clone(&self.me.state);
         let caller = Caller::hosted(Arc::clone(&reply_to));
         let call = pin!(run::call(&mut self.state, &mut self.me, caller, request).instrument(span));
