@@ -29,14 +29,7 @@ impl<C: EntityClient + Receiver> StoredSet<C> for EntitySet<C> {
     where
         C: HasId<Id>,
     {
-        let reader = Reader { entity: address(self, id).0, cursor: after.into(), page: VecDeque::new() };
-        EventStream {
-            #[cfg(feature = "axum")]
-            node: beamline_entities::internal::node_of(&reader.entity),
-            #[cfg(feature = "axum")]
-            is_named: false,
-            events: stream::try_unfold(reader, Reader::next).boxed(),
-        }
+        EventStream::new(address(self, id).0, after.into())
     }
 }
 
@@ -115,6 +108,17 @@ pub struct EventStream {
 }
 
 impl EventStream {
+    fn new(entity: Entity<()>, cursor: Cursor) -> EventStream {
+        let reader = Reader { entity, cursor, page: VecDeque::new() };
+        EventStream {
+            #[cfg(feature = "axum")]
+            node: beamline_entities::internal::node_of(&reader.entity),
+            #[cfg(feature = "axum")]
+            is_named: false,
+            events: stream::try_unfold(reader, Reader::next).boxed(),
+        }
+    }
+
     /// Waits for the next event. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Result<Event, EventError>> {
         self.events.next().await

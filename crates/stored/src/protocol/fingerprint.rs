@@ -97,17 +97,7 @@ impl<'a, E: ser::Error> Hasher<'a, E> {
         if self.of(value).ok() == self.of(copy).ok() {
             return None;
         }
-        let mut surplus = HashMap::<&(String, u64), i64>::new();
-        let ours = self.fields(value);
-        let theirs = self.fields(copy);
-        for (fields, step) in [(&ours, 1), (&theirs, -1)] {
-            for field in fields {
-                *surplus.entry(field).or_default() += step;
-            }
-        }
-        let differing = ours.iter().chain(&theirs).filter(|field| surplus[field] != 0);
-        let deepest = differing.min_by_key(|(path, _)| std::cmp::Reverse(path.matches('.').count()));
-        Some(deepest.map(|(path, _)| path.clone()).unwrap_or_default())
+        Some(deepest_difference(&self.fields(value), &self.fields(copy)))
     }
 
     fn fields(&self, value: &impl Serialize) -> Vec<(String, u64)> {
@@ -119,6 +109,19 @@ impl<'a, E: ser::Error> Hasher<'a, E> {
     fn container(self, name: &str, is_ordered: bool) -> Result<Container<'a, E>, E> {
         Ok(Container { hasher: self, sum: hash(name), place: is_ordered.then_some(0), key: String::new() })
     }
+}
+
+/// Returns the longest path among the fields that only one of two trails has.
+fn deepest_difference(ours: &[(String, u64)], theirs: &[(String, u64)]) -> String {
+    let mut surplus = HashMap::<&(String, u64), i64>::new();
+    for (fields, step) in [(ours, 1), (theirs, -1)] {
+        for field in fields {
+            *surplus.entry(field).or_default() += step;
+        }
+    }
+    let differing = ours.iter().chain(theirs).filter(|field| surplus[field] != 0);
+    let deepest = differing.min_by_key(|(path, _)| std::cmp::Reverse(path.matches('.').count()));
+    deepest.map(|(path, _)| path.clone()).unwrap_or_default()
 }
 
 /// A decimal serializes as an ordinary string, so only its type's name gives it away.

@@ -35,13 +35,7 @@ pub(super) fn check<T: Serialize + DeserializeOwned>(
     text: &str,
     limit: usize,
 ) -> Result<(), ValueError> {
-    check_size(what, text.len(), limit)?;
-    // PostgreSQL could store it, but every query of the JSON would then fail.
-    if has_nul(text) {
-        let tree = Tree::parse(text)?;
-        let path = tree.leaves().into_iter().find(|leaf| has_nul(leaf.text) || leaf.path.concat().contains('\0'));
-        return Err(ValueError::Nul(what, Place(path.map(|leaf| leaf.path.join(".")).unwrap_or_default())));
-    }
+    check_text(what, text, limit)?;
     let copy = decode(text).map_err(|reason| {
         let advice = if reason.ends_with("f32") || reason.ends_with("f64") { "; look for NaN or infinity" } else { "" };
         ValueError::Encode(what, format!("it would not read back equal, because {reason}{advice}"))
@@ -50,6 +44,17 @@ pub(super) fn check<T: Serialize + DeserializeOwned>(
         return Ok(());
     }
     Err(ValueError::Lossy(what, Place(stored_difference(value, &copy).unwrap_or_default())))
+}
+
+fn check_text(what: &'static str, text: &str, limit: usize) -> Result<(), ValueError> {
+    check_size(what, text.len(), limit)?;
+    // PostgreSQL could store it, but every query of the JSON would then fail.
+    if has_nul(text) {
+        let tree = Tree::parse(text)?;
+        let path = tree.leaves().into_iter().find(|leaf| has_nul(leaf.text) || leaf.path.concat().contains('\0'));
+        return Err(ValueError::Nul(what, Place(path.map(|leaf| leaf.path.join(".")).unwrap_or_default())));
+    }
+    Ok(())
 }
 
 fn has_nul(json: &str) -> bool {
@@ -61,24 +66,28 @@ pub(super) fn decode<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     serde_json::from_str(text).map_err(|error| {
         let traced = serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_str(text));
         let place = traced.err().map(|error| place(error.path())).unwrap_or_default();
-        let message = error.to_string();
-        let message = message.rsplit_once(" at line ").map_or(&*message, |(message, _)| message);
-        if let Some(name) = message.strip_prefix("duplicate field ") {
-            return format!(
-                "{place} has {name} under two names, as when an older release has stored it under its `alias`; remove one \
-                 in a migration"
-            );
-        }
-        if ["missing field", "unknown field", "recursion limit"].iter().any(|start| message.starts_with(start)) {
-            return format!("{place} does not fit its type: {message}");
-        }
-        // The other messages quote the value.
-        let is_serde = ["invalid type", "invalid value", "invalid length", "unknown variant"];
-        match message.rsplit_once(", expected ").filter(|_| is_serde.iter().any(|start| message.starts_with(start))) {
-            Some((_, expected)) => format!("{place} does not fit its type: expected {expected}"),
-            None => format!("{place} does not fit its type"),
-        }
+        describe(&error, &place)
     })
+}
+
+fn describe(error: &serde_json::Error, place: &Place) -> String {
+    let message = error.to_string();
+    let message = message.rsplit_once(" at line ").map_or(&*message, |(message, _)| message);
+    if let Some(name) = message.strip_prefix("duplicate field ") {
+        return format!(
+            "{place} has {name} under two names, as when an older release has stored it under its `alias`; remove one \
+                 in a migration"
+        );
+    }
+    if ["missing field", "unknown field", "recursion limit"].iter().any(|start| message.starts_with(start)) {
+        return format!("{place} does not fit its type: {message}");
+    }
+    // The other messages quote the value.
+    let is_serde = ["invalid type", "invalid value", "invalid length", "unknown variant"];
+    match message.rsplit_once(", expected ").filter(|_| is_serde.iter().any(|start| message.starts_with(start))) {
+        Some((_, expected)) => format!("{place} does not fit its type: expected {expected}"),
+        None => format!("{place} does not fit its type"),
+    }
 }
 
 fn place(path: &serde_path_to_error::Path) -> Place {
