@@ -1,26 +1,28 @@
 //! Makes a node a host of a stored kind.
 
+use std::any::type_name;
 use std::fmt;
+use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use beamline_entities::internal::{Storage, stored_host};
-use beamline_entities::{EntitiesBuilder, EntityContext, Sharding};
+use beamline_entities::internal::{Storage, stored_host, with_server_name};
+use beamline_entities::{EntitiesBuilder, EntityContext, SetupError, Sharding};
 use beamline_methods::internal::{Environment, into_environment};
 use beamline_methods::{EntityClient, EntitySet, HostBuilder, Hosting};
 use beamline_node::Node;
 use beamline_node::internal::is_loopback_host;
+use futures_util::future::BoxFuture;
 
 use crate::admin;
-use crate::entity::StoredEntity;
+use crate::any_entity::AnyKind;
+use crate::entity::{Definition, StoredEntity};
 use crate::error::{Problem, StoreError};
 use crate::host::jobs::{Executor, Function, Jobs, Threads};
 use crate::host::{Host, Kinds, Settings};
 use crate::job::JobMethod;
 use crate::protocol::SHARDS;
-use crate::protocol::absence::constant_default;
-use crate::protocol::snapshot::Snapshot;
-use crate::server::{StoredServer, TASK_TIMEOUT};
+use crate::server::{Server, StoredServer, TASK_TIMEOUT};
 use crate::store::Store;
 
 /// A program can start its `Cluster` right after its hosts. A host that has already joined by then would not wait for it, and
@@ -37,24 +39,12 @@ impl<E: StoredEntity> WithStore<E> for HostBuilder<E> {
     fn store(self, store: Store) -> StoredBuilder<E> {
         let environment: Arc<Environment<E>> = into_environment(self);
         let node = environment.node.weak();
-        let jobs = Jobs::new(&node, E::JOB_LISTS, E::JOBS.iter().map(|job| executor(job, &environment)).collect());
-        let host = Arc::new(OnceLock::<Arc<Host>>::new());
-        let started = Arc::clone(&host);
-        let start = move |id: String, context: EntityContext| {
-            let host = Arc::clone(started.get().expect("the host is set before any entity starts"));
-            std::future::ready(StoredServer::new(host, Arc::clone(&environment), id, context.token()))
-        };
-        let settings = Settings {
-            shards: SHARDS,
-            key_retention: Duration::from_hours(24),
-            event_retention: None,
-            max_attempts: 20,
-            longest_task: E::ALARMS.iter().filter_map(|alarm| alarm.limits.timeout).fold(TASK_TIMEOUT, Duration::max),
-            allows_evictions: true,
-            constant_default: None,
-        };
-        let inner = node.entities(E::Client::KIND, start).join_timeout(JOIN_TIMEOUT);
-        StoredBuilder { inner, node, host, store, settings, jobs }
+        let mut executors = Vec::new();
+        for job in E::JOBS {
+            executors.push(executor(job, &environment));
+        }
+        let jobs = Jobs::new(&node, E::JOB_LISTS, executors);
+        StoredBuilder { setup: Setup::new(node, Definition::of::<E>(), environment, store, jobs), entity: PhantomData }
     }
 }
 
@@ -69,43 +59,39 @@ fn executor<E: StoredEntity>(job: &'static JobMethod<E>, environment: &Arc<Envir
 /// A builder that makes a node a host of the stored entities `E`. Get one from [`WithStore::store`].
 #[must_use = "a node hosts nothing until the builder is started"]
 pub struct StoredBuilder<E: StoredEntity> {
-    node: Node,
-    inner: EntitiesBuilder<StoredServer<E>>,
-    host: Arc<OnceLock<Arc<Host>>>,
-    store: Store,
-    settings: Settings,
-    jobs: Jobs,
+    setup: Setup,
+    entity: PhantomData<fn() -> E>,
 }
 
 impl<E: StoredEntity> StoredBuilder<E> {
     /// Sets how long a new idempotency key is remembered. The default is 24 hours.
     pub fn key_retention(mut self, time: Duration) -> StoredBuilder<E> {
-        self.settings.key_retention = time;
+        self.setup.settings.key_retention = time;
         self
     }
 
     /// Sets how long a new event is kept. By default, events never expire.
     pub fn event_retention(mut self, time: Duration) -> StoredBuilder<E> {
-        self.settings.event_retention = Some(time);
+        self.setup.settings.event_retention = Some(time);
         self
     }
 
     /// Sets how often a message can fail before it is parked, and the default for the `attempts` of alarms and jobs. It is 20,
     /// which takes about 14 minutes.
     pub fn max_attempts(mut self, count: u32) -> StoredBuilder<E> {
-        self.settings.max_attempts = count;
+        self.setup.settings.max_attempts = count;
         self
     }
 
     /// Sets how long an unused entity stays in memory, 5 minutes by default. See [`EntitiesBuilder::idle_timeout`].
     pub fn idle_timeout(mut self, timeout: Duration) -> StoredBuilder<E> {
-        self.inner = self.inner.idle_timeout(timeout);
+        self.setup.inner = self.setup.inner.idle_timeout(timeout);
         self
     }
 
     /// Sets how many entities are in memory, a million by default. See [`EntitiesBuilder::max_entities`].
     pub fn max_entities(mut self, count: usize) -> StoredBuilder<E> {
-        self.inner = self.inner.max_entities(count);
+        self.setup.inner = self.setup.inner.max_entities(count);
         self
     }
 
@@ -115,7 +101,7 @@ impl<E: StoredEntity> StoredBuilder<E> {
     /// overlap with that of the entity's next host. This setting makes that rarer, but a paused process can outlast any lease.
     /// Set it on all hosts of the kind.
     pub fn whole_lease(mut self) -> StoredBuilder<E> {
-        self.settings.allows_evictions = false;
+        self.setup.settings.allows_evictions = false;
         self
     }
 
@@ -125,7 +111,7 @@ impl<E: StoredEntity> StoredBuilder<E> {
     /// gossip or another strategy that has no list of nodes, it waits 3 s. The store shows any other host that uses it, so the wait
     /// only serves to notice that this node has the wrong database.
     pub fn join_timeout(mut self, timeout: Duration) -> StoredBuilder<E> {
-        self.inner = self.inner.join_timeout(timeout);
+        self.setup.inner = self.setup.inner.join_timeout(timeout);
         self
     }
 
@@ -136,32 +122,76 @@ impl<E: StoredEntity> StoredBuilder<E> {
     /// # Errors
     /// Fails if the store is not available or not suitable for this node, or if the kind's name is in use on this node.
     pub async fn start(self) -> Result<EntitySet<E::Client>, StoreError> {
-        let StoredBuilder { node, inner, host, mut store, mut settings, jobs } = self;
-        if store.is_default && !is_loopback_host(node.name().host()) {
-            return Err(StoreError::new(Problem::NotLocal(node.name().to_string())));
-        }
-        let default = E::beamline_new();
-        let stored = Snapshot::of(&default).and_then(|snapshot| snapshot.update(&default, true));
-        let constant = stored.and_then(|_| constant_default(E::beamline_new, store.backend.now()));
-        settings.constant_default =
-            constant.map_err(|error| StoreError::new(Problem::Default(E::Client::KIND, error)))?;
-        let kinds = Kinds::join(&node, &mut store).await?;
-        let inner = inner.shards(settings.shards).leases(store.leases.clone());
-        let host = host.get_or_init(|| Host::new(&node, E::Client::KIND, store, settings, jobs));
-        let fencer = settings.allows_evictions.then(|| Arc::clone(host) as _);
-        let inner =
-            stored_host(inner, Storage { identity: kinds.identity(), fencer, placement: host.placement.clone() });
-        let failed = |error| StoreError::new(Problem::Hosting(error));
-        host.start(inner.start().await.map_err(failed)?, &kinds);
-        kinds.add(host);
-        admin::register(host);
-        node.entity_set().map_err(failed)
+        let node = self.setup.start(type_name::<StoredServer<E>>()).await?;
+        node.entity_set().map_err(cannot_host)
     }
+}
+
+/// A builder without its entity's type, so that the host is compiled in this crate.
+struct Setup {
+    node: Node,
+    definition: Definition,
+    kind: Arc<dyn AnyKind>,
+    inner: EntitiesBuilder<Server>,
+    host: Arc<OnceLock<Arc<Host>>>,
+    store: Store,
+    settings: Settings,
+    jobs: Jobs,
+}
+
+impl Setup {
+    fn new(node: Node, definition: Definition, kind: Arc<dyn AnyKind>, store: Store, jobs: Jobs) -> Setup {
+        let host = Arc::new(OnceLock::<Arc<Host>>::new());
+        let started = Arc::clone(&host);
+        let for_entities = Arc::clone(&kind);
+        let start = move |id: String, context: EntityContext| {
+            let host = Arc::clone(started.get().expect("the host is set before any entity starts"));
+            std::future::ready(Server::new(host, Arc::clone(&for_entities), id, context.token()))
+        };
+        let timeouts = definition.alarms.iter().filter_map(|alarm| alarm.limits.timeout);
+        let settings = Settings {
+            shards: SHARDS,
+            key_retention: Duration::from_hours(24),
+            event_retention: None,
+            max_attempts: 20,
+            longest_task: timeouts.fold(TASK_TIMEOUT, Duration::max),
+            allows_evictions: true,
+            constant_default: None,
+        };
+        let inner = node.entities(definition.kind, start).join_timeout(JOIN_TIMEOUT);
+        Setup { node, definition, kind, inner, host, store, settings, jobs }
+    }
+
+    /// Starts the host, and returns its node.
+    fn start(self, server_name: &'static str) -> BoxFuture<'static, Result<Node, StoreError>> {
+        let Setup { node, definition, kind, inner, host, mut store, mut settings, jobs } = self;
+        Box::pin(async move {
+            if store.is_default && !is_loopback_host(node.name().host()) {
+                return Err(StoreError::new(Problem::NotLocal(node.name().to_string())));
+            }
+            let constant = kind.check_default(store.backend.now());
+            settings.constant_default =
+                constant.map_err(|error| StoreError::new(Problem::Default(definition.kind, error)))?;
+            let kinds = Kinds::join(&node, &mut store).await?;
+            let inner = with_server_name(inner, server_name).shards(settings.shards).leases(store.leases.clone());
+            let host = host.get_or_init(|| Host::new(&node, definition, store, settings, jobs));
+            let fencer = settings.allows_evictions.then(|| Arc::clone(host) as _);
+            let storage = Storage { identity: kinds.identity(), fencer, placement: host.placement.clone() };
+            host.start(stored_host(inner, storage).start().await.map_err(cannot_host)?, &kinds);
+            kinds.add(host);
+            admin::register(host);
+            Ok(node)
+        })
+    }
+}
+
+fn cannot_host(error: SetupError) -> StoreError {
+    StoreError::new(Problem::Hosting(error))
 }
 
 /// Sets another number of shards, for simulations. All kinds of a store must always have the same.
 pub fn with_shards<E: StoredEntity>(mut builder: StoredBuilder<E>, shards: u16) -> StoredBuilder<E> {
-    builder.settings.shards = shards;
+    builder.setup.settings.shards = shards;
     builder
 }
 

@@ -62,6 +62,33 @@ pub trait StoredEntity: EntityType<Storage = Effects, Request: Serialize> + Seri
     ) -> impl Future<Output = Outcome> + Send;
 }
 
+/// The constants of a [`StoredEntity`], for code that does not know its type.
+#[derive(Clone, Copy)]
+pub(crate) struct Definition {
+    pub(crate) kind: &'static str,
+    pub(crate) version: u16,
+    /// The names of the methods that the entity can ask to be run: alarms, and those for refusals and results.
+    pub(crate) callbacks: &'static [&'static str],
+    pub(crate) immutable_reads: &'static [&'static str],
+    pub(crate) checks_reads: bool,
+    pub(crate) events: &'static [EventType],
+    pub(crate) alarms: &'static [AlarmMethod],
+}
+
+impl Definition {
+    pub(crate) fn of<E: StoredEntity>() -> Definition {
+        Definition {
+            kind: E::Client::KIND,
+            version: E::VERSION,
+            callbacks: E::TIMERS,
+            immutable_reads: E::IMMUTABLE_READS,
+            checks_reads: E::CHECKS_READS,
+            events: E::EVENTS,
+            alarms: E::ALARMS,
+        }
+    }
+}
+
 /// An `#[alarm]` method.
 #[derive(Clone, Copy, Default)]
 pub struct AlarmMethod {

@@ -119,6 +119,7 @@
 // | --- | --- |
 // | `builder`, `admin`, `concern` | starting a host, and what operators ask it |
 // | `server` | running one entity's requests, alarms and messages |
+// | `entity`, `any_entity` | what the macro implements, and the trait objects that hide it from the server |
 // | `client`, `http`, `statement` | what callers use |
 // | `context`, `event_type`, `job`, `job_lookup`, `stored_call` | what methods use |
 // | `host` | the tasks that write, read, find due work and run jobs for a node's kinds |
@@ -126,6 +127,7 @@
 // | `protocol` | the rules and the formats, without I/O |
 
 mod admin;
+mod any_entity;
 mod builder;
 mod client;
 mod concern;

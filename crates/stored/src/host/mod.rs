@@ -24,6 +24,7 @@ use beamline_entities::Entities;
 use beamline_entities::internal::{Clock, Placement, TRUST_TIME, shard_of_id};
 use beamline_node::internal::hosting::{self, ReplyTo};
 use beamline_node::{ErrorChain, Node};
+use beamline_term::Term;
 use beamline_term::serde::write;
 use serde::Serialize;
 use tokio::sync::{Notify, oneshot};
@@ -36,6 +37,7 @@ use self::reader::Reader;
 pub use self::telemetry::Status;
 use self::telemetry::Telemetry;
 use self::trust::Trust;
+use crate::entity::Definition;
 use crate::error::StoreError;
 use crate::lock;
 use crate::protocol::agenda::{Agenda, Turn};
@@ -92,6 +94,7 @@ pub(crate) struct Host {
     pub(crate) node: Node,
     pub(crate) clock: Clock,
     pub(crate) kind: &'static str,
+    pub(crate) definition: Definition,
     pub(crate) placement: Placement,
     pub(crate) store: Store,
     pub(crate) settings: Settings,
@@ -116,17 +119,18 @@ pub(crate) struct Host {
 }
 
 impl Host {
-    pub(crate) fn new(node: &Node, kind: &'static str, store: Store, settings: Settings, jobs: Jobs) -> Arc<Host> {
+    pub(crate) fn new(node: &Node, definition: Definition, store: Store, settings: Settings, jobs: Jobs) -> Arc<Host> {
         let trust_time = if settings.allows_evictions { TRUST_TIME } else { Duration::MAX };
         let search = Search::new(jobs.count_lanes(), store.backend.now());
         Arc::new(Host {
             node: node.weak(),
             clock: Clock::start(),
-            kind,
+            kind: definition.kind,
+            definition,
             placement: Placement::default(),
             store,
             settings,
-            telemetry: Telemetry::new(node, kind),
+            telemetry: Telemetry::new(node, definition.kind),
             jobs,
             writer: Mutex::new(Writer::new(settings.shards, trust_time)),
             search: Mutex::new(search),
@@ -143,7 +147,7 @@ impl Host {
         })
     }
 
-    pub(crate) fn start<P: 'static>(self: &Arc<Self>, entities: Entities<P>, kinds: &Arc<Kinds>) {
+    pub(crate) fn start(self: &Arc<Self>, entities: Entities<Term>, kinds: &Arc<Kinds>) {
         self.add_receiver(self.kind);
         self.store.add_worker(Arc::downgrade(self) as _);
         jobs::start(self);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use beamline_entities::{Entities, Entity, EntityError};
 use beamline_node::internal::hosting;
+use beamline_term::Term;
 use tokio::sync::{Mutex, RwLock};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -28,7 +29,7 @@ struct Quarantine {
     suspects: Mutex<()>,
 }
 
-pub(super) async fn run<P: 'static>(host: Arc<Host>, entities: Entities<P>) {
+pub(super) async fn run(host: Arc<Host>, entities: Entities<Term>) {
     tokio::select! {
         biased;
         // The next owners run the remaining tasks.
@@ -37,7 +38,7 @@ pub(super) async fn run<P: 'static>(host: Arc<Host>, entities: Entities<P>) {
     }
 }
 
-async fn dispatch<P: 'static>(host: &Arc<Host>, entities: Entities<P>) {
+async fn dispatch(host: &Arc<Host>, entities: Entities<Term>) {
     let quarantine = hosting::extension::<Quarantine>(&host.node);
     let mut workers = JoinSet::new();
     loop {
@@ -50,7 +51,7 @@ async fn dispatch<P: 'static>(host: &Arc<Host>, entities: Entities<P>) {
     }
 }
 
-async fn work<P>(host: Arc<Host>, quarantine: Arc<Quarantine>, entity: Entity<P>, id: Id) {
+async fn work(host: Arc<Host>, quarantine: Arc<Quarantine>, entity: Entity<Term>, id: Id) {
     loop {
         let Some(turn) = lock(&host.agenda).next_turn(&id) else { return };
         let since = turn.earliest();

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use super::tasks::{Step, advance, prepare};
 use super::{LazyEntity, Obstacle, Session};
-use crate::entity::StoredEntity;
 use crate::protocol::agenda::Turn;
 use crate::protocol::order::{AlarmChange, Alarms};
 use crate::protocol::queries::ask;
@@ -16,18 +15,18 @@ use crate::protocol::rows::Time;
 use crate::protocol::task::Isolation;
 
 /// Returns a time before which none of the entity's alarms is due.
-pub(super) async fn next_time<E: StoredEntity>(session: &Session) -> Result<Time, Obstacle> {
+pub(super) async fn next_time(session: &Session) -> Result<Time, Obstacle> {
     match session.next_alarm {
         Some(time) => Ok(time),
-        None => Ok(read::<E>(session, Time::MAX).await?.earliest()),
+        None => Ok(read(session, Time::MAX).await?.earliest()),
     }
 }
 
 /// Only asks the store if an alarm may be due by `until`. The entity's changes must be committed.
-pub(super) async fn read<E: StoredEntity>(session: &Session, until: Time) -> Result<Alarms, Obstacle> {
+pub(super) async fn read(session: &Session, until: Time) -> Result<Alarms, Obstacle> {
     let since = match session.next_alarm {
         Some(next) if next > until => return Ok(Alarms::none_before(next)),
-        None if E::TIMERS.is_empty() => return Ok(Alarms::none_before(Time::MAX)),
+        None if session.host.definition.callbacks.is_empty() => return Ok(Alarms::none_before(Time::MAX)),
         next => next.unwrap_or(Time::MIN),
     };
     Ok(Alarms::from_answer(session.host.read(ask::NextAlarms { id: Arc::clone(&session.id), since }).await?))
@@ -35,15 +34,11 @@ pub(super) async fn read<E: StoredEntity>(session: &Session, until: Time) -> Res
 
 /// Runs tasks until no alarm is left that was due when a call arrived. The call does not wait for new alarms that these
 /// alarms set, so an alarm that renews itself cannot delay the call for ever.
-pub(super) async fn run_until<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
-    session: &mut Session,
-    arrived: Time,
-) -> Result<(), Obstacle> {
+pub(super) async fn run_until(entity: &mut LazyEntity, session: &mut Session, arrived: Time) -> Result<(), Obstacle> {
     let mut exempt = BTreeSet::new();
     loop {
         session.committed().await?;
-        let alarms = read::<E>(session, arrived).await?;
+        let alarms = read(session, arrived).await?;
         session.next_alarm = Some(alarms.earliest());
         let Some(limit) = alarms.awaited(arrived, &exempt) else { return Ok(()) };
         let now = session.host.now().max(arrived);

@@ -11,14 +11,14 @@ use crate::protocol::rows::{Change, JSON, StateRow};
 use crate::protocol::wire::Erasure;
 
 /// Takes as many commits as the rows need. The entity runs nothing else in between.
-pub(super) async fn erase(session: &mut Session, version: u16, is_forced: bool) -> Result<Erasure, Obstacle> {
+pub(super) async fn erase(session: &mut Session, is_forced: bool) -> Result<Erasure, Obstacle> {
     if !is_forced && (belongings(session).await?.messages > 0 || has_jobs(session).await?) {
         return Ok(Erasure::MessagesWaiting);
     }
     session.committed().await?;
     let found = session.host.read(ask::State { id: Arc::clone(&session.id) }).await?.pop();
     // The row keeps the numbers of events and messages going, and prevents another import.
-    let row = found.unwrap_or_else(|| StateRow::blank(&session.id, version));
+    let row = found.unwrap_or_else(|| StateRow::blank(&session.id, session.host.definition.version));
     let row = StateRow { state: None, encoding: JSON.into(), ..row };
     session.write(Change { state: Some(row), erases: true, ..Change::default() });
     loop {

@@ -10,7 +10,6 @@ use tokio::time::{Instant, timeout};
 
 use super::loaded::Loaded;
 use super::{Obstacle, Session};
-use crate::entity::StoredEntity;
 use crate::event_type::{EventType, typed_term};
 use crate::protocol::cursor::Cursor;
 use crate::protocol::queries::ask;
@@ -54,13 +53,8 @@ impl Feed {
     }
 }
 
-pub(super) fn read<E: StoredEntity>(
-    loaded: &mut Loaded<E>,
-    session: &Session,
-    cursor: Cursor,
-    form: EventForm,
-    caller: &Arc<dyn ReplyTo>,
-) {
+pub(super) fn read(loaded: &mut Loaded, session: &Session, cursor: Cursor, form: EventForm, caller: &Arc<dyn ReplyTo>) {
+    let types = session.host.definition.events;
     let node = &session.host.node;
     let session = session.clone();
     let caller = Arc::clone(caller);
@@ -76,17 +70,17 @@ pub(super) fn read<E: StoredEntity>(
                 let _ = timeout(EVENT_WAIT, next.changed()).await;
                 let news = next.borrow().clone();
                 match news {
-                    Some(news) => reply(&news.session, &caller, page(news.events.clone(), cursor, form, E::EVENTS)),
+                    Some(news) => reply(&news.session, &caller, page(news.events.clone(), cursor, form, types)),
                     None => session.acknowledge(&caller, &Page::<()>::Ok(Vec::new())),
                 }
             });
         }
         Ok(true) => match feed.tail.page(cursor.number, session.host.now()) {
-            Some(rows) => reply(&session, &caller, page(rows, cursor, form, E::EVENTS)),
+            Some(rows) => reply(&session, &caller, page(rows, cursor, form, types)),
             None => hosting::spawn_task(node, async move {
                 let rows = timeout(PAGE_TIMEOUT, query(&session, cursor, last_event)).await;
                 let rows = rows.unwrap_or(Err(Obstacle::Overloaded));
-                reply(&session, &caller, rows.and_then(|rows| page(rows, cursor, form, E::EVENTS)));
+                reply(&session, &caller, rows.and_then(|rows| page(rows, cursor, form, types)));
             }),
         },
     }

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use tracing::{error, warn};
 
 use super::{Obstacle, Session};
-use crate::entity::{AlarmMethod, StoredEntity};
+use crate::entity::AlarmMethod;
 use crate::protocol::decisions::{carry_out, judge};
 use crate::protocol::task::{Failure, Fate, Form, Policy, Task, Work, after_failure};
 use crate::protocol::wire::Verdict;
 use crate::protocol::work::{Decision, Selection, Target};
 
 /// Returns the options of a task. They are the defaults unless it runs an `#[alarm]` method as an alarm.
-pub(super) fn options<E: StoredEntity>(task: &Task, form: &Form) -> AlarmMethod {
+pub(super) fn options(session: &Session, task: &Task, form: &Form) -> AlarmMethod {
     let applies = task.work.is_alarm() && !matches!(form, Form::GivenUp(_));
-    E::ALARMS.iter().find(|alarm| applies && alarm.names.contains(&&*task.method)).copied().unwrap_or_default()
+    let alarms = session.host.definition.alarms;
+    alarms.iter().find(|alarm| applies && alarm.names.contains(&&*task.method)).copied().unwrap_or_default()
 }
 
 /// Stores what follows a failure.

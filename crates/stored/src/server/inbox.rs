@@ -9,7 +9,6 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::{Obstacle, Session, alarms};
-use crate::entity::StoredEntity;
 use crate::protocol::agenda::{Arrival, Sender, Turn};
 use crate::protocol::order::{Alarms, Page};
 use crate::protocol::queries::{DueQueue, QueueStart, ask};
@@ -44,13 +43,14 @@ impl Inbox {
     }
 
     /// Returns a turn's page, unless it has no task that is due by `now`. The entity's changes must be committed.
-    pub(super) async fn read_turn<E: StoredEntity>(
+    pub(super) async fn read_turn(
         &mut self,
         session: &mut Session,
         mut turn: Turn,
         now: Time,
     ) -> Result<Option<(Page, Alarms)>, Obstacle> {
-        let expects_alarm = !E::TIMERS.is_empty() && session.next_alarm.is_none_or(|next| next <= now);
+        let expects_alarm =
+            !session.host.definition.callbacks.is_empty() && session.next_alarm.is_none_or(|next| next <= now);
         if expects_alarm && self.started < PAGE {
             // That spares most alarms a second search.
             turn.since = turn.since.and(Some(Time::MIN));
@@ -65,7 +65,7 @@ impl Inbox {
             let lacks_earlier = since != Some(Time::MIN) && queues.iter().any(DueQueue::is_alarm);
             if lacks_earlier { Ok(None) } else { self.read(session, queues, since.is_some()).await.map(Some) }
         };
-        let (page, alarms) = tokio::try_join!(biased; first_page, alarms::read::<E>(session, now))?;
+        let (page, alarms) = tokio::try_join!(biased; first_page, alarms::read(session, now))?;
         session.next_alarm = Some(alarms.earliest());
         let page = match page {
             Some(page) if since == Some(Time::MIN) || alarms.earliest() > now => page,

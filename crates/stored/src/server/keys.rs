@@ -2,17 +2,15 @@
 
 use std::sync::Arc;
 
-use beamline_methods::internal::{Handled, Incoming};
+use beamline_methods::internal::Handled;
 use beamline_node::internal::hosting::ReplyTo;
 use beamline_term::Term;
-use beamline_term::serde::from_term;
 
 use super::known_keys::KnownKeys;
 use super::loaded::Loaded;
 use super::{Obstacle, Session};
-use crate::entity::StoredEntity;
+use crate::any_entity::AnyKind;
 use crate::host::Output;
-use crate::protocol::repeats::is_repeat;
 use crate::protocol::rows::{Encoded, KeyRow};
 use crate::protocol::wire::{KeyedReply, keyed_reply};
 use crate::protocol::{MAX_NAME_SIZE, MAX_STATE_SIZE, ValueError, check_name, check_size};
@@ -40,40 +38,41 @@ impl NewKey {
     }
 }
 
-pub(super) async fn call<E: StoredEntity>(
-    loaded: &mut Loaded<E>,
+pub(super) async fn call(
+    kind: &dyn AnyKind,
+    loaded: &mut Loaded,
     session: &mut Session,
     key: String,
     term: Term,
     caller: &Arc<dyn ReplyTo>,
 ) -> Result<(), Obstacle> {
-    match answer(loaded, session, key, term).await? {
+    match answer(kind, loaded, session, key, term).await? {
         KeyedReply::Reply(reply) => session.send(Output::Reply(Arc::clone(caller), keyed_reply(&reply))),
         failure => session.reply(caller, &failure),
     }
     Ok(())
 }
 
-async fn answer<E: StoredEntity>(
-    loaded: &mut Loaded<E>,
+async fn answer(
+    kind: &dyn AnyKind,
+    loaded: &mut Loaded,
     session: &mut Session,
     key: String,
     term: Term,
 ) -> Result<KeyedReply<Vec<u8>>, Obstacle> {
-    let Incoming::<E, false> { method, request } = from_term(&term).map_err(Obstacle::not_understood)?;
+    let request = kind.decode(&term).map_err(Obstacle::not_understood)?;
     let key = match NewKey::new(key, &term) {
         Ok(key) => key,
         Err(error) => return Ok(KeyedReply::Invalid(error.to_string())),
     };
     if let Some(row) = KnownKeys::look_up(&mut loaded.keys, session, &key.key).await? {
-        let decode = |term: &Term| from_term::<Incoming<E, false>>(term).ok().map(|incoming| incoming.request);
-        let is_repeat = row.request.term().is_some_and(|first| is_repeat(&first, &term, decode));
+        let is_repeat = row.request.term().is_some_and(|first| kind.is_repeat(&first, &term));
         return Ok(match row.reply.bytes().filter(|_| is_repeat) {
             Some(reply) => KeyedReply::Reply(reply.into()),
             None => KeyedReply::Invalid("the idempotency key was already used for another request".to_owned()),
         });
     }
-    Ok(match loaded.call(session, method, request, Some(key)).await? {
+    Ok(match loaded.call(session, request, Some(key)).await? {
         Handled::Done(reply) | Handled::Refused(reply) => KeyedReply::Reply(reply),
         Handled::Fault(message) => KeyedReply::Fault(message),
     })

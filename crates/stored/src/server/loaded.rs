@@ -4,8 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_methods::Context;
-use beamline_methods::internal::{Environment, Handled, finish_request, new_context, storage, storage_mut};
+use beamline_methods::internal::{Handled, finish_request};
 use beamline_node::internal::hosting::{MethodName, describe_panic};
 use beamline_term::escape_controls;
 use futures_util::FutureExt;
@@ -17,8 +16,8 @@ use super::gate::guard;
 use super::keys::NewKey;
 use super::known_keys::KnownKeys;
 use super::{Obstacle, Session, alarms, jobs};
+use crate::any_entity::{AnyEntity, AnyKind, AnyReading, AnyRequest, INVALID_ID};
 use crate::context::Effect;
-use crate::entity::StoredEntity;
 use crate::host::Host;
 use crate::protocol::absence::Absence;
 use crate::protocol::columns::first_number;
@@ -32,15 +31,14 @@ use crate::stored_call::StoredCall;
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What an entity can run.
-pub(super) enum Invocation<Request> {
-    Method(Request),
+pub(super) enum Invocation {
+    Method(AnyRequest),
     /// The `on_give_up` method of this alarm, with its last error.
-    GiveUp(Request, String),
+    GiveUp(AnyRequest, String),
 }
 
-pub(super) struct Loaded<E: StoredEntity> {
-    pub(super) state: E,
-    pub(super) cx: Context<E>,
+pub(super) struct Loaded {
+    pub(super) entity: Box<dyn AnyEntity>,
     snapshot: Snapshot,
     /// The row as it was last read or written.
     pub(super) row: StateRow,
@@ -48,42 +46,37 @@ pub(super) struct Loaded<E: StoredEntity> {
     pub(super) feed: Option<Box<Feed>>,
 }
 
-impl<E: StoredEntity> Loaded<E> {
-    pub(super) async fn load(
-        session: &mut Session,
-        environment: Arc<Environment<E>>,
-        token: u64,
-    ) -> Result<Loaded<E>, Obstacle> {
-        // Otherwise "7" and "007" would be two entities with one id.
-        let id = session.id.parse().ok().filter(|id: &E::Id| id.to_string() == *session.id);
-        let id = id.ok_or_else(|| Obstacle::NotUnderstood("the id is invalid, or not in its usual form".to_owned()))?;
+impl Loaded {
+    pub(super) async fn load(session: &mut Session, kind: &Arc<dyn AnyKind>, token: u64) -> Result<Loaded, Obstacle> {
+        if !kind.is_id(&session.id) {
+            return Err(Obstacle::NotUnderstood(INVALID_ID.to_owned()));
+        }
         let read_row = async { Ok(session.host.read(ask::State { id: Arc::clone(&session.id) }).await?.pop()) };
-        let (found, next_alarm) = tokio::try_join!(biased; read_row, alarms::next_time::<E>(session))?;
+        let (found, next_alarm) = tokio::try_join!(biased; read_row, alarms::next_time(session))?;
         session.next_alarm = Some(next_alarm);
         let row: StateRow = found.unwrap_or_else(|| StateRow {
             encoding: Absence { is_new: true, default: None }.encoding(),
-            ..StateRow::blank(&session.id, E::VERSION)
+            ..StateRow::blank(&session.id, session.host.definition.version)
         });
-        let reading = catch_unwind(AssertUnwindSafe(|| read::<E>(&session.host, &row)))
+        let reading = catch_unwind(AssertUnwindSafe(|| read(session, kind, token, &row)))
             .unwrap_or_else(|panic| Err(ValueError::Unreadable(describe_panic(panic.as_ref()))))
             .inspect_err(|error| session.host.telemetry.report_unreadable_state(&session.id, &error.to_string()));
-        let Reading { state, snapshot, must_store, leftover } = reading.map_err(Obstacle::not_understood)?;
+        let Reading { state: entity, snapshot, must_store, leftover } = reading.map_err(Obstacle::not_understood)?;
         if let Some(field) = leftover {
             session.host.telemetry.report_leftover(&field);
         }
-        let mut loaded =
-            Loaded { state, cx: new_context(environment, id, token), snapshot, row, keys: None, feed: None };
-        storage_mut(&mut loaded.cx).clock = Some(Arc::clone(&session.host.store.backend));
+        let mut loaded = Loaded { entity, snapshot, row, keys: None, feed: None };
+        loaded.entity.effects().clock = Some(Arc::clone(&session.host.store.backend));
         if must_store && let Err(error) = loaded.store_as_loaded(session) {
             // If it has grown too large, for example, a method must still be able to shrink it.
-            let again = read::<E>(&session.host, &loaded.row).map_err(Obstacle::not_understood)?;
+            let again = read(session, kind, token, &loaded.row).map_err(Obstacle::not_understood)?;
             if again.snapshot.fingerprint() != loaded.snapshot.fingerprint() {
                 return Err(Obstacle::not_understood(error));
             }
         }
         if Absence::of(&loaded.row).is_some_and(|absence| absence.is_new) {
             let name = MethodName::new(session.host.kind, "import");
-            let import = timeout(IMPORT_TIMEOUT, name.scope(loaded.state.beamline_start(&mut loaded.cx)));
+            let import = timeout(IMPORT_TIMEOUT, name.scope(loaded.entity.import()));
             let import = import.map(|result| finish_request(result.unwrap_or_else(|elapsed| Err(elapsed.into()))));
             let handled = guard(session, None, import).await?;
             let imported = match loaded.resolve_jobs(session, handled).await? {
@@ -101,9 +94,9 @@ impl<E: StoredEntity> Loaded<E> {
 
     /// Stores the values that a migration or a default has chosen, before any reply shows them.
     fn store_as_loaded(&mut self, session: &mut Session) -> Result<(), ValueError> {
-        if let Some((snapshot, text)) = self.snapshot.update(&self.state, true)? {
+        if let Some((snapshot, text)) = self.entity.next_snapshot(&self.snapshot, true)? {
             self.snapshot = snapshot;
-            self.row.version = E::VERSION;
+            self.row.version = session.host.definition.version;
             match Absence::of(&self.row) {
                 Some(absence) => self.row.encoding = Absence { default: Some(&text), ..absence }.encoding(),
                 None => self.row.state = Some(text),
@@ -117,10 +110,10 @@ impl<E: StoredEntity> Loaded<E> {
     pub(super) async fn run(
         &mut self,
         session: &mut Session,
-        work: Invocation<E::Request>,
+        work: Invocation,
         task: Option<&Task>,
     ) -> Result<Handled, Obstacle> {
-        let effects = storage_mut(&mut self.cx);
+        let effects = self.entity.effects();
         effects.exists = self.row.state.is_some();
         effects.last_event = self.row.last_event;
         effects.delivery_id = task.map(|task| task.delivery_id.clone());
@@ -129,11 +122,11 @@ impl<E: StoredEntity> Loaded<E> {
         let message = task.filter(|task| !task.work.is_alarm());
         let handled = match work {
             Invocation::Method(request) => {
-                let name = MethodName::new(session.host.kind, E::beamline_method(&request));
-                guard(session, message, name.scope(self.state.beamline_handle(request, &mut self.cx))).await?
+                let name = MethodName::new(session.host.kind, request.method);
+                guard(session, message, name.scope(self.entity.handle(request))).await?
             }
             Invocation::GiveUp(alarm, error) => {
-                let handler = self.state.beamline_give_up(alarm, error, &mut self.cx).map(finish_request);
+                let handler = self.entity.give_up(alarm, error).map(finish_request);
                 let name = MethodName::new(session.host.kind, "on_give_up");
                 Box::pin(guard(session, None, name.scope(handler))).await?
             }
@@ -142,7 +135,7 @@ impl<E: StoredEntity> Loaded<E> {
     }
 
     async fn resolve_jobs(&mut self, session: &mut Session, handled: Handled) -> Result<Handled, Obstacle> {
-        let effects = storage_mut(&mut self.cx);
+        let effects = self.entity.effects();
         if matches!(handled, Handled::Done(_)) && !effects.jobs.is_empty() {
             Box::pin(jobs::resolve(session, effects)).await?;
         }
@@ -153,19 +146,20 @@ impl<E: StoredEntity> Loaded<E> {
     pub(super) async fn call(
         &mut self,
         session: &mut Session,
-        method: &str,
-        request: E::Request,
+        request: AnyRequest,
         key: Option<NewKey>,
     ) -> Result<Handled, Obstacle> {
+        let method = request.sent_as;
         let handled = self.run(session, Invocation::Method(request), None).await?;
         let remember = |session: &Session, reply| {
             Ok(Change { key: key.map(|key| key.row(session, reply)).transpose()?, ..Change::default() })
         };
-        let is_read = E::IMMUTABLE_READS.contains(&method);
-        let has_effects = !storage(&self.cx).list.is_empty();
+        let is_read = session.host.definition.immutable_reads.contains(&method);
+        let is_checked = is_read && session.host.definition.checks_reads;
+        let has_effects = !self.entity.effects().list.is_empty();
         let stored = match &handled {
             Handled::Fault(_) => Ok(()),
-            _ if is_read && E::CHECKS_READS && !matches!(self.snapshot.update(&self.state, false), Ok(None)) => {
+            _ if is_checked && !matches!(self.entity.next_snapshot(&self.snapshot, false), Ok(None)) => {
                 Err(ValueError::MutatingRead)
             }
             Handled::Done(reply) if !is_read || has_effects => {
@@ -178,7 +172,7 @@ impl<E: StoredEntity> Loaded<E> {
         let handled = stored.map_or_else(|error| Handled::Fault(error.to_string()), |()| handled);
         match &handled {
             Handled::Done(_) => {}
-            Handled::Refused(_) if is_read => storage_mut(&mut self.cx).list.clear(),
+            Handled::Refused(_) if is_read => self.entity.effects().list.clear(),
             Handled::Refused(_) => self.roll_back()?,
             Handled::Fault(message) => {
                 error!(kind = session.host.kind, id = ?session.id, method, "a method has failed: {}", escape_controls(message));
@@ -189,15 +183,14 @@ impl<E: StoredEntity> Loaded<E> {
     }
 
     pub(super) fn roll_back(&mut self) -> Result<(), Obstacle> {
-        storage_mut(&mut self.cx).list = Vec::new();
-        self.state = self.snapshot.roll_back().map_err(|_| Obstacle::Lost)?;
-        Ok(())
+        self.entity.effects().list = Vec::new();
+        self.entity.roll_back(&mut self.snapshot).map_err(|_| Obstacle::Lost)
     }
 
     /// Adds the state and the effects to `change`, and writes it. After an error, nothing was written.
     pub(super) fn save(&mut self, session: &mut Session, change: Change) -> Result<(), ValueError> {
         let mut draft = Draft { change, row: self.row.clone(), existence: Existence::Unchanged };
-        for effect in std::mem::take(&mut storage_mut(&mut self.cx).list) {
+        for effect in std::mem::take(&mut self.entity.effects().list) {
             if draft.existence == Existence::Deleted && matches!(effect, Ok(Effect::Alarm { .. })) {
                 return Err(ValueError::Encode("an alarm", "the request has deleted its entity".to_owned()));
             }
@@ -206,19 +199,19 @@ impl<E: StoredEntity> Loaded<E> {
         let Draft { mut change, mut row, existence } = draft;
         let mut snapshot = None;
         if existence == Existence::Deleted {
-            let fresh = fresh::<E>(&session.host)?;
-            row.version = E::VERSION;
-            row.encoding =
-                Absence { is_new: false, default: fresh.must_store.then(|| fresh.snapshot.json()) }.encoding();
-            self.state = fresh.state;
-            snapshot = Some(fresh.snapshot);
+            let fresh = self.entity.reset()?;
+            let default = must_store_default(&session.host, &fresh).then(|| fresh.json());
+            row.version = session.host.definition.version;
+            row.encoding = Absence { is_new: false, default }.encoding();
+            snapshot = Some(fresh);
             row.state = None;
             change
                 .steps
                 .push(TaskStep::CancelAlarms { kind: session.host.kind.to_owned(), id: Arc::clone(&session.id) });
-        } else if let Some((next, text)) = self.snapshot.update(&self.state, existence == Existence::Needed)? {
+        } else if let Some((next, text)) = self.entity.next_snapshot(&self.snapshot, existence == Existence::Needed)? {
             snapshot = Some(next);
-            row = StateRow { state: Some(text), version: E::VERSION, encoding: JSON.into(), ..row };
+            row =
+                StateRow { state: Some(text), version: session.host.definition.version, encoding: JSON.into(), ..row };
         }
         change.state = snapshot.is_some().then(|| row.clone());
         check_size("all that the request has done", change.size(), MAX_CHANGE_SIZE)?;
@@ -238,24 +231,25 @@ impl<E: StoredEntity> Loaded<E> {
     }
 }
 
-fn read<E: StoredEntity>(host: &Host, row: &StateRow) -> Result<Reading<E>, ValueError> {
-    let Some(text) = row.state.as_deref().or_else(|| Absence::of(row)?.default) else { return fresh(host) };
-    if (row.state.is_some() && row.encoding != JSON) || row.version > E::VERSION {
+fn read(session: &Session, kind: &Arc<dyn AnyKind>, token: u64, row: &StateRow) -> Result<AnyReading, ValueError> {
+    let Session { host, id, .. } = session;
+    let Some(text) = row.state.as_deref().or_else(|| Absence::of(row)?.default) else {
+        let fresh = Arc::clone(kind).load(id, token, None)?;
+        return Ok(Reading { must_store: must_store_default(host, &fresh.snapshot), ..fresh });
+    };
+    if (row.state.is_some() && row.encoding != JSON) || row.version > host.definition.version {
         let encoding = if row.state.is_some() { &row.encoding } else { JSON };
         return Err(ValueError::Unreadable(format!(
             "it has version {} and the encoding {encoding:?}, and this release reads JSON up to version {}",
-            row.version,
-            E::VERSION
+            row.version, host.definition.version
         )));
     }
-    Snapshot::load(text, row.version, E::VERSION, E::MIGRATE)
+    Arc::clone(kind).load(id, token, Some((text, row.version)))
 }
 
-fn fresh<E: StoredEntity>(host: &Host) -> Result<Reading<E>, ValueError> {
-    let state = E::beamline_new();
-    let snapshot = Snapshot::of(&state)?;
-    let must_store = host.settings.constant_default.is_none_or(|constant| snapshot.fingerprint() != Some(constant));
-    Ok(Reading { state, snapshot, must_store, leftover: None })
+/// Returns whether the next load might get another default than this one.
+fn must_store_default(host: &Host, default: &Snapshot) -> bool {
+    host.settings.constant_default.is_none_or(|constant| default.fingerprint() != Some(constant))
 }
 
 /// What a request's effects mean for its entity's row. The highest one counts.

@@ -1,4 +1,6 @@
 //! The `GenServer` of a stored entity. It loads on its first request, and again whenever its session has ended.
+//!
+//! It only reaches the entity through `any_entity`. Generic code would be compiled again in each user's crate.
 
 mod alarms;
 mod casts;
@@ -14,11 +16,12 @@ mod known_keys;
 mod loaded;
 mod tasks;
 
+use std::marker::PhantomData;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_entities::internal::time_in_queue;
-use beamline_methods::internal::{Environment, Handled, Incoming, must_stop};
+use beamline_methods::internal::Handled;
 use beamline_node::internal::hosting::{self, ReplyTo};
 use beamline_node::{Answer, Caller, ErrorChain, GenServer, Next, Process};
 use beamline_term::Term;
@@ -30,7 +33,7 @@ use self::inbox::Inbox;
 use self::known_jobs::{JobChange, KnownJobs};
 use self::loaded::Loaded;
 pub(crate) use self::tasks::TASK_TIMEOUT;
-use crate::entity::StoredEntity;
+use crate::any_entity::AnyKind;
 use crate::error::StoreError;
 use crate::host::{Host, LOST, Output};
 use crate::protocol::agenda::Turn;
@@ -152,34 +155,35 @@ impl Session {
     }
 }
 
-pub(crate) struct StoredServer<E: StoredEntity> {
+/// Traces and process lists show the name of this type for the servers of the entities `E`.
+pub(crate) struct StoredServer<E>(PhantomData<E>);
+
+pub(crate) struct Server {
     host: Arc<Host>,
     id: Id,
     session: Option<Session>,
-    entity: LazyEntity<E>,
+    entity: LazyEntity,
 }
 
 /// An entity that may not be in memory. Its alarms and messages can be postponed even if it cannot be loaded.
-struct LazyEntity<E: StoredEntity> {
-    environment: Arc<Environment<E>>,
+struct LazyEntity {
+    kind: Arc<dyn AnyKind>,
     token: u64,
-    loaded: Option<Loaded<E>>,
+    loaded: Option<Loaded>,
     inbox: Inbox,
 }
 
-impl<E: StoredEntity> LazyEntity<E> {
-    async fn get(&mut self, session: &mut Session) -> Result<&mut Loaded<E>, Obstacle> {
+impl LazyEntity {
+    async fn get(&mut self, session: &mut Session) -> Result<&mut Loaded, Obstacle> {
         match &mut self.loaded {
             Some(loaded) => Ok(loaded),
-            empty => {
-                Ok(empty.insert(Box::pin(Loaded::load(session, Arc::clone(&self.environment), self.token)).await?))
-            }
+            empty => Ok(empty.insert(Box::pin(Loaded::load(session, &self.kind, self.token)).await?)),
         }
     }
 
     /// Returns the entity for the call that it has just taken, after the alarms that were due when that call arrived.
-    async fn get_for_call(&mut self, session: &mut Session) -> Result<&mut Loaded<E>, Obstacle> {
-        if !E::TIMERS.is_empty() {
+    async fn get_for_call(&mut self, session: &mut Session) -> Result<&mut Loaded, Obstacle> {
+        if !session.host.definition.callbacks.is_empty() {
             let taken = session.host.now();
             self.get(session).await?;
             let next = session.next_alarm.unwrap_or(Time::MIN);
@@ -196,10 +200,10 @@ impl<E: StoredEntity> LazyEntity<E> {
     }
 }
 
-impl<E: StoredEntity> StoredServer<E> {
-    pub(crate) fn new(host: Arc<Host>, environment: Arc<Environment<E>>, id: String, token: u64) -> StoredServer<E> {
-        let entity = LazyEntity { environment, token, loaded: None, inbox: Inbox::default() };
-        StoredServer { host, id: id.into(), session: None, entity }
+impl Server {
+    pub(crate) fn new(host: Arc<Host>, kind: Arc<dyn AnyKind>, id: String, token: u64) -> Server {
+        let entity = LazyEntity { kind, token, loaded: None, inbox: Inbox::default() };
+        Server { host, id: id.into(), session: None, entity }
     }
 
     async fn handle(&mut self, request: Term, caller: &Arc<dyn ReplyTo>) -> Result<(), Obstacle> {
@@ -231,16 +235,17 @@ impl<E: StoredEntity> StoredServer<E> {
         session.has_written = false;
         match Builtin::unwrap(&request).map(from_term).transpose().map_err(Obstacle::not_understood)? {
             None => {
-                let Incoming::<E, false> { method, request } = from_term(&request).map_err(Obstacle::not_understood)?;
-                let handled = entity.get_for_call(session).await?.call(session, method, request, None).await?;
+                let request = entity.kind.decode(&request).map_err(Obstacle::not_understood)?;
+                let handled = entity.get_for_call(session).await?.call(session, request, None).await?;
                 session.send(match handled {
                     Handled::Done(reply) | Handled::Refused(reply) => Output::Reply(Arc::clone(caller), reply),
                     Handled::Fault(message) => Output::Fault(Arc::clone(caller), message),
                 });
             }
             Some(Builtin::Keyed(key, request)) => {
+                let kind = Arc::clone(&entity.kind);
                 let loaded = entity.get_for_call(session).await?;
-                Box::pin(keys::call(loaded, session, key, request, caller)).await?;
+                Box::pin(keys::call(&*kind, loaded, session, key, request, caller)).await?;
             }
             Some(Builtin::Events(cursor, form)) => {
                 let cursor = cursor.parse().map_err(Obstacle::not_understood)?;
@@ -251,7 +256,7 @@ impl<E: StoredEntity> StoredServer<E> {
                 session.acknowledge(caller, &has_more);
             }
             Some(Builtin::Erase(is_forced)) => {
-                let erasure = Box::pin(erase::erase(session, E::VERSION, is_forced)).await;
+                let erasure = Box::pin(erase::erase(session, is_forced)).await;
                 if !matches!(erasure, Ok(Erasure::MessagesWaiting)) {
                     entity.loaded = None;
                 }
@@ -291,12 +296,12 @@ impl<E: StoredEntity> StoredServer<E> {
         if let Some(session) = &mut self.session {
             session.changed_alarms = Vec::new();
         }
-        let is_done = self.entity.loaded.as_ref().is_some_and(|loaded| must_stop(&loaded.cx));
+        let is_done = self.entity.loaded.as_ref().is_some_and(|loaded| loaded.entity.must_stop());
         if is_done { Next::stop() } else { Next::Wait }
     }
 }
 
-impl<E: StoredEntity> GenServer for StoredServer<E> {
+impl GenServer for Server {
     type Call = Term;
     type Reply = Result<(), &'static str>;
     type Cast = Term;

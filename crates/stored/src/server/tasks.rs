@@ -5,18 +5,17 @@
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
-use beamline_methods::internal::{Handled, Incoming};
+use beamline_methods::internal::Handled;
 use beamline_node::internal::hosting;
 use beamline_node::internal::hosting::describe_panic;
 use beamline_term::Term;
-use beamline_term::serde::from_term;
 use futures_util::FutureExt;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 
 use super::loaded::{Invocation, Loaded, message};
 use super::{LazyEntity, Obstacle, Session, failures};
-use crate::entity::StoredEntity;
+use crate::any_entity::{AnyKind, AnyRequest};
 use crate::lock;
 use crate::protocol::MAX_ITEM_SIZE;
 use crate::protocol::agenda::Turn;
@@ -51,15 +50,12 @@ pub(super) enum Step {
 }
 
 /// Runs one turn. Returns whether more tasks may be due, and has then asked for another.
-pub(super) async fn run_due<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
-    session: &mut Session,
-) -> Result<bool, Obstacle> {
+pub(super) async fn run_due(entity: &mut LazyEntity, session: &mut Session) -> Result<bool, Obstacle> {
     let turn = session.host.take_turn(&session.id);
     let granted = turn.isolation;
     session.committed().await?;
     let now = session.host.now();
-    let Some((page, alarms)) = entity.inbox.read_turn::<E>(session, turn, now).await? else { return Ok(false) };
+    let Some((page, alarms)) = entity.inbox.read_turn(session, turn, now).await? else { return Ok(false) };
     let since = page.queues.first().map_or(Time::MIN, |queue| queue.since);
     let is_full = page.is_full;
     let (plan, is_blocked) = prepare(session, page, &alarms, now);
@@ -87,8 +83,8 @@ pub(super) fn prepare(session: &mut Session, page: Page, alarms: &Alarms, until:
 }
 
 /// Returns the isolation for the next turn, if the plan needs one.
-async fn run_plan<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
+async fn run_plan(
+    entity: &mut LazyEntity,
     session: &mut Session,
     mut plan: Plan,
     granted: Isolation,
@@ -113,8 +109,8 @@ async fn run_plan<E: StoredEntity>(
 }
 
 /// Runs a task, and updates the plan if the task fails or changes an alarm.
-pub(super) async fn advance<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
+pub(super) async fn advance(
+    entity: &mut LazyEntity,
     session: &mut Session,
     plan: &mut Plan,
     entry: &Entry,
@@ -132,8 +128,8 @@ pub(super) async fn advance<E: StoredEntity>(
 }
 
 /// Runs a task that became due at this time, with the precautions that it needs.
-async fn step<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
+async fn step(
+    entity: &mut LazyEntity,
     session: &mut Session,
     task: &Task,
     due: Time,
@@ -150,7 +146,7 @@ async fn step<E: StoredEntity>(
     }
     // It may have been unblocked since it was read. Without a time, no poll would find it again after an interruption.
     let with_time = || task.clone().at(task.progress.time().unwrap_or(due));
-    if fail::<E>(session, &with_time(), &Failure::Crash) != Fate::Marked {
+    if fail(session, &with_time(), &Failure::Crash) != Fate::Marked {
         return Ok(Step::Failed);
     }
     // A mark rewrites an alarm's row, but does not set it again.
@@ -166,7 +162,7 @@ async fn step<E: StoredEntity>(
 }
 
 /// Returns whether a task that was due at this time may have been running when its shard's last host died.
-fn may_have_killed<E: StoredEntity>(entity: &LazyEntity<E>, session: &Session, task: &Task, due: Time) -> bool {
+fn may_have_killed(entity: &LazyEntity, session: &Session, task: &Task, due: Time) -> bool {
     let host = &session.host;
     // An entity commits before it reads another page, so the last host cannot have come any further.
     if entity.inbox.started >= 2 * MAX_PAGE {
@@ -178,11 +174,7 @@ fn may_have_killed<E: StoredEntity>(entity: &LazyEntity<E>, session: &Session, t
 }
 
 /// Runs a task, and postpones it if it fails.
-async fn run_task<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
-    session: &mut Session,
-    task: &Task,
-) -> Result<Step, Obstacle> {
+async fn run_task(entity: &mut LazyEntity, session: &mut Session, task: &Task) -> Result<Step, Obstacle> {
     entity.inbox.started += 1;
     let span = hosting::continue_trace(task.trace.as_ref().and_then(Encoded::bytes), || {
         format!("{}.{}", task.owner.kind, task.method)
@@ -197,16 +189,12 @@ async fn run_task<E: StoredEntity>(
         Err(Obstacle::NotUnderstood(error)) => Failure::NotUnderstood(error),
         Err(obstacle) => return Err(obstacle),
     };
-    fail::<E>(session, task, &failure);
+    fail(session, task, &failure);
     Ok(Step::Failed)
 }
 
 /// Runs a task, and also counts as its failure what goes wrong outside its method.
-async fn isolated_attempt<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
-    session: &mut Session,
-    task: &Task,
-) -> Result<Attempt, Obstacle> {
+async fn isolated_attempt(entity: &mut LazyEntity, session: &mut Session, task: &Task) -> Result<Attempt, Obstacle> {
     if let Some(rejection) = lock(&session.host.rejected).remove(&task.delivery_id) {
         return Ok(Attempt::Failed(rejection));
     }
@@ -225,17 +213,14 @@ async fn isolated_attempt<E: StoredEntity>(
     })
 }
 
-async fn attempt<E: StoredEntity>(
-    entity: &mut LazyEntity<E>,
-    session: &mut Session,
-    task: &Task,
-) -> Result<Attempt, Obstacle> {
+async fn attempt(entity: &mut LazyEntity, session: &mut Session, task: &Task) -> Result<Attempt, Obstacle> {
     let (form, request) = Form::of(task).ok_or_else(|| Obstacle::NotUnderstood("its request is damaged".to_owned()))?;
+    let decoded = decode(&*entity.kind, session, task, &request)?;
     let work = match &form {
-        Form::GivenUp(error) => Invocation::GiveUp(decode::<E>(task, &request)?, error.clone()),
-        Form::Once | Form::Series(_) => Invocation::Method(decode::<E>(task, &request)?),
+        Form::GivenUp(error) => Invocation::GiveUp(decoded, error.clone()),
+        Form::Once | Form::Series(_) => Invocation::Method(decoded),
     };
-    let limit = failures::options::<E>(task, &form).limits.timeout.unwrap_or(TASK_TIMEOUT);
+    let limit = failures::options(session, task, &form).limits.timeout.unwrap_or(TASK_TIMEOUT);
     entity.get(session).await?;
     session.confirmed().await?;
     entity.inbox.working_since.get_or_insert_with(Instant::now);
@@ -277,12 +262,11 @@ async fn attempt<E: StoredEntity>(
     Ok(attempt)
 }
 
-fn decode<E: StoredEntity>(task: &Task, request: &Term) -> Result<E::Request, Obstacle> {
-    // Like a call, a message from the outbox cannot run the methods in `TIMERS`.
-    let decoded = match !matches!(task.work, Work::Outbox { .. }) && E::TIMERS.contains(&method_of(request)) {
-        true => from_term::<Incoming<E, true>>(request).map(|incoming| incoming.request),
-        false => from_term::<Incoming<E, false>>(request).map(|incoming| incoming.request),
-    };
+fn decode(kind: &dyn AnyKind, session: &Session, task: &Task, request: &Term) -> Result<AnyRequest, Obstacle> {
+    // Like a call, a message from the outbox cannot run a callback.
+    let is_callback =
+        !matches!(task.work, Work::Outbox { .. }) && session.host.definition.callbacks.contains(&method_of(request));
+    let decoded = if is_callback { kind.decode_callback(request) } else { kind.decode(request) };
     decoded.map_err(Obstacle::not_understood)
 }
 
@@ -295,8 +279,8 @@ fn describe_refusal(reply: &[u8]) -> String {
 }
 
 /// Replaces a refused message with one to its sender's `#[on_refusal]` method.
-fn return_refusal<E: StoredEntity>(
-    loaded: &mut Loaded<E>,
+fn return_refusal(
+    loaded: &mut Loaded,
     session: &mut Session,
     task: &Task,
     reply: &[u8],
@@ -314,8 +298,8 @@ fn return_refusal<E: StoredEntity>(
     Ok(())
 }
 
-fn fail<E: StoredEntity>(session: &mut Session, task: &Task, failure: &Failure) -> Fate {
-    let options = Form::of(task).map(|(form, _)| failures::options::<E>(task, &form)).unwrap_or_default();
+fn fail(session: &mut Session, task: &Task, failure: &Failure) -> Fate {
+    let options = Form::of(task).map(|(form, _)| failures::options(session, task, &form)).unwrap_or_default();
     let max_attempts = options.limits.attempts.unwrap_or(session.host.settings.max_attempts);
     failures::record(session, task, failure, Policy { max_attempts, has_handler: options.has_handler })
 }
