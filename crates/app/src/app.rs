@@ -66,8 +66,14 @@ impl App {
     /// # Errors
     /// Fails if the configuration is invalid, the node cannot start, or the metrics port is not available.
     pub async fn start() -> Result<App, AppError> {
-        let (app, NoFlags {}) = App::start_with().await?;
-        Ok(app)
+        App::start_boxed().await
+    }
+
+    fn start_boxed() -> BoxFuture<'static, Result<App, AppError>> {
+        Box::pin(async {
+            let (app, NoFlags {}) = App::start_with().await?;
+            Ok(app)
+        })
     }
 
     /// Like [`start`](App::start), and also parses the program's own flags.
@@ -197,12 +203,11 @@ impl Deref for App {
 }
 
 fn parse<Flags: Parser>() -> Result<(AppFlags, Flags), clap::Error> {
-    let matches = command::<Flags>()?.try_get_matches()?;
+    let matches = command(Flags::command())?.try_get_matches()?;
     Ok((AppFlags::from_arg_matches(&matches)?, Flags::from_arg_matches(&matches)?))
 }
 
-fn command<Flags: Parser>() -> Result<Command, clap::Error> {
-    let own = Flags::command();
+fn command(own: Command) -> Result<Command, clap::Error> {
     check_names(&own)?;
     // Adding a group of flags replaces the program's description with the group's.
     let [about, long_about] = [own.get_about(), own.get_long_about()].map(|text| Resettable::from(text.cloned()));
@@ -224,6 +229,8 @@ fn check_names(own: &Command) -> Result<(), clap::Error> {
 
 #[cfg(test)]
 mod tests {
+    use clap::CommandFactory;
+
     use super::*;
 
     #[derive(Debug, Parser)]
@@ -242,7 +249,7 @@ mod tests {
             #[arg(long, alias = "remsh")]
             shell: String,
         }
-        let matches = command::<Own>()?.try_get_matches_from([
+        let matches = command(Own::command())?.try_get_matches_from([
             "app",
             "--observer",
             "ann",
@@ -254,7 +261,7 @@ mod tests {
         assert_eq!([own.observer, own.shell], ["ann", "ssh"]);
         assert_eq!(AppFlags::from_arg_matches(&matches)?.tools.observer, Some(false));
 
-        let matches = command::<NoFlags>()?.try_get_matches_from(["app", "--observer", "--remsh"])?;
+        let matches = command(NoFlags::command())?.try_get_matches_from(["app", "--observer", "--remsh"])?;
         assert_eq!(AppFlags::from_arg_matches(&matches)?.tools.observer, Some(true));
         Ok(())
     }

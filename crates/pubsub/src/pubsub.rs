@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use beamline_node::internal::SyncBoxFuture;
 use beamline_node::{Node, Pg, PgError, SendError};
 use beamline_term::codec::Decoder;
 use beamline_term::{Atom, DecodeError, Pid, Term, atom};
@@ -184,6 +185,15 @@ impl PubSubBuilder {
     /// # Errors
     /// Fails if a process name is too long or is already registered on this node.
     pub async fn start(self) -> Result<PubSub, PubSubError> {
+        self.start_boxed().await
+    }
+
+    /// An `async fn` would be compiled again in each crate that calls it.
+    fn start_boxed(self) -> SyncBoxFuture<'static, Result<PubSub, PubSubError>> {
+        Box::pin(self.start_pools())
+    }
+
+    async fn start_pools(self) -> Result<PubSub, PubSubError> {
         let adapters = match &self.adapter {
             Some(adapter) => vec![names::atom_text(adapter)],
             None => names::adapters(&self.name),

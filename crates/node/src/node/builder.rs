@@ -22,7 +22,7 @@ use crate::epmd::{self, Epmd, Registrant};
 use crate::error::StartError;
 use crate::functions::Module;
 use crate::host_resolver::HostResolver;
-use crate::resolver::{Family, Resolver};
+use crate::resolver::{BoxFuture, Family, Resolver};
 use crate::tls::{Tls, TlsError};
 use crate::tool_name;
 use crate::transport::{Listener, Tcp, Transport};
@@ -349,7 +349,16 @@ impl NodeBuilder {
     /// # Errors
     /// Fails if the name, cookie or TLS settings are invalid, or the node cannot listen, register or connect to its
     /// host. Nothing is left running.
-    pub async fn start(mut self) -> Result<Node, StartError> {
+    pub async fn start(self) -> Result<Node, StartError> {
+        self.start_boxed().await
+    }
+
+    /// An `async fn` would be compiled again in each crate that calls it.
+    fn start_boxed(self) -> BoxFuture<'static, Result<Node, StartError>> {
+        Box::pin(self.start_node())
+    }
+
+    async fn start_node(mut self) -> Result<Node, StartError> {
         let cookie = self.cookie.take().filter(|cookie| !cookie.is_empty()).ok_or(StartError::NoCookie)?;
         let host = match &self.identity {
             Identity::Named(name) => name.parse::<NodeName>()?,
