@@ -59,6 +59,66 @@ defmodule Beamline.MixTest do
     assert run(crate, executable, []) == "built"
   end
 
+  describe "a release build" do
+    @describetag :cargo
+
+    setup %{directory: crate} do
+      names = ~w(CARGO_INCREMENTAL CARGO_BUILD_INCREMENTAL CARGO_PROFILE_RELEASE_INCREMENTAL)
+      names = ~w(CARGO_HOME CARGO_TARGET_DIR) ++ names
+      saved = Map.take(System.get_env(), names)
+      Enum.each(names, &System.delete_env/1)
+      System.put_env("CARGO_HOME", "#{crate}/home")
+
+      on_exit(fn ->
+        Mix.env(:test)
+        Enum.each(names, &System.delete_env/1)
+        System.put_env(saved)
+      end)
+
+      Enum.each(~w(src .cargo home), &File.mkdir!("#{crate}/#{&1}"))
+      File.write!("#{crate}/Cargo.toml", ~s([package]\nname = "tiny"\nedition = "2024"\n[workspace]\n))
+      File.write!("#{crate}/src/main.rs", "fn main() {}")
+    end
+
+    test "is incremental outside prod, and each kind is compiled once", %{directory: crate} do
+      shipped = build_in(:prod, crate)
+      assert_received {:mix_shell, :info, ["   Compiling tiny" <> _]}
+      refute incremental?(crate)
+      edited = build_in(:dev, crate)
+      assert_received {:mix_shell, :info, ["   Compiling tiny" <> _]}
+      assert incremental?(crate)
+      assert edited != shipped
+
+      assert build_in(:prod, crate) == shipped
+      assert build_in(:test, crate) == edited
+      refute_received {:mix_shell, :info, ["   Compiling" <> _]}
+    end
+
+    for file <- ~w(Cargo.toml .cargo/config.toml home/config.toml) do
+      test "follows the setting in #{file}", %{directory: crate} do
+        File.write!("#{crate}/#{unquote(file)}", "[profile.release]\nincremental = false\n", [:append])
+        build_in(:dev, crate)
+        refute incremental?(crate)
+      end
+    end
+
+    for {name, value} <- [{"CARGO_INCREMENTAL", "0"}, {"CARGO_PROFILE_RELEASE_INCREMENTAL", "false"}] do
+      test "follows #{name}", %{directory: crate} do
+        System.put_env(unquote(name), unquote(value))
+        build_in(:dev, crate)
+        refute incremental?(crate)
+      end
+    end
+  end
+
+  defp build_in(env, crate) do
+    Mix.env(env)
+    assert {:ok, executable, []} = Cargo.build(crate, "release")
+    sha256(File.read!(executable))
+  end
+
+  defp incremental?(crate), do: Path.wildcard("#{crate}/target/release/incremental/*") != []
+
   test "downloads a program and checks its checksum", %{directory: directory} do
     {:ok, listener} = :gen_tcp.listen(0, [:binary, active: false, ip: {127, 0, 0, 1}])
     {:ok, port} = :inet.port(listener)

@@ -2,7 +2,7 @@ defmodule Mix.Beamline.Cargo do
   @moduledoc false
   # Runs Cargo, which also decides whether anything changed. The diagnostics come from the rendered messages.
 
-  alias Mix.Beamline.{Json, Metadata}
+  alias Mix.Beamline.{Incremental, Json, Metadata}
 
   @type result :: {:ok, Path.t(), list()} | {:error, list()}
 
@@ -29,7 +29,8 @@ defmodule Mix.Beamline.Cargo do
         Mix.raise("cannot build #{crate}: cargo is not on the PATH; install Rust, or set :prebuilt in mix.exs")
 
     arguments = ~w(build --profile #{profile} --color never --message-format json-render-diagnostics) ++ selection
-    {status, lines} = collect(Beamline.Launcher.open(cargo, arguments, :TERM, cd: crate, line: 4096), "", [])
+    env = if profile == "release", do: Incremental.variables(crate, workspace_root(crate)), else: []
+    {status, lines} = collect(Beamline.Launcher.open(cargo, arguments, :TERM, cd: crate, env: env, line: 4096), "", [])
     {artifacts, messages} = Enum.split_with(lines, &json?/1)
     output = Enum.join(messages, "\n")
     diagnostics = diagnostics(output, crate)

@@ -11,7 +11,8 @@ defmodule Mix.Tasks.Compile.Beamline do
 
     * `:crates` - the crates' directories. Defaults to those in `native/` that depend on `beamline`. Of several
       binaries, this uses the one with the directory's name, or else `default-run`.
-    * `:profile` - the Cargo profile. Defaults to `"release"`.
+    * `:profile` - the Cargo profile. Defaults to `"release"`, which is incremental outside `prod` unless you set
+      `incremental` for Cargo yourself. All environments share `priv`, so run `mix release` without `--no-compile`.
     * `:target` - the Rust target to build for. Defaults to Cargo's own choice, which follows `CARGO_BUILD_TARGET`.
     * `:platform` - the key to look up in `:prebuilt`. Defaults to this machine's, such as `"linux-x86_64"`.
     * `:prebuilt` - programs to use instead of building, as `[name: %{platform => {file_or_url, sha256}}]`.
