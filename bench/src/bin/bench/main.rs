@@ -85,7 +85,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   pubsub    Broadcasts to 10 000 subscribers, compared with Phoenix.PubSub
   costs     Instructions, atomic operations and allocations per call
   structs   Decoding into Rust structs, compared with OTP, eetf and erltf_serde
-  build     The time of a first build of the library
+  build     The time of a first build of the library, and of an edit of a stored entity
   stored    Stored entities, compared with plain SQL; add `transfers`, `costs`, `jobs`, `backlog` or `alarms` for one part
   failover  How long a client of stored entities waits when a host or the database is lost
   terms     Encoding and decoding, compared with OTP, eetf and erltf
