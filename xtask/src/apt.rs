@@ -15,6 +15,9 @@ pub(crate) const PROGRAM: &str = "apt-get";
 /// The servers that apt would upgrade along with a library or an extension that the tests need.
 const SERVERS: [&str; 4] = ["erlang-base", "knot", "openssh-server", "postgresql-[0-9][0-9]"];
 
+/// In a container, a package can pull in systemd, which enables these for itself.
+const PARTS_OF_SYSTEMD: [&str; 3] = ["getty@tty1.service", "remote-fs.target", "systemd-pstore.service"];
+
 pub(crate) fn update() {
     succeeds(command().arg("update"));
 }
@@ -88,6 +91,7 @@ fn boot_links(etc: &Path) -> BTreeSet<PathBuf> {
             links.insert(link);
         }
     }
+    links.retain(|link| !PARTS_OF_SYSTEMD.iter().any(|unit| link.ends_with(unit)));
     links
 }
 
@@ -101,7 +105,11 @@ mod tests {
     fn lists_only_enabled_services() {
         let etc = tempfile::tempdir().unwrap();
         let enabled = ["rc2.d/S01knot", "systemd/system/sockets.target.wants/epmd.socket"];
-        for file in enabled.into_iter().chain(["rc2.d/K01ssh", "systemd/system/ssh.service.d/limits.conf"]) {
+        for file in enabled.into_iter().chain([
+            "rc2.d/K01ssh",
+            "systemd/system/getty.target.wants/getty@tty1.service",
+            "systemd/system/ssh.service.d/limits.conf",
+        ]) {
             let path = etc.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();

@@ -2,9 +2,9 @@
 
 use std::process::{Command, ExitCode, Stdio};
 
+use crate::assets;
 use crate::packages::{Packages, TARGETS};
 use crate::run::{ALLOCATOR_SETTINGS, cargo, output, root, succeeds};
-use crate::runner;
 
 const MANIFEST: &str = "bench/Cargo.toml";
 
@@ -41,10 +41,10 @@ pub(crate) fn main(rest: &[&str]) -> ExitCode {
     let success = match rest {
         [name @ ("terms" | "serde")] => terms(name),
         ["stored", parts @ ..] => stored("stored", parts),
-        ["failover", filters @ ..] => failover(filters),
-        ["flapping"] => flapping("600"),
-        ["flapping", seconds] => flapping(seconds),
-        ["targets", filters @ ..] => speed_targets(filters),
+        ["failover", filters @ ..] => passes(failover(filters)),
+        ["flapping"] => passes(flapping("600")),
+        ["flapping", seconds] => passes(flapping(seconds)),
+        ["targets", filters @ ..] => passes(speed_targets(filters)),
         _ => build().is_some_and(|feature| suites(feature, rest)),
     };
     if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -78,8 +78,8 @@ fn suites(feature: &str, arguments: &[&str]) -> bool {
         ("terms", terms("terms")),
         ("serde", terms("serde")),
         ("stored", stored(feature, &[])),
-        ("failover", failover(&[])),
-        ("targets", speed_targets(&[])),
+        ("failover", passes(failover(&[]))),
+        ("targets", passes(speed_targets(&[]))),
     ];
     for (name, success) in results {
         println!("{name}: {}", if success { "passed" } else { "failed" });
@@ -93,16 +93,22 @@ fn stored(feature: &str, parts: &[&str]) -> bool {
     succeeds(cargo().args(arguments).args(parts))
 }
 
-/// Measures all rows of the table, or those whose tests start with these names.
-pub(crate) fn failover(rows: &[&str]) -> bool {
-    let rows = if rows.is_empty() { &[""] } else { rows };
-    test_optimised_bank().is_some_and(|mut test| succeeds(test.args(rows.iter().map(|row| format!("{FAILOVER}{row}")))))
+fn passes(tests: Option<Command>) -> bool {
+    tests.is_some_and(|mut tests| succeeds(tests.args(["--quiet", "--nocapture"]).envs(assets::variables())))
 }
 
-fn flapping(seconds: &str) -> bool {
-    test_optimised_bank().is_some_and(|mut test| {
-        succeeds(test.arg("failover::long_flapping::").env("BEAMLINE_FLAPPING_SECONDS", seconds))
-    })
+/// Returns a command that measures all rows of the table, or those whose tests start with these names.
+pub(crate) fn failover(rows: &[&str]) -> Option<Command> {
+    let rows = if rows.is_empty() { &[""] } else { rows };
+    let mut test = test_optimised_bank()?;
+    test.args(rows.iter().map(|row| format!("{FAILOVER}{row}")));
+    Some(test)
+}
+
+fn flapping(seconds: &str) -> Option<Command> {
+    let mut test = test_optimised_bank()?;
+    test.arg("failover::long_flapping::").env("BEAMLINE_FLAPPING_SECONDS", seconds);
+    Some(test)
 }
 
 /// Builds the bank for release, and returns a command that runs cluster tests with it. The caller adds their filters.
@@ -113,9 +119,8 @@ fn test_optimised_bank() -> Option<Command> {
         return None;
     }
     let mut test = cargo();
-    test.args(["test", "--test", "it", "--quiet"]).args(Packages::All.arguments());
-    test.args(["--", "--test-threads=1", "--nocapture", "--include-ignored"]).env("BEAMLINE_BENCHMARK", "1");
-    runner::prepare(&mut test);
+    test.args(["test", "--test", "it"]).args(Packages::All.arguments());
+    test.args(["--", "--test-threads=1", "--include-ignored"]).env("BEAMLINE_BENCHMARK", "1");
     // The tests resolve this from the folder of their own profile.
     test.env("BEAMLINE_BANK_FOLDER", "../release");
     Some(test)
@@ -125,8 +130,8 @@ fn terms(name: &str) -> bool {
     succeeds(cargo().args(["run", "--profile", "terms", "--manifest-path", MANIFEST, "--bin", name]))
 }
 
-/// Runs the tests of each module that states a speed target, one at a time, and enforces those targets.
-pub(crate) fn speed_targets(filters: &[&str]) -> bool {
+/// Returns a command that runs the tests of each module with a speed target, one at a time, and enforces the targets.
+pub(crate) fn speed_targets(filters: &[&str]) -> Option<Command> {
     let mut grep = Command::new("git");
     grep.current_dir(root()).args([
         "grep",
@@ -139,12 +144,11 @@ pub(crate) fn speed_targets(filters: &[&str]) -> bool {
     ]);
     let Some(files) = output(&mut grep) else {
         eprintln!("xtask: cannot find the speed targets; run this in a git checkout");
-        return false;
+        return None;
     };
     let mut test = cargo();
-    test.args(["test", "--tests", "--no-fail-fast", "--quiet"]).args(Packages::All.arguments());
-    test.args(["--", "--test-threads=1", "--nocapture", "--include-ignored"]).args(filters);
-    runner::prepare(&mut test);
+    test.args(["test", "--tests", "--no-fail-fast"]).args(Packages::All.arguments());
+    test.args(["--", "--test-threads=1", "--include-ignored"]).args(filters);
     test.args(["otp27", "otp28", "otp29"].iter().flat_map(|release| ["--skip", release]));
     // These need an optimised bank.
     test.args(["--skip", FAILOVER]);
@@ -152,6 +156,6 @@ pub(crate) fn speed_targets(filters: &[&str]) -> bool {
         let module = file.trim_end_matches(".rs").trim_end_matches("/mod").rsplit('/').next().unwrap_or_default();
         test.arg(format!("{module}::"));
     }
-    succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments()))
-        && succeeds(test.env("BEAMLINE_BENCHMARK", "1"))
+    test.env("BEAMLINE_BENCHMARK", "1");
+    succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments())).then_some(test)
 }

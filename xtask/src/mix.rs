@@ -8,11 +8,13 @@ use crate::run::{low_priority, on_path, output, root, succeeds, target_folder};
 const TELLER: &str = "apps/bank/teller";
 
 pub(crate) fn format(report: &mut Report) {
-    if !on_path("mix") {
-        return report.skipped.push("mix format: needs elixir".to_owned());
-    }
-    if output(in_package("elixir").arg("--short-version")).is_some_and(|version| !version.starts_with("1.14.")) {
-        return report.skipped.push("mix format: needs version 1.14 (later ones format types differently)".to_owned());
+    let Some(version) = elixir_version() else {
+        return report.skipped.push("mix format: needs elixir; run `apt install elixir` on Debian 12".to_owned());
+    };
+    if !version.starts_with("1.14.") {
+        return report.skipped.push(
+            "mix format: needs version 1.14 (later ones format types differently); get it with mise or asdf".to_owned(),
+        );
     }
     report.check("format (mix format)", succeeds(in_package("mix").args(["format", "--check-formatted"])));
     let mut teller = in_package("mix");
@@ -22,8 +24,10 @@ pub(crate) fn format(report: &mut Report) {
 
 pub(crate) fn dialyzer(report: &mut Report) {
     report.stage("Dialyzer");
-    if let Some(tool) = ["elixir", "dialyzer"].into_iter().find(|tool| !on_path(tool)) {
-        return report.skipped.push(format!("Dialyzer: needs {tool}"));
+    if elixir_version().is_none() || !on_path("dialyzer") {
+        return report
+            .skipped
+            .push("Dialyzer: needs elixir and dialyzer; run `apt install elixir erlang-dialyzer`".to_owned());
     }
     let folder = target_folder().join("dialyzer");
     let script = root().join("xtask/dialyzer.exs");
@@ -33,6 +37,11 @@ pub(crate) fn dialyzer(report: &mut Report) {
         && compiles(in_package("mix").current_dir(root().join(TELLER)))
         && succeeds(in_package("elixir").arg(script).arg(&folder).arg(".dialyzer_baseline"));
     report.check("Dialyzer (cargo xtask dialyzer)", passes);
+}
+
+/// A shim of asdf or mise is on the `PATH` even if no version is selected.
+fn elixir_version() -> Option<String> {
+    output(in_package("elixir").arg("--short-version"))
 }
 
 fn in_package(program: &str) -> Command {

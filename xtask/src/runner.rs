@@ -56,7 +56,10 @@ pub(crate) fn build(report: &mut Report, scope: Scope) -> bool {
     report.stage("build");
     // Use one command. Binaries built without the tests would get different features and be compiled twice.
     let is_built = run::succeeds(cargo().arg("build").args(scope.targets()).args(scope.packages().arguments()));
-    report.check("build", is_built);
+    // A build is no test, so a stage whose tests were all skipped has no pass.
+    if !is_built {
+        report.failed.push("build".to_owned());
+    }
     is_built
 }
 
@@ -131,21 +134,16 @@ pub(crate) fn run_tests(report: &mut Report, runner: Runner, command: &mut Comma
         report.failed.push("a test binary crashed or did not compile (see above)".to_owned());
     }
     report.failed.extend(epmds::running(&skip_log()).difference(&earlier_epmds).cloned());
-    read_skips(report);
+    report.read_skips(&fs::read_to_string(skip_log()).unwrap_or_default());
 }
 
 /// Gives a test command its assets and an empty skip log.
-pub(crate) fn prepare(command: &mut Command) {
+fn prepare(command: &mut Command) {
     // The previous run's entries must not be counted again.
     let _ = fs::remove_file(skip_log());
     allow_more_files();
     command.env("BEAMLINE_SKIP_LOG", skip_log()).envs(assets::variables());
     command.env("BEAMLINE_OLD_PROGRAMS", tools::writable_cache().join("programs"));
-}
-
-/// Records the skips of the command that was prepared last.
-pub(crate) fn read_skips(report: &mut Report) {
-    report.read_skips(&fs::read_to_string(skip_log()).unwrap_or_default());
 }
 
 pub(crate) fn forbid_skips_in_ci(report: &mut Report) {

@@ -182,11 +182,11 @@ pub(crate) fn install(quick: bool) -> Result<(), String> {
     if !quick && is_root() {
         from_pypi("kubernetes-validate", &["kubernetes-validate"]);
     }
-    install_programs(quick)?;
+    let installed = install_programs(quick);
     if !quick {
         assets::unpack();
     }
-    Ok(())
+    installed
 }
 
 fn install_programs(quick: bool) -> Result<(), String> {
@@ -209,17 +209,18 @@ fn install_programs(quick: bool) -> Result<(), String> {
             return Ok(());
         }
     }
+    let mut installed = Ok(());
     if !missing.is_empty() {
         apt::update();
         // Before the update, apt may not have known the version of PostgreSQL.
-        apt::install(&missing_packages(quick))?;
+        installed = apt::install(&missing_packages(quick));
     }
     for suite in chroots {
         if let Err(reason) = create_chroot(suite) {
             println!("cannot create the {suite} chroot: {reason}");
         }
     }
-    Ok(())
+    installed
 }
 
 fn missing_packages(quick: bool) -> Vec<String> {

@@ -48,14 +48,16 @@ fn usage() -> String {
 fn run_stages(report: &mut Report, stages: &[Stage], names: &[&str], progress: &Progress) {
     for stage in stages.iter().filter(|stage| names.is_empty() || names.contains(&stage.name)) {
         report.stage(stage.name);
-        let mut results = match progress.earlier_pass(stage.name) {
+        let results = match progress.earlier_pass(stage.name) {
             Some(results) if names.is_empty() => {
                 println!("It has passed on this commit. To repeat it: cargo xtask test --long {}", stage.name);
                 results
             }
-            _ => progress.record(stage.name, stage.run),
+            _ => progress.record(stage.name, |results| {
+                (stage.run)(results);
+                runner::forbid_skips_in_ci(results);
+            }),
         };
-        runner::forbid_skips_in_ci(&mut results);
         // An interrupted run prints no summary.
         println!("Stage {}: {} passed, {} failed", stage.name, results.passed, results.failed.len());
         report.add(stage.name, results);

@@ -1,4 +1,6 @@
-//! The stages of the long run. Each builds what it needs, so that it can run alone.
+//! The stages of the long run. Each can also run alone.
+
+use std::process::Command;
 
 use super::newest;
 use crate::report::{Report, Runner};
@@ -65,13 +67,16 @@ fn cargo_test(report: &mut Report) {
 }
 
 fn failover(report: &mut Report) {
-    report.check("failover times (cargo xtask bench failover)", bench::failover(&[]));
-    // A skip takes back that one pass, so the stage only counts if every time was measured.
-    runner::read_skips(report);
+    benchmark(report, bench::failover(&[]));
 }
 
 fn targets(report: &mut Report) {
-    let are_met = bench::speed_targets(&[]);
-    runner::read_skips(report);
-    report.check("speed targets (cargo xtask bench targets)", are_met);
+    benchmark(report, bench::speed_targets(&[]));
+}
+
+fn benchmark(report: &mut Report, tests: Option<Command>) {
+    match tests {
+        Some(mut tests) => runner::run_tests(report, Runner::Cargo, tests.arg("--show-output"), Scope::Long),
+        None => report.check("build", false),
+    }
 }
