@@ -23,7 +23,11 @@ pub fn path(name: &str) -> PathBuf {
     let test = std::env::current_exe().expect("the path of this test");
     let folder = test.ancestors().nth(2).expect("the profile folder");
     let program = folder.join(name);
-    assert!(program.is_file(), "{} is not built; run `cargo build --workspace --all-features`", program.display());
+    assert!(
+        program.is_file(),
+        "{} is not built; run `cargo build --workspace --all-features --bins --examples`",
+        program.display()
+    );
     program
 }
 
@@ -215,7 +219,7 @@ impl Program {
 
 /// Sends an OS signal to a child process. For `STOP`, it waits until all threads of the process have stopped.
 pub(crate) fn send_signal(child: &Child, signal: &str) {
-    let sent = Command::new("kill").arg(format!("-{signal}")).arg(child.id().to_string()).status();
+    let sent = test_support::kill_command().arg(format!("-{signal}")).arg(child.id().to_string()).status();
     assert!(sent.expect("kill should run").success(), "cannot send the signal");
     if signal == "STOP" {
         // `NOWAIT` leaves an exit status for `Child::wait`.

@@ -86,7 +86,7 @@ impl Site {
 
     /// Sends `INT` or `TERM` and waits for the program to exit. Returns the exit code and the time taken.
     pub fn stop(mut self, signal: &str) -> (Option<i32>, Duration) {
-        let sent = Command::new("kill").args(["-s", signal, &self.child.id().to_string()]).status();
+        let sent = test_support::kill_command().args(["-s", signal, &self.child.id().to_string()]).status();
         assert!(sent.expect("kill should run").success());
         let mut code = None;
         let took = wait_until("the program exits", DEADLINE, || match self.child.try_wait() {

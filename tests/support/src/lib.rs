@@ -1,5 +1,6 @@
 //! What the tests of all packages share. It depends on no Beamline crate, so any of them can use it.
 
+mod isolation;
 mod otp;
 mod ports;
 mod programs;
@@ -9,6 +10,7 @@ mod speed;
 mod system;
 mod wait;
 
+pub use isolation::{passed_in_own_process, subscribe};
 pub use otp::{Otp, elixir_libraries};
 pub use ports::free_port;
 pub use programs::{find_program, has_programs, kill_command, output_of};

@@ -5,7 +5,7 @@ use std::io::Write;
 
 use crate::programs::advice;
 
-/// Records that a test could not run, on stderr and in the file named by `BEAMLINE_SKIP_LOG`. `cargo xtask test` builds
+/// Records that a test could not run, in the file named by `BEAMLINE_SKIP_LOG`, or else on stderr. `cargo xtask test` builds
 /// its list of skipped tests from that file.
 ///
 /// `needs` starts with the name of the tool. The record adds how to get it, from the table in `programs.rs`.
@@ -14,8 +14,9 @@ pub fn skip(test: &str, needs: &str) {
         Some(advice) => format!("skipped: {test}: needs {needs}; {advice}\n"),
         None => format!("skipped: {test}: needs {needs}\n"),
     };
-    eprint!("{line}");
     let Some(path) = std::env::var_os("BEAMLINE_SKIP_LOG") else {
+        // `cargo test` would hide what `eprint!` writes, because the test passes.
+        let _ = std::io::stderr().write_all(line.as_bytes());
         return;
     };
     let file = OpenOptions::new().create(true).append(true).open(path);

@@ -6,7 +6,6 @@ use beamline::node::Epmd as EpmdConfig;
 use beamline::prelude::*;
 use tempfile::NamedTempFile;
 use tokio::runtime::Builder;
-use tracing_subscriber::util::SubscriberInitExt;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until};
 
 for_each_otp!(forwarded_events_keep_their_level_and_origin);
@@ -27,7 +26,7 @@ fn forwarded_events_keep_their_level_and_origin(otp: Otp) {
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let (file, epmd) = (NamedTempFile::new().expect("a file"), Epmd::beamline());
     let subscriber = tracing_subscriber::fmt().with_env_filter("warn,beamline::remote=debug").with_ansi(false);
-    let _guard = subscriber.with_writer(Arc::new(file.reopen().expect("a file"))).finish().set_default();
+    let _guard = test_support::subscribe(subscriber.with_writer(Arc::new(file.reopen().expect("a file"))).finish());
     let builder = Node::builder(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "secret");

@@ -37,6 +37,9 @@ fn resident() -> usize {
 }
 
 fn heavy_slow_reader_blocks_senders(otp: Otp) {
+    if test_support::passed_in_own_process() {
+        return;
+    }
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::erlang(otp));
     let mut beam = Beam::start_with(otp, &unique("a"), epmd.port(), COOKIE, "-start_epmd false");
     let peer: NodeName = beam.name().parse().expect("a name");

@@ -165,7 +165,7 @@ async fn alarms_messages_and_jobs_continue_their_trace() -> beamline::Outcome {
     let (exporter, spans) = channel();
     let provider = SdkTracerProvider::builder().with_simple_exporter(CallSpans(exporter)).build();
     let layer = tracing_opentelemetry::layer().with_tracer(provider.tracer("test"));
-    let _subscriber = tracing::subscriber::set_default(tracing_subscriber::registry().with(layer));
+    let _subscriber = test_support::subscribe(tracing_subscriber::registry().with(layer));
     let node = beamline::testing::node().await?;
     let chains = node.host::<Chain>().store(beamline::stored::Store::memory()).start().await?;
     tracing::Instrument::instrument(chains.get("first").begin(), tracing::info_span!("root")).await?;

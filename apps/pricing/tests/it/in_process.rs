@@ -20,7 +20,7 @@ impl Log {
     fn capture() -> (Arc<Log>, DefaultGuard) {
         let log = Arc::new(Log::default());
         let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(Arc::clone(&log)).finish();
-        (log, tracing::subscriber::set_default(subscriber))
+        (log, test_support::subscribe(subscriber))
     }
 
     fn text(&self) -> String {

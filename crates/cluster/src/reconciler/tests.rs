@@ -850,7 +850,7 @@ async fn log_of(strategy: impl AsyncFnOnce(&Reports)) -> String {
     let writer = log.clone();
     let subscriber = tracing_subscriber::fmt().with_writer(move || writer.clone()).finish();
     // A thread-local subscriber is enough, because the whole test runs on this thread.
-    let _subscribed = tracing::subscriber::set_default(subscriber);
+    let _subscribed = test_support::subscribe(subscriber);
     let own = name("me@here");
     let shared = Arc::new(TopologyState::new(Topology::new("ours", crate::Epmd::default()), own.clone()));
     let (reports, receiver) = Reports::new(own.clone(), None, 4369, shared.clone());

@@ -209,7 +209,7 @@ impl Cluster {
             journal: Journal::default(),
             store: Store::default(),
             log,
-            _subscriber: tracing::subscriber::set_default(subscriber),
+            _subscriber: test_support::subscribe(subscriber),
         }
     }
 

@@ -220,7 +220,8 @@ mod tests {
 
             let log = tempfile::NamedTempFile::new().unwrap();
             let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish();
-            let cookie = tracing::subscriber::with_default(subscriber, || find(None, Some(&path), |_| None));
+            let _subscriber = test_support::subscribe(subscriber);
+            let cookie = find(None, Some(&path), |_| None);
             assert_eq!(cookie.unwrap(), "SECRET".into());
             let log = std::fs::read_to_string(&log).unwrap();
             assert_eq!(log.contains("chmod 400"), warns, "{log}");

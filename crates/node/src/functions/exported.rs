@@ -171,14 +171,10 @@ mod tests {
         }
         assert!(function.runs_inline());
         let file = tempfile::NamedTempFile::new().unwrap();
-        tracing::subscriber::with_default(
-            tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish(),
-            || {
-                for _ in 0..3 {
-                    function.record_inline(Duration::from_millis(11), true);
-                }
-            },
-        );
+        let _log = test_support::subscribe(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+        for _ in 0..3 {
+            function.record_inline(Duration::from_millis(11), true);
+        }
         let log = std::fs::read_to_string(&file).unwrap();
         assert_eq!(log.matches("held the connection's reader for 11ms").count(), 1, "{log}");
         assert!(!function.runs_inline());

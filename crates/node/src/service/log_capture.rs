@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
-use tracing::subscriber::{Interest, Subscriber, with_default};
+use tracing::subscriber::{Interest, Subscriber};
 use tracing::{Event, Metadata};
 
 /// A subscriber that records each event's level and message.
@@ -18,7 +18,8 @@ impl LogCapture {
     /// Runs a closure and returns the events that it logged to `target`.
     pub(super) fn run(target: &'static str, run: impl FnOnce()) -> Vec<String> {
         let events = Arc::new(Mutex::default());
-        with_default(LogCapture { target, events: Arc::clone(&events) }, run);
+        let _log = test_support::subscribe(LogCapture { target, events: Arc::clone(&events) });
+        run();
         std::mem::take(&mut *events.lock().unwrap())
     }
 }

@@ -70,12 +70,17 @@ macro_rules! short_and_long {
     ($name:ident, $long:ident, $work:ident, $count:expr) => {
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
         async fn $name() {
-            $work($count / 10).await;
+            if !test_support::passed_in_own_process() {
+                $work($count / 10).await;
+            }
         }
 
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        #[ignore = "long"]
         async fn $long() {
-            $work($count).await;
+            if !test_support::passed_in_own_process() {
+                $work($count).await;
+            }
         }
     };
 }

@@ -78,6 +78,9 @@ async fn check_backpressure(from: &Node, to: &Node, gate: &watch::Sender<bool>, 
 
 #[tokio::test]
 async fn senders_of_small_messages_wait_for_a_slow_reader_and_lose_nothing() {
+    if test_support::passed_in_own_process() {
+        return;
+    }
     let (a, b, gates) = apart().await;
     check_backpressure(&a, &b, &gates.from_a, 40_000, 1000).await;
     check_backpressure(&b, &a, &gates.from_b, 40_000, 1000).await;
@@ -85,6 +88,9 @@ async fn senders_of_small_messages_wait_for_a_slow_reader_and_lose_nothing() {
 
 #[tokio::test]
 async fn senders_of_large_messages_wait_for_a_slow_reader_and_lose_nothing() {
+    if test_support::passed_in_own_process() {
+        return;
+    }
     let (a, b, gates) = apart().await;
     check_backpressure(&a, &b, &gates.from_a, 200, 300_000).await;
     check_backpressure(&b, &a, &gates.from_b, 200, 300_000).await;

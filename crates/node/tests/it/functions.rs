@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use beamline_node::{Access, CallError, Module, Node, Raise};
 use beamline_term::{Atom, Term, term};
-use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::common::{own_epmd, pair_in_memory};
 
@@ -29,7 +28,9 @@ fn shop() -> Module {
 /// Captures this thread's log until the returned function, which reads it, is dropped.
 pub(crate) fn capture_log() -> impl Fn() -> String {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let guard = tracing_subscriber::fmt().with_ansi(false).with_writer(file.reopen().unwrap()).finish().set_default();
+    let guard = test_support::subscribe(
+        tracing_subscriber::fmt().with_ansi(false).with_writer(file.reopen().unwrap()).finish(),
+    );
     move || {
         let _capturing = &guard;
         std::fs::read_to_string(&file).unwrap()

@@ -11,7 +11,6 @@ use tokio::time::{Instant, timeout};
 use tracing::field::Field;
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::{Context, SubscriberExt};
-use tracing_subscriber::util::SubscriberInitExt;
 
 /// Starts two nodes connected by a 64 KiB in-memory pipe. `limits` applies to `b`.
 async fn pair(limits: Limits) -> (Node, Node) {
@@ -253,7 +252,7 @@ impl<S: tracing::Subscriber> Layer<S> for Log {
 #[tokio::test(start_paused = true)]
 async fn stuck_receivers_cause_one_pause_and_no_tick_timeout() {
     let log = Log::default();
-    let _subscriber = tracing_subscriber::registry().with(log.clone()).set_default();
+    let _subscriber = test_support::subscribe(tracing_subscriber::registry().with(log.clone()));
     let (a, b) = pair(limits_with(|limits| limits.mailbox_bytes = 10_000)).await;
     for node in [&a, &b] {
         let _ = node.set_net_ticktime(Duration::from_millis(200), Duration::ZERO);
@@ -273,7 +272,7 @@ async fn stuck_receivers_cause_one_pause_and_no_tick_timeout() {
 #[tokio::test]
 async fn message_that_a_service_cannot_decode_is_logged() {
     let log = Log::default();
-    let _subscriber = tracing_subscriber::registry().with(log.clone()).set_default();
+    let _subscriber = test_support::subscribe(tracing_subscriber::registry().with(log.clone()));
     let (a, b) = pair(Limits::default()).await;
     a.send(("net_kernel", b.name()), &Term::from(BigInt::from(1) << (8 * (4 << 20)))).await.unwrap();
     until("the loss is logged", || log.contains("cannot decode a message")).await;

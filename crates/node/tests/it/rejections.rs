@@ -140,7 +140,7 @@ async fn noproc_only_means_not_run_if_the_called_server_is_missing() {
 #[tokio::test]
 async fn mistakes_are_logged_without_their_data() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    let _log = tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+    let _log = test_support::subscribe(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
     let (a, b) = two_nodes().await;
     let secret = term!(%{"password" => "hunter2"});
     b.export(Module::new("m").function("net", async |gross: i64| Ok(gross)));

@@ -12,7 +12,6 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::{Context, SubscriberExt};
-use tracing_subscriber::util::SubscriberInitExt;
 
 /// The fields of each connection span, by span ID.
 type Spans = Arc<Mutex<BTreeMap<u64, Fields>>>;
@@ -48,7 +47,7 @@ impl<S: Subscriber> Layer<S> for SpanRecorder {
 async fn each_connection_has_a_span_with_its_fields() {
     let spans = Spans::default();
     // A thread-local subscriber is enough, because the whole test runs on this thread.
-    let _guard = tracing_subscriber::registry().with(SpanRecorder(Arc::clone(&spans))).set_default();
+    let _guard = test_support::subscribe(tracing_subscriber::registry().with(SpanRecorder(Arc::clone(&spans))));
     let network = Memory::new();
     let start = async |name: &str, port, hidden| {
         let resolver = async |peer: NodeName| {

@@ -307,7 +307,7 @@ async fn state_that_a_call_cannot_read_is_reported() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn unreadable_state_is_logged_once_while_a_message_fails_too() -> Outcome {
     let log = tempfile::NamedTempFile::new()?;
-    let _subscriber = tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen()?).finish());
+    let _subscriber = test_support::subscribe(tracing_subscriber::fmt().with_writer(log.reopen()?).finish());
     let (valve, store) = valve();
     let (old, desks) = start(store.clone()).await?;
     desks.get(7).note("a".to_owned()).await?;

@@ -17,7 +17,7 @@ fn layer_obeys_access_rules_and_limits() {
     node.export(beamline::logs::module(&node));
     run(&epmd, &command, 1, ".with(beamline::logs::layer())");
 
-    let _guard = tracing_subscriber::registry().with(beamline::logs::layer()).set_default();
+    let _guard = test_support::subscribe(tracing_subscriber::registry().with(beamline::logs::layer()));
     node.export(beamline::logs::module(&node).access(Access::Nodes(vec![operator.parse().expect("a name")])));
     run(&epmd, &command, 1, "access rule");
     let tool = Tool::start(&epmd, &format!("{command} --name {operator}"));

@@ -165,6 +165,9 @@ fn survives_faults(otp: Otp, visibility: Visibility) {
 }
 
 fn streams_a_gigabyte(otp: Otp, visibility: Visibility) {
+    if test_support::passed_in_own_process() {
+        return;
+    }
     let mut cluster = Cluster::start(otp, visibility);
     cluster.beam.eval(&format!(
         r#"read = fn sheet, size -> Process.sleep(1); size + byte_size(sheet) end;

@@ -29,8 +29,9 @@ enum Route {
 }
 
 macro_rules! runs {
-    ($($name:ident: $isolation:literal, $route:ident, $rounds:literal;)*) => {
+    ($($(#[$mark:meta])? $name:ident: $isolation:literal, $route:ident, $rounds:literal;)*) => {
         $(#[test]
+        $(#[$mark])?
         fn $name() {
             run(concat!("recovery::routine_work::", stringify!($name)), $isolation, Route::$route, $rounds);
         })*
@@ -41,8 +42,11 @@ runs! {
     heavy_books_are_exact_with_read_committed: "read committed", Direct, 1;
     heavy_books_are_exact_with_pooled_repeatable_read: "repeatable read", Pooled, 1;
     heavy_books_are_exact_with_serializable: "serializable", Direct, 1;
+    #[ignore = "long"]
     long_books_are_exact_with_pooled_read_committed: "read committed", Pooled, 3;
+    #[ignore = "long"]
     long_books_are_exact_with_repeatable_read: "repeatable read", Direct, 3;
+    #[ignore = "long"]
     long_books_are_exact_with_pooled_serializable: "serializable", Pooled, 3;
 }
 

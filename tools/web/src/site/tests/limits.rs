@@ -41,6 +41,9 @@ async fn rejects_oversized_bodies_and_headers() {
 #[tokio::test]
 #[cfg(target_os = "linux")]
 async fn thousand_slow_clients_use_little_memory_and_do_not_block_others() {
+    if test_support::passed_in_own_process() {
+        return;
+    }
     let site = TestSite::new().await;
     let signed_in = site.signed_in().await;
     assert_eq!(signed_in.get("/items/one").await.status, 200);
