@@ -51,6 +51,24 @@ impl Desk {
         }
     }
 
+    pub async fn memo(&mut self) {
+        self.0.push("memo".to_owned());
+    }
+
+    pub async fn send_memo(&mut self, cx: &mut Context<Self>, to: u16) {
+        cx.send::<Desk>(to).memo();
+    }
+
+    pub async fn start_polling(&mut self, cx: &mut Context<Self>) {
+        cx.job("poll").poll(|desk| desk.worked());
+    }
+
+    #[job]
+    async fn poll(job: Job<Self>) -> Outcome {
+        sleep(Duration::from_millis(70)).await;
+        Err(job.snooze(Duration::from_millis(30)))
+    }
+
     pub async fn put_off(&mut self, cx: &mut Context<Self>) {
         cx.job("nap").nap(|desk| desk.worked());
     }
@@ -251,6 +269,44 @@ async fn purge_removes_a_blocked_queue_but_not_later_messages() -> Outcome {
     assert_eq!(tally.decisions, BTreeMap::from([(Discarded, 600)]));
     assert_eq!(summary(&operator).await?, [""; 0]);
     assert_eq!(desks.get(2).lines().await?, ["mail"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn purge_keeps_the_other_messages_of_a_blocked_queue_in_order() -> Outcome {
+    let (operator, desks) = start(Store::memory()).await?;
+    IS_BROKEN.set(true);
+    desks.get(1).send(2).await?;
+    desks.get(1).send(2).await?;
+    desks.get(1).send_memo(2).await?;
+    sleep(SECOND).await;
+    desks.get(1).send_memo(2).await?;
+    desks.get(1).send(2).await?;
+    desks.get(1).send_memo(2).await?;
+    sleep(SECOND).await;
+    IS_BROKEN.set(false);
+    assert_eq!(operator.decide_all(&purge("memo"), Discard, 3, |_| {}).await?.total(), 3);
+    sleep(60 * SECOND).await;
+    assert_eq!(desks.get(2).lines().await?, [""; 0]);
+    assert_eq!(summary(&operator).await?, ["2 waiting note", "1 parked note"]);
+    operator.decide_all(&select("note", WorkState::Parked), Retry, 1, |_| {}).await?;
+    assert_eq!(summary(&operator).await?, [""; 0]);
+    assert_eq!(desks.get(2).lines().await?, ["mail"; 3]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_finds_jobs_that_change_their_state_all_the_time() -> Outcome {
+    let (valve, store) = valve();
+    let (operator, desks) = start(store).await?;
+    for id in 0..20 {
+        desks.get(id).start_polling().await?;
+        sleep(Duration::from_millis(13)).await;
+    }
+    valve.delay_queries(Duration::from_millis(17));
+    for _ in 0..30 {
+        assert_eq!(operator.select(&purge("poll"), Discard).await?.expect("a list").count(), 20);
+    }
     Ok(())
 }
 

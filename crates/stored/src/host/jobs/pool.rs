@@ -4,6 +4,7 @@
 //! job computes. A current-thread runtime gets a task instead of a thread, because its paused clock would not wait for one.
 
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
@@ -17,8 +18,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::lock;
 use crate::protocol::jobs::Report;
 
-/// How long a job waits in line before its method gets one more of its share of the cores.
-const SHORT_WAIT: Duration = Duration::from_millis(5);
+/// How long a job waits in line before its method gets more of its share of the cores.
+const SHORT_WAIT: Duration = Duration::from_millis(25);
 
 /// Threads whose polls take longer are replaced. They may be waiting for the next job, or never end. The time grows with
 /// the polls that still run, so that jobs which only compute do not gain ever more threads.
@@ -37,6 +38,9 @@ type Code = BoxFuture<'static, ()>;
 pub(crate) struct Pool {
     runtime: Handle,
     state: Mutex<State>,
+    /// Wakes the supervisor.
+    has_changed: Notify,
+    /// Wakes a worker.
     has_work: Notify,
 }
 
@@ -70,7 +74,8 @@ enum Phase {
 
 impl Pool {
     pub(super) fn new() -> Arc<Pool> {
-        Arc::new(Pool { runtime: Handle::current(), state: Mutex::default(), has_work: Notify::new() })
+        let runtime = Handle::current();
+        Arc::new(Pool { runtime, state: Mutex::default(), has_changed: Notify::new(), has_work: Notify::new() })
     }
 
     /// The time in line does not count against the limit.
@@ -101,11 +106,16 @@ impl Pool {
         if state.workers == 0 {
             self.add_worker(&mut state);
         }
-        if !self.has_one_thread() && !std::mem::replace(&mut state.is_supervised, true) {
+        if self.has_one_thread() {
+            return self.has_work.notify_one();
+        }
+        if !std::mem::replace(&mut state.is_supervised, true) {
             self.runtime.spawn(Arc::clone(self).supervise());
         }
-        drop(state);
-        self.has_work.notify_one();
+        if state.queue.len() == 1 {
+            drop(state);
+            self.has_changed.notify_one();
+        }
     }
 
     fn add_worker(self: &Arc<Self>, state: &mut State) {
@@ -125,27 +135,52 @@ impl Pool {
         state.workers += 1;
     }
 
-    /// Adds workers while the line does not move. It ends once the line is empty.
+    /// Wakes the workers, and adds more while the line does not move. It ends with the last job.
+    ///
+    /// This task runs after Tokio has fired all timers and events that are due, so they share one switch of threads.
     async fn supervise(self: Arc<Self>) {
-        let share = self.runtime.metrics().num_workers().max(2) - 1;
-        let mut polls = lock(&self.state).polls;
-        let mut moved_at = Instant::now();
+        let mut check = pin!(sleep(SHORT_WAIT));
+        let mut progress = None;
         loop {
-            sleep(SHORT_WAIT).await;
-            let mut state = lock(&self.state);
-            let Some(first) = state.queue.front() else { return state.is_supervised = false };
-            let is_late = first.queued_at().is_some_and(|time| time.elapsed() >= SHORT_WAIT);
-            if std::mem::replace(&mut polls, state.polls) != state.polls {
-                moved_at = Instant::now();
+            {
+                let mut state = lock(&self.state);
+                if state.jobs == 0 {
+                    return state.is_supervised = false;
+                }
+                for _ in 0..state.queue.len().min(state.workers) {
+                    self.has_work.notify_one();
+                }
+                if !state.queue.is_empty() && progress.is_none() {
+                    progress = Some((state.polls, Instant::now()));
+                    check.as_mut().reset(Instant::now() + SHORT_WAIT);
+                }
             }
-            if state.workers >= share && moved_at.elapsed() >= LONG_STEP * (state.running / share).max(1) as u32 {
-                state.generation += 1;
-                state.workers = 0;
+            tokio::select! {
+                () = self.has_changed.notified() => {}
+                () = &mut check, if progress.is_some() => {
+                    progress = progress.and_then(|progress| self.check_line(progress));
+                    check.as_mut().reset(Instant::now() + SHORT_WAIT);
+                }
             }
-            if is_late && state.workers < share {
+        }
+    }
+
+    /// Takes the number of polls and the time of its last change. Returns the same for the next check, if jobs are in line.
+    fn check_line(self: &Arc<Self>, (polls, moved_at): (u64, Instant)) -> Option<(u64, Instant)> {
+        let share = self.runtime.metrics().num_workers().max(2) - 1;
+        let mut state = lock(&self.state);
+        let is_late = state.queue.front()?.queued_at().is_some_and(|time| time.elapsed() >= SHORT_WAIT / 2);
+        let moved_at = if state.polls == polls { moved_at } else { Instant::now() };
+        if state.workers >= share && moved_at.elapsed() >= LONG_STEP * (state.running / share).max(1) as u32 {
+            state.generation += 1;
+            state.workers = 0;
+        }
+        if is_late {
+            for _ in 0..share.saturating_sub(state.workers).min(state.queue.len()) {
                 self.add_worker(&mut state);
             }
         }
+        Some((state.polls, moved_at))
     }
 
     async fn work(self: Arc<Self>, generation: u64) {
@@ -258,6 +293,7 @@ impl Drop for Owner {
         state.jobs -= 1;
         if state.jobs == 0 {
             pool.has_work.notify_waiters();
+            pool.has_changed.notify_one();
         }
     }
 }

@@ -142,7 +142,9 @@ async fn decide_all(
     match &selected {
         Some(selected) if selected.count() != total => {
             total = selected.count();
-            eprintln!("to {verb} in all: {total}; the difference has just changed its state, or needs no {verb}");
+            eprintln!(
+                "to {verb} in all: {total}; the other work changed its state during the count, or needs no {verb}"
+            );
         }
         None if selection.purges
             || (matches!(verdict, Verdict::Retry) && selection.states.contains(&WorkState::Waiting)) =>
