@@ -134,7 +134,9 @@ fn heavy_changing_lists_fail_no_request() -> Result<(), String> {
 
 #[test]
 fn heavy_only_culprits_are_parked() -> Result<(), String> {
-    simulate_trouble("culprits", 1..=6).map(drop)
+    simulate_trouble("culprits", 1..=6)?;
+    // An innocent alarm loses its commit while it runs alone, and a culprit waits for the next turn.
+    simulate_trouble("culprits", 136..=136).map(drop)
 }
 
 #[test]

@@ -22,6 +22,9 @@ use crate::protocol::wire::Builtin;
 /// How much longer than its slowest task a turn can take.
 const TURN_MARGIN: Duration = Duration::from_secs(30);
 
+/// How often an interrupted turn that runs alone is repeated before other turns go ahead.
+const LONE_REPEATS: u32 = 2;
+
 /// Keeps the turns of all kinds on a node apart, as far as each needs.
 #[derive(Default)]
 struct Quarantine {
@@ -57,11 +60,16 @@ async fn work(host: Arc<Host>, quarantine: Arc<Quarantine>, entity: Entity<Term>
         let since = turn.earliest();
         let isolation = turn.isolation;
         let call = async {
-            lock(&host.agenda).begin(&id, turn);
-            entity
-                .call_server::<bool>(Builtin::RunTasks.wrap())
-                .timeout(host.settings.longest_task.saturating_add(TURN_MARGIN))
-                .await
+            let mut result = run_turn(&host, &entity, &id, turn).await;
+            // A lost commit can leave the last mark on an innocent task, which the next culprit's turn would then park.
+            for _ in 0..LONE_REPEATS {
+                if isolation != Isolation::Alone || result.is_ok() || !host.has_shard(host.shard_of(&id)) {
+                    break;
+                }
+                sleep(MAX_PAUSE).await;
+                result = run_turn(&host, &entity, &id, Turn { isolation, ..Turn::since(since) }).await;
+            }
+            result
         };
         if quarantine.admit(&host, isolation, call).await.is_err() {
             sleep(MAX_PAUSE).await;
@@ -70,6 +78,12 @@ async fn work(host: Arc<Host>, quarantine: Arc<Quarantine>, entity: Entity<Term>
             }
         }
     }
+}
+
+async fn run_turn(host: &Host, entity: &Entity<Term>, id: &Id, turn: Turn) -> Result<bool, EntityError> {
+    lock(&host.agenda).begin(id, turn);
+    let limit = host.settings.longest_task.saturating_add(TURN_MARGIN);
+    entity.call_server::<bool>(Builtin::RunTasks.wrap()).timeout(limit).await
 }
 
 impl Quarantine {

@@ -32,7 +32,7 @@ const MAX_ATTEMPTS: u32 = 3;
 const MAX_KILLS: u32 = 8;
 
 /// Each attempt sends a change a few times, while the host looks for the entity that has caused the failure.
-const MAX_SENDS: u32 = 15 * MAX_ATTEMPTS;
+const SENDS_PER_ATTEMPT: u32 = 15;
 
 /// What all machines have in common.
 #[derive(Clone)]
@@ -187,8 +187,11 @@ impl Run {
         if let Some((number, _)) = lock(&self.shared.kills).iter().find(|(_, count)| **count > MAX_KILLS) {
             return Err(format!("job {number} has killed more than {MAX_KILLS} hosts"));
         }
-        if self.shared.database.poison.most_sends() > MAX_SENDS {
-            return Err(format!("a change that cannot be committed was sent more than {MAX_SENDS} times"));
+        // A host that dies before it has stored a failure takes that attempt with it.
+        let attempts = MAX_ATTEMPTS + lock(&self.shared.kills).values().sum::<u32>();
+        let max_sends = SENDS_PER_ATTEMPT * attempts;
+        if self.shared.database.poison.most_sends() > max_sends {
+            return Err(format!("a change that cannot be committed was sent more than {max_sends} times"));
         }
         Ok(())
     }
