@@ -1,4 +1,4 @@
-//! Checks that each top-level module of the node crate and of the program uses only the modules below it, and that no
+//! Checks that each top-level module of the node crate, of `observe` and of the program uses only the modules below it, and that no
 //! command uses another.
 //!
 //! The check reads formatted source text. Comments and tests are exempt.
@@ -35,7 +35,28 @@ const CLI: Layers = &[
     &["commands"],
 ];
 
-const CRATES: [(&str, Layers); 2] = [("crates/node/src/", NODE), ("tools/cli/src/", CLI)];
+/// Evidence is collected, then judged, then shown.
+const OBSERVE: Layers = &[
+    &["unit", "terms", "error", "client", "receiver", "identity", "selection", "query_cache", "diagnosis", "bulk"],
+    &[
+        "topology",
+        "utilisation",
+        "metrics",
+        "history",
+        "event",
+        "state",
+        "mesh",
+        "process",
+        "snapshot",
+        "sampler",
+        "observed_node",
+    ],
+    &["application", "distribution", "module", "name", "port", "service", "system", "table"],
+    &["evidence", "rules", "top", "checks", "recording", "columns", "internal", "deprecated"],
+];
+
+const CRATES: [(&str, Layers); 3] =
+    [("crates/node/src/", NODE), ("tools/observe/src/", OBSERVE), ("tools/cli/src/", CLI)];
 
 /// Reports paths to higher modules or to the crate root's re-exports, and `impl` blocks for a lower module's types.
 pub(crate) fn violations(file: &str, text: &str) -> Vec<String> {

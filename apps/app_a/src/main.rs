@@ -40,6 +40,7 @@ async fn main() -> beamline::Result<()> {
     let module = Module::new("Elixir.AppA").function("hello", hello).doc("Returns :world to show that the node is up.");
     let node = flags.builder()?.module(module).observer(true).start().await?;
     node.export(beamline::logs::module(&node));
+    node.export(article::outage(&node));
     let _page = article::serve("AppA", 4001, &node).await?;
     let _cluster = Cluster::builder(&node, topologies).start().await?;
     let registry = NodeRegistry::new(&node);

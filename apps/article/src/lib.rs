@@ -3,6 +3,7 @@
 //! The clustering code stays in each application's `main.rs`, so that you can read it in one place.
 
 mod deprecated;
+mod outage;
 mod page;
 
 use std::env;
@@ -18,6 +19,7 @@ use tracing::info;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use deprecated::{drain, told_to_stop, wait_for_shutdown};
+pub use outage::outage;
 pub use page::Page;
 
 /// The `--help` section that lists the applications' environment variables.

@@ -37,6 +37,11 @@ impl CliError {
         CliError::caused_by(Exit::Config, &error)
     }
 
+    /// Gives the error another exit code.
+    pub(crate) fn with_exit(self, exit: Exit) -> CliError {
+        CliError { exit, ..self }
+    }
+
     pub(crate) fn exit(&self) -> Exit {
         self.exit
     }

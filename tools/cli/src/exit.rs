@@ -11,7 +11,7 @@ pub(crate) enum Exit {
     Failure = 1,
     /// The arguments are invalid.
     Usage = 2,
-    /// The doctor could not finish.
+    /// `health` or the doctor could not finish.
     Unfinished = 3,
     /// The node cannot be reached.
     Unreachable = 69,

@@ -21,8 +21,14 @@ pub(crate) struct ClusterArguments {
 impl ClusterArguments {
     /// Returns the connected client node and the targets.
     pub(crate) async fn connect(self, command: &'static str) -> Result<(Node, Vec<NodeName>), CliError> {
+        let (client, targets) = self.resolve(command).await?;
+        Ok((start_client(client, &targets, command).await?, targets))
+    }
+
+    /// Finds the targets, without connecting to them.
+    pub(crate) async fn resolve(self, command: &'static str) -> Result<(ClientArguments, Vec<NodeName>), CliError> {
         self.client.enter().await?;
         let targets = resolve_targets(&self.nodes, &self.client.ports, command).await?;
-        Ok((start_client(self.client, &targets, command).await?, targets))
+        Ok((self.client, targets))
     }
 }

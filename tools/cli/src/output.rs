@@ -8,6 +8,30 @@ use beamline_stored::internal::Concern;
 use beamline_term::escape_controls;
 use serde::Serialize;
 
+/// The choice between text and JSON. It does not affect the exit code.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub(crate) struct JsonArguments {
+    /// Output format
+    #[arg(short, long, value_enum, value_name = "FORMAT", default_value = "text")]
+    output: Format,
+    /// The same as -o json
+    #[arg(long, conflicts_with = "output")]
+    json: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Format {
+    #[value(alias = "table")]
+    Text,
+    Json,
+}
+
+impl JsonArguments {
+    pub(crate) fn is_json(self) -> bool {
+        self.json || self.output == Format::Json
+    }
+}
+
 /// Writes a line to stdout.
 pub(crate) fn print(line: &str) {
     write(&format!("{line}\n"));

@@ -9,11 +9,12 @@ use crate::client::NodeClient;
 use crate::diagnosis::DoctorRunner;
 use crate::error::QueryError;
 use crate::identity::Identity;
+use crate::observed_node::ObservedNode;
 use crate::process::ReductionHistory;
 use crate::query_cache::{CachePolicy, Cached, Fetch};
+use crate::sampler::{Cluster, Sampler};
 use crate::selection::{Selection, Selector};
 use crate::snapshot::{ProcessSnapshot, ProcessSummary, SnapshotStore};
-use crate::{Cluster, ObservedNode, Sampler};
 
 #[doc(hidden)]
 #[deprecated(since = "0.1.1", note = "use `Sampler`")]

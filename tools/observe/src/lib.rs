@@ -12,10 +12,13 @@
 //!
 //! - A sample only calls functions that return at once. The process count and a BEAM node's run queue are read
 //!   separately, so that they do not count the other calls. Process lists omit the processes that answer those calls.
-//! - A scan makes one `process_info` call per process. One tool runs at most one scan of processes, ports, tables or a
-//!   tree on a node at a time, and repeats a query only after five times its duration.
-//! - After their first 15 scans, the checks scan once per refresh or per 10 s, for at most a twentieth of the time.
-//!   Each scan adds one `sys:get_state` for each supervisor that did some work. A BEAM node also pings each peer every
+//! - A list makes one `process_info` call per process. One tool lists the processes, ports, tables or a tree of a node one at a
+//!   time, and repeats a query only after five times its duration.
+//! - For the checks and `top`, a BEAM node reduces its processes and tables to leaders and sums. These scripts run at high
+//!   priority, in slices of about 2 ms plus one question to a process. Together, they use 4 % of one core on average, so a large
+//!   node is scanned less often. A one-off report uses up to half of a core, and at most a quarter of what the node's schedulers
+//!   and container allow. A scan takes up to 3 MiB and 200 bytes per process, and is left out if the container lacks that.
+//! - Each scan adds one `sys:get_state` for each supervisor that did some work. A BEAM node also pings each peer every
 //!   5 s, or ten peers a second in a large cluster, which never opens a connection.
 //! - A query's process is killed when the query times out, or when the viewer leaves. The checks run on for 35 s after
 //!   that. The process is also linked to the tool. If the tool is suspended or the network fails silently, the node
@@ -31,7 +34,9 @@
 //! | Query | Time limit | Size limit |
 //! | --- | --- | --- |
 //! | A sample | 3 s per call | Only counters and node lists are read |
-//! | Processes, top, checks | 10 s | One pass over the processes. Without `observer_backend`, 50 000 processes and 5 s per 1000 |
+//! | Processes, and the scan of a Rust node | 10 s | One pass over the processes. Without `observer_backend`, 50 000 processes and 5 s per 1000 |
+//! | The scan of a BEAM node | 22 s at first and in a one-off report, otherwise 3 min | The remaining processes are skipped, and reported as such |
+//! | Waits, each second | 20 s | 150 processes, 1000 suspended senders, and 100 holders of a pool |
 //! | The process tree of an application | 5 s | 2000 entries, 64 levels and 10 000 checked links. A Rust node reports its first 1000 processes |
 //! | Ports | 5 s | Refused above 50 000 ports. Above 5000 sockets of the `socket` module, those are only counted |
 //! | ETS tables | 5 s | Refused above 200 000 tables |
@@ -64,6 +69,7 @@
 //! | `--reveal` of a state | The process measures its own state and dictionary. A copy of over 32 MiB is refused. | The process pauses while it measures, for about as long as a copy would take. What `format_status` adds is not measured. |
 //! | `--reveal` of a dictionary | The same for an idle `gen_server`, `gen_statem` or `gen_event`. Any process of over 32 MiB is refused. | For other processes, one copy of any size |
 //! | `--reveal` of messages | A process of over 64 MiB is refused. | One copy of the queue. Constants in it, such as persistent terms, are copied without having been counted. |
+//! | checks and `top` | None is needed from OTP 26.2. Before that, a scan leaves out the dictionaries of processes of over 32 MiB, and of over 16 KiB once a copy has exceeded about 24 MiB. | Before OTP 26.2, a scan copies process dictionaries, one at a time, to find the initial calls. |
 //! | process lists and pages | None is needed from OTP 27. Before that, the page of a process of over 32 MiB omits its translated initial call. | Before OTP 27, each query copies process dictionaries, one at a time, to find the initial calls. |
 //! | `rpc`, shells and notebooks | None: they run your code. | Whatever the expression costs. `-o json` and `-o erlang` send the whole value. |
 //!
@@ -77,6 +83,7 @@
 // | `identity`, `metrics`, `topology` | Data polled from every node |
 // | `process`, `application` | Process lists, process details and supervision trees |
 // | `system`, `port`, `table`, `module`, `distribution` | The resources of one node |
+// | `evidence`, `rules` | What the checks collect from the nodes, and the pure functions that judge it |
 // | `top`, `checks`, `recording` | The top processes and problems of the whole cluster, live and on disk |
 // | `name`, `service` | Cluster-wide names, and the replicas of services |
 // | `diagnosis` | Doctor results |
@@ -103,10 +110,13 @@ pub mod distribution;
 pub mod error;
 #[doc(hidden)]
 pub mod event;
+mod evidence;
 #[doc(hidden)]
 pub mod history;
 #[doc(hidden)]
 pub mod identity;
+#[doc(hidden)]
+pub mod internal;
 #[doc(hidden)]
 pub mod mesh;
 #[doc(hidden)]
@@ -124,6 +134,7 @@ pub mod process;
 pub mod query_cache;
 mod receiver;
 pub mod recording;
+mod rules;
 mod sampler;
 #[doc(hidden)]
 pub mod selection;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use beamline_node::NodeName;
 
-use super::Sampler;
 use super::client::NodeClient;
 use super::error::QueryError;
 use super::identity::Identity;
 use super::query_cache::{CachePolicy, Cached, Fetch};
+use super::sampler::Sampler;
 use super::state::Reachability;
 
 /// A cluster member that can be queried.

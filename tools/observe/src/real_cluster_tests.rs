@@ -12,7 +12,7 @@ use super::mesh::{LinkState, links};
 use super::state::{Member, Reachability};
 use super::{Cluster, Sampler};
 
-const COOKIE: &str = "secret";
+pub(super) const COOKIE: &str = "secret";
 
 /// A hidden node with a sampler, like the dashboard's.
 pub(super) struct TestSampler {

@@ -4,6 +4,7 @@ mod poll;
 mod viewers;
 mod workload;
 
+use std::any::{Any, TypeId};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -16,7 +17,6 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::checks::Inspectors;
 use super::diagnosis::DoctorRunner;
 use super::error::QueryError;
 use super::event::Event;
@@ -25,7 +25,6 @@ use super::process::ReductionHistory;
 use super::query_cache::{CachePolicy, Cached, Fetch, QueryCache};
 use super::snapshot::SnapshotStore;
 use super::state::{CONNECT_GRACE, Departed, Effects, Member, Reachability, State};
-use super::top::LastScans;
 use poll::poll_node;
 use viewers::Viewers;
 
@@ -62,8 +61,8 @@ struct Shared {
     cache: QueryCache,
     snapshots: SnapshotStore,
     reduction_history: ReductionHistory,
-    last_scans: LastScans,
-    inspectors: Inspectors,
+    /// What the modules above keep for all viewers, by type.
+    attachments: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
     doctor: Option<DoctorRunner>,
 }
 
@@ -86,7 +85,9 @@ pub struct Cluster {
 
 impl Drop for StopGuard {
     fn drop(&mut self) {
-        self.0.inspectors.stop();
+        // This stops their tasks, which hold the sampler.
+        let attachments = std::mem::take(&mut *lock(&self.0.attachments));
+        drop(attachments);
         lock(&self.0.pollers).drain().for_each(|(_, poller)| poller.abort());
         if let Some(event_task) = lock(&self.0.event_task).take() {
             event_task.abort();
@@ -118,8 +119,7 @@ impl Sampler {
             cache: QueryCache::default(),
             snapshots: SnapshotStore::default(),
             reduction_history: ReductionHistory::default(),
-            last_scans: LastScans::default(),
-            inspectors: Inspectors::default(),
+            attachments: Mutex::default(),
             doctor: doctor.map(DoctorRunner::new),
         };
         let shared = Arc::new(shared);
@@ -303,12 +303,11 @@ impl Sampler {
         &self.shared().reduction_history
     }
 
-    pub(crate) fn last_scans(&self) -> &LastScans {
-        &self.shared().last_scans
-    }
-
-    pub(crate) fn inspectors(&self) -> &Inspectors {
-        &self.shared().inspectors
+    /// Returns the one `T` that all clones share. It is dropped when polling stops.
+    pub(crate) fn attachment<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        let mut attachments = lock(&self.shared().attachments);
+        let attachment = attachments.entry(TypeId::of::<T>()).or_insert_with(|| Arc::new(T::default()));
+        Arc::clone(attachment).downcast().unwrap_or_default()
     }
 
     /// Returns the doctor, if the sampler was created with doctor options.

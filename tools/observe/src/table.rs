@@ -1,16 +1,36 @@
 //! The ETS tables of a BEAM node. Table contents are never read.
 
-use beamline_term::{Term, atom};
+use std::collections::HashMap;
+
+use beamline_term::{ExportFun, Term, atom};
 use serde::Serialize;
 
 use super::client::NodeClient;
 use super::error::QueryError;
-use super::process::describe::describe;
+use super::process::describe::{describe, map};
 use super::selection::{Selection, Selector};
-use super::terms::Props;
+use super::terms::{Props, local, text};
 
 /// The node sends about 250 bytes per table, so a longer list would approach the limit of 64 MiB for a reply.
 const MAX_TABLES: u64 = 200_000;
+
+/// The processes that own OTP's own tables.
+const SYSTEM_OWNERS: [&str; 14] = [
+    "application_controller",
+    "auth",
+    "code_server",
+    "dets",
+    "disk_log_server",
+    "file_server_2",
+    "global_name_server",
+    "inet_db",
+    "logger",
+    "logger_proxy",
+    "net_kernel",
+    "ssl_manager",
+    "ssl_pem_cache",
+    "timer_server",
+];
 
 /// An ETS table.
 #[derive(Debug, Clone, Serialize)]
@@ -53,12 +73,19 @@ where
     O: Fn(&mut Vec<Table>),
 {
     client.check_count("ets_count", "tables", MAX_TABLES).await?;
-    let option = |name, is_hidden: bool| Term::tuple([atom(name).into(), is_hidden.into()]);
-    let options = Term::list([option("sys_hidden", !all), option("unread_hidden", !all)]);
-    let reply = client.call("observer_backend", "get_table_list", (atom("ets"), options)).await?;
-    let list = reply.as_list().ok_or_else(|| client.unexpected_reply("observer_backend:get_table_list"))?;
+    // `observer_backend` may be missing, and leaves out Mnesia's tables.
+    let all_tables = client.call("ets", "all", ()).await?;
+    let info = Term::from(ExportFun { module: atom("ets"), function: atom("info"), arity: 1 });
+    let reply = client.call("lists", "map", (info, all_tables)).await?;
+    let list = reply.as_list().ok_or_else(|| client.unexpected_reply("ets:info"))?;
+    let names =
+        client.call("erlang", "registered", ()).await?.as_list().map(|names| names.to_vec()).unwrap_or_default();
+    let pids = map(client, "erlang", "whereis", &names).await;
+    let owners: HashMap<String, String> =
+        pids.iter().zip(&names).filter_map(|(pid, name)| Some((local(pid.as_pid()?), text(name)))).collect();
     let mut memory = 0_u64;
-    let found = list.iter().filter_map(|it| Some(Table::of(&Props::parse(&it)?)));
+    let found = list.iter().filter_map(|it| Some(Table::of(&Props::parse(&it)?, &owners)));
+    let found = found.filter(|table| all || !table.is_hidden());
     let mut tables = selector.select(found, |table| memory = memory.saturating_add(table.memory));
     let unnamed: Vec<&mut Table> = tables.rows.iter_mut().filter(|table| table.owner_name.is_none()).collect();
     let owners = describe(client, unnamed.iter().filter_map(|table| table.owner.clone()).collect()).await;
@@ -69,16 +96,24 @@ where
 }
 
 impl Table {
-    fn of(props: &Props) -> Table {
+    fn is_hidden(&self) -> bool {
+        // Mnesia also owns the application's tables, so its own go by their names.
+        self.protection == "private"
+            || self.name.starts_with("mnesia_")
+            || self.owner_name.as_ref().is_some_and(|owner| SYSTEM_OWNERS.contains(&owner.as_str()))
+    }
+
+    /// `owners` has the registered names by pid.
+    fn of(props: &Props, owners: &HashMap<String, String>) -> Table {
         Table {
             name: props.text("name").unwrap_or_default(),
-            id: props.text("id"),
+            id: props.text("id").filter(|_| !props.flag("named_table")),
             protection: props.text("protection").unwrap_or_default(),
             kind: props.text("type").unwrap_or_default(),
             size: props.number("size").unwrap_or_default(),
             memory: props.number("memory").unwrap_or_default(),
             owner: props.pid("owner"),
-            owner_name: props.text("reg_name"),
+            owner_name: props.pid("owner").and_then(|owner| owners.get(&owner).cloned()),
             is_compressed: props.flag("compressed"),
         }
     }

@@ -9,8 +9,9 @@ use std::time::Duration;
 pub struct Source(String);
 
 impl Source {
-    pub(crate) fn as_str(&self) -> &str {
-        &self.0
+    /// Returns the script as one expression, with its full stop.
+    pub(crate) fn block(&self) -> String {
+        format!("begin {}\nend.", self.0)
     }
 }
 
@@ -22,6 +23,9 @@ macro_rules! source {
 
 /// Formats values with the node's `inspect`, so that redacted fields stay hidden.
 const INSPECT: &str = source!("inspect");
+
+/// The definitions that the scripts of the checks share.
+const PROCESSES: &str = source!("processes");
 
 /// The agent of `beamline logs`, which adds a log handler. Variables: `Tool`, `Job`.
 pub fn logs(lease: Duration, is_raw: bool) -> Source {
@@ -55,9 +59,34 @@ pub fn restarts() -> Source {
     Source(source!("restarts").to_owned())
 }
 
-/// Finds the processes that refer to the most binary memory. Variables: `First`, `Count`.
-pub fn binaries() -> Source {
-    Source(source!("binaries").to_owned())
+/// Sums all processes and tables by kind, and finds the leaders and the callers that wait.
+pub fn scan() -> Source {
+    Source([PROCESSES, source!("scan")].concat())
+}
+
+/// Follows the waits of some processes, and looks at pools and at suspended senders.
+pub fn follow() -> Source {
+    Source([PROCESSES, source!("follow")].concat())
+}
+
+/// Samples the stacks of busy processes.
+pub fn stacks() -> Source {
+    Source([PROCESSES, source!("stacks")].concat())
+}
+
+/// Reads the node's limits, and those of its container.
+pub fn resources() -> Source {
+    Source(source!("resources").to_owned())
+}
+
+/// Makes the node count the busy time of its schedulers.
+pub fn wall_time() -> Source {
+    Source(source!("wall_time").to_owned())
+}
+
+/// Runs another script in short slices; see [`PacedScript`](crate::PacedScript).
+pub(crate) fn pacer() -> Source {
+    Source(source!("pacer").to_owned())
 }
 
 /// Finds the connected peers that do not answer. Variable: `Peers`.

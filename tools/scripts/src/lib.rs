@@ -8,4 +8,4 @@ pub mod elixir;
 pub mod erlang;
 mod loader;
 
-pub use loader::{Evaluated, Script};
+pub use loader::{Evaluated, PacedScript, Script};

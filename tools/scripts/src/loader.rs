@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use beamline_node::{Call, CallError, Node, NodeName, SpawnOn};
-use beamline_term::{Atom, Term, atom};
+use beamline_node::{Call, CallError, Node, NodeName, Process, SpawnOn};
+use beamline_term::{Atom, Binary, Term, atom};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::erlang::Source;
+use crate::erlang::{Source, pacer};
 
 /// Unlike `expr/2`, `expr/3` does not spend the node's time on linting.
 const EVALUATE: (&str, &str) = ("erl_eval", "expr");
@@ -36,7 +36,7 @@ impl<T> Evaluated<T> {
 impl Script {
     /// Parses `source` on `peer` with two calls, each limited to `timeout`. A Rust node raises `undef`.
     pub async fn parse(node: &Node, peer: &NodeName, source: &Source, timeout: Duration) -> Result<Script, CallError> {
-        let text = Term::charlist(&format!("begin {}\nend.", source.as_str()));
+        let text = Term::charlist(&source.block());
         let (_, tokens, _): (Atom, Term, Term) =
             node.call(peer, ("erl_scan", "string"), (text,)).timeout(timeout).await?;
         let (_, [form]): (Atom, [Term; 1]) =
@@ -55,6 +55,56 @@ impl Script {
     /// Evaluates the script in a new process, which outlives the request.
     pub fn spawn(&self, node: &Node, variables: Vec<(&'static str, Term)>) -> SpawnOn {
         node.spawn_on(&self.peer, EVALUATE, (&self.form, bindings(variables), atom("none")))
+    }
+
+    /// Evaluates the script in a new process that is linked to `parent`.
+    pub fn spawn_link(&self, parent: &Process) -> SpawnOn {
+        parent.spawn_link_on(&self.peer, EVALUATE, (&self.form, Term::nil(), atom("none")))
+    }
+}
+
+/// A script that runs on one node in slices of a few milliseconds, at high priority, and with a limit on its heap.
+#[derive(Debug)]
+pub struct PacedScript {
+    source: fn() -> Source,
+    pacer: Option<Script>,
+    /// The compressed form, from the first run on.
+    parsed: Option<Binary>,
+}
+
+impl PacedScript {
+    /// Creates a script that its first run parses.
+    pub fn new(source: fn() -> Source) -> PacedScript {
+        PacedScript { source, pacer: None, parsed: None }
+    }
+
+    /// Runs the script on at most `percent` of one scheduler. Returns the time that it used, and its encoded value.
+    ///
+    /// It is killed if it times out or the future is dropped.
+    pub async fn run(
+        &mut self,
+        (node, peer): (&Node, &NodeName),
+        variables: Vec<(&'static str, Term)>,
+        percent: u8,
+        timeout: Duration,
+    ) -> Result<(Duration, Binary), CallError> {
+        let script = match self.pacer.take() {
+            Some(script) => script,
+            None => Script::parse(node, peer, &pacer(), timeout).await?,
+        };
+        let form = &self.pacer.insert(script).form;
+        let job = match &self.parsed {
+            Some(parsed) => (atom("parsed"), parsed.clone()).into(),
+            None => (atom("source"), (self.source)().block().as_str()).into(),
+        };
+        let bindings =
+            bindings(vec![("Job", job), ("Percent", percent.clamp(1, 100).into()), ("Variables", bindings(variables))]);
+        // With `value`, the node does not send the variables back.
+        let arguments = (form, bindings, atom("none"), atom("none"), atom("value"));
+        let (microseconds, value, parsed): (u64, Binary, Option<Binary>) =
+            node.call(peer, EVALUATE, arguments).timeout(timeout).kill_on_drop().await?;
+        self.parsed = parsed.or(self.parsed.take());
+        Ok((Duration::from_micros(microseconds), value))
     }
 }
 

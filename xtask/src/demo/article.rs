@@ -81,6 +81,9 @@ fn print_commands(demo: &Demo, nodes: &[Node], has_elixir: bool) -> Result<(), S
         ),
         ("The doctor".to_owned(), demo.tool.line(&["doctor", first])),
     ];
+    let stage = demo.tool.line(&["rpc", if has_elixir { elixir::NAME } else { first }, "Outage.start()"]);
+    let outage = format!("{stage} && {}", demo.tool.line(&["health", first]));
+    commands.push(("Block a chain of processes for two minutes, and let `health` find the cause".to_owned(), outage));
     if has_elixir {
         commands.push(("Elixir's own shell on a Rust node".to_owned(), elixir::iex_line(demo, first)));
     }

@@ -6,7 +6,7 @@ use super::tool::quote;
 use super::{Demo, EPMD_PORT, HOST, Node, StartError};
 use crate::run::on_path;
 
-const NAME: &str = "elixir1@127.0.0.1";
+pub(super) const NAME: &str = "elixir1@127.0.0.1";
 
 /// The start of the line in which `node.exs` prints the result of its call.
 const RESULT_PREFIX: &str = "result: ";

@@ -14,6 +14,7 @@ mod net_kernel;
 pub(crate) mod observer;
 mod ports;
 mod process_info;
+mod resources;
 mod statistics;
 mod system_info;
 

@@ -34,6 +34,7 @@ fn lookup(processes: &Processes, item: &Atom) -> Option<Term> {
         "beamline_visibility" => Term::Atom(Atom::new(&processes.context().settings().visibility.to_string()).ok()?),
         "beamline_draining" => processes.context().is_draining().into(),
         "beamline_hidden_members" => Term::list(processes.connections().hidden_members().iter().map(Term::from)),
+        "beamline_resources" => super::resources::read(),
         "system_architecture" => Term::charlist(std::env::consts::ARCH),
         "wordsize" => size_of::<usize>().into(),
         "process_count" => processes.table().count().into(),

@@ -1,6 +1,8 @@
 //! Uses the monitoring tools on a cluster in trouble: one node leaks, one has a long queue, and one is killed.
 
 mod checks;
+mod health;
+mod long_cost;
 mod pages;
 mod probes;
 

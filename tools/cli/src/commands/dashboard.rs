@@ -20,8 +20,8 @@ The dashboard prints a sign-in link that contains an access token. To use a
 password instead, set BEAMLINE_PASSWORD or BEAMLINE_PASSWORD_FILE.
 
 Cost: about ten small calls per node and second, plus the queries of the open
-pages. The Top page and --record scan every process on every node. Scans take at
-most a fifth of the time, and no code is loaded into the nodes.
+pages. The first page, Top and --record scan every node, with 5% of one of its
+cores on average. No code is loaded into the nodes.
 
 Examples:
   beamline dashboard app_a@127.0.0.1 --open       Monitor app_a's cluster

@@ -198,6 +198,12 @@ pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
         ReportFormat::Json => render::json(&examinations),
     };
     write(&report);
+    let finds_nothing = examinations.iter().all(|examination| examination.findings().next().is_none());
+    if let Some(first) = examinations.first().filter(|_| finds_nothing && arguments.output == ReportFormat::Text)
+        && cfg!(feature = "full")
+    {
+        eprintln!("The nodes can be reached. For problems inside them, run: beamline health {}", first.node);
+    }
     match Summary::of(&examinations).exit_code() {
         0 => Ok(Exit::Ok),
         1 => Ok(Exit::Failure),
@@ -211,7 +217,7 @@ async fn enter(arguments: &DoctorArguments, deadline: Instant) -> Result<(), Cli
         match error.exit() {
             Exit::Usage => return Err(error),
             Exit::Unreachable | Exit::Timeout if Instant::now() < deadline => tokio::time::sleep(RETRY_INTERVAL).await,
-            _ => return Err(CliError::new(Exit::Unfinished, error.to_string())),
+            _ => return Err(error.with_exit(Exit::Unfinished)),
         }
     }
     Ok(())

@@ -12,6 +12,8 @@ mod dashboard;
 mod doctor;
 mod env;
 mod epmd;
+#[cfg(feature = "full")]
+mod health;
 mod k8s;
 #[cfg(feature = "full")]
 mod logs;
@@ -44,6 +46,7 @@ use crate::guest::TargetArguments;
 
 const MAIN_HELP: &str = "\
 Examples:
+  beamline health app_a                         Find the cause of an outage
   beamline rpc app_b@127.0.0.1 'AppB.hello()'   Evaluate an expression
   beamline rpc @all 'Node.self()' --via app_a   Evaluate it on every node
   beamline shell --remsh app_b@127.0.0.1        Open a remote shell
@@ -60,7 +63,7 @@ Exit codes:
   0   Success, possibly with warnings
   1   An expression, a cell or a check failed, or no node matched
   2   Invalid arguments, an invalid expression, or an unreadable notebook
-  3   The doctor timed out, or could not run a selected check
+  3   `health` or `doctor` timed out, or could not run a check
   69  Node unreachable or connection lost
   74  A notebook could not be saved
   75  Timed out
@@ -121,6 +124,9 @@ pub(crate) enum Command {
     /// Inspect peer discovery on a node
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
+    /// Name the cause of an outage: waits, leaks, limits and CPU
+    #[cfg(feature = "full")]
+    Health(Box<health::HealthArguments>),
     /// Diagnose why a node is unreachable or does not join its cluster
     Doctor(Box<doctor::DoctorArguments>),
     /// Monitor a cluster in the terminal
@@ -186,6 +192,8 @@ impl Command {
             Command::Services(arguments) => services::run(&arguments).await,
             Command::Bindings(arguments) => bindings::run(&arguments).await,
             Command::Cluster(arguments) => cluster::run(&arguments).await,
+            #[cfg(feature = "full")]
+            Command::Health(arguments) => health::run(*arguments).await,
             Command::Doctor(arguments) => doctor::run(*arguments).await,
             #[cfg(feature = "full")]
             Command::Observer(arguments) => observer::run(*arguments).await,
@@ -218,6 +226,8 @@ impl Command {
         match self {
             // The report already includes every error.
             Command::Doctor(_) => "off",
+            #[cfg(feature = "full")]
+            Command::Health(_) => "off",
             #[cfg(feature = "full")]
             Command::Dashboard(_) | Command::Notebook(_) => "warn,beamline::audit=info",
             _ if self.fills_screen() => "off",
@@ -268,7 +278,7 @@ mod tests {
             .filter_map(|line| line.split_whitespace().next())
             .collect();
         let expected = if cfg!(feature = "full") {
-            "rpc shell attach nodes ping services stored bindings cluster doctor observer top record logs trace dashboard notebook k8s certs \
+            "rpc shell attach nodes ping services stored bindings cluster health doctor observer top record logs trace dashboard notebook k8s certs \
              node env epmd completions man help"
         } else {
             "rpc shell nodes ping services stored bindings cluster doctor k8s certs node env epmd help"

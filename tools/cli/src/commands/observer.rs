@@ -13,9 +13,9 @@ const OBSERVER_HELP: &str = "\
 The observer opens on the first node. Press ? to see the key bindings.
 
 Cost: about ten small calls per node and second, plus the queries of the current
-view. The top and checks views scan every process on every node. Scans take at
-most a fifth of the time, and no code is loaded into the nodes. --once checks
-measures for 8 to 32 seconds.
+view. The nodes, checks and top views scan every node, with 5% of one of its
+cores on average. No code is loaded into the nodes. --once checks measures for 8
+to 30 seconds, and uses as much as `beamline health`.
 
 Examples:
   beamline observer app_a@127.0.0.1               Monitor app_a's cluster
@@ -32,7 +32,7 @@ Exit codes:
 
 const OBSERVER_DETAILS: &str = "\
 Views and their keys:
-  1 nodes         Versions, memory, load, peers and missing connections
+  1 nodes         The findings; versions, memory, load and peers
   2 processes     The node's top 200 processes by any column
   3 applications  Applications and their supervision trees
   4 load          Charts of schedulers, run queue, memory and traffic
@@ -48,55 +48,7 @@ Views and their keys:
   in bytes, times in seconds and fractions from 0 to 1, and `took` is the
   duration of a scan.
 
-The checks report:
-  Lost node        It does not respond, or left in the last 15 minutes and is
-                   not back, or went down three times in that time.
-  Broken link      A connection is missing, or open but silent for 5 s. An
-                   isolated node or a partition is one finding.
-  Discovery        A topology fails, or cannot connect to a node that it found.
-  Long queue       A process has 1000 messages or more.
-  Growing process  It grows steadily by 1 MiB per minute, beyond 16 MiB and
-                   beyond its earlier size. From 64 MiB on, 16 MiB per minute is
-                   enough.
-  Leak             A node grows steadily for 24 s, beyond its peak of the last
-                   two minutes. The thresholds per minute are 4 MiB of ETS,
-                   16 MiB of binaries, 32 MiB of process memory, 300 atoms, 300
-                   processes and 30 ports.
-  Busy schedulers  For 10 s, all schedulers are 95% busy, or one process never
-                   waits.
-  Restart loop     A supervisor restarted a child in five different seconds of
-                   the last minute, and within the last 15 s.
-  Limit            Processes, ports, atoms or tables are at 70% of their limit.
-                   It is an error from 85%.
-  Entities         A host cannot commit, which is an error. Its store rejected a
-                   change in the last minute, or messages wait for a kind
-                   without a host.
-
-  Errors come before warnings, and recent findings before older ones. A check
-  that failed is a warning.
-
-What the checks can miss:
-  - A leak names its table, its owner or the kind of new process, on BEAM nodes
-    with up to 20 000 tables and 250 000 ports or processes. The BEAM does not
-    record who creates atoms.
-  - Restart loops are found in up to 200 active supervisors per node, each of at
-    most 4 MiB.
-  - A Rust node cannot report a single task that never yields. An idle link
-    between two Rust nodes only counts as silent once a tick is lost, up to half
-    a tick time later.
-  - --once does not wait for a node that is too large to scan six times in 32 s.
-
-Nodes that were lost before the observer started:
-  A node that you name is always reported if it is down. For others, the result
-  depends on the survivors, which cannot tell a crash from a planned stop:
-
-  - Two or more BEAM nodes with prevent_overlapping_partitions, the default
-    since OTP 25, remember the name and the time. It is an error if the node is
-    still gone, and otherwise a note.
-  - Any other BEAM node remembers the name for about a minute, or while it holds
-    one of its pids. It is a warning, and can also be a shell with a custom
-    name.
-  - Rust nodes remember nothing, unless discovery still lists the node.
+  The checks are those of `beamline health`, whose --help has their rules.
 
 Process contents and trees:
   --reveal shows about 2000 terms of a state or dictionary, or the first 50

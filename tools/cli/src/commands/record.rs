@@ -14,8 +14,8 @@ use crate::recording::RecordOptions;
 const RECORD_HELP: &str = "\
 A recording has names and numbers, but no messages or process state.
 
-Cost: each frame reads the counters of every process on every node. Scans take
-at most a fifth of the time, and no code is loaded into the nodes.
+Cost: the scans use 5% of one core of each node on average, so a large node is
+scanned less often. No code is loaded into the nodes.
 
 Examples:
   beamline record app_a@127.0.0.1 --dir flight    Record app_a's cluster
@@ -34,7 +34,7 @@ Files:
   processes  Each node's top 10 by memory, growth, queue length and reductions
              per second. Labels are recorded up to their first struct
   events     Node, connection and discovery events since the previous frame
-  findings   The errors and warnings of the observer's checks
+  findings   The errors and warnings of `beamline health`
 
   Each frame is synced to disk, so kill -9 loses at most the frame being
   written. A restarted recorder continues in a new file. Only one recorder can

@@ -13,8 +13,8 @@ use crate::monitor::ClusterArguments;
 const TOP_HELP: &str = "\
 Press Enter for a process's details, t for its stack, and ? for all keys.
 
-Cost: each refresh reads the counters of every process on every node. Scans take
-at most a fifth of the time, and no code is loaded into the nodes.
+Cost: the scans use 5% of one core of each node on average, so a large node is
+scanned less often. No code is loaded into the nodes.
 
 Examples:
   beamline top app_a@127.0.0.1        Find the processes that are growing
@@ -23,13 +23,12 @@ Examples:
 
 const TOP_DETAILS: &str = "\
 What is measured:
-  - The list has each node's top 50 in each measure, and a search covers only
-    the list. Rates cover up to 250 000 processes per node.
+  - The list has each node's top 50 by memory, binaries, queue and reductions,
+    and a search covers only the list. Growth is only known for these.
   - Memory includes the large binaries that a process refers to, so a shared
     binary counts for each holder.
-  - If the listed processes leave 16 MiB of a node's binaries unexplained, each
-    scan asks up to 100 000 other processes for theirs. A note gives the rest,
-    which is usually in ETS tables or persistent terms.
+  - A note gives the binaries that no listed process holds, from 16 MiB on. They
+    are usually in ETS tables or persistent terms.
   - Growth compares the low points of the last minute, to discount garbage, and
     ignores a rise under 32 KiB.";
 

@@ -15,6 +15,7 @@ use ratatui::widgets::{Paragraph, Sparkline, SparklineBar, Wrap};
 
 use super::app::{App, Input, PageState};
 use super::page::{Page, Tab, View};
+use super::problems;
 use super::sheet::{Chart, Order, Row, Tone};
 use super::widths::{GAP, fit, widths};
 
@@ -54,7 +55,7 @@ impl Theme {
     }
 }
 
-fn style(tone: Tone) -> Style {
+pub(super) fn style(tone: Tone) -> Style {
     match tone {
         Tone::Plain => Style::new(),
         Tone::Quiet => Style::new().add_modifier(Modifier::DIM),
@@ -76,8 +77,16 @@ pub(crate) fn draw(frame: &mut Frame<'_>, app: &mut App, theme: Theme, now: Inst
     frame.render_widget(tab_bar(app, width), areas[0]);
     frame.render_widget(heading(app), areas[1]);
     let current = app.current();
-    if current.table.sheet.charts.is_empty() {
-        rows(frame, app.current_mut(), areas[2], theme, now);
+    let body_height = usize::from(areas[2].height);
+    if current.location.page == Page::View(View::Checks) {
+        frame.render_widget(Paragraph::new(problems::list(&current.table, width, body_height)), areas[2]);
+    } else if current.table.sheet.charts.is_empty() {
+        // The findings take the room that the rows leave, and at least half of it.
+        let room = body_height.saturating_sub(current.table.rows().len() + 2).max(body_height / 2);
+        let lead = problems::lead(&current.table.sheet.problems, width, room);
+        let [top, rest] = Layout::vertical([Constraint::Length(lead.len() as u16), Constraint::Min(0)]).areas(areas[2]);
+        frame.render_widget(Paragraph::new(lead), top);
+        rows(frame, app.current_mut(), rest, theme, now);
     } else {
         charts(frame, &current.table.sheet.charts, areas[2], theme);
     }

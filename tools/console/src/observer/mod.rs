@@ -9,6 +9,7 @@ mod draw;
 mod help;
 mod page;
 mod print;
+mod problems;
 mod sheet;
 mod table;
 mod views;
@@ -135,7 +136,7 @@ impl Observer {
     }
 
     /// Loads the view once and returns it as text. Cluster-wide views wait until every node has been polled. The
-    /// top processes also measure for about 5 seconds, and the checks for 8 to 32.
+    /// top processes also measure for about 5 seconds, and the checks for 8 to 30, or longer on a very large node.
     pub async fn once(&self, format: ViewFormat) -> Result<String, QueryError> {
         if matches!(self.page, Page::Top | Page::View(View::Nodes | View::Events | View::Checks)) {
             self.sampler.settled().await;
@@ -147,7 +148,10 @@ impl Observer {
         }
         let app = self.app();
         let location = app.current().location.clone();
-        let mut sheet = views::load(&self.sampler, &location, &app.options()).await?;
+        let mut sheet = match self.page {
+            Page::View(View::Nodes) => views::nodes_once(&self.sampler).await,
+            _ => views::load(&self.sampler, &location, &app.options()).await?,
+        };
         if self.page == Page::View(View::Processes) {
             // Reduction rates need a second listing, so wait for the cached one to expire.
             tokio::time::sleep(CACHE_TTL + sheet.took.unwrap_or_default() * (PAUSE_FACTOR + 1)).await;

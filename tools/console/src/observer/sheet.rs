@@ -142,11 +142,23 @@ pub(crate) struct Chart {
     pub(crate) top: Option<f32>,
 }
 
+/// A finding as the screen shows it, wrapped instead of cut.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Problem {
+    /// The key of its row in the view of the checks.
+    pub(crate) key: String,
+    pub(crate) severity: Cell,
+    pub(crate) lines: Vec<String>,
+    pub(crate) advice: String,
+}
+
 /// The content of a page: a table or charts.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Sheet {
     pub(crate) columns: Vec<Header>,
     pub(crate) rows: Vec<Row>,
+    /// The findings. They come before the rows, or stand for them if they are the rows.
+    pub(crate) problems: Vec<Problem>,
     /// Drawn instead of the rows, which hold the same data as numbers.
     pub(crate) charts: Vec<Chart>,
     /// A short summary, such as the row count.

@@ -14,8 +14,8 @@ const MIN_TEXT_WIDTH: usize = 14;
 /// Returns the rank of a column on a narrow screen. Lower ranks are dropped first.
 fn importance(column: &Header) -> u8 {
     match column.key {
-        "total" => 0,
-        "name" | "memory" | "growth" | "queue" | "run_queue" => 2,
+        "total" | "runs" | "uptime" | "peers" => 0,
+        "name" | "memory" | "resident" | "growth" | "queue" | "run_queue" => 2,
         _ => 1,
     }
 }

@@ -6,11 +6,12 @@ use std::time::SystemTime;
 use beamline_node::NodeName;
 
 use super::check::{Check, Evidence};
-use super::finding::{Finding, list};
 use super::inspector::Outcomes;
+use super::lost_nodes::is_tool;
 use super::silence::{SILENCE, Silence};
-use crate::Cluster;
 use crate::event::EventKind;
+use crate::rules::finding::{Finding, list};
+use crate::sampler::Cluster;
 use crate::state::{Member, Reachability};
 
 /// Pairs of nodes, each in both orders.
@@ -20,7 +21,10 @@ pub(super) fn findings(cluster: &Cluster, outcomes: &BTreeMap<NodeName, Outcomes
     let mut findings = Vec::new();
     let mut down = BTreeSet::new();
     for member in cluster.members.iter().chain(&cluster.absent) {
-        if let Reachability::Down { why, since } = &member.reach {
+        // A control script's node is gone before it has met the others.
+        if is_tool(&member.name) && !cluster.absent.iter().any(|target| target.name == member.name) {
+            down.insert(&member.name);
+        } else if let Reachability::Down { why, since } = &member.reach {
             let is_member = cluster.members.iter().any(|other| other.name == member.name);
             let state = if is_member { "does not respond" } else { "is down" };
             let finding = Finding::for_doctor(&member.name, "down", format!("{state}: {why}"));

@@ -6,8 +6,8 @@ use beamline_node::NodeName;
 use tokio::time::Instant;
 
 use super::check::Coverage;
-use super::finding::{Finding, list};
 use super::inspector::{Outcomes, TOPICS};
+use crate::rules::finding::{Finding, list};
 
 /// The coverage of all checks on the nodes that respond.
 #[derive(Default)]
@@ -17,6 +17,8 @@ pub(super) struct Gaps<'a> {
     measuring: BTreeMap<&'a NodeName, Vec<&'static str>>,
     /// The nodes on which a check is limited, by topic and reason.
     partial: BTreeMap<(&'static str, &'a str), Vec<&'a NodeName>>,
+    /// Whether a check has left out something that a node could have shown.
+    has_skipped: bool,
     /// A warning for each node on which a check failed.
     pub(super) failures: Vec<Finding>,
     /// When each check that is still measuring expects a verdict, or `None` for one that has not finished a round.
@@ -33,7 +35,8 @@ impl<'a> Gaps<'a> {
                     None => None,
                     Some(Coverage::Measuring(until)) => Some(*until),
                     Some(Coverage::Complete) => continue,
-                    Some(Coverage::Partial(reason)) => {
+                    Some(coverage @ (Coverage::Partial(reason) | Coverage::Skipped(reason))) => {
+                        gaps.has_skipped |= matches!(coverage, Coverage::Skipped(_));
                         gaps.partial.entry((topic, reason)).or_default().push(node);
                         continue;
                     }
@@ -52,6 +55,11 @@ impl<'a> Gaps<'a> {
             }
         }
         gaps
+    }
+
+    /// Returns whether every check has a verdict on everything that its node can show.
+    pub(super) fn is_complete(&self) -> bool {
+        self.nodes > 0 && self.measuring.is_empty() && self.failures.is_empty() && !self.has_skipped
     }
 
     /// Returns the verdict in a few words. `unread` is the number of nodes beyond the limit.

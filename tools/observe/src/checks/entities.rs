@@ -6,9 +6,9 @@ use beamline_node::{CallError, NodeName};
 use beamline_stored::internal::{Concern, concerns_on};
 
 use super::check::{Check, Coverage, Outcome, ROUND, Subject};
-use super::finding::Finding;
 use crate::client::DEFAULT_TIMEOUT;
 use crate::error::QueryError;
+use crate::rules::finding::Finding;
 
 /// The start of the key of a finding about messages without a host.
 const UNHOSTED: &str = "unhosted ";

@@ -10,27 +10,26 @@ use beamline_node::NodeName;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
-use super::check::{Check, Coverage, Outcome, ROUND, Subject};
+use super::check::{Check, Coverage, JournalStore, Outcome, ROUND, Subject};
+use super::collectors::{Growth, Limits, Processes, Schedulers, Waits};
 use super::entities::Entities;
-use super::finding::Finding;
-use super::growth::Growth;
-use super::limits::Limits;
 use super::lost_nodes::LostNodes;
-use super::processes::Processes;
 use super::restarts::Restarts;
-use super::schedulers::Schedulers;
 use super::silence::Silence;
-use crate::sampler::lock;
+use crate::evidence::Sources;
+use crate::rules::finding::{Finding, Hop};
+use crate::sampler::{Sampler, lock};
 use crate::state::{Member, Reachability};
-use crate::{Sampler, unit};
+use crate::unit;
 
 /// The checks stop this long after the last report. The dashboard's longest refresh interval is 30 s.
 const LEASE: Duration = Duration::from_secs(35);
 
 /// The checks that [`inspect`] runs.
-pub(super) const TOPICS: [&str; 8] = [
+pub(super) const TOPICS: [&str; 9] = [
     LostNodes::TOPIC,
     Silence::TOPIC,
+    Waits::TOPIC,
     Processes::TOPIC,
     Growth::TOPIC,
     Schedulers::TOPIC,
@@ -44,10 +43,13 @@ pub(super) type Outcomes = BTreeMap<&'static str, Outcome>;
 
 /// The running inspections of a sampler.
 #[derive(Default)]
-pub(crate) struct Inspectors {
+pub(super) struct Inspectors {
+    pub(super) journals: Arc<JournalStore>,
     tasks: Mutex<HashMap<NodeName, Inspector>>,
     /// When each current finding was first reported, in Unix milliseconds.
     first_seen: Mutex<BTreeMap<(String, String), u64>>,
+    /// The processes in the chains of the last report, and its time.
+    blocked: Mutex<Option<(Vec<Hop>, Instant)>>,
 }
 
 struct Inspector {
@@ -74,12 +76,18 @@ impl Inspectors {
         let now = Instant::now();
         let mut tasks = lock(&self.tasks);
         tasks.retain(|name, it| !it.task.is_finished() && members.iter().any(|member| member.name == *name));
+        self.journals.retain(|name| tasks.contains_key(name));
         let mut outcomes = BTreeMap::new();
         for member in members {
             let inspector = tasks.entry(member.name.clone()).or_insert_with(|| {
                 let board = Board { outcomes: Outcomes::new(), last_report: now, report_interval: ROUND };
                 let board = Arc::new(Mutex::new(board));
-                let task = tokio::spawn(inspect(sampler.for_own_task(), member.name.clone(), Arc::clone(&board)));
+                let task = tokio::spawn(inspect(Inspection {
+                    sampler: sampler.for_own_task(),
+                    name: member.name.clone(),
+                    board: Arc::clone(&board),
+                    journals: Arc::clone(&self.journals),
+                }));
                 Inspector { task: task.abort_handle(), board }
             });
             let mut board = lock(&inspector.board);
@@ -97,46 +105,59 @@ impl Inspectors {
         let now = unit::unix_ms(SystemTime::now());
         let mut first_seen = lock(&self.first_seen);
         let before = std::mem::take(&mut *first_seen);
+        *lock(&self.blocked) = Some((findings.iter().flat_map(|it| it.chain.clone()).collect(), Instant::now()));
         for finding in findings {
             let since = *finding.since_ms.get_or_insert(before.get(&finding.id()).copied().unwrap_or(now));
             first_seen.insert(finding.id(), since);
         }
     }
 
-    pub(crate) fn stop(&self) {
-        lock(&self.tasks).clear();
+    /// Returns whether a recent report has this process in a chain of waits.
+    pub(super) fn is_blocked(&self, node: &str, pid: &str) -> bool {
+        let blocked = lock(&self.blocked);
+        let mut hops = blocked.iter().filter(|(_, at)| at.elapsed() < LEASE).flat_map(|(hops, _)| hops);
+        hops.any(|hop| hop.node == node && hop.pid.as_deref() == Some(pid))
     }
 }
 
-async fn inspect(sampler: Sampler, name: NodeName, board: Arc<Mutex<Board>>) {
+/// What the checks of one node share.
+struct Inspection {
+    sampler: Sampler,
+    name: NodeName,
+    board: Arc<Mutex<Board>>,
+    journals: Arc<JournalStore>,
+}
+
+async fn inspect(inspection: Inspection) {
     let lease = async {
-        while lock(&board).last_report.elapsed() < LEASE {
+        while lock(&inspection.board).last_report.elapsed() < LEASE {
             // Scheduler time is only measured while a node counts as viewed.
-            sampler.record_viewer(Some(&name));
+            inspection.sampler.record_viewer(Some(&inspection.name));
             sleep(ROUND).await;
         }
     };
     tokio::select! {
         () = lease => {}
-        () = repeat::<LostNodes>(&sampler, &name, &board) => {}
-        () = repeat::<Silence>(&sampler, &name, &board) => {}
-        () = repeat::<Processes>(&sampler, &name, &board) => {}
-        () = repeat::<Growth>(&sampler, &name, &board) => {}
-        () = repeat::<Schedulers>(&sampler, &name, &board) => {}
-        () = repeat::<Restarts>(&sampler, &name, &board) => {}
-        () = repeat::<Limits>(&sampler, &name, &board) => {}
-        () = repeat::<Entities>(&sampler, &name, &board) => {}
+        () = repeat::<LostNodes>(&inspection) => {}
+        () = repeat::<Silence>(&inspection) => {}
+        () = repeat::<Waits>(&inspection) => {}
+        () = repeat::<Processes>(&inspection) => {}
+        () = repeat::<Growth>(&inspection) => {}
+        () = repeat::<Schedulers>(&inspection) => {}
+        () = repeat::<Restarts>(&inspection) => {}
+        () = repeat::<Limits>(&inspection) => {}
+        () = repeat::<Entities>(&inspection) => {}
     }
 }
 
 /// Runs the rounds of one check for ever.
-async fn repeat<C: Check>(sampler: &Sampler, name: &NodeName, board: &Mutex<Board>) {
+async fn repeat<C: Check>(Inspection { sampler, name, board, journals }: &Inspection) {
     let mut check = C::default();
     let mut creation = None;
     let mut started = Instant::now();
     loop {
         let member = sampler.peek_member(name).filter(|member| member.reach == Reachability::Up);
-        let Some(member @ Member { identity: Some(identity), sample: Some((sample, sampled_at)), .. }) = &member else {
+        let Some(Member { identity: Some(identity), sample: Some((sample, sampled_at)), .. }) = &member else {
             // Whatever was found before may have ended by the time that the node replies again.
             lock(board).outcomes.remove(C::TOPIC);
             sleep(ROUND / 4).await;
@@ -147,7 +168,8 @@ async fn repeat<C: Check>(sampler: &Sampler, name: &NodeName, board: &Mutex<Boar
             started = Instant::now();
         }
         let report_interval = lock(board).report_interval;
-        let subject = Subject { sampler, member, identity, sample, sampled_at: *sampled_at, started, report_interval };
+        let source = &Sources::node(sampler, name, identity);
+        let subject = Subject { sampler, source, journals, sample, sampled_at: *sampled_at, started, report_interval };
         let outcome = match check.run(&subject).await {
             Ok(outcome) => outcome,
             Err(error) => Outcome::new(Vec::new()).with_coverage(Coverage::Failed(error)).with_pause(3 * ROUND),

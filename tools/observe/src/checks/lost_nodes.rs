@@ -14,7 +14,6 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::check::{Check, Evidence, Outcome, ROUND, Subject};
-use super::finding::{Finding, list};
 use super::inspector::Outcomes;
 use crate::client::{NodeClient, optional};
 use crate::error::QueryError;
@@ -23,9 +22,11 @@ use crate::history::SPAN;
 use crate::identity::Kind;
 use crate::metrics::MAX_PEERS;
 use crate::process::describe::map;
+use crate::rules::finding::{Finding, list};
+use crate::sampler::{Cluster, Sampler};
 use crate::state::{Member, Reachability};
 use crate::terms::nodes;
-use crate::{Cluster, Sampler, unit};
+use crate::unit;
 
 /// How long `global` keeps a notification.
 const RETENTION: Duration = Duration::from_secs(3600);
@@ -36,24 +37,12 @@ const MAX_WITNESSES: usize = 3;
 /// A node that has restarted this often in the last 15 minutes is in a restart loop.
 const MIN_RESTARTS: usize = 3;
 
-/// The first word in the default node names of release scripts, remote shells and older versions of Beamline's commands.
-const TOOLS: &[&str] = &[
-    "beamline",
-    "dashboard",
-    "doctor",
-    "guest",
-    "logs",
-    "notebook",
-    "observer",
-    "record",
-    "shell",
-    "top",
-    "trace",
-    "maint",
-    "rabbitmqcli",
-    "remsh",
-    "rpc",
-];
+/// The first word in the default node names of older versions of Beamline's commands.
+const TOOLS: &[&str] =
+    &["beamline", "dashboard", "doctor", "guest", "logs", "notebook", "observer", "record", "shell", "top", "trace"];
+
+/// A word in the names that control scripts give their nodes, such as `ctl-1-ejabberd` or `shop_maint_4711`.
+const SCRIPTS: &[&str] = &["ctl", "debug", "etop", "maint", "nodetool", "ping", "rabbitmqcli", "remsh", "rpc"];
 
 /// What one node remembers about others.
 #[derive(Clone)]
@@ -194,7 +183,7 @@ fn ago(time: SystemTime) -> String {
     unit::duration(age(time))
 }
 
-fn is_tool(node: &NodeName) -> bool {
+pub(super) fn is_tool(node: &NodeName) -> bool {
     let has_prefix = |tool: &&str| {
         let suffix = node.alive().strip_prefix(tool).and_then(|rest| rest.strip_prefix('-'));
         // An application can be called `dashboard-api`, but a tool's name continues with a number.
@@ -203,7 +192,24 @@ fn is_tool(node: &NodeName) -> bool {
     // OTP names a guest, such as `erl -remsh`, with a random 64-bit number in base 36.
     let is_guest =
         node.alive().len() >= 10 && node.alive().bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'A'..=b'Z'));
-    is_guest || node.alive().starts_with("rem-") || node.as_str() == "nonode@nohost" || TOOLS.iter().any(has_prefix)
+    is_guest
+        || node.alive().starts_with("rem-")
+        || node.as_str() == "nonode@nohost"
+        || TOOLS.iter().any(has_prefix)
+        || is_script(node.alive())
+}
+
+/// An application can be called `rpc-gateway` or `rpc-2`, but a script's name also has a number and its node's name.
+fn is_script(name: &str) -> bool {
+    let words: Vec<&str> = name.split(['-', '_']).collect();
+    let is_number = |word: &&str| word.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let Some(position) = words.iter().position(|word| SCRIPTS.contains(&word.trim_end_matches(char::is_numeric)))
+    else {
+        return false;
+    };
+    let word = words[position].trim_end_matches(char::is_numeric);
+    let is_unmistakable = ["ctl", "maint", "nodetool", "rabbitmqcli", "remsh"].contains(&word) && words.len() > 1;
+    is_unmistakable || (position == 0 && words.len() > 2 && is_number(&words[1]))
 }
 
 async fn read(client: NodeClient<'_>) -> Result<Traces, QueryError> {
@@ -241,10 +247,15 @@ mod tests {
     #[test]
     fn recognises_tools_by_their_names() {
         assert!(is_tool(&ToolName::reserve("top").node_name(true)));
-        for name in ["rem-1f3a-shop@h", "observer-1-5f3a9c20@h"] {
+        for name in
+            ["rem-1f3a-shop@h", "observer-1-5f3a9c20@h", "rpc-1f3a-shop@h", "ctl-1-ejabberd@h", "ctl-ejabberd@h"]
+        {
             assert!(is_tool(&name.parse().unwrap()), "{name}");
         }
-        for name in ["dashboard-api@h", "reminders@h"] {
+        for name in ["rabbitmqcli-86-rabbit@h", "shop_maint_4711@h", "remsh4711-shop@h", "debug-2-ejabberd@h"] {
+            assert!(is_tool(&name.parse().unwrap()), "{name}");
+        }
+        for name in ["dashboard-api@h", "reminders@h", "rpc-gateway@h", "rpc-2@h", "ping@h"] {
             assert!(!is_tool(&name.parse().unwrap()), "{name}");
         }
     }

@@ -1,23 +1,20 @@
 //! Finds the current problems of a cluster.
 //!
-//! `inspector` runs each check on each node in the background, and a [`Report`] combines their latest
-//! outcomes. Whatever could not be checked is a finding or a note, so that an empty result is never a false all-clear.
+//! `inspector` runs each check on each node in the background. Most only collect evidence, which a [`Report`] has the rules
+//! judge. Whatever could not be checked is a finding or a note, so that an empty result is never a false all-clear.
 
 mod check;
+mod collectors;
 mod connections;
 mod coverage;
-mod culprit;
 mod entities;
-mod finding;
-mod growth;
 mod inspector;
-mod limits;
 mod lost_nodes;
-mod processes;
+#[cfg(test)]
+mod recorder;
 mod restarts;
-mod schedulers;
-mod series;
 mod silence;
+pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
 
@@ -27,13 +24,18 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use self::coverage::Gaps;
-pub use self::finding::Finding;
-pub(crate) use self::inspector::Inspectors;
-use crate::Sampler;
+use self::inspector::Inspectors;
+use self::summary::NodeSummary;
+use crate::evidence::Sources;
+use crate::rules;
+pub use crate::rules::finding::Finding;
+use crate::sampler::Sampler;
 use crate::top::Top;
 
-/// How long a one-off report waits for checks that are measuring, and for those that have not finished a round.
-const MAX_MEASURING: Duration = Duration::from_secs(32);
+/// How long a one-off report waits for its checks. Only the first scan of a very large node brings it close to that.
+const MAX_MEASURING: Duration = Duration::from_secs(60);
+
+/// How long [`check`] waits for the first round.
 const MAX_FIRST_ROUND: Duration = Duration::from_secs(12);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -42,12 +44,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Report {
-    /// The findings, errors first, and the most recent first among each.
+    /// The findings, errors first. Among each, waits come first, and then the most recent.
     pub findings: Vec<Finding>,
     /// What the checks could not cover, what has ended, and what was checked.
     pub notes: Vec<String>,
     /// The verdict in a few words.
     pub summary: String,
+    pub(crate) nodes: Vec<NodeSummary>,
+    /// Whether every node has shown all that it can, to every check.
+    pub(crate) is_complete: bool,
     pending: Vec<Option<Instant>>,
 }
 
@@ -57,27 +62,32 @@ impl Report {
         Report::with(sampler, Vec::new()).await
     }
 
-    /// Waits until the checks have measured long enough, which takes 8 to 32 s. Use it for one-off reports.
+    /// Waits until the checks have measured long enough. Use it for one-off reports.
     ///
-    /// It does not wait for a node that is too large to be checked in that time.
+    /// That takes 8 to 30 s, and up to a minute on a node with very many processes.
     pub async fn measured(sampler: &Sampler) -> Report {
+        Report::watch(sampler, Duration::ZERO, |_| {}).await
+    }
+
+    /// Measures for at least `time`, and passes each interim report to `progress`.
+    pub(crate) async fn watch(sampler: &Sampler, time: Duration, mut progress: impl FnMut(&Report)) -> Report {
         let started = Instant::now();
         loop {
+            Sources::of(sampler).hurry();
             let report = Report::current(sampler).await;
-            let is_worth_waiting = |verdict_at: &Option<Instant>| match verdict_at {
-                Some(at) => *at <= started + MAX_MEASURING,
-                None => started.elapsed() < MAX_FIRST_ROUND,
-            };
-            if started.elapsed() >= MAX_MEASURING || !report.pending.iter().any(is_worth_waiting) {
+            if started.elapsed() >= MAX_MEASURING || (started.elapsed() >= time && report.pending.is_empty()) {
                 return report;
             }
+            progress(&report);
             sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn with(sampler: &Sampler, extra: Vec<Finding>) -> Report {
         let cluster = sampler.cluster().await;
-        let outcomes = sampler.inspectors().renew(sampler, &cluster.members);
+        let inspectors = sampler.attachment::<Inspectors>();
+        let outcomes = inspectors.renew(sampler, &cluster.members);
+        let journals = inspectors.journals.current(sampler);
         let gaps = Gaps::of(&outcomes);
         let (lost, mut notes) = lost_nodes::report(sampler, &cluster, &outcomes);
 
@@ -85,6 +95,7 @@ impl Report {
         let mut findings = connections::findings(&cluster, &outcomes);
         findings.retain(|it| !lost.iter().any(|lost| it.key.strip_prefix("dial ") == Some(&lost.node)));
         findings.extend(lost);
+        findings.extend(rules::judge(&journals));
         findings.extend(extra);
         for outcomes in outcomes.values() {
             let in_order = inspector::TOPICS.iter().filter_map(|topic| outcomes.get(topic));
@@ -94,12 +105,21 @@ impl Report {
         findings.sort_by_cached_key(Finding::id);
         findings.dedup_by_key(|finding| finding.id());
         entities::merge_unhosted(&mut findings);
-        sampler.inspectors().date(&mut findings);
-        findings.sort_by_key(|finding| Reverse((finding.is_error, finding.since_ms)));
+        inspectors.date(&mut findings);
+        findings.sort_by_key(|finding| Reverse((finding.is_error, !finding.chain.is_empty(), finding.since_ms)));
 
+        let nodes = summary::of_journals(&cluster, &journals, &findings);
+        notes.extend(summary::notes(&nodes));
         notes.extend(gaps.notes(cluster.unread));
-        Report { summary: gaps.summary(findings.len(), cluster.unread), findings, notes, pending: gaps.pending }
+        let is_complete = gaps.is_complete() && cluster.unread == 0 && journals.silent.is_empty();
+        let summary = gaps.summary(findings.len(), cluster.unread);
+        Report { summary, findings, notes, nodes, is_complete, pending: gaps.pending }
     }
+}
+
+/// Returns whether a recent report has a process in a chain of waits. It starts no check.
+pub(crate) fn is_blocked(sampler: &Sampler, node: &str, pid: &str) -> bool {
+    sampler.attachment::<Inspectors>().is_blocked(node, pid)
 }
 
 /// Checks every node once, without waiting for the checks that measure over time. `top` is a current result of
@@ -109,6 +129,9 @@ pub async fn check(sampler: &Sampler, top: &Top) -> Report {
     while Report::current(sampler).await.pending.contains(&None) && started.elapsed() < MAX_FIRST_ROUND {
         sleep(POLL_INTERVAL).await;
     }
-    let scanned = top.processes.iter().filter_map(|process| processes::finding(process, process.is_growing));
+    let scanned = top.processes.iter().filter_map(|it| {
+        let leak = it.growth.filter(|_| it.is_growing).map(|growth| (growth, it.memory));
+        rules::of_process(&it.node, &it.pid, &it.name, it.queue, leak)
+    });
     Report::with(sampler, scanned.collect()).await
 }

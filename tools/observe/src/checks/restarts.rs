@@ -12,12 +12,12 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::check::{Check, Coverage, MIN_MEASURING, Outcome, ROUND, Subject};
-use super::culprit::name_of;
-use super::finding::{Finding, count, most_common};
 use crate::client::{DEFAULT_TIMEOUT, NodeClient};
 use crate::error::QueryError;
-use crate::process::describe::map;
+use crate::evidence::scan;
+use crate::process::describe::describe;
 use crate::query_cache::ttl;
+use crate::rules::finding::{Finding, count, most_common};
 use crate::terms::{local, text};
 
 /// A loop has restarts in this many different seconds of the last minute. Many children that crash once are no loop.
@@ -29,14 +29,11 @@ const QUIET_SECONDS: i64 = 15;
 /// How long the first verdict waits for a supervisor that has restarted a child, but not yet often enough.
 const MAX_MEASURING: Duration = Duration::from_secs(25);
 
-/// Finding the initial call copies a process's dictionary, and reading a supervisor copies its state.
+/// Reading a supervisor copies its state.
 const MAX_PROCESS_BYTES: u64 = 4 << 20;
 
-/// The limits per round, and the number of processes whose kind is remembered.
-const MAX_CLASSIFIED: usize = 2000;
-const MAX_CLASSIFIED_RUST: usize = 200;
+/// The limit per round.
 const MAX_SUPERVISORS: usize = 200;
-const MAX_REMEMBERED: usize = 100_000;
 
 /// The number of restarted children whose names are kept for each supervisor.
 const MAX_LABELS: usize = 20;
@@ -44,9 +41,8 @@ const MAX_LABELS: usize = 20;
 #[derive(Default)]
 pub(super) struct Restarts {
     script: Option<Script>,
-    is_supervisor: HashMap<Pid, bool>,
     /// The time of the scan that was handled last, and what that round could not check.
-    handled: Option<(Instant, Option<String>)>,
+    handled: Option<(Duration, Option<String>)>,
     histories: HashMap<Pid, History>,
 }
 
@@ -97,7 +93,7 @@ impl Check for Restarts {
 
     async fn run(&mut self, subject: &Subject<'_>) -> Result<Outcome, QueryError> {
         let started = Instant::now();
-        let Some(scan) = subject.sampler.last_scans().get(subject.name()).filter(|scan| scan.number > 1) else {
+        let Some(scan) = scan::latest(subject.source).filter(|scan| scan.number > 1) else {
             let reason = "its processes have not been scanned twice yet".to_owned();
             let outcome = Outcome::new(Vec::new()).with_coverage(Coverage::Partial(reason));
             return Ok(outcome.measuring_until(subject.started + MIN_MEASURING));
@@ -122,41 +118,21 @@ impl Check for Restarts {
 }
 
 impl Restarts {
-    /// Reads the supervisors among the active processes. Returns what it had to leave out.
+    /// Reads the active supervisors. Returns what it had to leave out.
     async fn read_active(
         &mut self,
         subject: &Subject<'_>,
-        active: &[(Pid, u64)],
+        active: &[(String, u64)],
     ) -> Result<Option<String>, QueryError> {
         let client = subject.client();
         let mut omission = None;
-        if self.is_supervisor.len() > MAX_REMEMBERED {
-            self.is_supervisor.clear();
-        }
         let (small, large): (Vec<_>, Vec<_>) = active.iter().partition(|(_, bytes)| *bytes <= MAX_PROCESS_BYTES);
-        if large.iter().any(|(pid, _)| self.is_supervisor.get(pid) != Some(&false)) {
-            omission = Some("a process over 4 MiB may be a supervisor");
+        if !large.is_empty() {
+            omission = Some("a supervisor has over 4 MiB");
         }
-        let mut unknown: Vec<&Pid> = small.iter().map(|(pid, _)| pid).collect();
-        unknown.retain(|pid| !self.is_supervisor.contains_key(pid));
-        let limit = if subject.is_rust() { MAX_CLASSIFIED_RUST } else { MAX_CLASSIFIED };
-        if unknown.len() > limit {
-            omission = Some("it has too many active processes to find all supervisors");
-        }
-        // Supervisors tend to be older than the processes that come and go.
-        unknown.sort_by_key(|pid| (pid.serial(), pid.id()));
-        unknown.truncate(limit);
-        let calls = initial_calls(subject, &unknown).await;
-        if calls.len() < unknown.len() {
-            return Err(client.unexpected_reply("proc_lib:translate_initial_call"));
-        }
-        for (pid, call) in unknown.into_iter().zip(calls) {
-            self.is_supervisor
-                .insert(pid.clone(), matches!(call.as_tuple(), Some([it, _, _]) if it.is_atom("supervisor")));
-        }
-
-        let mut supervisors: Vec<&Pid> = small.iter().map(|(pid, _)| pid).collect();
-        supervisors.retain(|pid| self.is_supervisor.get(pid) == Some(&true));
+        let origin = subject.source.identity.origin(subject.name());
+        let pids: Vec<Pid> = small.iter().filter_map(|(pid, _)| Pid::parse_local(pid, &origin).ok()).collect();
+        let mut supervisors: Vec<&Pid> = pids.iter().collect();
         if supervisors.len() > MAX_SUPERVISORS {
             omission = Some("it has more than 200 active supervisors");
         }
@@ -233,26 +209,14 @@ fn parse_reading(reading: &Term) -> Option<Reading> {
     Some((times, children.as_list()?.iter().filter_map(|child| pair(&child)).collect()))
 }
 
-/// Returns `{Module, Function, Arity}` for each process that is alive, or nothing if the node cannot be asked.
-async fn initial_calls(subject: &Subject<'_>, pids: &[&Pid]) -> Vec<Term> {
-    let client = subject.client().for_counters();
-    let pids: Vec<Term> = pids.iter().map(|pid| (*pid).clone().into()).collect();
-    if !subject.is_rust() {
-        return map(&subject.client(), "proc_lib", "translate_initial_call", &pids).await;
-    }
-    let calls: Vec<_> =
-        pids.iter().map(|pid| client.call("erlang", "process_info", (pid, atom("initial_call")))).collect();
-    let value = |reply: Term| reply.as_tuple().and_then(|pair| pair.get(1).cloned()).unwrap_or(reply);
-    join_all(calls).await.into_iter().flatten().map(value).collect()
-}
-
 async fn finding(subject: &Subject<'_>, supervisor: &Pid, history: &History) -> Finding {
     let pid = local(supervisor);
     let child = most_common(&history.restarted).map_or("a child", |(name, _)| name);
     let first = history.restarts.first_key_value().map_or(0, |(second, _)| *second);
+    let name = describe(&subject.client(), vec![pid.clone()]).await.remove(&pid);
     let what = format!(
-        "{child} is in a restart loop: its supervisor {} made at least {} restarts in {} s",
-        name_of(&subject.client(), &pid).await,
+        "{child} is in a restart loop: its supervisor {pid}{} made at least {} restarts in {} s",
+        name.map(|name| format!(" {name}")).unwrap_or_default(),
         count(history.restarts.values().sum()),
         history.now().saturating_sub(first).saturating_add(1),
     );

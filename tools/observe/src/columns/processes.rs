@@ -15,10 +15,10 @@ pub const NAME: Column<Row> = Header::text("name", "Name or initial call")
     .help("The registered name, the label or the initial call.")
     .value(|process| text(&process.name));
 
-/// The memory used by the heap, stack and messages.
+/// The heap, stack and messages, plus the binaries that the process refers to.
 pub const MEMORY: Column<Row> = Header::number("memory", "Memory")
     .sortable()
-    .help("The memory used by the heap, stack and messages.")
+    .help("The heap, stack and messages, plus the binaries that the process refers to.")
     .value(|process| Some(Value::Bytes(process.memory)));
 
 /// Work per second since the last refresh.
@@ -51,4 +51,4 @@ pub const CURRENT: Column<Row> = Header::text("current", "Current function")
 pub const ALL: &[Column<Row>] = &[PID, NAME, MEMORY, REDUCTIONS, TOTAL, QUEUE, CURRENT];
 
 /// The message queue length at which a process is highlighted as falling behind.
-pub const LONG_QUEUE: u64 = 1000;
+pub const LONG_QUEUE: u64 = crate::rules::LONG_QUEUE;

@@ -7,10 +7,7 @@ use crate::top::TopProcess;
 pub const ALL: &[Column<TopProcess>] = &[
     nodes::NODE.header.value(|process| text(&process.node)),
     Header { title: "Name", ..processes::NAME.header }.value(|process| text(&process.name)),
-    processes::MEMORY
-        .header
-        .help("The heap, stack and messages, plus the binaries that the process refers to.")
-        .value(|process| Some(Value::Bytes(process.memory))),
+    processes::MEMORY.header.value(|process| Some(Value::Bytes(process.memory))),
     Header::number("growth", "Growth/min")
         .sortable()
         .help("Memory growth per minute, measured over the last minute at most.")

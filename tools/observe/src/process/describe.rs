@@ -11,7 +11,7 @@ use crate::terms::{Props, function, present, text};
 pub(super) const PROC_LIB_CALL: &str = "proc_lib:init_p/5";
 
 /// Before OTP 27, the initial call of a larger process is not translated.
-const MAX_TRANSLATED_BYTES: u64 = 32 << 20;
+pub(crate) const MAX_TRANSLATED_BYTES: u64 = 32 << 20;
 
 /// Returns whether to ask `proc_lib` for the initial call of a process. On a node without labels, which came with
 /// OTP 27, that copies the whole process dictionary.
@@ -96,4 +96,12 @@ pub(crate) async fn map(
 
 fn elements(list: Option<Term>) -> Vec<Term> {
     list.and_then(|list| Some(list.as_list()?.to_vec())).unwrap_or_default()
+}
+
+/// Returns the bytes in the large binaries that a process refers to, from its `garbage_collection_info`. Nodes are assumed to
+/// be 64-bit.
+pub(super) fn binary_bytes(info: &Props) -> u64 {
+    let heap = info.props("garbage_collection_info");
+    let words = ["bin_vheap_size", "bin_old_vheap_size"].map(|key| heap.number(key).unwrap_or_default());
+    words[0].saturating_add(words[1]).saturating_mul(8)
 }

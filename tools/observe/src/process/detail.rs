@@ -8,7 +8,7 @@ use super::super::client::{NodeClient, optional};
 use super::super::error::QueryError;
 use super::super::identity::Identity;
 use super::super::terms::{Props, function, local, present, text, truncate};
-use super::describe::{PROC_LIB_CALL, describe, should_translate};
+use super::describe::{PROC_LIB_CALL, binary_bytes, describe, should_translate};
 
 /// The maximum length of each list of links or monitors.
 const MAX_RELATED: usize = 200;
@@ -33,6 +33,7 @@ const ITEMS: &[&str] = &[
     "memory",
     "reductions",
     "garbage_collection",
+    "garbage_collection_info",
     "suspending",
     "error_handler",
     "current_stacktrace",
@@ -81,7 +82,7 @@ pub struct Detail {
     pub status: Option<String>,
     /// The number of queued messages (`message_queue_len`).
     pub queue: Option<u64>,
-    /// Memory use in bytes.
+    /// The bytes in its heap, stack and messages, and in the binaries that it refers to.
     pub memory: Option<u64>,
     /// Reductions since the process started. For a Rust process, the number of messages handled.
     pub reductions: Option<u64>,
@@ -161,7 +162,7 @@ pub async fn detail(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Detail>
         current: mfa("current_function"),
         status: Props::parse(&status).and_then(|status| status.text("status")),
         queue: props.number("message_queue_len"),
-        memory: props.number("memory"),
+        memory: props.number("memory").map(|bytes| bytes.saturating_add(binary_bytes(&props))),
         reductions: props.number("reductions"),
         trap_exit: props.get("trap_exit").map(|value| value.is_atom("true")),
         priority: props.text("priority"),

@@ -86,7 +86,7 @@ pub struct Row {
     pub pid: String,
     /// The registered name, the label or the initial call.
     pub name: String,
-    /// Memory use in bytes.
+    /// The bytes in its heap, stack and messages, and in the binaries that it refers to.
     pub memory: u64,
     /// Total reductions. For a Rust process, the number of messages handled.
     pub reductions: u64,
@@ -126,7 +126,25 @@ pub async fn list(
     reduction_history.store(client.peer(), identity.creation, counts);
     let names = listing.rows.iter_mut().map(|row| (&row.pid, &mut row.name)).collect();
     describe::improve_names(client, names).await;
+    if identity.kind != Kind::Rust {
+        add_binaries(client, identity, query, &mut listing.rows).await;
+    }
     Ok(listing)
+}
+
+/// Gives the rows the same size as a process has elsewhere. The node's listing only has the heaps.
+async fn add_binaries(client: &NodeClient<'_>, identity: &Identity, query: &Query, rows: &mut [Row]) {
+    let pids: Result<Vec<_>, _> =
+        rows.iter().map(|row| parse(&row.pid, client.peer(), identity).map(Into::into)).collect();
+    let infos = describe::process_info(client, &pids.unwrap_or_default(), &["garbage_collection_info"]).await;
+    for (row, info) in rows.iter_mut().zip(&infos) {
+        row.memory = row.memory.saturating_add(describe::binary_bytes(info));
+    }
+    match (query.sort, query.descending) {
+        (Sort::Memory, true) => rows.sort_by_key(|row| std::cmp::Reverse(row.memory)),
+        (Sort::Memory, false) => rows.sort_by_key(|row| row.memory),
+        _ => {}
+    }
 }
 
 /// Feeds the processes of a node into a new collector, in the fastest way that the node supports.

@@ -95,7 +95,13 @@ impl RawProcess {
             let function = display_name(function);
             QUERIES.iter().any(|query| function.starts_with(query))
         };
-        display_name(&self.name).starts_with("observer_backend:") || (is_query(&self.name) && is_query(&self.current))
+        let name = display_name(&self.name);
+        // The pacer of a script waits for its worker.
+        let is_pacer = is_query(&self.name) && display_name(&self.current).starts_with("prim_eval:");
+        name.starts_with("observer_backend:")
+            || name == "erl_eval:expr/3"
+            || is_pacer
+            || (is_query(&self.name) && is_query(&self.current))
     }
 
     /// Decodes an `etop_proc_info` record.

@@ -4,10 +4,11 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Sampler;
 use crate::checks::{Finding, Report};
+use crate::evidence::scan::retain_leaders;
+use crate::sampler::Sampler;
 use crate::state::{Member, Reachability};
-use crate::top::{TopProcess, retain_leaders};
+use crate::top::{self, TopProcess};
 use crate::unit::unix_ms;
 
 /// The number of processes that are recorded per node and measure.
@@ -76,7 +77,7 @@ impl Frame {
         let cluster = sampler.cluster().await;
         let mut processes = Vec::new();
         for member in cluster.members.iter().filter(|member| member.reach == Reachability::Up) {
-            let mut leaders = sampler.last_scans().processes(&member.name);
+            let mut leaders = top::latest(sampler, member);
             retain_leaders(&mut leaders, LEADERS, TopProcess::measures);
             processes.extend(leaders);
         }

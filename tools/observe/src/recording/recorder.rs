@@ -6,13 +6,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{Frame, RecordingError, file_name, files};
-use crate::Sampler;
+use crate::sampler::Sampler;
 use crate::top::top;
 
 /// The size limit is divided between this many files.
 const FILES: u64 = 16;
 /// The size of the first files. They grow with the recording, so that there is a small one to delete if the disk fills early.
 const FIRST_FILE_BYTES: u64 = 256 << 10;
+
+const FIRST_SCAN_TIME: Duration = Duration::from_secs(5);
 
 /// The writer of a recording. It has exclusive use of its directory until it is dropped.
 #[derive(Debug)]
@@ -50,8 +52,8 @@ impl Recorder {
     /// for the first failure in a row.
     pub async fn run(mut self, sampler: &Sampler, interval: Duration, on_error: impl Fn(RecordingError)) {
         sampler.settled().await;
-        // The first frame needs processes too.
-        top(sampler).await;
+        // The first frame needs processes too, but a large node must not hold it up.
+        let _ = tokio::time::timeout(FIRST_SCAN_TIME, top(sampler)).await;
         let (mut first_event, mut is_failing) = (0, false);
         loop {
             let pause = tokio::time::sleep(interval);

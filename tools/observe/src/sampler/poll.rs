@@ -48,9 +48,9 @@ pub(super) async fn poll_node(shared: Arc<Shared>, name: NodeName) {
         let cost = start.elapsed();
         let has_viewer = shared.has_viewer(&name);
         match &reading {
-            Ok(Reading { identity, .. }) if has_viewer && (identity.has_observer || identity.kind == Kind::Rust) => {
-                utilisation.start(&shared.node, &name, identity);
-            }
+            Ok(Reading { identity, .. }) if has_viewer => utilisation.start(&shared.node, &name, identity),
+            // A saturated node can be late, and its load then matters most.
+            Err(QueryError::Late { .. }) if has_viewer => {}
             _ => utilisation = Utilisation::Off,
         }
         let timed_out = matches!(reading, Err(QueryError::Late { .. }));

@@ -2,8 +2,10 @@
 
 use beamline_observe::checks::{Finding, Report};
 use beamline_observe::columns::Header;
+use beamline_observe::internal::Parts;
+use beamline_term::escape_controls;
 
-use super::super::sheet::{Cell, Row, Sheet, Target, Tone};
+use super::super::sheet::{Cell, Problem, Row, Sheet, Target, Tone};
 
 const COLUMNS: &[Header] = &[
     Header::text("weight", "Severity"),
@@ -13,17 +15,28 @@ const COLUMNS: &[Header] = &[
 ];
 
 pub(super) fn sheet(Report { findings, notes, summary, .. }: Report) -> Sheet {
+    let problems = findings.iter().map(problem).collect();
     let rows = findings.into_iter().map(row).collect();
-    Sheet { columns: COLUMNS.to_vec(), rows, summary, notes, ..Sheet::default() }
+    Sheet { columns: COLUMNS.to_vec(), rows, problems, summary, notes, ..Sheet::default() }
+}
+
+pub(super) fn problem(finding: &Finding) -> Problem {
+    let (severity, tone) = if finding.is_error { ("error", Tone::Bad) } else { ("warning", Tone::Warning) };
+    Problem {
+        key: format!("{} {}", finding.node, finding.key),
+        severity: Cell::text(severity).tone(tone),
+        lines: Parts::lines(finding).iter().map(|line| escape_controls(line).into_owned()).collect(),
+        advice: escape_controls(&finding.advice).into_owned(),
+    }
 }
 
 fn row(finding: Finding) -> Row {
-    let Finding { node, key, is_error, what, advice, pid, .. } = finding;
-    let (severity, tone) = if is_error { ("error", Tone::Bad) } else { ("warning", Tone::Warning) };
-    let cells = [Cell::text(severity).tone(tone), Cell::text(&node), Cell::text(what), Cell::text(advice)];
+    let Problem { key, severity, .. } = problem(&finding);
+    let Finding { node, what, advice, pid, .. } = finding;
+    let cells = [severity, Cell::text(&node), Cell::text(what), Cell::text(advice)];
     let target = node.parse().ok().map(|node| match pid {
         Some(pid) => Target::Process { node, pid },
         None => Target::Node(node),
     });
-    Row::new(format!("{node} {key}"), cells).with_target(target)
+    Row::new(key, cells).with_target(target)
 }

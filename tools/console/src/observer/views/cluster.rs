@@ -1,11 +1,13 @@
 //! The node list and the event log.
 
+use beamline_observe::checks::Report;
 use beamline_observe::columns::{Column, events, nodes};
 use beamline_observe::event::{Event, EventKind};
+use beamline_observe::internal::{self, NodeSummary, RELEASE, RESIDENT};
 use beamline_observe::state::{Member, Reachability};
 use beamline_observe::{Cluster, Sampler};
 
-use super::super::sheet::{Cell, Row, Sheet, Target, Tone, headers, styled_cells};
+use super::super::sheet::{Cell, Row, Sheet, Target, Tone, cells, headers, styled_cells};
 
 /// The columns of the node list, except for the remarks at the end, which depend on the whole cluster.
 pub(super) const NODES: &[Column<Member>] = &[
@@ -20,21 +22,33 @@ pub(super) const NODES: &[Column<Member>] = &[
     nodes::PEERS,
 ];
 
+/// These columns follow. Their values come from the checks.
+const SUMMARY: &[Column<NodeSummary>] = &[RESIDENT, RELEASE];
+
 const EVENTS: &[Column<Event>] = &[events::AGE, events::KIND, events::NODE, events::DETAILS];
 
 const MAX_EVENTS: usize = 500;
 
+/// Lists the findings, and then the nodes.
+pub(super) fn with_findings(cluster: &Cluster, report: &Report) -> Sheet {
+    let sheet = nodes(cluster, internal::nodes(report));
+    let problems = report.findings.iter().map(super::checks::problem).collect();
+    Sheet { problems, summary: format!("{}; {}", sheet.summary, report.summary), ..sheet }
+}
+
 /// Lists all known nodes, including those that do not respond.
-pub(super) fn nodes(cluster: &Cluster) -> Sheet {
-    let rows = cluster.members.iter().map(|member| row(member, cluster, false));
-    let absent = cluster.absent.iter().map(|member| row(member, cluster, true));
+pub(super) fn nodes(cluster: &Cluster, summaries: &[NodeSummary]) -> Sheet {
+    let unknown = NodeSummary::default();
+    let summary = |member: &Member| summaries.iter().find(|it| it.node == member.name.as_str()).unwrap_or(&unknown);
+    let rows = cluster.members.iter().map(|member| row(member, summary(member), cluster, false));
+    let absent = cluster.absent.iter().map(|member| row(member, summary(member), cluster, true));
     let mut summary = super::total(cluster.members.len(), "node", "nodes");
     if !cluster.hidden.is_empty() {
         summary.push_str(&format!(" (plus {} hidden)", cluster.hidden.len()));
     }
     let unread = (cluster.unread > 0).then(|| format!("{} more nodes are not polled.", cluster.unread));
     Sheet {
-        columns: [headers(NODES), vec![nodes::REMARKS]].concat(),
+        columns: [headers(NODES), headers(SUMMARY), vec![nodes::REMARKS]].concat(),
         rows: rows.chain(absent).collect(),
         summary,
         notes: unread.into_iter().collect(),
@@ -42,13 +56,14 @@ pub(super) fn nodes(cluster: &Cluster) -> Sheet {
     }
 }
 
-fn row(member: &Member, cluster: &Cluster, is_absent: bool) -> Row {
+fn row(member: &Member, summary: &NodeSummary, cluster: &Cluster, is_absent: bool) -> Row {
     let (tone, error) = match &member.reach {
+        Reachability::Up if summary.mark().is_some() => (Tone::Plain, None),
         Reachability::Up => (Tone::Good, None),
         Reachability::New => (Tone::Quiet, None),
         Reachability::Down { why, .. } => (Tone::Bad, Some(why.to_string())),
     };
-    let mut cells = styled_cells(NODES, member, |key, cell| match key {
+    let mut row = styled_cells(NODES, member, |key, cell| match key {
         "state" if is_absent && error.is_some() => Cell::text("absent").tone(tone),
         "state" => cell.tone(tone),
         _ => cell,
@@ -58,14 +73,15 @@ fn row(member: &Member, cluster: &Cluster, is_absent: bool) -> Row {
     let missing = (!missing.is_empty()).then(|| format!("not connected to {}", missing.join(", ")));
     let topologies = member.topologies().iter().filter(|topology| topology.state() != "ok");
     let topologies = topologies.map(|topology| format!("{}: {}", topology.name, topology.state_label()));
-    let remarks: Vec<String> = error.into_iter().chain(missing).chain(topologies).collect();
+    let remarks: Vec<String> = summary.mark().into_iter().chain(error).chain(missing).chain(topologies).collect();
     let remarks = match (remarks.is_empty(), member.is_hidden) {
         (true, true) => Cell::text("hidden").tone(Tone::Quiet),
         (true, false) => Cell::text(""),
-        (false, _) => Cell::text(remarks.join("; ")).tone(Tone::Warning),
+        (false, _) => Cell::text(remarks.join("; ")).tone(if summary.errors > 0 { Tone::Bad } else { Tone::Warning }),
     };
-    cells.push(remarks);
-    Row::new(member.name.as_str(), cells).with_target(Target::Node(member.name.clone()))
+    row.extend(cells(SUMMARY, summary));
+    row.push(remarks);
+    Row::new(member.name.as_str(), row).with_target(Target::Node(member.name.clone()))
 }
 
 /// Lists the events, newest first.

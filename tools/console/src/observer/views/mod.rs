@@ -15,6 +15,7 @@ use beamline_node::NodeName;
 use beamline_observe::checks::Report;
 use beamline_observe::columns::Column;
 use beamline_observe::error::QueryError;
+use beamline_observe::internal::node_summaries;
 use beamline_observe::state::Reachability;
 use beamline_observe::{ObservedNode, Sampler};
 
@@ -61,7 +62,11 @@ pub(crate) fn order(view: View) -> Option<Order> {
 pub(crate) async fn load(sampler: &Sampler, location: &Location, options: &LoadOptions) -> Result<Sheet, QueryError> {
     let node = &location.node;
     match &location.page {
-        Page::View(View::Nodes) | Page::NodePicker => Ok(cluster::nodes(&sampler.cluster().await)),
+        Page::View(View::Nodes) => {
+            let report = Report::current(sampler).await;
+            Ok(cluster::with_findings(&sampler.cluster().await, &report))
+        }
+        Page::NodePicker => Ok(cluster::nodes(&sampler.cluster().await, &[])),
         Page::View(View::Events) => Ok(cluster::events(sampler)),
         Page::View(View::Load) => load::load(sampler, node).await,
         Page::View(View::Checks) => Ok(checks::sheet(Report::current(sampler).await)),
@@ -75,6 +80,12 @@ pub(crate) async fn load(sampler: &Sampler, location: &Location, options: &LoadO
         Page::Application(name) => applications::tree(&observe(sampler, node).await?, name).await,
         Page::Process { pid, tab } => process::process(&observe(sampler, node).await?, pid, *tab, options.reveal).await,
     }
+}
+
+/// Lists the nodes without starting the checks.
+pub(crate) async fn nodes_once(sampler: &Sampler) -> Sheet {
+    let summaries = node_summaries(sampler).await;
+    cluster::nodes(&sampler.cluster().await, &summaries)
 }
 
 async fn observe<'a>(sampler: &'a Sampler, node: &'a NodeName) -> Result<ObservedNode<'a>, QueryError> {

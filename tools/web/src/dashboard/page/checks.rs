@@ -4,6 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use beamline_observe::Sampler;
 use beamline_observe::checks::{Finding, Report};
+use beamline_observe::internal::{self, NodeSummary};
 use maud::{Markup, html};
 use serde::Serialize;
 
@@ -16,12 +17,16 @@ pub(crate) struct Checks {
     summary: String,
     findings: Vec<Finding>,
     notes: Vec<String>,
+    #[serde(skip)]
+    pub(super) nodes: Vec<NodeSummary>,
 }
 
 impl Checks {
     pub(super) async fn load(sampler: &Sampler) -> Checks {
-        let Report { summary, findings, notes, .. } = Report::current(sampler).await;
-        Checks { summary, findings, notes }
+        let report = Report::current(sampler).await;
+        let nodes = internal::nodes(&report).to_vec();
+        let Report { summary, findings, notes, .. } = report;
+        Checks { summary, findings, notes, nodes }
     }
 
     pub(super) fn section(&self, site: &Site) -> Markup {

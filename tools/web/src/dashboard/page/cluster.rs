@@ -14,6 +14,7 @@ use super::{mesh, snapshot};
 use crate::site::{Page, Problem, Site, plural};
 use beamline_observe::columns::{Column, nodes};
 use beamline_observe::identity::Kind;
+use beamline_observe::internal::{NodeSummary, RELEASE, RESIDENT};
 use beamline_observe::mesh::{Link, LinkState, links};
 use beamline_observe::state::{MAX_MEMBERS, Member, Reachability};
 use beamline_observe::{self as source, Sampler};
@@ -35,9 +36,12 @@ const COLUMNS: &[Column<Member>] = &[
     nodes::NODE,
     nodes::STATE,
     nodes::RUNTIME,
+    // The values of this and of the resident memory are in the row's summary.
+    RELEASE.header.value(|_| None),
     nodes::UPTIME,
     nodes::PROCESSES,
     nodes::MEMORY,
+    RESIDENT.header.value(|_| None),
     nodes::RUN_QUEUE,
     nodes::LOAD,
     nodes::PEERS,
@@ -98,6 +102,13 @@ pub(crate) struct Row {
     pub(crate) age_ms: Option<u64>,
     /// The time it took to collect the last sample.
     pub(crate) sample_ms: u64,
+    /// These come from the checks, and so are only on the cluster page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) resident_bytes: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) release: Option<String>,
+    #[serde(skip)]
+    pub(crate) summary: NodeSummary,
 }
 
 /// A summary of one topology on a Rust node.
@@ -226,7 +237,16 @@ impl Row {
                 .collect(),
             age_ms: member.sample.as_ref().map(|(_, at)| unit::milliseconds(now.duration_since(*at))),
             sample_ms: unit::milliseconds(member.cost),
+            resident_bytes: None,
+            release: None,
+            summary: NodeSummary::default(),
         }
+    }
+
+    fn summarise(&mut self, summary: NodeSummary) {
+        self.resident_bytes = summary.resident;
+        self.release.clone_from(&summary.version);
+        self.summary = summary;
     }
 }
 
@@ -236,7 +256,10 @@ impl Page for Cluster {
     const PATH: &'static str = "/";
 
     async fn load(site: &Site, params: &Params) -> Result<View, Problem> {
-        let (view, checks) = tokio::join!(View::load(site.sampler()), Checks::load(site.sampler()));
+        let (mut view, checks) = tokio::join!(View::load(site.sampler()), Checks::load(site.sampler()));
+        for row in &mut view.nodes {
+            row.summarise(checks.nodes.iter().find(|summary| summary.node == row.node).cloned().unwrap_or_default());
+        }
         Ok(View { checks: Some(checks), ..view.filter_and_sort(params) })
     }
 
@@ -251,8 +274,8 @@ impl Page for Cluster {
     fn body(site: &Site, params: &Params, view: &View) -> Markup {
         html! {
             h1 { "Cluster" }
-            (summary(view))
             @if let Some(checks) = &view.checks { (checks.section(site)) }
+            (summary(view))
             (table(site, params, view))
             (mesh::section(site, view))
             (hidden(view))
@@ -318,9 +341,11 @@ fn table_row(site: &Site, row: &Row) -> Markup {
                 (unit::or_dash(nodes::RUNTIME.text(member)))
                 @if let Some(otp) = row.otp.as_ref().filter(|_| row.kind == Some(Kind::Elixir)) { span.quiet { ", OTP " (otp) } }
             }
+            td { (unit::or_dash(RELEASE.text(&row.summary))) }
             (cell(&nodes::UPTIME, member))
             (cell(&nodes::PROCESSES, member))
             (cell(&nodes::MEMORY, member))
+            (cell(&RESIDENT, &row.summary))
             (cell(&nodes::RUN_QUEUE, member))
             td.num class=(unit::class(fullness)) {
                 (unit::or_dash(nodes::LOAD.text(member)))
@@ -341,7 +366,10 @@ fn table_row(site: &Site, row: &Row) -> Markup {
 fn state(row: &Row) -> Markup {
     html! {
         @match row.state {
-            "up" => span.chip data-state="ok" { "up" },
+            "up" => @match row.summary.mark() {
+                Some(mark) => a.chip href="#checks" data-state=(if row.summary.errors > 0 { "bad" } else { "warn" }) { (mark) },
+                None => span.chip data-state="ok" { "up" },
+            },
             "new" => span.chip data-state="off" { "connecting" },
             _ => {
                 span.chip data-state="bad" title=[row.reason.as_ref()] { "not responding" }

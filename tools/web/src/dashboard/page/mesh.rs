@@ -1,4 +1,4 @@
-//! The connections section of the cluster page: a diagram, a matrix and a list of missing connections.
+//! The connections section of the cluster page: a diagram and a list of missing connections.
 
 use maud::{Markup, html};
 
@@ -7,16 +7,13 @@ use super::cluster::{MissingLink, View};
 use crate::site::{Site, plural};
 use beamline_observe::mesh::LinkState;
 
-/// Renders the diagram and the matrix.
+/// Renders the diagram, and the missing connections as text.
 pub(super) fn section(site: &Site, view: &View) -> Markup {
     html! {
         section aria-label="Connections" {
             h2 { "Connections" }
             (missing_banner(site, &view.missing))
-            div.columns {
-                div.panel { (diagram(site, &diagram_nodes(view), &view.links)) (diagram_caption(view)) }
-                (matrix(view))
-            }
+            div.panel { (diagram(site, &diagram_nodes(view), &view.links)) (diagram_caption(view)) }
         }
     }
 }
@@ -68,51 +65,6 @@ fn diagram_caption(view: &View) -> Markup {
                 }
                 @if unknown.len() > MAX_LISTED { ", and " (plural(unknown.len() - MAX_LISTED, "more pair", "more pairs")) }
                 "."
-            }
-        }
-    }
-}
-
-/// Renders a table of whether each row's node reports a connection to each column's node. Omitted for large clusters.
-fn matrix(view: &View) -> Markup {
-    const MAX_NODES: usize = 24;
-    let indexes: Vec<usize> =
-        view.nodes.iter().enumerate().filter(|(_, row)| !row.is_hidden).map(|(index, _)| index).collect();
-    let is_connected = |from: usize, to: usize| {
-        let link = view.links.iter().find(|link| (link.from, link.to) == (from.min(to), from.max(to)))?;
-        match (link.state, from < to) {
-            (LinkState::Up, _) => Some(true),
-            (LinkState::OnlyFrom, is_first) => Some(is_first),
-            (LinkState::OnlyTo, is_first) => Some(!is_first),
-            (LinkState::Missing, _) => Some(false),
-            (LinkState::Unknown, _) => None,
-        }
-    };
-    html! {
-        @if indexes.len() > 1 && indexes.len() <= MAX_NODES {
-            div.scroll {
-                table #matrix {
-                    caption { "Connections reported by the node in each row" }
-                    thead { tr {
-                        td {}
-                        @for to in &indexes { th scope="col" title=(view.nodes[*to].node) { (to + 1) } }
-                    } }
-                    tbody {
-                        @for from in &indexes {
-                            tr {
-                                th scope="row" { (from + 1) " " (view.nodes[*from].node) }
-                                @for to in &indexes {
-                                    @match is_connected(*from, *to) {
-                                        _ if from == to => td.quiet { "·" },
-                                        Some(true) => td.good title="connected" { "✓" },
-                                        Some(false) => td.bad title="not connected" { "✕" },
-                                        None => td.quiet title="unknown" { "?" },
-                                    }
-                                }
-                            }
-                        }
-                    }
-                }
             }
         }
     }

@@ -17,6 +17,7 @@ use crate::site::{
 };
 use beamline_observe::client::NodeClient;
 use beamline_observe::identity::Kind;
+use beamline_observe::internal::is_blocked;
 use beamline_observe::process::{self as source, Related, SensitiveData};
 use beamline_observe::snapshot::ProcessSnapshot;
 
@@ -33,6 +34,9 @@ pub(super) struct Params {
     reveal: Option<SensitiveData>,
     refresh: Option<String>,
 }
+
+/// How the functions start in which a process waits for a reply.
+const CALLS: [&str; 5] = ["gen:", "erpc:", "proc_lib:sync_", "Task.", "DBConnection.Holder."];
 
 /// The word size in bytes. Nodes are assumed to be 64-bit.
 const WORD_BYTES: u64 = 8;
@@ -143,7 +147,7 @@ impl Page for Detail {
                 span.mono { (process.pid) } " "
                 @if let Some(name) = process.name.as_ref().or(process.label.as_ref()).or(process.initial_call.as_ref()) { (name) " " }
                 @if view.is_alive {
-                    span.chip data-state="ok" { (process.status.as_deref().unwrap_or("alive")) }
+                    (status(site, view))
                 } @else {
                     span.chip data-state="off" { @if view.note.is_none() { "exited, " } "last seen " (unit::duration(std::time::Duration::from_millis(view.age_ms))) " ago" }
                 }
@@ -171,6 +175,21 @@ impl Page for Detail {
     fn node(params: &Params) -> Option<String> {
         Some(params.node.as_str().to_owned())
     }
+}
+
+/// A process that waits is only green if it waits for nothing in particular.
+fn status(site: &Site, view: &View) -> Markup {
+    let process = &view.process;
+    let status = process.status.as_deref().unwrap_or("alive");
+    let is_in_call = process.current.as_ref().is_some_and(|it| CALLS.iter().any(|prefix| it.starts_with(prefix)));
+    let (state, text) = match status {
+        _ if is_blocked(site.sampler(), &view.node, &process.pid) => ("bad", "blocked"),
+        "waiting" if is_in_call => ("warn", "waiting for a reply"),
+        "waiting" if process.queue > Some(0) => ("warn", "waiting, with unread messages"),
+        "suspended" => ("warn", status),
+        _ => ("ok", status),
+    };
+    html! { span.chip data-state=(state) { (text) } }
 }
 
 /// Returns the last snapshot of a process that can no longer be queried.
@@ -213,7 +232,7 @@ fn cards(view: &View) -> Markup {
     let words = |words: Option<u64>| unit::or_dash(words.map(|words| unit::bytes(words.saturating_mul(WORD_BYTES))));
     html! {
         ul.cards {
-            (unit::card("Memory", "Heap, stack and messages.", unit::or_dash(process.memory.map(unit::bytes)), ""))
+            (unit::card("Memory", "Heap, stack and messages, plus the binaries that the process refers to.", unit::or_dash(process.memory.map(unit::bytes)), ""))
             (unit::card("Queue", "Messages in the process's queue.", unit::or_dash(process.queue.map(unit::count)), ""))
             (unit::card("Reductions", "Work done since the process started, roughly in function calls. For a Rust process, messages \
                  received.", unit::or_dash(process.reductions.map(unit::count)), ""))

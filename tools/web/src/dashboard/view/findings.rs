@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use beamline_observe::checks::Finding;
+use beamline_observe::internal::{Hop, Parts};
 use maud::{Markup, html};
 
 use super::link::{self, PageUrl};
@@ -26,11 +27,18 @@ fn item(site: &Site, finding: &Finding, now_ms: u64) -> Markup {
     let is_live = site.recording().is_none();
     let (state, severity) = if finding.is_error { ("bad", "error") } else { ("warn", "warning") };
     let age = finding.since_ms.map(|since| Duration::from_millis(now_ms.saturating_sub(since)));
+    let Parts { headline, chain, detail } = Parts::of(finding);
     html! {
         li {
             span.chip data-state=(state) { (severity) }
             div {
-                strong { (finding.node) } " " (finding.what)
+                @if chain.is_empty() {
+                    strong { (finding.node) } " " (headline)
+                } @else {
+                    strong { (headline) }
+                    ol.chain aria-label="Each waits for the next" { @for hop in chain { li { (link_to(site, hop)) } } }
+                    (detail)
+                }
                 div.hint {
                     @if let Some(age) = age { "For " (unit::duration(age)) ". " }
                     @if is_live { (next_step(site, finding)) }
@@ -40,13 +48,23 @@ fn item(site: &Site, finding: &Finding, now_ms: u64) -> Markup {
     }
 }
 
+fn link_to(site: &Site, hop: &Hop) -> Markup {
+    html! {
+        @match hop.pid.as_ref().filter(|_| site.recording().is_none()) {
+            Some(pid) => (link::process(site, &hop.node, pid, &hop.name)),
+            None => span.mono { (hop.name) },
+        }
+        span.quiet { (hop.node) }
+    }
+}
+
 fn next_step(site: &Site, finding: &Finding) -> Markup {
     let mut nodes = finding.advice.strip_prefix("beamline doctor ").unwrap_or_default().split_whitespace();
     html! {
         @if let Some(node) = nodes.next() {
             a href=(PageUrl::new(site, "/doctor").set("node", node).set_optional("peer", nodes.next().as_ref()).href()) { "Diagnose" }
         } @else {
-            @if let Some(pid) = &finding.pid { "Open " (link::process(site, &finding.node, pid, pid)) ". " }
+            @if let Some(pid) = finding.pid.as_ref().filter(|_| Parts::of(finding).chain.is_empty()) { "Open " (link::process(site, &finding.node, pid, pid)) ". " }
             "Next step: "
             @if finding.advice.starts_with("beamline ") { code { (finding.advice) } } @else { (finding.advice) "." }
         }

@@ -1,5 +1,5 @@
 //! The connection diagram: nodes on a circle, with missing connections highlighted. For accessibility, the cluster page
-//! also shows the same information as a table.
+//! also lists those as text.
 
 use std::f32::consts::TAU;
 

@@ -3,10 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 /// A counter must rise for this long.
-pub(super) const WINDOW: Duration = Duration::from_secs(24);
+pub(crate) const WINDOW: Duration = Duration::from_secs(24);
 
 /// How long a counter's earlier values count as its normal range. Returning to that range is no leak.
 const MEMORY: Duration = Duration::from_secs(120);
@@ -15,7 +13,7 @@ const MEMORY: Duration = Duration::from_secs(120);
 const PARTS: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(crate) enum Verdict {
     Flat,
     /// The counter has risen, but has not been measured for a whole window.
     Suspect,
@@ -24,20 +22,32 @@ pub(super) enum Verdict {
 }
 
 /// The recent samples of one counter, oldest first.
-#[derive(Default)]
-pub(super) struct Series {
-    samples: VecDeque<(Instant, u64)>,
+#[derive(Clone, Default)]
+pub(crate) struct Series {
+    samples: VecDeque<(Duration, u64)>,
     /// The samples that have left the window, and are younger than [`MEMORY`].
-    earlier: Vec<(Instant, u64)>,
+    earlier: Vec<(Duration, u64)>,
     is_rising: bool,
 }
 
 impl Series {
+    /// Returns the rise per minute between the low points of the window's halves.
+    pub(crate) fn rate(&self) -> u64 {
+        let samples = Vec::from_iter(self.samples.iter().copied());
+        let (older, newer) = samples.split_at(samples.len() / 2);
+        if older.is_empty() { 0 } else { per_minute(older, newer) }
+    }
+
+    pub(crate) fn latest(&self) -> u64 {
+        self.samples.back().map_or(0, |(_, value)| *value)
+    }
+
     /// Adds a sample, and judges the counter. A rise below `limit` per minute is ignored.
-    pub(super) fn add(&mut self, at: Instant, value: u64, limit: u64) -> Verdict {
+    pub(crate) fn add(&mut self, at: Duration, value: u64, limit: u64) -> Verdict {
         if self.samples.back().is_none_or(|(last, _)| *last < at) {
             self.samples.push_back((at, value));
         }
+        let at = self.samples.back().map_or(at, |(last, _)| *last);
         while self.samples.len() > 2 * PARTS && at - self.samples[1].0 >= WINDOW {
             self.earlier.extend(self.samples.pop_front());
         }
@@ -63,11 +73,11 @@ impl Series {
     }
 }
 
-fn low(samples: &[(Instant, u64)]) -> u64 {
+fn low(samples: &[(Duration, u64)]) -> u64 {
     samples.iter().map(|(_, value)| *value).min().unwrap_or_default()
 }
 
-fn per_minute(older: &[(Instant, u64)], newer: &[(Instant, u64)]) -> u64 {
+fn per_minute(older: &[(Duration, u64)], newer: &[(Duration, u64)]) -> u64 {
     let seconds = (newer[0].0 - older[0].0).as_secs_f64();
     (low(newer).saturating_sub(low(older)) as f64 * 60.0 / seconds) as u64
 }
@@ -78,9 +88,8 @@ mod tests {
 
     /// Takes one value per second, and returns the verdict after each.
     fn verdicts(seconds: u64, value: impl Fn(u64) -> u64) -> Vec<Verdict> {
-        let start = Instant::now();
         let mut series = Series::default();
-        (0..seconds).map(|second| series.add(start + Duration::from_secs(second), value(second), 60)).collect()
+        (0..seconds).map(|second| series.add(Duration::from_secs(second), value(second), 60)).collect()
     }
 
     fn first_rise(verdicts: &[Verdict]) -> Option<usize> {

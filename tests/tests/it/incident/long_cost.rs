@@ -1,0 +1,99 @@
+//! Measures what the checks cost a large node with one scheduler, and the calls of its application.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use whole_clusters::{Beam, Epmd, Otp, Program, Site, speed_target, unique};
+
+/// A client makes a call every 2 ms. Its latency includes the delay of its timer.
+const METER: &str = r#"
+defmodule Meter do
+  def start(count) do
+    for _ <- 1..count, do: Agent.start(Map, :new, [])
+    {:ok, server} = Agent.start(Map, :new, [])
+    Process.register(spawn(fn -> run(server, counters(), :counters.new(10_000, []), 0, 0) end), Meter)
+  end
+
+  def take, do: send(Meter, self()) && receive(do: ({Meter, figures} -> figures))
+
+  defp counters do
+    {_, {:output, sent}} = :erlang.statistics(:io)
+    [System.monotonic_time(:millisecond), elem(:erlang.statistics(:runtime), 0), sent, :erlang.memory(:total)]
+  end
+
+  defp run(server, start, latencies, calls, peak) do
+    due = System.monotonic_time(:millisecond) + 2
+    Process.send_after(self(), :call, due, abs: true)
+
+    receive do
+      :call ->
+        Agent.get(server, & &1)
+        :counters.add(latencies, min(div(System.monotonic_time(:microsecond) - due * 1000, 100) + 1, 10_000), 1)
+        peak = if rem(calls, 50) == 0, do: max(peak, :erlang.memory(:total)), else: peak
+        run(server, start, latencies, calls + 1, peak)
+
+      from ->
+        receive do: (:call -> :ok)
+        sums = Enum.scan(1..10_000, 0, &(:counters.get(latencies, &1) + &2))
+        p99 = 100 * Enum.count(sums, &(&1 < 0.99 * calls)) + 100
+        send(from, {Meter, Enum.zip_with(List.replace_at(counters(), 3, peak), start, &max(&1 - &2, 0)) ++ [p99]})
+        run(server, counters(), :counters.new(10_000, []), 0, 0)
+    end
+  end
+end"#;
+
+/// Returns the share of one core that the node has used during `work`.
+fn measure(beam: &mut Beam, what: &str, work: impl FnOnce()) -> f64 {
+    beam.eval("Meter.take()");
+    work();
+    let [time, cpu, sent, memory, p99]: [f64; 5] = serde_json::from_str(&beam.eval("Meter.take()")).unwrap();
+    println!(
+        "{what}: {:.0} s, {:.1} % of a core, {:.0} KB sent, {:.1} MB more memory, p99 {:.1} ms",
+        time / 1e3,
+        100.0 * cpu / time,
+        sent / 1e3,
+        memory / 1e6,
+        p99 / 1e3
+    );
+    cpu / time
+}
+
+fn costs(otp: Otp, processes: u32) {
+    let epmd = Epmd::beamline();
+    let flags = "-start_epmd false +S 1 +P 2000000 +sbwt none +sbwtdcpu none +sbwtdio none";
+    let mut beam = Beam::start_with(otp, &unique("shop"), epmd.port(), "c", flags);
+    beam.eval(&format!("Code.compile_string({METER:?}); Meter.start({processes})"));
+    let name = beam.name().to_owned();
+    let idle = measure(&mut beam, &format!("{processes} processes"), || sleep(Duration::from_secs(20)));
+    let once = measure(&mut beam, "health", || {
+        let output = Program::run("beamline", epmd.port(), &["health", &name, "--cookie", "c", "-o", "json"]);
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        println!("{}", report["notes"]);
+        assert_eq!(report["findings"], Value::Array(Vec::new()));
+        assert_eq!(output.status.code(), Some(if report["is_complete"] == true { 0 } else { 3 }));
+    });
+    let watching = measure(&mut beam, "dashboard", || {
+        let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c"]);
+        let started = Instant::now();
+        while started.elapsed() < Duration::from_secs(180) {
+            assert_eq!(site.get("/", "text/html").0, 200);
+            sleep(Duration::from_secs(2));
+        }
+    });
+    let second = Duration::from_secs(1);
+    speed_target("a second of `health`", second.mul_f64((once - idle).max(0.0)), second / 4);
+    speed_target("a second of watching", second.mul_f64((watching - idle).max(0.0)), second / 20);
+}
+
+#[test]
+#[ignore = "long"]
+fn of_100_000_processes() {
+    Otp::Host.run("incident::long_cost::of_100_000_processes", |otp| costs(otp, 100_000));
+}
+
+#[test]
+#[ignore = "long"]
+fn of_a_million_processes() {
+    Otp::Host.run("incident::long_cost::of_a_million_processes", |otp| costs(otp, 1_000_000));
+}

@@ -1,0 +1,77 @@
+//! How much of a node's CPU time the checks may use, and how they divide it.
+
+use std::time::Duration;
+
+/// The share of one core for continuous watching. It leaves some of a twentieth to the sampler's polls.
+const WATCHING: f64 = 0.04;
+
+/// A one-off check uses up to half of a core, and a quarter of what the node may use. A tenth of that is left to the polls.
+const ONE_OFF: f64 = 0.5;
+const ONE_OFF_PER_CORE: f64 = 0.25;
+const HEADROOM: f64 = 0.9;
+
+/// What a node spends time on for the checks.
+#[derive(Clone, Copy)]
+pub(crate) enum Activity {
+    Scan,
+    Probe,
+    Samples,
+    Resources,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Budget {
+    /// What the node's schedulers and its container allow.
+    pub(super) cores: f64,
+    pub(super) is_one_off: bool,
+}
+
+impl Budget {
+    /// Returns the percentage of one scheduler that a script takes while it runs.
+    pub(super) fn percent(self, activity: Activity) -> u8 {
+        let part = match activity {
+            Activity::Scan => activity.part(),
+            _ => 1.0 - Activity::Scan.part(),
+        };
+        (100.0 * self.peak() * part) as u8
+    }
+
+    /// Returns the least time from the start of a run that has used `cost` to the start of the next.
+    pub(super) fn period(self, activity: Activity, cost: Duration) -> Duration {
+        let share = if self.is_one_off { self.peak() } else { self.peak().min(WATCHING) };
+        cost.min(Duration::from_secs(600)).div_f64(share * activity.part())
+    }
+
+    fn peak(self) -> f64 {
+        HEADROOM * ONE_OFF.min(ONE_OFF_PER_CORE * self.cores.max(0.01))
+    }
+}
+
+impl Activity {
+    fn part(self) -> f64 {
+        match self {
+            Activity::Scan => 0.65,
+            Activity::Probe => 0.15,
+            Activity::Samples | Activity::Resources => 0.1,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_activities_together_stay_within_the_limits() {
+        let cost = Duration::from_secs(1);
+        let total = |cores, is_one_off| -> f64 {
+            let all = [Activity::Scan, Activity::Probe, Activity::Samples, Activity::Resources];
+            all.iter().map(|it| cost.div_duration_f64(Budget { cores, is_one_off }.period(*it, cost))).sum()
+        };
+        for (cores, is_one_off, limit) in
+            [(64.0, false, 0.05), (64.0, true, 0.5), (1.0, true, 0.25), (0.1, false, 0.025)]
+        {
+            assert!((0.75 * limit..limit).contains(&total(cores, is_one_off)), "{cores} {is_one_off}");
+        }
+    }
+}

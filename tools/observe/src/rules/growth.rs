@@ -1,0 +1,218 @@
+//! Finds leaks: of one process, and of a node's ETS memory, binaries, heaps, atoms, ports, files and processes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Journal;
+use super::backlog::{SEVERAL, of_process};
+use super::finding::{Finding, count};
+use super::holders::{self, Measure};
+use super::journal::Counters;
+use super::series::{Series, Verdict};
+use crate::evidence::names::kind_title;
+use crate::evidence::resources::Resources;
+use crate::evidence::scan::{BYTES_PER_PROCESS, Leader, Scan};
+use crate::unit;
+
+/// Garbage also makes a heap fill up steadily, until its next full collection. A growing process is therefore only
+/// reported after this long, from this size on, and once it takes a seventh more memory than ever before.
+const CONFIRMATION: Duration = Duration::from_secs(5);
+const MIN_BYTES: u64 = 16 << 20;
+
+/// A heap of this size can take minutes to need more memory, so fast growth is enough.
+const LARGE_BYTES: u64 = 64 << 20;
+const FAST_BYTES_PER_MINUTE: u64 = 16 << 20;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Resource {
+    Ets,
+    Binaries,
+    Heaps,
+    /// The resident memory that the VM does not count.
+    Native,
+    Atoms,
+    Ports,
+    /// The open files that are not ports.
+    Files,
+    Processes,
+}
+
+/// The verdicts on a node's counters, and the histories of its leading processes by pid.
+#[derive(Clone, Default)]
+pub(crate) struct Leaks {
+    counters: BTreeMap<Resource, (Series, Option<Verdict>)>,
+    processes: BTreeMap<String, History>,
+}
+
+#[derive(Clone, Default)]
+struct History {
+    /// The most memory that the process had before it began to grow.
+    peak: u64,
+    growing_since: Option<Duration>,
+    is_leaking: bool,
+}
+
+impl Leaks {
+    pub(super) fn add_counters(&mut self, counters: &Counters, is_rust: bool) {
+        // A Rust node cannot attribute the memory of its tasks, so its total stands in for it.
+        let heaps = if is_rust { counters.total } else { counters.heaps };
+        self.add(Resource::Ets, counters.at, counters.ets, 0);
+        self.add(Resource::Binaries, counters.at, counters.binaries, 0);
+        self.add(Resource::Heaps, counters.at, heaps, if is_rust { 0 } else { own_rise(counters) });
+        self.add(Resource::Processes, counters.at, counters.processes, 0);
+    }
+
+    pub(super) fn add_resources(&mut self, resources: &Resources, counters: &Counters, is_rust: bool) {
+        let ports = resources.ports.map(|ports| ports.used);
+        let native = resources.resident.filter(|_| !is_rust && counters.total > 0);
+        for (resource, value, least) in [
+            (Resource::Atoms, resources.atoms.map(|atoms| atoms.used), 0),
+            (Resource::Ports, ports, 0),
+            (Resource::Files, resources.files.map(|files| files.used.saturating_sub(ports.unwrap_or_default())), 0),
+            (Resource::Native, native.map(|resident| resident.saturating_sub(counters.total)), own_rise(counters)),
+        ] {
+            if let Some(value) = value {
+                self.add(resource, resources.at, value, least);
+            }
+        }
+    }
+
+    fn add(&mut self, resource: Resource, at: Duration, value: u64, least: u64) {
+        let (series, verdict) = self.counters.entry(resource).or_default();
+        *verdict = Some(series.add(at, value, resource.limit().max(least)));
+    }
+
+    pub(super) fn add_scan(&mut self, scan: &Scan) {
+        let mut earlier = std::mem::take(&mut self.processes);
+        for leader in &scan.processes {
+            let mut history = earlier.remove(&leader.process.pid).unwrap_or_default();
+            history.is_leaking = history.add(leader, scan.at);
+            self.processes.insert(leader.process.pid.clone(), history);
+        }
+    }
+
+    /// Returns whether a counter has risen, but has not been measured for long enough.
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.counters.values().any(|(_, verdict)| *verdict == Some(Verdict::Suspect))
+    }
+
+    /// Returns a process that grows, but not yet enough for a finding.
+    pub(crate) fn doubtful<'a>(&self, scan: &'a Scan) -> Option<&'a Leader> {
+        scan.processes.iter().find(|leader| leader.is_growing && self.is_real(leader) && !self.is_leaking(leader))
+    }
+
+    fn is_leaking(&self, leader: &Leader) -> bool {
+        self.processes.get(&leader.process.pid).is_some_and(|history| history.is_leaking) && self.is_real(leader)
+    }
+
+    /// A process that gains references to existing binaries only seems to grow.
+    fn is_real(&self, leader: &Leader) -> bool {
+        let rate = self.counters.get(&Resource::Binaries).map_or(0, |(series, _)| series.rate());
+        leader.binaries < leader.memory / 2 || Some(rate.saturating_mul(2)) >= leader.growth
+    }
+}
+
+/// Returns the rise per minute that a long scan could cause.
+fn own_rise(counters: &Counters) -> u64 {
+    counters.processes.saturating_mul(BYTES_PER_PROCESS)
+}
+
+impl History {
+    /// Adds a scan, and returns whether the process is leaking.
+    fn add(&mut self, process: &Leader, now: Duration) -> bool {
+        if !process.is_growing {
+            // A leak that pauses for a moment must not raise the bar to its own size.
+            if self.growing_since.take().is_none() && process.growth < Some(FAST_BYTES_PER_MINUTE) {
+                self.peak = self.peak.max(process.memory);
+            }
+            return false;
+        }
+        if self.peak == 0 {
+            self.peak = process.memory;
+        }
+        let has_expanded = process.memory >= MIN_BYTES.max(self.peak + self.peak / 7);
+        let is_fast = process.memory >= LARGE_BYTES && process.growth >= Some(FAST_BYTES_PER_MINUTE);
+        now >= *self.growing_since.get_or_insert(now) + CONFIRMATION && (has_expanded || is_fast)
+    }
+}
+
+pub(super) fn findings(journal: &Journal) -> Vec<Finding> {
+    let mut kinds: BTreeMap<&str, Vec<&Leader>> = BTreeMap::new();
+    for leader in journal.scan().iter().flat_map(|scan| &scan.processes).filter(|it| journal.leaks.is_leaking(it)) {
+        kinds.entry(&leader.process.kind).or_default().push(leader);
+    }
+    let single =
+        |it: &Leader| of_process(&journal.node, &it.process.pid, &it.process.title(), 0, Some((it.growth?, it.memory)));
+    let mut findings = Vec::new();
+    findings.extend(kinds.values().filter(|it| it.len() < SEVERAL).flatten().filter_map(|leader| single(leader)));
+
+    let rising = journal.leaks.counters.iter().filter_map(|(resource, (series, verdict))| match verdict {
+        Some(Verdict::Rising(rate)) => Some((*resource, *rate, series.latest())),
+        _ => None,
+    });
+    let rising: Vec<_> = rising.collect();
+    for (resource, rate, value) in &rising {
+        // The allocators reserve more than the VM asks for.
+        if *resource != Resource::Native || rising.iter().all(|(other, ..)| *other >= Resource::Native) {
+            findings.push(resource.finding(journal, *rate, *value));
+        }
+    }
+
+    for (kind, leaders) in kinds.iter().filter(|(_, leaders)| leaders.len() >= SEVERAL) {
+        let Some(first) = leaders.iter().max_by_key(|leader| leader.growth).and_then(|leader| single(leader)) else {
+            continue;
+        };
+        let kind = kind_title(kind);
+        let what = format!("{}, and at least {} more processes of {kind} grow too", first.what, leaders.len() - 1);
+        findings.push(Finding { key: format!("processes {kind}"), what, ..first });
+    }
+    findings
+}
+
+impl Resource {
+    /// Returns the rise per minute from which this counts as leaking.
+    fn limit(self) -> u64 {
+        match self {
+            Resource::Ets => 4 << 20,
+            Resource::Binaries => 16 << 20,
+            Resource::Heaps | Resource::Native => 32 << 20,
+            Resource::Atoms | Resource::Processes => 300,
+            Resource::Ports | Resource::Files => 30,
+        }
+    }
+
+    fn finding(self, journal: &Journal, rate: u64, value: u64) -> Finding {
+        let (name, measure, advice) = match self {
+            Resource::Ets => ("ETS memory", Some(Measure::Ets), journal.view("tables")),
+            Resource::Binaries => ("binary memory", Some(Measure::Binaries), journal.top("growth")),
+            Resource::Heaps => ("process memory", Some(Measure::Heaps), journal.top("growth")),
+            Resource::Native => {
+                ("memory outside the VM's count", None, "look for a leak in a NIF or a driver".to_owned())
+            }
+            Resource::Atoms => {
+                let advice = "look for String.to_atom or `keys: :atoms` on input; atoms are never freed";
+                ("the number of atoms", None, advice.to_owned())
+            }
+            Resource::Ports => ("the number of ports", Some(Measure::Files), journal.view("network")),
+            Resource::Files => {
+                ("the number of open files", Some(Measure::Files), "look for files that are never closed".to_owned())
+            }
+            Resource::Processes => ("the number of processes", Some(Measure::Processes), journal.view("processes")),
+        };
+        let format = if self <= Resource::Native { unit::bytes } else { count };
+        let what = format!("{name} grows by {} per minute, to {}", format(rate), format(value));
+        let Some((holder, names)) = measure.and_then(|measure| holders::of_rise(journal, measure, rate)) else {
+            return Finding::warning(&journal.node, name, what, advice);
+        };
+        let what = match self {
+            Resource::Processes => format!("{what}; most new ones are among {names}"),
+            Resource::Ports | Resource::Files => format!("{what}; most new ones belong to {names}"),
+            _ => format!("{what}; most of that is in {names}"),
+        };
+        let key = match self {
+            Resource::Ports if holder.pid.is_some() => format!("ports {}", holder.key),
+            _ => holder.key,
+        };
+        Finding { pid: holder.pid, ..Finding::warning(&journal.node, key, what, advice) }
+    }
+}

@@ -1,0 +1,157 @@
+//! One node's recent evidence, and since when its lasting conditions have held.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::backlog::LongQueues;
+use super::cpu::Busy;
+use super::growth::Leaks;
+use super::series::WINDOW;
+use super::waits::Standstills;
+use crate::evidence::probe::Probe;
+use crate::evidence::resources::Resources;
+use crate::evidence::samples::{Load, Samples};
+use crate::evidence::scan::Scan;
+
+/// How long other evidence than scans is kept, and how much of it in any case.
+const RECENT: Duration = Duration::from_secs(12);
+const MIN_KEPT: usize = 5;
+
+/// Something that a node has reported. A list of these is a recording of an incident.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Observation {
+    Counters(Counters),
+    Resources(#[serde(with = "shared")] Arc<Resources>),
+    Load(Load),
+    Samples(#[serde(with = "shared")] Arc<Samples>),
+    Scan(#[serde(with = "shared")] Arc<Scan>),
+    Probe(#[serde(with = "shared")] Arc<Probe>),
+    /// The scans so far may be outdated.
+    FailedScan,
+}
+
+/// The node's memory in bytes, and its number of processes.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Counters {
+    pub(crate) at: Duration,
+    pub(crate) total: u64,
+    pub(crate) heaps: u64,
+    pub(crate) binaries: u64,
+    pub(crate) ets: u64,
+    pub(crate) processes: u64,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Journal {
+    pub(crate) node: String,
+    pub(crate) is_rust: bool,
+    pub(crate) schedulers: u64,
+    pub(crate) counters: Counters,
+    /// Each of these has the oldest first.
+    pub(crate) resources: VecDeque<Arc<Resources>>,
+    pub(super) samples: VecDeque<Arc<Samples>>,
+    pub(super) scans: VecDeque<Arc<Scan>>,
+    pub(super) probes: VecDeque<Arc<Probe>>,
+    pub(crate) busy: Busy,
+    pub(crate) leaks: Leaks,
+    pub(crate) long_queues: LongQueues,
+    pub(crate) standstills: Standstills,
+    /// Since when processes of this node have been in calls to each other node, in every scan.
+    pub(super) calling_since: BTreeMap<String, Duration>,
+}
+
+impl Journal {
+    pub(crate) fn new(node: &str, is_rust: bool, schedulers: u64) -> Journal {
+        Journal { node: node.to_owned(), is_rust, schedulers, ..Journal::default() }
+    }
+
+    pub(crate) fn add(&mut self, observation: Observation) {
+        match observation {
+            Observation::Counters(counters) => {
+                self.leaks.add_counters(&counters, self.is_rust);
+                self.counters = counters;
+            }
+            Observation::Resources(resources) => {
+                if self.resources.back().is_some_and(|last| last.at >= resources.at) {
+                    return;
+                }
+                self.leaks.add_resources(&resources, &self.counters, self.is_rust);
+                self.busy.add_resources(self.resources.back().map(Arc::as_ref), &resources);
+                push(&mut self.resources, resources, |it| it.at, RECENT, 2);
+            }
+            Observation::Load(load) => self.busy.add_load(load),
+            Observation::Samples(samples) => {
+                self.busy.add_samples(&samples);
+                push(&mut self.samples, samples, |it| it.at, RECENT, 2);
+            }
+            Observation::Scan(scan) => {
+                if self.scan().is_some_and(|last| last.at >= scan.at) {
+                    return;
+                }
+                self.leaks.add_scan(&scan);
+                self.long_queues.add_scan(&scan);
+                let called =
+                    scan.callers.iter().map(|group| &group.target.node).chain(scan.erpc.iter().map(|it| &it.0));
+                let since = |node: &String| (node.clone(), self.calling_since.get(node).copied().unwrap_or(scan.at));
+                self.calling_since = called.map(since).collect();
+                push(&mut self.scans, scan, |it| it.at, WINDOW, 2);
+            }
+            Observation::Probe(probe) => {
+                self.standstills.add(self.probes.back().map(Arc::as_ref), &probe, self.is_rust);
+                self.long_queues.add_probe(&probe);
+                push(&mut self.probes, probe, |it| it.at, RECENT, MIN_KEPT);
+            }
+            Observation::FailedScan => {
+                self.scans.clear();
+                self.calling_since.clear();
+            }
+        }
+    }
+
+    pub(crate) fn scan(&self) -> Option<&Scan> {
+        self.scans.back().map(Arc::as_ref)
+    }
+
+    pub(crate) fn probe(&self) -> Option<&Probe> {
+        self.probes.back().map(Arc::as_ref)
+    }
+
+    /// Returns the suggestion to open a view of this node.
+    pub(super) fn view(&self, name: &str) -> String {
+        format!("beamline observer {} --view {name}", self.node)
+    }
+
+    pub(super) fn top(&self, sort: &str) -> String {
+        format!("beamline top {} --sort {sort}", self.node)
+    }
+}
+
+/// Appends an item, and drops the oldest ones as long as the rest spans `window`.
+fn push<T>(items: &mut VecDeque<Arc<T>>, item: Arc<T>, time: impl Fn(&T) -> Duration, window: Duration, least: usize) {
+    let now = time(&item);
+    items.push_back(item);
+    while items.len() > least && now.saturating_sub(time(&items[1])) >= window {
+        items.pop_front();
+    }
+}
+
+/// Records an `Arc` as its contents.
+mod shared {
+    use std::sync::Arc;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub(super) fn serialize<T: Serialize, S: Serializer>(value: &Arc<T>, serializer: S) -> Result<S::Ok, S::Error> {
+        T::serialize(value, serializer)
+    }
+
+    pub(super) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Arc<T>, D::Error> {
+        T::deserialize(deserializer).map(Arc::new)
+    }
+}

@@ -1,0 +1,97 @@
+//! Finds Ecto pools that hold work up, and names the holders of their connections.
+//!
+//! A pool with waiters and no free connection can be healthy. It only counts while its connections stay with the same processes.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::finding::{Finding, Hop, count};
+use super::waits::noise;
+use super::words::{group, location, own_frame, processes, seconds, verb, with_place};
+use super::{HELD_UP, Journal};
+use crate::evidence::names::kind_title;
+use crate::evidence::probe::{Holder, Pool};
+
+const MIN_INTERVALS: usize = 3;
+
+pub(super) fn findings(journal: &Journal) -> Vec<Finding> {
+    let pools = journal.probe().into_iter().flat_map(|probe| &probe.pools);
+    pools.filter_map(|pool| finding(journal, pool)).collect()
+}
+
+/// Returns since when a pool has been full with waiters, while that is too short for a finding.
+pub(super) fn since(journal: &Journal) -> Option<Duration> {
+    let probe = journal.probe()?;
+    let starts = probe.pools.iter().filter(|pool| pool.waiters > 0).filter_map(|pool| history(journal, pool).pop());
+    starts.map(|(at, _)| at).filter(|at| probe.at - *at < HELD_UP).min()
+}
+
+/// Returns the readings in which the pool has been full without a break, newest first.
+fn history<'a>(journal: &'a Journal, pool: &Pool) -> Vec<(Duration, &'a Pool)> {
+    let readings = journal.probes.iter().rev();
+    readings.map_while(|probe| Some((probe.at, probe.pools.iter().find(|it| it.pid == pool.pid)?))).collect()
+}
+
+fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
+    let history = history(journal, pool);
+    let time = history.first()?.0 - history.last()?.0;
+    let intervals = history.len() - 1;
+    let held = history.windows(2).filter(|pair| is_held(pair[1].1, pair[0].1, pair[0].0 - pair[1].0)).count();
+    // The pool drops its waiters after a while, so it can be without any for a moment.
+    let with_waiters: Vec<u64> = history.iter().map(|(_, pool)| pool.waiters).filter(|waiters| *waiters > 0).collect();
+    if time < HELD_UP || intervals < MIN_INTERVALS || 3 * held < 2 * intervals || 2 * with_waiters.len() < history.len()
+    {
+        return None;
+    }
+
+    let mut groups: BTreeMap<(&str, Option<&str>), Vec<&Holder>> = BTreeMap::new();
+    for holder in &pool.holders {
+        let function = own_frame(&holder.frames).map(|frame| frame.function.as_str());
+        groups.entry((&holder.process.kind, function)).or_default().push(holder);
+    }
+    let mut groups = Vec::from_iter(groups.into_values());
+    groups.sort_by_key(|holders| Reverse(holders.len()));
+    let sentence = |holders: &Vec<&Holder>| {
+        let number = holders.len() as u64;
+        let frames = &holders[0].frames;
+        let place = own_frame(frames).map(with_place).or_else(|| location(frames));
+        let place = place.map(|place| format!(", in {place}")).unwrap_or_default();
+        format!("{} {} {number} of them{place}.", group(&holders[0].process, number), verb(number, "holds", "hold"))
+    };
+    let detail = Vec::from_iter(groups.iter().take(3).map(sentence)).join(" ");
+
+    let name = pool.name.clone().unwrap_or_else(|| format!("the pool {}", pool.pid));
+    let waiters = *with_waiters.first()?;
+    let what = format!(
+        "{} on {} {} for {name}, whose {} connections have all been in use for at least {}",
+        processes(waiters),
+        journal.node,
+        verb(waiters, "waits", "wait"),
+        count(pool.size),
+        seconds(time),
+    );
+    let most = groups.first()?;
+    let holder = &most[0].process;
+    let hop = |pid: &String, name| Hop { node: journal.node.clone(), pid: Some(pid.clone()), name };
+    let holders =
+        if most.len() == 1 { holder.title() } else { format!("{} ({})", kind_title(&holder.kind), most.len()) };
+    let chain = vec![hop(&pool.pid, name), hop(&holder.pid, holders)];
+    let advice = "shorten those transactions or queries, or else raise pool_size";
+    let finding = Finding::warning(&journal.node, format!("pool {}", pool.pid), what, advice);
+    Some(finding.in_process(&holder.pid).error_if(true).with_chain(chain, &detail))
+}
+
+/// A process that does work may have returned its connection and got it again. That hardly happens to all of several.
+fn is_held(before: &Pool, now: &Pool, time: Duration) -> bool {
+    let mut same = 0;
+    let mut quiet = 0;
+    for holder in &now.holders {
+        let is_same = |it: &&Holder| it.process.pid == holder.process.pid && it.connection == holder.connection;
+        if let Some(earlier) = before.holders.iter().find(is_same) {
+            same += 1;
+            quiet += usize::from(holder.reductions.saturating_sub(earlier.reductions) <= noise(time));
+        }
+    }
+    (quiet > 0 && 2 * quiet >= now.holders.len()) || (same > 1 && same == now.holders.len())
+}

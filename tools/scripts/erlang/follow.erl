@@ -1,0 +1,122 @@
+%% Follows the waits of a few processes to their end on this node. `evidence/probe.rs` describes the reply.
+%%
+%% Variables: `Suspects`, which count only if they have unread messages; `Wanted`, which other nodes wait for; `Callers`, which
+%% are processes of Rust nodes; `Senders`, which were suspended; and `HasPools`.
+MaxProcesses = 150,
+Waits = ets:match_spec_compile([{{'$1', {'_', It}}, [], ['$1']} || It <- Calls ++ [
+    {erpc, '_', '_'}, {rpc, '_', '_'}, {proc_lib, sync_start, '_'}, {proc_lib, sync_start_link, '_'},
+    {proc_lib, sync_start_monitor, '_'}, {proc_lib, stop, '_'}, {gen_server, mc_recv, '_'}, {gen_server, rec_nodes, '_'},
+    {'Elixir.Task', '_', '_'}, {'Elixir.Task.Supervised', stream_reduce, '_'}
+]]),
+Local = fun(Targets) ->
+    Named = lists:map(fun erlang:whereis/1, Select(Targets, [{'$1', [{is_atom, '$1'}], ['$1']}])),
+    lists:usort(Select(Named ++ Targets, [{'$1', [{is_pid, '$1'}, {'=:=', {node, '$1'}, {node}}], ['$1']}]))
+end,
+Unread = fun(Pids) -> Select(lists:zip(Pids, With(Ask, Pids, message_queue_len)), [{{'$1', {'_', '$2'}}, [{'>', '$2', 0}], ['$1']}]) end,
+Waiting = fun(Pids) -> ets:match_spec_run(lists:zip(Pids, With(Ask, Pids, current_function)), Waits) end,
+
+%% The target of a call has no fixed place among the monitors. Of many, only those that wait or have unread messages count.
+Candidates = fun
+    (Pid, {proc_lib, sync_start_link, _}) ->
+        lists:sublist(lists:reverse(Local(hd(ets:match_spec_run([Ask(Pid, links)], AnyStack)))), 3);
+    (Pid, _) ->
+        Monitors = lists:sublist(hd(ets:match_spec_run([Ask(Pid, monitors)], AnyStack)), 5000),
+        case lists:usort(Select(Monitors, [{{process, {'$1', node()}}, [], ['$1']}, {{process, '$1'}, [], ['$1']}])) of
+            Few when length(Few) =< 10 ->
+                Few;
+            Many ->
+                Pids = Local(Many),
+                Remote = Select(Many -- Pids, [{'$1', [{'not', {is_atom, '$1'}}], ['$1']}]),
+                %% The empty list stands for the others.
+                [[] | lists:sublist(lists:usort(Unread(Pids) ++ Waiting(Pids)) ++ Remote, 10)]
+        end
+end,
+Describe = fun({Kind, Pid, _, Current, Name}) ->
+    Items = [status, reductions, message_queue_len, garbage_collection_info, total_heap_size, current_stacktrace, monitored_by],
+    [
+        #{
+            identity => {Kind, Pid, 0, Current, Name},
+            reductions => Reductions,
+            queue => Queue,
+            status => Status,
+            heap => {proplists:get_value(heap_size, Heap), Words},
+            stack => ets:match_spec_run(Stack, AnyCall),
+            frames => ets:match_spec_run(Stack, OwnFrames),
+            targets => [It || ets:match_spec_run([{Pid, {nil, Current}}], Waits) =/= [], It <- Candidates(Pid, Current)],
+            monitors => {length(By), erlang:phash2(By)},
+            remote => lists:sublist(Select(By, [{'$1', [{is_pid, '$1'}, {'=/=', {node, '$1'}, {node}}], ['$1']}]), 1000)
+        }
+     || [{_, Status}, {_, Reductions}, {_, Queue}, {_, Heap}, {_, Words}, {_, Stack}, {_, By}] <- [Ask(Pid, Items)]
+    ]
+end,
+Follow = fun
+    Next([], _) ->
+        [];
+    Next(Pids, Seen) ->
+        Found = lists:flatmap(Describe, Identify(Pids)),
+        New = Local(lists:append([Targets || #{targets := Targets} <- Found])) -- (Pids ++ Seen),
+        Found ++ Next(lists:sublist(New, max(0, MaxProcesses - length(Pids ++ Seen))), Pids ++ Seen)
+end,
+
+%% A Rust process does not list the monitors of its calls, so the registered processes are asked instead.
+Called = [
+    Pid
+ || Callers =/= [], Pids <- [Local(lists:sublist(registered(), 5000))],
+    {Pid, By} <- Select(lists:zip(Pids, With(Ask, Pids, monitored_by)), [{{'$1', {'_', '$2'}}, [{'=/=', '$2', []}], [{{'$1', '$2'}}]}]),
+    Callers -- By =/= Callers
+],
+
+%% A connection of an Ecto pool is a table whose heir is the pool. Its owner has checked it out.
+Tables = [Table || HasPools, All <- [ets:all()], Table <- Select(lists:zip(All, With(fun ets:info/2, All, name)), [
+    {{'$1', 'Elixir.DBConnection.Holder'}, [], ['$1']}
+])],
+Connections = lists:zip3(With(fun ets:info/2, Tables, heir), With(fun ets:info/2, Tables, owner), Tables),
+NameOf = fun
+    Up(Pid, Steps) when is_pid(Pid), node(Pid) =:= node(), Steps > 0 ->
+        case catch Ask(Pid, [registered_name, parent]) of
+            [{_, []}, {_, Parent}] -> Up(Parent, Steps - 1);
+            [{_, Name}, _] -> Name;
+            _ -> []
+        end;
+    Up(_, _) ->
+        []
+end,
+Pools = [
+    #{
+        pid => Pool,
+        name => NameOf(Pool, 3),
+        size => length(Own),
+        waiters => length(Select(With(Ask, Waiters, current_function), [{{'_', Checkout}, [], [true]}])),
+        holders => [
+            {It, erlang:phash2(lists:keyfind(element(2, It), 2, Own)), Reductions, ets:match_spec_run(Stack, OwnFrames)}
+         || It <- Identify(lists:sublist([Owner || {_, Owner, _} <- Own, is_pid(Owner)], 100)),
+            [{_, Reductions}, {_, Stack}] <- [Ask(element(2, It), [reductions, current_stacktrace])]
+        ]
+    }
+ || Pool <- Local(Column(1, Connections)),
+    Own <- [Select(Connections, [{{Pool, '_', '_'}, [], ['$_']}])],
+    not lists:keymember(Pool, 2, Own),
+    {_, By} <- [Ask(Pool, monitored_by)],
+    Waiters <- [Local(By)]
+],
+
+%% A connection between nodes is a port, or with TLS a process that sends to one.
+IsFull = fun
+    (Port) when is_port(Port) ->
+        case erlang:port_info(Port, queue_size) of {_, Bytes} -> Bytes > 0; _ -> false end;
+    (Pid) ->
+        case Ask(Pid, current_function) of {_, {Module, _, _}} -> lists:member(Module, [prim_inet, erts_internal, erlang, gen]); _ -> false end
+end,
+Suspended = Select(lists:zip(Senders, With(Ask, Senders, [status, current_function, reductions, message_queue_len])), [
+    {{'_', ['_', {'_', {prim_inet, '_', '_'}}, '_', '_']}, [], [[]]},
+    {{'_', ['_', {'_', {'_', port_command, '_'}}, '_', '_']}, [], [[]]},
+    {{'$1', [{'_', suspended}, '_', {'_', '$2'}, {'_', '$3'}]}, [], [[{{'$1', '$2', '$3'}}]]}
+]),
+Stopped = lists:append(Suspended),
+
+#{
+    processes => Follow(lists:sublist(lists:usort(Unread(Local(Suspects)) ++ Local(Wanted) ++ Called), MaxProcesses), []),
+    pools => Pools,
+    senders => {Identify(Column(1, Stopped)), Stopped},
+    full => [Node || Stopped =/= [], {Node, Controller} <- erlang:system_info(dist_ctrl), IsFull(Controller)]
+}

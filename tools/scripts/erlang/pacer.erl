@@ -1,0 +1,42 @@
+%% Runs the script `Job` in short slices at high priority, so that it gets through on a saturated node and yet delays no other
+%% process for long. Between slices it is suspended, and so takes at most `Percent` of one scheduler.
+%%
+%% `Job` is `{source, Text}` or `{parsed, Binary}`, and sees `Variables` and `Rest`, a fun that sleeps. The reply is
+%% `{Microseconds, Value, Parsed}`. A job whose heap exceeds its limit is killed, and this process with it.
+process_flag(priority, high),
+Pacer = self(),
+Run = fun() ->
+    try
+        {Form, Parsed} =
+            case Job of
+                {source, Text} ->
+                    {ok, [Block]} = erl_parse:parse_exprs(element(2, erl_scan:string(binary_to_list(Text)))),
+                    {Block, term_to_binary(Block, [compressed])};
+                {parsed, Binary} ->
+                    {binary_to_term(Binary), nil}
+            end,
+        Rest = fun(Time) -> Pacer ! {rest, Time}, receive continue -> ok end end,
+        Value = erl_eval:expr(Form, lists:keysort(1, [{'Rest', Rest} | Variables]), none, none, value),
+        Pacer ! {done, term_to_binary(Value, [{compressed, 1}]), Parsed}
+    catch
+        %% An error would go to the node's log.
+        _:Reason -> exit(Reason)
+    end
+end,
+Limit = #{size => 3000000 + 20 * erlang:system_info(process_count), kill => true, error_logger => false},
+Call = {call, 0, {var, 0, 'Run'}, []},
+Options = [link, {priority, high}, {min_heap_size, 50000}, {max_heap_size, Limit}],
+%% By this initial call, scans know the workers of other tools.
+Worker = spawn_opt(erl_eval, expr, [Call, [{'Run', Run}], none], Options),
+Pace = fun Next(Used) ->
+    Start = erlang:monotonic_time(microsecond),
+    Event = receive Message -> Message after 1 -> catch erlang:suspend_process(Worker), pause end,
+    Slice = erlang:monotonic_time(microsecond) - Start,
+    Pause = 1 + Slice * (100 - Percent) div Percent div 1000,
+    case Event of
+        {done, Value, Parsed} -> {Used + Slice, Value, Parsed};
+        {rest, Time} -> receive after max(Time, Pause) -> Worker ! continue end, Next(Used + Slice);
+        pause -> receive after Pause -> catch erlang:resume_process(Worker) end, Next(Used + Slice)
+    end
+end,
+Pace(0)

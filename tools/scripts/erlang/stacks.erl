@@ -1,0 +1,39 @@
+%% Samples the stacks of the processes that are running or runnable. `evidence/samples.rs` describes the reply.
+%%
+%% Variables: `Pids`, a list or `all`, and `Count`, the number of samples. Runnable does not mean working, so each stack is weighed
+%% by the reductions that its process gains next.
+Busy = ets:match_spec_compile([{{'$1', {'_', It}}, [], [{{'$1', It}}]} || It <- [running, runnable, garbage_collecting]]),
+WithStack = ets:match_spec_compile([
+    {{{'$1', '$3'}, Call ++ [{'_', '$4'}, {'_', '$5'}]}, [{'=/=', '$2', {{erl_eval, expr, 3}}} | Guards], [{{'$1', '$2', '$3', '$4', '$5'}}]}
+ || {Call, Guards} <- CallPatterns
+]),
+%% The newest processes come first, because they are the first to exit.
+Find = fun
+    Next([], _) ->
+        [];
+    Next(_, Left) when Left =< 0 ->
+        [];
+    Next(List, Left) ->
+        Chunk = lists:sublist(List, 1000),
+        Found = ets:match_spec_run(lists:zip(Chunk, With(Ask, Chunk, status)), Busy),
+        Infos = With(Ask, Column(1, Found), CallItems ++ [reductions, current_stacktrace]),
+        ets:match_spec_run(lists:zip(Found, Infos), WithStack) ++ Next(lists:nthtail(length(Chunk), List), Left - length(Found))
+end,
+%% A process that has exited did all of its work just now. A native function uses time, but hardly any reductions.
+Weigh = ets:match_spec_compile([
+    {{{'_', '_', running, '$1', '_'}, {'_', '$2'}}, [{'<', {'-', '$2', '$1'}, 100000}], [100000]},
+    {{{'_', '_', '_', '$1', '_'}, {'_', '$2'}}, [], [{'-', '$2', '$1'}]},
+    {{{'_', '_', '_', '$1', '_'}, '_'}, [{'<', '$1', 2000000}], ['$1']},
+    {'_', [], [2000000]}
+]),
+Sample = fun() ->
+    Rows = Find(if Pids =:= all -> lists:reverse(processes()); true -> Pids end -- [self()], 2000),
+    Rest(20),
+    Weights = ets:match_spec_run(lists:zip(Rows, With(Ask, Column(1, Rows), reductions)), Weigh),
+    Heaviest = Largest(100, 2, lists:zip(Rows, Weights)),
+    Stacks = Column(5, Column(1, Heaviest)),
+    Frames = With(fun ets:match_spec_run/2, Stacks, OwnFrames),
+    Brief = Select(Heaviest, [{{{'$1', '$2', '$3', '_', '_'}, '$4'}, [], [{{'$1', '$2', '$3', '$4'}}]}]),
+    lists:zip3(Brief, Frames, With(fun ets:match_spec_run/2, With(fun lists:sublist/2, Stacks, 1), AnyCall))
+end,
+[Sample() || _ <- lists:seq(1, Count)]
