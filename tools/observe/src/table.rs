@@ -83,8 +83,9 @@ where
     let pids = map(client, "erlang", "whereis", &names).await;
     let owners: HashMap<String, String> =
         pids.iter().zip(&names).filter_map(|(pid, name)| Some((local(pid.as_pid()?), text(name)))).collect();
+    let word = client.call("erlang", "system_info", (atom("wordsize"),)).await?.as_u64().unwrap_or(8);
     let mut memory = 0_u64;
-    let found = list.iter().filter_map(|it| Some(Table::of(&Props::parse(&it)?, &owners)));
+    let found = list.iter().filter_map(|it| Some(Table::of(&Props::parse(&it)?, &owners, word)));
     let found = found.filter(|table| all || !table.is_hidden());
     let mut tables = selector.select(found, |table| memory = memory.saturating_add(table.memory));
     let unnamed: Vec<&mut Table> = tables.rows.iter_mut().filter(|table| table.owner_name.is_none()).collect();
@@ -103,15 +104,15 @@ impl Table {
             || self.owner_name.as_ref().is_some_and(|owner| SYSTEM_OWNERS.contains(&owner.as_str()))
     }
 
-    /// `owners` has the registered names by pid.
-    fn of(props: &Props, owners: &HashMap<String, String>) -> Table {
+    /// `owners` has the registered names by pid, and `word` is the node's word size.
+    fn of(props: &Props, owners: &HashMap<String, String>, word: u64) -> Table {
         Table {
             name: props.text("name").unwrap_or_default(),
             id: props.text("id").filter(|_| !props.flag("named_table")),
             protection: props.text("protection").unwrap_or_default(),
             kind: props.text("type").unwrap_or_default(),
             size: props.number("size").unwrap_or_default(),
-            memory: props.number("memory").unwrap_or_default(),
+            memory: props.number("memory").unwrap_or_default().saturating_mul(word),
             owner: props.pid("owner"),
             owner_name: props.pid("owner").and_then(|owner| owners.get(&owner).cloned()),
             is_compressed: props.flag("compressed"),

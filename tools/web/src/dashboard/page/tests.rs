@@ -99,8 +99,7 @@ async fn describes_states_in_text() {
         "not responding",
         "as of 4 s ago",
         "a@h reports a connection to b@h, but b@h does not",
-        "title=\"connected\"",
-        "title=\"not connected\"",
+        "1 connection is missing",
         "90 %",
         "1 hidden node (",
     ] {
