@@ -11,11 +11,11 @@ shutdown_ms = 6000
 
 shut_down = fn child ->
   Process.exit(child, :shutdown)
+  timer = :erlang.start_timer(shutdown_ms, self(), nil)
 
   receive do
-    {:EXIT, ^child, _} -> :ok
-  after
-    shutdown_ms -> Process.exit(child, :kill)
+    {:EXIT, ^child, _} -> :erlang.cancel_timer(timer)
+    {:timeout, ^timer, _} -> Process.exit(child, :kill)
   end
 end
 

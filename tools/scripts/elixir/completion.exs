@@ -28,11 +28,11 @@ timeout_ms = 2000
 
 kill_if_late = fn completer ->
   Process.monitor(completer)
+  timer = :erlang.start_timer(timeout_ms, self(), nil)
 
   receive do
     {:DOWN, _, _, _, _} -> :ok
-  after
-    timeout_ms -> Process.exit(completer, :kill)
+    {:timeout, ^timer, _} -> Process.exit(completer, :kill)
   end
 end
 

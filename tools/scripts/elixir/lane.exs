@@ -54,18 +54,20 @@ end
 # is collected once the lane is idle, because that takes longer than evaluating a small cell.
 idle_ms = 20
 
-loop = fn loop, timeout ->
+loop = fn loop, timer ->
   receive do
     {^session, :eval, job, scope} ->
+      # The user's code must not find the timer's message.
+      if timer && !:erlang.cancel_timer(timer), do: receive(do: ({:timeout, ^timer, _} -> :ok))
       Process.group_leader(self(), job.leader)
       send(session, {self(), :done, run_with_diagnostics.(job, scope)})
       for key <- [:beamline_v, :beamline_raised, :iex_history], do: Process.delete(key)
-      loop.(loop, idle_ms)
-  after
-    timeout ->
+      loop.(loop, :erlang.start_timer(idle_ms, self(), nil))
+
+    {:timeout, ^timer, _} when timer != nil ->
       :erlang.garbage_collect()
-      loop.(loop, :infinity)
+      loop.(loop, nil)
   end
 end
 
-fn -> loop.(loop, :infinity) end
+fn -> loop.(loop, nil) end

@@ -25,14 +25,16 @@ fun(Owner, Lease, {Names, Prepare}) ->
 
     %% A batch is smaller than the distribution buffer, so a stalled tool cannot suspend the relay.
     Serve = fun Loop(Requested) ->
+        Timer = erlang:start_timer(if Requested -> 1000; true -> Lease end, Relay, nil),
+        Cancel = fun() -> erlang:cancel_timer(Timer) =:= false andalso receive {timeout, Timer, _} -> ok end end,
         receive
-            {event, Event} when Requested -> Send({events, [Event | Take(256 * 1024)]}), Loop(false);
-            next -> Loop(true);
+            {event, Event} when Requested -> Cancel(), Send({events, [Event | Take(256 * 1024)]}), Loop(false);
+            next -> Cancel(), Loop(true);
             stop -> stopped;
             {'DOWN', _, _, Owner, _} -> expired;
-            {'DOWN', _, _, _, Reason} -> Reason
-        after if Requested -> 1000; true -> Lease end ->
-            if Requested -> Send({events, []}), Loop(false); true -> expired end
+            {'DOWN', _, _, _, Reason} -> Reason;
+            {timeout, Timer, _} when Requested -> Send({events, []}), Loop(false);
+            {timeout, Timer, _} -> expired
         end
     end,
 

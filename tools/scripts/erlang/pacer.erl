@@ -28,15 +28,21 @@ Call = {call, 0, {var, 0, 'Run'}, []},
 Options = [link, {priority, high}, {min_heap_size, 50000}, {max_heap_size, Limit}],
 %% By this initial call, scans know the workers of other tools.
 Worker = spawn_opt(erl_eval, expr, [Call, [{'Run', Run}], none], Options),
+Sleep = fun(Time) -> Timer = erlang:start_timer(Time, Pacer, nil), receive {timeout, Timer, _} -> ok end end,
 Pace = fun Next(Used) ->
     Start = erlang:monotonic_time(microsecond),
-    Event = receive Message -> Message after 1 -> catch erlang:suspend_process(Worker), pause end,
+    Timer = erlang:start_timer(1, Pacer, nil),
+    Event =
+        receive
+            {timeout, Timer, _} -> catch erlang:suspend_process(Worker), pause;
+            Message when element(1, Message) =/= timeout -> Message
+        end,
     Slice = erlang:monotonic_time(microsecond) - Start,
     Pause = 1 + Slice * (100 - Percent) div Percent div 1000,
     case Event of
         {done, Value, Parsed} -> {Used + Slice, Value, Parsed};
-        {rest, Time} -> receive after max(Time, Pause) -> Worker ! continue end, Next(Used + Slice);
-        pause -> receive after Pause -> catch erlang:resume_process(Worker) end, Next(Used + Slice)
+        {rest, Time} -> Sleep(max(Time, Pause)), Worker ! continue, Next(Used + Slice);
+        pause -> Sleep(Pause), catch erlang:resume_process(Worker), Next(Used + Slice)
     end
 end,
 Pace(0)

@@ -20,11 +20,13 @@ fun(Read) ->
         Caller ! {self(), try Read() catch _:_ -> failed end}
     end,
     Reader = spawn_opt(Work, [link, {max_heap_size, MaxHeap}]),
+    Timer = erlang:start_timer(MaxMillis, Caller, nil),
     receive
-        {Reader, Reply} -> Reply
-    after MaxMillis ->
-        unlink(Reader),
-        exit(Reader, kill),
-        too_slow
+        {Reader, Reply} ->
+            Reply;
+        {timeout, Timer, _} ->
+            unlink(Reader),
+            exit(Reader, kill),
+            too_slow
     end
 end

@@ -13,9 +13,10 @@ Wait = fun
     Next(Silent, Unsent, Steps) ->
         Left = [Peer || Peer <- Unsent, not Ping(Peer)],
         receive
-            {Replied, _} -> Next(lists:delete(Replied, Silent), Left, Steps)
-        after 100 -> Next(Silent, Left, Steps - 1)
+            {Replied, _} -> Next(lists:delete(Replied, Silent), Left, Steps);
+            step -> erlang:send_after(100, self(), step), Next(Silent, Left, Steps - 1)
         end
 end,
 Connected = Peers -- (Peers -- nodes(connected)),
+erlang:send_after(100, self(), step),
 Wait(Connected, Connected, 50)

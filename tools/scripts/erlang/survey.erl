@@ -175,12 +175,13 @@ fun(Tool, Names, Timeout) ->
     monitor_node(Tool, true),
     Limit = #{size => MaxHeapWords, kill => true, error_logger => false},
     {Worker, Monitor} = spawn_opt(fun() -> exit({done, catch Survey()}) end, [monitor, {max_heap_size, Limit}]),
+    Timer = erlang:start_timer(Timeout, self(), nil),
     Reply =
         receive
             {'DOWN', Monitor, _, _, {done, #{} = Found}} -> Found;
             {'DOWN', Monitor, _, _, _} -> nil;
-            {nodedown, Tool} -> nil
-        after Timeout -> nil
+            {nodedown, Tool} -> nil;
+            {timeout, Timer, _} -> nil
         end,
     exit(Worker, kill),
     Reply
