@@ -36,13 +36,12 @@ const APPLICATION: &str = "
     :ok = :application.load({:application, :big, [mod: {Big, []}]});
     :application.start(:big)";
 
-/// Replaces the two scans of `observer_backend` with functions that never return, and counts the table scans.
+/// Replaces the scan of `observer_backend` with a function that never returns, and counts its calls.
 const ENDLESS_SCANS: &str = "
     Code.compiler_options(ignore_module_conflict: true);
     {:ok, _} = Agent.start(fn -> 0 end, name: :scans);
     defmodule :observer_backend do
-      def get_table_list(_, _) do Agent.update(:scans, & &1 + 1); hang(:table_scan) end;
-      def procs_info(_), do: hang(:process_scan);
+      def procs_info(_) do Agent.update(:scans, & &1 + 1); hang(:process_scan) end;
       defp hang(name) do Process.register(self(), name); Process.sleep(:infinity) end
     end;
     :ok";
@@ -106,11 +105,11 @@ fn slow_query_is_stopped_and_the_node_stays_up(otp: Otp) {
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), "c");
     let site = start_dashboard(&beam, &epmd);
     beam.eval(ENDLESS_SCANS);
-    let path = format!("/n/{}/ets", beam.name());
+    let path = format!("/n/{}/processes", beam.name());
     let (_, page) = site.get(&path, "text/html");
     assert!(!page.contains("not responding"), "{page}");
     assert!(page.contains("took too long"), "{page}");
-    beam.eval_until("Process.whereis(:table_scan)", "nil");
+    beam.eval_until("Process.whereis(:process_scan)", "nil");
 
     // Other results expire after a second. This one must last longer, or an open page would keep the node busy.
     beam.eval("Process.sleep(1500)");
@@ -128,25 +127,21 @@ fn queries_end_with_a_killed_dashboard(otp: Otp) {
     beam.eval_until(measures_schedulers, "false");
 
     beam.eval(ENDLESS_SCANS);
-    for (page, scan) in [("ets", "table_scan"), ("processes", "process_scan")] {
-        let site = start_dashboard(&beam, &epmd);
-        let _page = site.open(&format!("/n/{}/{page}", beam.name()));
-        let is_running = format!("is_pid(Process.whereis(:{scan}))");
-        beam.eval_until(&is_running, "true");
-        site.stop("KILL");
-        beam.eval_until(&is_running, "false");
-    }
+    let site = start_dashboard(&beam, &epmd);
+    let _page = site.open(&format!("/n/{}/processes", beam.name()));
+    let is_running = "is_pid(Process.whereis(:process_scan))";
+    beam.eval_until(is_running, "true");
+    site.stop("KILL");
+    beam.eval_until(is_running, "false");
 }
 
 fn refuses_a_table_list_that_is_too_large(otp: Otp) {
     let epmd = Epmd::erlang(otp);
     let mut beam = Beam::start(otp, &unique("e"), epmd.port(), "c");
     let site = start_dashboard(&beam, &epmd);
-    beam.eval(ENDLESS_SCANS);
     beam.eval("length(:lists.zipwith(&:ets.new/2, List.duplicate(:t, 200_001), List.duplicate([], 200_001)))");
     let (_, page) = site.json(&format!("/n/{}/ets", beam.name()));
     assert!(page["error"].as_str().is_some_and(|error| error.contains("the limit is 200000")), "{page}");
-    assert_eq!(beam.eval("Agent.get(:scans, & &1)"), "0");
 }
 
 fn counts_sockets_that_are_too_many_to_list(otp: Otp) {

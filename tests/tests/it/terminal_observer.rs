@@ -24,7 +24,7 @@ fn navigates_between_views(otp: Otp) {
     // Both nodes are discovered through one of them.
     screen.wait_for(&rust);
     screen.wait_for(&elixir);
-    screen.wait_for(concat!("Beamline ", env!("CARGO_PKG_VERSION")));
+    screen.wait_for("Resident");
     screen.press("2");
     screen.wait_for(&format!("Processes on {elixir}"));
     screen.wait_for("application_controller");

@@ -58,10 +58,19 @@ pub struct Identity {
     pub started: Option<Instant>,
 }
 
+/// Returns whether the node has `observer_backend`, without making it load that.
+async fn has_observer(client: &NodeClient<'_>, kind: Kind) -> Result<bool, QueryError> {
+    let function = if kind == Kind::Rust { "ensure_loaded" } else { "which" };
+    let Some(reply) = optional(client.call("code", function, (beamline_term::atom("observer_backend"),)).await)? else {
+        return Ok(false);
+    };
+    Ok(!reply.is_atom("non_existing") && !matches!(reply.as_tuple(), Some([tag, ..]) if tag.is_atom("error")))
+}
+
 impl Identity {
     /// Queries a node for its identity.
     pub async fn read(client: &NodeClient<'_>) -> Result<Identity, QueryError> {
-        let (machine, otp, version, architecture, creation, schedulers, elixir, observer, uptime) = tokio::join!(
+        let (machine, otp, version, architecture, creation, schedulers, elixir, uptime) = tokio::join!(
             client.system_info("machine"),
             client.system_info("otp_release"),
             client.system_info("version"),
@@ -69,7 +78,6 @@ impl Identity {
             client.system_info("creation"),
             client.system_info("schedulers_online"),
             client.call("Elixir.System", "version", ()),
-            client.call("code", "ensure_loaded", (beamline_term::atom("observer_backend"),)),
             uptime(client),
         );
         let machine = text(&machine?);
@@ -81,11 +89,7 @@ impl Identity {
             (_, None) => Kind::Erlang,
         };
         let number = |reply: Result<Term, QueryError>| optional(reply).map(|term| term.and_then(|term| term.as_u64()));
-        let observer = optional(observer)?;
-        let has_observer = observer
-            .as_ref()
-            .and_then(Term::as_tuple)
-            .is_some_and(|pair| matches!(pair, [tag, ..] if tag.is_atom("module")));
+        let has_observer = has_observer(client, kind).await?;
         let unknown = || "?".to_owned();
         Ok(Identity {
             kind,

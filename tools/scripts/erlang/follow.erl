@@ -6,7 +6,8 @@ MaxProcesses = 150,
 Waits = ets:match_spec_compile([{{'$1', {'_', It}}, [], ['$1']} || It <- Calls ++ [
     {erpc, '_', '_'}, {rpc, '_', '_'}, {proc_lib, sync_start, '_'}, {proc_lib, sync_start_link, '_'},
     {proc_lib, sync_start_monitor, '_'}, {proc_lib, stop, '_'}, {gen_server, mc_recv, '_'}, {gen_server, rec_nodes, '_'},
-    {'Elixir.Task', '_', '_'}, {'Elixir.Task.Supervised', stream_reduce, '_'}
+    {'Elixir.Task', '_', '_'}, {'Elixir.Task.Supervised', stream_reduce, '_'}, {'Elixir.Task.Supervised', stream_monitor_loop, '_'},
+    {supervisor, shutdown, '_'}, {supervisor, wait_dynamic_children, '_'}, {'Elixir.DynamicSupervisor', wait_children, '_'}
 ]]),
 Local = fun(Targets) ->
     Named = lists:map(fun erlang:whereis/1, Select(Targets, [{'$1', [{is_atom, '$1'}], ['$1']}])),
@@ -19,6 +20,10 @@ Waiting = fun(Pids) -> ets:match_spec_run(lists:zip(Pids, With(Ask, Pids, curren
 Candidates = fun
     (Pid, {proc_lib, sync_start_link, _}) ->
         lists:sublist(lists:reverse(Local(hd(ets:match_spec_run([Ask(Pid, links)], AnyStack)))), 3);
+    (Pid, {_, stream_monitor_loop, _}) ->
+        %% It monitors the tasks, and also the process that waits for them and monitors it.
+        [Monitors, Waiters] = ets:match_spec_run([Ask(Pid, monitors), Ask(Pid, monitored_by)], AnyStack),
+        lists:sublist(Local(Column(2, lists:sublist(Monitors, 5000))) -- Waiters, 3);
     (Pid, _) ->
         Monitors = lists:sublist(hd(ets:match_spec_run([Ask(Pid, monitors)], AnyStack)), 5000),
         case lists:usort(Select(Monitors, [{{process, {'$1', node()}}, [], ['$1']}, {{process, '$1'}, [], ['$1']}])) of
@@ -66,10 +71,12 @@ Called = [
     Callers -- By =/= Callers
 ],
 
-%% A connection of an Ecto pool is a table whose heir is the pool. Its owner has checked it out.
-Tables = [Table || HasPools, All <- [ets:all()], Table <- Select(lists:zip(All, With(fun ets:info/2, All, name)), [
-    {{'$1', 'Elixir.DBConnection.Holder'}, [], ['$1']}
-])],
+%% A connection of an Ecto pool is a table whose heir is the pool. Its owner has checked it out. The pool itself owns a queue.
+Named = fun(Name) ->
+    [Table || HasPools, All <- [ets:all()], Table <- Select(lists:zip(All, With(fun ets:info/2, All, name)), [{{'$1', Name}, [], ['$1']}])]
+end,
+Tables = Named('Elixir.DBConnection.Holder'),
+Queues = Named('Elixir.DBConnection.ConnectionPool.Queue'),
 Connections = lists:zip3(With(fun ets:info/2, Tables, heir), With(fun ets:info/2, Tables, owner), Tables),
 NameOf = fun
     Up(Pid, Steps) when is_pid(Pid), node(Pid) =:= node(), Steps > 0 ->
@@ -93,7 +100,7 @@ Pools = [
             [{_, Reductions}, {_, Stack}] <- [Ask(element(2, It), [reductions, current_stacktrace])]
         ]
     }
- || Pool <- Local(Column(1, Connections)),
+ || Pool <- Local(Select(Column(1, Connections) ++ With(fun ets:info/2, Queues, owner), [{'$1', [{is_pid, '$1'}], ['$1']}])),
     Own <- [Select(Connections, [{{Pool, '_', '_'}, [], ['$_']}])],
     not lists:keymember(Pool, 2, Own),
     {_, By} <- [Ask(Pool, monitored_by)],

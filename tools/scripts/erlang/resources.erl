@@ -3,7 +3,7 @@
 Read = fun(Path) -> case prim_file:read_file(Path) of {ok, Text} -> [{Path, Text}]; _ -> [] end end,
 Controllers = [
     {<<>>, [<<"memory.max">>, <<"memory.current">>, <<"memory.stat">>, <<"cpu.max">>, <<"cpu.stat">>]},
-    {<<"memory">>, [<<"memory.limit_in_bytes">>, <<"memory.usage_in_bytes">>, <<"memory.stat">>]},
+    {<<"memory">>, [<<"memory.limit_in_bytes">>, <<"memory.usage_in_bytes">>, <<"memory.kmem.usage_in_bytes">>, <<"memory.stat">>]},
     {<<"cpu">>, [<<"cpu.cfs_quota_us">>, <<"cpu.cfs_period_us">>, <<"cpu.stat">>]}
 ],
 Folders = [

@@ -51,12 +51,16 @@ In = fun(Functions) -> ets:match_spec_compile([{{'_', '_', '_', It, '_', '_', '_
 Supervisors = ets:match_spec_compile([{{{supervisor, '_', '_'}, '$1', '$2', '_', '_', '_', '_', '$3', '_', '_'}, [], [{{'$1', '$2', '$3'}}]}]),
 Suspended = ets:match_spec_compile([{{'_', '$1', '_', '_', '_', '_', '_', '_', '_', suspended}, [], ['$1']}]),
 
-%% Returns `{Row, Target, NumberOfTargets}` for the first few processes that each waiter monitors.
+{Started, Backlogged} = lists:mapfoldl(Start, [], Chunks(processes())),
+OnBacklog = ets:match_spec_compile([{{process, '$1'}, [{is_map_key, '$1', {const, maps:from_list(Backlogged)}}], ['$_']}]),
+
+%% Returns `{Row, Target, NumberOfTargets}` for the first few processes that each waiter monitors, and those with the longest queues.
 Targets = fun
     ([]) ->
         [];
     (Rows) ->
-        Monitors = With(fun lists:sublist/2, ets:match_spec_run(With(Ask, Column(2, Rows), monitors), AnyStack), 50),
+        All = ets:match_spec_run(With(Ask, Column(2, Rows), monitors), AnyStack),
+        Monitors = lists:zipwith(fun erlang:'++'/2, With(fun lists:sublist/2, All, 50), With(fun ets:match_spec_run/2, All, OnBacklog)),
         Lists = lists:map(fun lists:usort/1, Monitors),
         Counts = lists:map(fun erlang:length/1, Lists),
         Repeated = [lists:append(lists:zipwith(fun lists:duplicate/2, Counts, It)) || It <- [Rows, Counts]],
@@ -126,11 +130,13 @@ Sweep = fun(Chunk, #{skipped := Skipped, uncounted := Uncounted} = Found) ->
     end
 end,
 
-%% A table's memory leaves out its large binaries. Their sizes are estimated from a few rows of a large table.
+%% A table's memory leaves out its large binaries. Their sizes are estimated from a few rows of a large table. In a bag, one
+%% key can have any number of rows, so there is no estimate.
 Binaries = fun
     (Table, Size) when Size =< 1000 ->
         lists:sum(Column(2, ets:info(Table, binary)));
     (Table, Size) ->
+        true = lists:member(ets:info(Table, type), [set, ordered_set]),
         Step = fun(_, Key) -> {erts_internal:ets_lookup_binary_info(Table, Key), erts_internal:ets_raw_next(Table, Key)} end,
         {Infos, _} = lists:mapfoldl(Step, erts_internal:ets_raw_first(Table), lists:seq(1, 20)),
         lists:sum(Column(2, lists:append(Infos))) * Size div 20
@@ -151,7 +157,6 @@ Tables = fun() ->
     ]
 end,
 
-{Started, Backlogged} = lists:mapfoldl(Start, [], Chunks(processes())),
 TableSums = Tables(),
 Rest(200),
 

@@ -14,7 +14,7 @@ const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
 /// The folder and the files of each controller, by its name in `/proc/self/cgroup`. Version 2 has no name there.
 const CONTROLLERS: [(&str, &[&str]); 3] = [
     ("", &["memory.max", "memory.current", "memory.stat", "cpu.max", "cpu.stat"]),
-    ("memory", &["memory.limit_in_bytes", "memory.usage_in_bytes", "memory.stat"]),
+    ("memory", &["memory.limit_in_bytes", "memory.usage_in_bytes", "memory.kmem.usage_in_bytes", "memory.stat"]),
     ("cpu", &["cpu.cfs_quota_us", "cpu.cfs_period_us", "cpu.stat"]),
 ];
 

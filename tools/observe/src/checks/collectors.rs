@@ -130,6 +130,9 @@ impl Check for Growth {
     async fn run(&mut self, subject: &Subject<'_>) -> Result<Outcome, QueryError> {
         let metrics = &subject.sample.figures;
         let memory = metrics.memory.unwrap_or_default();
+        let client = subject.client();
+        let number = async |item| client.system_info(item).await.ok()?.as_u64();
+        let (atoms, ports) = tokio::join!(number("atom_count"), number("port_count"));
         subject.record(Observation::Counters(Counters {
             at: subject.sampled_at.saturating_duration_since(subject.source.instant(Duration::ZERO)),
             total: memory.total,
@@ -137,10 +140,16 @@ impl Check for Growth {
             binaries: memory.binary,
             ets: memory.ets,
             processes: metrics.processes.unwrap_or_default(),
+            atoms,
+            ports,
         }));
         // The counters of the resources come less often, and so fill their window a little later.
         let time = if subject.journal().leaks.is_undecided() { WINDOW + 5 * ROUND } else { MIN_MEASURING };
-        Ok(outcome().measuring_until(subject.started + time).with_pause(ROUND / 2))
+        let coverage = match metrics.memory {
+            None => Coverage::Partial("the node does not count its memory, as with +Mea min".to_owned()),
+            Some(_) => Coverage::Complete,
+        };
+        Ok(outcome().with_coverage(coverage).measuring_until(subject.started + time).with_pause(ROUND / 2))
     }
 }
 

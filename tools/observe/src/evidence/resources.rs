@@ -165,7 +165,9 @@ impl Files<'_> {
         };
         let cache = |name| field("memory.stat", &format!("{prefix}{name}")).unwrap_or_default();
         // The kernel also frees its own caches of files before it kills a process.
-        let caches = ["inactive_file", "active_file", "slab_reclaimable"].map(cache);
+        // Version 1 does not tell those from the rest of the kernel's memory.
+        let kernel = field("memory.kmem.usage_in_bytes", "").unwrap_or_else(|| cache("slab_reclaimable"));
+        let caches = [cache("inactive_file"), cache("active_file"), kernel];
         (limit < NO_LIMIT).then(|| Usage { used: caches.into_iter().fold(used, u64::saturating_sub), limit })
     }
 

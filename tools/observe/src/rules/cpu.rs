@@ -146,7 +146,14 @@ pub(super) fn findings(journal: &Journal) -> Vec<Finding> {
     };
     let moments = journal.samples.iter().flat_map(|samples| &samples.moments);
     let sampled: Vec<&BusyProcess> = moments.flatten().filter(|it| it.is_running || !only_running).collect();
-    let (text, pid) = by_function(journal, &sampled).or_else(|| by_kind(journal)).unwrap_or_default();
+    let own_cores = busy.load.map(|load| f64::from(load.normal + load.dirty) * journal.schedulers as f64);
+    let (text, pid) = match own_cores.zip(limit) {
+        Some((own, limit)) if !journal.is_rust && lasting(busy.throttled).is_some() && own < limit.cores / 4.0 => (
+            "; its schedulers use little of that, so the rest goes to other programs or native threads".to_owned(),
+            None,
+        ),
+        _ => by_function(journal, &sampled).or_else(|| by_kind(journal)).unwrap_or_default(),
+    };
     what += &text;
     vec![Finding { pid, ..Finding::warning(&journal.node, "schedulers", what, journal.top("reductions")) }]
 }
@@ -168,6 +175,12 @@ fn hot_processes(journal: &Journal) -> Vec<Finding> {
 fn named<'a>(journal: &'a Journal, process: &'a Process) -> &'a Process {
     let mut leaders = journal.scan().into_iter().flat_map(|scan| &scan.processes).map(|leader| &leader.process);
     leaders.find(|it| it.pid == process.pid).unwrap_or(process)
+}
+
+/// A sample copies no dictionary, so before OTP 26.2 only the stack tells one task from another.
+fn kind_of(busy: &BusyProcess) -> &String {
+    let is_generic = ["proc_lib:", "erlang:apply"].iter().any(|start| busy.process.kind.starts_with(start));
+    busy.frames.last().filter(|_| is_generic).map_or(&busy.process.kind, |frame| &frame.function)
 }
 
 fn place(busy: &BusyProcess) -> String {
@@ -198,11 +211,11 @@ fn by_function(journal: &Journal, sampled: &[&BusyProcess]) -> Option<(String, O
     functions.retain(|(share, _)| *share >= MIN_SHARE.max(first / 2.0));
     let (_, most) = functions.first()?;
     let (share, process) = heaviest(most, |it| &it.process.pid).swap_remove(0);
-    let (_, kind) = heaviest(most, |it| &it.process.kind).swap_remove(0);
+    let (_, kind) = heaviest(most, kind_of).swap_remove(0);
     let process = named(journal, &process[0].process);
     let (runner, pid) = match share > 0.5 && journal.busy.processes.contains_key(&process.pid) {
         true => (process.label(), Some(process.pid.clone())),
-        false => (format!("processes of {}", kind_title(&kind[0].process.kind)), None),
+        false => (format!("processes of {}", kind_title(kind_of(kind[0]))), None),
     };
     let mut parts = Vec::new();
     for (share, group) in functions.iter().take(3) {

@@ -23,11 +23,20 @@ const MIN_BYTES: u64 = 16 << 20;
 const LARGE_BYTES: u64 = 64 << 20;
 const FAST_BYTES_PER_MINUTE: u64 = 16 << 20;
 
+/// Up to this much, binaries without a holder and memory outside the VM's count are what a node builds up under a new load.
+const UNEXPLAINED_BINARIES: u64 = 256 << 20;
+const UNEXPLAINED_NATIVE: u64 = 128 << 20;
+
+/// RabbitMQ's quorum queues keep their log in tables of this process, which it empties when the log's file is full.
+const BOUNDED_OWNER: &str = "ra_log_ets";
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Resource {
     Ets,
     Binaries,
     Heaps,
+    /// The rest of what the VM counts.
+    System,
     /// The resident memory that the VM does not count.
     Native,
     Atoms,
@@ -59,15 +68,21 @@ impl Leaks {
         self.add(Resource::Ets, counters.at, counters.ets, 0);
         self.add(Resource::Binaries, counters.at, counters.binaries, 0);
         self.add(Resource::Heaps, counters.at, heaps, if is_rust { 0 } else { own_rise(counters) });
+        let known = counters.heaps.saturating_add(counters.binaries).saturating_add(counters.ets);
+        let system = if is_rust { 0 } else { counters.total.saturating_sub(known) };
+        self.add(Resource::System, counters.at, system, own_rise(counters));
         self.add(Resource::Processes, counters.at, counters.processes, 0);
+        for (resource, value) in [(Resource::Atoms, counters.atoms), (Resource::Ports, counters.ports)] {
+            if let Some(value) = value {
+                self.add(resource, counters.at, value, 0);
+            }
+        }
     }
 
     pub(super) fn add_resources(&mut self, resources: &Resources, counters: &Counters, is_rust: bool) {
         let ports = resources.ports.map(|ports| ports.used);
         let native = resources.resident.filter(|_| !is_rust && counters.total > 0);
         for (resource, value, least) in [
-            (Resource::Atoms, resources.atoms.map(|atoms| atoms.used), 0),
-            (Resource::Ports, ports, 0),
             (Resource::Files, resources.files.map(|files| files.used.saturating_sub(ports.unwrap_or_default())), 0),
             (Resource::Native, native.map(|resident| resident.saturating_sub(counters.total)), own_rise(counters)),
         ] {
@@ -153,8 +168,9 @@ pub(super) fn findings(journal: &Journal) -> Vec<Finding> {
     let rising: Vec<_> = rising.collect();
     for (resource, rate, value) in &rising {
         // The allocators reserve more than the VM asks for.
-        if *resource != Resource::Native || rising.iter().all(|(other, ..)| *other >= Resource::Native) {
-            findings.push(resource.finding(journal, *rate, *value));
+        let is_rest = [Resource::System, Resource::Native].contains(resource);
+        if !is_rest || rising.iter().all(|(other, ..)| other >= resource) {
+            findings.extend(resource.finding(journal, *rate, *value));
         }
     }
 
@@ -175,17 +191,20 @@ impl Resource {
         match self {
             Resource::Ets => 4 << 20,
             Resource::Binaries => 16 << 20,
-            Resource::Heaps | Resource::Native => 32 << 20,
+            Resource::Heaps | Resource::System | Resource::Native => 32 << 20,
             Resource::Atoms | Resource::Processes => 300,
             Resource::Ports | Resource::Files => 30,
         }
     }
 
-    fn finding(self, journal: &Journal, rate: u64, value: u64) -> Finding {
+    fn finding(self, journal: &Journal, rate: u64, value: u64) -> Option<Finding> {
         let (name, measure, advice) = match self {
             Resource::Ets => ("ETS memory", Some(Measure::Ets), journal.view("tables")),
             Resource::Binaries => ("binary memory", Some(Measure::Binaries), journal.top("growth")),
             Resource::Heaps => ("process memory", Some(Measure::Heaps), journal.top("growth")),
+            Resource::System => {
+                ("the VM's other memory", None, "look for persistent terms or modules that keep being added".to_owned())
+            }
             Resource::Native => {
                 ("memory outside the VM's count", None, "look for a leak in a NIF or a driver".to_owned())
             }
@@ -202,8 +221,16 @@ impl Resource {
         let format = if self <= Resource::Native { unit::bytes } else { count };
         let what = format!("{name} grows by {} per minute, to {}", format(rate), format(value));
         let Some((holder, names)) = measure.and_then(|measure| holders::of_rise(journal, measure, rate)) else {
-            return Finding::warning(&journal.node, name, what, advice);
+            let least = match self {
+                Resource::Binaries => UNEXPLAINED_BINARIES,
+                Resource::Native => UNEXPLAINED_NATIVE,
+                _ => 0,
+            };
+            return (value >= least).then(|| Finding::warning(&journal.node, name, what, advice));
         };
+        if holder.name.contains(BOUNDED_OWNER) {
+            return None;
+        }
         let what = match self {
             Resource::Processes => format!("{what}; most new ones are among {names}"),
             Resource::Ports | Resource::Files => format!("{what}; most new ones belong to {names}"),
@@ -213,6 +240,6 @@ impl Resource {
             Resource::Ports if holder.pid.is_some() => format!("ports {}", holder.key),
             _ => holder.key,
         };
-        Finding { pid: holder.pid, ..Finding::warning(&journal.node, key, what, advice) }
+        Some(Finding { pid: holder.pid, ..Finding::warning(&journal.node, key, what, advice) })
     }
 }

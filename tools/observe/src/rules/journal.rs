@@ -34,7 +34,7 @@ pub(crate) enum Observation {
     FailedScan,
 }
 
-/// The node's memory in bytes, and its number of processes.
+/// The node's memory in bytes, and its numbers of processes, atoms and ports.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Counters {
     pub(crate) at: Duration,
@@ -43,6 +43,8 @@ pub(crate) struct Counters {
     pub(crate) binaries: u64,
     pub(crate) ets: u64,
     pub(crate) processes: u64,
+    pub(crate) atoms: Option<u64>,
+    pub(crate) ports: Option<u64>,
 }
 
 #[derive(Clone, Default)]

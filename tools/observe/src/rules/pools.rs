@@ -40,8 +40,21 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
     let held = history.windows(2).filter(|pair| is_held(pair[1].1, pair[0].1, pair[0].0 - pair[1].0)).count();
     // The pool drops its waiters after a while, so it can be without any for a moment.
     let with_waiters: Vec<u64> = history.iter().map(|(_, pool)| pool.waiters).filter(|waiters| *waiters > 0).collect();
-    if time < HELD_UP || intervals < MIN_INTERVALS || 3 * held < 2 * intervals || 2 * with_waiters.len() < history.len()
-    {
+    if time < HELD_UP || intervals < MIN_INTERVALS || 2 * with_waiters.len() < history.len() {
+        return None;
+    }
+    let name = pool.name.clone().unwrap_or_else(|| format!("the pool {}", pool.pid));
+    let waiters = *with_waiters.first()?;
+    let waiting = format!("{} for {name}", verb(waiters, "waits", "wait"));
+    let waiters = processes(waiters);
+    let key = format!("pool {}", pool.pid);
+    if history.iter().all(|(_, pool)| pool.size == 0) {
+        let what =
+            format!("{waiters} {waiting}, which has had no connection to its database for at least {}", seconds(time));
+        let finding = Finding::warning(&journal.node, key, what, format!("beamline logs {}", journal.node));
+        return Some(finding.in_process(&pool.pid).error_if(true));
+    }
+    if 3 * held < 2 * intervals {
         return None;
     }
 
@@ -61,15 +74,11 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
     };
     let detail = Vec::from_iter(groups.iter().take(3).map(sentence)).join(" ");
 
-    let name = pool.name.clone().unwrap_or_else(|| format!("the pool {}", pool.pid));
-    let waiters = *with_waiters.first()?;
+    let size = count(pool.size);
     let what = format!(
-        "{} on {} {} for {name}, whose {} connections have all been in use for at least {}",
-        processes(waiters),
+        "{waiters} on {} {waiting}, whose {size} connections have all been in use for at least {}",
         journal.node,
-        verb(waiters, "waits", "wait"),
-        count(pool.size),
-        seconds(time),
+        seconds(time)
     );
     let most = groups.first()?;
     let holder = &most[0].process;
@@ -78,7 +87,7 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
         if most.len() == 1 { holder.title() } else { format!("{} ({})", kind_title(&holder.kind), most.len()) };
     let chain = vec![hop(&pool.pid, name), hop(&holder.pid, holders)];
     let advice = "shorten those transactions or queries, or else raise pool_size";
-    let finding = Finding::warning(&journal.node, format!("pool {}", pool.pid), what, advice);
+    let finding = Finding::warning(&journal.node, key, what, advice);
     Some(finding.in_process(&holder.pid).error_if(true).with_chain(chain, &detail))
 }
 

@@ -11,6 +11,9 @@ use crate::evidence::probe::Followed;
 const IDLE_LOOPS: [&str; 5] =
     ["gen_server:loop", "gen_statem:loop", "gen_event:fetch_msg", "erlang:hibernate", "proc_lib:hibernate"];
 
+/// The number of frames that the VM reports by default.
+const STACK_DEPTH: usize = 8;
+
 /// A followed process, with its node's evidence.
 #[derive(Clone, Copy)]
 pub(super) struct Link<'a> {
@@ -80,6 +83,12 @@ impl<'a> Link<'a> {
     pub(super) fn is_idle(&self) -> bool {
         let is_loop = |function: &String| IDLE_LOOPS.iter().any(|name| function.starts_with(name));
         !self.journal.is_rust && self.followed.stack.first().is_none_or(is_loop)
+    }
+
+    /// Returns whether one of OTP's behaviours is on its stack, or may be below the frames that we see.
+    pub(super) fn may_be_server(&self) -> bool {
+        let stack = &self.followed.stack;
+        self.journal.is_rust || stack.len() >= STACK_DEPTH || stack.iter().any(|function| function.starts_with("gen_"))
     }
 
     pub(super) fn callers(&self, journals: &'a Journals) -> Vec<Callers<'a>> {

@@ -106,7 +106,12 @@ fn blockage<'a>(journals: &'a Journals, link: Link<'a>) -> Option<Blockage<'a>> 
 fn is_waited_for(journals: &Journals, chain: &Chain<'_>, callers: &[Callers<'_>]) -> bool {
     let count: u64 = callers.iter().map(|it| it.count).sum();
     let is_on_cycle = chain.end == End::Cycle(0);
-    let has_their_requests = 2 * chain.links[0].followed.queue >= count;
+    let target = chain.links[0];
+    // A loop with stray messages is no server, unless it has one from nearly each of many callers.
+    let has_their_requests = match target.may_be_server() {
+        true => 2 * target.followed.queue >= count,
+        false => count >= MANY_CALLERS && target.followed.queue + 1 >= count,
+    };
     callers.iter().any(|it| it.is_sure)
         || (has_their_requests && count >= if is_on_cycle { MANY_CALLERS } else { SOME_CALLERS })
         || (is_on_cycle && !chain.has_common_alternative(journals))
