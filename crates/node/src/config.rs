@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use beamline_proto::{Cookie, NodeName};
+
 use crate::auto_connect::AutoConnect;
 use crate::epmd::Epmd;
 use crate::resolver::{Family, Resolver};
 use crate::tls::Tls;
-use crate::transport::Transport;
+use crate::transport::{BoxFuture, Transport};
 use crate::visibility::Visibility;
 
 /// The default `net_ticktime`, the same as in OTP. A peer that is silent for this long is considered down.
@@ -130,6 +132,16 @@ pub(crate) struct Settings {
     pub(crate) family: Family,
     pub(crate) resolver: Arc<dyn Resolver>,
     pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) cookie_lookup: Option<Arc<dyn CookieLookup>>,
     pub(crate) tls: Option<Tls>,
     pub(crate) limits: Limits,
+}
+
+/// Chooses the cookie of a peer each time that it is dialled.
+pub trait CookieLookup: Send + Sync + 'static {
+    /// Returns the cookie, and where it was found. Without one, the node uses its own.
+    fn cookie<'a>(&'a self, peer: &'a NodeName) -> BoxFuture<'a, Option<(Cookie, String)>>;
+
+    /// Records that the peer has rejected a cookie. Returns whether [`CookieLookup::cookie`] now has another.
+    fn reject<'a>(&'a self, peer: &'a NodeName, cookie: &'a Cookie) -> BoxFuture<'a, bool>;
 }

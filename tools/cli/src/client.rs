@@ -5,7 +5,7 @@ use std::time::Duration;
 use beamline_flags::{CookieError, FlagError, NodeFlags, short_host};
 use beamline_node::environment::long_host;
 use beamline_node::tool_name::ToolName;
-use beamline_node::{CallError, Cause, Cookie, Epmd, Limits, Listen, Node, NodeBuilder, Visibility};
+use beamline_node::{CallError, Cause, Cookie, Epmd, Listen, Node, NodeBuilder, Visibility};
 use beamline_proto::NodeName;
 use clap::Args;
 
@@ -36,7 +36,7 @@ pub(crate) struct ClientArguments {
 }
 
 impl ClientArguments {
-    /// Enters the cluster of `--k8s`, `--ssh` or `--docker`, and returns whether there is one.
+    /// Enters the cluster of `--k8s` or another way in, and returns whether there is one.
     pub(crate) async fn enter(&self) -> Result<bool, CliError> {
         if self.visible && self.ports.reach.is_given() {
             return Err(CliError::usage(
@@ -71,7 +71,7 @@ pub(crate) async fn start_client(
         epmd_port: arguments.ports.epmd_port,
         peer_port: arguments.ports.peer_port,
     };
-    let mut flags = reach::with_cookie(flags, targets.first());
+    let mut flags = reach::with_cookie(flags);
     if targets.is_empty() && matches!(flags.find_cookie(), Err(FlagError::Cookie(CookieError::Nowhere(_)))) {
         flags.cookie = Some(random_cookie());
     }
@@ -120,7 +120,7 @@ fn set_name(flags: &mut NodeFlags, name: &ToolName, is_long: bool, is_visible: b
 }
 
 fn client_builder(flags: &NodeFlags, is_visible: bool) -> Result<NodeBuilder, FlagError> {
-    let mut limits = Limits::default();
+    let mut limits = reach::limits();
     limits.max_message = MAX_MESSAGE_SIZE;
     let builder = flags.builder()?.limits(limits);
     if is_visible {

@@ -66,45 +66,39 @@ pub(crate) struct PortArguments {
 
 const REACH_HEADING: &str = "Reaching a remote cluster (NODE and the cookie become optional)";
 
+/// The ways into a cluster besides `--k8s`.
+const OTHER_WAYS: [&str; 3] = ["ssh", "docker", "exec"];
+
 /// The flags that lead into a cluster that this machine has no route to.
 #[derive(Debug, Args)]
 pub(crate) struct ReachArguments {
-    /// Connect through the Kubernetes API to deploy/NAME, sts/NAME, ds/NAME or pod/NAME
-    #[arg(long, value_name = "KIND/NAME", group = "way", help_heading = REACH_HEADING)]
+    /// Connect through the Kubernetes API to deploy/NAME, sts/NAME, ds/NAME, svc/NAME, a pod, or labels such as app=shop
+    #[arg(long, value_name = "PODS", conflicts_with_all = OTHER_WAYS, help_heading = REACH_HEADING)]
     pub(crate) k8s: Option<String>,
     /// Namespace for --k8s [default: that of the context]
-    #[arg(long, value_name = "NAME", requires = "k8s", conflicts_with_all = ["ssh", "docker"], help_heading = REACH_HEADING)]
+    #[arg(short, long, value_name = "NAME", requires = "k8s", conflicts_with_all = OTHER_WAYS, help_heading = REACH_HEADING)]
     pub(crate) namespace: Option<String>,
     /// Context of your kubeconfig for --k8s [default: the current one]
-    #[arg(long, value_name = "NAME", requires = "k8s", conflicts_with_all = ["ssh", "docker"], help_heading = REACH_HEADING)]
+    #[arg(long, value_name = "NAME", requires = "k8s", conflicts_with_all = OTHER_WAYS, help_heading = REACH_HEADING)]
     pub(crate) context: Option<String>,
-    /// Connect through your ssh to the nodes of this machine
-    #[arg(long, value_name = "[USER@]HOST", group = "way", help_heading = REACH_HEADING)]
+    /// Kubeconfig for --k8s [default: KUBECONFIG, or ~/.kube/config]
+    #[arg(long, value_name = "FILE", requires = "k8s", conflicts_with_all = OTHER_WAYS, help_heading = REACH_HEADING)]
+    pub(crate) kubeconfig: Option<PathBuf>,
+    /// Connect through your ssh to the nodes of this machine, or to its --docker
+    #[arg(long, value_name = "[USER@]HOST", help_heading = REACH_HEADING)]
     pub(crate) ssh: Option<String>,
-    /// Connect through your docker to a container or a Compose service
-    #[arg(long, value_name = "NAME", group = "way", help_heading = REACH_HEADING)]
+    /// Connect through docker to a container or a Compose service
+    #[arg(long, value_name = "NAME", help_heading = REACH_HEADING)]
     pub(crate) docker: Option<String>,
+    /// Connect through a command that runs sh next to a node, such as 'podman exec -i shop sh'. Default timeouts become six
+    /// times as long
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["ssh", "docker"], help_heading = REACH_HEADING)]
+    pub(crate) exec: Option<String>,
 }
 
 impl ReachArguments {
     pub(crate) fn is_given(&self) -> bool {
-        self.k8s.is_some() || self.ssh.is_some() || self.docker.is_some()
-    }
-
-    /// Returns the flags as a user would type them.
-    pub(crate) fn command_line(&self) -> String {
-        let ReachArguments { k8s, namespace, context, ssh, docker } = self;
-        let flags = [("k8s", k8s), ("namespace", namespace), ("context", context), ("ssh", ssh), ("docker", docker)];
-        let is_plain = |character: char| character.is_alphanumeric() || "@.:_-/".contains(character);
-        let mut words = Vec::new();
-        for (flag, value) in flags {
-            match value {
-                Some(value) if value.chars().all(is_plain) => words.push(format!("--{flag} {value}")),
-                Some(value) => words.push(format!("--{flag} '{}'", value.replace('\'', r"'\''"))),
-                None => {}
-            }
-        }
-        words.join(" ")
+        self.k8s.is_some() || self.ssh.is_some() || self.docker.is_some() || self.exec.is_some()
     }
 }
 

@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt;
 
 use beamline_flags::FlagError;
-use beamline_node::internal::explanation;
+use beamline_node::internal::{explanation, with_way_in};
 use beamline_node::{CallError, Cause, ErrorChain, StartError};
 use beamline_term::escape_controls;
 
@@ -83,7 +83,7 @@ fn describe(error: &CallError) -> String {
     let (reason, stack) = match error {
         CallError::Raised { reason, stack, .. } => (reason, stack),
         CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
-            return format!("{}; run: beamline doctor {node}", ErrorChain(error));
+            return format!("{}; run: {}", ErrorChain(error), with_way_in(&format!("beamline doctor {node}")));
         }
         CallError::Refused { node, reason } if *reason == "notsup" => {
             return format!("{node} does not support function calls (notsup); it may be a C or Java node");

@@ -1,7 +1,8 @@
 //! Connects to one node as a guest, and disconnects after the reply.
 
 use beamline_flags::short_host;
-use beamline_node::{Limits, Node, NodeName};
+use beamline_node::internal::with_way_in;
+use beamline_node::{Node, NodeName};
 use clap::Args;
 use tokio::time::{Instant, timeout_at};
 
@@ -42,13 +43,13 @@ pub(crate) async fn with_guest_then<Reply, T>(
     // If resolving uses up the time, the timeout message still needs a node name.
     let found = timeout_at(deadline, full_name(target, &connection.ports)).await;
     let peer = found.unwrap_or_else(|_| with_host(target, &short_host())).map_err(CliError::usage)?;
-    let mut limits = Limits::default();
+    let mut limits = reach::limits();
     // Let a slow connection step time out before the overall deadline, so that the error can name the step.
     limits.setup_time = limits.setup_time.min(connection.timeout * 4 / 5);
     let flags = tool_flags(&connection.name, &connection.cookie, &connection.ports);
     let timed_out = |_| {
         let after = connection.timeout;
-        let advice = format!("increase --timeout, or run: beamline doctor {peer}");
+        let advice = format!("increase --timeout, or run: {}", with_way_in(&format!("beamline doctor {peer}")));
         CliError::new(Exit::Timeout, format!("no reply from {peer} within {after:?}; {advice}"))
     };
     let node = timeout_at(deadline, start_guest(&flags, &peer, "rpc", limits)).await.map_err(timed_out)??;

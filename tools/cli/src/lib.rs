@@ -29,45 +29,75 @@ mod session;
 mod site;
 mod start;
 mod targets;
+mod way_in;
 
+use std::ffi::OsString;
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use beamline_flags::internal::ignore_empty_variables;
 use beamline_logs::internal::StderrLog;
 use clap::error::ErrorKind;
-use clap::{Arg, ArgMatches, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgMatches, FromArgMatches};
 
-use commands::{Arguments, Command};
+use commands::{Arguments, Command, definition};
+use exit::Exit;
 
 /// Parses the command line and runs the command.
 #[tokio::main]
 pub async fn main() -> ExitCode {
     let matches = parse_command_line();
     let Arguments { command } = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    way_in::note(&matches, command.readers());
     start_logging(&command);
     match command.run().await {
         Ok(exit) => exit.into(),
         Err(error) => {
-            eprintln!("{}", reach::complete_advice(&error.to_string()));
+            eprintln!("{error}");
+            if error.exit() == Exit::Cookie && reach::entered().is_some_and(|entered| entered.cookie_place.is_some()) {
+                eprintln!("The node uses none of the cookies that were found, so pass its own with --cookie-file.");
+            }
             error.exit().into()
         }
     }
 }
 
-/// With `--k8s`, `--ssh` or `--docker`, a command line that is one argument short lacks its NODE.
+/// With a way into a cluster, a command line that is one argument short lacks its NODE.
 fn parse_command_line() -> ArgMatches {
-    let is_way = |word: &str| matches!(word.split('=').next(), Some("--k8s" | "--ssh" | "--docker"));
-    let has_way = std::env::args_os().take_while(|word| word != "--").any(|word| word.to_str().is_some_and(is_way));
-    if !has_way {
-        return ignore_empty_variables(Arguments::command()).get_matches();
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    // The long form of the overview is left to `beamline help`.
+    if let Some(first) = words.get_mut(1).filter(|word| *word == "--help") {
+        *first = "-h".into();
     }
-    let definition = || without_default_node(ignore_empty_variables(Arguments::command()));
-    match definition().try_get_matches() {
+    let has_flag = |flag: &str| {
+        let mut options = words.iter().take_while(|word| *word != "--").filter_map(|word| word.to_str());
+        options.any(|word| word.split('=').next() == Some(flag))
+    };
+    let mut program = ignore_empty_variables(definition());
+    if !["--k8s", "--ssh", "--docker", "--exec"].into_iter().any(has_flag) {
+        return program.get_matches_from(words);
+    }
+    if has_flag("--exec") {
+        program = with_time_for_logins(program);
+    }
+    program = without_default_node(program);
+    match program.clone().try_get_matches_from(&words) {
         Ok(matches) => matches,
-        Err(error) if error.kind() == ErrorKind::MissingRequiredArgument => without_node(definition()).get_matches(),
+        Err(error) if error.kind() == ErrorKind::MissingRequiredArgument => {
+            without_node(program).get_matches_from(words)
+        }
         Err(error) => error.exit(),
     }
+}
+
+/// Lengthens the default of each `--timeout`.
+fn with_time_for_logins(command: clap::Command) -> clap::Command {
+    let lengthen = |argument: Arg| match argument.get_default_values() {
+        [time] if argument.get_id() == "timeout" && time == "5s" => argument.default_value("30s"),
+        [time] if argument.get_id() == "timeout" && time == "20s" => argument.default_value("120s"),
+        _ => argument,
+    };
+    command.mut_args(lengthen).mut_subcommands(with_time_for_logins)
 }
 
 /// Ignores `BEAMLINE_NODE`, which names a node that this machine reaches directly.

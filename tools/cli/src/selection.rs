@@ -72,7 +72,7 @@ impl Selection {
                 Ok(peers) => drop(selected.send(peers).await),
                 // One failure is normal in a restart. More can mean that the login has expired.
                 Err(error) if self.follows_workload && failures == 2 => {
-                    eprintln!("{}", reach::complete_advice(&format_call_error(&error)));
+                    eprintln!("{}", format_call_error(&error));
                 }
                 Err(_) => {}
             }

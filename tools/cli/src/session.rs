@@ -200,7 +200,7 @@ impl<V: View> Session<V> {
         }
         self.first_failure.get_or_insert(failure.exit());
         if self.peers.insert(peer, PeerState::Failed) != Some(PeerState::Retrying) {
-            note(&reach::complete_advice(&failure.to_string()));
+            note(&failure.to_string());
         }
     }
 }

@@ -79,8 +79,9 @@ impl Finding {
         self
     }
 
+    /// Adds a fix. One that is a `beamline` command gets the user's way into the cluster.
     pub(crate) fn fix(mut self, text: impl Into<String>) -> Finding {
-        self.fix.push(text.into());
+        self.fix.push(beamline_node::internal::with_way_in(&text.into()));
         self
     }
 

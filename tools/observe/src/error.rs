@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::with_way_in;
 use beamline_node::{CallError, ErrorChain};
 use beamline_proto::NodeName;
 use beamline_term::{Inspect, Term};
@@ -107,7 +108,7 @@ impl QueryError {
     pub fn advice(&self) -> Option<String> {
         match self {
             QueryError::Unreachable { node, .. } | QueryError::Lost { node, .. } | QueryError::Late { node, .. } => {
-                Some(format!("beamline doctor {node}"))
+                Some(with_way_in(&format!("beamline doctor {node}")))
             }
             _ => None,
         }

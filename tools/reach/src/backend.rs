@@ -59,6 +59,11 @@ pub trait Backend: Send + Sync + 'static {
     /// Describes the workload, as in `deploy/shop in namespace prod of context live`.
     fn describe(&self) -> String;
 
+    /// Returns whether each stream and script takes a login of its own, which can be slow and limited in rate.
+    fn logs_in_each_time(&self) -> bool {
+        false
+    }
+
     /// Lists the workload's running hosts. The session repeats this while it lasts.
     fn hosts(&self) -> BoxFuture<'_, Result<Vec<Host>, ReachError>>;
 

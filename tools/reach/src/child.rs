@@ -1,21 +1,32 @@
-//! Runs the user's `ssh` and `docker`, and cleans up after them.
+//! Runs the user's `ssh`, `docker` or command for a shell, and cleans up after them.
 //!
 //! Clean-up never relies on a destructor, because the tool may be killed. Each helper process reads a pipe that only
 //! this process holds, and exits when the system closes it.
 
 use std::io;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::process::{Output, Stdio};
 use std::task::{Context, Poll};
 
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader, ReadBuf};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader, ReadBuf};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::{ErrorKind, ReachError, Stream};
 
 /// The most output that is read from a command. `docker inspect` prints about 10 kB for each container.
 const MAX_OUTPUT: u64 = 16 << 20;
+
+/// The script that prints a host's addresses.
+pub(crate) const OWN_ADDRESSES: &str = "hostname -I 2>/dev/null || hostname -i 2>/dev/null";
+
+/// The number of a host's own addresses that are tried after loopback.
+const MAX_ADDRESSES: usize = 8;
+
+/// Separates a script's output from anything that a login prints first.
+const MARKER: &str = "beamline-output-follows";
 
 /// Longer lines of diagnostics are split.
 const MAX_LINE: u64 = 4096;
@@ -36,6 +47,11 @@ impl Piped {
     pub(crate) fn spawn(command: &mut Command) -> Result<Piped, ReachError> {
         #[cfg(unix)]
         command.process_group(0);
+        Piped::spawn_in_foreground(command)
+    }
+
+    /// Starts a command that can prompt on the terminal.
+    pub(crate) fn spawn_in_foreground(command: &mut Command) -> Result<Piped, ReachError> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().map_err(|error| cannot_run(command, &error))?;
         let stdin = child.stdin.take().expect("stdin is piped");
@@ -53,11 +69,23 @@ impl Piped {
         Ok(Output { status, stdout, stderr })
     }
 
+    /// Gives a script to the shell that this command runs, and skips what comes before its output, such as a banner.
+    ///
+    /// The shell exits after the script, so it never takes the bytes of a tunnel for commands. Returns `false` if it has ended.
+    pub(crate) async fn start_script(&mut self, script: &str) -> bool {
+        ask(&mut self.stdin, &mut self.stdout, &format!("{script}\nexit")).await
+    }
+
     /// Uses the command's input and output as a tunnel.
     pub(crate) fn into_stream(self) -> Stream {
+        self.into_limited_stream(None)
+    }
+
+    /// Like [`Piped::into_stream`], and holds a permit for as long as the tunnel lasts.
+    pub(crate) fn into_limited_stream(self, permit: Option<OwnedSemaphorePermit>) -> Stream {
         let Piped { child, stdin, stdout, mut stderr } = self;
         tokio::spawn(async move { tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await });
-        Stream::new(TunnelOutput { stdout, child: Some(child) }, stdin)
+        Stream::new(TunnelOutput { stdout, child: Some(child), _permit: permit }, stdin)
     }
 }
 
@@ -65,6 +93,7 @@ impl Piped {
 struct TunnelOutput {
     stdout: BufReader<ChildStdout>,
     child: Option<Child>,
+    _permit: Option<OwnedSemaphorePermit>,
 }
 
 impl AsyncRead for TunnelOutput {
@@ -83,6 +112,18 @@ impl Drop for TunnelOutput {
     }
 }
 
+/// Like [`Piped::start_script`], but the shell then waits for another.
+pub(crate) async fn ask(stdin: &mut ChildStdin, stdout: &mut BufReader<ChildStdout>, script: &str) -> bool {
+    // If the write fails, the command's output has the reason.
+    let _ = stdin.write_all(format!("{{ echo; echo {MARKER}; {script}\n}}\n").as_bytes()).await;
+    while let Some(line) = read_line(stdout).await {
+        if line == MARKER {
+            return true;
+        }
+    }
+    false
+}
+
 async fn read_all(pipe: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     pipe.take(MAX_OUTPUT).read_to_end(&mut bytes).await?;
@@ -99,6 +140,17 @@ pub(crate) async fn read_line(pipe: &mut BufReader<impl AsyncRead + Unpin>) -> O
 /// Returns the last line of a command's diagnostics, which has the reason for its failure.
 pub(crate) fn last_line(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).trim().lines().last().unwrap_or("no reason given").to_owned()
+}
+
+/// Joins a program and its arguments for `sh`.
+pub(crate) fn command_line(words: &[&str]) -> String {
+    Vec::from_iter(words.iter().map(|word| beamline_node::internal::shell_word(word))).join(" ")
+}
+
+/// Returns the first few addresses in the output of [`OWN_ADDRESSES`], without those of loopback.
+pub(crate) fn addresses(text: &str) -> Vec<IpAddr> {
+    let all = text.split_whitespace().filter_map(|word| word.parse::<IpAddr>().ok());
+    all.filter(|address| !address.is_loopback()).take(MAX_ADDRESSES).collect()
 }
 
 pub(crate) fn cannot_run(command: &Command, error: &io::Error) -> ReachError {

@@ -2,8 +2,8 @@
 
 use beamline_node::NodeName;
 
-use crate::dialer::in_time;
-use crate::{Backend, ErrorKind, FoundCookie, Host, ReachError};
+use crate::dialer::Dialer;
+use crate::{ErrorKind, FoundCookie, Host, ReachError};
 
 /// The variables that can hold the cookie, in order of precedence.
 pub(crate) const VARIABLES: [&str; 3] = ["BEAMLINE_COOKIE", "RELEASE_COOKIE", "ERLANG_COOKIE"];
@@ -22,10 +22,18 @@ const SOURCES: [(&str, &str); 6] = [
 
 /// The result of looking for cookies on one host.
 #[derive(Default)]
-pub struct CookieSearch {
+pub(crate) struct CookieSearch {
+    declared: Option<FoundCookie>,
     candidates: Vec<Candidate>,
     /// The reasons why some places could not be searched.
-    pub obstacles: Vec<ReachError>,
+    pub(crate) obstacles: Vec<ReachError>,
+}
+
+/// When a search reads the host's processes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Processes {
+    UnlessDeclared,
+    Always,
 }
 
 struct Candidate {
@@ -43,17 +51,16 @@ enum Owner {
 }
 
 impl CookieSearch {
-    pub(crate) async fn run(backend: &dyn Backend, host: &Host) -> CookieSearch {
+    pub(crate) async fn run(dialer: &Dialer, host: &Host, processes: Processes) -> CookieSearch {
         let mut search = CookieSearch::default();
-        match in_time(&host.label, backend.declared_cookie(host)).await {
-            Ok(Some(found)) => {
-                search.candidates.push(Candidate { owner: Owner::Unknown, found });
-                return search;
-            }
-            Ok(None) => {}
+        match dialer.in_time(host, dialer.backend.declared_cookie(host)).await {
+            Ok(declared) => search.declared = declared,
             Err(error) => search.obstacles.push(error),
         }
-        match in_time(&host.label, backend.run(host, SCRIPT)).await {
+        if search.declared.is_some() && processes == Processes::UnlessDeclared {
+            return search;
+        }
+        match dialer.in_time(host, dialer.backend.run(host, SCRIPT)).await {
             Ok(output) => {
                 let output = String::from_utf8_lossy(&output);
                 search.candidates = parse(&output, &host.label);
@@ -64,8 +71,8 @@ impl CookieSearch {
         search
     }
 
-    /// Returns a node's cookie. One host can run nodes with different cookies.
-    pub fn cookie_of(&self, node: &NodeName) -> Option<&FoundCookie> {
+    /// Returns the declared cookie, and then that of the node's process. One host can run nodes with different cookies.
+    pub(crate) fn cookies_of(&self, node: &NodeName) -> impl Iterator<Item = &FoundCookie> {
         let rank = |candidate: &&Candidate| match &candidate.owner {
             Owner::Named(name) if name == node.alive() => 0,
             Owner::Inherited(name) if name == node.alive() => 1,
@@ -73,7 +80,7 @@ impl CookieSearch {
             Owner::Named(_) => 2,
             Owner::Inherited(_) | Owner::Unknown => 3,
         };
-        self.candidates.iter().min_by_key(rank).map(|candidate| &candidate.found)
+        self.declared.iter().chain(self.candidates.iter().min_by_key(rank).map(|candidate| &candidate.found))
     }
 }
 
@@ -94,11 +101,12 @@ fn missing_programs(output: &str, host: &str) -> Option<ReachError> {
 
 fn parse(output: &str, host: &str) -> Vec<Candidate> {
     let mut processes: Vec<Vec<(&str, &str)>> = Vec::new();
-    for (key, value) in output.lines().filter_map(|line| line.split_once('=')) {
+    for (key, value) in output.split('\n').filter_map(|line| line.split_once('=')) {
         match (key, processes.last_mut()) {
             ("process", _) => processes.push(Vec::new()),
             // `-setcookie NODE COOKIE` is about another node.
             ("pair", Some(entries)) => drop(entries.pop()),
+            ("file" | "home", Some(entries)) => entries.push((key, value.strip_suffix('\r').unwrap_or(value))),
             (_, Some(entries)) => entries.push((key, value)),
             (_, None) => {}
         }
@@ -111,7 +119,7 @@ fn candidate(entries: &[(&str, &str)], host: &str) -> Option<Candidate> {
     let alive = |key: &str| get(key)?.split('@').next().map(str::to_owned);
     let (cookie, source) = SOURCES.into_iter().find_map(|(key, source)| Some((get(key)?, source)))?;
     let owner = alive("name").map(Owner::Named).or_else(|| alive("RELEASE_NODE").map(Owner::Inherited));
-    let found = FoundCookie::new(cookie, format!("{source} of the node's process in {host}"));
+    let found = FoundCookie::new(&cookie.replace('\u{1}', "\n"), format!("{source} of the node's process in {host}"));
     Some(Candidate { owner: owner.unwrap_or(Owner::Unknown), found })
 }
 
@@ -122,10 +130,11 @@ mod tests {
     #[test]
     fn each_node_gets_the_cookie_of_its_own_process() {
         let output = "Welcome=1\nprocess=\nRELEASE_NODE=a\nRELEASE_COOKIE=old\nprocess=\nhome=h\nname=a@x\nargument=new==\n\
-                      process=\nname=b\nargument=c@x\npair=\nRELEASE_COOKIE=\nhome=other\n";
-        let search = CookieSearch { candidates: parse(output, "pod p"), obstacles: Vec::new() };
-        for (node, cookie) in [("a@x", "new=="), ("b@x", "other"), ("a2@y", "new==")] {
-            assert_eq!(search.cookie_of(&node.parse().unwrap()).unwrap().text, cookie, "{node}");
+                      process=\nname=b\nargument=c@x\npair=\nRELEASE_COOKIE=\nhome=other\r\n\
+                      process=\nname=c\nargument=echoed\r\u{1}\n";
+        let search = CookieSearch { candidates: parse(output, "pod p"), ..CookieSearch::default() };
+        for (node, cookie) in [("a@x", "new=="), ("b@x", "other"), ("a2@y", "new=="), ("c@x", "echoed\r\n")] {
+            assert_eq!(search.cookies_of(&node.parse().unwrap()).next().unwrap().text, cookie, "{node}");
         }
     }
 }

@@ -1,4 +1,5 @@
 # Prints the names and cookies of the nodes among this host's processes, as KEY=VALUE lines. It only reads.
+# A line break within an argument or a variable becomes the byte 1.
 exec 2>/dev/null
 for program in cut grep head sort tr; do
   command -v $program >/dev/null || echo missing=$program
@@ -10,7 +11,7 @@ for id in $(grep -laE 'COOKIE=|-s?name|-progname' /proc/[0-9]*/cmdline /proc/[0-
   [ "$id" = $$ ] && continue
   echo process=
   cd "/proc/$id/cwd" || cd /
-  tr '\0\n' '\n ' < "/proc/$id/cmdline" | while IFS= read -r word; do
+  tr '\0\n' '\n\001' < "/proc/$id/cmdline" | while IFS= read -r word; do
     case $last in
       -name | -sname | --name | --sname) printf 'name=%s\n' "$word" ;;
       -setcookie | --cookie) printf 'argument=%s\n' "$word" ;;
@@ -22,7 +23,7 @@ for id in $(grep -laE 'COOKIE=|-s?name|-progname' /proc/[0-9]*/cmdline /proc/[0-
     before_last=$last
     last=$word
   done
-  tr '\0\n' '\n ' < "/proc/$id/environ" | while IFS= read -r entry; do
+  tr '\0\n' '\n\001' < "/proc/$id/environ" | while IFS= read -r entry; do
     case $entry in
       BEAMLINE_COOKIE=* | RELEASE_COOKIE=* | ERLANG_COOKIE=* | RELEASE_NODE=*) printf '%s\n' "$entry" ;;
       HOME=*) first_line home "${entry#*=}/.erlang.cookie" || first_line home "${entry#*=}/.config/erlang/.erlang.cookie" ;;

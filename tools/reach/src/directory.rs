@@ -76,6 +76,10 @@ impl Directory {
         }
     }
 
+    pub(crate) fn hosts(&self) -> Vec<Host> {
+        self.hosts.keys().cloned().collect()
+    }
+
     pub(crate) fn members(&self) -> impl Iterator<Item = (&NodeName, &Host)> {
         self.hosts.iter().flat_map(|(host, entry)| entry.nodes.keys().map(move |node| (node, host)))
     }

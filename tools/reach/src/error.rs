@@ -48,15 +48,15 @@ impl ReachError {
 
     /// Returns the error that a stream reported, or describes any other I/O error as a broken tunnel.
     pub fn from_io(error: &io::Error) -> ReachError {
-        match TunnelError::within(error).and_then(|error| error.0.downcast_ref::<ReachError>()) {
-            Some(error) => error.clone(),
+        match TunnelError::within(error).and_then(|error| Some((error.kind.downcast_ref()?, error))) {
+            Some((&kind, error)) => ReachError { kind, cause: error.cause.clone(), fix: error.fix.clone() },
             None => ReachError::new(ErrorKind::Unreachable, format!("the tunnel broke: {error}"), "try again"),
         }
     }
 }
 
 impl From<ReachError> for io::Error {
-    fn from(error: ReachError) -> io::Error {
-        io::Error::other(TunnelError(Box::new(error)))
+    fn from(ReachError { kind, cause, fix }: ReachError) -> io::Error {
+        io::Error::other(TunnelError { cause, fix, kind: Box::new(kind) })
     }
 }

@@ -3,13 +3,13 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
-use beamline_node::probe::{Probe, ProbeError};
+use beamline_node::probe::{Challenge, Probe, ProbeError};
 use beamline_node::tool_name::ToolName;
 use beamline_node::transport::{BoxFuture, Channel, Listener, Transport};
 use beamline_node::{Cause, Cookie, NodeName, Tls};
 use futures_util::future::join_all;
 
-use crate::dialer::{Dialer, STEP_TIME};
+use crate::dialer::Dialer;
 use crate::{ErrorKind, Host, ReachError};
 
 /// The most nodes of one host that are asked for their names.
@@ -34,14 +34,29 @@ pub(crate) async fn identify(dialer: &Dialer, host: &Host) -> Result<Vec<(NodeNa
     }
 }
 
+/// Returns whether the node is known to reject this cookie. Any other failure is left to the connection that follows.
+#[cfg(unix)]
+pub(crate) async fn rejects(dialer: &Dialer, (host, port): (&Host, u16), node: &NodeName, cookie: Cookie) -> bool {
+    let Ok(challenge) = greet(dialer, (host, port), node, cookie).await else { return false };
+    matches!(challenge.authenticate().await, Err(ProbeError::Failed(Cause::Cookie { .. })))
+}
+
+async fn greet(
+    dialer: &Dialer,
+    (host, port): (&Host, u16),
+    node: &NodeName,
+    cookie: Cookie,
+) -> Result<Challenge, ProbeError> {
+    // The name may not be known yet. The connection that follows checks it.
+    let tls = dialer.settings.tls.clone().map(Tls::without_host_check);
+    let probe = Probe::new(node, (Ipv4Addr::LOCALHOST, port).into(), dialer.step_time()).tls(tls.as_ref());
+    let transport = OneHost { dialer: dialer.clone(), host: host.clone() };
+    beamline_doctor::internal::probe(&transport, probe, node, &mut ToolName::reserve("doctor"), cookie).await
+}
+
 async fn name_at(dialer: &Dialer, host: &Host, port: u16) -> Result<NodeName, ReachError> {
     let guess: NodeName = "unknown@127.0.0.1".parse().expect("a valid name");
-    // The name is not known yet. The connection that follows checks it.
-    let tls = dialer.settings.tls.clone().map(Tls::without_host_check);
-    let probe = Probe::new(&guess, (Ipv4Addr::LOCALHOST, port).into(), STEP_TIME).tls(tls.as_ref());
-    let transport = OneHost { dialer: dialer.clone(), host: host.clone() };
-    let mut own_name = ToolName::reserve("doctor");
-    match beamline_doctor::internal::probe(&transport, probe, &guess, &mut own_name, Cookie::from("")).await {
+    match greet(dialer, (host, port), &guess, Cookie::from("")).await {
         Ok(_) => Ok(guess),
         Err(ProbeError::Failed(Cause::NameKind { found })) => Ok(found),
         Err(ProbeError::Failed(Cause::OtherName { found })) => found.parse().map_err(|error| {

@@ -13,18 +13,26 @@ mod directory;
 mod docker;
 mod epmd;
 mod error;
+mod exec;
 mod identify;
+mod jar;
 mod kubernetes;
+mod pace;
+mod relay;
 mod session;
 mod ssh;
 
 #[cfg(unix)]
-pub use attach::{Attachment, CookieTexts};
+pub use attach::Attachment;
 pub use backend::{Backend, FoundCookie, Host, Stream};
-pub use cookie::CookieSearch;
 pub use dialer::Settings;
 pub use docker::Docker;
 pub use error::{ErrorKind, ReachError};
-pub use kubernetes::Kubernetes;
+pub use exec::Exec;
+pub use kubernetes::{Kubernetes, Scope};
 pub use session::{Session, Started};
 pub use ssh::Ssh;
+
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
 
-use beamline_node::internal::tunnel::Gateway;
+use beamline_node::internal::tunnel::{CookieLookup, Gateway};
 use beamline_node::transport::{BoxFuture, Channel};
-use beamline_node::{Cookie, Node, NodeName};
+use beamline_node::{Cookie, NodeName};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -16,13 +16,12 @@ use tokio::time::{sleep, timeout};
 use crate::dialer::{Dialer, in_time};
 use crate::directory::Directory;
 use crate::identify::identify;
-use crate::{Backend, CookieSearch, ErrorKind, Host, ReachError, Settings, Stream};
+use crate::jar::Jar;
+use crate::pace::Pace;
+use crate::{Backend, ErrorKind, FoundCookie, Host, ReachError, Settings, lock};
 
 /// The pause between two listings of the hosts.
 const LIST_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The pause between two checks for members whose cookie is not known yet.
-const COOKIE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How long the start waits for the next host, once it has a node. Slower hosts join later.
 const SLOW_HOST_WAIT: Duration = Duration::from_secs(3);
@@ -38,25 +37,27 @@ struct Shared {
     dialer: Dialer,
     directory: Mutex<Directory>,
     searches: Semaphore,
-    replica_cookies: OnceLock<(Node, BTreeMap<NodeName, Cookie>)>,
+    jar: Jar,
+    pace: Mutex<Pace>,
 }
 
 /// A new session, and what its start has found.
 pub struct Started {
     /// The session.
     pub session: Session,
-    /// The workload's cookies, if they were asked for.
-    pub cookies: CookieSearch,
+    /// The first node's cookie, if the settings ask for cookies.
+    pub cookie: Option<FoundCookie>,
+    /// The reasons why some places could not be searched for it.
+    pub obstacles: Vec<ReachError>,
     /// The reasons why some hosts contribute no node.
     pub skipped: Vec<ReachError>,
 }
 
 impl Session {
-    /// Finds at least one node, and keeps `progress` up to date until then.
+    /// Finds the workload's nodes, and keeps `progress` up to date until then.
     pub fn start(
         backend: Arc<dyn Backend>,
         settings: Settings,
-        needs_cookie: bool,
         progress: &watch::Sender<String>,
     ) -> BoxFuture<'_, Result<Started, ReachError>> {
         Box::pin(async move {
@@ -65,7 +66,8 @@ impl Session {
                 dialer,
                 directory: Mutex::default(),
                 searches: Semaphore::new(MAX_SEARCHES),
-                replica_cookies: OnceLock::new(),
+                jar: Jar::default(),
+                pace: Mutex::default(),
             };
             let session = Session(Arc::new(shared));
             let hosts = session.due_hosts().await?;
@@ -77,18 +79,27 @@ impl Session {
             };
             // This runs next to the search for nodes, which saves several round trips.
             let mut early = JoinSet::new();
-            if needs_cookie {
-                early.spawn(session.clone().find_cookies(first.clone()));
+            if session.0.dialer.settings.finds_cookies {
+                let Session(shared) = session.clone();
+                early.spawn(async move { shared.jar.search(&shared.dialer, &first).await });
             }
-            let skipped = session.search_all(hosts, progress).await?;
-            progress.send_replace("looking for the cookie".to_owned());
-            let host = session.directory().members().next().map(|(_, host)| host.clone());
-            let cookies = match host {
-                Some(host) if needs_cookie && host != first => session.clone().find_cookies(host).await,
-                _ => early.join_next().await.and_then(Result::ok).unwrap_or_default(),
+            let skipped = match session.search_all(hosts, progress).await {
+                Ok(skipped) => {
+                    tokio::spawn(follow(Arc::downgrade(&session.0)));
+                    skipped
+                }
+                Err(_) if !session.0.dialer.settings.needs_members => Vec::new(),
+                Err(error) => return Err(error),
             };
-            tokio::spawn(follow(Arc::downgrade(&session.0)));
-            Ok(Started { session, cookies, skipped })
+            progress.send_replace("looking for the cookie".to_owned());
+            let Shared { dialer, jar, .. } = &*session.0;
+            let member = session.directory().members().next().map(|(node, host)| (node.clone(), host.clone()));
+            let mut started = Started { session: session.clone(), cookie: None, obstacles: Vec::new(), skipped };
+            if let Some((node, host)) = member.filter(|_| dialer.settings.finds_cookies) {
+                started.obstacles = jar.search(dialer, &host).await;
+                started.cookie = jar.choose(dialer, &node, &host).await;
+            }
+            Ok(started)
         })
     }
 
@@ -115,55 +126,45 @@ impl Session {
         }
     }
 
-    /// Opens a stream to a node's distribution port.
-    pub async fn connect(&self, node: &NodeName) -> Result<Stream, ReachError> {
-        let (host, port) = self.find(node).await?;
-        self.0.dialer.open(&host, port).await
-    }
-
-    /// Gives `node` the cookie of each new member, until it stops. Each build of a release can have a new cookie.
-    pub fn follow_cookies(&self, node: &Node) {
-        let session = self.clone();
-        let node = node.weak();
-        let mut known = self.placed_members();
-        tokio::spawn(async move {
-            // If the tool starts during a rollout, some of the first members have another cookie too.
-            sleep(LIST_INTERVAL).await;
-            known.retain(|(member, _)| node.is_connected(member));
-            while timeout(COOKIE_INTERVAL, node.stopped()).await.is_err() {
-                let members = session.placed_members();
-                for (member, host) in members.difference(&known) {
-                    tokio::spawn(session.clone().update_cookie(node.clone(), member.clone(), host.clone()));
-                }
-                known = members;
+    /// Returns the workload's running hosts on which none of these nodes is reached.
+    pub async fn hosts_apart_from(&self, nodes: &[NodeName]) -> Vec<Host> {
+        let mut hosts = self.directory().hosts();
+        hosts.retain(|host| !self.backend().is_deleted(host));
+        let (members, others): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| self.host_of_member(node).is_some());
+        for node in members.into_iter().chain(others) {
+            if hosts.is_empty() {
+                break;
             }
-        });
+            let used = self.host_of(node).await.ok();
+            hosts.retain(|host| Some(host) != used.as_ref());
+        }
+        hosts
     }
 
-    /// Makes `node` use each member's cookie for its replicas on other hosts, which have the same name before the `@`.
-    /// Only the first call counts.
-    pub fn share_cookies_with_replicas(&self, node: &Node, cookies: BTreeMap<NodeName, Cookie>) {
-        self.0.replica_cookies.get_or_init(|| (node.weak(), cookies));
-    }
-
-    fn set_replica_cookie(&self, peer: &NodeName) {
-        if let Some((node, cookies)) = self.0.replica_cookies.get()
-            && self.host_of_member(peer).is_none()
-            && let Some((_, cookie)) = cookies.iter().find(|(member, _)| member.alive() == peer.alive())
+    /// Opens a stream to a node's distribution port, for a program that does its own handshake and cannot report a rejection.
+    /// Also returns the cookie, which has been tried.
+    #[cfg(unix)]
+    pub(crate) async fn connect(&self, node: &NodeName) -> Result<(crate::Stream, Option<FoundCookie>), ReachError> {
+        let (host, port) = self.find(node).await?;
+        let mut cookie = self.found_cookie(node).await;
+        while let Some(found) = &cookie
+            && crate::identify::rejects(&self.0.dialer, (&host, port), node, found.cookie.clone()).await
+            && self.reject(node, &found.cookie).await
         {
-            node.set_cookie(peer, cookie.clone());
+            cookie = self.found_cookie(node).await;
         }
+        Ok((self.0.dialer.open(&host, port).await?, cookie))
     }
 
-    async fn update_cookie(self, node: Node, member: NodeName, host: Host) {
-        let _permit = self.0.searches.acquire().await;
-        if let Some(found) = CookieSearch::run(self.backend(), &host).await.cookie_of(&member) {
-            node.set_cookie(&member, found.cookie.clone());
+    async fn found_cookie(&self, node: &NodeName) -> Option<FoundCookie> {
+        if !self.0.dialer.settings.finds_cookies {
+            return None;
         }
+        self.0.jar.cookie(&self.0.dialer, node, &self.host_of(node).await.ok()?).await
     }
 
-    fn placed_members(&self) -> BTreeSet<(NodeName, Host)> {
-        self.directory().members().map(|(node, host)| (node.clone(), host.clone())).collect()
+    fn may_log_in_for(&self, name: &str) -> bool {
+        !self.backend().logs_in_each_time() || lock(&self.0.pace).admit(name, Instant::now())
     }
 
     fn host_of_member(&self, node: &NodeName) -> Option<Host> {
@@ -174,6 +175,10 @@ impl Session {
 
     async fn find(&self, node: &NodeName) -> Result<(Host, u16), ReachError> {
         let host = self.host_of(node).await?;
+        if !self.may_log_in_for(node.as_str()) {
+            let cause = format!("the last attempts to reach {node} have failed, and each one takes a login");
+            return Err(ReachError::new(ErrorKind::Unreachable, cause, "the next follows within a minute"));
+        }
         self.directory().remember(node, &host);
         let recent = self.directory().take_port(&host, node, Instant::now());
         let port = match recent {
@@ -184,10 +189,6 @@ impl Session {
             self.directory().search_again(&host, Instant::now());
         }
         Ok((host, port?))
-    }
-
-    pub(crate) async fn find_cookies(self, host: Host) -> CookieSearch {
-        CookieSearch::run(self.backend(), &host).await
     }
 
     async fn due_hosts(&self) -> Result<Vec<Host>, ReachError> {
@@ -255,7 +256,7 @@ impl Session {
     }
 
     fn directory(&self) -> MutexGuard<'_, Directory> {
-        self.0.directory.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0.directory)
     }
 }
 
@@ -265,8 +266,26 @@ async fn follow(shared: Weak<Shared>) {
         sleep(LIST_INTERVAL).await;
         let Some(session) = shared.upgrade().map(Session) else { return };
         for host in session.due_hosts().await.unwrap_or_default() {
-            tokio::spawn(session.clone().search(host));
+            if session.may_log_in_for(&host.instance) {
+                tokio::spawn(session.clone().search(host));
+            } else {
+                session.directory().record_failure(&host, Instant::now());
+            }
         }
+    }
+}
+
+impl CookieLookup for Session {
+    fn cookie<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Option<(Cookie, String)>> {
+        Box::pin(async { self.found_cookie(node).await.map(|found| (found.cookie, found.place)) })
+    }
+
+    fn reject<'a>(&'a self, node: &'a NodeName, cookie: &'a Cookie) -> BoxFuture<'a, bool> {
+        Box::pin(async {
+            let Shared { dialer, jar, .. } = &*self.0;
+            let Ok(host) = self.host_of(node).await else { return false };
+            dialer.settings.finds_cookies && jar.reject(dialer, node, &host, cookie).await
+        })
     }
 }
 
@@ -281,7 +300,6 @@ impl Gateway for Session {
 
     fn locate<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, io::Result<SocketAddr>> {
         Box::pin(async move {
-            self.set_replica_cookie(node);
             let (host, port) = self.find(node).await?;
             Ok(SocketAddr::new(host.address.unwrap_or(Ipv4Addr::LOCALHOST.into()), port))
         })

@@ -1,5 +1,6 @@
 //! The causes of failed connection attempts. Every failure has one, so that users know what to try next.
 
+mod suggestion;
 mod tls;
 mod tunnel;
 
@@ -14,6 +15,7 @@ use beamline_proto::flags::Flags;
 use beamline_proto::handshake::HandshakeError;
 use beamline_term::{Creation, escape_controls};
 
+pub use self::suggestion::{set_way_in, shell_word, with_way_in};
 pub use self::tls::TlsFailure;
 pub use self::tunnel::TunnelError;
 use crate::epmd::EpmdError;
@@ -217,12 +219,10 @@ impl Cause {
 
     /// Formats the cause on one line, with its code and the command that diagnoses the connection to `peer`.
     pub(crate) fn with_hint(&self, peer: impl fmt::Display) -> String {
-        let mut peer = escape_controls(&peer.to_string()).into_owned();
+        let peer = escape_controls(&peer.to_string()).into_owned();
         // Quote the name: the peer chooses it, and a user may paste the command into a shell.
-        if !peer.chars().all(|c| c.is_alphanumeric() || "@.:_-".contains(c)) {
-            peer = format!("'{}'", peer.replace('\'', r"'\''"));
-        }
-        format!("{self} ({}); run: beamline doctor {peer}", self.code())
+        let command = with_way_in(&format!("beamline doctor {}", shell_word(&peer)));
+        format!("{self} ({}); run: {command}", self.code())
     }
 }
 

@@ -11,6 +11,7 @@ use beamline_term::Creation;
 use tokio::time::{sleep, timeout};
 use tracing::{Instrument, field, info_span};
 
+use super::cookies::Cookies;
 use super::handshake::{GuestHandshake, OutgoingHandshake, Response};
 use super::start::NewConnection;
 use super::stream::HandshakeStream;
@@ -42,6 +43,9 @@ const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The most retries at a new address. Without a limit, forged heartbeats could keep a dial running forever.
 const MAX_HINT_CHANGES: u32 = 2;
+
+/// The most cookies that one dial tries.
+const MAX_COOKIES: u32 = 4;
 
 /// Connects to a node, or joins the attempt that is already in progress.
 pub(crate) async fn connect(
@@ -99,7 +103,8 @@ async fn join_attempt(connections: &Arc<Connections>, peer: &NodeName, intent: C
 
 async fn dial(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIntent) -> Result<(), Cause> {
     for _ in 0..MAX_CLASHES {
-        match follow_hints(connections, peer, intent).await {
+        let attempt = || follow_hints(connections, peer, intent);
+        match with_cookie(connections.context.settings(), &connections.cookies, peer, attempt).await {
             Err(Cause::NameClash) if is_tool(connections) => sleep(CLOSE_DELAY).await,
             Err(Cause::NameClash) if peer_connects(connections, peer).await => return Ok(()),
             Err(Cause::NameClash) => {}
@@ -111,6 +116,33 @@ async fn dial(connections: &Arc<Connections>, peer: &NodeName, intent: ConnectIn
         }
     }
     Err(Cause::for_rejected_name(connections.context.name()))
+}
+
+/// Makes an attempt. If the node looks up its peers' cookies, a rejection is followed by an attempt with the next one.
+pub(crate) async fn with_cookie<T, Attempt: Future<Output = Result<T, Cause>>>(
+    settings: &Settings,
+    cookies: &Cookies,
+    peer: &NodeName,
+    attempt: impl Fn() -> Attempt,
+) -> Result<T, Cause> {
+    let lookup = settings.cookie_lookup.as_ref();
+    let mut rejections = 0;
+    loop {
+        if let Some(lookup) = lookup
+            && let Some((cookie, _)) = lookup.cookie(peer).await
+        {
+            cookies.set(peer, cookie);
+        }
+        let cause = match attempt().await {
+            Err(cause @ Cause::Cookie { .. }) => cause,
+            result => return result,
+        };
+        rejections += 1;
+        match lookup {
+            Some(lookup) if rejections < MAX_COOKIES && lookup.reject(peer, &cookies.get(peer)).await => {}
+            _ => return Err(cause),
+        }
+    }
 }
 
 /// Returns whether this node is a tool that no peer can dial, and whose name another tool may be using.

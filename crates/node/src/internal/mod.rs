@@ -19,7 +19,7 @@ use beamline_term::{Atom, Creation, atom};
 use tokio::task::JoinSet;
 
 use crate::cause::Cause;
-pub use crate::cause::is_timeout_code;
+pub use crate::cause::{is_timeout_code, set_way_in, shell_word, with_way_in};
 pub use crate::environment::short_host;
 use crate::environment::{EnvironmentError, ErlFlags, cookie, process_variable, read_visibility};
 use crate::error::CallError;

@@ -12,6 +12,7 @@ use std::{fmt, io};
 use beamline_proto::{Cookie, NodeName};
 
 pub use crate::cause::TunnelError;
+pub use crate::config::CookieLookup;
 use crate::error::StartError;
 use crate::node::{Listen, Node, NodeBuilder};
 use crate::probe::{Challenge, Probe, ProbeError};
@@ -19,7 +20,7 @@ use crate::resolver::{BoxFuture, Resolver, Route};
 use crate::transport::{Channel, Listener, Transport};
 
 /// A way into a cluster that this machine has no route to.
-pub trait Gateway: Send + Sync + 'static {
+pub trait Gateway: CookieLookup {
     /// Returns the nodes that the user's workload runs now.
     fn members(&self) -> Vec<NodeName>;
 
@@ -41,12 +42,12 @@ pub trait Gateway: Send + Sync + 'static {
 
 /// A shared [`Gateway`]. It keeps the public types that contain it `Debug` and unwind safe.
 #[derive(Clone)]
-pub struct Tunnels(Arc<AssertUnwindSafe<Box<dyn Gateway>>>);
+pub struct Tunnels(Arc<AssertUnwindSafe<Arc<dyn Gateway>>>);
 
 impl Tunnels {
     /// Shares a gateway.
     pub fn new(gateway: impl Gateway) -> Tunnels {
-        Tunnels(Arc::new(AssertUnwindSafe(Box::new(gateway))))
+        Tunnels(Arc::new(AssertUnwindSafe(Arc::new(gateway))))
     }
 
     /// Returns the tunnels that a node was started with.
@@ -57,7 +58,8 @@ impl Tunnels {
     /// Starts a hidden node that connects only through these tunnels.
     pub fn start(&self, builder: NodeBuilder) -> BoxFuture<'_, Result<Node, StartError>> {
         Box::pin(async move {
-            let node = builder.listen(Listen::Off).resolver(self.clone()).transport(self.clone()).start().await?;
+            let builder = builder.listen(Listen::Off).resolver(self.clone()).transport(self.clone());
+            let node = builder.cookie_lookup(Arc::clone(&self.0.0) as _).start().await?;
             node.extensions().get::<OnceLock<Tunnels>>().get_or_init(|| self.clone());
             Ok(node)
         })

@@ -14,7 +14,7 @@ use super::{Node, rejoin};
 use crate::auto_connect::AutoConnect;
 use crate::builtin;
 use crate::cause::{Cause, ConnectError};
-use crate::config::{Limits, MAX_DURATION, Settings, TICK_INTENSITY, TICK_TIME};
+use crate::config::{CookieLookup, Limits, MAX_DURATION, Settings, TICK_INTENSITY, TICK_TIME};
 use crate::connection::{Connections, Cookies, accept, dial};
 use crate::context::{NodeContext, NodeIdentity};
 use crate::environment::ErlFlags;
@@ -86,6 +86,7 @@ impl NodeBuilder {
             family: Family::default(),
             resolver: Arc::new(HostResolver::default()),
             transport: Arc::new(Tcp),
+            cookie_lookup: None,
             tls: None,
             limits: Limits::default(),
         };
@@ -421,14 +422,19 @@ impl NodeBuilder {
         let span =
             info_span!("connection", node = field::Empty, peer = %host, direction = "out", hidden = field::Empty);
         let failed = |cause| StartError::Guest(ConnectError::new(host.clone(), cause));
-        let handshake = dial::as_guest(&self.settings, &host, self.guest_name.as_ref(), cookies.get(&host))
-            .instrument(span.clone());
+        let attempt = || dial::as_guest(&self.settings, &host, self.guest_name.as_ref(), cookies.get(&host));
+        let handshake = dial::with_cookie(&self.settings, &cookies, &host, attempt).instrument(span.clone());
         let (connection, (name, creation)) = handshake.await.map_err(failed)?;
         span.record("node", field::display(&name));
         let node = self.run(NodeIdentity { name, creation, host: Some(host.clone()), port: None }, cookies, None);
         let result = span.in_scope(|| connection.start(node.connections()));
         node.context().metrics().record_connect("out", result.as_ref().map(|_| ()));
         result.map_err(failed).map(|()| node)
+    }
+
+    pub(crate) fn cookie_lookup(mut self, lookup: Arc<dyn CookieLookup>) -> NodeBuilder {
+        self.settings.cookie_lookup = Some(lookup);
+        self
     }
 
     /// Starts the services and exports the modules. The node has no connections yet.

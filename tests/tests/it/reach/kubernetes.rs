@@ -219,6 +219,61 @@ fn runs_no_code_on_an_arbitrary_node_of_one_host() {
     check(&mut api.command("rpc node() --k8s deploy/shop"), 2, &["runs several nodes"]);
     check(&mut api.command("shell --k8s deploy/shop"), 2, &["runs several nodes"]);
     check(&mut api.command("rpc shop node() --k8s deploy/shop"), 0, &["using shop@"]);
+    check(&mut api.command("rpc @all node() --k8s deploy/shop"), 2, &["not in one cluster", "--via broker"]);
+    let text = check(&mut api.command("rpc @all node() --via shop --k8s deploy/shop"), 0, &["shop@shop-0.invalid: "]);
+    assert!(!text.contains("broker@"), "{text}");
+}
+
+#[test]
+fn a_group_fails_for_each_running_pod_that_it_skips() {
+    let api = ApiServer::start();
+    let _pods = ["shop-0", "shop-1"].map(|pod| named_rust_pod(&api, pod, "shop@shop-0.invalid", COOKIE));
+    let without_node = Pod { ports: Default::default(), process: None, container: Value::Null };
+    api.script().pods.insert("shop-2".to_owned(), without_node);
+    let expected = ["shop@shop-0.invalid: 1", "pod shop-1: skipped", "pod shop-2: skipped"];
+    check(&mut api.command("rpc @all 1 --k8s deploy/shop"), 69, &expected);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn each_node_of_a_rollout_gets_its_own_cookie() {
+    let api = ApiServer::start();
+    let _old = rust_pod(&api, "shop-0");
+    let _new = named_rust_pod(&api, "shop-1", "shop@shop-1.invalid", "new");
+    // This one has started before its variable changed.
+    let (stale, _epmd) = named_rust_pod(&api, "shop-2", "shop@shop-2.invalid", "echoed\n");
+    let ports = api.script().pods["shop-2"].ports.clone();
+    let container = json!({"env": [{"name": "RELEASE_COOKIE", "value": "rotated"}]});
+    api.script().pods.insert("shop-2".to_owned(), Pod { ports, process: Some(stale.id().to_string()), container });
+    let expected = ["shop@shop-0.invalid: 1", "shop@shop-1.invalid: 1", "shop@shop-2.invalid: 1"];
+    check(&mut api.command("rpc @all 1 --k8s deploy/shop --timeout 30s"), 0, &expected);
+    check(&mut api.command("doctor -v --only cookie --k8s deploy/shop"), 0, &["the cookies match"]);
+    let requests = api.script().requests.clone();
+    assert!(requests.iter().all(|request| !request.contains("/exec") || request.contains("shop-2")), "{requests:?}");
+}
+
+#[test]
+fn takes_the_options_of_kubectl_and_runs_a_plugin_once() {
+    let api = ApiServer::start();
+    let _pods = ["shop-0", "shop--job"].map(|pod| rust_pod(&api, pod));
+    let text = check(&mut api.command("rpc @all 1 --k8s app=shop -n prod"), 0, &["shop@shop-0.invalid: 1"]);
+    assert!(!text.contains("job"), "{text}");
+    check(&mut api.command("top -n 0 --k8s app=shop"), 2, &["<ROWS>"]);
+
+    let folder = api.home.path();
+    let mut config: Value = serde_json::from_slice(&std::fs::read(folder.join("config")).unwrap()).unwrap();
+    let status = json!({"status": {"token": TOKEN, "expirationTimestamp": "2999-01-01T00:00:00+01:00"}});
+    let script = format!("echo >> runs; echo 'enter the code' >&2; echo '{status}'");
+    config["users"][0]["user"] =
+        json!({"exec": {"command": "/bin/sh", "args": ["-c", script], "interactiveMode": "Never"}});
+    std::fs::write(folder.join("other"), config.to_string()).unwrap();
+    check(&mut api.command("nodes -o json --k8s deploy/shop --kubeconfig other"), 0, &["enter the code", "[]"]);
+    assert_eq!(std::fs::read_to_string(folder.join("runs")).unwrap(), "\n");
+    check(
+        &mut api.command("ping --k8s deploy/shop --context stale"),
+        78,
+        &["--exec 'kubectl --context stale exec -i deployment/shop -- sh'"],
+    );
 }
 
 #[test]

@@ -1,7 +1,9 @@
-//! The tools reach clusters through Kubernetes, SSH and Docker.
+//! The tools reach clusters through Kubernetes, SSH, Docker and any other shell.
 
 mod api_server;
 mod attach;
 mod docker;
+#[cfg(target_os = "linux")]
+mod exec;
 mod kubernetes;
 mod ssh;

@@ -1,7 +1,7 @@
 //! `--ssh` through a real `sshd` and a jump host.
 
 use std::fs;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use whole_clusters::{DEADLINE, Otp, Program, Sshd, Terminal, wait_until};
 
@@ -82,4 +82,21 @@ fn recovers_from_a_broken_login_and_leaves_nothing_when_killed() {
         let (_, text) = run(&sshd, &["rpc", "--ssh", "jump", "{:tools, length(:erlang.nodes(:hidden))}"]);
         if text.contains("{:tools, 1}") { Ok(()) } else { Err(text) }
     });
+}
+
+#[test]
+fn uses_the_users_open_login_and_leaves_it_open() {
+    let Some(sshd) = Sshd::start("reach::ssh::uses_the_users_open_login_and_leaves_it_open", "") else { return };
+    let ssh = |arguments: &[&str]| {
+        let mut command = Command::new(sshd.folder().join("ssh"));
+        command.args(arguments).envs(sshd.variables(Otp::Host)).stdout(Stdio::null()).stderr(Stdio::null());
+        command.status().expect("ssh should run").success()
+    };
+    assert!(ssh(&["-f", "-N", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none", "web1"]));
+    // No new login can succeed.
+    fs::remove_file(sshd.folder().join("key")).expect("a key");
+    let (succeeded, text) = run(&sshd, &["ping", "--ssh", "web1"]);
+    assert!(ssh(&["-O", "exit", "web1"]), "the login should still be open");
+    assert!(succeeded, "{text}");
+    sshd.wait_until_client_is_clean();
 }

@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 
 use beamline_flags::short_host;
-use beamline_reach::{Attachment, CookieTexts};
+use beamline_reach::Attachment;
 use clap::Args;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
@@ -49,13 +49,12 @@ pub(super) async fn run(arguments: AttachArguments) -> Result<Exit, CliError> {
         return Err(CliError::usage("--erl would not apply to the attached program; put the flags in ERL_AFLAGS"));
     }
     let Some(entered) = crate::reach::enter(&arguments.cookie, &arguments.ports).await? else {
-        return Err(CliError::usage("no cluster to attach to; pass --k8s, --ssh or --docker"));
+        return Err(CliError::usage("no cluster to attach to; pass --k8s, --ssh, --docker or --exec"));
     };
     if entered.cookie_text.is_none() && arguments.cookie.cookie_file.is_some() {
         return Err(CliError::usage("attach cannot pass on this --cookie-file; use a plain file, or BEAMLINE_COOKIE"));
     }
-    let cookies = CookieTexts { default: entered.cookie_text.clone(), from_cluster: entered.cookie_place.is_some() };
-    let attachment = Attachment::start(entered.session.clone(), cookies, short_host())?;
+    let attachment = Attachment::start(entered.session.clone(), entered.cookie_text.clone(), short_host())?;
     let mut child = attachment.spawn(Path::new(program), rest).await?;
     // The terminal also sends these to the program, which decides what they mean.
     let _interrupt = signal(SignalKind::interrupt()).map_err(CliError::config)?;

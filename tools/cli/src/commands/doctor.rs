@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use beamline_cluster::Topologies;
 use beamline_doctor::internal::{is_frozen, set_hosts_without_nodes};
 use beamline_doctor::render::{self, TextStyle};
-use beamline_doctor::{Code, CookieSource, Examination, Options, Selection, Summary};
+use beamline_doctor::{Code, Examination, Options, Selection, Summary};
 use beamline_flags::{TopologyFlags, short_host};
 use beamline_node::epmd::DEFAULT_PORT;
+use beamline_node::internal::with_way_in;
 use beamline_node::{ErrorChain, NodeName};
 use clap::Args;
 
@@ -198,11 +199,14 @@ pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
         ReportFormat::Json => render::json(&examinations),
     };
     write(&report);
-    let finds_nothing = examinations.iter().all(|examination| examination.findings().next().is_none());
+    let finds_nothing = Summary::of(&examinations).exit_code() == 0;
     if let Some(first) = examinations.first().filter(|_| finds_nothing && arguments.output == ReportFormat::Text)
         && cfg!(feature = "full")
     {
-        eprintln!("The nodes can be reached. For problems inside them, run: beamline health {}", first.node);
+        eprintln!(
+            "The nodes can be reached. For problems inside them, run: {}",
+            with_way_in(&format!("beamline health {}", first.node))
+        );
     }
     match Summary::of(&examinations).exit_code() {
         0 => Ok(Exit::Ok),
@@ -211,7 +215,7 @@ pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
     }
 }
 
-/// Enters the cluster of `--k8s`, `--ssh` or `--docker`. With `--wait`, its nodes may still be starting.
+/// Enters the cluster of `--k8s` or another way in. With `--wait`, its nodes may still be starting.
 async fn enter(arguments: &DoctorArguments, deadline: Instant) -> Result<(), CliError> {
     while let Err(error) = reach::enter(&arguments.cookie, &arguments.ports).await {
         match error.exit() {
@@ -282,8 +286,8 @@ async fn examine(
     // The nodes of one machine may belong to different clusters, unlike the pods of one workload.
     let may_differ = checks_all_nodes && ports.reach.k8s.is_none();
     options.together = if may_differ { Vec::new() } else { nodes.clone() };
-    if let Some(entered) = reach::entered() {
-        return Ok(examine_through_tunnels(entered, options, &nodes).await);
+    if reach::entered().is_some() {
+        return Ok(examine_through_tunnels(options, &nodes).await);
     }
     let doctor = beamline_doctor::Doctor::new(options.clone());
     let mut examinations = Vec::new();
@@ -294,15 +298,12 @@ async fn examine(
 }
 
 /// Examines several nodes at once, because each takes many round trips.
-async fn examine_through_tunnels(entered: &reach::Entered, options: &Options, nodes: &[NodeName]) -> Vec<Examination> {
+async fn examine_through_tunnels(options: &Options, nodes: &[NodeName]) -> Vec<Examination> {
     let mut examinations = Vec::new();
     for batch in nodes.chunks(CONCURRENT_EXAMINATIONS) {
         let mut running = tokio::task::JoinSet::new();
         for node in batch.iter().cloned() {
-            let mut options = options.clone();
-            if let Some((_, cookie)) = entered.other_cookies.iter().find(|(member, _)| *member == node) {
-                options.cookies = CookieSource::new("the node's process", cookie.clone()).into();
-            }
+            let options = options.clone();
             running.spawn(async move { beamline_doctor::Doctor::new(options).examine(&node).await });
         }
         examinations.extend(running.join_all().await);

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use beamline_doctor::Options;
 use beamline_node::NodeName;
+use beamline_node::internal::with_way_in;
 use beamline_observe::Sampler;
 use beamline_observe::checks::{Finding, Report};
 use beamline_observe::diagnosis::DoctorRunner;
@@ -31,7 +32,7 @@ const MAX_EXAMINED: usize = 6;
 const HEALTH_HELP: &str = "\
 It looks for processes that wait for each other, leaks and backlogs, limits that
 are near, busy schedulers, restart loops, and lost nodes and connections. It
-loads no code, reads no messages or state, and needs no runtime_tools.
+installs no code, reads no messages or state, and needs no runtime_tools.
 
 Examples:
   beamline health app_a@127.0.0.1      Check app_a's cluster
@@ -51,7 +52,7 @@ Errors:
                    also counts if 50 callers wait, and its queue has not shrunk.
                    Each root or cycle is one finding.
   Pool             For 10 s, an Ecto pool has waiters, and its connections stay
-                   with the same processes.
+                   with the same processes, or it has none.
   Full connection  For 10 s, a connection to another node keeps senders
                    suspended. One sender that still progresses does not count.
   Lost node        It does not respond, or left in the last 15 minutes and is
@@ -73,15 +74,17 @@ Warnings:
                    enough.
   Leak             A node grows steadily for 24 s, beyond its peak of the last
                    two minutes. The thresholds per minute are 4 MiB of ETS,
-                   16 MiB of binaries, 32 MiB of heaps or native memory, 300
-                   atoms or processes, and 30 ports or files. It names what
-                   explains at least half of that.
+                   16 MiB of binaries, 32 MiB of other memory, 300 atoms or
+                   processes, and 30 ports or files. It names what explains at
+                   least half of that. Binaries that nothing explains count from
+                   256 MiB, and memory outside the VM's count from 128 MiB.
   CPU              For 10 s, all schedulers are 95% busy, a container is
                    throttled in half of its periods, or one process never waits.
 
 What it can miss:
   - A wait is only seen in the calls of gen, erpc, proc_lib, io and Task, and
-    not in a receive that you wrote.
+    not in Mnesia's locks or a receive that you wrote.
+  - The binaries in an ETS bag of over 1000 rows are not counted.
   - The BEAM does not record who creates atoms.
   - Restart loops are found among the 300 busiest supervisors of a node, each of
     at most 4 MiB.
@@ -198,7 +201,7 @@ impl Problem {
             node: finding.node.clone(),
             key: finding.key.clone(),
             what: finding.what.clone(),
-            advice: finding.advice.clone(),
+            advice: with_way_in(&finding.advice),
             pid: finding.pid.clone(),
             chain: Parts::of(finding).chain.to_vec(),
             lines: Parts::lines(finding),
@@ -229,7 +232,7 @@ impl Health {
                 key: "down".to_owned(),
                 lines: vec![format!("{node}: {what}")],
                 what,
-                advice: format!("beamline doctor {node}"),
+                advice: with_way_in(&format!("beamline doctor {node}")),
                 pid: None,
                 chain: Vec::new(),
             }
@@ -295,7 +298,8 @@ fn facts(node: &NodeSummary) -> Vec<String> {
         node.runtime.clone(),
         node.processes.map(|processes| format!("{} processes", count(processes))),
         node.load.map(|load| format!("{} load", unit::percent(load.into()))),
-        node.resident.map(|bytes| format!("{}{} resident", unit::bytes(bytes), of(node.memory_limit.map(unit::bytes)))),
+        node.resident.map(|bytes| format!("{} resident", unit::bytes(bytes))),
+        node.memory_limit.map(|bytes| format!("container of {}", unit::bytes(bytes))),
         node.files.map(|files| format!("{}{} files", count(files), of(node.file_limit.map(count)))),
     ];
     facts.into_iter().flatten().collect()

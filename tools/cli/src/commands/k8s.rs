@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use beamline_k8s::Report;
 use beamline_term::escape_controls;
 use clap::{Args, Subcommand};
+use serde_json::json;
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::print;
+use crate::output::{JsonArguments, print, print_json};
 
 const DETAILS: &str = "\
 Errors:
@@ -81,6 +82,8 @@ pub(super) struct K8sCheckArguments {
     /// project that contains them]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    #[command(flatten)]
+    output: JsonArguments,
 }
 
 pub(super) fn run(K8sCommand::Check(arguments): &K8sCommand) -> Result<Exit, CliError> {
@@ -89,8 +92,14 @@ pub(super) fn run(K8sCommand::Check(arguments): &K8sCommand) -> Result<Exit, Cli
     for note in &notes {
         eprintln!("{}", escape_controls(note));
     }
-    for finding in &findings {
-        print(&finding.to_string());
+    if arguments.output.is_json() {
+        let weight = |is_error| if is_error { "error" } else { "warning" };
+        let rows = findings.iter().map(|it| json!({ "weight": weight(it.is_error()), "text": it.to_string() }));
+        print_json(&json!({ "findings": Vec::from_iter(rows), "notes": notes, "is_complete": is_complete }));
+    } else {
+        for finding in &findings {
+            print(&finding.to_string());
+        }
     }
     if findings.is_empty() {
         let verdict = if is_complete { "no problems found" } else { "no findings, but some settings were not checked" };

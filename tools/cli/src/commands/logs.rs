@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::connection::parse_duration;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::json_line;
+use crate::output::{JsonArguments, json_line};
 use crate::selection::{Selection, SelectionArguments};
 use crate::session::{self, Outcome, View, note};
 
@@ -97,15 +97,15 @@ pub(super) struct LogsArguments {
     /// Show Erlang terms, and bypass the filters and formatters of the node's handlers. This can show secrets
     #[arg(long)]
     raw: bool,
-    /// Print one JSON object per event
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: JsonArguments,
     #[command(flatten)]
     nodes: SelectionArguments,
 }
 
 pub(super) async fn run(arguments: LogsArguments) -> Result<Exit, CliError> {
-    let LogsArguments { follow, duration, level, grep, rate, raw, json, nodes } = arguments;
+    let LogsArguments { follow, duration, level, grep, rate, raw, output, nodes } = arguments;
+    let json = output.is_json();
     let selection = Selection::connect(nodes, "logs").await?;
     let until = if follow { "until Ctrl-C".to_owned() } else { format!("for {duration:?} (use -f to keep following)") };
     eprintln!("Showing new events {until}. Cost per node: one log handler, up to {rate} events/s per level.");

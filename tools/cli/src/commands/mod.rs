@@ -43,13 +43,27 @@ use clap::{Parser, Subcommand};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::guest::TargetArguments;
+use crate::way_in::Readers;
+
+/// The commands by task, as the overview lists them.
+const GROUPS: [(&str, &[&str]); 5] = [
+    ("Find a problem", &["health", "doctor", "logs", "trace"]),
+    ("Watch", &["dashboard", "observer", "top", "record"]),
+    ("Run code", &["rpc", "shell", "attach", "notebook"]),
+    ("Inspect", &["nodes", "ping", "cluster", "services", "stored", "env"]),
+    ("Set up", &["node", "epmd", "certs", "k8s", "bindings", "completions", "man"]),
+];
+
+const MORE_HELP: &str = "\
+Reach a remote cluster with --k8s, --ssh, --docker or --exec. For more, run
+`beamline COMMAND --help`, or `beamline help` for examples and exit codes.";
 
 const MAIN_HELP: &str = "\
 Examples:
   beamline health app_a                         Find the cause of an outage
   beamline rpc app_b@127.0.0.1 'AppB.hello()'   Evaluate an expression
   beamline rpc @all 'Node.self()' --via app_a   Evaluate it on every node
-  beamline shell --remsh app_b@127.0.0.1        Open a remote shell
+  beamline shell app_b@127.0.0.1                Open a remote shell
   beamline nodes app_a                          List the peers of a local node
   beamline observer app_a                       Monitor from the terminal
   beamline dashboard app_a --open               Monitor from a browser
@@ -92,7 +106,7 @@ Control characters:
 
 /// Inspect, debug and join clusters of Rust, Elixir and Erlang nodes
 #[derive(Debug, Parser)]
-#[command(name = "beamline", version, after_help = MAIN_HELP, arg_required_else_help = true)]
+#[command(name = "beamline", version, after_help = MORE_HELP, arg_required_else_help = true)]
 #[command(after_long_help = format!("{MAIN_HELP}\n\n{MAIN_DETAILS}"))]
 pub(crate) struct Arguments {
     #[command(subcommand)]
@@ -107,16 +121,16 @@ pub(crate) enum Command {
     /// Open an interactive shell on a remote node or a new local node
     #[command(visible_alias = "remsh")]
     Shell(Box<shell::ShellArguments>),
-    /// Run iex or erl, connected to a cluster on Kubernetes, behind SSH or in Docker
+    /// Run your own iex or erl, connected to a remote cluster
     #[cfg(all(feature = "full", unix))]
     Attach(Box<attach::AttachArguments>),
     /// List the nodes that a node is connected to
-    Nodes(TargetArguments),
+    Nodes(nodes::NodesArguments),
     /// Check whether a node is reachable (prints pong or pang)
     Ping(TargetArguments),
-    /// List the cluster's services, with each replica's load and errors, and its entities
+    /// List the services with their load and errors, and the entities
     Services(services::ServicesArguments),
-    /// Inspect stored entities, and retry or discard their alarms, messages and jobs
+    /// Inspect stored entities, and retry or discard their work
     #[command(subcommand)]
     Stored(stored::StoredCommand),
     /// Write typed Rust or Elixir calls for a module on a node
@@ -141,7 +155,7 @@ pub(crate) enum Command {
     /// Show the live logs of a node or a whole cluster
     #[cfg(feature = "full")]
     Logs(Box<logs::LogsArguments>),
-    /// Show the calls of a function, with arguments, caller, result and duration
+    /// Show the calls of a function, with arguments and results
     #[cfg(feature = "full")]
     Trace(Box<trace::TraceArguments>),
     /// Monitor a cluster in the browser
@@ -160,14 +174,14 @@ pub(crate) enum Command {
     Node(node::NodeArguments),
     /// Show the settings that a node reads from the environment
     Env(env::EnvArguments),
-    /// Run or query the Erlang port mapper (takes the same options as epmd)
+    /// Run or query the Erlang port mapper, with epmd's options
     #[command(disable_help_flag = true)]
     Epmd {
         /// See `beamline epmd -help`
         #[arg(allow_hyphen_values = true, trailing_var_arg = true)]
         arguments: Vec<String>,
     },
-    /// Relay standard input and output to a port, for --docker
+    /// Relay standard input and output to a port, for --docker and --exec
     #[command(hide = true)]
     Relay(relay::RelayArguments),
     /// Print a completion script for a shell
@@ -235,6 +249,14 @@ impl Command {
         }
     }
 
+    pub(crate) fn readers(&self) -> Readers {
+        match self {
+            #[cfg(feature = "full")]
+            Command::Dashboard(_) | Command::Notebook(_) | Command::Record(_) => Readers::Others,
+            _ => Readers::User,
+        }
+    }
+
     /// Returns whether the command may take over the terminal.
     pub(crate) fn fills_screen(&self) -> bool {
         match self {
@@ -246,10 +268,18 @@ impl Command {
 }
 
 /// Returns the definition of the whole command line.
-#[cfg(feature = "full")]
-fn definition() -> clap::Command {
+pub(crate) fn definition() -> clap::Command {
     // `epmd` parses its own options, so clap does not know them.
-    <Arguments as clap::CommandFactory>::command().mut_subcommand("epmd", |command| command.after_help(epmd::USAGE))
+    let program = <Arguments as clap::CommandFactory>::command();
+    let program = program.mut_subcommand("epmd", |command| command.after_help(epmd::USAGE));
+    let mut template = "{about}\n\n{usage-heading} {usage}".to_owned();
+    for (heading, names) in GROUPS {
+        template += &format!("\n\n{heading}:");
+        for command in names.iter().filter_map(|name| program.find_subcommand(name)) {
+            template += &format!("\n  {:<12} {}", command.get_name(), command.get_about().cloned().unwrap_or_default());
+        }
+    }
+    program.help_template(template + "{after-help}")
 }
 
 #[cfg(test)]
@@ -264,27 +294,17 @@ mod tests {
     }
 
     #[test]
-    fn help_shows_summary_commands_and_examples() {
-        let help = Arguments::command().render_help().to_string();
+    fn overview_lists_each_command_on_one_screen() {
+        let help = definition().render_help().to_string();
         let first: Vec<&str> = help.lines().take(3).collect();
         assert_eq!(first[0], "Inspect, debug and join clusters of Rust, Elixir and Erlang nodes");
         assert_eq!(first[2], "Usage: beamline <COMMAND>");
-        let commands: Vec<&str> = help
-            .lines()
-            .skip_while(|line| *line != "Commands:")
-            .skip(1)
-            .take_while(|line| !line.is_empty())
-            .filter(|line| !line.starts_with("   "))
-            .filter_map(|line| line.split_whitespace().next())
-            .collect();
-        let expected = if cfg!(feature = "full") {
-            "rpc shell attach nodes ping services stored bindings cluster health doctor observer top record logs trace dashboard notebook k8s certs \
-             node env epmd completions man help"
-        } else {
-            "rpc shell nodes ping services stored bindings cluster doctor k8s certs node env epmd help"
-        };
-        assert_eq!(commands.join(" "), expected);
-        assert!(help.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{help}");
+        for command in Arguments::command().get_subcommands().filter(|command| !command.is_hide_set()) {
+            assert_eq!(help.matches(&format!("\n  {} ", command.get_name())).count(), 1, "{}", command.get_name());
+        }
+        assert!(help.lines().count() <= 42 && help.lines().all(|line| line.len() <= 80), "{help}");
+        let long = definition().render_long_help().to_string();
+        assert!(long.contains("beamline rpc app_b@127.0.0.1 'AppB.hello()'"), "{long}");
     }
 
     #[test]

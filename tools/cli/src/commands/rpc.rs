@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use beamline_console::{Device, Format, Oneshot, OneshotError, printable};
 use beamline_node::internal::limited_read::{self, MAX_DOCUMENT_MIB};
+use beamline_node::internal::with_way_in;
 use beamline_node::{CallError, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::escape_controls;
@@ -46,7 +47,10 @@ Several nodes:
   The command prints one line per node, sorted by name, and exits with the code
   of the first node that failed. Errors and printed text go to stderr, prefixed
   with the node's name. With -o json, an error also produces a line:
-  {\"node\":..,\"error\":..}.";
+  {\"node\":..,\"error\":..}.
+
+  Through a tunnel and without --via, the command refuses separate clusters on
+  one host, and a running pod or container that it has to skip is a failure.";
 
 #[derive(Debug, Args)]
 #[command(after_help = RPC_HELP)]
@@ -116,7 +120,10 @@ pub(super) async fn run(mut rpc: RpcArguments) -> Result<Exit, CliError> {
     reach::require_clear_target(Some(target)).await?;
     let oneshot = oneshot.prints_to(Arc::new(Stdout));
     with_guest(target, &rpc.connection, async |node, peer| {
-        reach::connect_to_peers(node, peer, reach::PEER_WAIT.min(rpc.connection.timeout / 4)).await;
+        // Few expressions need the peers, and each would take two logins.
+        if rpc.connection.ports.reach.exec.is_none() {
+            reach::connect_to_peers(node, peer, reach::PEER_WAIT.min(rpc.connection.timeout / 4)).await;
+        }
         match oneshot.evaluate(node, peer, rpc.connection.timeout).await {
             Ok(value) if rpc.output == ValueFormat::Json => print_encoded_json(&value),
             Ok(value) => print(&printable(&value)),
@@ -135,7 +142,9 @@ fn is_node(text: &str) -> bool {
 }
 
 /// Adds the workload's nodes that the first one is not connected to, and the peers that they list within `limit`.
-async fn add_other_clusters(candidates: &mut Vec<NodeName>, node: &Node, limit: Duration) {
+///
+/// Replicas are one target even if they are not connected, but separate clusters on one host are not.
+async fn add_other_clusters(candidates: &mut Vec<NodeName>, node: &Node, limit: Duration) -> Result<(), CliError> {
     let mut lists = JoinSet::new();
     for member in reach::members().into_iter().filter(|member| !candidates.contains(member)) {
         let node = node.clone();
@@ -147,7 +156,16 @@ async fn add_other_clusters(candidates: &mut Vec<NodeName>, node: &Node, limit: 
             }
         });
     }
-    candidates.extend(lists.join_all().await.into_iter().flatten());
+    let mut clusters = lists.join_all().await;
+    clusters.push(std::mem::take(candidates));
+    for (place, first, other) in reach::neighbours().await {
+        if !clusters.iter().any(|cluster| cluster.contains(&first) && cluster.contains(&other)) {
+            let cause = format!("{place} runs {first} and {other}, which are not in one cluster");
+            return Err(CliError::usage(format!("{cause}; choose one with --via, such as --via {}", first.alive())));
+        }
+    }
+    *candidates = clusters.concat();
+    Ok(())
 }
 
 /// Evaluates on the nodes concurrently and prints one line per node, sorted by name. The first failure in that order
@@ -163,8 +181,10 @@ async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, C
     let deadline = Instant::now() + timeout - timeout / 20;
     with_guest(via, &rpc.connection, async |node, peer| {
         let mut candidates = rpc.node.candidates(node, peer, timeout).await?;
+        let mut skipped = Vec::new();
         if via.is_empty() {
-            add_other_clusters(&mut candidates, node, timeout / 2).await;
+            add_other_clusters(&mut candidates, node, timeout / 2).await?;
+            skipped = reach::hosts_apart_from(&candidates).await;
         }
         let timed_out = |peer: &NodeName| Err(CallError::Timeout { node: peer.clone(), after: timeout }.into());
         let mut results: BTreeMap<NodeName, Evaluation> =
@@ -179,9 +199,9 @@ async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, C
                 None => results.remove(&peer),
             };
         }
-        if results.is_empty() {
-            let message =
-                format!("no node in the cluster of {peer} matches; to list the nodes, run: beamline nodes {peer}");
+        if results.is_empty() && skipped.is_empty() {
+            let command = with_way_in(&format!("beamline nodes {peer}"));
+            let message = format!("no node in the cluster of {peer} matches; to list the nodes, run: {command}");
             return Err(CliError::new(Exit::Failure, message));
         }
         let mut exit = Exit::Ok;
@@ -191,7 +211,14 @@ async fn run_on_selected(rpc: &RpcArguments, oneshot: Oneshot) -> Result<Exit, C
                 exit = evaluation_exit(error);
             }
         }
-        Ok(exit)
+        for host in &skipped {
+            let error = "skipped, because it has no node that can be used".to_owned();
+            match rpc.output {
+                ValueFormat::Json => print_json(&JsonLine::Error { node: host, error }),
+                _ => eprintln!("{host}: {error}"),
+            }
+        }
+        Ok(if exit == Exit::Ok && !skipped.is_empty() { Exit::Unreachable } else { exit })
     })
     .await
 }
@@ -217,7 +244,7 @@ async fn evaluate(
 
 fn print_result(peer: &NodeName, result: &Evaluation, output: ValueFormat) {
     let failure = |error: &OneshotError| match error {
-        OneshotError::Call(error) => reach::complete_advice(&format_call_error(error)),
+        OneshotError::Call(error) => format_call_error(error),
         error => ErrorChain(error).to_string(),
     };
     let node = peer.as_str();

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use crate::error::{CliError, call_exit_code, format_call_error};
 use crate::exit::Exit;
 use crate::guest::{TargetArguments, with_guest};
-use crate::output::{describe_concern, print, print_json, print_table};
+use crate::output::{JsonArguments, describe_concern, print, print_json, print_table};
 
 const HELP: &str = "\
 Each replica counts the calls of service clients since it started. RUNNING includes
@@ -41,9 +41,8 @@ pub(super) struct ServicesArguments {
     /// Ask each host of a kind which node owns the entity with this id
     #[arg(long, num_args = 2, value_names = ["KIND", "ID"], conflicts_with_all = ["functions", "entities"])]
     owner: Option<Vec<String>>,
-    /// Print JSON: the replicas with their functions, or what --entities or --owner selects
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: JsonArguments,
 }
 
 /// One host's answer to `--owner`.
@@ -60,7 +59,7 @@ pub(super) async fn run(arguments: &ServicesArguments) -> Result<Exit, CliError>
         // A frozen node must not use up the time of the whole command.
         let timeout = connection.timeout / 2;
         let failures = match arguments.owner.as_deref() {
-            Some([kind, id]) => show_owner(node, peer, timeout, (kind, id), arguments.json).await?,
+            Some([kind, id]) => show_owner(node, peer, timeout, (kind, id), arguments.output.is_json()).await?,
             _ => show_lists(node, peer, timeout, arguments).await?,
         };
         let Some(first) = failures.first() else { return Ok(Exit::Ok) };
@@ -92,9 +91,9 @@ async fn show_lists(
     replicas.retain(|_| !arguments.entities);
     replicas.sort_by(|one, other| one.service.cmp(&other.service));
     hosts.sort_by(|one, other| one.kind.cmp(&other.kind));
-    if arguments.json && arguments.entities {
+    if arguments.output.is_json() && arguments.entities {
         print_json(&hosts);
-    } else if arguments.json {
+    } else if arguments.output.is_json() {
         print_json(&replicas);
     } else if replicas.is_empty() && hosts.is_empty() && failures.is_empty() {
         eprintln!("no {} run on {via} or its peers", if arguments.entities { "entities" } else { "services" });
@@ -106,7 +105,7 @@ async fn show_lists(
         print_hosts(&hosts);
     }
     for problem in problems {
-        if arguments.json { eprintln!("{problem}") } else { print(&problem) }
+        if arguments.output.is_json() { eprintln!("{problem}") } else { print(&problem) }
     }
     Ok(failures)
 }

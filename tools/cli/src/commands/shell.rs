@@ -2,7 +2,7 @@
 
 use beamline_console::{Shell, ShellError};
 use beamline_flags::NodeFlags;
-use beamline_node::{Cookie, Limits};
+use beamline_node::Cookie;
 use beamline_registry::NodeRegistry;
 use clap::Args;
 
@@ -15,7 +15,7 @@ use crate::targets::full_name;
 
 const SHELL_HELP: &str = "\
 Examples:
-  beamline shell --remsh app@db1       Open a shell on a running node
+  beamline shell app@db1               Open a shell on a running node
   beamline shell --k8s deploy/shop     Open a shell on a node in Kubernetes
   beamline shell --name me@127.0.0.1   Start a new node with a shell";
 
@@ -53,7 +53,7 @@ On a Rust or Erlang node:
   disk for the Elixir module only on the first call to each function in a
   session.
 
-Without --remsh:
+Without NODE:
   A node's own shell can also use functions that peers cannot call:
   Node.connect, Node.disconnect, Node.ping, send and :global.whereis_name.
   :rpc.call and :erpc.call go directly from the shell to any node. The node
@@ -65,9 +65,12 @@ Without --remsh:
 #[command(after_long_help = format!("{SHELL_HELP}\n\n{SHELL_DETAILS}"))]
 pub(super) struct ShellArguments {
     /// Open the shell on this node, given as NAME@HOST or just NAME for a local node
+    #[arg(value_name = "NODE", conflicts_with = "remsh")]
+    node: Option<String>,
+    /// The same as NODE
     #[arg(long, value_name = "NODE")]
     remsh: Option<String>,
-    /// Name of the shell's node, with a full host name or IP address [default with --remsh: assigned by the remote
+    /// Name of the shell's node, with a full host name or IP address [default with NODE: assigned by the remote
     /// node]
     #[arg(long, value_name = "NAME@HOST")]
     name: Option<String>,
@@ -76,7 +79,7 @@ pub(super) struct ShellArguments {
     sname: Option<String>,
     #[command(flatten)]
     cookie: CookieArguments,
-    /// Run as a hidden node, which does not appear in Node.list(). Implied by --remsh
+    /// Run as a hidden node, which does not appear in Node.list(). Implied by NODE
     #[arg(long)]
     hidden: bool,
     #[command(flatten)]
@@ -89,8 +92,9 @@ pub(super) struct ShellArguments {
 /// Runs the shell until Ctrl-D.
 pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
     let any_member = reach::enter(&arguments.cookie, &arguments.ports).await?.map(|_| "");
-    reach::require_clear_target(arguments.remsh.as_deref()).await?;
-    let target = match arguments.remsh.as_deref().or(any_member) {
+    let named = arguments.node.or(arguments.remsh);
+    reach::require_clear_target(named.as_deref()).await?;
+    let target = match named.as_deref().or(any_member) {
         Some(name) => Some(full_name(name, &arguments.ports).await.map_err(CliError::usage)?),
         None => None,
     };
@@ -112,8 +116,8 @@ pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
     }
     let node = match &target {
         // A guest does not listen or register with epmd.
-        Some(target) if is_nameless => start_guest(&flags, target, "shell", Limits::default()).await?,
-        _ => start_tool(reach::with_cookie(flags, target.as_ref()).builder()?).await?,
+        Some(target) if is_nameless => start_guest(&flags, target, "shell", reach::limits()).await?,
+        _ => start_tool(reach::with_cookie(flags).builder()?.limits(reach::limits())).await?,
     };
     NodeRegistry::new(&node).export();
     let mut shell = Shell::new();

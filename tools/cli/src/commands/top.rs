@@ -9,6 +9,7 @@ use crate::display::{DisplayArguments, show};
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::monitor::ClusterArguments;
+use crate::output::JsonArguments;
 
 const TOP_HELP: &str = "\
 Press Enter for a process's details, t for its stack, and ? for all keys.
@@ -36,6 +37,7 @@ What is measured:
 #[derive(Debug, Args)]
 #[command(after_help = TOP_HELP)]
 #[command(after_long_help = format!("{TOP_HELP}\n\n{TOP_DETAILS}"))]
+#[command(mut_arg("namespace", |argument| argument.short(None)))]
 pub(super) struct TopArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
@@ -45,9 +47,8 @@ pub(super) struct TopArguments {
     /// Measure for about 5 seconds, print a table and exit. This is the default without a terminal
     #[arg(long)]
     once: bool,
-    /// Like --once, but print JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: JsonArguments,
     /// Number of rows to print, up to 50
     #[arg(short = 'n', long, value_name = "ROWS", default_value_t = 20, value_parser = clap::value_parser!(u8).range(1..=50))]
     limit: u8,
@@ -58,7 +59,7 @@ pub(super) struct TopArguments {
 pub(super) async fn run(arguments: TopArguments) -> Result<Exit, CliError> {
     let (node, targets) = arguments.cluster.connect("top").await?;
     let observer = Observer::new(&node, targets).top(&arguments.sort, arguments.limit.into());
-    let is_once = arguments.once || arguments.json || !stdin().is_terminal() || !stdout().is_terminal();
-    let format = if arguments.json { ViewFormat::Json } else { ViewFormat::Table };
+    let is_once = arguments.once || arguments.output.is_json() || !stdin().is_terminal() || !stdout().is_terminal();
+    let format = if arguments.output.is_json() { ViewFormat::Json } else { ViewFormat::Table };
     show(node, observer, &arguments.display, is_once.then_some(format)).await
 }

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::connection::parse_duration;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::json_line;
+use crate::output::{JsonArguments, json_line};
 use crate::selection::{Selection, SelectionArguments};
 use crate::session::{self, Outcome, View, note};
 
@@ -92,9 +92,8 @@ pub(super) struct TraceArguments {
     /// Show Erlang terms instead of using the node's inspect. This can show secrets
     #[arg(long)]
     raw: bool,
-    /// Print one JSON object per call and per result
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: JsonArguments,
     #[command(flatten)]
     nodes: SelectionArguments,
 }
@@ -105,7 +104,8 @@ fn parse_time_limit(text: &str) -> Result<Duration, String> {
 }
 
 pub(super) async fn run(arguments: TraceArguments) -> Result<Exit, CliError> {
-    let TraceArguments { function, max, duration, rate, no_values, burst, raw, json, nodes } = arguments;
+    let TraceArguments { function, max, duration, rate, no_values, burst, raw, output, nodes } = arguments;
+    let json = output.is_json();
     let selection = Selection::connect(nodes, "trace").await?;
     let pace = if burst || no_values { "" } else { ", one at a time" };
     eprintln!(

@@ -8,7 +8,7 @@ use beamline_node::Cookie;
 use beamline_node::epmd::DEFAULT_PORT;
 use beamline_node::internal::tunnel::Tunnels;
 use beamline_reach::{
-    Backend, CookieSearch, Docker, ErrorKind, Kubernetes, ReachError, Session, Settings, Ssh, Started,
+    Backend, Docker, ErrorKind, Exec, Kubernetes, ReachError, Scope, Session, Settings, Ssh, Started,
 };
 use tokio::sync::watch;
 
@@ -16,6 +16,7 @@ use super::{Entered, say};
 use crate::connection::{CookieArguments, NameArguments, PortArguments, ReachArguments, tool_flags};
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::way_in;
 
 /// The time before the first line of progress, and between two lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,46 +36,34 @@ impl From<ReachError> for CliError {
 pub(super) async fn open(arguments: &CookieArguments, ports: &PortArguments) -> Result<Entered, CliError> {
     let flags = tool_flags(&NameArguments { name: None, sname: None }, arguments, ports);
     let given = is_cookie_given(&flags).then(|| flags.find_cookie()).transpose()?;
-    let Started { session, cookies, skipped } = start(ports, given.is_none()).await?;
+    let Started { session, cookie: found, obstacles, skipped } = start(ports, given.is_none()).await?;
     for error in skipped {
         say(&format!("warning: {error}"));
     }
-    let members = session.members();
-    let found = members.first().and_then(|first| cookies.cookie_of(first));
+    let found = found.as_ref();
     let (cookie, place) = match (given, found) {
         (Some(cookie), _) => (cookie, "your flags or BEAMLINE_COOKIE"),
         (None, Some(found)) => (found.cookie.clone(), found.place.as_str()),
-        (None, None) => (local_cookie(&flags, &cookies)?, "this machine, because none was found there"),
+        (None, None) => (local_cookie(&flags, &obstacles)?, "this machine, because none was found there"),
     };
     say(&format!("using the cookie from {place}"));
-    let mut other_cookies = Vec::new();
-    for member in &members {
-        if let Some(other) = cookies.cookie_of(member).filter(|other| other.cookie != cookie) {
-            other_cookies.push((member.clone(), other.cookie.clone()));
-        }
-    }
     let tunnels = Tunnels::new(session.clone());
     let cookie_place = found.map(|found| found.place.clone());
     let cookie_text = found.map(|found| found.text.clone()).or_else(|| local_text(arguments, &cookie));
-    Ok(Entered {
-        session,
-        tunnels,
-        cookie,
-        cookie_text,
-        cookie_place,
-        other_cookies,
-        flags: ports.reach.command_line(),
-    })
+    Ok(Entered { session, tunnels, cookie, cookie_text, cookie_place, logs_in_each_time: ports.reach.exec.is_some() })
 }
 
-async fn start(ports: &PortArguments, needs_cookie: bool) -> Result<Started, CliError> {
+async fn start(ports: &PortArguments, finds_cookies: bool) -> Result<Started, CliError> {
     let epmd_port = ports.epmd_port.unwrap_or(DEFAULT_PORT);
-    let settings = Settings { epmd_port, peer_port: ports.fixed_port(), tls: ports.tls()? };
+    let may_be_bastion = ports.reach.k8s.is_none() && ports.reach.docker.is_none();
+    let needs_members = !(may_be_bastion && way_in::has_full_name());
+    let settings =
+        Settings { epmd_port, peer_port: ports.fixed_port(), tls: ports.tls()?, finds_cookies, needs_members };
     let (progress, mut steps) = watch::channel(String::new());
     let starting = async {
         let backend = connect(&ports.reach, &progress).await?;
         say(&format!("using {}", backend.describe()));
-        Session::start(backend, settings, needs_cookie, &progress).await
+        Session::start(backend, settings, &progress).await
     };
     let mut starting = std::pin::pin!(starting);
     loop {
@@ -87,17 +76,25 @@ async fn start(ports: &PortArguments, needs_cookie: bool) -> Result<Started, Cli
 }
 
 async fn connect(way: &ReachArguments, progress: &watch::Sender<String>) -> Result<Arc<dyn Backend>, ReachError> {
-    // A line of progress would run into ssh's prompts.
-    if let Some(destination) = &way.ssh {
-        return Ok(Arc::new(Ssh::connect(destination).await?));
+    // A line of progress would run into a login's prompts.
+    if let Some(command) = &way.exec {
+        return Ok(Arc::new(Exec::connect(command).await?));
     }
+    let server = match &way.ssh {
+        Some(destination) => Some(Ssh::connect(destination).await?),
+        None => None,
+    };
     if let Some(name) = &way.docker {
         progress.send_replace("waiting for Docker".to_owned());
-        return Ok(Arc::new(Docker::connect(name).await?));
+        return Ok(Arc::new(Docker::connect(name, server).await?));
+    }
+    if let Some(server) = server {
+        return Ok(Arc::new(server));
     }
     progress.send_replace("logging in to Kubernetes, and listing the pods".to_owned());
-    let workload = way.k8s.as_deref().unwrap_or_default();
-    Ok(Arc::new(Kubernetes::connect(workload, way.namespace.as_deref(), way.context.as_deref()).await?))
+    let scope =
+        Scope { kubeconfig: way.kubeconfig.clone(), context: way.context.clone(), namespace: way.namespace.clone() };
+    Ok(Arc::new(Kubernetes::connect(way.k8s.as_deref().unwrap_or_default(), scope).await?))
 }
 
 /// Returns whether the user has chosen a cookie. This machine's other cookies rank below the workload's.
@@ -117,8 +114,8 @@ fn local_text(arguments: &CookieArguments, cookie: &Cookie) -> Option<String> {
     [arguments.cookie.clone(), file].into_iter().chain(variables).flatten().find(|text| Cookie::from(text) == *cookie)
 }
 
-fn local_cookie(flags: &NodeFlags, search: &CookieSearch) -> Result<Cookie, CliError> {
-    for obstacle in &search.obstacles {
+fn local_cookie(flags: &NodeFlags, obstacles: &[ReachError]) -> Result<Cookie, CliError> {
+    for obstacle in obstacles {
         say(&format!("warning: {obstacle}"));
     }
     flags.find_cookie().map_err(|error| match error {

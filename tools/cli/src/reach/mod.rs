@@ -1,4 +1,4 @@
-//! `--k8s`, `--ssh` and `--docker`. A command calls [`enter`] first. After that, each node that it starts uses the tunnels.
+//! `--k8s`, `--ssh`, `--docker` and `--exec`. A command calls [`enter`] first. After that, each node that it starts uses the tunnels.
 
 #[cfg(feature = "full")]
 mod enabled;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use beamline_flags::NodeFlags;
 use beamline_node::internal::tunnel::Tunnels;
-use beamline_node::{Cookie, Node, NodeName};
+use beamline_node::{Cookie, Limits, Node, NodeName};
 use beamline_term::{Atom, escape_controls};
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
@@ -23,6 +23,9 @@ pub(crate) const PEER_WAIT: Duration = Duration::from_secs(2);
 /// The most peers that [`connect_to_peers`] connects to.
 const MAX_PEERS: usize = 64;
 
+/// The time for each step of a connection, if each takes a login.
+const LOGIN_SETUP_TIME: Duration = Duration::from_secs(60);
+
 static ENTERED: OnceCell<Entered> = OnceCell::const_new();
 
 /// The cluster that this process has entered.
@@ -30,16 +33,14 @@ pub(crate) struct Entered {
     #[cfg(feature = "full")]
     pub(crate) session: beamline_reach::Session,
     pub(crate) tunnels: Tunnels,
+    /// The cookie for nodes that have no other.
     pub(crate) cookie: Cookie,
     /// The cookie's text for `attach`, unless it is in one of Erlang's own places.
     #[cfg(feature = "full")]
     pub(crate) cookie_text: Option<String>,
     /// Where the workload has the cookie, unless it comes from this machine.
     pub(crate) cookie_place: Option<String>,
-    /// The members whose cookie differs.
-    pub(crate) other_cookies: Vec<(NodeName, Cookie)>,
-    /// The flags that lead here, for the commands that a message suggests.
-    flags: String,
+    pub(crate) logs_in_each_time: bool,
 }
 
 /// Enters the cluster that the flags name, if they name one. Later calls return the same value.
@@ -54,9 +55,8 @@ pub(crate) async fn enter(
 }
 
 #[cfg(not(feature = "full"))]
-async fn open(_: &CookieArguments, ports: &PortArguments) -> Result<Entered, CliError> {
-    let flags = ports.reach.command_line();
-    Err(CliError::usage(format!("cannot use {flags} with this small build; install beamline with the feature `cli`")))
+async fn open(_: &CookieArguments, _: &PortArguments) -> Result<Entered, CliError> {
+    Err(CliError::usage("cannot open tunnels with this small build; install beamline with the feature `cli`"))
 }
 
 pub(crate) fn entered() -> Option<&'static Entered> {
@@ -77,28 +77,29 @@ pub(crate) fn hosts_without_nodes() -> Vec<String> {
     Vec::new()
 }
 
-/// Gives a tool's node the cookie of its target's cluster. One host can run nodes of several clusters.
-pub(crate) fn with_cookie(mut flags: NodeFlags, target: Option<&NodeName>) -> NodeFlags {
-    let Some(entered) = entered() else { return flags };
-    let other = entered.other_cookies.iter().find(|(member, _)| Some(member.alive()) == target.map(NodeName::alive));
-    flags.cookie = Some(other.map_or(&entered.cookie, |(_, cookie)| cookie).clone());
+/// Returns the labels of the workload's running hosts on which none of these nodes is reached.
+#[cfg_attr(not(feature = "full"), expect(unused_variables))]
+pub(crate) async fn hosts_apart_from(nodes: &[NodeName]) -> Vec<String> {
+    #[cfg(feature = "full")]
+    if let Some(entered) = entered() {
+        return entered.session.hosts_apart_from(nodes).await.into_iter().map(|host| host.label).collect();
+    }
+    Vec::new()
+}
+
+/// Gives a tool's node a cookie of its own, which this machine may lack. The tunnels choose that of each peer.
+pub(crate) fn with_cookie(mut flags: NodeFlags) -> NodeFlags {
+    flags.cookie = entered().map(|entered| entered.cookie.clone()).or(flags.cookie);
     flags
 }
 
-/// Adapts a message's advice to this command's way into the cluster.
-pub(crate) fn complete_advice(message: &str) -> String {
-    let mut message = message.to_owned();
-    if let Some(entered) = entered() {
-        for command in ["run: beamline doctor", "run: beamline nodes"] {
-            message = message.replace(command, &format!("{command} {}", entered.flags));
-        }
-        if entered.cookie_place.is_some() {
-            // A container can declare a variable that its node ignores, and a Secret can change after the start.
-            let fix = "the node does not use the cookie that was found, so pass its own with --cookie-file";
-            message = message.replace("give both nodes the same cookie", fix);
-        }
+/// Returns the default limits of a tool's node.
+pub(crate) fn limits() -> Limits {
+    let mut limits = Limits::default();
+    if entered().is_some_and(|entered| entered.logs_in_each_time) {
+        limits.setup_time = LOGIN_SETUP_TIME;
     }
-    message
+    limits
 }
 
 /// Connects to the peers of `target`, and waits for at most `limit`. They cannot dial back through a tunnel, so code that
@@ -124,16 +125,28 @@ pub(crate) async fn connect_to_peers(node: &Node, target: &NodeName, limit: Dura
 
 /// Fails if the user's code would run on an arbitrary node of a host that has several, such as a broker next to the shop.
 pub(crate) async fn require_clear_target(name: Option<&str>) -> Result<(), CliError> {
-    let Some(entered) = entered().filter(|_| name.is_none_or(str::is_empty)) else { return Ok(()) };
-    let mut by_place = std::collections::BTreeMap::new();
+    match neighbours().await.first().filter(|_| name.is_none_or(str::is_empty)) {
+        Some((place, first, other)) => {
+            let advice = "name one as NODE, or with --node in a notebook";
+            Err(CliError::usage(format!("{place} runs several nodes, such as {first} and {other}; {advice}")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the workload's nodes that share a host: that host, its first node, and another.
+pub(crate) async fn neighbours() -> Vec<(String, NodeName, NodeName)> {
+    let Some(entered) = entered() else { return Vec::new() };
+    let mut first_nodes = std::collections::BTreeMap::new();
+    let mut neighbours = Vec::new();
     for member in entered.tunnels.members() {
         let Ok(place) = entered.tunnels.place(&member).await else { continue };
-        if let Some(other) = by_place.insert(place.clone(), member.clone()) {
-            let advice = "name one as NODE, or with --remsh in a shell and --node in a notebook";
-            return Err(CliError::usage(format!("{place} runs several nodes, such as {other} and {member}; {advice}")));
+        let first = first_nodes.entry(place.clone()).or_insert_with(|| member.clone());
+        if *first != member {
+            neighbours.push((place, first.clone(), member));
         }
     }
-    Ok(())
+    neighbours
 }
 
 impl Entered {

@@ -1,6 +1,7 @@
 //! Checks the local configuration: missing or conflicting cookies, and invalid topologies.
 
 use beamline_cluster::StrategyNotice;
+use beamline_node::internal::with_way_in;
 use beamline_node::{ErrorChain, Tls};
 
 use super::{Context, Outcome, tls};
@@ -75,7 +76,8 @@ pub(crate) fn run(context: &Context<'_>) -> Outcome {
 
 /// Returns the suggested fix for a rejected cookie.
 pub(super) fn cookie_advice(context: &Context<'_>) -> String {
-    format!("use the node's cookie file: beamline doctor {} --cookie-file FILE", context.target)
+    let command = with_way_in(&format!("beamline doctor {} --cookie-file FILE", context.target));
+    format!("use the node's cookie file: {command}")
 }
 
 #[cfg(test)]

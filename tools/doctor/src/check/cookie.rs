@@ -1,20 +1,28 @@
 //! Checks that the node accepts the cookie. If it does not, looks for stray whitespace and tries the other local
 //! cookies.
 
-use beamline_node::Cookie;
 use beamline_node::probe::ProbeError;
+use beamline_node::{Cause, Cookie};
 
 use super::handshake::{explain, probe};
-use super::{Context, Outcome, config};
+use super::{Context, Outcome, config, tunnel};
 use crate::{CookieSource, Finding};
 
 pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
-    let Some(used) = context.options.cookies.used.clone() else {
+    let Some(mut used) = tunnel::cookie(context).await else {
         // The config check has already reported the missing cookie.
         return Outcome::empty();
     };
     let Some(challenge) = context.challenge.take() else { return Outcome::empty() };
-    match challenge.authenticate().await {
+    let mut result = challenge.authenticate().await;
+    while matches!(result, Err(ProbeError::Failed(Cause::Cookie { .. })))
+        && let Some(next) = tunnel::next_cookie(context, &used).await
+        && let Some(Ok(challenge)) = probe(context, next.cookie.clone()).await
+    {
+        used = next;
+        result = challenge.authenticate().await;
+    }
+    match result {
         Ok(()) => {
             context.cookie = Some(used.cookie);
             Outcome::default().fact("the cookies match")

@@ -1,5 +1,6 @@
 //! Checks that a Rust node can run its entities and commit their changes. The node reports this, so the doctor needs no database.
 
+use beamline_node::internal::with_way_in;
 use beamline_node::{CallError, ErrorChain, NodeName};
 use beamline_stored::internal::{Concern, Hold, concerns_on, roles_on};
 
@@ -52,28 +53,29 @@ fn roles_that_can(action: &str, roles: &[String]) -> String {
 }
 
 fn finding(target: &NodeName, concern: &Concern) -> Finding {
+    let stored = |command, kind| with_way_in(&format!("beamline stored {command} {target} {kind}"));
     let (code, fix) = match concern {
         Concern::Trouble { .. } => ("BL701", "fix that error; the node keeps trying".to_owned()),
-        Concern::Standby { .. } => ("BL702", format!("look for the cause in its log: beamline logs {target}")),
-        Concern::Rejection { kind, .. } => {
-            ("BL703", format!("see which alarms and messages fail: beamline stored parked {target} {kind}"))
+        Concern::Standby { .. } => {
+            ("BL702", format!("look for the cause in its log: {}", with_way_in(&format!("beamline logs {target}"))))
         }
-        Concern::Unreadable { kind, .. } => (
-            "BL707",
-            format!("deploy a release that can read it; for a message, see: beamline stored parked {target} {kind}"),
-        ),
+        Concern::Rejection { kind, .. } => {
+            ("BL703", format!("see which alarms and messages fail: {}", stored("parked", kind)))
+        }
+        Concern::Unreadable { kind, .. } => {
+            ("BL707", format!("deploy a release that can read it; for a message, see: {}", stored("parked", kind)))
+        }
         Concern::Stranded { kind, .. } => {
-            ("BL706", format!("deploy the method, or discard its jobs; see: beamline stored work {target} {kind}"))
+            ("BL706", format!("deploy the method, or discard its jobs; see: {}", stored("work", kind)))
         }
         Concern::Held { jobs, .. } if jobs.hold == Hold::Thread => {
             ("BL708", "make the job check `is_cancelled()`; if it hangs, restart the node".to_owned())
         }
-        Concern::Held { kind, jobs } => (
-            "BL709",
-            format!("if the crashes had another cause: beamline stored retry {target} {kind} --method {}", jobs.method),
-        ),
+        Concern::Held { kind, jobs } => {
+            ("BL709", format!("if the crashes had another cause: {} --method {}", stored("retry", kind), jobs.method))
+        }
         Concern::UnhostedJobs { kind, .. } => {
-            ("BL706", format!("start a node that hosts {kind}; see its jobs: beamline stored work {target} {kind}"))
+            ("BL706", format!("start a node that hosts {kind}; see its jobs: {}", stored("work", kind)))
         }
         Concern::Unhosted { kind, .. } => {
             ("BL704", format!("start a node that hosts {kind}, and connect it to {target}"))

@@ -12,7 +12,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
         return tls::finding("BL110", error).into();
     }
     // A node sends its name before it checks the cookie, so an empty cookie is enough for this check.
-    let cookie = context.options.cookies.used.as_ref().map_or_else(|| Cookie::from(""), |used| used.cookie.clone());
+    let cookie = super::tunnel::cookie(context).await.map_or_else(|| Cookie::from(""), |used| used.cookie);
     let Some(result) = probe(context, cookie).await else {
         return Finding::new("BL401", "no address to connect to").into();
     };

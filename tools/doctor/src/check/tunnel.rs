@@ -3,10 +3,11 @@
 use std::io;
 use std::time::Duration;
 
+use beamline_node::internal::tunnel::TunnelError;
 use tokio::time::timeout;
 
 use super::{Check, Context, Outcome};
-use crate::Finding;
+use crate::{CookieSource, Finding};
 
 /// Returns `None` if there is no tunnel, or if the check is the same with one.
 pub(crate) async fn run(check: Check, context: &mut Context<'_>) -> Option<Outcome> {
@@ -25,25 +26,41 @@ pub(crate) async fn run(check: Check, context: &mut Context<'_>) -> Option<Outco
     };
     Some(match fact {
         Ok(fact) => Outcome::default().fact(fact),
-        Err(message) => finding(check, &message).into(),
+        Err(error) => finding(check, &error).into(),
     })
 }
 
-async fn step<T>(limit: Duration, step: impl Future<Output = io::Result<T>>) -> Result<T, String> {
-    match timeout(limit, step).await {
-        Ok(result) => result.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no reply through the tunnel within {limit:?}; increase --timeout")),
+/// Returns the cookie to dial the node with.
+pub(super) async fn cookie(context: &Context<'_>) -> Option<CookieSource> {
+    if let Some(tunnels) = &context.options.tunnels
+        && let Some((cookie, place)) = tunnels.cookie(context.target).await
+    {
+        return Some(CookieSource::new(place, cookie));
     }
+    context.options.cookies.used.clone()
 }
 
-fn finding(check: Check, message: &str) -> Finding {
+/// Returns another cookie of the node, after it has rejected one.
+pub(super) async fn next_cookie(context: &Context<'_>, rejected: &CookieSource) -> Option<CookieSource> {
+    let has_another = context.options.tunnels.as_ref()?.reject(context.target, &rejected.cookie).await;
+    if has_another { cookie(context).await } else { None }
+}
+
+async fn step<T>(limit: Duration, step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(limit, step).await.unwrap_or_else(|_| {
+        let cause = format!("no reply through the tunnel within {limit:?}");
+        Err(io::Error::other(TunnelError { cause, fix: "increase --timeout".to_owned(), kind: Box::new(()) }))
+    })
+}
+
+fn finding(check: Check, error: &io::Error) -> Finding {
     let code = match check {
         Check::Dns => "BL201",
         Check::Epmd => "BL301",
         _ => "BL401",
     };
-    match message.split_once("; ") {
-        Some((cause, fix)) => Finding::new(code, cause).fix(fix),
-        None => Finding::new(code, message),
+    match TunnelError::within(error) {
+        Some(TunnelError { cause, fix, .. }) => Finding::new(code, cause).fix(fix),
+        None => Finding::new(code, error.to_string()),
     }
 }

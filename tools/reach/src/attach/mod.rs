@@ -15,7 +15,6 @@ use tokio::task::JoinHandle;
 
 use crate::child::{Piped, PrivateFolder, cannot_run, last_line};
 use crate::{ErrorKind, ReachError, Session};
-pub use server::CookieTexts;
 use server::Server;
 
 const MODULE: &str = "beamline_attach";
@@ -30,8 +29,8 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// Starts the server. `local_host` is this machine's short name.
-    pub fn start(session: Session, cookies: CookieTexts, local_host: String) -> Result<Attachment, ReachError> {
+    /// Starts the server. `cookie` is for nodes that have no other, and `local_host` is this machine's short name.
+    pub fn start(session: Session, cookie: Option<String>, local_host: String) -> Result<Attachment, ReachError> {
         let folder = PrivateFolder::new()?;
         let source = folder.path().join(MODULE).with_extension("erl");
         let written = std::fs::write(source, include_str!("beamline_attach.erl"));
@@ -39,7 +38,7 @@ impl Attachment {
             let cause = format!("cannot write to {}: {error}", folder.path().display());
             ReachError::new(ErrorKind::Config, cause, "check TMPDIR")
         })?;
-        let server = Arc::new(Server { session: session.clone(), cookies, local_host, failures: Mutex::default() });
+        let server = Arc::new(Server { session: session.clone(), cookie, local_host, failures: Mutex::default() });
         Ok(Attachment {
             session,
             folder,
@@ -57,6 +56,10 @@ impl Attachment {
         let folder = self.folder.path().display();
         let inherited = std::env::var("ERL_AFLAGS").unwrap_or_default();
         let mut flags = format!("-pa {folder} -epmd_module {MODULE} -{MODULE} {folder}/{SOCKET} -hidden");
+        if !inherited.contains("net_setuptime") {
+            // Logins and the search for a cookie can take longer than Erlang's 7 s.
+            flags.push_str(" -kernel net_setuptime 60");
+        }
         if is_ipv6 && !inherited.contains("-proto_dist") {
             flags.push_str(" -proto_dist inet6_tcp");
         }

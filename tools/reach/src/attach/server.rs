@@ -28,23 +28,13 @@ use crate::{ReachError, Session, Stream};
 /// How long a port waits for the VM that asked for it.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the search for a node's own cookie can take. Erlang gives up on a connection after 7 s.
-const COOKIE_TIMEOUT: Duration = Duration::from_secs(4);
-
 /// The number of nodes whose failure is remembered, so that a retry does not print it again.
 const MAX_FAILURES: usize = 1024;
 
-/// The cookies that an attached VM gets.
-pub struct CookieTexts {
-    /// The cluster's cookie. Without it, the VM uses its own.
-    pub default: Option<String>,
-    /// Whether to look for each node's own cookie first. Each build of a release can have a new one.
-    pub from_cluster: bool,
-}
-
 pub(super) struct Server {
     pub(super) session: Session,
-    pub(super) cookies: CookieTexts,
+    /// Without this and without one from the cluster, the VM uses its own.
+    pub(super) cookie: Option<String>,
     pub(super) local_host: String,
     pub(super) failures: Mutex<HashMap<NodeName, ReachError>>,
 }
@@ -85,24 +75,14 @@ impl Server {
     }
 
     async fn open(&self, node: NodeName, loopback: IpAddr) -> io::Result<Vec<String>> {
-        let (result, cookie) =
-            tokio::join!(self.session.connect(&node), timeout(COOKIE_TIMEOUT, self.own_cookie(&node)));
+        let result = self.session.connect(&node).await;
         self.report(node, result.as_ref().err());
-        let Ok(tunnel) = result else { return Ok(Vec::new()) };
+        let Ok((tunnel, found)) = result else { return Ok(Vec::new()) };
         let listener = TcpListener::bind((loopback, 0)).await?;
         let mut fields = vec![listener.local_addr()?.port().to_string()];
-        fields.extend(cookie.ok().flatten().or_else(|| self.cookies.default.clone()));
+        fields.extend(found.map(|found| found.text).or_else(|| self.cookie.clone()));
         tokio::spawn(relay_once(listener, tunnel));
         Ok(fields)
-    }
-
-    async fn own_cookie(&self, node: &NodeName) -> Option<String> {
-        if !self.cookies.from_cluster {
-            return None;
-        }
-        let host = self.session.host_of(node).await.ok()?;
-        let search = self.session.clone().find_cookies(host).await;
-        search.cookie_of(node).map(|found| found.text.clone())
     }
 
     /// Prints a new failure, because Erlang only reports `false` or `noconnection`.

@@ -102,10 +102,19 @@ impl Container {
         })
     }
 
+    pub(super) fn cgroup_file(&self) -> String {
+        format!("/proc/{}/cgroup", self.state.pid)
+    }
+
+    /// Returns the first address, if [`Container::cgroup_file`] shows the container outside any user's own engine.
+    pub(super) fn bridged_address(&self, groups: &str) -> Option<IpAddr> {
+        self.host().address.filter(|_| groups.contains(&self.id) && !groups.contains("/user@"))
+    }
+
     /// Returns the address if the container runs on this machine, behind one of its bridges. With Docker Desktop or a
     /// remote engine, the same address can belong to a stranger.
     pub(super) fn routed_address(&self) -> Option<IpAddr> {
-        let groups = std::fs::read_to_string(format!("/proc/{}/cgroup", self.state.pid)).ok()?;
+        let groups = std::fs::read_to_string(self.cgroup_file()).ok()?;
         if !groups.contains(&self.id) {
             return None;
         }

@@ -1,40 +1,45 @@
-//! Reaches a container, or the replicas of a Compose service, with the user's own `docker`.
+//! Reaches a container, or the replicas of a Compose service, with the user's own `docker` or that of an SSH server.
 //!
-//! A stream is a direct connection if this machine has a route to the container, and a relay inside it otherwise.
+//! A stream is a direct connection if that machine has a route to the container, and a relay inside it otherwise.
 
 mod container;
-mod relay;
+mod engine;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use beamline_node::NodeName;
 use beamline_node::transport::BoxFuture;
 use tokio::net::TcpStream;
-use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::child::{Piped, check_host, last_line};
+use crate::child::{check_host, last_line};
 use crate::cookie::VARIABLES;
-use crate::{Backend, ErrorKind, FoundCookie, Host, ReachError, Stream};
+use crate::relay::{self, Attempt, Relay};
+use crate::{Backend, ErrorKind, FoundCookie, Host, ReachError, Ssh, Stream, lock};
 use container::{Container, Workload};
-use relay::{Attempt, Relay};
+use engine::{Engine, States};
 
 /// How long a direct connection can take before a firewall is assumed, and a relay is used.
 const DIRECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The same through an SSH server.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long a tool waits to learn why a node has disconnected.
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A container or a Compose service.
 pub struct Docker {
+    engine: Engine,
     workload: Workload,
     known: Mutex<Known>,
 }
 
-/// The state of every container, such as `running` or `exited`, by id.
-type States = BTreeMap<String, String>;
+/// Nothing listens on a port of the container's address.
+struct Refused;
 
 /// What the engine last reported.
 #[derive(Default)]
@@ -45,22 +50,28 @@ struct Known {
     networks: BTreeSet<String>,
     /// The relay that last worked in each container, by id.
     relays: BTreeMap<String, Relay>,
+    /// The address at which the engine's machine reaches each running container, if it does.
+    routes: BTreeMap<Host, Option<IpAddr>>,
 }
 
 impl Docker {
     /// Finds a running container by its name or id, or a Compose service as `SERVICE` or `PROJECT/SERVICE`.
-    pub async fn connect(name: &str) -> Result<Docker, ReachError> {
-        let running = running_containers(&states().await?).await?;
-        Ok(Docker { workload: Workload::find(name, &running)?, known: Mutex::default() })
+    pub async fn connect(name: &str, server: Option<Ssh>) -> Result<Docker, ReachError> {
+        let engine = match server {
+            Some(ssh) => Engine::Remote { ssh, options: Vec::new() },
+            None => Engine::configured().await?,
+        };
+        let running = engine.running_containers(&engine.states().await?).await?;
+        Ok(Docker { workload: Workload::find(name, &running)?, engine, known: Mutex::default() })
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.known)
     }
 
     async fn list(&self) -> Result<Vec<Host>, ReachError> {
-        let states = states().await?;
-        let running = running_containers(&states).await?;
+        let states = self.engine.states().await?;
+        let running = self.engine.running_containers(&states).await?;
         let mut known = self.known();
         let mut hosts = Vec::new();
         for container in running.iter().filter(|container| self.workload.contains(container)) {
@@ -68,6 +79,7 @@ impl Docker {
             hosts.push(container.host());
         }
         known.relays.retain(|id, _| running.iter().any(|container| container.id == *id));
+        known.routes.retain(|host, _| running.iter().any(|container| container.host() == *host));
         known.running = running.into_iter().map(Arc::new).collect();
         known.states = states;
         Ok(hosts)
@@ -85,18 +97,11 @@ impl Docker {
 
     async fn tunnel(&self, host: &Host, port: u16) -> Result<Stream, ReachError> {
         let container = self.container(host)?;
-        let mut is_refused = false;
-        if let Some(address) = container.routed_address() {
-            match timeout(DIRECT_TIMEOUT, TcpStream::connect((address, port))).await {
-                Ok(Ok(stream)) => {
-                    let _ = stream.set_nodelay(true);
-                    let (read, write) = stream.into_split();
-                    return Ok(Stream::new(read, write));
-                }
-                Ok(Err(error)) => is_refused = error.kind() == std::io::ErrorKind::ConnectionRefused,
-                Err(_) => {}
-            }
-        }
+        let is_refused = match self.direct(&container, port).await {
+            Some(Ok(stream)) => return Ok(stream),
+            Some(Err(Refused)) => true,
+            None => false,
+        };
         // A node can listen on loopback alone, or on the container's address alone.
         let mut attempt = self.relay(&container.id, "localhost", port).await?;
         if let (Attempt::Refused, false, Some(address)) = (&attempt, is_refused, host.address) {
@@ -104,7 +109,7 @@ impl Docker {
         }
         let label = &host.label;
         match attempt {
-            Attempt::Connected(stream) => Ok(stream),
+            Attempt::Connected(relay) => Ok(relay.into_stream()),
             Attempt::Missing if !is_refused => Err(ReachError::new(
                 ErrorKind::Unreachable,
                 format!("this machine has no route to {label}, and the container has no program to relay a connection"),
@@ -123,6 +128,31 @@ impl Docker {
         }
     }
 
+    /// Connects from the engine's machine. Returns `None` if that has no way to the container.
+    async fn direct(&self, container: &Container, port: u16) -> Option<Result<Stream, Refused>> {
+        let known = self.known().routes.get(&container.host()).copied();
+        let address = match known {
+            Some(address) => address,
+            None => self.engine.routed_address(container).await,
+        };
+        self.known().routes.insert(container.host(), address);
+        if let Engine::Remote { ssh, .. } = &self.engine {
+            return match timeout(REMOTE_TIMEOUT, ssh.tunnel(&address?.to_string(), port)).await.ok()? {
+                Ok(stream) => Some(Ok(stream)),
+                // A borrowed login does not tell a closed port from forbidden forwarding.
+                Err(_) => None,
+            };
+        }
+        match timeout(DIRECT_TIMEOUT, TcpStream::connect((address?, port))).await.ok()? {
+            Ok(stream) => {
+                let _ = stream.set_nodelay(true);
+                let (read, write) = stream.into_split();
+                Some(Ok(Stream::new(read, write)))
+            }
+            Err(error) => (error.kind() == std::io::ErrorKind::ConnectionRefused).then_some(Err(Refused)),
+        }
+    }
+
     async fn relay(&self, id: &str, host: &str, port: u16) -> Result<Attempt, ReachError> {
         let known = self.known().relays.get(id).copied();
         let mut failure = Attempt::Missing;
@@ -132,7 +162,10 @@ impl Docker {
             relays.sort_by_key(|relay| *relay != Relay::Beamline);
         }
         for relay in relays.into_iter().filter(|relay| known.is_none_or(|known| known == *relay)) {
-            match relay.open(id, host, port).await? {
+            let [first, second] = relay::VARIABLES;
+            let port = port.to_string();
+            let exec = ["exec", "--interactive", "--env", first, "--env", second, id];
+            match Attempt::of(self.engine.spawn(&[&exec[..], &relay.words(host, &port)].concat()).await?).await? {
                 Attempt::Missing => {}
                 Attempt::Failed(reason) => failure = Attempt::Failed(reason),
                 attempt => {
@@ -145,44 +178,15 @@ impl Docker {
     }
 }
 
-async fn states() -> Result<States, ReachError> {
-    let arguments = ["ps", "--all", "--no-trunc", "--format={{.ID}} {{.State}}"];
-    let list = Piped::spawn(Command::new("docker").args(arguments))?.output().await?;
-    if !list.status.success() {
-        return Err(engine_error(&list.stderr));
-    }
-    let text = String::from_utf8_lossy(&list.stdout);
-    Ok(text.lines().filter_map(|line| line.split_once(' ')).map(|(id, state)| (id.into(), state.into())).collect())
-}
-
-async fn running_containers(states: &States) -> Result<Vec<Container>, ReachError> {
-    let ids = Vec::from_iter(states.iter().filter(|(_, state)| *state == "running").map(|(id, _)| id));
-    if ids.is_empty() {
-        return Ok(Vec::new());
-    }
-    let mut inspect = Command::new("docker");
-    let output = Piped::spawn(inspect.args(["container", "inspect", "--"]).args(ids))?.output().await?;
-    // If a container was just removed, the command fails, but still prints the others.
-    if !output.status.success() && !last_line(&output.stderr).to_lowercase().contains("no such") {
-        return Err(engine_error(&output.stderr));
-    }
-    // The parser's own error could quote a secret.
-    serde_json::from_slice(&output.stdout).map_err(|_| engine_error(b"`docker inspect` printed an unknown format"))
-}
-
-fn engine_error(stderr: &[u8]) -> ReachError {
-    let cause = format!("cannot list Docker's containers: {}", last_line(stderr));
-    if cause.contains("permission denied") {
-        return ReachError::new(ErrorKind::Denied, cause, "run this as a user who can run `docker ps`");
-    }
-    ReachError::new(ErrorKind::Unreachable, cause, "start Docker, and check DOCKER_HOST and `docker context ls`")
-}
-
 impl Backend for Docker {
     fn describe(&self) -> String {
-        match &self.workload {
+        let workload = match &self.workload {
             Workload::Container(name) => format!("container {name}"),
             Workload::Service { project, service } => format!("service {service} of Compose project {project}"),
+        };
+        match &self.engine {
+            Engine::Local => workload,
+            Engine::Remote { ssh, .. } => format!("{workload} on {}", ssh.destination()),
         }
     }
 
@@ -209,8 +213,7 @@ impl Backend for Docker {
 
     fn run<'a>(&'a self, host: &'a Host, script: &'static str) -> BoxFuture<'a, Result<Vec<u8>, ReachError>> {
         Box::pin(async move {
-            let shell = Piped::spawn(Command::new("docker").args(["exec", &host.name, "sh", "-c", script]))?;
-            let output = shell.output().await?;
+            let output = self.engine.run(&["exec", &host.name, "sh", "-c", script]).await?;
             let reason = match output.status.code() {
                 Some(0) => return Ok(output.stdout),
                 Some(126 | 127) => "it has no shell".to_owned(),

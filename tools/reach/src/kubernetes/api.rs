@@ -1,19 +1,26 @@
 //! Requests to the Kubernetes API with the user's rights, and the explanations of their failures.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, SystemTime};
 
 use beamline_cluster::internal::UserLogin;
 use beamline_node::ErrorChain;
+use beamline_node::internal::shell_word;
 use futures_util::AsyncBufRead;
 use http::Request;
 use kube::client::Connection;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
+use tokio::time::sleep;
 
 use crate::dialer::in_time;
-use crate::{ErrorKind, ReachError};
+use crate::{ErrorKind, ReachError, lock};
 
 const LOG_IN: &str = "log in again, and check that `kubectl get pods` works";
+
+/// The pause between two looks at the end of a credential.
+const EXPIRY_CHECK: Duration = Duration::from_secs(1);
 
 /// The permission that a request needs.
 #[derive(Clone, Copy)]
@@ -25,27 +32,88 @@ pub(super) struct Rule {
     pub(super) verbs: &'static [&'static str],
 }
 
+/// The options that `kubectl` has too. The defaults are the user's kubeconfig, its current context, and that one's namespace.
+#[derive(Clone, Default)]
+pub struct Scope {
+    /// The kubeconfig.
+    pub kubeconfig: Option<PathBuf>,
+    /// The context.
+    pub context: Option<String>,
+    /// The namespace.
+    pub namespace: Option<String>,
+}
+
+impl Scope {
+    /// Returns the start of a `kubectl` command with these options.
+    pub(super) fn kubectl(&self) -> String {
+        let kubeconfig = self.kubeconfig.as_ref().map(|path| path.display().to_string());
+        let mut command = "kubectl".to_owned();
+        for (flag, value) in [("--kubeconfig", &kubeconfig), ("--context", &self.context), ("-n", &self.namespace)] {
+            command.extend(value.as_ref().map(|value| format!(" {flag} {}", shell_word(value))));
+        }
+        command
+    }
+}
+
 /// A client for one namespace.
 pub(super) struct Api {
     login: Mutex<Arc<UserLogin>>,
+    /// Held while the credentials are read again, so that a plugin runs once.
+    renewing: tokio::sync::Mutex<()>,
+    kubeconfig: Option<PathBuf>,
     pub(super) context: String,
     pub(super) namespace: String,
+    pub(super) kubectl: String,
+    /// The advice for a login that only `kubectl` can use.
+    other_way: String,
 }
 
 impl Api {
-    pub(super) async fn open(context: Option<&str>, namespace: Option<&str>) -> Result<Api, ReachError> {
-        let login = log_in(context.map(str::to_owned)).await?;
-        let context = login.context().to_owned();
-        let namespace = namespace.unwrap_or(login.namespace()).to_owned();
-        Ok(Api { login: Mutex::new(Arc::new(login)), context, namespace })
+    pub(super) async fn open(scope: Scope, exec_target: &str) -> Result<Api, ReachError> {
+        let kubectl = scope.kubectl();
+        let command = format!("{kubectl} exec -i {exec_target} -- sh");
+        let other_way = format!(
+            "if kubectl can use this login, replace --k8s and its options with: --exec {}",
+            shell_word(&command)
+        );
+        let Scope { kubeconfig, context, namespace } = scope;
+        let login = log_in(kubeconfig.clone(), context).await.map_err(|cause| {
+            let fix =
+                "check the context with `kubectl config get-contexts`, and log in again if your login has expired";
+            ReachError::new(ErrorKind::Config, cause, format!("{fix}; {other_way}"))
+        })?;
+        Ok(Api {
+            context: login.context().to_owned(),
+            namespace: namespace.unwrap_or_else(|| login.namespace().to_owned()),
+            login: Mutex::new(Arc::new(login)),
+            renewing: tokio::sync::Mutex::default(),
+            kubeconfig,
+            kubectl,
+            other_way,
+        })
     }
 
     /// Reads the credentials again. The context and the server stay, even if the user has switched to others.
     pub(super) async fn renew_login(&self) {
-        if let Ok(login) = log_in(Some(self.context.clone())).await
-            && login.server() == self.login().server()
+        let old = self.login();
+        let _turn = self.renewing.lock().await;
+        if Arc::ptr_eq(&old, &self.login())
+            && let Ok(login) = log_in(self.kubeconfig.clone(), Some(self.context.clone())).await
+            && login.server() == old.server()
         {
-            *self.login.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(login);
+            *lock(&self.login) = Arc::new(login);
+        }
+    }
+
+    /// Renews the login whenever a plugin's credential ends.
+    pub(super) async fn keep_logged_in(self: Arc<Self>) {
+        loop {
+            sleep(EXPIRY_CHECK).await;
+            // The machine can sleep, so this follows the calendar and not a timer.
+            if self.login().expires().is_some_and(|time| time <= SystemTime::now() + 2 * EXPIRY_CHECK) {
+                self.renew_login().await;
+                sleep(5 * EXPIRY_CHECK).await;
+            }
         }
     }
 
@@ -87,7 +155,7 @@ impl Api {
     }
 
     fn login(&self) -> Arc<UserLogin> {
-        Arc::clone(&self.login.lock().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&lock(&self.login))
     }
 
     fn request(&self, rule: Rule, name: &str, query: &str) -> Result<Request<Vec<u8>>, ReachError> {
@@ -106,7 +174,7 @@ impl Api {
         match error {
             kube::Error::Api(status) if status.code == 401 => {
                 let cause = format!("the login of context {} has expired or is invalid", self.context);
-                ReachError::new(ErrorKind::Denied, cause, LOG_IN)
+                ReachError::new(ErrorKind::Denied, cause, format!("{LOG_IN}; {}", self.other_way))
             }
             kube::Error::Api(status) if status.code == 403 => ReachError::new(
                 ErrorKind::Denied,
@@ -129,21 +197,31 @@ impl Api {
                 ),
                 "check that the pod is running, and that any proxy in front of the API allows WebSockets",
             ),
-            _ => ReachError::new(
-                ErrorKind::Unreachable,
-                format!("cannot use the Kubernetes API at {}: {}", login.server(), login.describe_error(error)),
-                "check your network or VPN, and your login, with `kubectl get pods`",
-            ),
+            _ => {
+                let mut reason = login.describe_error(error);
+                if reason.contains("CaUsedAsEndEntity") || reason.contains("UnknownIssuer") {
+                    reason += " (certificate-authority must be the issuer of the server's certificate, and not that certificate itself)";
+                }
+                let fix = match reason.to_lowercase().contains("certificate") || reason.contains("peer is incompatible")
+                {
+                    true => self.other_way.as_str(),
+                    false => "check your network or VPN, and your login, with `kubectl get pods`",
+                };
+                ReachError::new(
+                    ErrorKind::Unreachable,
+                    format!("cannot use the Kubernetes API at {}: {reason}", login.server()),
+                    fix,
+                )
+            }
         }
     }
 }
 
 /// There is no time limit, because a credential plugin can wait for the user.
-async fn log_in(context: Option<String>) -> Result<UserLogin, ReachError> {
-    let fix = "check the context with `kubectl config get-contexts`, and log in again if your login has expired";
-    match tokio::task::spawn_blocking(move || UserLogin::open(context.as_deref())).await {
-        Ok(login) => login.map_err(|error| ReachError::new(ErrorKind::Config, ErrorChain(&error), fix)),
-        Err(_) => Err(ReachError::new(ErrorKind::Config, "cannot use the kubeconfig's credentials", LOG_IN)),
+async fn log_in(kubeconfig: Option<PathBuf>, context: Option<String>) -> Result<UserLogin, String> {
+    match tokio::task::spawn_blocking(move || UserLogin::open(kubeconfig, context.as_deref())).await {
+        Ok(login) => login.map_err(|error| ErrorChain(&error).to_string()),
+        Err(_) => Err("cannot use the kubeconfig's credentials".to_owned()),
     }
 }
 

@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use self::api::Api;
+pub use self::api::Scope;
 use self::pod::{Container, Pod};
 use self::pod_list::PodList;
 use self::workload::{Selector, Workload, is_name};
@@ -38,24 +39,22 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    /// Logs in, and finds a workload such as `deploy/shop`. The defaults are the current context and its namespace.
-    pub fn connect<'a>(
-        workload: &'a str,
-        namespace: Option<&'a str>,
-        context: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<Kubernetes, ReachError>> {
+    /// Logs in, and finds a workload such as `deploy/shop`.
+    pub fn connect(workload: &str, scope: Scope) -> BoxFuture<'_, Result<Kubernetes, ReachError>> {
         Box::pin(async move {
             let parsed = Workload::parse(workload)?;
-            if let Some(name) = namespace.filter(|name| !is_name(name)) {
+            if let Some(name) = scope.namespace.as_ref().filter(|name| !is_name(name)) {
                 let cause = format!("invalid --namespace {name:?}");
                 return Err(ReachError::new(ErrorKind::Usage, cause, "see `kubectl get namespaces`"));
             }
-            let api = Arc::new(Api::open(context, namespace).await?);
+            let kubectl = scope.kubectl();
+            let api = Arc::new(Api::open(scope, &parsed.exec_target(&kubectl)).await?);
             let pods = Arc::new(PodList::default());
             let (selector, version) = tokio::join!(parsed.selector(&api), pods.load(&api, None));
             let selector = selector?;
             let mut watch = JoinSet::new();
             watch.spawn(Arc::clone(&pods).follow(Arc::clone(&api), version?));
+            watch.spawn(Arc::clone(&api).keep_logged_in());
             Ok(Kubernetes { api, label: workload.to_owned(), workload: parsed, selector, pods, _watch: watch })
         })
     }
@@ -97,7 +96,7 @@ impl Backend for Kubernetes {
 
     fn pending_advice(&self) -> Option<String> {
         let pending = self.own_pods(Pod::is_starting);
-        Some(format!("run `kubectl describe pod {}` to see why it has not started", pending.first()?.name))
+        Some(format!("run `{} describe pod {}` to see why it has not started", self.api.kubectl, pending.first()?.name))
     }
 
     fn host_of<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<Host, ReachError>> {

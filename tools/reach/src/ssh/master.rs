@@ -1,4 +1,4 @@
-//! The one login that all tunnels to a host share: an OpenSSH ControlMaster with a private socket.
+//! The one login that all tunnels to a host share: an OpenSSH ControlMaster of the user's, or ours with a private socket.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::{broadcast, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::child::{PrivateFolder, cannot_run, read_line};
+use crate::child::{Piped, PrivateFolder, cannot_run, read_line};
 use crate::{ErrorKind, ReachError};
 
 /// Runs `ssh` until its input closes without a line. It must stay in the terminal's process group to prompt, so it
@@ -52,19 +52,70 @@ pub(super) enum Prompts {
     Forbidden,
 }
 
-/// A logged-in `ssh`. It exits when this is dropped.
-pub(super) struct Master {
+/// A logged-in `ssh`.
+pub(super) enum Master {
+    /// The socket of one that the user has opened, and that stays open.
+    Borrowed(PathBuf),
+    Own(OwnMaster),
+}
+
+/// An `ssh` that exits when this is dropped.
+pub(super) struct OwnMaster {
     folder: PrivateFolder,
     messages: broadcast::Receiver<String>,
     running: oneshot::Sender<()>,
 }
 
 impl Master {
-    pub(super) async fn log_in(destination: &str, prompts: Prompts) -> Result<Master, ReachError> {
+    pub(super) async fn open(destination: &str, prompts: Prompts) -> Result<Master, ReachError> {
+        match configured_socket(destination).await.map(Master::Borrowed) {
+            Some(master) if master.is_running() => Ok(master),
+            _ => OwnMaster::log_in(destination, prompts).await.map(Master::Own),
+        }
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        match self {
+            #[cfg(unix)]
+            Master::Borrowed(socket) => std::os::unix::net::UnixStream::connect(socket).is_ok(),
+            #[cfg(not(unix))]
+            Master::Borrowed(_) => false,
+            Master::Own(own) => own.is_running(),
+        }
+    }
+
+    /// Subscribes to the diagnostics. Only the master learns why the server rejected a tunnel.
+    pub(super) fn messages(&self) -> Option<broadcast::Receiver<String>> {
+        match self {
+            Master::Borrowed(_) => None,
+            Master::Own(own) => Some(own.messages.resubscribe()),
+        }
+    }
+
+    /// Returns an `ssh` that uses this login, and cannot fall back to a new one. It ignores its destination.
+    pub(super) fn client(&self) -> Command {
+        let socket = match self {
+            Master::Borrowed(socket) => socket.to_string_lossy().replace('%', "%%").into(),
+            Master::Own(own) => own.socket(),
+        };
+        let mut command = Command::new("ssh");
+        command.args(["-F", "/dev/null", "-T", "-o", "ProxyCommand=false", "-S"]).arg(socket);
+        command
+    }
+}
+
+/// Returns the `ControlPath` that the user's configuration has for a destination. This does not connect.
+async fn configured_socket(destination: &str) -> Option<PathBuf> {
+    let output = Piped::spawn(Command::new("ssh").args(["-G", "--", destination])).ok()?.output().await.ok()?;
+    String::from_utf8(output.stdout).ok()?.lines().find_map(|line| line.strip_prefix("controlpath ")).map(PathBuf::from)
+}
+
+impl OwnMaster {
+    async fn log_in(destination: &str, prompts: Prompts) -> Result<OwnMaster, ReachError> {
         let folder = PrivateFolder::new()?;
         let (sender, messages) = broadcast::channel(MAX_MESSAGES);
         let (running, dropped) = oneshot::channel();
-        let mut master = Master { folder, messages, running };
+        let mut master = OwnMaster { folder, messages, running };
         let mut command = Command::new("/bin/sh");
         command.args(["-c", WRAPPER, "sh", "-N", "-S"]).arg(master.socket());
         for option in OPTIONS {
@@ -109,20 +160,8 @@ impl Master {
         self.folder.path().join("ssh")
     }
 
-    pub(super) fn is_running(&self) -> bool {
+    fn is_running(&self) -> bool {
         !self.running.is_closed()
-    }
-
-    /// Subscribes to the diagnostics. Only the master learns why the server rejected a tunnel.
-    pub(super) fn messages(&self) -> broadcast::Receiver<String> {
-        self.messages.resubscribe()
-    }
-
-    /// Returns an `ssh` that uses this login, and cannot fall back to a new one. It ignores its destination.
-    pub(super) fn client(&self) -> Command {
-        let mut command = Command::new("ssh");
-        command.args(["-F", "/dev/null", "-T", "-o", "ProxyCommand=false", "-S"]).arg(self.socket());
-        command
     }
 }
 

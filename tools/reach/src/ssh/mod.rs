@@ -10,28 +10,24 @@ use std::time::Duration;
 
 use beamline_node::NodeName;
 use beamline_node::transport::BoxFuture;
-use tokio::io::AsyncWriteExt;
 use tokio::sync::{Mutex, OnceCell, broadcast};
 use tokio::time::{Instant, timeout};
 
-use crate::child::{Piped, check_host, last_line, read_line};
+use crate::child::{OWN_ADDRESSES, Piped, addresses, check_host, last_line, read_line};
 use crate::{Backend, ErrorKind, Host, ReachError, Stream};
 use master::{Master, Prompts};
 
 /// The SSH host's name for itself. The server tries both IPv4 and IPv6.
 const LOOPBACK: &str = "localhost";
 
-/// Separates a script's output from anything that the login shell prints first.
-const MARKER: &str = "beamline-output-follows\n";
+/// Stands for the reason of a rejected tunnel, which only the user's own ControlMaster has learnt.
+const HIDDEN_REASON: &str = "hidden";
 
 /// The pause after a login that did not reach the server.
 const RETRY: Duration = Duration::from_secs(2);
 
 /// The pause after a rejected login. Servers ban addresses that keep failing.
 const RETRY_DENIED: Duration = Duration::from_secs(300);
-
-/// The number of the host's own addresses that are tried after loopback.
-const MAX_ADDRESSES: usize = 8;
 
 /// A machine that the user can log in to.
 pub struct Ssh {
@@ -52,7 +48,7 @@ impl Ssh {
             let fix = "use USER@HOST or ssh://USER@HOST:PORT, and put other options in ~/.ssh/config";
             return Err(ReachError::new(ErrorKind::Usage, format!("{destination:?} is not an SSH destination"), fix));
         }
-        let master = Arc::new(Master::log_in(destination, Prompts::Allowed).await?);
+        let master = Arc::new(Master::open(destination, Prompts::Allowed).await?);
         let login = Arc::new(Mutex::new(Login::Open(master)));
         Ok(Ssh { destination: destination.to_owned(), login, addresses: OnceCell::new() })
     }
@@ -68,7 +64,7 @@ impl Ssh {
         let destination = self.destination.clone();
         // A slow login must finish even if this caller times out.
         let renewal = tokio::spawn(async move {
-            let result = Master::log_in(&destination, Prompts::Forbidden).await.map(Arc::new);
+            let result = Master::open(&destination, Prompts::Forbidden).await.map(Arc::new);
             *login = match result.clone() {
                 Ok(master) => Login::Open(master),
                 Err(error) => {
@@ -96,12 +92,10 @@ impl Ssh {
     }
 
     async fn find_addresses(&self) -> Vec<IpAddr> {
-        let output = self.run_script("hostname -I || hostname -i").await.unwrap_or_default();
-        let text = String::from_utf8_lossy(&output);
-        text.split_whitespace().filter_map(|word| word.parse().ok()).take(MAX_ADDRESSES).collect()
+        addresses(&String::from_utf8_lossy(&self.run_script(OWN_ADDRESSES).await.unwrap_or_default()))
     }
 
-    async fn tunnel(&self, host: &str, port: u16) -> Result<Stream, ReachError> {
+    pub(crate) async fn tunnel(&self, host: &str, port: u16) -> Result<Stream, ReachError> {
         let master = self.master().await?;
         let messages = master.messages();
         let mut client = Piped::spawn(master.client().args(["-v", "-W", &format!("[{host}]:{port}"), "master"]))?;
@@ -111,7 +105,10 @@ impl Ssh {
                 return Ok(client.into_stream());
             }
         }
-        let reason = timeout(Duration::from_secs(1), rejection(messages)).await.ok().flatten();
+        let reason = match messages {
+            Some(messages) => timeout(Duration::from_secs(1), rejection(messages)).await.ok().flatten(),
+            None => master.is_running().then(|| HIDDEN_REASON.to_owned()),
+        };
         Err(self.tunnel_error(host, port, reason.as_deref()))
     }
 
@@ -124,6 +121,11 @@ impl Ssh {
                 format!("the SSH server of {destination} forbids forwarding to {target}"),
                 "set `AllowTcpForwarding local` in its sshd_config, and check DisableForwarding, PermitOpen and your \
                  key's options in authorized_keys",
+            ),
+            Some(HIDDEN_REASON) => ReachError::new(
+                ErrorKind::Refused,
+                format!("{destination} has refused a tunnel to {target}"),
+                "check that the node is running and listens on that address, and that the SSH server allows forwarding",
             ),
             Some(reason) if reason.contains("Connection refused") => ReachError::new(
                 ErrorKind::Refused,
@@ -144,18 +146,22 @@ impl Ssh {
     }
 
     async fn run_script(&self, script: &str) -> Result<Vec<u8>, ReachError> {
+        Ok(self.start_script(&format!("{{ {script}\n}} </dev/null")).await?.output().await?.stdout)
+    }
+
+    /// Starts a script on the SSH host.
+    pub(crate) async fn start_script(&self, script: &str) -> Result<Piped, ReachError> {
         // Every login shell can run one word, but each has its own rules for quotes.
         let mut client = Piped::spawn(self.master().await?.client().args(["master", "sh"]))?;
-        // If the write fails, the output has the reason.
-        let _ = client.stdin.write_all(format!("{{ echo {MARKER}{script}\n}} </dev/null\n").as_bytes()).await;
-        let mut output = client.output().await?;
-        match output.stdout.windows(MARKER.len()).position(|part| part == MARKER.as_bytes()) {
-            Some(start) => Ok(output.stdout.split_off(start + MARKER.len())),
-            None => {
-                let cause = format!("cannot run sh on {}: {}", self.destination, last_line(&output.stderr));
-                Err(ReachError::new(ErrorKind::Denied, cause, "use an account with a shell, or pass --cookie-file"))
-            }
+        if client.start_script(script).await {
+            return Ok(client);
         }
+        let cause = format!("cannot run sh on {}: {}", self.destination, last_line(&client.output().await?.stderr));
+        Err(ReachError::new(ErrorKind::Denied, cause, "use an account with a shell, or pass --cookie-file"))
+    }
+
+    pub(crate) fn destination(&self) -> &str {
+        &self.destination
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
     error::Error,
     net::IpAddr,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use beamline_node::internal::limited_read::{self, MAX_DOCUMENT_MIB};
@@ -31,7 +31,7 @@ use rustls::{
 };
 use tower::ServiceBuilder;
 
-use super::{Kubernetes, KubernetesError, kubeconfig::CurrentContext, proxy::Proxy};
+use super::{Kubernetes, KubernetesError, kubeconfig::CurrentContext, plugin, proxy::Proxy, tls};
 use crate::strategy::describe::{display_address, root_cause};
 
 /// The idle time before the first TCP keepalive probe, and the interval between the three probes.
@@ -62,6 +62,8 @@ pub(super) struct Session {
     /// A description of the credentials, for error messages.
     pub(super) credentials: String,
     program: Option<String>,
+    /// When the credential of a person's plugin ends.
+    pub(super) expires: Option<SystemTime>,
 }
 
 impl Session {
@@ -132,13 +134,19 @@ impl CredentialFiles {
         require_verified_server(&access, &server)?;
         access.connect_timeout = Some(config.deadline / 3);
         let program = program(&access.auth_info);
+        let mut expires = None;
+        if matches!(self, CredentialFiles::Kubeconfig { context, .. } if context.is_for_person) {
+            let replaced =
+                plugin::replace(&mut access.auth_info, program.as_deref().unwrap_or("the credential plugin"));
+            expires = replaced.map_err(|reason| KubernetesError::Kubeconfig { reason })?;
+        }
         let client = client(&access, proxy.as_ref(), program.as_deref())?;
         let default_namespace = match self {
             CredentialFiles::ServiceAccount { namespace, .. } => namespace.clone(),
             CredentialFiles::Kubeconfig { .. } => Some(access.default_namespace.clone()),
         };
         let namespace = config.namespace.clone().or(default_namespace).unwrap_or_else(|| "default".to_owned());
-        Ok(Session { client, server, namespace, credentials, program })
+        Ok(Session { client, server, namespace, credentials, program, expires })
     }
 }
 
@@ -202,14 +210,12 @@ fn client(access: &Config, proxy: Option<&Proxy>, program: Option<&str>) -> Resu
     tcp.set_keepalive_interval(Some(KEEPALIVE));
     tcp.set_keepalive_retries(Some(3));
     let connect = || match proxy {
-        None => client_with(access, access.rustls_https_connector_with_connector(tcp)?),
-        Some(proxy) if proxy.is_socks() => {
-            client_with(access, access.rustls_https_connector_with_connector(proxy.socks(tcp))?)
-        }
+        None => client_with(access, tls::connector(access, tcp)?),
+        Some(proxy) if proxy.is_socks() => client_with(access, tls::connector(access, proxy.socks(tcp))?),
         Some(proxy) => {
             // Like kubectl, reach an `https` proxy with the cluster's TLS settings.
-            let tunnel = proxy.tunnel(access.rustls_https_connector_with_connector(tcp)?);
-            client_with(access, access.rustls_https_connector_with_connector(tunnel)?)
+            let tunnel = proxy.tunnel(tls::connector(access, tcp)?);
+            client_with(access, tls::connector(access, tunnel)?)
         }
     };
     connect().map_err(|error| KubernetesError::Kubeconfig { reason: describe_error(&error, program) })

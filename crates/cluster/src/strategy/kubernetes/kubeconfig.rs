@@ -27,8 +27,8 @@ pub(super) struct CurrentContext {
     /// The contents of the certificate and key files, so that a rotation changes this value.
     pem_files: Vec<Vec<u8>>,
     pub(super) warnings: Vec<String>,
-    /// Whether `HTTPS_PROXY` applies to a cluster without `proxy-url`.
-    pub(super) uses_proxy_variables: bool,
+    /// Whether a person runs the program. `HTTPS_PROXY` then applies to a cluster without `proxy-url`, and a plugin can prompt.
+    pub(super) is_for_person: bool,
 }
 
 impl CurrentContext {
@@ -88,7 +88,7 @@ impl CurrentContext {
         if access.cluster_url.scheme_str() == Some("https") && access.root_cert.as_ref().is_some_and(Vec::is_empty) {
             return Err(invalid("certificate-authority contains no PEM certificate"));
         }
-        if proxy.is_none() && self.uses_proxy_variables {
+        if proxy.is_none() && self.is_for_person {
             proxy = Proxy::from_env(&access.cluster_url);
         }
         Ok((access, proxy))

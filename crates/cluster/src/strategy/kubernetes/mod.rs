@@ -114,9 +114,11 @@ mod member_index;
 mod names;
 pub(crate) mod namespaced;
 mod objects;
+mod plugin;
 mod proxy;
 mod run;
 mod stream;
+mod tls;
 pub(crate) mod user_login;
 mod watch_state;
 

@@ -1,5 +1,8 @@
 //! The API client of a tool that a person runs in place of `kubectl`.
 
+use std::path::PathBuf;
+use std::time::SystemTime;
+
 use kube::Client;
 
 use super::access::{CredentialFiles, Session, kubeconfigs};
@@ -14,14 +17,14 @@ pub struct UserLogin {
 
 impl UserLogin {
     /// Logs in to this context, or to the current one. Call this on a blocking thread, because it can run a plugin.
-    pub fn open(context: Option<&str>) -> Result<UserLogin, KubernetesError> {
-        let paths = kubeconfigs();
+    pub fn open(kubeconfig: Option<PathBuf>, context: Option<&str>) -> Result<UserLogin, KubernetesError> {
+        let paths = kubeconfig.map_or_else(kubeconfigs, |path| vec![path]);
         if paths.is_empty() {
             let reason = "KUBECONFIG is not set, and ~/.kube/config does not exist".to_owned();
             return Err(KubernetesError::Kubeconfig { reason });
         }
         let mut context = CurrentContext::select(&paths, context)?;
-        context.uses_proxy_variables = true;
+        context.is_for_person = true;
         let name = context.name().to_owned();
         let session = CredentialFiles::Kubeconfig { paths, context }.open(&Kubernetes::new("", ""))?;
         Ok(UserLogin { session, context: name })
@@ -30,6 +33,11 @@ impl UserLogin {
     /// Returns the client.
     pub fn client(&self) -> &Client {
         &self.session.client
+    }
+
+    /// Returns when the credential from a plugin ends. The caller must then log in again.
+    pub fn expires(&self) -> Option<SystemTime> {
+        self.session.expires
     }
 
     /// Returns the name of the context.

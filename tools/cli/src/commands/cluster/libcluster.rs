@@ -12,9 +12,36 @@ const SUPERVISOR: &str = "Elixir.Cluster.Supervisor";
 /// The number of processes that one call inspects.
 const BATCH_SIZE: usize = 5000;
 
-/// Returns the lines to print.
-pub(super) async fn status(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Vec<String>, CallError> {
-    let mut lines = Vec::new();
+#[derive(serde::Serialize)]
+pub(super) struct Status {
+    topologies: Vec<Topology>,
+    connected: Vec<String>,
+}
+
+#[derive(serde::Serialize)]
+struct Topology {
+    topology: String,
+    strategy: String,
+    state: &'static str,
+}
+
+impl Status {
+    pub(super) fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for Topology { topology, strategy, state } in &self.topologies {
+            lines.push(format!("{topology} ({strategy}): {state}"));
+        }
+        if lines.is_empty() {
+            lines.push("no libcluster topologies".to_owned());
+        }
+        lines.push(format!("connected nodes: {}", self.connected.len()));
+        lines.extend(self.connected.iter().map(|name| format!("  {name}")));
+        lines
+    }
+}
+
+pub(super) async fn status(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Status, CallError> {
+    let mut topologies = Vec::new();
     for supervisor in supervisors(node, peer, timeout).await? {
         let children: Vec<(Term, Term, Term, Vec<Term>)> =
             node.call(peer, ("supervisor", "which_children"), (supervisor,)).timeout(timeout).kill_on_drop().await?;
@@ -26,17 +53,12 @@ pub(super) async fn status(node: &Node, peer: &NodeName, timeout: Duration) -> R
                 _ if child.is_atom("restarting") => "restarting",
                 _ => "not running (some strategies only run once, at startup)",
             };
-            lines.push(format!("{name} ({strategy}): {state}"));
+            topologies.push(Topology { topology: name, strategy, state });
         }
-    }
-    if lines.is_empty() {
-        lines.push("no libcluster topologies".to_owned());
     }
     let mut connected: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(timeout).await?;
     connected.sort();
-    lines.push(format!("connected nodes: {}", connected.len()));
-    lines.extend(connected.iter().map(|name| format!("  {name}")));
-    Ok(lines)
+    Ok(Status { topologies, connected: connected.iter().map(Atom::to_string).collect() })
 }
 
 /// Finds libcluster's supervisors by their initial call, because the application chooses their names.

@@ -9,23 +9,33 @@ use beamline_console::Kind;
 use beamline_node::CallError;
 use beamline_term::escape_controls;
 use clap::Subcommand;
+use serde_json::json;
 
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::guest::{TargetArguments, with_guest};
-use crate::output::print;
+use crate::output::{JsonArguments, print, print_json};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
     /// Show discovery settings, the last result, and the state of each peer
-    Status(TargetArguments),
+    Status {
+        #[command(flatten)]
+        output: JsonArguments,
+        #[command(flatten)]
+        target: TargetArguments,
+    },
 }
 
 /// Queries the node and prints each of its topologies.
-pub(super) async fn run(ClusterCommand::Status(target): &ClusterCommand) -> Result<Exit, CliError> {
+pub(super) async fn run(ClusterCommand::Status { output, target }: &ClusterCommand) -> Result<Exit, CliError> {
     let timeout = target.connection.timeout;
     with_guest(&target.node, &target.connection, async |node, peer| {
         let report = match TopologyReport::fetch(node, peer, timeout).await {
+            Ok(topologies) if output.is_json() => {
+                print_json(&json!({ "topologies": topologies }));
+                return Ok(Exit::Ok);
+            }
             Ok(topologies) if topologies.is_empty() => vec!["no topologies".to_owned()],
             Ok(topologies) => topologies.iter().flat_map(lines).collect(),
             Err(CallError::Raised { reason, .. }) if reason.is_atom("undef") => {
@@ -33,7 +43,12 @@ pub(super) async fn run(ClusterCommand::Status(target): &ClusterCommand) -> Resu
                     let message = format!("{peer} has no discovery status. Check that its program starts a `Cluster`.");
                     return Err(CliError::new(Exit::Failure, message));
                 }
-                libcluster::status(node, peer, timeout).await?
+                let status = libcluster::status(node, peer, timeout).await?;
+                if output.is_json() {
+                    print_json(&status);
+                    return Ok(Exit::Ok);
+                }
+                status.lines()
             }
             Err(error) => return Err(error.into()),
         };

@@ -11,7 +11,7 @@ use crate::connection::ConnectArguments;
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::guest::with_guest_then;
-use crate::output::describe_concern;
+use crate::output::{JsonArguments, describe_concern};
 
 #[derive(Debug, Args)]
 pub(crate) struct KindArguments {
@@ -19,9 +19,8 @@ pub(crate) struct KindArguments {
     node: String,
     /// The kind of entity
     pub(super) kind: String,
-    /// Print JSON
-    #[arg(long)]
-    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) output: JsonArguments,
     #[command(flatten)]
     pub(super) connection: ConnectArguments,
 }

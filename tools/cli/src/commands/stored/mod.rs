@@ -92,7 +92,7 @@ pub(super) async fn run(command: &StoredCommand) -> Result<Exit, CliError> {
         StoredCommand::Parked(kind) => {
             let tasks: Vec<TaskReport> = kind.call(Needs::Store, "parked", (&kind.kind,)).await?;
             match tasks.as_slice() {
-                tasks if kind.json => print_json(&tasks),
+                tasks if kind.output.is_json() => print_json(&tasks),
                 [] => eprintln!("nothing is parked or being retried"),
                 tasks => print_tasks(tasks),
             }
@@ -111,7 +111,7 @@ async fn erase(kind: &KindArguments, id: &str, is_forced: bool) -> Result<(), Cl
     // The host gives up before this command does, so that its error can say why.
     let timeout_ms = u32::try_from(kind.connection.timeout.as_millis() * 4 / 5).unwrap_or(u32::MAX);
     match kind.call(Needs::Host, "erase", (&kind.kind, id, is_forced, timeout_ms)).await? {
-        Erasure::Erased if kind.json => print_json(&Erasure::Erased),
+        Erasure::Erased if kind.output.is_json() => print_json(&Erasure::Erased),
         Erasure::Erased => print(&format!("erased {} {id:?}", kind.kind)),
         Erasure::MessagesWaiting => {
             let advice = "`beamline stored show` lists them; try again once they are done, or pass --force";
@@ -137,7 +137,7 @@ fn print_steps(steps: &[&str], after: usize) -> Result<(), CliError> {
 }
 
 fn print_ids(kind: &KindArguments, ids: &[String]) {
-    if kind.json {
+    if kind.output.is_json() {
         print_json(&ids);
     } else {
         for id in ids {
@@ -152,7 +152,7 @@ fn print_ids(kind: &KindArguments, ids: &[String]) {
 fn print_entity(kind: &KindArguments, report: &EntityReport) {
     let EntityReport { version, size, state, last_event, tasks } = report;
     match version {
-        _ if kind.json => return print_json(report),
+        _ if kind.output.is_json() => return print_json(report),
         Some(version) => print(&format!("version {version}, {size} bytes, last event {last_event}")),
         None => print("the entity does not exist"),
     }

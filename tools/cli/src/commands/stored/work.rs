@@ -60,7 +60,7 @@ fn parse_state(text: &str) -> Result<WorkState, &'static str> {
 
 pub(super) async fn list(kind: &KindArguments) -> Result<(), CliError> {
     match kind.operate(Needs::Store, async |operator| count(&operator).await).await? {
-        groups if kind.json => print_json(&groups),
+        groups if kind.output.is_json() => print_json(&groups),
         groups if groups.is_empty() => eprintln!("there are no alarms, messages or jobs"),
         groups => print_table(&["METHOD", "WORK", "STATE", "COUNT", "OLDEST"], 3, groups.iter().map(row).collect()),
     }
@@ -91,7 +91,7 @@ pub(super) async fn decide(arguments: &TaskArguments, verdict: Verdict) -> Resul
     let selection = Selection { method, states: state.clone(), purges: arguments.purge, ..Selection::default() };
     let command = async |operator| decide_all(&operator, &selection, verdict, arguments.yes).await;
     let tally = kind.operate(Needs::Host, command).await?;
-    if kind.json {
+    if kind.output.is_json() {
         print_json(&tally);
     } else {
         for (decision, count) in &tally.decisions {
@@ -112,7 +112,7 @@ async fn decide_one(kind: &KindArguments, id: &str, delivery_id: &str, verdict: 
             return Err(CliError::new(Exit::Failure, message));
         }
         decision if !decision.took_effect() => return Err(CliError::new(Exit::Failure, decision.to_string())),
-        decision if kind.json => print_json(&decision),
+        decision if kind.output.is_json() => print_json(&decision),
         decision => print(&decision.to_string()),
     }
     Ok(Exit::Ok)

@@ -1,5 +1,6 @@
 //! The current problems of every node, with suggested next steps.
 
+use beamline_node::internal::with_way_in;
 use beamline_observe::checks::{Finding, Report};
 use beamline_observe::columns::Header;
 use beamline_observe::internal::Parts;
@@ -26,14 +27,14 @@ pub(super) fn problem(finding: &Finding) -> Problem {
         key: format!("{} {}", finding.node, finding.key),
         severity: Cell::text(severity).tone(tone),
         lines: Parts::lines(finding).iter().map(|line| escape_controls(line).into_owned()).collect(),
-        advice: escape_controls(&finding.advice).into_owned(),
+        advice: escape_controls(&with_way_in(&finding.advice)).into_owned(),
     }
 }
 
 fn row(finding: Finding) -> Row {
     let Problem { key, severity, .. } = problem(&finding);
     let Finding { node, what, advice, pid, .. } = finding;
-    let cells = [severity, Cell::text(&node), Cell::text(what), Cell::text(advice)];
+    let cells = [severity, Cell::text(&node), Cell::text(what), Cell::text(with_way_in(&advice))];
     let target = node.parse().ok().map(|node| match pid {
         Some(pid) => Target::Process { node, pid },
         None => Target::Node(node),

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use beamline_console::{EvalOptions, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane, Language};
+use beamline_node::internal::with_way_in;
 use beamline_node::{CallError, Cookie, ErrorChain, Node};
 use beamline_proto::NodeName;
 use beamline_term::{Inspect, Term};
@@ -146,7 +147,7 @@ fn describe_error(error: &CallError) -> String {
     let message = ErrorChain(error).to_string();
     match error {
         CallError::NodeDown { node } | CallError::Timeout { node, .. } | CallError::NotSent { node, .. } => {
-            format!("{message}; run: beamline doctor {node}")
+            format!("{message}; run: {}", with_way_in(&format!("beamline doctor {node}")))
         }
         _ => message,
     }

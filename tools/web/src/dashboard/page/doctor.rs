@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use beamline_doctor::render::evidence_heading;
 use beamline_node::NodeName;
+use beamline_node::internal::with_way_in;
 use futures_util::future::join_all;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
@@ -81,7 +82,7 @@ impl Page for Doctor {
         let selected: Vec<&NodeName> = params.node.iter().chain(&params.peer).map(|param| &param.0).collect();
         if let Some(unknown) = selected.iter().find(|name| !known_nodes.contains(name.as_str())) {
             let message = format!("Cannot check {unknown}: this page only checks nodes in this cluster.");
-            return Err(Problem::Conflict { message, advice: format!("beamline doctor {unknown}") });
+            return Err(Problem::Conflict { message, advice: with_way_in(&format!("beamline doctor {unknown}")) });
         }
         let (examinations, age, note) = match sampler.doctor() {
             Some(doctor) => {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::with_way_in;
 use beamline_observe::checks::Finding;
 use beamline_observe::internal::{Hop, Parts};
 use maud::{Markup, html};
@@ -66,7 +67,7 @@ fn next_step(site: &Site, finding: &Finding) -> Markup {
         } @else {
             @if let Some(pid) = finding.pid.as_ref().filter(|_| Parts::of(finding).chain.is_empty()) { "Open " (link::process(site, &finding.node, pid, pid)) ". " }
             "Next step: "
-            @if finding.advice.starts_with("beamline ") { code { (finding.advice) } } @else { (finding.advice) "." }
+            @if finding.advice.starts_with("beamline ") { code { (with_way_in(&finding.advice)) } } @else { (finding.advice) "." }
         }
     }
 }

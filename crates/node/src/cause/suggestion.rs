@@ -1,0 +1,56 @@
+//! Completes the commands that messages suggest, so that a user can paste them.
+
+use std::borrow::Cow;
+use std::sync::OnceLock;
+
+static WAY_IN: OnceLock<Vec<(String, String)>> = OnceLock::new();
+
+/// Sets the flags and values by which this program has reached its cluster. Only the first call counts.
+pub fn set_way_in(flags: Vec<(String, String)>) {
+    WAY_IN.get_or_init(|| flags);
+}
+
+/// Adds those flags to a `beamline` command, unless it has them. Any other text stays as it is.
+pub fn with_way_in(text: &str) -> String {
+    complete(text, WAY_IN.get().map_or(&[], Vec::as_slice))
+}
+
+/// Quotes a word for a POSIX shell, if it needs that.
+pub fn shell_word(word: &str) -> Cow<'_, str> {
+    if !word.is_empty() && word.chars().all(|c| c.is_alphanumeric() || "@.:_-/=".contains(c)) {
+        return Cow::Borrowed(word);
+    }
+    Cow::Owned(format!("'{}'", word.replace('\'', r"'\''")))
+}
+
+fn complete(text: &str, flags: &[(String, String)]) -> String {
+    let mut words: Vec<Cow<'_, str>> = text.split(' ').map(Cow::from).collect();
+    let position = match words.iter().map(AsRef::as_ref).collect::<Vec<&str>>()[..] {
+        ["beamline", "stored" | "cluster", _, ..] => 3,
+        ["beamline", _, ..] => 2,
+        _ => return text.to_owned(),
+    };
+    for (flag, value) in flags.iter().rev() {
+        if !words.iter().any(|word| word == flag) {
+            words.insert(position, format!("{flag} {}", shell_word(value)).into());
+        }
+    }
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adds_the_flags_that_a_command_lacks() {
+        let flags = [("--exec", "ssh 'a b' sh"), ("--epmd-port", "1")].map(|(flag, value)| (flag.into(), value.into()));
+        for (text, completed) in [
+            ("beamline top a@h", r"beamline top --exec 'ssh '\''a b'\'' sh' --epmd-port 1 a@h"),
+            ("beamline stored work a --exec x", "beamline stored work --epmd-port 1 a --exec x"),
+            ("raise the limit", "raise the limit"),
+        ] {
+            assert_eq!(complete(text, &flags), completed);
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! `--exec` with commands that give a shell on this machine, and count their runs.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use tempfile::TempDir;
+use whole_clusters::{DEADLINE, Epmd, Program, skip, unique, wait_until};
+
+const COOKIE: &str = "hush hush\n";
+
+struct Host {
+    name: String,
+    node: Program,
+    epmd: Epmd,
+    folder: TempDir,
+}
+
+impl Host {
+    fn start() -> Host {
+        let epmd = Epmd::beamline();
+        let name = unique("shop");
+        let node = Program::start("beamline", epmd.port(), &["node", "--name", &name, "--cookie", COOKIE], &[]);
+        node.wait_for_log("is up on port");
+        Host { name, node, epmd, folder: tempfile::tempdir().expect("a folder") }
+    }
+
+    /// Returns a command that counts its run in `$runs`, and goes on with `rest`.
+    fn command(&self, rest: &str) -> String {
+        format!("cd {}; echo $$ >> runs; runs=$(wc -l < runs); {rest}", self.folder.path().display())
+    }
+
+    /// Returns the process id of each run.
+    fn runs(&self) -> Vec<String> {
+        fs::read_to_string(self.folder.path().join("runs")).unwrap_or_default().lines().map(str::to_owned).collect()
+    }
+
+    #[track_caller]
+    fn check(&self, arguments: &[&str], rest: &str, code: i32, expected: &str) {
+        let output =
+            Program::run("beamline", self.epmd.port(), &[arguments, &["--exec", &self.command(rest)]].concat());
+        let text = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert!(text.contains(expected) && !text.contains("hush") && !text.contains('\u{1b}'), "{text}");
+    }
+}
+
+#[test]
+fn one_call_takes_four_runs_despite_banners() {
+    let host = Host::start();
+    let banners = r"printf 'Welcome\nconnected'; printf '\033[1mConnecting\n' >&2; exec sh";
+    host.check(&["rpc", "node()"], banners, 0, &format!(":\"{}\"", host.name));
+    assert_eq!(host.runs().len(), 4);
+}
+
+#[test]
+fn failures_name_their_cause_and_a_command_to_paste() {
+    let host = Host::start();
+    host.check(&["ping"], "echo 'no such app' >&2", 69, "ended without giving a shell: no such app");
+    host.check(&["ping"], "sh </dev/null", 69, "passes on its standard input");
+    host.check(&["ping"], r#"exec python3 -c 'import pty; pty.spawn("sh")'"#, 2, "allocates a terminal");
+    let pasteable = format!("run: beamline doctor --exec '{}' {}", host.command("exec sh"), host.name);
+    host.check(&["ping", "--cookie", "wrong"], "exec sh", 77, &pasteable);
+}
+
+#[test]
+fn runs_that_arrive_at_another_replica_are_repeated() {
+    if !Command::new("unshare").args(["-Urn", "true"]).status().is_ok_and(|status| status.success()) {
+        return skip("reach::exec::runs_that_arrive_at_another_replica_are_repeated", "user namespaces");
+    }
+    let host = Host::start();
+    let arguments = ["rpc", "node()", "--cookie", COOKIE];
+    host.check(&arguments, "[ $((runs % 3)) = 1 ] && exec sh; exec unshare -Urn sh", 0, &host.name);
+    fs::remove_file(host.folder.path().join("runs")).unwrap();
+    host.check(&arguments, "[ $runs -le 2 ] && exec sh; exec unshare -Urn sh", 69, "no longer arrives at");
+}
+
+#[test]
+fn idle_tool_runs_nothing_and_a_killed_one_leaves_nothing() {
+    let host = Host::start();
+    let mut logs =
+        Program::start("beamline", host.epmd.port(), &["logs", "-f", "--exec", &host.command("exec sh")], &[]);
+    host.node.wait_for_log("node up");
+    let runs = host.runs();
+    std::thread::sleep(Duration::from_secs(5));
+    assert_eq!(host.runs(), runs);
+    logs.kill();
+    host.node.wait_for_log("node down");
+    wait_until("every run has ended", DEADLINE, || {
+        let states = runs.iter().filter_map(|id| fs::read_to_string(format!("/proc/{id}/stat")).ok());
+        let living = Vec::from_iter(states.filter(|state| !state.contains(") Z ")));
+        if living.is_empty() { Ok(()) } else { Err(living.concat()) }
+    });
+}
