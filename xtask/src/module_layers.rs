@@ -51,7 +51,7 @@ const OBSERVE: Layers = &[
         "sampler",
         "observed_node",
     ],
-    &["application", "distribution", "module", "name", "port", "service", "system", "table"],
+    &["application", "port", "distribution", "module", "name", "service", "system", "table"],
     &["evidence", "rules", "top", "checks", "recording", "columns", "internal", "deprecated"],
 ];
 
@@ -87,6 +87,7 @@ pub(crate) fn violations(file: &str, text: &str) -> Vec<String> {
         if rank(used).is_none_or(|rank| rank > own_rank) {
             violations.push(format!("{file}: `{module}` must not use `crate::{used}`, which is not a module below it"));
         } else if used != module
+            && module != "deprecated"
             && let Some(name) =
                 code.lines().filter_map(inherent_impl).find(|name| words(tree).any(|word| word == *name))
         {

@@ -90,7 +90,7 @@ pub(crate) struct ReachArguments {
     /// Connect through docker to a container or a Compose service
     #[arg(long, value_name = "NAME", help_heading = REACH_HEADING)]
     pub(crate) docker: Option<String>,
-    /// Connect through a command that runs sh next to a node, such as 'podman exec -i shop sh'. Default timeouts become six
+    /// Connect through a command that runs sh next to a node, such as 'docker exec -i shop sh'. Default timeouts become six
     /// times as long
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["ssh", "docker"], help_heading = REACH_HEADING)]
     pub(crate) exec: Option<String>,

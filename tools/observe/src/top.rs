@@ -1,6 +1,7 @@
 //! The top processes of the whole cluster, by memory, memory growth, queue length and reductions per second.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use beamline_node::NodeName;
@@ -135,7 +136,8 @@ pub async fn top(sampler: &Sampler) -> Top {
 
 /// Scans until the next call to [`top`] can detect steady growth. Use it for one-off reports.
 ///
-/// This takes about 5 seconds. On large or busy nodes, it stops early to stay within `limit`, but not before the first scan has ended.
+/// This takes about 5 seconds. On large or busy nodes, it stops early to stay within `limit`. It takes up to four times as long to
+/// measure growth at all, and always waits for the first scan.
 pub async fn warm_up(sampler: &Sampler, limit: Duration) {
     let start = Instant::now();
     for scans in 1..MIN_SAMPLES {
@@ -147,7 +149,16 @@ pub async fn warm_up(sampler: &Sampler, limit: Duration) {
         }
         sleep(next.saturating_duration_since(Instant::now())).await;
     }
-    Sources::of(sampler).hurry();
+    // Growth takes two scans, which a busy node's budget can hold further apart.
+    loop {
+        Sources::of(sampler).hurry();
+        let processes = top(sampler).await.processes;
+        let measured = BTreeSet::from_iter(processes.iter().filter(|it| it.growth.is_some()).map(|it| &it.node));
+        if start.elapsed() > 4 * limit || processes.iter().all(|it| measured.contains(&it.node)) {
+            return;
+        }
+        sleep(MIN_TTL).await;
+    }
 }
 
 /// Returns the latest leading processes of a node, without scanning it.

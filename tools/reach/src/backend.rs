@@ -72,6 +72,11 @@ pub trait Backend: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Lists the replicas that the backend has come across, but cannot choose.
+    fn other_replicas(&self) -> Vec<Host> {
+        Vec::new()
+    }
+
     /// Returns how to find out why a host has not started yet, if there is such a host.
     fn pending_advice(&self) -> Option<String> {
         None

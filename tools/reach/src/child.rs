@@ -60,6 +60,19 @@ impl Piped {
         Ok(Piped { child, stdin, stdout, stderr })
     }
 
+    /// Returns a guard that ends the command and its children when it is dropped, or when this process is killed.
+    pub(crate) fn guard(&self) -> Result<Guard, ReachError> {
+        const SCRIPT: &str =
+            r#"trap '' HUP INT TERM; read -r _ && exit; kill -s TERM -- "-$0" || pkill -P "$0"; kill "$0""#;
+        let mut guard = Command::new("/bin/sh");
+        #[cfg(unix)]
+        guard.process_group(0);
+        guard.args(["-c", SCRIPT]).arg(self.child.id().expect("it has not been awaited").to_string());
+        guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let mut child = guard.spawn().map_err(|error| cannot_run(&guard, &error))?;
+        Ok(Guard(child.stdin.take().expect("stdin is piped")))
+    }
+
     /// Closes the command's input, and waits for it to exit.
     pub(crate) async fn output(self) -> Result<Output, ReachError> {
         let Piped { mut child, stdin, stdout, stderr } = self;
@@ -86,6 +99,15 @@ impl Piped {
         let Piped { child, stdin, stdout, mut stderr } = self;
         tokio::spawn(async move { tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await });
         Stream::new(TunnelOutput { stdout, child: Some(child), _permit: permit }, stdin)
+    }
+}
+
+/// The input of a process that acts once this closes without a line.
+pub(crate) struct Guard(ChildStdin);
+
+impl Guard {
+    pub(crate) async fn dismiss(mut self) {
+        let _ = self.0.write_all(b"\n").await;
     }
 }
 

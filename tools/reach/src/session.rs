@@ -138,6 +138,10 @@ impl Session {
             let used = self.host_of(node).await.ok();
             hosts.retain(|host| Some(host) != used.as_ref());
         }
+        // Their nodes' names are not known, so only the number can show that some are missing.
+        hosts.extend(
+            Some(self.backend().other_replicas()).filter(|others| nodes.len() <= others.len()).unwrap_or_default(),
+        );
         hosts
     }
 

@@ -5,6 +5,8 @@
 %% `{Microseconds, Value, Parsed}`. A job whose heap exceeds its limit is killed, and this process with it.
 process_flag(priority, high),
 Pacer = self(),
+CpuTime = fun() -> element(1, erlang:statistics(runtime)) end,
+Before = CpuTime(),
 Run = fun() ->
     try
         {Form, Parsed} =
@@ -40,7 +42,8 @@ Pace = fun Next(Used) ->
     Slice = erlang:monotonic_time(microsecond) - Start,
     Pause = 1 + Slice * (100 - Percent) div Percent div 1000,
     case Event of
-        {done, Value, Parsed} -> {Used + Slice, Value, Parsed};
+        %% A slice also lasts while the system runs other programs, so the whole VM's CPU time can be less.
+        {done, Value, Parsed} -> {min(Used + Slice, 1000 * (1 + CpuTime() - Before)), Value, Parsed};
         {rest, Time} -> Sleep(max(Time, Pause)), Worker ! continue, Next(Used + Slice);
         pause -> Sleep(Pause), catch erlang:resume_process(Worker), Next(Used + Slice)
     end

@@ -5,6 +5,9 @@ use std::sync::OnceLock;
 
 static WAY_IN: OnceLock<Vec<(String, String)>> = OnceLock::new();
 
+/// These flags go last, where they do not hide the node's name.
+const DETAILS: [&str; 4] = ["--cookie-file", "--epmd-port", "--peer-port", "--erl"];
+
 /// Sets the flags and values by which this program has reached its cluster. Only the first call counts.
 pub fn set_way_in(flags: Vec<(String, String)>) {
     WAY_IN.get_or_init(|| flags);
@@ -25,14 +28,18 @@ pub fn shell_word(word: &str) -> Cow<'_, str> {
 
 fn complete(text: &str, flags: &[(String, String)]) -> String {
     let mut words: Vec<Cow<'_, str>> = text.split(' ').map(Cow::from).collect();
-    let position = match words.iter().map(AsRef::as_ref).collect::<Vec<&str>>()[..] {
+    let mut position = match words.iter().map(AsRef::as_ref).collect::<Vec<&str>>()[..] {
         ["beamline", "stored" | "cluster", _, ..] => 3,
         ["beamline", _, ..] => 2,
         _ => return text.to_owned(),
     };
-    for (flag, value) in flags.iter().rev() {
-        if !words.iter().any(|word| word == flag) {
-            words.insert(position, format!("{flag} {}", shell_word(value)).into());
+    for (flag, value) in flags.iter().filter(|(flag, _)| !text.split(' ').any(|word| word == flag)) {
+        let word = format!("{flag} {}", shell_word(value)).into();
+        if DETAILS.contains(&flag.as_str()) {
+            words.push(word);
+        } else {
+            words.insert(position, word);
+            position += 1;
         }
     }
     words.join(" ")
@@ -46,8 +53,8 @@ mod tests {
     fn adds_the_flags_that_a_command_lacks() {
         let flags = [("--exec", "ssh 'a b' sh"), ("--epmd-port", "1")].map(|(flag, value)| (flag.into(), value.into()));
         for (text, completed) in [
-            ("beamline top a@h", r"beamline top --exec 'ssh '\''a b'\'' sh' --epmd-port 1 a@h"),
-            ("beamline stored work a --exec x", "beamline stored work --epmd-port 1 a --exec x"),
+            ("beamline top a@h", r"beamline top --exec 'ssh '\''a b'\'' sh' a@h --epmd-port 1"),
+            ("beamline stored work a --exec x", "beamline stored work a --exec x --epmd-port 1"),
             ("raise the limit", "raise the limit"),
         ] {
             assert_eq!(complete(text, &flags), completed);

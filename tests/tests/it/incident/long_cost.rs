@@ -47,7 +47,7 @@ end"#;
 fn measure(beam: &mut Beam, what: &str, work: impl FnOnce()) -> f64 {
     beam.eval("Meter.take()");
     work();
-    let [time, cpu, sent, memory, p99]: [f64; 5] = serde_json::from_str(&beam.eval("Meter.take()")).unwrap();
+    let [time, cpu, sent, memory, p99]: [f64; 5] = serde_json::from_str(&beam.eval("Meter.take()")).expect("JSON");
     println!(
         "{what}: {:.0} s, {:.1} % of a core, {:.0} KB sent, {:.1} MB more memory, p99 {:.1} ms",
         time / 1e3,
@@ -68,7 +68,7 @@ fn costs(otp: Otp, processes: u32) {
     let idle = measure(&mut beam, &format!("{processes} processes"), || sleep(Duration::from_secs(20)));
     let once = measure(&mut beam, "health", || {
         let output = Program::run("beamline", epmd.port(), &["health", &name, "--cookie", "c", "-o", "json"]);
-        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         println!("{}", report["notes"]);
         assert_eq!(report["findings"], Value::Array(Vec::new()));
         assert_eq!(output.status.code(), Some(if report["is_complete"] == true { 0 } else { 3 }));

@@ -71,6 +71,9 @@ fn runs_that_arrive_at_another_replica_are_repeated() {
     let host = Host::start();
     let arguments = ["rpc", "node()", "--cookie", COOKIE];
     host.check(&arguments, "[ $((runs % 3)) = 1 ] && exec sh; exec unshare -Urn sh", 0, &host.name);
+    let all = ["rpc", "@all", "1", "--cookie", COOKIE];
+    fs::remove_file(host.folder.path().join("runs")).unwrap();
+    host.check(&all, "[ $((runs % 2)) = 1 ] && exec sh; exec unshare -Urn sh", 69, "skipped");
     fs::remove_file(host.folder.path().join("runs")).unwrap();
     host.check(&arguments, "[ $runs -le 2 ] && exec sh; exec unshare -Urn sh", 69, "no longer arrives at");
 }
@@ -80,12 +83,17 @@ fn idle_tool_runs_nothing_and_a_killed_one_leaves_nothing() {
     let host = Host::start();
     let mut logs =
         Program::start("beamline", host.epmd.port(), &["logs", "-f", "--exec", &host.command("exec sh")], &[]);
-    host.node.wait_for_log("node up");
+    logs.wait_for_log("listening");
     let runs = host.runs();
     std::thread::sleep(Duration::from_secs(5));
     assert_eq!(host.runs(), runs);
+    let mut logging_in =
+        Program::start("beamline", host.epmd.port(), &["ping", "--exec", &host.command("exec sleep 600")], &[]);
+    wait_until("its login hangs", DEADLINE, || if host.runs() == runs { Err("it has not begun") } else { Ok(()) });
+    let runs = host.runs();
     logs.kill();
-    host.node.wait_for_log("node down");
+    logging_in.kill();
+    host.node.wait_for_log("is down");
     wait_until("every run has ended", DEADLINE, || {
         let states = runs.iter().filter_map(|id| fs::read_to_string(format!("/proc/{id}/stat")).ok());
         let living = Vec::from_iter(states.filter(|state| !state.contains(") Z ")));

@@ -382,13 +382,20 @@ fn a_group_includes_the_peers_of_every_member() {
 #[test]
 fn names_stay_text() {
     let api = ApiServer::start();
-    for flags in ["deploy/../secrets/shop", "deploy/shop?watch=1", "deploy/", "shop", "deploy/shop --namespace .."] {
+    for flags in [
+        "deploy/../secrets/shop",
+        "deploy/shop?watch=1",
+        "deploy/",
+        "../shop",
+        "a=b?watch=1",
+        "deploy/shop --namespace ..",
+    ] {
         check(&mut api.command(&format!("ping --k8s {flags}")), 2, &["invalid --"]);
     }
     assert!(api.script().requests.is_empty());
     let _pod = named_rust_pod(&api, "shop-0", "shop@$(id);../secrets", COOKIE);
     api.script().pods.insert("shop-1/../../secrets/shop?\u{1b}[2J".to_owned(), Pod::default());
-    check(&mut api.command("rpc @all 1 --k8s deploy/shop"), 0, &["shop@$(id);../secrets: 1", "warning"]);
+    check(&mut api.command("rpc @all 1 --k8s deploy/shop"), 69, &["shop@$(id);../secrets: 1", "skipped"]);
     let text = check(&mut api.command("ping a@../secrets/shop --k8s deploy/shop"), 69, &["no pod in namespace prod"]);
     assert!(!text.contains("DNS"), "{text}");
     assert!(api.script().requests.iter().all(|request| !request.contains("/secrets")));

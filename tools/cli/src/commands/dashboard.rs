@@ -102,7 +102,7 @@ pub(super) struct DashboardArguments {
     #[command(flatten)]
     record_options: RecordOptions,
     /// Show the recording in this directory, without connecting to any node
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["record", "reveal", "allow_destructive", "visible", "way"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["record", "reveal", "allow_destructive", "visible", "k8s", "ssh", "docker", "exec"])]
     replay: Option<PathBuf>,
 }
 

@@ -12,12 +12,13 @@ use beamline_node::epmd::DEFAULT_PORT;
 use beamline_node::internal::with_way_in;
 use beamline_node::{ErrorChain, NodeName};
 use clap::Args;
+use serde_json::json;
 
 use crate::connection::{CookieArguments, PortArguments, parse_duration};
 use crate::doctor_options::connection_options;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::output::{allows_colour, print, write};
+use crate::output::{allows_colour, print, print_json, write};
 use crate::reach;
 use crate::targets::{TargetError, resolve_targets, with_host};
 
@@ -177,7 +178,11 @@ enum ReportFormat {
 /// Runs the checks and prints the report.
 pub(super) async fn run(arguments: DoctorArguments) -> Result<Exit, CliError> {
     if let Some(id) = &arguments.explain {
-        return explain(id);
+        return explain(id, arguments.output);
+    }
+    if arguments.list && arguments.output == ReportFormat::Json {
+        print_json(&Vec::from_iter(Code::all().map(code_json)));
+        return Ok(Exit::Ok);
     }
     if arguments.list {
         for code in Code::all() {
@@ -302,7 +307,8 @@ async fn examine_through_tunnels(options: &Options, nodes: &[NodeName]) -> Vec<E
     let mut examinations = Vec::new();
     for batch in nodes.chunks(CONCURRENT_EXAMINATIONS) {
         let mut running = tokio::task::JoinSet::new();
-        for node in batch.iter().cloned() {
+        for node in batch {
+            let node = node.clone();
             let options = options.clone();
             running.spawn(async move { beamline_doctor::Doctor::new(options).examine(&node).await });
         }
@@ -355,10 +361,18 @@ fn text_style(arguments: &DoctorArguments) -> TextStyle {
     TextStyle::PLAIN.color(color).ascii(arguments.ascii || dumb).verbose(arguments.verbose)
 }
 
-fn explain(id: &str) -> Result<Exit, CliError> {
+fn code_json(code: &Code) -> serde_json::Value {
+    let Code { id, rung, weight, title, meaning, cure, .. } = code;
+    json!({ "code": id, "check": rung.name(), "weight": weight.name(), "title": title, "meaning": meaning, "fix": cure })
+}
+
+fn explain(id: &str, output: ReportFormat) -> Result<Exit, CliError> {
     let Some(code) = Code::get(id) else {
         return Err(CliError::usage(format!("unknown code {id:?}; run `beamline doctor --list` to see all codes")));
     };
-    print(code.explain().trim_end());
+    match output {
+        ReportFormat::Json => print_json(&code_json(code)),
+        _ => print(code.explain().trim_end()),
+    }
     Ok(Exit::Ok)
 }

@@ -42,7 +42,6 @@ use clap::{Parser, Subcommand};
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::guest::TargetArguments;
 use crate::way_in::Readers;
 
 /// The commands by task, as the overview lists them.
@@ -127,7 +126,7 @@ pub(crate) enum Command {
     /// List the nodes that a node is connected to
     Nodes(nodes::NodesArguments),
     /// Check whether a node is reachable (prints pong or pang)
-    Ping(TargetArguments),
+    Ping(ping::PingArguments),
     /// List the services with their load and errors, and the entities
     Services(services::ServicesArguments),
     /// Inspect stored entities, and retry or discard their work

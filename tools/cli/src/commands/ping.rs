@@ -3,9 +3,18 @@
 use crate::error::CliError;
 use crate::exit::Exit;
 use crate::guest::{TargetArguments, with_guest};
-use crate::output::print;
+use crate::output::{JsonArguments, print, print_json};
 
-pub(super) async fn run(target: &TargetArguments) -> Result<Exit, CliError> {
+#[derive(Debug, clap::Args)]
+pub(super) struct PingArguments {
+    #[command(flatten)]
+    output: JsonArguments,
+    #[command(flatten)]
+    target: TargetArguments,
+}
+
+pub(super) async fn run(PingArguments { output, target }: &PingArguments) -> Result<Exit, CliError> {
+    let print = |word: &str| if output.is_json() { print_json(&word) } else { print(word) };
     let result = with_guest(&target.node, &target.connection, async |node, peer| {
         node.ping(peer).await?;
         print("pong");

@@ -42,7 +42,8 @@ const TOOLS: &[&str] =
     &["beamline", "dashboard", "doctor", "guest", "logs", "notebook", "observer", "record", "shell", "top", "trace"];
 
 /// A word in the names that control scripts give their nodes, such as `ctl-1-ejabberd` or `shop_maint_4711`.
-const SCRIPTS: &[&str] = &["ctl", "debug", "etop", "maint", "nodetool", "ping", "rabbitmqcli", "remsh", "rpc"];
+const SCRIPTS: &[&str] =
+    &["ctl", "debug", "etop", "maint", "nodetool", "ping", "prelaunch", "rabbitmqcli", "remsh", "rpc"];
 
 /// What one node remembers about others.
 #[derive(Clone)]
@@ -208,7 +209,8 @@ fn is_script(name: &str) -> bool {
         return false;
     };
     let word = words[position].trim_end_matches(char::is_numeric);
-    let is_unmistakable = ["ctl", "maint", "nodetool", "rabbitmqcli", "remsh"].contains(&word) && words.len() > 1;
+    let is_unmistakable =
+        ["ctl", "maint", "nodetool", "prelaunch", "rabbitmqcli", "remsh"].contains(&word) && words.len() > 1;
     is_unmistakable || (position == 0 && words.len() > 2 && is_number(&words[1]))
 }
 
@@ -252,7 +254,13 @@ mod tests {
         {
             assert!(is_tool(&name.parse().unwrap()), "{name}");
         }
-        for name in ["rabbitmqcli-86-rabbit@h", "shop_maint_4711@h", "remsh4711-shop@h", "debug-2-ejabberd@h"] {
+        for name in [
+            "rabbitmqcli-86-rabbit@h",
+            "rabbit_prelaunch_14@h",
+            "shop_maint_4711@h",
+            "remsh4711-shop@h",
+            "debug-2-ejabberd@h",
+        ] {
             assert!(is_tool(&name.parse().unwrap()), "{name}");
         }
         for name in ["dashboard-api@h", "reminders@h", "rpc-gateway@h", "rpc-2@h", "ping@h"] {

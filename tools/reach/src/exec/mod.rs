@@ -4,6 +4,7 @@
 
 mod shell;
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,7 +12,6 @@ use std::time::Duration;
 use beamline_node::NodeName;
 use beamline_node::internal::is_loopback_host;
 use beamline_node::transport::BoxFuture;
-use beamline_term::escape_controls;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -24,8 +24,14 @@ use shell::{Place, Run, Shell};
 /// The time for the first run, which may wait for the user to log in.
 const FIRST_RUN_TIME: Duration = Duration::from_secs(120);
 
+/// The time for a later one.
+const RUN_TIME: Duration = Duration::from_secs(40);
+
 /// How often one stream runs the command to arrive at the right replica.
-const MAX_RUNS: usize = 6;
+const MAX_RUNS: usize = 12;
+
+/// The number of other replicas that are remembered.
+const MAX_REPLICAS: usize = 64;
 
 /// The number of runs that log in at once. An SSH server drops connections beyond ten.
 const MAX_LOGINS: usize = 4;
@@ -40,6 +46,8 @@ const RELAY_WAIT: Duration = Duration::from_secs(10);
 pub struct Exec {
     command: String,
     home: Mutex<Place>,
+    /// The places at which later runs have arrived.
+    visited: Mutex<BTreeSet<Host>>,
     /// The first run, until it has been used.
     spare: Mutex<Option<Shell>>,
     logins: Semaphore,
@@ -55,6 +63,7 @@ impl Exec {
         Ok(Exec {
             command: command.to_owned(),
             home: Mutex::new(shell.place.clone()),
+            visited: Mutex::default(),
             spare: Mutex::new(Some(shell)),
             logins: Semaphore::new(MAX_LOGINS),
             erlang_relays: Arc::new(Semaphore::new(MAX_ERLANG_RELAYS)),
@@ -63,9 +72,7 @@ impl Exec {
     }
 
     fn home(&self) -> Host {
-        let Place { name, id, addresses, .. } = lock(&self.home).clone();
-        let label = format!("host {}", escape_controls(&name));
-        Host { name, label, instance: id, address: addresses.first().copied() }
+        lock(&self.home).host()
     }
 
     async fn shell(&self) -> Result<Shell, ReachError> {
@@ -73,7 +80,31 @@ impl Exec {
             return Ok(shell);
         }
         let _permit = self.logins.acquire().await;
-        Shell::start(&self.command, Run::Later).await
+        let shell = timeout(RUN_TIME, Shell::start(&self.command, Run::Later)).await.map_err(|_| {
+            let cause = format!("the command of --exec gave no shell within {RUN_TIME:?}");
+            ReachError::new(
+                ErrorKind::TimedOut,
+                cause,
+                "check your network, and that only its first run asks for input",
+            )
+        })??;
+        let mut visited = lock(&self.visited);
+        if visited.len() < MAX_REPLICAS {
+            visited.insert(shell.place.host());
+        }
+        Ok(shell)
+    }
+
+    /// Runs the script on the host if it can. It only looks for the cookie, so a replica is better than nothing.
+    async fn run_script(&self, host: &Host, script: &str) -> Result<Vec<u8>, ReachError> {
+        let mut shell = self.shell().await?;
+        for _ in 1..MAX_RUNS {
+            if host.instance.is_empty() || shell.place.id == host.instance {
+                break;
+            }
+            shell = self.shell().await?;
+        }
+        shell.run(script).await
     }
 
     async fn tunnel(&self, host: &Host, port: u16) -> Result<Stream, ReachError> {
@@ -104,7 +135,7 @@ impl Exec {
         if let Some(place) = other {
             *lock(&self.home) = place;
         }
-        let cause = format!("the command of --exec no longer arrives at {}, but at {}", host.label, self.home().label);
+        let cause = format!("the command of --exec no longer arrives at {}, but at another replica", host.label);
         Err(ReachError::new(ErrorKind::Unreachable, cause, "make it name one replica"))
     }
 
@@ -176,8 +207,12 @@ impl Backend for Exec {
         Box::pin(self.tunnel(host, port))
     }
 
-    /// The script only looks for the cookie, so a replica will do.
-    fn run<'a>(&'a self, _host: &'a Host, script: &'static str) -> BoxFuture<'a, Result<Vec<u8>, ReachError>> {
-        Box::pin(async move { self.shell().await?.run(script).await })
+    fn run<'a>(&'a self, host: &'a Host, script: &'static str) -> BoxFuture<'a, Result<Vec<u8>, ReachError>> {
+        Box::pin(self.run_script(host, script))
+    }
+
+    fn other_replicas(&self) -> Vec<Host> {
+        let home = self.home();
+        lock(&self.visited).iter().filter(|host| host.instance != home.instance).cloned().collect()
     }
 }

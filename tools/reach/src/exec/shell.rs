@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use crate::child::{OWN_ADDRESSES, Piped, addresses, ask, command_line, last_line, read_line};
 use crate::relay::{self, Attempt, Relay};
-use crate::{ErrorKind, ReachError};
+use crate::{ErrorKind, Host, ReachError};
 
 /// How long a command that has closed its output gets to say why.
 const LAST_WORDS: Duration = Duration::from_millis(500);
@@ -26,6 +26,13 @@ pub(super) struct Place {
     pub(super) id: String,
     pub(super) addresses: Vec<IpAddr>,
     pub(super) relay: Relay,
+}
+
+impl Place {
+    pub(super) fn host(&self) -> Host {
+        let label = format!("host {}", escape_controls(&self.name));
+        Host { name: self.name.clone(), label, instance: self.id.clone(), address: self.addresses.first().copied() }
+    }
 }
 
 /// Whether the command may talk to the user.
@@ -45,8 +52,14 @@ impl Shell {
     pub(super) async fn start(command_line: &str, run: Run) -> Result<Shell, ReachError> {
         let mut local = Command::new("/bin/sh");
         local.args(["-c", command_line]);
+        if run == Run::Later {
+            // This makes an `ssh` fail that would wait for a password.
+            local.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
+        }
         let mut command =
             if run == Run::First { Piped::spawn_in_foreground(&mut local) } else { Piped::spawn(&mut local) }?;
+        // A login does not read its input yet, and so would not notice that the tool has gone.
+        let guard = command.guard()?;
         let Piped { stdin, stdout, stderr, .. } = &mut command;
         let mut diagnostics = Vec::new();
         let lines = {
@@ -71,9 +84,10 @@ impl Shell {
                 () = &mut listening => greeting.await,
             }
         };
+        guard.dismiss().await;
         let Some([kind, name, id, relay, own_addresses]) = lines else {
             let cause = format!("the command of --exec has ended without giving a shell: {}", last_line(&diagnostics));
-            let fix = "check that it runs `sh` and passes on its standard input, as `docker exec -i NAME sh` does";
+            let fix = "check that it runs `sh` without -t, and passes on its standard input, as `docker exec -i NAME sh` does";
             return Err(ReachError::new(ErrorKind::Unreachable, cause, fix));
         };
         if kind != "pipes" {

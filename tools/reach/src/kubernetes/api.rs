@@ -6,13 +6,14 @@ use std::time::{Duration, SystemTime};
 
 use beamline_cluster::internal::UserLogin;
 use beamline_node::ErrorChain;
+use beamline_node::internal::backoff::Backoff;
 use beamline_node::internal::shell_word;
 use futures_util::AsyncBufRead;
 use http::Request;
 use kube::client::Connection;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::dialer::in_time;
 use crate::{ErrorKind, ReachError, lock};
@@ -21,6 +22,9 @@ const LOG_IN: &str = "log in again, and check that `kubectl get pods` works";
 
 /// The pause between two looks at the end of a credential.
 const EXPIRY_CHECK: Duration = Duration::from_secs(1);
+
+/// The pauses after failed logins, each of which can open a browser or ring a phone.
+const LOGIN_PAUSES: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_secs(600));
 
 /// The permission that a request needs.
 #[derive(Clone, Copy)]
@@ -58,8 +62,8 @@ impl Scope {
 /// A client for one namespace.
 pub(super) struct Api {
     login: Mutex<Arc<UserLogin>>,
-    /// Held while the credentials are read again, so that a plugin runs once.
-    renewing: tokio::sync::Mutex<()>,
+    /// Held while the credentials are read again, so that a plugin runs once. It has the last failure's time, and the pause after it.
+    renewing: tokio::sync::Mutex<Option<(Instant, Duration)>>,
     kubeconfig: Option<PathBuf>,
     pub(super) context: String,
     pub(super) namespace: String,
@@ -96,12 +100,19 @@ impl Api {
     /// Reads the credentials again. The context and the server stay, even if the user has switched to others.
     pub(super) async fn renew_login(&self) {
         let old = self.login();
-        let _turn = self.renewing.lock().await;
-        if Arc::ptr_eq(&old, &self.login())
-            && let Ok(login) = log_in(self.kubeconfig.clone(), Some(self.context.clone())).await
-            && login.server() == old.server()
-        {
-            *lock(&self.login) = Arc::new(login);
+        let mut failure = self.renewing.lock().await;
+        if !Arc::ptr_eq(&old, &self.login()) || failure.is_some_and(|(time, pause)| time.elapsed() < pause) {
+            return;
+        }
+        match log_in(self.kubeconfig.clone(), Some(self.context.clone())).await {
+            Ok(login) if login.server() == old.server() => {
+                *lock(&self.login) = Arc::new(login);
+                *failure = None;
+            }
+            _ => {
+                *failure =
+                    Some((Instant::now(), LOGIN_PAUSES.after(failure.map_or(Duration::ZERO, |(_, pause)| pause))))
+            }
         }
     }
 

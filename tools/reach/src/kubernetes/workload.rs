@@ -124,7 +124,10 @@ impl Workload {
     /// Returns the argument by which `kubectl exec` reaches one of the pods.
     pub(super) fn exec_target(&self, kubectl: &str) -> String {
         match self.resource {
-            LABELS => format!("$({kubectl} get pods -o name -l {} | head -n 1)", shell_word(&self.name)),
+            LABELS => format!(
+                "$({kubectl} get pods -o name --field-selector status.phase=Running -l {} | head -n 1)",
+                shell_word(&self.name)
+            ),
             resource => format!("{}/{}", resource.trim_end_matches('s'), self.name),
         }
     }

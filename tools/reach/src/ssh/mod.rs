@@ -156,7 +156,12 @@ impl Ssh {
         if client.start_script(script).await {
             return Ok(client);
         }
-        let cause = format!("cannot run sh on {}: {}", self.destination, last_line(&client.output().await?.stderr));
+        let stderr = client.output().await?.stderr;
+        if String::from_utf8_lossy(&stderr).contains("Session open refused") {
+            let cause = format!("the SSH server of {} allows no further session", self.destination);
+            return Err(ReachError::new(ErrorKind::Denied, cause, "raise MaxSessions in its sshd_config"));
+        }
+        let cause = format!("cannot run sh on {}: {}", self.destination, last_line(&stderr));
         Err(ReachError::new(ErrorKind::Denied, cause, "use an account with a shell, or pass --cookie-file"))
     }
 

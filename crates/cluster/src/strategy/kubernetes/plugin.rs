@@ -31,7 +31,10 @@ struct Credential {
 pub(super) fn replace(user: &mut AuthInfo, program: &str) -> Result<Option<SystemTime>, String> {
     // Like kubectl, prefer a token that the kubeconfig has itself.
     let Some(plugin) = user.exec.take().filter(|_| user.token.is_none()) else { return Ok(None) };
-    let output = command(&plugin).output().map_err(|error| format!("cannot run {program}: {error}"))?;
+    let output = command(&plugin).output().map_err(|error| match json!(plugin)["installHint"].as_str() {
+        Some(hint) => format!("cannot run {program}: {error}; {}", hint.trim()),
+        None => format!("cannot run {program}: {error}"),
+    })?;
     if !output.status.success() {
         return Err(format!("{program} failed with {}", output.status));
     }
@@ -40,7 +43,7 @@ pub(super) fn replace(user: &mut AuthInfo, program: &str) -> Result<Option<Syste
         serde_json::from_slice(&output.stdout).map_err(|_| format!("cannot parse the output of {program}"))?;
     let base64 = |pem: String| json!(ByteString(pem.into_bytes())).as_str().map(str::to_owned);
     let token = status.token.filter(|token| !token.is_empty() && !token.contains(char::is_control));
-    match status.client_certificate_data.zip(status.client_key_data) {
+    match status.client_certificate_data.filter(|pem| !pem.is_empty()).zip(status.client_key_data) {
         Some((certificate, key)) => {
             user.client_certificate_data = base64(certificate);
             user.client_key_data = base64(key).map(Into::into);

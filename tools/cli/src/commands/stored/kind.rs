@@ -1,6 +1,7 @@
 //! Connects to a host of a stored kind, and prints that host's problems.
 
 use beamline_entities::internal::hosts_on;
+use beamline_node::internal::with_way_in;
 use beamline_node::{CallError, Node, NodeName};
 use beamline_stored::internal::{Concern, MODULE, Operator, held_jobs_on, statuses_on};
 use clap::Args;
@@ -96,7 +97,8 @@ impl KindArguments {
             );
             return Ok(());
         }
-        let message = format!("{peer} hosts no stored kind {kind:?}; `beamline services` lists the hosts");
+        let command = with_way_in(&format!("beamline services {peer}"));
+        let message = format!("{peer} hosts no stored kind {kind:?}; `{command}` lists the hosts");
         Err(CliError::new(Exit::Failure, message))
     }
 }

@@ -149,29 +149,30 @@ fn names_what_fills_a_container_and_not_who_shares_a_binary() {
 
 #[test]
 fn leak_is_blamed_only_on_what_explains_it() {
-    let with = |explained: u64| {
+    let with = |start: u64, explained: u64| {
         move |at: Duration| {
             let second = at.as_secs();
             let table = TableSum { name: "rate_limits".to_owned(), count: 1, rows: second, ..TableSum::default() };
             let kinds =
                 vec![kind("Socket", 1000, MIB, explained * second), kind("Viewer", 500, MIB, explained * 99 * second)];
             vec![
-                ("shop", Observation::Counters(Counters { at, binaries: MIB * second, ..Counters::default() })),
+                ("shop", Observation::Counters(Counters { at, binaries: start + MIB * second, ..Counters::default() })),
                 ("shop", Observation::Scan(Arc::new(Scan { at, kinds, tables: vec![table], ..Scan::default() }))),
             ]
         }
     };
     assert_finds(
         &[],
-        with(MIB),
+        with(0, MIB),
         &[&["binary memory grows by 60.0 MiB per minute, to 30.0 MiB; most of that is in 1 000 processes of Socket"]],
     );
+    assert_finds(&[], with(0, 0), &[]);
     let mut journal = Journal::new("shop", false, 1);
-    for (_, observation) in (1..=30).flat_map(|second| with(0)(Duration::from_secs(second))) {
+    for (_, observation) in (1..=30).flat_map(|second| with(300 * MIB, 0)(Duration::from_secs(second))) {
         journal.add(observation);
     }
     let findings = judge(&Journals { nodes: [("shop".to_owned(), Arc::new(journal))].into(), ..Journals::default() });
-    assert_eq!(findings[0].what, "binary memory grows by 60.0 MiB per minute, to 30.0 MiB");
+    assert_eq!(findings[0].what, "binary memory grows by 60.0 MiB per minute, to 330 MiB");
 }
 
 #[test]

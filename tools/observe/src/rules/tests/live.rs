@@ -46,6 +46,17 @@ fn heavy_names_the_root_of_each_wait(otp: Otp) {
     shop.eval_until(":erlang.statistics(:scheduler_wall_time)", ":undefined");
 }
 
+fn heavy_follows_a_stream_and_finds_an_empty_pool(otp: Otp) {
+    let epmd = Epmd::beamline();
+    let mut shop = start(otp, &epmd, "shop");
+    shop.eval("Outages.stream_behind_obstacles(); Outages.pool_without_connections(); :ok");
+    let expected: Expected = &[
+        &["20 processes", "have waited for Shop.Stock on", "ShopWeb.CartLive (20) -> Shop.Cart -> "],
+        &["5 processes wait for Shop.Down, which has had no connection"],
+    ];
+    expect(&TestSampler::of(&[shop.name()], &epmd), expected);
+}
+
 fn heavy_names_the_function_of_short_processes(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut shop = start(otp, &epmd, "shop");
@@ -86,6 +97,7 @@ for_each_otp!(
     heavy_names_the_root_of_each_wait,
     heavy_names_the_function_of_short_processes;
     long:
+    heavy_follows_a_stream_and_finds_an_empty_pool,
     heavy_names_the_senders_of_a_full_connection,
     heavy_names_the_kinds_that_leak,
     heavy_accepts_what_only_resembles_an_outage,

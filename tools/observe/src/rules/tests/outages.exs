@@ -118,6 +118,23 @@ defmodule Outages do
     CartLive.start(20, fn -> DBConnection.Holder.run(Shop.Repo, &Map.new/0) end)
   end
 
+  # A stream's tasks wait for a stuck server, on a node whose bag has 200 000 rows under one key. The callers monitor much else.
+  def stream_behind_obstacles do
+    Enum.each([Shop.Cart, Shop.Stock], &Server.start/1)
+    Server.run(Shop.Stock, fn -> :ets.insert(:ets.new(:index, [:duplicate_bag]), List.duplicate({1, :binary.copy("x", 80)}, 200_000)) end)
+    GenServer.cast(Shop.Stock, fn -> Process.sleep(:infinity) end)
+    fetch = fn _ -> Server.run(Shop.Stock, &Map.new/0) end
+    GenServer.cast(Shop.Cart, fn -> Enum.to_list(Task.async_stream([1], fetch, timeout: :infinity)) end)
+    others = for _ <- 1..1000, do: spawn(Process, :sleep, [:infinity])
+    CartLive.start(20, fn -> Enum.each(others, &Process.monitor/1) && Server.run(Shop.Cart, &Map.new/0) end)
+  end
+
+  def pool_without_connections do
+    pool = spawn(fn -> :ets.new(DBConnection.ConnectionPool.Queue, []) && Process.sleep(:infinity) end)
+    Process.register(pool, Shop.Down)
+    CartLive.start(5, fn -> DBConnection.Holder.run(Shop.Down, &Map.new/0) end)
+  end
+
   # Stop the other node first.
   def full_connection(node) do
     CartLive.start(20, fn -> Enum.each(1..10_000, fn _ -> send({:sink, node}, :binary.copy("x", 500_000)) end) end)
@@ -157,6 +174,11 @@ defmodule Outages do
     GenServer.cast(Shop.Leader, fn -> Process.sleep(:infinity) end)
     send(Shop.Leader, :stray)
     CartLive.start(1, fn -> Process.monitor(Shop.Leader) && GenServer.call(Shop.Lock, :park, :infinity) end)
+
+    # Three more monitor a loop with stray messages.
+    manager = spawn(Process, :sleep, [:infinity])
+    Enum.each([:late, :late], &send(manager, &1))
+    CartLive.start(3, fn -> Process.monitor(manager) && GenServer.call(Shop.Lock, :park, :infinity) end)
 
     # A slow server works through its line, and a long job makes progress.
     for _ <- 1..100, do: forever(fn -> Server.run(Shop.Slow, fn -> Process.sleep(2000) end) end, 0)

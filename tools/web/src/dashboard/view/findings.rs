@@ -41,7 +41,7 @@ fn item(site: &Site, finding: &Finding, now_ms: u64) -> Markup {
                     (detail)
                 }
                 div.hint {
-                    @if let Some(age) = age { "For " (unit::duration(age)) ". " }
+                    @if let Some(age) = age.filter(|_| chain.is_empty()) { "For " (unit::duration(age)) ". " }
                     @if is_live { (next_step(site, finding)) }
                 }
             }
