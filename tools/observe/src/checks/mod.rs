@@ -35,7 +35,7 @@ use crate::top::Top;
 /// How long a one-off report waits for its checks. Only the first scan of a very large node brings it close to that.
 const MAX_MEASURING: Duration = Duration::from_secs(60);
 
-/// How long [`check`] waits for the first round.
+/// How long [`check()`] waits for the first round.
 const MAX_FIRST_ROUND: Duration = Duration::from_secs(12);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
