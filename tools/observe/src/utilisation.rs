@@ -37,7 +37,8 @@ impl Utilisation {
         let mut schedulers = u64::MAX;
         if identity.kind != Kind::Rust {
             let (stop, stopped) = oneshot::channel();
-            let (caller, peer) = (node.clone(), peer.clone());
+            let caller = node.clone();
+            let peer = peer.clone();
             node.spawn(move |me| hold_flag(me, caller, peer, stopped));
             holder = Some(stop);
             schedulers = identity.schedulers;
@@ -106,7 +107,8 @@ mod tests {
     fn measures_only_normal_schedulers() {
         let stats =
             |active: u64| Term::list([(1, active, 100 * active).into(), (2, 0, 0).into(), (3, 999, 999).into()]);
-        let (before, now) = (total_times(&stats(1), 0..=2).unwrap(), total_times(&stats(3), 0..=2).unwrap());
+        let before = total_times(&stats(1), 0..=2).unwrap();
+        let now = total_times(&stats(3), 0..=2).unwrap();
         assert_eq!(utilisation(before, now), Some(0.01));
         assert_eq!(utilisation(now, before), None);
         assert_eq!(total_times(&term!(:undefined), 0..=2), None);

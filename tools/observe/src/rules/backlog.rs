@@ -104,7 +104,8 @@ fn steady_rise(journal: &Journal, sum: &KindSum) -> Option<u64> {
         // New processes that each have a stray message are no backlog.
         points.push((scan.at, earlier.queue.saturating_sub(earlier.count)));
     }
-    let (first, last) = (points.first()?, points.last()?);
+    let first = points.first()?;
+    let last = points.last()?;
     let middle = points[points.len() / 2];
     let time = last.0 - first.0;
     let rise = last.1.saturating_sub(first.1);

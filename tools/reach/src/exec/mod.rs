@@ -111,9 +111,12 @@ impl Exec {
         if host.instance.is_empty() {
             return self.relay(self.shell().await?, std::slice::from_ref(&host.name), host, port).await;
         }
-        let home = Some(lock(&self.home).clone()).filter(|home| home.id == host.instance);
+        let home = lock(&self.home).clone();
+        if home.id != host.instance {
+            return Err(other_replica(host));
+        }
         let mut other = None;
-        for _ in 0..if home.is_some() { MAX_RUNS } else { 0 } {
+        for _ in 0..MAX_RUNS {
             let shell = self.shell().await?;
             let place = shell.place.clone();
             if place.id == host.instance {
@@ -122,7 +125,7 @@ impl Exec {
                 return self.relay(shell, &Vec::from_iter(hosts), host, port).await;
             }
             // An address that both have, as containers on two machines can, would lead to the wrong node.
-            let routes = home.iter().flat_map(|home| &home.addresses).filter(|it| !place.addresses.contains(it));
+            let routes = home.addresses.iter().filter(|it| !place.addresses.contains(it));
             let routes = Vec::from_iter(routes.map(IpAddr::to_string));
             if other.replace(place).is_none()
                 && !routes.is_empty()
@@ -135,8 +138,7 @@ impl Exec {
         if let Some(place) = other {
             *lock(&self.home) = place;
         }
-        let cause = format!("the command of --exec no longer arrives at {}, but at another replica", host.label);
-        Err(ReachError::new(ErrorKind::Unreachable, cause, "make it name one replica"))
+        Err(other_replica(host))
     }
 
     async fn relay(&self, shell: Shell, hosts: &[String], host: &Host, port: u16) -> Result<Stream, ReachError> {
@@ -175,6 +177,11 @@ impl Exec {
             ReachError::new(ErrorKind::Unreachable, cause, "add bash to its image")
         })
     }
+}
+
+fn other_replica(host: &Host) -> ReachError {
+    let cause = format!("the command of --exec no longer arrives at {}, but at another replica", host.label);
+    ReachError::new(ErrorKind::Unreachable, cause, "make it name one replica")
 }
 
 impl Backend for Exec {

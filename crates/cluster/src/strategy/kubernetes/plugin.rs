@@ -27,7 +27,7 @@ struct Credential {
     expiration_timestamp: Option<Time>,
 }
 
-/// Replaces the user's plugin, whose file name is `program`, with its credential. Returns when that ends, or why there is none.
+/// Runs the plugin, and stores its credential in `user`. Returns the credential's expiry. Errors call the plugin `program`.
 pub(super) fn replace(user: &mut AuthInfo, program: &str) -> Result<Option<SystemTime>, String> {
     // Like kubectl, prefer a token that the kubeconfig has itself.
     let Some(plugin) = user.exec.take().filter(|_| user.token.is_none()) else { return Ok(None) };

@@ -114,7 +114,7 @@ struct Measured {
     free: u64,
 }
 
-/// Scans a node as often as its budget allows, whoever asks.
+/// Scans a node as often as its budget allows. All viewers share the results.
 #[derive(Default)]
 pub(super) struct Scanner {
     latest: Mutex<Option<Finished>>,
