@@ -44,7 +44,7 @@ fn long_rust_cluster_is_healthy_until_its_chain_blocks() {
     assert!(Program::run("beamline", epmd.port(), &["rpc", &name, "Outage.start()", "--cookie", "c"]).status.success());
     let (code, text) = health(&epmd, &[&name, "--cookie", "c"]);
     assert_eq!(code, Some(1), "{text}");
-    assert!(text.contains("\n         Rust callers (29) -> cart -> payments\n"), "{text}");
+    assert!(text.contains("\n         Rust callers (30) -> cart -> payments\n"), "{text}");
 }
 
 #[test]
