@@ -46,6 +46,7 @@ pub(crate) struct Snapshot {
 
 #[beamline::entity(kind = "account", shared = Provider, stored, immutable_reads, events(Movement))]
 impl Account {
+    #[idempotent]
     pub async fn balance(&self) -> u64 {
         self.balance
     }
@@ -127,6 +128,7 @@ impl Account {
     }
 
     /// Returns the cents of the withdrawals that wait for an operator, by their keys.
+    #[idempotent]
     pub async fn held(&self) -> BTreeMap<String, u64> {
         self.held.clone()
     }

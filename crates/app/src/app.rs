@@ -42,6 +42,13 @@ impl App {
     /// same checkout. A checkout is a Cargo workspace, and each copy records its own in `~/.cache/beamline`. If it cannot
     /// write there, it joins the numbered copies of any checkout, as releases before 0.1.3 do.
     ///
+    /// Nothing listens beyond loopback unless you have set both a name and a cookie. The cookie that an `App` has
+    /// generated does not count. Another address, or a strategy other than `local_epmd` or `epmd`, is then an error.
+    /// Any other `~/.erlang.cookie` counts, as it does for `erl`. With that cookie and a loopback name, HTTP still
+    /// defaults to loopback.
+    ///
+    /// An empty variable counts as unset, also for the program's own flags.
+    ///
     /// It raises the soft limit on open files to 65 536, or to the hard limit if that is lower. Child processes inherit this.
     ///
     /// From now on, SIGTERM or Ctrl-C drains the node, even if the program has not reached [`run`](App::run).

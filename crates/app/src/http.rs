@@ -33,6 +33,9 @@ const NO_METRICS: &str =
 ///
 /// `/readyz?joined` also fails during the first search of the node's discovery, for at most 15 s. It then fails while the node
 /// has never joined a cluster, and a listed peer rejects its cookie.
+///
+/// A lone replica that was ready at once ignores a rejection by one node with the same name before the `@`, which is a
+/// newer replica.
 pub fn readiness_route(node: &Node) -> Router {
     readiness_once_running(node, Arc::new(AtomicBool::new(true)))
 }

@@ -34,6 +34,10 @@ use crate::socket::{Requests, Socket};
 /// WebSockets. They can still use the node's entities, services and servers. End a long-lived response or a WebSocket at
 /// [`Node::draining`], or the drain lasts until its limit.
 ///
+/// The listener also stays open while calls from other nodes run, for up to a quarter of the drain time. A hand-over to
+/// another host never waits for HTTP. If all nodes drain at once, each keeps its entities for the requests of the other
+/// hosts. An `App`'s metrics port stays open until the node stops.
+///
 /// The entities, services and servers need time to stop too, so they wait for a part of the drain time:
 ///
 /// | still running | entities and services wait for | servers and singletons wait for |
@@ -43,6 +47,19 @@ use crate::socket::{Requests, Socket};
 /// | a WebSocket or another upgraded connection | 1/2 | 1/2 |
 ///
 /// Idle connections time out, and the number of connections stays below the program's limit on open files.
+///
+/// | limit | value |
+/// | --- | --- |
+/// | from connecting to the end of the first request's headers | 65 s |
+/// | from a response to the end of the next request's headers | 620 s; keep your load balancer's idle timeout below that |
+/// | connections to your routes | the limit on open files, minus a quarter (128 to 4096) for peers and the database |
+/// | connections to an `App`'s metrics port | 32 more |
+///
+/// At the limit, a new connection replaces the one that has been idle for the longest time. If all are busy, it waits,
+/// and responses carry `Connection: close`. Request bodies that have sent nothing for 10 s then fail. Otherwise,
+/// uploads, slow responses, event streams and WebSockets have no time limit.
+///
+/// The server sets `TCP_NODELAY`, so each part of a streamed response leaves at once.
 pub async fn serve_http(node: &Node, listener: TcpListener, routes: Router) {
     let server = spawn(node, listener, routes, ConnectionLimit::for_routes());
     hosting::add_participant(node, Arc::downgrade(&server) as _);

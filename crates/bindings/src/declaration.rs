@@ -52,6 +52,9 @@ pub struct Method {
     pub mode: Mode,
     /// Whether an entity gets the parameters in a tuple instead of a map.
     pub is_positional: bool,
+    /// Whether it is safe to repeat. Only an entity's client needs that, because a replica tells its own clients.
+    #[serde(skip)]
+    pub is_idempotent: bool,
     /// How its reply, or each item of its stream, is written.
     #[serde(default)]
     pub written: Written,

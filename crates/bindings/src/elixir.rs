@@ -178,6 +178,7 @@ mod tests {
             refusal: None,
             mode: Mode::Call,
             is_positional: false,
+            is_idempotent: false,
             written: Default::default(),
         };
         let function = |name, method| Function { name, doc: None, parameters: Vec::new(), result: Shape::Any, method };

@@ -207,6 +207,7 @@ fn description(declaration: &Declaration, method: &Method, function: &str) -> Co
         (":sent_as", is_renamed.then(|| atom(&method.wire_name).into())),
         (":mode", mode),
         (":positional", method.is_positional.then(|| "true".into())),
+        (":idempotent", (method.is_idempotent && declaration.subject != Subject::Service).then(|| "true".into())),
         (":parameters", Some(Code::list(required))),
         (":fingerprint", fingerprint.map(|number| format!("0x{number:08X}").into())),
         (":optional", (!optional.is_empty()).then(|| Code::list(optional))),

@@ -45,6 +45,7 @@ fn signature(method: &Method, name: &str, subject: Subject, types: &mut Types) -
     lines.extend(alias(name, &method.wire_name));
     lines.extend((method.mode == Mode::OneWay).then(|| "#[one_way]".to_owned()));
     lines.extend(method.is_positional.then(|| "#[positional]".to_owned()));
+    lines.extend((method.is_idempotent && subject != Subject::Service).then(|| "#[idempotent]".to_owned()));
     let mut parameters = vec!["&self".to_owned()];
     let names = method.parameters.iter().map(|parameter| [&parameter.name, &parameter.wire_name]);
     let variables = distinct_identifiers(names, identifier);

@@ -1,8 +1,8 @@
 //! Cluster discovery: finds the other nodes of a cluster and keeps this node connected to them.
 //!
 //! A [`Topology`] is a named [`Strategy`]. The strategy reports which nodes belong to the cluster. The [`reconciler`]
-//! connects to the missing ones, with one attempt at a time per node and exponential backoff, and disconnects nodes
-//! that have left.
+//! connects to the missing ones, with one attempt at a time per node and exponential backoff, and can disconnect
+//! nodes that have left.
 //!
 //! The built-in strategies in [`strategy`] use libcluster's names, keys and log lines. You can also write your own
 //! strategy, or change how connections are made by implementing [`Connector`].

@@ -61,6 +61,7 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
 /// | `#[one_way]` | a method | The caller only waits until the request is queued. |
 /// | `#[timer]` | a method | `Context::after` can run it. |
 /// | `#[on_start]`, `#[on_stop]` | a private method | It runs before the first request, or after the last. |
+/// | `#[idempotent]` | a method with `&self` and no context | A call is repeated through a failover, within its timeout. |
 /// | `#[positional]` | a method | Its request is `{:add, 2}` or `:count`, as with `#[derive(Request)]`. |
 /// | `#[alias = "old"]` | a method or a parameter | It was renamed. |
 /// | `#[default]`, `#[default(1)]` | a parameter | Callers can leave it out. |

@@ -36,6 +36,8 @@ pub(crate) const MAX_PATH_LENGTH: usize = 64;
 
 /// The key of the header with the milliseconds within which a request must start, as 32 bits.
 const DEADLINE: u8 = 1;
+/// The key of the header that makes a call a long poll. It has no value.
+const LONG_POLL: u8 = 2;
 /// The headers from this key on change a request's meaning, so a host that does not know one must refuse the request.
 const FIRST_MANDATORY_HEADER: u8 = 128;
 
@@ -149,6 +151,8 @@ impl Refused {
 pub(crate) struct Headers {
     pub(crate) is_cast: bool,
     pub(crate) start_within: Option<Duration>,
+    /// Whether the entity may keep the reply for most of that time, until it has news.
+    pub(crate) is_long_poll: bool,
     /// Whether the mode or a mandatory header is from a later release.
     pub(crate) is_unsupported: bool,
 }
@@ -165,11 +169,19 @@ impl Headers {
         out
     }
 
+    pub(crate) fn encode_long_poll(head: &RequestHead, start_within: Duration) -> Vec<u8> {
+        let mut out = Headers::encode(head, Kind::Call, start_within).to_vec();
+        out[17] += 1;
+        out.put_slice(&[LONG_POLL, 0, 0]);
+        out
+    }
+
     pub(crate) fn split(payload: &mut Bytes) -> Result<Headers, ProtocolError> {
         let mut rest = &payload[..];
         let mode = split_byte(&mut rest)?;
         let is_cast = mode == Kind::Cast as u8;
-        let mut headers = Headers { is_cast, start_within: None, is_unsupported: !is_cast && mode != Kind::Call as u8 };
+        let mut headers =
+            Headers { is_cast, is_unsupported: !is_cast && mode != Kind::Call as u8, ..Headers::default() };
         for _ in 0..split_byte(&mut rest)? {
             let key = split_byte(&mut rest)?;
             let mut value = split_short(&mut rest)?;
@@ -179,6 +191,7 @@ impl Headers {
                     headers.start_within =
                         (milliseconds < u32::MAX).then(|| Duration::from_millis(milliseconds.into()));
                 }
+                LONG_POLL => headers.is_long_poll = true,
                 FIRST_MANDATORY_HEADER.. => headers.is_unsupported = true,
                 _ => {}
             }

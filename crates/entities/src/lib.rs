@@ -139,7 +139,7 @@ pub mod internal {
     pub use beamline_external::primaries;
 
     pub use crate::client::{
-        Retry, cast_as, node_of, pass_call_to_next_owner, queued_requests, time_in_queue, with_retry,
+        Retry, as_long_poll, cast_as, node_of, pass_call_to_next_owner, queued_requests, time_in_queue, with_retry,
     };
     pub use crate::clock::Clock;
     pub use crate::host::storage::*;

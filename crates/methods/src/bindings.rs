@@ -56,6 +56,17 @@ impl Bindings {
     /// underscore, as in `end_`, and a number if another method has that name. The code passes `mix format` with the
     /// default line length.
     ///
+    /// # Packed calls
+    ///
+    /// The module's functions send maps without their keys. An entity's arguments are only packed if they have no
+    /// fields besides Rust's. A map of up to 64 fields is still packed if it omits keys, uses aliases or has atoms for
+    /// strings, in up to eight combinations per call. A packed reply can lack the first three fields that Rust may
+    /// skip. A call's telemetry event `:stop` shows whether its arguments were `:packed`, and whether it got a
+    /// `:packed_reply`.
+    ///
+    /// A struct in a result gets the defaults of the fields that Rust does not know, unless it only occurs in a `Term`
+    /// or an untagged enum.
+    ///
     /// # Skipped fields
     /// If serde skips a field of an Elixir struct, the module fills in the value that Rust had. To find that, this reads
     /// samples into your types and writes them again: both booleans, each variant, `None`, empty and other texts and

@@ -69,6 +69,7 @@ pub(crate) struct Definition {
     pub(crate) version: u16,
     /// The names of the methods that the entity can ask to be run: alarms, and those for refusals and results.
     pub(crate) callbacks: &'static [&'static str],
+    pub(crate) idempotent: &'static [&'static str],
     pub(crate) immutable_reads: &'static [&'static str],
     pub(crate) checks_reads: bool,
     pub(crate) events: &'static [EventType],
@@ -81,6 +82,7 @@ impl Definition {
             kind: E::Client::KIND,
             version: E::VERSION,
             callbacks: E::TIMERS,
+            idempotent: E::IDEMPOTENT,
             immutable_reads: E::IMMUTABLE_READS,
             checks_reads: E::CHECKS_READS,
             events: E::EVENTS,

@@ -63,6 +63,16 @@
 //! - While commits take over half a second, a late answer from the database can let an evicted host act for another
 //!   100 ms. It still commits nothing.
 //!
+//! # The order of alarms
+//!
+//! An alarm runs after the messages that were committed before its time, and before the calls that arrive after it.
+//!
+//! - If the alarm sets another one, the new one can run after the waiting request.
+//! - A message from a transaction that spans the alarm's time can fall on either side.
+//! - The alarm waits for no failed message, nor for those behind one.
+//! - In a drain, a call from another node that waits behind such work goes on waiting at the next owner. If that work
+//!   is suspected of having killed a host, the call fails as not run.
+//!
 //! # Jobs
 //!
 //! An `async` job runs on the program's runtime, but its thread hands its other tasks over while the job computes. Of each
@@ -73,6 +83,8 @@
 //! After two crashes in a row, a job is a suspect, and suspects start a quarter of a second apart. After three, or after
 //! two if it has one attempt left, it runs with no other suspect on its node. So such jobs run one after the other, however
 //! long they take. After five, it ends as `Failed`. A fault or a snooze clears the count, and so does a host of version 0.1.2.
+//!
+//! A host whose Beamline is too old for jobs cannot take a result either, so the job runs again after the upgrade.
 //!
 //! # Changing the state
 //!

@@ -93,7 +93,7 @@ struct Case12;
 #[beamline::entity(kind = "a")]
 impl Case12 {
     #[idempotent]
-    pub async fn repeated(&self) {}
+    pub async fn repeated(&mut self) {}
 }
 
 struct Case13;
@@ -118,3 +118,11 @@ impl Case15 {
 }
 
 fn main() {}
+
+struct ReadWithContext;
+
+#[beamline::entity(kind = "a", stored)]
+impl ReadWithContext {
+    #[idempotent]
+    pub async fn emits(&self, cx: &mut Context<Self>) {}
+}

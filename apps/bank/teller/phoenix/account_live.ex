@@ -2,9 +2,8 @@ defmodule TellerWeb.AccountLive do
   use Phoenix.LiveView
 
   def mount(%{"id" => id}, _session, socket) do
-    %{balance: balance, last_event: last_event} = Bank.Account.snapshot(id)
-    if connected?(socket), do: Beamline.Entity.subscribe(Bank.Account, id, after: last_event)
-    {:ok, assign(socket, id: id, balance: balance)}
+    if connected?(socket), do: Beamline.Entity.subscribe(Bank.Account, id, after: :latest)
+    {:ok, assign(socket, id: id, balance: Bank.Account.balance(id, timeout: 30_000))}
   end
 
   def handle_event("deposit", _params, socket) do

@@ -64,7 +64,8 @@ defmodule Teller.EctoTest do
   test "a host takes the message, and queries and migrations work next to it" do
     Sandbox.mode(Repo, :auto)
     on_exit(fn -> Sandbox.mode(Repo, :manual) end)
-    Beamline.Test.start_node!(:account, crate: "..")
+    env = [{"DATABASE_URL", System.fetch_env!("DATABASE_URL")}]
+    Beamline.Test.start_node!(Bank.Account, crate: "..", env: env)
     {:ok, _} = Beamline.Entity.subscribe(Bank.Account, "eve")
     {:ok, _refund} = Refunds.create("eve", 700)
     assert_receive %Beamline.Event{data: %{type: "received", balance: 700}}, 30_000

@@ -4,7 +4,8 @@ defmodule BankTest do
   @moduletag rust: true, timeout: :infinity
 
   test "a repeated deposit counts once" do
-    Beamline.Test.start_node!([Bank.Interest, :account], crate: "..")
+    own_store = [{"DATABASE_URL", ""}]
+    Beamline.Test.start_node!([Bank.Interest, Bank.Account], crate: "..", env: own_store)
 
     assert Teller.deposit("ada", 1000, "gift") == {:ok, 1000}
     assert Teller.deposit("ada", 1000, "gift") == {:ok, 1000}

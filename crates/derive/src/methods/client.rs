@@ -76,6 +76,7 @@ fn describe_method(method: &Method) -> TokenStream {
         None => quote!(Call),
     };
     let is_positional = method.attributes.has("positional");
+    let is_idempotent = method.attributes.has("idempotent");
     let check = method.result.check();
     quote! {
         #check
@@ -93,6 +94,7 @@ fn describe_method(method: &Method) -> TokenStream {
                 refusal: <#refusal as ::beamline::methods::Refusal>::shape(),
                 mode: __support::Mode::#mode,
                 is_positional: #is_positional,
+                is_idempotent: #is_idempotent,
                 written: __support::written::<#value, #written_refusal>(),
             }
         }

@@ -113,6 +113,12 @@ fn requests(block: &Block) -> impl Iterator<Item = &Method> {
 
 fn check(method: &Method) -> Result<()> {
     let Method { attributes, parameters, result, .. } = method;
+    let is_read = method.is_exported && !method.mutates && !method.takes_context && !attributes.has("one_way");
+    method.refuse_if(
+        attributes.has("idempotent") && !is_read,
+        "`#[idempotent]` is for a `pub` method that replies, and takes `&self` and no context; \
+         to repeat another call, make the entity `stored`, and let its caller pass an `idempotency_key`",
+    )?;
     let blocks = attributes.has("job") && attributes.has("blocking");
     method.refuse_if(!method.is_async && !blocks, "make this method `async`")?;
     method.refuse_if(method.is_async && blocks, "a `#[blocking]` job has a thread of its own; remove `async`")?;
@@ -127,7 +133,8 @@ fn check(method: &Method) -> Result<()> {
         method.refuse_if(method.is_exported, "only its entity can start a job; remove `pub`")?;
         return method.refuse_if(method.takes_context, "a job has no context; use the methods of `Job`");
     }
-    attributes.allow(&["one_way", "timer", "alarm", "on_refusal", "on_result", "positional", "alias"], "an entity")?;
+    let allowed = ["idempotent", "one_way", "timer", "alarm", "on_refusal", "on_result", "positional", "alias"];
+    attributes.allow(&allowed, "an entity")?;
     let is_unattended = UNATTENDED.into_iter().any(|name| attributes.has(name));
     let has_default = parameters.iter().any(|parameter| parameter.default.is_some());
     method.refuse_if(!method.is_exported && !is_callback(&method), "this method is not exported; make it `pub`")?;
@@ -175,7 +182,13 @@ fn client_method(method: &Method) -> TokenStream {
     let inputs = method.inputs();
     let value = &method.result.value;
     let refusal = method.result.refusal();
-    let send = if method.attributes.has("one_way") { quote!(cast) } else { quote!(call::<#value, #refusal>) };
+    let send = if method.attributes.has("one_way") {
+        quote!(cast)
+    } else if method.attributes.has("idempotent") {
+        quote!(read::<#value, #refusal>)
+    } else {
+        quote!(call::<#value, #refusal>)
+    };
     let request = request(method);
     quote! {
         #attributes
@@ -190,6 +203,7 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, 
     let variants = requests(block).map(|method| &method.ident);
     let structs = requests(block).map(arguments_struct);
     let exported = block.exported().flat_map(|method| &method.names);
+    let reads = block.exported().filter(|method| method.attributes.has("idempotent")).flat_map(|method| &method.names);
     let timer_names = requests(block).filter(is_callback).flat_map(|method| &method.names);
     let timers = block.helper("Timers");
     let timer_methods = requests(block).filter(|method| method.attributes.has("timer")).map(timer_method);
@@ -226,6 +240,7 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, 
             type Request = __Request;
 
             const METHODS: &[&str] = &[#(#exported),*];
+            const IDEMPOTENT: &[&str] = &[#(#reads),*];
             const TIMERS: &[&str] = &[#(#timer_names),*];
 
             fn beamline_new() -> Self { #new }

@@ -33,14 +33,14 @@ impl Versions {
 pub(super) fn check(method: &Method, is_stored: bool) -> Result<()> {
     let attributes = &method.attributes;
     if !is_stored {
-        return attributes
-            .allow(&["one_way", "timer", "on_start", "on_stop", "positional", "alias"], "an entity without `stored`");
+        let allowed = ["idempotent", "one_way", "timer", "on_start", "on_stop", "positional", "alias"];
+        return attributes.allow(&allowed, "an entity without `stored`");
     }
     if attributes.has("job") {
         return attributes.allow(&["job", "blocking", "alias"], "a job");
     }
     attributes.allow(
-        &["alarm", "on_refusal", "job", "on_result", "import", "positional", "alias"],
+        &["idempotent", "alarm", "on_refusal", "job", "on_result", "import", "positional", "alias"],
         "a stored entity, which has messages, alarms and `#[import]`",
     )?;
     if attributes.has("on_refusal") {
@@ -63,10 +63,11 @@ pub(super) fn client_method(method: &Method) -> TokenStream {
     let value = &method.result.value;
     let refusal = method.result.refusal();
     let request = request(method);
+    let is_idempotent = method.attributes.has("idempotent");
     quote! {
         #attributes
         pub fn #ident(&self, #inputs) -> ::beamline::stored::StoredRequest<#value, #refusal> {
-            __stored::request(&self.0, #request)
+            __stored::request(&self.0, #request, #is_idempotent)
         }
     }
 }

@@ -23,6 +23,7 @@ use super::waiter::Waiter;
 use crate::error::{EntityError, Failure};
 use crate::frame::{Body, Kind, MAX_ID_SIZE};
 use crate::protocol::hash;
+use crate::protocol::times::LONG_POLL_TIMEOUT;
 
 /// A future for the reply of an entity. The request is sent when the future is first polled.
 ///
@@ -35,6 +36,7 @@ pub struct EntityCall<T> {
     timeout: Duration,
     margin_millis: u16,
     is_forwarded: bool,
+    is_long_poll: bool,
     retry: Option<Retry>,
     /// The entity that waits for this call.
     waiter: Option<Arc<Waiter>>,
@@ -77,6 +79,7 @@ impl<T> EntityCall<T> {
             timeout,
             margin_millis: 0,
             is_forwarded: false,
+            is_long_poll: false,
             retry: None,
             waiter: None,
             state,
@@ -117,7 +120,9 @@ impl<T> EntityCall<T> {
     }
 
     fn record(&self, is_ok: bool, started: Instant) {
-        self.router.durations[usize::from(is_ok)].record(hosting::elapsed_since(started));
+        if !self.is_long_poll {
+            self.router.durations[usize::from(is_ok)].record(hosting::elapsed_since(started));
+        }
     }
 }
 
@@ -125,6 +130,14 @@ impl<T> EntityCall<T> {
 pub fn with_retry<T>(mut call: EntityCall<T>, retry: Retry) -> EntityCall<T> {
     call.retry = Some(retry);
     call
+}
+
+/// Lets the entity keep a call until it has news, for up to two minutes. The call must have no effect.
+///
+/// It fails as soon as news might come from elsewhere, and is never repeated. The caller then asks in the usual way.
+pub fn as_long_poll<T>(mut call: EntityCall<T>) -> EntityCall<T> {
+    call.is_long_poll = true;
+    call.timeout(LONG_POLL_TIMEOUT)
 }
 
 fn encode(router: &Router, id: &str, request: &impl Serialize) -> Result<Vec<u8>, EntityError> {
@@ -175,6 +188,7 @@ impl<T> Future for EntityCall<T> {
         let mut request = Request::new(kind, hash(&self.id), body, started, self.timeout);
         request.margin_millis = self.margin_millis;
         request.is_forwarded = self.is_forwarded;
+        request.is_long_poll = self.is_long_poll;
         request.attempts = self.retry.map(Attempts::new).map(Box::new);
         self.waiter = Waiter::current();
         match self.router.send(request, self.waiter.as_ref(), context.waker()) {

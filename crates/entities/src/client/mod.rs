@@ -13,7 +13,7 @@ mod routes;
 mod shortcut;
 mod waiter;
 
-pub use self::call::{EntityCall, with_retry};
+pub use self::call::{EntityCall, as_long_poll, with_retry};
 pub use self::handle::{Entities, Entity, cast_as, node_of};
 pub use self::retries::Retry;
 pub(crate) use self::router::{Observer, Router, scope};

@@ -15,6 +15,7 @@ use super::waiter::Waiter;
 use crate::error::Failure;
 use crate::frame::{Headers, Kind, RequestHead, Wait};
 use crate::protocol::Shard;
+use crate::protocol::times::SHORT_POLL_TIMEOUT;
 
 /// How long an entity that is about to be killed waits for a shard.
 const HURRIED_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,6 +30,7 @@ pub(super) struct Request {
     pub(super) margin_millis: u16,
     /// Whether the host's service passes it on for a caller without a router.
     pub(super) is_forwarded: bool,
+    pub(super) is_long_poll: bool,
     pub(super) progress: Progress,
     pub(super) waker: Option<Waker>,
     /// Set if the request can be repeated.
@@ -63,6 +65,7 @@ impl Request {
             timeout,
             margin_millis: 0,
             is_forwarded: false,
+            is_long_poll: false,
             progress: Progress::Waiting,
             waker: None,
             attempts: None,
@@ -73,6 +76,12 @@ impl Request {
 
     pub(super) fn set_waiter(&mut self, waiter: &Arc<Waiter>) {
         self.sender = Some(Box::new(Sender { waiter: Arc::clone(waiter), mark: rand::random(), reported_depth: None }));
+    }
+
+    /// Turns a long poll into an ordinary call.
+    pub(super) fn shorten(&mut self) {
+        self.is_long_poll = false;
+        self.timeout = SHORT_POLL_TIMEOUT;
     }
 
     pub(super) fn lane(&self, number: u64) -> Lane {
@@ -102,6 +111,7 @@ impl Request {
         let is_hurried = self.sender.as_ref().is_some_and(|sender| sender.waiter.is_hurried.load(Relaxed));
         match self.progress {
             Progress::Waiting | Progress::Paused if is_hurried => self.start_within().min(HURRIED_TIMEOUT),
+            Progress::Waiting if self.is_long_poll => SHORT_POLL_TIMEOUT,
             Progress::Waiting | Progress::Paused => self.start_within(),
             Progress::Sent(_) => self.timeout,
             Progress::Done(_) => Duration::MAX,
@@ -115,11 +125,16 @@ impl Request {
     /// Sends the request over the [shortcut](super::shortcut) if it can, and returns whether it did.
     pub(super) fn take_shortcut(&mut self, host: &Host, shard: Shard, owner: Owner, number: u64) -> bool {
         let is_small_call = self.kind == Kind::Call && self.body.len() <= MAX_INLINE_SIZE;
+        let headers = || Headers {
+            start_within: Some(self.start_within()),
+            is_long_poll: self.is_long_poll,
+            ..Headers::default()
+        };
         if self.is_forwarded
             && is_small_call
             && self.sender.is_none()
             && let Some(session) = host.local_session.as_ref().and_then(Weak::upgrade)
-            && session.try_call(shard, RequestHead { number, token: owner.token }, self.start_within(), &self.body)
+            && session.try_call(shard, RequestHead { number, token: owner.token }, headers(), &self.body)
         {
             self.progress = Progress::Sent(owner);
             return true;
@@ -130,8 +145,13 @@ impl Request {
     pub(super) fn send(&mut self, host: &Host, shard: Shard, owner: Owner, number: u64, waited: Duration) {
         let head = RequestHead { number, token: owner.token };
         if host.takes_requests && self.kind != Kind::Fetch {
-            let head = Headers::encode(&head, self.kind, self.start_within().saturating_sub(waited));
-            Kind::Request.send(&host.outbox, shard.into(), &head, &self.body);
+            let left = self.start_within().saturating_sub(waited);
+            let send = |head: &[u8]| Kind::Request.send(&host.outbox, shard.into(), head, &self.body);
+            if self.is_long_poll {
+                send(&Headers::encode_long_poll(&head, left));
+            } else {
+                send(&Headers::encode(&head, self.kind, left));
+            }
         } else {
             self.kind.send(&host.outbox, shard.into(), &head.encode(), &self.body);
         }

@@ -15,12 +15,14 @@ use crate::error::Failure;
 
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(1));
 
-/// Whether a repeated request keeps its place among the others of its task.
+/// How a request is repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// It does.
+    /// It keeps its place among the others of its task.
     InOrder,
-    /// It neither waits for them nor holds them up.
+    /// The same for a read, which is not repeated after its method has failed. Its host reports a loss as another failure.
+    AsRead,
+    /// It neither waits for the others nor holds them up.
     InAnyOrder,
 }
 

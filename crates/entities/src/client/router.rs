@@ -142,6 +142,13 @@ impl Router {
     ) -> Result<u64, Failure> {
         let timeout = request.timeout;
         let mut routes = self.routes();
+        if request.is_long_poll {
+            // A drain waits for the calls that it passes on, and a stopping shard for those of its entities.
+            let is_awaited = (request.is_forwarded && self.node.is_draining()) || waiter.is_some();
+            if is_awaited || routes.has_silent_host() {
+                request.shorten();
+            }
+        }
         if let Some(waiter) = waiter {
             // A host on another thread must find the request here as soon as it is sent.
             waiter.add(self, routes.next_number());
@@ -203,7 +210,11 @@ impl Router {
 
 impl hosting::Participant for Router {
     fn pending_calls(&self) -> Vec<u64> {
-        self.routes().unfinished().into_iter().collect()
+        self.routes().awaited_by_drain().into_iter().collect()
+    }
+
+    fn drain_started(&self, _limit: Duration) {
+        self.routes().end_forwarded_long_polls();
     }
 }
 

@@ -4,20 +4,19 @@
 //! and have no order. Refusals always use the channel, since they are made under the table's locks.
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use beamline_term::Pid;
 use bytes::Bytes;
 
 use super::router::Router;
 use super::routes::LinkId;
-use crate::frame::RequestHead;
+use crate::frame::{Headers, RequestHead};
 use crate::protocol::Shard;
 
 /// The session that a host has with its own router.
 pub(crate) trait LocalSession: Send + Sync {
     /// Queues a call, or returns `false` if its entity is not running here. It must not call the router.
-    fn try_call(&self, shard: Shard, head: RequestHead, start_within: Duration, body: &[u8]) -> bool;
+    fn try_call(&self, shard: Shard, head: RequestHead, headers: Headers, body: &[u8]) -> bool;
 }
 
 /// The router's end, which takes the replies.

@@ -11,7 +11,7 @@ use beamline_term::serde::from_term;
 use beamline_term::{Term, atom};
 
 use super::Host;
-use crate::client::{Entities, EntityCall};
+use crate::client::{Entities, EntityCall, as_long_poll};
 use crate::protocol::times::{MAX_MARGIN, OVERTIME};
 use crate::{lock, status};
 
@@ -56,6 +56,7 @@ pub fn unready_kinds(node: &Node) -> Vec<&'static str> {
 pub(super) fn service(host: &Host) -> Module {
     let for_calls = Entities::<Term>::new(Arc::clone(&host.router));
     let for_casts = for_calls.clone();
+    let for_polls = for_calls.clone();
     let call = move |id: Term, request: Term| {
         let call = read_id(&id).map(|id| for_calls.get(id).call_server::<Term>(request));
         async move { forward(call?).await }
@@ -63,6 +64,10 @@ pub(super) fn service(host: &Host) -> Module {
     let cast = move |id: Term, message: Term| {
         let cast = read_id(&id).map(|id| for_casts.get(id).cast(message));
         async move { forward(cast?).await.map(|()| atom("ok")) }
+    };
+    let poll = move |id: Term, request: Term| {
+        let call = read_id(&id).map(|id| for_polls.get(id).call_server::<Term>(request));
+        async move { Ok(as_long_poll(call?.forwarded(Duration::ZERO)).await.ok()) }
     };
     let router = Arc::clone(&host.router);
     Module::new(host.table.kind)
@@ -72,7 +77,10 @@ pub(super) fn service(host: &Host) -> Module {
         .doc("Sends a message to the entity with this id, and returns :ok once it is queued.")
         .function("beamline_ready?", move || std::future::ready(Ok(router.is_ready())))
         .doc("Returns whether this host can get requests to their entities, and their changes committed.")
-        // A replica lists its idempotent functions for its clients, so they only ask hosts that have this one.
+        // A replica lists its idempotent functions for its clients, so they only ask hosts that have these two.
+        .idempotent()
+        .function("beamline_poll", poll)
+        .doc("Waits up to two minutes for an entity's events. Returns nil if the caller must ask with call/2 instead.")
         .idempotent()
 }
 

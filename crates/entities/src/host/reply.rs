@@ -13,7 +13,7 @@ use crate::client::Shortcut;
 use crate::clock::Clock;
 use crate::frame::{Kind, Refusal, Refused};
 use crate::protocol::Shard;
-use crate::protocol::times::REPLY_TIME;
+use crate::protocol::times::{LONG_POLL_TIME, REPLY_TIME};
 
 /// With this many queued bytes, a reply may wait for so long that it needs a deadline.
 const BACKLOG: usize = 256 << 10;
@@ -29,6 +29,7 @@ pub(super) struct Client {
     /// The number of requests that have no reply yet.
     pub(super) unanswered: AtomicUsize,
     pub(super) max_reply_size: usize,
+    pub(super) idle_timeout: Duration,
 }
 
 /// A request that must get one answer. Dropping it fails the request, so that a crash leaves no caller waiting.
@@ -40,6 +41,8 @@ pub(super) struct PendingReply {
     /// Whether the request came in a frame of version 1, whose router does not expect a stopping shard to hold it.
     pub(super) is_version_1: bool,
     pub(super) took_shortcut: bool,
+    pub(super) is_long_poll: bool,
+    is_read: AtomicBool,
     /// When the caller gives up, in the host's microseconds.
     pub(super) deadline: Option<u64>,
     /// The mark and the depth of the [`Wait`](crate::frame::Wait) that followed the request, or 0.
@@ -57,6 +60,8 @@ impl PendingReply {
             is_answered: AtomicBool::new(false),
             is_version_1: true,
             took_shortcut: false,
+            is_long_poll: false,
+            is_read: AtomicBool::new(false),
             deadline: None,
             mark: AtomicU64::new(0),
             depth: AtomicU8::new(0),
@@ -137,12 +142,28 @@ impl ReplyTo for PendingReply {
     fn fail(&self, reason: &Term) {
         self.refuse(Refusal::Exited, &reason.to_string());
     }
+
+    fn lose(&self, explanation: &str) {
+        if self.is_read.load(Relaxed) { self.unavailable(explanation) } else { self.fail(&explanation.into()) }
+    }
+
+    fn mark_as_read(&self) {
+        self.is_read.store(true, Relaxed);
+    }
+
+    /// The next poll must arrive before the entity stops as idle, or each would load it again.
+    fn long_poll_time(&self) -> Option<Duration> {
+        let deadline = self.deadline.filter(|_| self.is_long_poll)?;
+        let left = Duration::from_micros(deadline.saturating_sub(self.client.clock.micros()));
+        Some(LONG_POLL_TIME.min(left / 5 * 4).min(self.client.idle_timeout / 2))
+    }
 }
 
 impl Drop for PendingReply {
     fn drop(&mut self) {
         if !*self.is_answered.get_mut() {
-            self.refuse(Refusal::Exited, "it exited or dropped its `Caller` without a reply");
+            let refusal = if *self.is_read.get_mut() { Refusal::StartFailed } else { Refusal::Exited };
+            self.refuse(refusal, "it exited or dropped its `Caller` without a reply");
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use beamline_node::Process;
 use beamline_node::internal::hosting;
@@ -34,6 +33,7 @@ pub(super) async fn run(host: Arc<Host>, me: Process, router: Pid) {
             clock: host.clock,
             unanswered: AtomicUsize::new(0),
             max_reply_size: crate::max_term_size(&host.node),
+            idle_timeout: host.table.settings.idle_timeout,
         });
         Session { host, client }
     });
@@ -50,6 +50,7 @@ impl Session {
         };
         let mut reply = PendingReply::new(&self.client, shard, number);
         reply.is_version_1 = kind != Kind::Request;
+        reply.is_long_poll = headers.is_long_poll;
         reply.deadline = headers.start_within.map(|time| now + micros(time));
         if headers.is_unsupported {
             reply.refuse(Refusal::NotUnderstood, "it needs a later release of Beamline on that node");
@@ -82,7 +83,7 @@ impl Session {
 }
 
 impl LocalSession for Session {
-    fn try_call(&self, shard: Shard, head: RequestHead, start_within: Duration, body: &[u8]) -> bool {
+    fn try_call(&self, shard: Shard, head: RequestHead, headers: Headers, body: &[u8]) -> bool {
         let body = Bytes::copy_from_slice(body);
         let Ok(Body { id, trace, term }) = Body::read(&body) else { return false };
         let now = self.host.clock.micros();
@@ -90,7 +91,8 @@ impl LocalSession for Session {
             let mut reply = PendingReply::new(&self.client, shard, head.number);
             reply.is_version_1 = false;
             reply.took_shortcut = true;
-            reply.deadline = Some(now.saturating_add(micros(start_within)));
+            reply.is_long_poll = headers.is_long_poll;
+            reply.deadline = headers.start_within.map(|time| now.saturating_add(micros(time)));
             Request { term, trace, is_cast: false, reply: Arc::new(reply), arrived: now }
         })
     }

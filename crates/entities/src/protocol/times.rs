@@ -40,6 +40,15 @@ pub(crate) const OVERTIME: Duration = Duration::from_secs(1);
 /// A caller waits for its reply at most this long after the deadline for the start.
 pub(crate) const REPLY_TIME: Duration = MAX_MARGIN.saturating_add(OVERTIME);
 
+/// The longest time for which an entity keeps a long poll. It also leaves a fifth of the poll's timeout for the reply.
+pub(crate) const LONG_POLL_TIME: Duration = Duration::from_secs(120);
+
+/// The timeout that allows for all of that time. The Mix package has the same.
+pub(crate) const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(LONG_POLL_TIME.as_secs() * 5 / 4);
+
+/// How long such a poll waits for its shard, and its timeout if it cannot be long. An entity answers it within half of this.
+pub(crate) const SHORT_POLL_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The times that follow from the lease time. A renewal that is dropped as too slow can be repeated before the entities
 /// stop, because `renewal_interval + request_limit < stop_after`.
 #[derive(Clone, Copy, Debug, Default)]

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use beamline_entities::internal::cast_as;
+use beamline_entities::internal::{Retry, cast_as, with_retry};
 use beamline_entities::{Entities, Entity, EntityCall};
 use beamline_node::NodeName;
 use serde::Serialize;
@@ -94,6 +94,11 @@ impl Address {
         EntityRequest(self.0.call_server(request))
     }
 
+    /// Prepares a call of an `#[idempotent]` method.
+    pub fn read<T: DeserializeOwned, R: Refusal>(&self, request: impl Serialize) -> EntityRequest<T, R> {
+        EntityRequest(with_retry(self.0.call_server(request), Retry::AsRead))
+    }
+
     /// Prepares a one-way request.
     pub fn cast(&self, request: impl Serialize) -> EntityRequest<()> {
         EntityRequest(cast_as(&self.0, request, |_| Ok(Reply(Ok(())))))
@@ -108,7 +113,7 @@ impl Address {
 pub struct EntityRequest<T, R = NoRefusal>(EntityCall<Reply<T, R>>);
 
 impl<T, R> EntityRequest<T, R> {
-    /// Sets how long to wait, including the wait for the entity's shard. The default is 5 s.
+    /// Sets how long to wait, including the wait for the entity's shard, and the retries of an `#[idempotent]` method. The default is 5 s.
     pub fn timeout(self, timeout: Duration) -> EntityRequest<T, R> {
         EntityRequest(self.0.timeout(timeout))
     }

@@ -48,6 +48,10 @@ pub trait EntityType: Sized + Send + 'static {
     #[doc(hidden)]
     const TIMERS: &[&str];
 
+    /// The same for the `#[idempotent]` methods.
+    #[doc(hidden)]
+    const IDEMPOTENT: &[&str] = &[];
+
     #[doc(hidden)]
     fn beamline_new() -> Self;
 

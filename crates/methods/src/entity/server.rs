@@ -64,6 +64,9 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         let Some(caller) = hosting::reply_handle(caller) else {
             return Err("call an entity by its id, not by its pid").into();
         };
+        if E::IDEMPOTENT.contains(&call.method) {
+            caller.mark_as_read();
+        }
         let handled = hosting::catch_payload(pin!(self.handle(call.request))).await;
         match handled {
             Ok(Handled::Done(reply) | Handled::Refused(reply)) => caller.reply(&reply),

@@ -5,6 +5,7 @@ use std::fmt::{self, Display};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use beamline_entities::internal::as_long_poll;
 use beamline_entities::{Entity, EntityError};
 use beamline_methods::internal::address;
 use beamline_methods::{EntityClient, EntitySet, HasId};
@@ -95,8 +96,8 @@ pub enum EventError {
 
 /// An entity's events, in order and without a gap. It waits for new ones, and only ends after an error.
 ///
-/// A waiting reader asks once a second, which keeps the entity in memory. Readers that keep up cost the database no
-/// query.
+/// A reader that has waited for a second only asks every two minutes, or twice in the entity's `idle_timeout`, and so keeps it in
+/// memory. An event or a failover ends that wait at once. Readers that keep up cost the database no query.
 #[must_use = "a stream does nothing until it is polled"]
 pub struct EventStream {
     /// A weak handle to the reader's node.
@@ -109,7 +110,7 @@ pub struct EventStream {
 
 impl EventStream {
     fn new(entity: Entity<()>, cursor: Cursor) -> EventStream {
-        let reader = Reader { entity, cursor, page: VecDeque::new() };
+        let reader = Reader { entity, cursor, page: VecDeque::new(), is_idle: false };
         EventStream {
             #[cfg(feature = "axum")]
             node: beamline_entities::internal::node_of(&reader.entity),
@@ -143,6 +144,8 @@ struct Reader {
     entity: Entity<()>,
     cursor: Cursor,
     page: VecDeque<WireEvent<String>>,
+    /// Whether the last page was empty.
+    is_idle: bool,
 }
 
 impl Reader {
@@ -152,13 +155,26 @@ impl Reader {
                 self.cursor = event.cursor();
                 return Ok(Some((event, self)));
             }
-            match self.ask(self.cursor).await? {
+            let page = self.next_page().await?;
+            self.is_idle = page.as_ref().is_ok_and(Vec::is_empty);
+            match page {
                 Ok(events) => self.page = events.into(),
                 Err(Gap::Expired) if self.cursor.skips_expired => self.cursor.number = self.last_expired().await?,
                 Err(Gap::Expired) => return Err(EventError::Expired),
                 Err(Gap::Restored) => return Err(EventError::Restored),
             }
         }
+    }
+
+    /// Only an ordinary request waits through a failover, or counts against the timeout.
+    async fn next_page(&self) -> Result<Page<String>, EventError> {
+        if self.is_idle {
+            let request = Builtin::Events(self.cursor.to_string(), EventForm::Json);
+            if let Ok(page) = as_long_poll(self.entity.call_server(request.wrap())).await {
+                return Ok(page);
+            }
+        }
+        self.ask(self.cursor).await
     }
 
     async fn ask(&self, cursor: Cursor) -> Result<Page<String>, EventError> {

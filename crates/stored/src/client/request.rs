@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use beamline_entities::internal::{Retry, with_retry};
 use beamline_entities::{Entity, EntityError};
 use beamline_methods::internal::{Address, Reply};
 use beamline_methods::{ClientError, NoRefusal, Refusal};
@@ -33,14 +34,14 @@ struct Unsent {
     request: Result<Term, beamline_term::serde::Error>,
     key: Option<String>,
     timeout: Option<Duration>,
+    is_idempotent: bool,
 }
 
 /// Prepares a request.
-pub fn request<T, R>(address: &Address, request: impl Serialize) -> StoredRequest<T, R> {
-    StoredRequest {
-        unsent: Some(Unsent { entity: address.0.clone(), request: to_term(&request), key: None, timeout: None }),
-        running: None,
-    }
+pub fn request<T, R>(address: &Address, request: impl Serialize, is_idempotent: bool) -> StoredRequest<T, R> {
+    let unsent =
+        Unsent { entity: address.0.clone(), request: to_term(&request), key: None, timeout: None, is_idempotent };
+    StoredRequest { unsent: Some(unsent), running: None }
 }
 
 impl<T, R> StoredRequest<T, R> {
@@ -74,13 +75,16 @@ impl<T, R> StoredRequest<T, R> {
 
 impl Unsent {
     async fn send<T: DeserializeOwned, R: Refusal>(self) -> Result<Reply<T, R>, Box<dyn CallFailure + Send + Sync>> {
-        let Unsent { entity, request, key, timeout } = self;
+        let Unsent { entity, request, key, timeout, is_idempotent } = self;
         let failure = match (request, key) {
             (Err(error), _) => Failure::Invalid(format!("cannot encode the request: {}", ErrorChain(&error))),
             (Ok(request), None) => {
                 let mut call = entity.call_server(request);
                 if let Some(timeout) = timeout {
                     call = call.timeout(timeout);
+                }
+                if is_idempotent {
+                    call = with_retry(call, Retry::AsRead);
                 }
                 return call.await.map_err(|error| Box::new(error) as _);
             }

@@ -116,6 +116,8 @@ pub(crate) struct Host {
     trust: Trust,
     has_writes: Notify,
     has_turns: Notify,
+    /// One for each shard.
+    has_losses: Vec<Notify>,
 }
 
 impl Host {
@@ -144,6 +146,7 @@ impl Host {
             trust: Trust::default(),
             has_writes: Notify::new(),
             has_turns: Notify::new(),
+            has_losses: (0..settings.shards).map(|_| Notify::new()).collect(),
         })
     }
 
@@ -198,6 +201,17 @@ impl Host {
 
     pub(crate) fn progress(&self, position: Position) -> Progress {
         lock(&self.writer).journal.progress(position)
+    }
+
+    /// Completes once a position is lost, as after a restore or an eviction.
+    pub(crate) async fn lost(&self, position: Position) {
+        loop {
+            let next_loss = self.has_losses[usize::from(position.shard)].notified();
+            if self.progress(position) == Progress::Lost {
+                return;
+            }
+            next_loss.await;
+        }
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -318,7 +332,7 @@ impl Host {
 fn discard(outputs: impl IntoIterator<Item = Output>, reason: &str) {
     for output in outputs {
         if let Output::Reply(caller, _) | Output::Fault(caller, _) = output {
-            caller.fail(&reason.into());
+            caller.lose(reason);
         }
     }
 }

@@ -45,7 +45,11 @@ pub(super) async fn run(host: Arc<Host>, kinds: Arc<Kinds>) {
 fn step(host: &Host) -> (Option<Request>, Vec<Effect<Output>>) {
     let now = host.clock.now();
     let mut writer = lock(&host.writer);
-    (writer.next_request(now, Stamp(rand::random())), writer.take_effects())
+    let request = writer.next_request(now, Stamp(rand::random()));
+    for shard in writer.journal.take_losses() {
+        host.has_losses[usize::from(shard)].notify_waiters();
+    }
+    (request, writer.take_effects())
 }
 
 async fn idle(host: &Host, backoff: &mut Pauses) {

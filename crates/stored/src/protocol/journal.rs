@@ -21,7 +21,7 @@ const MAX_ENDED: usize = 1000;
 /// A point in a session: what an entity has seen depends on the changes up to here.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Position {
-    shard: Shard,
+    pub(crate) shard: Shard,
     session: u64,
     /// Each entity that joins gets a new number.
     tenure: u64,
@@ -58,6 +58,8 @@ pub(crate) struct Journal<Output> {
     started_tenures: u64,
     queue: VecDeque<(Position, Id, Change)>,
     waiting_bytes: usize,
+    /// The shards in which a session or a tenure has ended.
+    losses: BTreeSet<Shard>,
 }
 
 impl<Output> Journal<Output> {
@@ -69,6 +71,7 @@ impl<Output> Journal<Output> {
             started_tenures: 0,
             queue: VecDeque::new(),
             waiting_bytes: 0,
+            losses: BTreeSet::new(),
         }
     }
 
@@ -92,7 +95,8 @@ impl<Output> Journal<Output> {
 
     /// Ends a shard's session, and returns the output that must never be sent.
     pub(crate) fn close(&mut self, shard: Shard) -> Vec<Output> {
-        let held = self.sessions[usize::from(shard)].take().map(|session| session.held).unwrap_or_default();
+        let Some(Session { held, .. }) = self.sessions[usize::from(shard)].take() else { return Vec::new() };
+        self.losses.insert(shard);
         self.waiting_bytes -= held.iter().map(|(_, size, _)| size).sum::<usize>();
         held.into_iter().map(|(_, _, output)| output).collect()
     }
@@ -105,12 +109,18 @@ impl<Output> Journal<Output> {
             return self.close(shard);
         }
         session.ended_tenures.insert(tenure);
+        self.losses.insert(shard);
         let mut dropped = Vec::new();
         for (_, size, output) in session.held.extract_if(.., |(position, ..)| position.tenure == tenure) {
             self.waiting_bytes -= size;
             dropped.push(output);
         }
         dropped
+    }
+
+    /// Returns the shards in which positions have been lost since the last call.
+    pub(crate) fn take_losses(&mut self) -> BTreeSet<Shard> {
+        std::mem::take(&mut self.losses)
     }
 
     /// Starts a tenure at the end of the session with this token. The entity can load once that is committed.

@@ -46,10 +46,10 @@ pub(crate) const EXPIRY_OVERLAP: Duration = ROUND.saturating_mul(2);
 /// this far when a shard arrives.
 pub(crate) const FAILOVER_TIME: Duration = Duration::from_secs(30);
 
-/// How long a reader waits for an event before it asks again. A draining node waits for the calls that it has passed on.
+/// How long a reader waits for an event, unless it asks for a long poll. A draining node waits for the calls that it has passed on.
 pub(crate) const EVENT_WAIT: Duration = Duration::from_secs(1);
 
-/// How long an entity adds to its tail after a reader's last request, which allows for a reader that is late.
+/// How long an entity adds to its tail after a reader's last request or wait, which allows for a reader that is late.
 pub(crate) const FEED_TIME: Duration = EVENT_WAIT.saturating_mul(5);
 
 /// How long a staggered task or job has before the next one starts.

@@ -21,6 +21,8 @@ pub(crate) enum Builtin {
     Keyed(String, Term),
     /// Asks for the events after a cursor. The reply is a [`Page`], which is empty if none comes for a while.
     Events(String, EventForm),
+    /// Asks for the cursor of the last event, as text. Version 0.1.3 rejects this.
+    LastEvent,
     /// Runs due alarms and messages. The reply is whether more may be due.
     RunTasks,
     /// The same as [`Builtin::Sent`], from a release that does not name the message.

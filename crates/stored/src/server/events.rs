@@ -6,7 +6,7 @@ use std::time::Duration;
 use beamline_node::internal::hosting::{self, ReplyTo};
 use beamline_term::Term;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::loaded::Loaded;
 use super::{Obstacle, Session};
@@ -38,12 +38,13 @@ struct News {
 
 impl Feed {
     pub(super) fn is_abandoned(&self) -> bool {
-        self.last_request.elapsed() >= FEED_TIME
+        self.last_request.elapsed() >= FEED_TIME && self.waiting.as_ref().is_none_or(watch::Sender::is_closed)
     }
 
     /// Adds the events of a request that has just been written.
     pub(super) fn publish(&mut self, session: &Session, events: Vec<EventRow>) {
-        if let Some(waiting) = self.waiting.take() {
+        if let Some(waiting) = self.waiting.take().filter(|waiting| !waiting.is_closed()) {
+            self.last_request = Instant::now();
             let news = News { events: events.iter().take(PAGE).cloned().collect(), session: session.clone() };
             waiting.send_replace(Some(Arc::new(news)));
         }
@@ -66,8 +67,15 @@ pub(super) fn read(loaded: &mut Loaded, session: &Session, cursor: Cursor, form:
         Err(gap) => session.reply(&caller, &Page::<()>::Err(gap)),
         Ok(false) => {
             let mut next = feed.waiting.get_or_insert_default().subscribe();
+            let wait = caller.long_poll_time().map_or(EVENT_WAIT, |time| shared_wait(session.host.clock.now(), time));
             hosting::spawn_task(node, async move {
-                let _ = timeout(EVENT_WAIT, next.changed()).await;
+                // An entity that stops or loads again drops the sender.
+                tokio::select! {
+                    biased;
+                    _ = next.changed() => {}
+                    () = session.host.lost(session.position) => {}
+                    () = sleep(wait) => {}
+                }
                 let news = next.borrow().clone();
                 match news {
                     Some(news) => reply(&news.session, &caller, page(news.events.clone(), cursor, form, types)),
@@ -84,6 +92,11 @@ pub(super) fn read(loaded: &mut Loaded, session: &Session, cursor: Cursor, form:
             }),
         },
     }
+}
+
+/// Ends a long poll at a full second of the host's clock, so that many replies and the next polls travel together.
+fn shared_wait(now: Duration, limit: Duration) -> Duration {
+    Duration::from_secs((now + limit).as_secs()).saturating_sub(now).max(EVENT_WAIT)
 }
 
 /// Like any reply, this waits until the events are committed.

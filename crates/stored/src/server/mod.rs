@@ -36,12 +36,13 @@ use crate::any_entity::AnyKind;
 use crate::error::StoreError;
 use crate::host::{Host, LOST, Output};
 use crate::protocol::agenda::Turn;
+use crate::protocol::cursor::Cursor;
 use crate::protocol::journal::{Position, Progress};
 use crate::protocol::order::{AlarmChange, keep_time_moving};
 use crate::protocol::rows::{Change, Id, TaskStep, Time};
 use crate::protocol::task::Address;
 use crate::protocol::times::ROUND;
-use crate::protocol::wire::{Builtin, Erasure};
+use crate::protocol::wire::{Builtin, Erasure, method_of};
 use crate::protocol::{MAX_ID_SIZE, check_name};
 
 /// Why a request has no result.
@@ -76,7 +77,7 @@ impl Obstacle {
                 caller.unavailable(&self.to_string())
             }
             Obstacle::Overloaded => caller.overloaded(),
-            Obstacle::Lost => caller.fail(&LOST.into()),
+            Obstacle::Lost => caller.lose(LOST),
         }
     }
 }
@@ -213,6 +214,9 @@ impl Server {
         if self.host.is_full() {
             return Err(Obstacle::Overloaded);
         }
+        if self.host.definition.idempotent.contains(&method_of(&request)) {
+            caller.mark_as_read();
+        }
         self.session.take_if(|session| self.host.progress(session.position) == Progress::Lost);
         let entity = &mut self.entity;
         let session = match &mut self.session {
@@ -253,6 +257,11 @@ impl Server {
             Some(Builtin::Events(cursor, form)) => {
                 let cursor = cursor.parse().map_err(Obstacle::not_understood)?;
                 events::read(entity.get(session).await?, session, cursor, form, caller);
+            }
+            Some(Builtin::LastEvent) => {
+                let row = &entity.get(session).await?.row;
+                let cursor = if row.last_event > 0 { Cursor::tagged(row.last_event, row.last_tag) } else { 0.into() };
+                session.reply(caller, &cursor.to_string());
             }
             Some(Builtin::RunTasks | Builtin::Wake | Builtin::Sent(..)) => {
                 let has_more = Box::pin(tasks::run_due(entity, session)).await?;

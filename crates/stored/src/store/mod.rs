@@ -240,6 +240,33 @@ pub trait Backend: Send + Sync {
 /// name is on loopback creates them again, after 5 s. So in development, you can drop the database or delete the SQLite
 /// file while the node runs.
 ///
+/// ## Moving to a logical replica
+///
+/// Logical replication moves a store to another server or version while it runs. It does not copy changes of the
+/// schema, so run no migration and no `pg_repack` during the move, and neither upgrade Beamline nor add a kind.
+///
+/// Run the steps as a superuser. **First give each of your own tables a primary key or a replica identity**, or its
+/// updates and deletes fail from step 2 on. Your own sequences are not replicated, so advance them on the new server
+/// before your application writes there.
+///
+/// 1. Set `wal_level = logical` on the old server, and restart it. Create the role and the database on the new one, and
+///    run `pg_dump --schema-only "$OLD" | psql -v ON_ERROR_STOP=1 "$NEW"`.
+/// 2. On the old server, run `CREATE PUBLICATION move FOR ALL TABLES`. On the new one, run
+///    `CREATE SUBSCRIPTION move CONNECTION '..' PUBLICATION move WITH (synchronous_commit = local)`, and wait until
+///    `SELECT bool_and(srsubstate = 'r') FROM pg_subscription_rel` is true.
+/// 3. Hosts do not check the replica's lag, so make it synchronous. Set `synchronous_standby_names = 'move'` on the old
+///    server, and wait until `pg_stat_replication` shows `sync`. From now on, commits wait if the replication fails;
+///    clear that setting to give up the move.
+/// 4. If the URL changes, deploy it now. The new hosts log an error, and pass requests on until the last old one has
+///    drained. Then go on at once: a host that starts with the old URL now would keep overwriting their leases.
+/// 5. On the old server, shut out the hosts and the applications that send messages: run `ALTER ROLE .. NOLOGIN`, and
+///    terminate their backends. On the new one, run `DROP SUBSCRIPTION move`.
+/// 6. If the URL stays the same, point its name or proxy at the new server. Running hosts follow within a few seconds.
+///
+/// The outbox repairs its own sequence. If you send from SERIALIZABLE transactions, the clocks of the two servers must
+/// agree, or new messages can overtake waiting ones. If you have given `beamline_send_v1` another owner, that role
+/// needs `UPDATE` on the sequence and `SELECT` on `beamline_tasks_v1`.
+///
 /// # SQLite
 ///
 /// While the disk is full, requests wait or fail.

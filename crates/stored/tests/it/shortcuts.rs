@@ -43,6 +43,7 @@ impl Ledger {
         self.total
     }
 
+    #[idempotent]
     pub async fn total(&self) -> u64 {
         self.total
     }
@@ -271,6 +272,47 @@ async fn own_claims(valve: &Valve) -> Outcome<Vec<Claim>> {
     let fences = Backend::read(&valve.memory, &[question]).await?.pop().unwrap_or_default();
     let fences: Vec<Fence> = serde_json::from_value(fences)?;
     Ok(fences.iter().map(|fence| Claim { shard: fence.shard, token: fence.token }).collect())
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_reader_needs_no_query_and_notices_a_restore_or_an_erasure() -> Outcome {
+    let (valve, store) = valve();
+    let (_node, ledgers) = start(store).await?;
+    let restore = valve.memory.back_up();
+    let mut events = ledgers.events(0, 0);
+    for number in 1..=2 {
+        timeout(200 * SECOND, events.next()).await.expect_err("there is no event");
+        if number == 1 {
+            ledgers.erase(0).await?;
+        }
+        ledgers.get(0).add(1).await?;
+        let event = timeout(SECOND / 10, events.next()).await?.transpose()?;
+        assert_eq!(event.map(|event| event.number()), Some(number));
+    }
+    // Only the erasure has emptied the memory.
+    assert!(valve.count(|query| matches!(query, Query::Events { .. })) <= 1);
+
+    timeout(10 * SECOND, events.next()).await.expect_err("there is no event");
+    restore();
+    assert!(matches!(timeout(3 * SECOND, events.next()).await?, Some(Err(EventError::Restored))));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn marked_read_outlasts_a_lost_commit_and_stores_no_key() -> Outcome {
+    let (valve, store) = valve();
+    let (_node, ledgers) = start(store).await?;
+    ledgers.get(0).add(1).await?;
+    let commits = valve.commits.lock().await;
+    let lost = tokio::spawn(ledgers.get(0).add(7));
+    let read = tokio::spawn(ledgers.get(0).total());
+    sleep(SECOND / 10).await;
+    valve.memory.take("ledger", &own_claims(&valve).await?).await?;
+    drop(commits);
+    assert!(!lost.await?.expect_err("its stamp was replaced").is_safe_to_retry());
+    assert_eq!(read.await??, 1);
+    assert_eq!(valve.count(|query| matches!(query, Query::Key { .. } | Query::UsedKeys { .. })), 0);
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]

@@ -56,6 +56,7 @@ defmodule Beamline.Dev do
 
   # A client's service can belong to another program, which may never start.
   @ready_time 15_000
+  @compile_time 30_000
 
   @doc """
   Runs until the calling process is stopped. It only returns if the VM needs a name.
@@ -118,6 +119,8 @@ defmodule Beamline.Dev do
   defp ensure_node do
     case Loopback.check_mnesia() do
       :ok ->
+        # Phoenix may be compiling for its first request.
+        Loopback.await_compiler(@compile_time)
         Loopback.ensure_node("beamline_dev")
 
       {:error, reason} ->

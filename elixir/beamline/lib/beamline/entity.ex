@@ -15,6 +15,9 @@ defmodule Beamline.Entity do
   or `:invalid_request`. A call that has not started shortly before its timeout is dropped. With `:on_failure`, all of
   these are a `Beamline.Error`.
 
+  A generated function repeats a call through a failover if its method is `#[idempotent]`, within the call's usual timeout.
+  It does not repeat a method that has failed. Any other call is only repeated under an `:idempotency_key`.
+
   ## A message from your transaction
 
   The generated functions of a stored entity take `outbox: Repo`. They then insert a message through that Ecto repo
@@ -59,6 +62,9 @@ defmodule Beamline.Entity do
   @typedoc "A stored entity's event. `Beamline.Event` describes the fields."
   @type event :: %{number: pos_integer(), cursor: String.t(), name: String.t(), data: term()}
 
+  @typedoc "Where a reader starts: after the event with this cursor or number, at the oldest that is kept, or from now."
+  @type position :: String.t() | non_neg_integer() | :oldest | :latest
+
   @doc """
   Calls an entity, like `GenServer.call/3`.
 
@@ -94,10 +100,10 @@ defmodule Beamline.Entity do
 
   ## Options
 
-    * `:after` - the cursor or the number of the last event that you have. Defaults to 0.
+    * `:after` - as for `subscribe/3`. `:latest` refers to the moment at which the stream is first read.
     * `:timeout` - how long the entity can be unavailable. Defaults to 30 000 ms, and is at least 2000.
   """
-  @spec events(atom(), String.Chars.t(), [option() | {:after, String.t() | non_neg_integer()}]) :: Enumerable.t()
+  @spec events(atom(), String.Chars.t(), [option() | {:after, position()}]) :: Enumerable.t()
   def events(module_or_kind, id, options \\ []) do
     %{kind: kind} = source = event_source(module_or_kind)
     text = EntityCall.id!(kind, id)
@@ -113,8 +119,8 @@ defmodule Beamline.Entity do
   @doc """
   Sends a stored entity's events to the calling process, each as a `Beamline.Event`, in order and without a gap.
 
-      summary = Bank.Account.summary(id)
-      Beamline.Entity.subscribe(Bank.Account, id, after: summary.last_event)
+      Beamline.Entity.subscribe(Bank.Account, id, after: :latest)
+      balance = Bank.Account.balance(id)
 
       def handle_info(%Beamline.Event{data: %{balance: balance}}, socket), do: ..
 
@@ -124,15 +130,18 @@ defmodule Beamline.Entity do
 
   The subscriptions of one VM that name the same module or kind, and the same id, share their requests to the entity.
   An event therefore crosses the network once for all that have caught up, and a slow subscriber holds up no other.
+  While the entity has no events, they make one request in two minutes.
 
   It is a process that is linked to the caller. If the next event has expired or was erased, or a restore has lost the
   last one, it exits with a `Beamline.Error`. A LiveView then mounts again, and reads the current state.
 
   ## Options
 
-    * `:after` - the cursor or the number of the last event that you have. Defaults to 0.
+    * `:after` - the cursor or the number of the last event that you have. Defaults to 0, which fails once the first event
+      is gone. `:oldest` starts at the oldest event that is kept. `:latest` gets every event that commits after this
+      function has returned. It asks the entity first, so it waits through a failover, and fails like a call after 30 s.
   """
-  @spec subscribe(atom(), String.Chars.t(), after: String.t() | non_neg_integer()) :: {:ok, pid()}
+  @spec subscribe(atom(), String.Chars.t(), after: position()) :: {:ok, pid()}
   def subscribe(module_or_kind, id, options \\ []) do
     %{kind: kind} = source = event_source(module_or_kind)
     text = EntityCall.id!(kind, id)
@@ -152,12 +161,13 @@ defmodule Beamline.Entity do
   defp event_source(module_or_kind) do
     case Generated.describe(module_or_kind) do
       %{stored: %{} = source} -> source
-      _kind -> %{kind: module_or_kind, events: []}
+      _other -> %{kind: Generated.target(module_or_kind), events: []}
     end
   end
 
   @doc """
-  Erases a stored entity's state, events, idempotency keys with their replies, and alarms.
+  Erases a stored entity's state, events, idempotency keys with their replies, and alarms. It takes the entity's
+  generated module or its kind.
 
   Its id, its counters and the messages that it has sent stay. Afterwards, it starts from its default state, and is not
   imported again. While messages are waiting for it, this returns `{:error, :messages_waiting}`.
@@ -173,7 +183,8 @@ defmodule Beamline.Entity do
   """
   @spec erase(atom(), String.Chars.t(), [option() | {:force, boolean()}]) ::
           :ok | {:error, :messages_waiting | Beamline.Error.t()}
-  def erase(kind, id, options \\ []) do
+  def erase(module_or_kind, id, options \\ []) do
+    kind = Generated.target(module_or_kind)
     text = EntityCall.id!(kind, id)
     options = EntityCall.validate!(:erase, options)
     mfa = {kind, :erase, 1}

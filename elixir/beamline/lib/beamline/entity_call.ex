@@ -2,7 +2,8 @@ defmodule Beamline.EntityCall do
   @moduledoc false
   # A request to an entity, which travels as a call to the service of its kind.
 
-  alias Beamline.{Call, Config, Failure, Instances, Layout, Options, Packing, StoredCall, StructDefaults, Telemetry}
+  alias Beamline.{Call, Config, EventPages, Failure, Instances, Layout, Options, Packing, StoredCall, StructDefaults}
+  alias Beamline.Telemetry
 
   @type function_name :: :call | :cast | :events | :erase
 
@@ -29,26 +30,43 @@ defmodule Beamline.EntityCall do
   def run({kind, _function, _arity} = location, arguments, options, codec, mfa),
     do: measure(kind, mfa, options, fn -> request(location, arguments, options, codec) end)
 
+  @doc "Like `run/5`, for an idempotent method."
+  @spec read(mfa(), list(), keyword(), Packing.codec() | nil, mfa()) :: term()
+  def read({kind, _function, _arity} = location, arguments, options, codec, mfa),
+    do: measure(kind, mfa, options, fn -> StoredCall.read(location, arguments, options, codec) end)
+
   @spec events(source(), String.t(), keyword()) :: Enumerable.t()
   def events(%{kind: kind} = source, id, options) do
     Failure.check_stream!(options)
-    open = fn -> {to_string(options[:after] || 0), Telemetry.start(telemetry?(kind), :stream, {kind, :events, 1})} end
 
-    next = fn {cursor, span} ->
-      {events, cursor} = page(source, id, cursor, options)
-      {events, {cursor, span}}
+    open = fn ->
+      position = if options[:after] == :latest, do: latest(kind, id, options), else: options[:after] || 0
+      {EventPages.start(position), Telemetry.start(telemetry?(kind), :stream, {kind, :events, 1})}
     end
 
-    Stream.resource(open, next, fn {_cursor, span} -> Telemetry.stop(span) end)
+    next = fn {place, span} ->
+      {events, place} = page(source, id, place, options)
+      {events, {place, span}}
+    end
+
+    Stream.resource(open, next, fn {_place, span} -> Telemetry.stop(span) end)
   end
 
-  @doc "Returns the next events after a cursor, and the new cursor."
-  @spec page(source(), String.t(), String.t(), keyword()) :: {[map()], String.t()}
-  def page(%{kind: kind, events: types}, id, cursor, options) do
-    read = fn -> StoredCall.page(kind, id, {cursor, if(types == [], do: :terms, else: :typed)}, options) end
-    {events, cursor} = report_failure(read, {kind, :events, 1}, options)
-    {StructDefaults.fill(events, StructDefaults.plan({:union, types})), cursor}
+  @doc "Returns the next events, and the place after them."
+  @spec page(source(), String.t(), EventPages.t(), keyword()) :: {[map()], EventPages.t()}
+  def page(%{kind: kind, events: types}, id, place, options) do
+    read = fn -> EventPages.next(place, {kind, id}, if(types == [], do: :terms, else: :typed), options) end
+
+    case report_failure(read, {kind, :events, 1}, options) do
+      {[], place} -> {[], place}
+      {events, place} -> {StructDefaults.fill(events, StructDefaults.plan({:union, types})), place}
+    end
   end
+
+  @doc "Returns the cursor of the entity's last event."
+  @spec latest(atom(), String.t(), keyword()) :: String.t()
+  def latest(kind, id, options),
+    do: report_failure(fn -> EventPages.latest({kind, id}, options) end, {kind, :events, 1}, options)
 
   @spec erase(atom(), String.t(), keyword()) :: :ok | {:error, :messages_waiting | Beamline.Error.t()}
   def erase(kind, id, options),

@@ -97,7 +97,10 @@ defmodule Beamline.Failure do
     do: {:timeout, "there was no reply in time, and the call may have run; raise :timeout if it needs longer"}
 
   defp describe_exit({:replica_down, node}, _name),
-    do: {:node_down, "#{node} was lost, and the call may have run; mark it idempotent if it is safe to repeat"}
+    do:
+      {:node_down,
+       "#{node} was lost, and the call may have run; mark it idempotent if it is safe to repeat, " <>
+         "or pass an :idempotency_key if it changes a stored entity"}
 
   defp describe_exit(reason, _name),
     do: {:node_down, "its program or client stopped with #{inspect(reason)}, and the call may have run; see the log"}

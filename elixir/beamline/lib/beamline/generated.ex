@@ -5,8 +5,8 @@ defmodule Beamline.Generated do
 
   alias Beamline.{Call, EntityCall, Layout, Options, Outbox, Packing, Rule, StructDefaults, Stubs}
 
-  @typedoc "The names that a module sends for its methods, and the kind of entity that it calls, if any."
-  @type description :: %{names: [atom()], kinds: [atom()], stored: EntityCall.source() | nil}
+  @typedoc "The names that a module sends for its methods, what it calls, and which of that is a kind of entity."
+  @type description :: %{names: [atom()], targets: [atom()], kinds: [atom()], stored: EntityCall.source() | nil}
 
   # The compiled code has a module of its own, because a method can have the name of any import.
   defmacro __before_compile__(%{module: module} = env) do
@@ -15,7 +15,9 @@ defmodule Beamline.Generated do
     codecs = Module.concat(module, BeamlineCodecs)
     {methods, code} = methods |> Enum.map(&(&1 |> add_rules(stored, module) |> compile(module, codecs))) |> Enum.unzip()
     kinds = for {_name, %{subject: :entity, target: kind}} <- methods, uniq: true, do: kind
-    description = %{names: for({_name, method} <- methods, do: method.sent_as), kinds: kinds, stored: source(stored)}
+    targets = for {_name, method} <- methods, uniq: true, do: method.target
+    names = for {_name, method} <- methods, do: method.sent_as
+    description = %{names: names, targets: targets, kinds: kinds, stored: source(stored)}
 
     if Enum.any?(code) do
       Module.create(codecs, [quote(do: @moduledoc(false)) | code], Macro.Env.location(env))
@@ -40,6 +42,16 @@ defmodule Beamline.Generated do
   def describe(module) do
     if generated?(module) or (alias?(module) and Code.ensure_loaded?(module) and generated?(module)),
       do: module.__beamline__()
+  end
+
+  @doc "Returns the kind or the service that a generated module calls. Any other atom is that name itself."
+  @spec target(atom()) :: atom()
+  def target(module) do
+    case describe(module) do
+      %{stored: %{kind: kind}} -> kind
+      %{targets: [target]} -> target
+      _other -> module
+    end
   end
 
   defp generated?(module), do: function_exported?(module, :__beamline__, 0)
@@ -121,8 +133,10 @@ defmodule Beamline.Generated do
     do: location |> Call.call(arguments, options, method.codec) |> fill(method.codec, method.structs)
 
   defp run(method, location, arguments, options) do
-    codec = if options[:idempotency_key] == nil, do: method.codec
-    location |> EntityCall.run(arguments, options, codec, method.mfa) |> fill(codec, method.structs)
+    keyed? = options[:idempotency_key] != nil
+    codec = if not keyed?, do: method.codec
+    call = if method.idempotent and not keyed?, do: &EntityCall.read/5, else: &EntityCall.run/5
+    location |> call.(arguments, options, codec, method.mfa) |> fill(codec, method.structs)
   end
 
   defp fill(reply, nil, structs), do: StructDefaults.fill(reply, structs)
@@ -157,7 +171,7 @@ defmodule Beamline.Generated do
   end
 
   defp compile({name, description}, module, codecs) do
-    method = Map.merge(%{sent_as: name, mode: :call, positional: false, optional: []}, description)
+    method = Map.merge(%{sent_as: name, mode: :call, positional: false, idempotent: false, optional: []}, description)
     {keys, types} = Enum.unzip(method.parameters)
     reply = if skipped = method[:skipped], do: {:skipping, skipped, method.reply}, else: method.reply
     arity = if method.subject == :entity, do: 1 + length(keys), else: length(keys)

@@ -2,6 +2,9 @@ defmodule Beamline.Loopback do
   @moduledoc false
   # What this VM and a Rust node on the same machine need to meet, in tests and in development.
 
+  @look_interval 30
+  @quiet_looks 3
+
   @doc "Call this before `ensure_node/1`. Mnesia knows its tables by the node's name, and hangs if that changes."
   @spec check_mnesia() :: :ok | {:error, String.t()}
   def check_mnesia do
@@ -11,6 +14,35 @@ defmodule Beamline.Loopback do
          "start it with a name, as in: elixir --name app@127.0.0.1 -S mix TASK"}
     else
       :ok
+    end
+  end
+
+  @doc """
+  Waits until `ensure_node/1` would break no file that is being compiled. Such code holds encoded pids, which belong to
+  another node once this one has a name.
+  """
+  @spec await_compiler(non_neg_integer()) :: :ok | :timeout
+  def await_compiler(timeout), do: await_compiler(System.monotonic_time(:millisecond) + timeout, 0)
+
+  # A stack only shows its innermost calls, so one look can miss the compiler.
+  defp await_compiler(deadline, quiet_looks) do
+    cond do
+      Node.alive?() or quiet_looks == @quiet_looks ->
+        :ok
+
+      System.monotonic_time(:millisecond) >= deadline ->
+        :timeout
+
+      true ->
+        Process.sleep(@look_interval)
+        await_compiler(deadline, if(Enum.any?(Process.list(), &compiles?/1), do: 0, else: quiet_looks + 1))
+    end
+  end
+
+  defp compiles?(pid) do
+    case pid != self() and Process.info(pid, :current_stacktrace) do
+      {:current_stacktrace, frames} -> List.keymember?(frames, Kernel.ParallelCompiler, 0)
+      _own_or_gone -> false
     end
   end
 

@@ -1,11 +1,12 @@
 defmodule Beamline.StoredCall do
   @moduledoc false
-  # The requests to a stored entity that can be repeated. Rust's client has the same rules.
+  # The requests to a stored entity that can be repeated, and the idempotent reads of any entity. Rust's client has the
+  # same rules.
   #
   # A request with an effect is only repeated once its last attempt has ended or is lost. An attempt that we abandon
   # would stay in the entity's queue, and a slow method that fails would run once for each of them.
 
-  alias Beamline.Call
+  alias Beamline.{Call, Packing, Route}
 
   @timeout 30_000
   # The first attempt to read events waits this long, since its host may be frozen. Each timeout adds as much.
@@ -25,17 +26,24 @@ defmodule Beamline.StoredCall do
     end
   end
 
-  @doc "Returns the next events after a cursor, and the new cursor."
-  @spec page(atom(), String.t(), {String.t(), :terms | :typed}, keyword()) :: {[map()], String.t()}
-  def page(kind, id, {cursor, form}, options) do
-    timeout = max(Keyword.get(options, :timeout, @timeout), @patience)
-
-    case repeat(kind, id, {:events, cursor, form}, nil, timeout, Keyword.take(options, [:to])) do
-      {:ok, []} -> {[], cursor}
-      {:ok, events} -> {events, List.last(events).cursor}
-      {:error, gap} -> :erlang.error({:entity, gap, "cannot follow the events after #{cursor}"})
-    end
+  @doc "Calls an idempotent method, within the usual timeout of a call."
+  @spec read(mfa(), list(), keyword(), Packing.codec() | nil) :: term()
+  def read({kind, _function, _arity} = location, [id, _request] = arguments, options, codec) do
+    {_config, timeout, _target} = Route.read(kind, [], options)
+    call = &Call.attempt(location, arguments, [timeout: &1, key: id, probe: arguments(id, @probe)], codec)
+    start(call, timeout, :infinity, &classify_read/2)
   end
+
+  @doc "Asks a question about the entity's events."
+  @spec ask({atom(), String.t()}, term(), keyword()) :: term()
+  def ask({kind, id}, request, options) do
+    timeout = max(Keyword.get(options, :timeout, @timeout), @patience)
+    repeat(kind, id, request, nil, timeout, Keyword.take(options, [:to]))
+  end
+
+  @doc "Returns the arguments of the call that carries such a request."
+  @spec arguments(String.t(), term()) :: list()
+  def arguments(id, request), do: [id, {:beamline_stored_v1, request}]
 
   @doc "Erases an entity's data."
   @spec erase(atom(), String.t(), keyword()) :: :ok | {:error, :messages_waiting}
@@ -59,19 +67,20 @@ defmodule Beamline.StoredCall do
   defp repeat(kind, id, request, probe, timeout, route \\ []) do
     options = [probe: probe && arguments(id, probe)] ++ route
     call = &Call.attempt({kind, :call, 2}, arguments(id, request), [timeout: &1] ++ options, nil)
-    deadline = if timeout == :infinity, do: :infinity, else: now() + timeout
-    patience = if probe, do: :infinity, else: @patience
-    attempt(call, %{deadline: deadline, patience: patience, pause: @first_pause, uncertain: nil})
+    start(call, timeout, if(probe, do: :infinity, else: @patience), &classify/2)
   end
 
-  defp arguments(id, request), do: [id, {:beamline_stored_v1, request}]
+  defp start(call, timeout, patience, classify) do
+    deadline = if timeout == :infinity, do: :infinity, else: now() + timeout
+    attempt(call, %{deadline: deadline, patience: patience, classify: classify, pause: @first_pause, uncertain: nil})
+  end
 
   defp attempt(call, state) do
     call.(min(state.patience, time_left(state)))
   catch
     class, reason ->
       failure = {class, reason, __STACKTRACE__}
-      verdict = classify(class, reason)
+      verdict = state.classify.(class, reason)
       state = record(state, verdict, failure)
 
       if verdict == :final or time_left(state) <= state.pause do
@@ -83,6 +92,10 @@ defmodule Beamline.StoredCall do
         attempt(call, %{state | pause: min(2 * state.pause, @max_pause)})
       end
   end
+
+  # The method has failed. Its host reports a read that it has lost as not run.
+  defp classify_read(:error, {:entity, :exited, _message}), do: :final
+  defp classify_read(class, reason), do: classify(class, reason)
 
   defp classify(:exit, {:timeout, _location}), do: :timeout
   defp classify(:exit, {{:replica_down, _node}, _location}), do: :uncertain

@@ -12,17 +12,23 @@ defmodule Beamline.Subscription do
   @min_queue_interval 10
   @max_queue_interval 1000
 
-  @spec start_link(EntityCall.source(), String.t(), String.t() | non_neg_integer()) :: {:ok, pid()}
+  @spec start_link(EntityCall.source(), String.t(), Beamline.Entity.position()) :: {:ok, pid()}
   def start_link(%{kind: kind} = source, id, position) do
-    cursor = to_string(position)
     mfa = {kind, :events, 1}
 
-    cursor =~ ~r/\A\d{1,19}(-[[:xdigit:]]{1,8})?\z/ ||
-      raise ArgumentError, ":after must be an event's number or cursor, not #{inspect(position)}"
+    position in [:oldest, :latest] || to_string(position) =~ ~r/\A\d{1,19}(-[[:xdigit:]]{1,8})?\z/ ||
+      raise ArgumentError, ":after must be an event's number or cursor, :oldest or :latest, not #{inspect(position)}"
 
     Route.started?(kind, []) || Failure.report(:transport, {:exit, {:noproc, mfa}, []}, mfa, [])
     topic = {Instances.current(kind), source, id}
     since = System.monotonic_time()
+
+    cursor =
+      case position do
+        :oldest -> :oldest
+        :latest -> EntityCall.latest(kind, id, [])
+        _number_or_cursor -> to_string(position)
+      end
 
     start(source, id, fn state ->
       # The link ignores a normal exit.

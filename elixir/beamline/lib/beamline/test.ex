@@ -33,8 +33,10 @@ defmodule Beamline.Test do
   | `Pricing.prices(sku)`, a stream | `stub(Pricing, :prices, fn sku -> [5, 6] end)` |
   | `Shop.Cart.add(id, item)`, an entity | `stub(Shop.Cart, :add, fn id, item -> .. end)` |
   | `Beamline.Entity.call(:room, id, request)` | `stub(:room, :call, fn id, request -> .. end)`, and likewise `:cast` |
-  | `Beamline.Entity.events(Bank.Account, id)` or `subscribe` | `stub(:account, :events, fn id -> [%{data: ..}] end)` |
-  | `Beamline.Entity.erase(:account, id)` | `stub(:account, :erase, fn id -> :ok end)` |
+  | `Beamline.Entity.events(Bank.Account, id)` or `subscribe` | `stub(Bank.Account, :events, fn id -> [%{data: ..}] end)` |
+  | `Beamline.Entity.erase(Bank.Account, id)` | `stub(Bank.Account, :erase, fn id -> :ok end)` |
+
+  The last two also take the kind. Use that if the entity has a method called `events` or `erase`.
 
   The stub runs in the process that calls. If it has one more parameter, that gets the call's options. For a resource,
   return `%Beamline.Resource{}`.
@@ -43,18 +45,34 @@ defmodule Beamline.Test do
   """
   @spec stub(atom(), atom(), function()) :: :ok
   def stub(module, function, stub) when is_atom(module) and is_atom(function) and is_function(stub) do
-    check_function!(module, function)
+    subject = subject!(module, function)
     TestMode.activate()
-    Ownership.put(self(), {:stub, module, function}, stub, self())
+    Ownership.put(self(), {:stub, subject, function}, stub, self())
   end
 
-  defp check_function!(module, function) do
-    with %{names: sent_names, kinds: targets} <- Generated.describe(module) do
-      names = for {name, _arity} <- module.__info__(:functions), name != :__beamline__, uniq: true, do: name
-      # An entity's kind can have the name of its module.
-      requests = if module in targets, do: [:call, :cast, :events, :erase], else: []
+  # Returns the name under which a call looks for its stub.
+  defp subject!(module, function) do
+    case Generated.describe(module) do
+      nil -> module
+      description -> subject!(module, function, description)
+    end
+  end
 
-      function in (names ++ sent_names ++ requests) ||
+  defp subject!(module, function, %{names: sent_names, kinds: kinds, stored: stored}) do
+    names = for {name, _arity} <- module.__info__(:functions), name != :__beamline__, uniq: true, do: name
+
+    cond do
+      function in (names ++ sent_names) ->
+        module
+
+      function in [:events, :erase] and (kinds != [] or stored != nil) ->
+        Generated.target(module)
+
+      # An entity's kind can have the name of its module.
+      function in [:call, :cast] and module in kinds ->
+        module
+
+      true ->
         raise ArgumentError, "cannot stub #{inspect(function)}: #{inspect(module)} only has #{Enum.join(names, ", ")}"
     end
   end
@@ -113,37 +131,63 @@ defmodule Beamline.Test do
   end
 
   @doc """
-  Runs a Rust node for this test, and waits until it serves these services and kinds of entities.
+  Runs a Rust node for this test, and waits until it serves these services and entities. Name each by its generated
+  module, or an entity by its kind.
 
-      Beamline.Test.start_node!([Pricing, :cart], crate: "../pricing")
+      Beamline.Test.start_node!([Pricing, Shop.Cart], crate: "../pricing", env: [{"DATABASE_URL", ""}])
 
   The program must use `beamline::App` or `Node::from_env`. It runs as a hidden node on loopback, with a cookie of its
-  own. If this VM is not a node yet, it becomes one that accepts no connections; if Mnesia runs, this raises and asks
-  for a name instead. Without a `DATABASE_URL`, its stored entities are in a SQLite file that is removed after the test.
+  own. If this VM is not a node yet, this first calls `start_distribution!/0`.
+
+  With an empty `DATABASE_URL` or none, its stored entities are in a SQLite file that is removed after the test. If it
+  inherits that variable, it writes to that database, and the suite prints a warning.
 
   ## Options
 
     * `:crate` - the directory of a crate. This builds the program that `cargo run` would start.
     * `:program` - the path of an executable, instead of `:crate`.
-    * `:env` - environment variables, as pairs of strings. Others, such as `DATABASE_URL`, are inherited.
+    * `:env` - environment variables, as pairs of strings. Others are inherited.
     * `:start_timeout` - the time that the node has to become ready. Defaults to 30 000 ms.
     * `:timeout` - the default timeout of a call. Defaults to 5000 ms.
   """
   @spec start_node!(atom() | [atom()], keyword()) :: :ok
   def start_node!(services, options) do
-    clients = for service <- List.wrap(services), do: {service, unique_name()}
+    clients = for name <- List.wrap(services), do: {Generated.target(name), unique_name()}
     supervise!(%{TestNode.child_spec({clients, TestNode.prepare!(with_own_store(options))}) | id: unique_name()})
     Enum.each(clients, fn {service, name} -> Instances.assign(self(), service, name) end)
   end
 
+  @doc """
+  Makes this VM a node that accepts no connections, unless it is a node already. If Mnesia runs, this raises and asks for
+  a name instead.
+
+  A new name would break a file that is being compiled, so in a test this waits until ExUnit has loaded all files, for up
+  to 30 s. Call it in `test/test_helper.exs` if that takes long, or if other async tests compile code, encode pids or
+  compare `node()` in the meantime.
+  """
+  @spec start_distribution!() :: :ok
+  defdelegate start_distribution!(), to: TestNode
+
   # Setting `DATABASE_URL` would also reach a program that has a database of its own.
   defp with_own_store(options) do
     Options.check!({:env, Keyword.get(options, :env, [])})
+    warn_if_inherited(Keyword.get(options, :env, []))
     folder = Path.join(System.tmp_dir!(), "beamline-test-#{System.pid()}-#{Enum.random(1..(2 ** 48))}")
     File.mkdir!(folder)
     apply(ExUnit.Callbacks, :on_exit, [fn -> File.rm_rf(folder) end])
     own = [{"BEAMLINE_SQLITE_FILE", Path.join(folder, "beamline.db")}]
     Keyword.update(options, :env, own, &Enum.concat(own, &1))
+  end
+
+  defp warn_if_inherited(env) do
+    chosen? = Enum.any?(env, fn {name, _value} -> to_string(name) == "DATABASE_URL" end)
+
+    if not chosen? and String.trim(System.get_env("DATABASE_URL", "")) != "" do
+      TestMode.warn_once(
+        "a Rust program of this suite inherits DATABASE_URL, so tests can write to that database. " <>
+          ~s(Pass env: [{"DATABASE_URL", ""}] to give each test an empty store, or pass the URL there to keep it)
+      )
+    end
   end
 
   # The package does not depend on ExUnit, which releases lack.

@@ -18,6 +18,17 @@ defmodule Beamline.TestMode do
   @spec activate() :: :ok
   def activate, do: :persistent_term.put(__MODULE__, true)
 
+  @doc "Prints a warning for the whole suite. ExUnit would hide it in the log of a test that passes."
+  @spec warn_once(String.t()) :: :ok
+  def warn_once(message) do
+    if not :persistent_term.get({__MODULE__, message}, false) do
+      :persistent_term.put({__MODULE__, message}, true)
+      IO.warn(message, [])
+    end
+
+    :ok
+  end
+
   @doc "Starts a child, unless stubs replace it."
   @spec start_child((() -> GenServer.on_start())) :: GenServer.on_start()
   def start_child(start) do

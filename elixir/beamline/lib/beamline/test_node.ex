@@ -6,21 +6,41 @@ defmodule Beamline.TestNode do
 
   require Logger
 
-  alias Beamline.{Config, Launcher, Loopback, Options, Service}
+  alias Beamline.{Config, Launcher, Loopback, Options, Service, TestMode}
   alias Mix.Beamline.Cargo
 
   @poll_interval 20
+  # How long a test waits for the other files before a warning, and after it. ExUnit's default timeout is 60 s.
+  @quiet_wait 5000
+  @further_wait 25_000
 
   @doc "Checks the options, builds the program, and makes this VM a node."
   @spec prepare!(keyword()) :: map()
   def prepare!(options) do
     options = Options.validate!(options, [:crate, :program, env: [], start_timeout: 30_000, timeout: 5000])
     options = options |> Map.new() |> build!()
+    start_distribution!()
+    options
+  end
 
-    case start_distribution() do
-      :ok -> options
-      {:error, reason} -> raise reason
+  @spec start_distribution!() :: :ok
+  def start_distribution! do
+    with {:error, reason} <- Loopback.check_mnesia(), do: raise(reason)
+
+    if Loopback.await_compiler(@quiet_wait) == :timeout do
+      TestMode.warn_once(
+        "Beamline.Test.start_node!/2 must name this VM, and waits up to 30 s for the test files that a new name would break. " <>
+          "Add Beamline.Test.start_distribution!() to test/test_helper.exs"
+      )
+
+      Loopback.await_compiler(@further_wait)
     end
+
+    # Otherwise the first Rust node would stand in for epmd, and only until its test ends.
+    if not (Node.alive?() or match?({:ok, _names}, :erl_epmd.names({127, 0, 0, 1}))),
+      do: System.cmd("epmd", ["-daemon"])
+
+    Loopback.ensure_node("beamline_test")
   end
 
   @spec start_link({[{atom(), atom()}], map()}) :: GenServer.on_start()
@@ -64,16 +84,6 @@ defmodule Beamline.TestNode do
   end
 
   defp build!(_options), do: raise(ArgumentError, "a node needs the option :crate or :program")
-
-  defp start_distribution do
-    with :ok <- Loopback.check_mnesia() do
-      # Otherwise the first Rust node would stand in for epmd, and only until its test ends.
-      if not (Node.alive?() or match?({:ok, _names}, :erl_epmd.names({127, 0, 0, 1}))),
-        do: System.cmd("epmd", ["-daemon"])
-
-      Loopback.ensure_node("beamline_test")
-    end
-  end
 
   defp launch(options) do
     node = Loopback.node_name("beamline_test_#{System.pid()}_#{System.unique_integer([:positive])}")

@@ -1,8 +1,10 @@
 //! Runs `apps/bank`: its API, its page, and exact balances after faults.
 
+mod arm;
 mod faults;
 pub(crate) mod load;
 mod old_modules;
+mod pages;
 mod stale_modules;
 mod teller;
 mod upgrade;

@@ -6,12 +6,14 @@ use std::{env, fs};
 
 use whole_clusters::{Epmd, HOST, Otp, Postgres, elixir_libraries, path};
 
+use crate::common::Database;
+
 /// Runs `mix test`. A script can stand in for Cargo, which would build the bank again with other features.
 fn mix_test(otp: Otp, arguments: &[&str], has_cargo: bool, tests: usize) {
     mix_test_on(otp, None, arguments, has_cargo, tests);
 }
 
-fn mix_test_on(otp: Otp, database_url: Option<String>, arguments: &[&str], has_cargo: bool, tests: usize) {
+fn mix_test_on(otp: Otp, database_url: Option<String>, arguments: &[&str], has_cargo: bool, tests: usize) -> String {
     let folder = tempfile::tempdir().expect("a folder");
     if has_cargo {
         let cargo = folder.path().join("cargo");
@@ -35,6 +37,7 @@ fn mix_test_on(otp: Otp, database_url: Option<String>, arguments: &[&str], has_c
     // Elixir 1.20 changed the wording.
     let summaries = [format!("{tests} test"), format!("Result: {tests} passed")];
     assert!(summaries.iter().any(|summary| text.contains(summary)), "{text}");
+    text
 }
 
 #[test]
@@ -43,8 +46,24 @@ fn heavy_stubs_need_no_rust() {
 }
 
 #[test]
-fn heavy_real_bank_runs_next_to_stubs() {
-    Otp::Host.run("heavy_real_bank_runs_next_to_stubs", |otp| mix_test(otp, &["--include=rust"], true, 3));
+fn heavy_real_bank_runs_next_to_stubs_on_its_own_store() {
+    Otp::Host.run("heavy_real_bank_runs_next_to_stubs_on_its_own_store", |otp| {
+        let application = Database::sqlite();
+        let output = mix_test_on(otp, Some(application.url()), &["--include=rust"], true, 3);
+        assert!(!output.contains("DATABASE_URL") && !application.file().exists(), "{output}");
+    });
+}
+
+#[test]
+fn heavy_real_bank_breaks_no_other_file_and_names_an_inherited_store() {
+    Otp::Host.run("heavy_real_bank_breaks_no_other_file_and_names_an_inherited_store", |otp| {
+        let application = Database::sqlite();
+        let files = ["inheriting_test.exs", "slow_test.exs"]
+            .map(|file| format!("{}/tests/it/bank/{file}", env!("CARGO_MANIFEST_DIR")));
+        let output = mix_test_on(otp, Some(application.url()), &[&files[0], &files[1]], true, 2);
+        assert!(output.contains("inherits DATABASE_URL") && !output.contains(&application.url()), "{output}");
+        assert!(application.file().exists());
+    });
 }
 
 #[test]
@@ -65,7 +84,7 @@ fn heavy_ecto_migrates_sends_and_queries() {
     let Some(server) = Postgres::start(NAME) else { return };
     server.execute(&["CREATE USER teller PASSWORD 'hunter2'", "CREATE DATABASE teller OWNER teller"]);
     let url = format!("postgres://teller:hunter2@{HOST}:{}/teller", server.port());
-    Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/ecto_test.exs"], true, 3));
+    Otp::Host.run(NAME, |otp| drop(mix_test_on(otp, Some(url.clone()), &["phoenix/ecto_test.exs"], true, 3)));
 }
 
 #[test]
@@ -81,5 +100,5 @@ fn heavy_dev_node_uses_the_store_of_its_repo() {
         "CREATE DATABASE teller OWNER shop",
     ]);
     let url = format!("postgres://teller@{HOST}:{}/teller", server.port());
-    Otp::Host.run(NAME, |otp| mix_test_on(otp, Some(url.clone()), &["phoenix/dev_test.exs"], true, 1));
+    Otp::Host.run(NAME, |otp| drop(mix_test_on(otp, Some(url.clone()), &["phoenix/dev_test.exs"], true, 1)));
 }

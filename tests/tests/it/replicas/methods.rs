@@ -142,6 +142,7 @@ fn any_name_reaches_its_method(otp: Otp) {
             refusal: None,
             mode: Mode::Call,
             is_positional: false,
+            is_idempotent: false,
             written: Default::default(),
         });
         module = module.function(text, move |_: Term| async move { Ok(text) });
@@ -217,6 +218,7 @@ fn method() -> impl Strategy<Value = Method> {
             refusal,
             mode: Mode::Call,
             is_positional: false,
+            is_idempotent: false,
             written: Default::default(),
         },
     )

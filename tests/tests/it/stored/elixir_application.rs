@@ -12,7 +12,13 @@ use whole_clusters::{Beam, Epmd, Otp, for_each_otp};
 use super::{Database, start_node};
 use crate::replicas::{compile, start_with_package};
 
-for_each_otp!(; long: subscriber_gets_typed_events_through_a_crash, message_from_a_transaction_arrives, spans_name_the_method);
+for_each_otp!(; long:
+    subscriber_gets_typed_events_through_a_crash,
+    reader_starts_at_the_oldest_event_or_from_now,
+    module_stands_for_its_kind_in_stubs,
+    message_from_a_transaction_arrives,
+    spans_name_the_method,
+);
 
 #[derive(Default, Deserialize, Serialize)]
 struct Till {
@@ -47,9 +53,15 @@ impl Till {
         cx.emit(Undeclared);
     }
 
+    #[idempotent]
     pub async fn fail(&self) -> Outcome {
         Err("the drawer is stuck".into())
     }
+}
+
+#[beamline::entity(kind = "diary", stored)]
+trait Diary {
+    async fn events(&self) -> u64;
 }
 
 struct Shop {
@@ -157,6 +169,46 @@ fn subscriber_gets_typed_events_through_a_crash(otp: Otp) {
     assert!(beam.try_eval(r#"Beamline.Entity.subscribe(Till, 7, after: "latest")"#).is_err());
 }
 
+fn reader_starts_at_the_oldest_event_or_from_now(otp: Otp) {
+    let mut shop = Shop::start(otp, Store::memory(), SUBSCRIBER);
+    let _host = shop.start_host();
+    let beam = &mut shop.beam;
+    beam.eval("next = fn {subscriber, _subscription} -> hd(Subscriber.take(subscriber, 1)).number end");
+    for gone in [0, 1, 2, 37, 64] {
+        beam.eval(&format!("id = {gone}; Till.sell(id, 1, count: id); :ok = Beamline.Entity.erase(Till, id)"));
+        beam.eval("early = for place <- [:oldest, :latest], do: Subscriber.start(Till, id, after: place)");
+        beam.eval("Till.sell(id, 1, count: 2)");
+        beam.eval("late = for place <- [:oldest, :latest], do: Subscriber.start(Till, id, after: place)");
+        beam.eval("Till.sell(id, 1)");
+        assert_eq!(beam.eval("for subscriber <- early ++ late, do: next.(subscriber) - id"), "[1, 1, 1, 3]");
+        assert_eq!(beam.eval("Enum.at(Beamline.Entity.events(Till, id, after: :oldest), 0).number - id"), "1");
+    }
+    let error =
+        beam.eval("try do Enum.at(Beamline.Entity.events(Till, 1), 0) catch :error, {:entity, _, text} -> text end");
+    assert!(error.contains("after: :oldest") && error.contains("after: :latest"), "{error}");
+
+    // Only the start may skip a gap.
+    beam.eval("Till.sell(:behind, 1, count: 300); {slow, _} = Subscriber.start(Till, :behind, after: :oldest)");
+    beam.eval_until("Subscriber.queued(slow)", "100");
+    beam.eval("Beamline.Entity.erase(Till, :behind); Till.sell(:behind, 1)");
+    beam.eval("send(slow, {:run, self(), fn -> Stream.run(Stream.repeatedly(fn -> receive do: (_ -> :ok) end)) end})");
+    beam.eval_until("Process.alive?(slow)", "false");
+}
+
+fn module_stands_for_its_kind_in_stubs(otp: Otp) {
+    let mut shop = Shop::start(otp, Store::memory(), "defmodule Sale, do: defstruct([:price])");
+    let beam = &mut shop.beam;
+    beam.eval("Beamline.Test.stub(Till, :events, &[&1]); Beamline.Test.stub(Till, :erase, &{:erased, &1})");
+    for name in ["Till", ":till"] {
+        assert_eq!(beam.eval(&format!("Enum.to_list(Beamline.Entity.events({name}, 1))")), "[1]");
+        assert_eq!(beam.eval(&format!("Beamline.Entity.erase({name}, 1)")), "{:erased, 1}");
+    }
+    // A method keeps its name.
+    compile(beam, &Bindings::elixir::<DiaryClient>("Diary").to_string());
+    beam.eval("Beamline.Test.stub(Diary, :events, fn _id -> 5 end); Beamline.Test.stub(:diary, :events, &[&1])");
+    assert_eq!(beam.eval("{Diary.events(1), Enum.to_list(Beamline.Entity.events(Diary, 1))}"), "{5, [1]}");
+}
+
 /// Stands in for an Ecto repo, and keeps the statement for the test to run.
 const REPO: &str = r#"
     defmodule Repo do
@@ -216,7 +268,8 @@ fn spans_name_the_method(otp: Otp) {
     for (code, events) in [
         ("Till.sell(7, 1)", "[{:call, :stop, :sell}]"),
         ("Till.sell(7, 1, idempotency_key: 1)", "[{:call, :stop, :sell}]"),
-        ("Till.fail(7, on_failure: :return)", "[{:call, :exception, :fail}]"),
+        // Repeating the read would take for ever.
+        ("Till.fail(7, on_failure: :return, timeout: :infinity)", "[{:call, :exception, :fail}]"),
         ("Till.fail(7, on_failure: :return, idempotency_key: 2)", "[{:call, :exception, :fail}]"),
         ("Enum.take(Beamline.Entity.events(Till, 7), 1)", "[{:stream, :start, :events}, {:stream, :stop, :events}]"),
         ("Beamline.Entity.erase(:till, 7)", "[{:call, :stop, :erase}]"),

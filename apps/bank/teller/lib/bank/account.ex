@@ -126,6 +126,7 @@ defmodule Bank.Account do
     :balance => %{
       :subject => :entity,
       :target => :account,
+      :idempotent => true,
       :parameters => [],
       :reply => :integer
     },
@@ -179,6 +180,7 @@ defmodule Bank.Account do
     :held => %{
       :subject => :entity,
       :target => :account,
+      :idempotent => true,
       :parameters => [],
       :reply => {:values, :integer}
     },

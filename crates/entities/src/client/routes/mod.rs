@@ -4,6 +4,7 @@
 //! shard to run, so once a host has refused one, it also refuses all later ones. Before a route changes, a flush
 //! collects those refusals. The waiting requests then go to the new owner, in the order of their numbers.
 
+mod long_polls;
 mod repeats;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -44,6 +45,8 @@ pub(super) struct Routes {
     last_number: u64,
     waiting: Backlog,
     pauses: Pauses,
+    /// Set while only long polls are under way.
+    next_look: Option<Instant>,
     has_stopped: bool,
 }
 
@@ -115,6 +118,7 @@ impl Routes {
         if self.has_stopped {
             return Err(Failure::Stopped);
         }
+        self.next_look = None;
         self.last_number += 1;
         let number = self.last_number;
         let shard = self.shard_of(request.hash);
@@ -149,6 +153,7 @@ impl Routes {
 
     /// Sends a request to a specific host, even if another host owns the shard.
     pub(super) fn start_on(&mut self, link: LinkId, shard: Shard, token: Token, mut request: Request) -> Option<u64> {
+        self.next_look = None;
         self.last_number += 1;
         request.send(self.hosts.get(&link)?, shard, Owner { link, token }, self.last_number, Duration::ZERO);
         self.requests.insert(self.last_number, request);
@@ -182,10 +187,6 @@ impl Routes {
         let owner = self.routes[usize::from(shard)].announced?;
         let host = self.hosts.get(&owner.link)?;
         (host.announcement.as_ref()?.stage(shard) == Some(Stage::Running)).then_some((&host.node, owner.token))
-    }
-
-    pub(super) fn unfinished(&self) -> BTreeSet<u64> {
-        self.numbers(|request| !matches!(request.progress, Progress::Done(_)))
     }
 
     pub(super) fn pending(&self) -> usize {
@@ -258,6 +259,9 @@ impl Routes {
 
     /// Tells the hosts about the requests that a stopping shard has come to wait for.
     pub(super) fn report_waiters(&mut self) {
+        if self.next_look.is_some() {
+            return;
+        }
         let shards = self.routes.len() as u16;
         for number in self.numbers(Request::has_news) {
             if let Some(request) = self.requests.get_mut(&number)
@@ -291,6 +295,9 @@ impl Routes {
 
     /// Fails the requests whose time is up, and returns the time that is left for the next one.
     pub(super) fn expire(&mut self, now: Instant) -> Duration {
+        if let Some(next_look) = self.next_look.filter(|next_look| now < *next_look) {
+            return next_look - now;
+        }
         let left = |request: &Request| request.limit().saturating_sub(now - request.started);
         for number in self.numbers(|request| left(request).is_zero()) {
             let request = &self.requests[&number];
@@ -302,6 +309,7 @@ impl Routes {
             self.fail(number, failure);
         }
         self.end_pauses(now);
+        self.next_look = self.quiet_until(now);
         self.requests.values().map(left).min().unwrap_or(Duration::MAX)
     }
 
@@ -311,7 +319,7 @@ impl Routes {
         for number in self.numbers(|request| matches!(request.progress, Progress::Waiting | Progress::Paused)) {
             self.fail(number, Failure::Stopped);
         }
-        for number in self.unfinished() {
+        for number in self.numbers(|request| !matches!(request.progress, Progress::Done(_))) {
             self.fail(number, Failure::Interrupted);
         }
         while let Some(link) = self.hosts.keys().next().copied() {
@@ -346,6 +354,7 @@ impl Routes {
             self.routes[shard].announced = owner;
         }
         self.leave_silent_hosts();
+        self.end_outdated_long_polls();
         for shard in 0..shards {
             self.advance(shard);
         }
@@ -396,6 +405,7 @@ impl Routes {
     }
 
     fn enqueue(&mut self, number: u64) {
+        self.next_look = None;
         let request = &self.requests[&number];
         let shard = self.shard_of(request.hash);
         self.routes[usize::from(shard)].waiting.insert(number);

@@ -6,6 +6,7 @@ use tokio::time::Instant;
 
 use super::Routes;
 use crate::client::request::{Progress, Request};
+use crate::client::retries::Retry;
 use crate::error::Failure;
 use crate::protocol::shard_of;
 
@@ -22,6 +23,9 @@ impl Routes {
     pub(super) fn pause_or_fail(&mut self, number: u64, failure: Failure) {
         let Some(request) = self.requests.get_mut(&number) else { return };
         let Some(attempts) = &mut request.attempts else { return request.fail(failure) };
+        if attempts.retry == Retry::AsRead && matches!(failure, Failure::Exited(..)) {
+            return request.fail(failure);
+        }
         let until = Instant::now() + attempts.fail(failure);
         request.progress = Progress::Paused;
         self.pauses.start(request.lane(number), number, until);
@@ -38,7 +42,7 @@ impl Routes {
 
     /// Takes requests back from the silent hosts that have lost their shards.
     pub(super) fn leave_silent_hosts(&mut self) {
-        if !self.hosts.values().any(|host| host.is_silent) {
+        if !self.has_silent_host() {
             return;
         }
         for number in self.numbers(|request| request.attempts.is_some()) {

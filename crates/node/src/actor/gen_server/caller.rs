@@ -46,6 +46,19 @@ pub trait ReplyTo: Send + Sync + 'static {
 
     /// Reports that the request ran, but has no reply.
     fn fail(&self, reason: &Term);
+
+    /// Like [`fail`](ReplyTo::fail), if the cause lies outside the request, so that another attempt may succeed.
+    fn lose(&self, explanation: &str) {
+        self.fail(&explanation.into());
+    }
+
+    /// Declares that the request has no effect. If it is lost, it then counts as not having run.
+    fn mark_as_read(&self) {}
+
+    /// Returns how long the reply can wait for news, if the caller has asked for a long poll.
+    fn long_poll_time(&self) -> Option<std::time::Duration> {
+        None
+    }
 }
 
 impl<R> std::fmt::Debug for Caller<R> {

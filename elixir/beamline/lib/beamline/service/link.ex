@@ -11,9 +11,11 @@ defmodule Beamline.Service.Link do
   require Logger
 
   alias Beamline.{Callers, Channel, Frame, Owners, Packing}
-  alias Beamline.Service.{Choice, Failures, Readiness}
+  alias Beamline.Service.{Choice, Failures, LongPolls, Readiness}
 
   @tick 100
+  # The silence that ends long polls, whatever `:freeze_time` is. An ordinary request for events times out about then.
+  @poll_ticks 15
   # The number of waiting requests that the link takes without returning to its loop.
   @max_requests 64
 
@@ -22,6 +24,7 @@ defmodule Beamline.Service.Link do
   @derive {Inspect, only: [:replica, :status]}
   defstruct [:pool, :replica, :load, :channel, :options, status: :opening, pending: %{}, description: %{idempotent: []}] ++
               [
+                long_polls: %{},
                 owners: Owners.new(),
                 silent_ticks: 0,
                 samples: {0, 0, 0},
@@ -58,6 +61,14 @@ defmodule Beamline.Service.Link do
     %{state | owners: owners, pending: pending} |> push(id, frames) |> Channel.continue()
   end
 
+  def handle_info({:request, id, from, {:long_poll, frames}}, %{status: :ready, full?: false} = state),
+    do: %{state | long_polls: LongPolls.add(state.long_polls, id, from)} |> push(id, frames) |> Channel.continue()
+
+  def handle_info({:request, _id, {_caller, ref}, {:long_poll, _frames}}, state) do
+    send(ref, {ref, :unavailable, nil})
+    Channel.continue(state)
+  end
+
   def handle_info({:request, _id, {_caller, ref}, _request}, %{status: :ready, full?: true} = state) do
     Choice.add_calls(state.load, -1)
     send(ref, {ref, :refused, :erlang.term_to_binary({:overloaded, nil})})
@@ -89,6 +100,7 @@ defmodule Beamline.Service.Link do
 
   def handle_info({:write, id, frames}, state), do: state |> push(id, frames) |> Channel.continue()
   def handle_info({:cancel, id}, state), do: id |> cancel(state) |> Channel.continue()
+  def handle_info({{:poller_down, id}, _ref, _, _, _}, state), do: id |> cancel(state) |> Channel.continue()
   def handle_info(:retire, state), do: state |> put_status(:retiring) |> Channel.continue()
 
   def handle_info({:give_away, ref, resource, pid}, state) do
@@ -146,7 +158,7 @@ defmodule Beamline.Service.Link do
 
   defp take_requests(pending, channel, left) do
     receive do
-      {:request, id, {caller, ref}, {phase, frames}} when phase != :close ->
+      {:request, id, {caller, ref}, {phase, frames}} when phase not in [:close, :long_poll] ->
         take_requests(Map.put(pending, id, {caller, ref, phase}), Channel.push(channel, id, frames), left - 1)
     after
       0 -> {pending, channel}
@@ -165,6 +177,7 @@ defmodule Beamline.Service.Link do
         handle_frames(frames, record_outcome(state, failed?, now), pending, [{phase, {ref, kind, term}} | ended], now)
 
       :error ->
+        state = %{state | long_polls: LongPolls.finish(state.long_polls, id, kind, term)}
         handle_frames(frames, state, pending, ended, now)
     end
   end
@@ -225,6 +238,7 @@ defmodule Beamline.Service.Link do
     description = :erlang.binary_to_term(term)
     send(state.pool, {:packing, self(), Packing.version(description)})
     send(state.pool, {:readiness, self(), Readiness.new(description)})
+    send(state.pool, {:long_polls?, self(), LongPolls.offered?(description)})
     %{state | description: description}
   end
 
@@ -233,6 +247,11 @@ defmodule Beamline.Service.Link do
   defp push(state, id, frames), do: %{state | channel: Channel.push(state.channel, id, frames)}
 
   defp put_owners({frames, owners}, state), do: push(%{state | owners: owners}, 0, frames)
+
+  defp cancel(id, %{long_polls: polls} = state) when is_map_key(polls, id) do
+    polls = LongPolls.finish(polls, id, :unavailable, nil)
+    push(%{state | long_polls: polls, channel: Channel.withdraw(state.channel, id)}, id, Frame.encode(:cancel, id, nil))
+  end
 
   defp cancel(id, state) do
     case Map.pop(state.pending, id) do
@@ -259,9 +278,13 @@ defmodule Beamline.Service.Link do
   defp count_silence(state) do
     state = %{state | silent_ticks: state.silent_ticks + 1}
     frozen_ticks = max(div(state.options.freeze_time + @tick - 1, @tick), 3)
+    poll_ticks = min(frozen_ticks, @poll_ticks)
+
+    state =
+      if state.silent_ticks < poll_ticks, do: state, else: Enum.reduce(Map.keys(state.long_polls), state, &cancel/2)
 
     cond do
-      state.silent_ticks == div(frozen_ticks, 3) -> push(state, 0, Frame.encode(:probe, 0, nil))
+      state.silent_ticks == div(poll_ticks, 3) -> push(state, 0, Frame.encode(:probe, 0, nil))
       state.silent_ticks == frozen_ticks -> freeze(state)
       true -> state
     end

@@ -21,7 +21,8 @@ defmodule Beamline.Service.Pool do
           status: :opening | :ready | :frozen,
           load: Choice.load(),
           packing: Beamline.Packing.version(),
-          readiness: Readiness.t()
+          readiness: Readiness.t(),
+          long_polls?: boolean()
         }
 
   @doc "Returns the links, sorted by node, with a number that grows when they change."
@@ -83,9 +84,9 @@ defmodule Beamline.Service.Pool do
   def handle_info({:status, pid, :retiring}, state), do: {:noreply, remove(state, pid)}
   def handle_info({:EXIT, pid, _reason}, state), do: {:noreply, remove(state, pid)}
 
-  def handle_info({:status, pid, status}, state), do: {:noreply, update_link(state, pid, :status, status)}
-  def handle_info({:packing, pid, version}, state), do: {:noreply, update_link(state, pid, :packing, version)}
-  def handle_info({:readiness, pid, answer}, state), do: {:noreply, update_link(state, pid, :readiness, answer)}
+  def handle_info({key, pid, value}, state) when key in [:status, :packing, :readiness, :long_polls?],
+    do: {:noreply, update_link(state, pid, key, value)}
+
   def handle_info(_other, state), do: {:noreply, state}
 
   # Waking the callers keeps those that have timed out from piling up.
@@ -121,7 +122,7 @@ defmodule Beamline.Service.Pool do
   defp open(member, options) do
     load = Choice.new_load()
     {:ok, pid} = GenServer.start_link(Link, {self(), member, load, options})
-    %{pid: pid, node: node(member), status: :opening, load: load, packing: 0, readiness: nil}
+    %{pid: pid, node: node(member), status: :opening, load: load, packing: 0, readiness: nil, long_polls?: false}
   end
 
   defp update_link(state, pid, key, value) do

@@ -102,6 +102,10 @@ defmodule Beamline.Service.Request do
       {_handle, {:return, _term}} ->
         true
 
+      # An entity without a store rejects the probe, also in its turn.
+      {_handle, {:raise, {_node, term}}} ->
+        match?({:error, {:entity, :not_understood, _message}, _stack}, Frame.value(term))
+
       {handle, _failure} ->
         if handle, do: Reply.cancel(handle)
         false

@@ -10,7 +10,7 @@ defmodule Beamline.Subscription.Reader do
 
   require Logger
 
-  alias Beamline.{EntityCall, Error}
+  alias Beamline.{EntityCall, Error, EventPages}
   alias Beamline.Subscription.{Pacing, RecentEvents}
 
   # The pause after a request that has failed despite its own retries.
@@ -22,7 +22,8 @@ defmodule Beamline.Subscription.Reader do
   @type topic :: {GenServer.name(), EntityCall.source(), String.t()}
 
   # `requests` maps a cursor to the questions that wait for it, latest first. `last_cursor` maps the number of the last
-  # event that has arrived, as text, to its cursor. `allowance` belongs to `Pacing`.
+  # event that has arrived, as text, to its cursor. `allowance` belongs to `Pacing`. The timer that ages `recent` only runs
+  # while that has events.
   @derive {Inspect, only: [:topic]}
   defstruct [
     :topic,
@@ -30,6 +31,7 @@ defmodule Beamline.Subscription.Reader do
     requests: %{},
     recent: %RecentEvents{},
     last_cursor: %{},
+    aging?: false,
     allowance: 0
   ]
 
@@ -41,14 +43,14 @@ defmodule Beamline.Subscription.Reader do
   Asks for events after a cursor, which have arrived after the time `since`. The answer is `{reader, {:ok, events}}`
   with at least one event, or `{reader, {:failed, class, reason, stack}}`.
   """
-  @spec ask(pid(), String.t(), integer()) :: term()
+  @spec ask(pid(), String.t() | :oldest, integer()) :: term()
   def ask(reader, cursor, since), do: send(reader, {:ask, %{from: self(), cursor: cursor, since: since}})
 
   @impl true
   def init(topic) do
     Process.flag(:message_queue_data, :off_heap)
-    Process.send_after(self(), :age, @age_interval)
-    {:ok, %__MODULE__{topic: topic}}
+    # The first timer also stops a reader whose subscription has exited before it could join.
+    {:ok, age_later(%__MODULE__{topic: topic})}
   end
 
   @impl true
@@ -68,14 +70,21 @@ defmodule Beamline.Subscription.Reader do
     do: stop_if_unused(%{state | subscriptions: MapSet.delete(state.subscriptions, subscription)})
 
   def handle_info(:age, state) do
-    Process.send_after(self(), :age, @age_interval)
-    stop_if_unused(%{state | recent: RecentEvents.age(state.recent)})
+    state = %{state | recent: RecentEvents.age(state.recent), aging?: false}
+    stop_if_unused(if state.recent == %RecentEvents{}, do: state, else: age_later(state))
   end
 
   def handle_info(_other, state), do: {:noreply, state}
 
   defp stop_if_unused(state),
     do: if(MapSet.size(state.subscriptions) == 0, do: {:stop, :shutdown, state}, else: {:noreply, state})
+
+  defp age_later(%{aging?: true} = state), do: state
+
+  defp age_later(state) do
+    Process.send_after(self(), :age, @age_interval)
+    %{state | aging?: true}
+  end
 
   defp answer_or_wait(question, state) do
     case RecentEvents.page(state.recent, question.cursor, question.since) do
@@ -87,23 +96,24 @@ defmodule Beamline.Subscription.Reader do
   # A bare number accepts any tag, so it can share the request of those that have caught up.
   defp wait(%{cursor: cursor} = question, state) do
     case Enum.find([cursor, state.last_cursor[cursor]], &is_map_key(state.requests, &1)) do
-      nil -> start_request(cursor, nil, [question], state)
+      nil -> start_request(%{cursor: cursor, place: EventPages.start(cursor), last_failure: nil}, [question], state)
       shared -> %{state | requests: Map.update!(state.requests, shared, &[question | &1])}
     end
   end
 
-  defp finish({:ok, [], _time}, request, questions, state), do: repeat(request.cursor, nil, questions, state)
+  defp finish({:empty, place}, request, questions, state),
+    do: repeat(%{request | place: place, last_failure: nil}, questions, state)
 
   defp finish({:ok, events, time}, request, questions, state) do
     last = List.last(events)
     recent = RecentEvents.put(state.recent, request.cursor, events, time)
-    state = %{state | recent: recent, last_cursor: %{to_string(last.number) => last.cursor}}
+    state = age_later(%{state | recent: recent, last_cursor: %{to_string(last.number) => last.cursor}})
     answer(Enum.reverse(questions), {:ok, events}, state)
   end
 
   defp finish({:unavailable, error}, request, questions, state) do
     if error.kind != request.last_failure, do: Logger.warning("a subscription is waiting: #{error.message}")
-    repeat(request.cursor, error.kind, questions, state)
+    repeat(%{request | place: %{request.place | idle?: false}, last_failure: error.kind}, questions, state)
   end
 
   # A cursor that was ahead of the entity can be valid for a subscription that has started after the request.
@@ -122,28 +132,30 @@ defmodule Beamline.Subscription.Reader do
   defp weight({:ok, events}), do: length(events)
   defp weight(_failure), do: 1
 
-  defp repeat(cursor, last_failure, questions, state) do
+  defp repeat(request, questions, state) do
     case Enum.filter(questions, &MapSet.member?(state.subscriptions, &1.from)) do
       [] -> state
-      questions -> start_request(cursor, last_failure, questions, state)
+      questions -> start_request(request, questions, state)
     end
   end
 
-  defp start_request(cursor, last_failure, questions, %{topic: topic} = state) do
+  defp start_request(request, questions, %{topic: topic} = state) do
     reader = self()
-    request = %{cursor: cursor, last_failure: last_failure, started: System.monotonic_time()}
+    request = Map.put(request, :started, System.monotonic_time())
 
     spawn_link(fn ->
-      if last_failure, do: Process.sleep(@failure_pause)
-      send(reader, {:read, request, read(topic, cursor)})
+      if request.last_failure, do: Process.sleep(@failure_pause)
+      send(reader, {:read, request, read(topic, request.place)})
     end)
 
-    %{state | requests: Map.put(state.requests, cursor, questions)}
+    %{state | requests: Map.put(state.requests, request.cursor, questions)}
   end
 
-  defp read({child, source, id}, cursor) do
-    {events, _cursor} = EntityCall.page(source, id, cursor, on_failure: :raise, to: child)
-    {:ok, events, System.monotonic_time()}
+  defp read({child, source, id}, place) do
+    case EntityCall.page(source, id, place, on_failure: :raise, to: child) do
+      {[], place} -> {:empty, place}
+      {events, _place} -> {:ok, events, System.monotonic_time()}
+    end
   catch
     :error, %Error{kind: :invalid_request} = error -> {:failed, :exit, error, __STACKTRACE__}
     :error, %Error{} = error -> {:unavailable, error}

@@ -14,7 +14,7 @@ defmodule Beamline.Subscription.RecentEvents do
   @type t :: %__MODULE__{}
 
   @doc "Adds the events that follow a cursor, with the time of their arrival."
-  @spec put(t(), String.t(), [map()], integer()) :: t()
+  @spec put(t(), String.t() | :oldest, [map()], integer()) :: t()
   def put(recent, cursor, events, time) do
     recent = if map_size(recent.young) >= @max_events or recent.bytes >= @max_bytes, do: age(recent), else: recent
     cursors = [cursor | Enum.map(events, & &1.cursor)]
@@ -23,7 +23,7 @@ defmodule Beamline.Subscription.RecentEvents do
   end
 
   @doc "Returns the next events after a cursor, as far as they have arrived after `since`."
-  @spec page(t(), String.t(), integer()) :: [map()]
+  @spec page(t(), String.t() | :oldest, integer()) :: [map()]
   def page(recent, cursor, since), do: take(recent, cursor, since, @page_size)
 
   @doc "Drops the old generation."

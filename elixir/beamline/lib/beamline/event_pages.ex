@@ -1,0 +1,73 @@
+defmodule Beamline.EventPages do
+  @moduledoc false
+  # Reads a stored entity's events, a page at a time. `crates/stored/src/client/events.rs` has the same rules.
+
+  alias Beamline.{Route, StoredCall}
+  alias Beamline.Service.LongPolls
+
+  # `idle?` says whether the last page was empty. With `skips_expired?`, a gap after the cursor is no error.
+  defstruct [:cursor, idle?: false, skips_expired?: false]
+
+  @type t :: %__MODULE__{cursor: String.t(), idle?: boolean(), skips_expired?: boolean()}
+
+  @doc "Returns the place for a value of `:after`."
+  @spec start(:oldest | String.t() | non_neg_integer()) :: t()
+  def start(:oldest), do: %__MODULE__{cursor: "0", skips_expired?: true}
+  def start(position), do: %__MODULE__{cursor: to_string(position)}
+
+  @doc "Returns the next events, and the place after them. There can be none."
+  @spec next(t(), {atom(), String.t()}, :terms | :typed, keyword()) :: {[map()], t()}
+  def next(place, entity, form, options) do
+    request = {:events, place.cursor, form}
+
+    # Only an ordinary request waits through a failover, or counts against the timeout.
+    case (place.idle? && long_poll(entity, request, options)) || StoredCall.ask(entity, request, options) do
+      {:ok, []} ->
+        {[], %{place | idle?: true}}
+
+      {:ok, events} ->
+        {events, start(List.last(events).cursor)}
+
+      {:error, :expired} when place.skips_expired? ->
+        last_expired = last_where(String.to_integer(place.cursor) + 1, &expired?(entity, &1, options))
+        {[], %{place | cursor: to_string(last_expired), idle?: false}}
+
+      {:error, gap} ->
+        :erlang.error({:entity, gap, "cannot follow the events after #{place.cursor}: #{explain(gap)}"})
+    end
+  end
+
+  @doc "Returns the cursor of the entity's last event."
+  @spec latest({atom(), String.t()}, keyword()) :: String.t()
+  def latest(entity, options) do
+    StoredCall.ask(entity, :last_event, options)
+  catch
+    # A host of 0.1.3 only shows that a number is too high.
+    :error, {:entity, :not_understood, _message} ->
+      to_string(last_where(0, &(StoredCall.ask(entity, {:events, "#{&1}", :terms}, options) != {:error, :restored})))
+  end
+
+  defp long_poll({kind, id}, request, options) do
+    {config, _timeout, _target} = Route.read(kind, [], Keyword.take(options, [:to]))
+    config.service && LongPolls.call(config.service, {kind, :call, 2}, StoredCall.arguments(id, request))
+  end
+
+  defp explain(:expired),
+    do: "the next one has expired or was erased; start with after: :oldest, or with after: :latest"
+
+  defp explain(:restored), do: "the store lacks that event, and may have been restored"
+
+  # With a tag that does not match, a host neither sends events nor waits for one.
+  defp expired?(entity, number, options),
+    do: StoredCall.ask(entity, {:events, "#{number - 1}-0", :terms}, options) == {:error, :expired}
+
+  # Doubles and then halves its step. `holds?` is true up to some number, which is at least `known`.
+  defp last_where(known, holds?, step \\ 1) do
+    if holds?.(known + step), do: last_where(known + step, holds?, 2 * step), else: narrow(known, holds?, div(step, 2))
+  end
+
+  defp narrow(known, _holds?, 0), do: known
+
+  defp narrow(known, holds?, step),
+    do: narrow(if(holds?.(known + step), do: known + step, else: known), holds?, div(step, 2))
+end
