@@ -56,8 +56,9 @@ Usage: cargo xtask COMMAND
   fuzz            Fuzz the code that parses untrusted input, for ten minutes per target
   image           Build the images in deploy/ (requires a Docker engine)
   dist            Build static programs, a tar file and a Debian package, with checksums
+  draft TAG       Attach those files from all platforms to a draft release (requires gh)
   platforms       Compile for macOS and Windows, from Linux
-  package         Package the crates, and check licences, sources and the workflow
+  package         Package the crates, and check licences, sources and the workflows
   semver          Check that the public API has lost nothing
   tidy            Check the project rules, such as crate layers and module comments
   tools           Install the tools that the tests need (requires Debian and root)
@@ -79,6 +80,7 @@ fn main() -> ExitCode {
         ("fuzz", rest) => fuzz::main(rest),
         ("image", rest) => image::main(rest),
         ("dist", rest) => dist::main(rest),
+        ("draft", rest) => dist::draft::main(rest),
         ("clippy", []) => Report::run(|report| checks::lints(report, Packages::All)),
         ("dialyzer", []) => Report::run(mix::dialyzer),
         ("compile-fail", []) => Report::run(compile_fail::check),

@@ -17,7 +17,7 @@ const FEATURES: &str = "--features=app,dns,port,stored,testing";
 /// Checks the library for both systems.
 pub(crate) fn check_library(report: &mut Report) {
     report.stage("library for macOS and Windows");
-    let Some(mut cargo) = with_toolchain(Path::new("cargo")) else {
+    let Some(mut cargo) = for_both_systems(Path::new("cargo")) else {
         return report.skipped.push(format!("library for macOS and Windows: {}", tools::NEEDS_MICROMAMBA));
     };
     cargo.args(["check", "--locked", "--package=beamline", FEATURES, "--target", MACOS, "--target", WINDOWS]);
@@ -28,7 +28,7 @@ pub(crate) fn check_library(report: &mut Report) {
 pub(crate) fn check_workspace(report: &mut Report) {
     report.stage("workspace for macOS");
     let zig = tools::from_pypi("zig", &["cargo-zigbuild", "ziglang"]);
-    let cargo = zig.as_ref().and_then(|bin| with_toolchain(&bin.join("cargo-zigbuild")));
+    let cargo = zig.as_ref().and_then(|bin| for_both_systems(&bin.join("cargo-zigbuild")));
     let Some((zig, mut cargo)) = zig.zip(cargo) else {
         return report.skipped.push(format!("workspace for macOS: {}, and Python with venv", tools::NEEDS_MICROMAMBA));
     };
@@ -46,13 +46,13 @@ pub(crate) fn check_workspace(report: &mut Report) {
     report.check("workspace for macOS (cargo xtask platforms)", succeeds(&mut cargo));
 }
 
-/// Returns a command that finds a Rust with the standard libraries of both systems.
-fn with_toolchain(program: &Path) -> Option<Command> {
-    let bin = tools::from_conda(
-        "cross",
-        "cargo",
-        &["rust=1.96.0", &format!("rust-std-{MACOS}"), &format!("rust-std-{WINDOWS}")],
-    )?;
+fn for_both_systems(program: &Path) -> Option<Command> {
+    with_toolchain("cross", &[&format!("rust-std-{MACOS}"), &format!("rust-std-{WINDOWS}")], program)
+}
+
+/// Returns a command that finds a Rust from conda-forge. That is installed under this name, with these further packages.
+pub(crate) fn with_toolchain(name: &str, packages: &[&str], program: &Path) -> Option<Command> {
+    let bin = tools::from_conda(name, "cargo", &[&["rust=1.96.0"], packages].concat())?;
     let path = env::var_os("PATH").unwrap_or_default();
     let mut command = low_priority(bin.join(program));
     command.env("CARGO", bin.join("cargo")).env("RUSTC", bin.join("rustc"));

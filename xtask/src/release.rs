@@ -25,7 +25,7 @@ pub(crate) fn check(report: &mut Report) {
     };
     let is_allowed = succeeds(low_priority(bin.join("cargo-deny")).args(["check", "licenses", "sources"]));
     report.check("licences and sources (cargo deny)", is_allowed);
-    report.check("workflow (actionlint)", succeeds(&mut low_priority(bin.join("actionlint"))));
+    report.check("workflows (actionlint)", succeeds(&mut low_priority(bin.join("actionlint"))));
 }
 
 /// Returns the packages that `cargo publish --workspace` uploads. `cargo package --workspace` would also take the others.

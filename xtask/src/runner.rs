@@ -21,13 +21,13 @@ const ALONE: &str = "alone";
 /// Most tests spend their time waiting for other nodes.
 const TESTS_PER_CORE: usize = 4;
 
-/// Which tests run, and with which server.
+/// Which tests run, and with which programs.
 pub(crate) struct Selection {
     pub(crate) scope: Scope,
     pub(crate) filters: Vec<&'static str>,
     pub(crate) binaries: Binaries,
-    /// The folder of PostgreSQL's programs, if they are not this machine's.
-    pub(crate) postgres: Option<PathBuf>,
+    /// The paths of programs that are not this machine's usual ones.
+    pub(crate) variables: Vec<(&'static str, PathBuf)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,14 +40,12 @@ pub(crate) enum Binaries {
 impl Selection {
     pub(crate) fn of(scope: Scope) -> Selection {
         let binaries = if matches!(scope, Scope::Core | Scope::Quick) { Binaries::WithoutAlone } else { Binaries::All };
-        Selection { scope, filters: scope.filters(), binaries, postgres: None }
+        Selection { scope, filters: scope.filters(), binaries, variables: Vec::new() }
     }
 
     fn apply(&self, command: &mut Command) {
         command.args(self.scope.packages().arguments()).arg("--").args(&self.filters);
-        if let Some(programs) = &self.postgres {
-            command.env("BEAMLINE_POSTGRES_BIN", programs);
-        }
+        command.envs(self.variables.iter().cloned());
     }
 }
 

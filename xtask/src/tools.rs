@@ -95,6 +95,16 @@ pub(crate) fn from_conda(name: &str, program: &str, packages: &[&str]) -> Option
     (bin.join(program).is_file() || succeeds(&mut micromamba)).then_some(bin)
 }
 
+/// Installs Debian's packages for a stage of the long run. Without apt and root, it does nothing.
+pub(crate) fn from_apt(packages: &[&str]) -> Result<(), String> {
+    if !can_install() {
+        return Ok(());
+    }
+    println!("installing {}", packages.join(", "));
+    apt::update();
+    apt::install(&Vec::from_iter(packages.iter().map(|package| (*package).to_owned())))
+}
+
 /// Installs OTP 28 with Elixir 1.19, for the long tests.
 pub(crate) fn install_otp28() {
     if !is_root() || from_conda("otp28", "elixir", &["erlang=28", "elixir=1.19"]).is_none() {

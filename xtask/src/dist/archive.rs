@@ -1,7 +1,7 @@
 //! Packs the `beamline` tool as a tar file and a Debian package.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{Platform, copy};
@@ -17,33 +17,41 @@ const COMPLETIONS: [(&str, &str, &str); 3] = [
     ("zsh", "zsh/vendor-completions", "_beamline"),
 ];
 
-/// Writes a platform's archives to `packages`, using `staging` for their contents.
+/// Writes a platform's archives to `packages`, using `staging` for their contents. Returns the tar file.
 pub(super) fn pack(
     program: &Path,
     version: &str,
     platform: Platform,
     staging: &Path,
     packages: &Path,
-) -> Result<(), String> {
+) -> Result<PathBuf, String> {
     fs::create_dir_all(packages).map_err(|error| io_error(packages, &error))?;
-    let name = format!("beamline-{version}-{platform}");
+    let name = folder_name(version, platform);
+    let archive = packages.join(format!("{name}.tar.gz"));
     let prefix = staging.join(&name);
     lay_out(program, platform, &prefix)?;
     let mut tar = Command::new("tar");
     let owner = if cfg!(target_os = "linux") { ["--owner=0", "--group=0"] } else { ["--uid=0", "--gid=0"] };
-    tar.arg("-czf").arg(packages.join(format!("{name}.tar.gz"))).args(owner);
+    tar.arg("-czf").arg(&archive).args(owner);
     run(tar.arg("-C").arg(staging).arg(name))?;
 
-    let Some(architecture) = platform.debian else { return Ok(()) };
+    let Some(architecture) = platform.debian else { return Ok(archive) };
     if !on_path("dpkg-deb") {
         println!("Skipping the Debian package: dpkg-deb is missing; install dpkg");
-        return Ok(());
+        return Ok(archive);
     }
     let tree = staging.join("debian");
     write(&tree.join("DEBIAN"), "control", &control_file(version, architecture))?;
     fs::rename(&prefix, tree.join("usr")).map_err(|error| io_error(&prefix, &error))?;
     reset_modes(&tree)?;
-    run(Command::new("dpkg-deb").args(["--root-owner-group", "-Zxz", "--build"]).arg(tree).arg(packages))
+    run(Command::new("dpkg-deb").args(["--root-owner-group", "-Zxz", "--build"]).arg(tree).arg(packages))?;
+    Ok(archive)
+}
+
+/// Returns the name of a tar file's only folder, which is also that of the file. mise finds the system and the processor in it.
+/// For `cargo binstall`, the manifest of `beamline` has the same pattern.
+pub(super) fn folder_name(version: &str, platform: Platform) -> String {
+    format!("beamline-{version}-{platform}")
 }
 
 /// Copies the tool's files to their places under an installation prefix.
@@ -98,4 +106,28 @@ fn control_file(version: &str, architecture: &str) -> String {
 
 fn run(command: &mut Command) -> Result<(), String> {
     if succeeds(command) { Ok(()) } else { Err(format!("cannot pack the tool: {command:?} failed")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{platform, tool_manifest};
+    use super::*;
+
+    #[test]
+    fn binstall_finds_the_program_of_each_platform() {
+        let manifest = fs::read_to_string(tool_manifest()).unwrap();
+        for platform in platform::ALL {
+            let own_table = manifest.split_once(&format!("overrides.{}]", platform.triple));
+            let table = own_table.map_or(manifest.as_str(), |(_, table)| table);
+            let family = if platform.is_linux() { "linux" } else { "darwin" };
+            let template = |key: &str| {
+                let value = table.lines().find_map(|line| line.strip_prefix(key)).unwrap().trim_matches('"');
+                let value = value.replace("{ target-family }", family).replace("{ target-arch }", platform.arch);
+                value.replace("{ version }", "1.2.3")
+            };
+            let name = folder_name("1.2.3", platform);
+            assert_eq!(template("pkg-url = "), format!("{{ repo }}/releases/download/v1.2.3/{name}.tar.gz"));
+            assert_eq!(template("bin-dir = "), format!("{name}/bin/beamline"));
+        }
+    }
 }

@@ -1,7 +1,9 @@
 //! `cargo xtask dist`: builds programs that run without a Rust toolchain, and lists their checksums.
 
 mod archive;
+pub(crate) mod draft;
 mod platform;
+mod trial;
 
 use std::fs;
 use std::path::{self, Path, PathBuf};
@@ -19,6 +21,8 @@ Usage: cargo xtask dist [--manifest-path FILE] [--target TRIPLE]...
   --manifest-path FILE   Build this crate's programs as plain executables
                          [default: the beamline tool, as a tar file and a Debian package]
   --target TRIPLE        Build for this target, or fail [default: every target that can be built here]
+
+If this machine can run the tool, it is unpacked again, and must start a node and answer a call.
 
 Without --target, the command prints why it skips a platform. In a release script, name each target,
 so that a missing tool is an error. To build for another platform, run `rustup target add` first.
@@ -76,7 +80,7 @@ fn parse(arguments: &[&str]) -> Result<Options, String> {
 
 fn run(options: &Options, target: &Path) -> Result<(), String> {
     let is_tool = options.manifest.is_none();
-    let manifest = options.manifest.clone().unwrap_or_else(|| root().join("crates/beamline/Cargo.toml"));
+    let manifest = options.manifest.clone().unwrap_or_else(tool_manifest);
     let version = version(&manifest)?;
     let (packages, staging) = (target.join("packages"), target.join("staging"));
     for platform in Platform::select(&options.platforms)? {
@@ -92,7 +96,10 @@ fn run(options: &Options, target: &Path) -> Result<(), String> {
         for name in file_names(&staging.join("bin"))? {
             let program = staging.join("bin").join(&name);
             if is_tool {
-                archive::pack(&program, &version, platform, &staging, &packages)?;
+                let archive = archive::pack(&program, &version, platform, &staging, &packages)?;
+                if platform.is_host() {
+                    trial::run(&archive, &version, &staging.join("trial"))?;
+                }
             } else {
                 copy(&program, &packages.join(format!("{name}-{version}-{platform}")))?;
             }
@@ -100,6 +107,10 @@ fn run(options: &Options, target: &Path) -> Result<(), String> {
     }
     print!("\nIn {}:\n{}", packages.display(), write_checksums(&packages)?);
     Ok(())
+}
+
+fn tool_manifest() -> PathBuf {
+    root().join("crates/beamline/Cargo.toml")
 }
 
 /// Returns a crate's version. This also creates its lock file if it has none.

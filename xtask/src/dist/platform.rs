@@ -12,12 +12,12 @@ use crate::run::{on_path, output};
 pub(super) struct Platform {
     pub(super) triple: &'static str,
     os: &'static str,
-    arch: &'static str,
+    pub(super) arch: &'static str,
     /// The architecture's name in Debian.
     pub(super) debian: Option<&'static str>,
 }
 
-const ALL: [Platform; 4] = [
+pub(super) const ALL: [Platform; 4] = [
     Platform { triple: "x86_64-unknown-linux-gnu", os: "linux", arch: "x86_64", debian: Some("amd64") },
     Platform { triple: "aarch64-unknown-linux-gnu", os: "linux", arch: "aarch64", debian: Some("arm64") },
     Platform { triple: "x86_64-apple-darwin", os: "macos", arch: "x86_64", debian: None },

@@ -1,5 +1,6 @@
 //! `cargo xtask test --long`: runs the slow tests and checks in named stages, and resumes after those that have passed.
 
+mod arm;
 mod newest;
 mod progress;
 mod stages;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::newest;
+use super::{arm, newest};
 use crate::report::{Report, Runner};
 use crate::run::cargo;
 use crate::runner::{self, Binaries, Selection};
@@ -16,7 +16,7 @@ pub(super) struct Stage {
 }
 
 /// Tests come first, starting with those that share the first tier's build.
-pub(super) const STAGES: [Stage; 14] = [
+pub(super) const STAGES: [Stage; 15] = [
     Stage { name: "tests", purpose: "The long tests that need no image, and OTP 28", run: tests },
     Stage { name: "postgres-13", purpose: "Stored entities on the oldest server", run: |report| postgres(report, 13) },
     Stage { name: "postgres-18", purpose: "Stored entities on the newest server", run: |report| postgres(report, 18) },
@@ -30,11 +30,14 @@ pub(super) const STAGES: [Stage; 14] = [
     Stage { name: "semver", purpose: "The public API of every earlier release", run: semver::check_all },
     Stage { name: "features", purpose: "The library with each feature alone", run: checks::fewer_features },
     Stage { name: "macos", purpose: "The workspace, compiled for macOS", run: platforms::check_workspace },
-    Stage { name: "package", purpose: "The crates' packages, licences and the workflow", run: release::check },
+    Stage { name: "arm", purpose: "The codecs and a bank for Linux on Arm, emulated", run: arm::check },
+    Stage { name: "package", purpose: "The crates' packages, licences and the workflows", run: release::check },
 ];
 
 fn tests(report: &mut Report) {
-    build_and_test(report, &Selection { binaries: Binaries::WithoutAlone, ..Selection::of(Scope::Long) });
+    let mut selection = Selection { binaries: Binaries::WithoutAlone, ..Selection::of(Scope::Long) };
+    selection.filters.extend(["--skip", arm::TESTS]);
+    build_and_test(report, &selection);
 }
 
 fn postgres(report: &mut Report, version: u8) {
@@ -42,7 +45,8 @@ fn postgres(report: &mut Report, version: u8) {
         return report.skipped.push(format!("tests with PostgreSQL {version}: {}", tools::NEEDS_MICROMAMBA));
     };
     let filters = WITH_POSTGRES.into();
-    build_and_test(report, &Selection { filters, postgres: Some(programs), ..Selection::of(Scope::Long) });
+    let variables = vec![("BEAMLINE_POSTGRES_BIN", programs)];
+    build_and_test(report, &Selection { filters, variables, ..Selection::of(Scope::Long) });
 }
 
 fn images(report: &mut Report) {
