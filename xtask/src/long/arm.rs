@@ -18,6 +18,9 @@ const EMULATOR: &str = "qemu-aarch64";
 /// Where Debian keeps Arm's C library.
 const LIBRARIES: &str = "/usr/aarch64-linux-gnu";
 
+/// Emulating these without optimisation would take hours.
+const OPTIMISED: [&str; 7] = ["std", "alloc", "core", "bytes", "proptest", "beamline-term", "beamline-proto"];
+
 /// The tests that start the Arm bank.
 pub(super) const TESTS: &str = "bank::arm::";
 
@@ -52,6 +55,9 @@ pub(super) fn check(report: &mut Report) {
 fn cargo(subcommand: &str) -> Option<Command> {
     let mut cargo = platforms::with_toolchain("arm", &["rust-src"], Path::new("cargo"))?;
     cargo.args([subcommand, "--locked", "--target", TARGET, "-Zbuild-std"]).env("RUSTC_BOOTSTRAP", "1");
+    for package in OPTIMISED {
+        cargo.arg(format!("--config=profile.dev.package.{package}.opt-level=1"));
+    }
     cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", LINKER);
     cargo.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER", EMULATOR).env("QEMU_LD_PREFIX", LIBRARIES);
     Some(cargo)

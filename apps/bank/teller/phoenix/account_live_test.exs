@@ -6,7 +6,8 @@ defmodule TellerWeb.AccountLiveTest do
   @moduletag rust: true, timeout: :infinity
 
   test "a deposit shows on the page", %{conn: conn} do
-    Beamline.Test.start_node!(Bank.Account, crate: "..", env: [{"DATABASE_URL", ""}])
+    own_store = [{"DATABASE_URL", "sqlite::memory:"}]
+    Beamline.Test.start_node!(Bank.Account, crate: "..", env: own_store)
     {:ok, view, _html} = live(conn, "/accounts/ada")
     view |> element("button") |> render_click()
     assert eventually(fn -> render(view) =~ "500 cents" end)

@@ -145,7 +145,7 @@ impl Router {
         if request.is_long_poll {
             // A drain waits for the calls that it passes on, and a stopping shard for those of its entities.
             let is_awaited = (request.is_forwarded && self.node.is_draining()) || waiter.is_some();
-            if is_awaited || routes.has_silent_host() {
+            if is_awaited || routes.has_silent_owner() {
                 request.shorten();
             }
         }

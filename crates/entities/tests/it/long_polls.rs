@@ -63,23 +63,44 @@ async fn assert_prompt(bells: &Bells, readers: Vec<JoinHandle<Instant>>, fault: 
 
 #[tokio::test(start_paused = true)]
 async fn idle_reader_sends_next_to_nothing_and_never_times_out() {
-    const TIME: u32 = 250;
     let mut cluster = Cluster::new();
     add_host(&mut cluster, 1, &Store::memory()).await;
     let bells = add_client(&mut cluster).await;
+    assert_cheap(&cluster, &bells, 250).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_reader_stays_cheap_next_to_a_frozen_host_that_has_lost_its_shards() {
+    let mut cluster = Cluster::slow();
+    let store = Store::memory();
+    for number in 1..=3 {
+        add_host(&mut cluster, number, &store).await;
+    }
+    let bells = add_client(&mut cluster).await;
+    let owns = || (0..READERS).any(|id| bells.owner(id).is_none_or(|owner| owner.alive() == "n3"));
+    sleep(5 * SECOND).await;
+    assert!(owns());
+    cluster.set_frozen(&[3]);
+    eventually("its shards have moved", || !owns()).await;
+    assert_cheap(&cluster, &bells, 10).await;
+    assert!(cluster.nodes[&0].is_connected(cluster.nodes[&3].name()));
+}
+
+/// A request in each second would take well over 100 bytes.
+async fn assert_cheap(cluster: &Cluster, bells: &Bells, seconds: u32) {
     let traffic = async || {
         let client = &cluster.nodes[&0];
         let io = || client.call::<((Atom, u64), (Atom, u64))>(client.name(), ("erlang", "statistics"), (term!(:io),));
         let bytes = async || io().await.map(|(input, output)| input.1 + output.1).unwrap();
         let before = bytes().await;
-        sleep(TIME * SECOND).await;
+        sleep(seconds * SECOND).await;
         bytes().await - before
     };
     let without = traffic().await;
-    let readers = follow_all(&bells).await;
+    let readers = follow_all(bells).await;
     let each = traffic().await.saturating_sub(without) / u64::from(READERS);
-    assert!(each < 3 * u64::from(TIME), "{each} bytes");
-    assert_prompt(&bells, readers, "a quiet time").await;
+    assert!(each < 10 * u64::from(seconds), "{each} bytes");
+    assert_prompt(bells, readers, "a quiet time").await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -16,7 +16,8 @@ defmodule Beamline.Entity do
   these are a `Beamline.Error`.
 
   A generated function repeats a call through a failover if its method is `#[idempotent]`, within the call's usual timeout.
-  It does not repeat a method that has failed. Any other call is only repeated under an `:idempotency_key`.
+  It does not repeat a method that has returned a fault or panicked. A lost host is a failover whatever the cause, so a
+  method that kills its host also runs on the next one. Any other call is only repeated under an `:idempotency_key`.
 
   ## A message from your transaction
 
@@ -130,7 +131,8 @@ defmodule Beamline.Entity do
 
   The subscriptions of one VM that name the same module or kind, and the same id, share their requests to the entity.
   An event therefore crosses the network once for all that have caught up, and a slow subscriber holds up no other.
-  While the entity has no events, they make one request in two minutes.
+  While the entity has no events, they make one request in two minutes, or two in its `idle_timeout`. During a
+  failover, they make one a second.
 
   It is a process that is linked to the caller. If the next event has expired or was erased, or a restore has lost the
   last one, it exits with a `Beamline.Error`. A LiveView then mounts again, and reads the current state.

@@ -99,8 +99,8 @@ defmodule Beamline.Failure do
   defp describe_exit({:replica_down, node}, _name),
     do:
       {:node_down,
-       "#{node} was lost, and the call may have run; mark it idempotent if it is safe to repeat, " <>
-         "or pass an :idempotency_key if it changes a stored entity"}
+       "#{node} was lost, and the call may have run; a client only repeats an idempotent method " <>
+         "or a call with an :idempotency_key, within its timeout"}
 
   defp describe_exit(reason, _name),
     do: {:node_down, "its program or client stopped with #{inspect(reason)}, and the call may have run; see the log"}

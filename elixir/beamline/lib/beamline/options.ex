@@ -73,6 +73,9 @@ defmodule Beamline.Options do
   defp expected(:connect, value),
     do: if(not (is_list(value) and Enum.all?(value, &is_atom/1)), do: "a list of node names as atoms")
 
+  defp expected(:after, value) when is_atom(value) and value not in [nil, false, :oldest, :latest],
+    do: "an event's number or cursor, :oldest or :latest"
+
   defp expected(:owner, value) when not is_pid(value), do: "a pid"
   defp expected(_name, _value), do: nil
 

@@ -134,12 +134,12 @@ defmodule Beamline.Test do
   Runs a Rust node for this test, and waits until it serves these services and entities. Name each by its generated
   module, or an entity by its kind.
 
-      Beamline.Test.start_node!([Pricing, Shop.Cart], crate: "../pricing", env: [{"DATABASE_URL", ""}])
+      Beamline.Test.start_node!([Pricing, Shop.Cart], crate: "../pricing", env: [{"DATABASE_URL", "sqlite::memory:"}])
 
   The program must use `beamline::App` or `Node::from_env`. It runs as a hidden node on loopback, with a cookie of its
   own. If this VM is not a node yet, this first calls `start_distribution!/0`.
 
-  With an empty `DATABASE_URL` or none, its stored entities are in a SQLite file that is removed after the test. If it
+  Without a `DATABASE_URL`, its stored entities are in a SQLite file that is removed after the test. If it
   inherits that variable, it writes to that database, and the suite prints a warning.
 
   ## Options
@@ -185,7 +185,7 @@ defmodule Beamline.Test do
     if not chosen? and String.trim(System.get_env("DATABASE_URL", "")) != "" do
       TestMode.warn_once(
         "a Rust program of this suite inherits DATABASE_URL, so tests can write to that database. " <>
-          ~s(Pass env: [{"DATABASE_URL", ""}] to give each test an empty store, or pass the URL there to keep it)
+          ~s(Pass env: [{"DATABASE_URL", "sqlite::memory:"}] to give each test an empty store, or pass the URL there to keep it)
       )
     end
   end

@@ -1,6 +1,7 @@
-//! Ends a long poll as soon as its news might come from elsewhere: when its shard has another owner, or any host is silent.
+//! Ends a long poll as soon as its news might come from elsewhere: when its shard has another owner, or a host is silent.
 //!
-//! A silent host need not be the poll's own. This node may be the one that is cut off, and its shards may have moved unannounced.
+//! That need not be the poll's own host. This node may be the one that is cut off, and its shards may have moved unannounced. Once
+//! the silent host's shards have other owners, that doubt is over.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,8 +16,9 @@ use crate::error::Failure;
 const QUIET_INTERVAL: Duration = Duration::from_secs(5);
 
 impl Routes {
-    pub(in crate::client) fn has_silent_host(&self) -> bool {
-        self.hosts.values().any(|host| host.is_silent)
+    pub(in crate::client) fn has_silent_owner(&self) -> bool {
+        let is_owner = |link| self.routes.iter().any(|route| route.announced.is_some_and(|owner| owner.link == link));
+        self.hosts.iter().any(|(link, host)| host.is_silent && is_owner(*link))
     }
 
     pub(in crate::client) fn awaited_by_drain(&self) -> BTreeSet<u64> {
@@ -28,10 +30,10 @@ impl Routes {
     }
 
     pub(super) fn end_outdated_long_polls(&mut self) {
-        let has_silent_host = self.has_silent_host();
+        let has_silent_owner = self.has_silent_owner();
         self.end_long_polls(|routes, request| {
             let announced = routes.routes[usize::from(routes.shard_of(request.hash))].announced;
-            has_silent_host || matches!(request.progress, Progress::Sent(owner) if Some(owner) != announced)
+            has_silent_owner || matches!(request.progress, Progress::Sent(owner) if Some(owner) != announced)
         });
     }
 

@@ -42,7 +42,7 @@ impl Routes {
 
     /// Takes requests back from the silent hosts that have lost their shards.
     pub(super) fn leave_silent_hosts(&mut self) {
-        if !self.has_silent_host() {
+        if !self.hosts.values().any(|host| host.is_silent) {
             return;
         }
         for number in self.numbers(|request| request.attempts.is_some()) {
