@@ -1,9 +1,8 @@
-# What 10 000 idle subscriptions to different accounts cost a bank, the network and this VM. It needs Linux and a running epmd.
+# What 10 000 idle subscriptions to different accounts cost a bank, the network and this VM. It needs Linux and this command, in `elixir/beamline`:
 #
-#     elixir --name bench@127.0.0.1 --cookie bench bench/src/idle_subscriptions.exs target/release/bank [SECONDS]
+#     elixir --name bench@127.0.0.1 --cookie bench -S mix run ../../bench/src/idle_subscriptions.exs BANK [SECONDS]
 #
 # The subscriptions start evenly over that time, as pages would, and are then measured for as long. The default is one long poll.
-Mix.install([{:beamline, path: Path.expand("../../elixir/beamline", __DIR__)}])
 
 [program | rest] = System.argv()
 seconds = String.to_integer(List.first(rest, "120"))
