@@ -151,7 +151,7 @@ async fn only_a_caller_that_asks_gets_a_long_wait() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn long_polls_delay_no_drain() {
+async fn idle_readers_delay_no_drain() {
     let mut cluster = Cluster::new();
     add_host(&mut cluster, 1, &Store::memory()).await;
     let bells = add_client(&mut cluster).await;
