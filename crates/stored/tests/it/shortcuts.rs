@@ -278,7 +278,6 @@ async fn own_claims(valve: &Valve) -> Outcome<Vec<Claim>> {
 async fn idle_reader_needs_no_query_and_notices_a_restore_or_an_erasure() -> Outcome {
     let (valve, store) = valve();
     let (_node, ledgers) = start(store).await?;
-    let restore = valve.memory.back_up();
     let mut events = ledgers.events(0, 0);
     for number in 1..=2 {
         timeout(200 * SECOND, events.next()).await.expect_err("there is no event");
@@ -292,7 +291,11 @@ async fn idle_reader_needs_no_query_and_notices_a_restore_or_an_erasure() -> Out
     // Only the erasure has emptied the memory.
     assert!(valve.count(|query| matches!(query, Query::Events { .. })) <= 1);
 
-    timeout(10 * SECOND, events.next()).await.expect_err("there is no event");
+    // The backup has the host's current lease, so the restore stops no entity.
+    let restore = valve.memory.back_up();
+    ledgers.get(0).add(1).await?;
+    events.next().await.transpose()?;
+    timeout(SECOND * 3 / 2, events.next()).await.expect_err("there is no event");
     restore();
     assert!(matches!(timeout(3 * SECOND, events.next()).await?, Some(Err(EventError::Restored))));
     Ok(())
