@@ -224,6 +224,12 @@ impl Cluster {
         self.frozen.as_ref().expect("a slow cluster").send_replace(numbers.iter().copied().collect());
     }
 
+    /// Also stops the node's lease requests. Otherwise the healthy hosts could be the ones that count as cut off.
+    pub(crate) fn freeze_host(&self, number: u8) {
+        self.set_frozen(&[number]);
+        self.store.state().unreachable_from.insert(number);
+    }
+
     /// Starts a node, and connects it to all others.
     pub(crate) async fn add_node(&mut self, number: u8) -> Node {
         let port = u16::from(number) + 1;

@@ -2,7 +2,7 @@
 
 use beamline::entities::internal::as_long_poll;
 use beamline::prelude::*;
-use beamline::stored::internal::with_shards;
+use beamline::stored::internal::{Memory, custom_store, with_shards};
 use beamline::stored::{EventStream, Store};
 use beamline::term::{Atom, term};
 use beamline::{Context, EntitySet};
@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::common::{Cluster, SECOND, eventually};
 
-const READERS: u8 = 20;
+/// Enough for an entity in each shard.
+const READERS: u8 = 22;
 
 #[derive(Default, Deserialize, Serialize)]
 struct Bell;
@@ -26,8 +27,9 @@ impl Bell {
 
 type Bells = EntitySet<BellClient>;
 
-async fn add_host(cluster: &mut Cluster, number: u8, store: &Store) -> Bells {
-    with_shards(cluster.add_node(number).await.host::<Bell>().store(store.clone()), 8).start().await.unwrap()
+async fn add_host(cluster: &mut Cluster, number: u8, store: &Memory) -> Bells {
+    let store = custom_store(store.clone(), cluster.leases(number));
+    with_shards(cluster.add_node(number).await.host::<Bell>().store(store), 8).start().await.unwrap()
 }
 
 async fn add_client(cluster: &mut Cluster) -> Bells {
@@ -64,7 +66,7 @@ async fn assert_prompt(bells: &Bells, readers: Vec<JoinHandle<Instant>>, fault: 
 #[tokio::test(start_paused = true)]
 async fn idle_reader_sends_next_to_nothing_and_never_times_out() {
     let mut cluster = Cluster::new();
-    add_host(&mut cluster, 1, &Store::memory()).await;
+    add_host(&mut cluster, 1, &Memory::default()).await;
     let bells = add_client(&mut cluster).await;
     assert_cheap(&cluster, &bells, 250).await;
 }
@@ -72,7 +74,7 @@ async fn idle_reader_sends_next_to_nothing_and_never_times_out() {
 #[tokio::test(start_paused = true)]
 async fn idle_reader_stays_cheap_next_to_a_frozen_host_that_has_lost_its_shards() {
     let mut cluster = Cluster::slow();
-    let store = Store::memory();
+    let store = Memory::default();
     for number in 1..=3 {
         add_host(&mut cluster, number, &store).await;
     }
@@ -80,7 +82,7 @@ async fn idle_reader_stays_cheap_next_to_a_frozen_host_that_has_lost_its_shards(
     let owns = || (0..READERS).any(|id| bells.owner(id).is_none_or(|owner| owner.alive() == "n3"));
     sleep(5 * SECOND).await;
     assert!(owns());
-    cluster.set_frozen(&[3]);
+    cluster.freeze_host(3);
     eventually("its shards have moved", || !owns()).await;
     assert_cheap(&cluster, &bells, 10).await;
     assert!(cluster.nodes[&0].is_connected(cluster.nodes[&3].name()));
@@ -107,7 +109,7 @@ async fn assert_cheap(cluster: &Cluster, bells: &Bells, seconds: u32) {
 async fn idle_readers_follow_their_entities_to_other_hosts() {
     for fault in ["a crash", "a freeze", "a drain", "a new host", "a crash and a freeze"] {
         let mut cluster = Cluster::slow();
-        let store = Store::memory();
+        let store = Memory::default();
         for number in 1..=3 {
             add_host(&mut cluster, number, &store).await;
         }
@@ -119,7 +121,7 @@ async fn idle_readers_follow_their_entities_to_other_hosts() {
             cluster.crash(3).await;
         }
         if fault.contains("freeze") {
-            cluster.set_frozen(&[2]);
+            cluster.freeze_host(2);
         }
         if fault.contains("drain") {
             cluster.drain(2).await;
@@ -153,7 +155,7 @@ async fn only_a_caller_that_asks_gets_a_long_wait() {
 #[tokio::test(start_paused = true)]
 async fn idle_readers_delay_no_drain() {
     let mut cluster = Cluster::new();
-    add_host(&mut cluster, 1, &Store::memory()).await;
+    add_host(&mut cluster, 1, &Memory::default()).await;
     let bells = add_client(&mut cluster).await;
     let mut events = bells.events(0, 0);
     tokio::spawn(async move { events.next().await });

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use beamline::prelude::*;
-use beamline::stored::Store;
-use beamline::stored::internal::with_shards;
+use beamline::stored::internal::{Memory, custom_store, with_shards};
 use beamline::{Context, FailureKind, Outcome};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
@@ -54,7 +53,7 @@ macro_rules! reads {
 
             /// Returns a client, and the id of an entity on node 2.
             async fn start($cluster: &mut Cluster, runs: &Runs) -> (beamline::EntitySet<GaugeClient>, u8) {
-                let $store = Store::memory();
+                let $store = Memory::default();
                 for $number in [1, 2] {
                     let $builder = $cluster.add_node($number).await.host_with::<Gauge>(Arc::clone(runs));
                     $configure.start().await.unwrap();
@@ -80,7 +79,7 @@ macro_rules! reads {
                     sleep(SECOND / 4).await;
                     assert_eq!(runs.load(Relaxed), 1);
                     if is_frozen {
-                        cluster.set_frozen(&[2]);
+                        cluster.freeze_host(2);
                     } else {
                         cluster.crash(2).await;
                     }
@@ -112,5 +111,7 @@ macro_rules! reads {
     };
 }
 
-reads!(with_a_store, stored, |builder, cluster, number, store| with_shards(builder.store(store.clone()), 8));
+reads!(with_a_store, stored, |builder, cluster, number, store| {
+    with_shards(builder.store(custom_store(store.clone(), cluster.leases(number))), 8)
+});
 reads!(with_leases, , |builder, cluster, number, _store| builder.shards(8).leases(cluster.leases(number)));
