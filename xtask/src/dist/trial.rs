@@ -24,6 +24,8 @@ pub(super) fn run(archive: &Path, version: &str, folder: &Path) -> Result<(), St
     let tool = |arguments: &[&str]| {
         let mut tool = Command::new(folder.join("bin/beamline"));
         tool.args(arguments).env_clear().env("HOME", folder).env("BEAMLINE_COOKIE", &cookie);
+        // A node would start an installed epmd, which would outlive it.
+        tool.env("PATH", folder.join("bin"));
         tool.env("ERL_EPMD_PORT", &epmd_port).env("ERL_FLAGS", "-kernel inet_dist_use_interface {127,0,0,1}");
         tool
     };
