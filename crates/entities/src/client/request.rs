@@ -91,6 +91,10 @@ impl Request {
         }
     }
 
+    pub(super) fn is_done(&self) -> bool {
+        matches!(self.progress, Progress::Done(_))
+    }
+
     /// Sets the outcome, and returns the waker of the caller.
     pub(super) fn finish(&mut self, outcome: Outcome) -> Option<Waker> {
         self.progress = Progress::Done(outcome);

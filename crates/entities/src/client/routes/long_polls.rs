@@ -22,7 +22,7 @@ impl Routes {
     }
 
     pub(in crate::client) fn awaited_by_drain(&self) -> BTreeSet<u64> {
-        self.numbers(|request| !request.is_long_poll && !matches!(request.progress, Progress::Done(_)))
+        self.numbers(|request| !request.is_long_poll && !request.is_done())
     }
 
     pub(in crate::client) fn end_forwarded_long_polls(&mut self) {
@@ -38,7 +38,7 @@ impl Routes {
     }
 
     fn end_long_polls(&mut self, is_meant: impl Fn(&Routes, &Request) -> bool) {
-        let is_open = |request: &Request| request.is_long_poll && !matches!(request.progress, Progress::Done(_));
+        let is_open = |request: &Request| request.is_long_poll && !request.is_done();
         for number in self.numbers(|request| is_open(request) && is_meant(self, request)) {
             self.fail(number, Failure::Interrupted);
         }

@@ -319,7 +319,7 @@ impl Routes {
         for number in self.numbers(|request| matches!(request.progress, Progress::Waiting | Progress::Paused)) {
             self.fail(number, Failure::Stopped);
         }
-        for number in self.numbers(|request| !matches!(request.progress, Progress::Done(_))) {
+        for number in self.numbers(|request| !request.is_done()) {
             self.fail(number, Failure::Interrupted);
         }
         while let Some(link) = self.hosts.keys().next().copied() {
