@@ -68,7 +68,6 @@ fn measures_shared_terms_before_copying(otp: Otp) {
     let (site, mut beam, _epmd) = start(otp);
     beam.eval("rows = fn -> List.duplicate(Map.new(1..1000, &{&1, Enum.to_list(1..8)}), 500) end");
     beam.eval("Agent.start(rows, name: :rows)");
-    beam.eval("Agent.start(fn -> Process.put(:rows, rows.()) end, name: :cache)");
     beam.eval(
         "defmodule Handler do def init(make), do: {:ok, make.()} end; \
          :gen_event.start({:local, :events}); :gen_event.add_handler(:events, Handler, rows)",
@@ -79,14 +78,18 @@ fn measures_shared_terms_before_copying(otp: Otp) {
         // Before OTP 27, the node makes one copy of the dictionary to find the initial call.
         assert!(rise < 40 || (name == "cache" && otp.release() < 27), "{name}: {rise} MiB");
     };
-    for (name, what) in [("rows", "state"), ("cache", "state"), ("cache", "dictionary"), ("events", "state")] {
-        expect_refusal(&mut beam, name, what);
-    }
+    expect_refusal(&mut beam, "rows", "state");
+    expect_refusal(&mut beam, "events", "state");
     assert_eq!(beam.eval("Agent.get(:rows, &length/1)"), "500");
 
     // Measuring this state exactly would take hours.
     beam.eval("Agent.start(fn -> %{id: 1, tree: Enum.reduce(1..40, [], fn _, t -> {t, [t]} end)} end, name: :tree)");
     expect_refusal(&mut beam, "tree", "state");
+
+    // This comes last. On older releases, the dashboard's own scan can copy that dictionary at any time.
+    beam.eval("Agent.start(fn -> Process.put(:rows, rows.()) end, name: :cache)");
+    expect_refusal(&mut beam, "cache", "state");
+    expect_refusal(&mut beam, "cache", "dictionary");
 }
 
 fn reveals_only_what_inspect_shows(otp: Otp) {
