@@ -1,9 +1,10 @@
 //! The default resolver, which chooses between the system resolver and the built-in one.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use beamline_proto::NodeName;
+use tokio::net::lookup_host;
 
 use crate::resolver::{BoxFuture, Family, Resolver, Route, SystemResolver};
 
@@ -59,4 +60,21 @@ impl Resolver for HostResolver {
     fn resolves_hosts(&self) -> bool {
         true
     }
+}
+
+/// Looks up the host of an external service, such as a database or the Kubernetes API.
+///
+/// A static program crashes in `getaddrinfo` if `nsswitch.conf` lists a module such as `myhostname`, so this chooses a
+/// resolver like [`HostResolver`]. The system's addresses keep their order, because a service has no preferred family.
+pub fn lookup_service(host: String, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
+    Box::pin(async move {
+        match HostResolver::default() {
+            HostResolver::System(_) => Ok(lookup_host((host, port)).await?.collect()),
+            #[cfg(feature = "dns")]
+            HostResolver::Dns(dns) => {
+                let addresses = dns.addresses(&host).await?;
+                Ok(addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect())
+            }
+        }
+    })
 }

@@ -6,4 +6,5 @@ mod compose;
 mod demo;
 mod pods;
 mod reach;
+mod static_lookups;
 mod walkthrough;

@@ -39,6 +39,8 @@
 
 #[cfg(feature = "__aws")]
 pub mod aws;
+#[cfg(any(feature = "kubernetes", feature = "__http"))]
+mod connector;
 #[cfg(feature = "consul")]
 pub mod consul;
 #[cfg(any(feature = "kubernetes", feature = "__http"))]

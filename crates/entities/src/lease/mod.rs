@@ -138,7 +138,7 @@ impl Leases {
     /// Fails if the URL is invalid. It does not connect yet.
     #[cfg(feature = "postgres")]
     pub fn postgres(url: &str) -> Result<Leases, crate::SetupError> {
-        let database = beamline_external::postgres::Database::new(url);
+        let database = beamline_external::postgres::Database::new(url, beamline_node::internal::lookup_service);
         Ok(postgres_leases(&database.map_err(|error| crate::SetupError::Store(error.into()))?, LeaseTable::Own))
     }
 

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::{Client, Config, Connection, Error, Socket, error::SqlState, tls::MakeTlsConnect};
@@ -147,8 +146,8 @@ pub(super) async fn resolve(server: &Server, index: usize) -> Result<Vec<Address
         return Ok(vec![Address::Unix(format!("{host}/.s.PGSQL.{port}").into())]);
     }
     let addresses =
-        lookup_host((host.as_str(), *port)).await.map_err(|error| unreachable(server, error.to_string()))?;
-    Ok(addresses.map(Address::Tcp).collect())
+        (server.lookup)(host.clone(), *port).await.map_err(|error| unreachable(server, error.to_string()))?;
+    Ok(addresses.into_iter().map(Address::Tcp).collect())
 }
 
 /// One address of one host.

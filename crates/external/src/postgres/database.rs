@@ -11,7 +11,7 @@ use super::connect::{Address, Order};
 use super::connection::{Connection, Link};
 use super::describe::{Description, describe};
 use super::silence::Silence;
-use super::{Keys, SERVICE, Server, open_where, search, with_deadline};
+use super::{Keys, Lookup, SERVICE, Server, open_where, search, with_deadline};
 use crate::primaries::{Primaries, Primary, Refusal};
 use crate::{ServiceError, variable};
 
@@ -34,8 +34,9 @@ pub struct Database {
 
 impl Database {
     /// Reads a URL, without connecting.
-    pub fn new(url: &str) -> Result<Arc<Database>, ServiceError> {
-        let server = Server::new(&Keys { url: Some(url), deadline: CONNECT_DEADLINE, ..Keys::default() }, &variable)?;
+    pub fn new(url: &str, lookup: Lookup) -> Result<Arc<Database>, ServiceError> {
+        let keys = Keys { url: Some(url), deadline: CONNECT_DEADLINE, ..Keys::default() };
+        let server = Server::new(&keys, &variable, lookup)?;
         Ok(Arc::new(Database {
             server,
             created: Instant::now(),

@@ -29,7 +29,7 @@ pub use errors::{classify, may_be_starting, unreachable};
 pub use failure::Failure;
 pub use parameter::Parameter;
 pub use pool::{Limits, Pool, Statement};
-pub use server::{Keys, SOCKET_FORM, Server, split_socket};
+pub use server::{Keys, Lookup, SOCKET_FORM, Server, split_socket};
 
 /// The service's name in errors.
 pub const SERVICE: &str = "PostgreSQL";

@@ -6,7 +6,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::{sync::atomic::AtomicUsize, time::Duration};
+use std::{io, net::SocketAddr, pin::Pin, sync::atomic::AtomicUsize, time::Duration};
 
 use tokio_postgres::{Config, config::TargetSessionAttrs};
 
@@ -23,6 +23,9 @@ const DEFAULT_PORT: u16 = 5432;
 
 /// The message for an invalid socket path.
 pub const SOCKET_FORM: &str = "`socket` must be a path that ends in /.s.PGSQL.PORT";
+
+/// Returns the addresses of a host and port. The caller supplies it, because the resolver for static programs is in a higher layer.
+pub type Lookup = fn(String, u16) -> Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
 /// The settings that take precedence over the variables. This does not implement `Debug`, because it holds a password.
 #[derive(Default)]
@@ -47,6 +50,7 @@ pub struct Server {
     /// The hosts and their ports. There is at least one.
     pub(super) hosts: Vec<(String, u16)>,
     pub(super) next_host: AtomicUsize,
+    pub(super) lookup: Lookup,
     pub(super) encryption: Encryption,
     pub(super) password_file: Option<PasswordFile>,
     /// The value of `PGOPTIONS`, if it is used.
@@ -61,7 +65,11 @@ pub struct Server {
 
 impl Server {
     /// Combines the keys with the URL and the variables.
-    pub fn new(keys: &Keys<'_>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Self, ServiceError> {
+    pub fn new(
+        keys: &Keys<'_>,
+        variable: &dyn Fn(&str) -> Option<String>,
+        lookup: Lookup,
+    ) -> Result<Self, ServiceError> {
         let url = match keys.url {
             Some(url) => Some(url.to_owned()),
             None => variable("DATABASE_URL").filter(|_| keys.host.is_none()),
@@ -92,6 +100,7 @@ impl Server {
             config,
             hosts,
             next_host: AtomicUsize::new(0),
+            lookup,
             encryption,
             deadline: keys.deadline,
             connect_timeout,

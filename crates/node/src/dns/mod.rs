@@ -2,8 +2,9 @@
 //!
 //! A program that links glibc statically cannot rely on `getaddrinfo`, which loads shared libraries of the exact
 //! version that it was built with. A container does not have them. [`DnsResolver`] only needs `/etc/hosts` and
-//! `/etc/resolv.conf`. The default [`HostResolver`](crate::HostResolver) therefore uses it in static programs. Other
-//! programs use the system resolver, because `nsswitch.conf` can list sources that only the system knows.
+//! `/etc/resolv.conf`. The default [`HostResolver`](crate::HostResolver) therefore uses it in static programs, and so do
+//! the clients of PostgreSQL and of the discovery services. Other programs use the system resolver, because
+//! `nsswitch.conf` can list sources that only the system knows.
 //!
 //! [`Dns`] also provides TTLs and SRV records, which the system resolver does not expose and DNS discovery needs.
 //! Queries use UDP with EDNS, and are repeated over TCP if the response is truncated. Servers are tried in the order of

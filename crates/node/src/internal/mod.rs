@@ -24,6 +24,7 @@ pub use crate::environment::short_host;
 use crate::environment::{EnvironmentError, ErlFlags, cookie, process_variable, read_visibility};
 use crate::error::CallError;
 pub use crate::error::explanation;
+pub use crate::host_resolver::lookup_service;
 use crate::node::Node;
 pub use crate::node::early_drain::drain_on_early_signal;
 use crate::service::mesh;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use beamline_external::ServiceError;
 use beamline_external::postgres::{Database, Failure, Limits, Pool, Statement};
+use beamline_node::internal::lookup_service;
 use test_support::{until, until_async, until_ok};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -65,7 +66,7 @@ impl CancelTrap {
 }
 
 fn pool(ports: &[u16], statement_time: Duration) -> Arc<Pool> {
-    let database = Database::new(&url(ports, MAIN)).expect("a valid URL");
+    let database = Database::new(&url(ports, MAIN), lookup_service).expect("a valid URL");
     Pool::new(&database, Limits { connections: 2, statement_time, lock_time: DEADLINE })
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beamline_external::postgres::{Database, Failure, Limits, Pool, Statement};
+use beamline_node::internal::lookup_service;
 use test_support::until;
 use tokio::task::JoinHandle;
 use whole_clusters::bank::BankHost;
@@ -24,7 +25,7 @@ type Request = JoinHandle<Result<String, Failure>>;
 
 fn pool(ports: &[u16]) -> Arc<Pool> {
     let url = format!("{}&connect_timeout={}", url(ports, MAIN), HOUR.as_secs());
-    let database = Database::new(&url).expect("a valid URL");
+    let database = Database::new(&url, lookup_service).expect("a valid URL");
     Pool::new(&database, Limits { connections: 2, statement_time: HOUR, lock_time: HOUR })
 }
 

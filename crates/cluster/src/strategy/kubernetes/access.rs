@@ -14,10 +14,7 @@ use std::{
 use beamline_node::internal::limited_read::{self, MAX_DOCUMENT_MIB};
 use http::Uri;
 use hyper_util::{
-    client::legacy::{
-        Client as Http,
-        connect::{Connect, HttpConnector},
-    },
+    client::legacy::{Client as Http, connect::Connect},
     rt::TokioExecutor,
 };
 use kube::{
@@ -32,6 +29,7 @@ use rustls::{
 use tower::ServiceBuilder;
 
 use super::{Kubernetes, KubernetesError, kubeconfig::CurrentContext, plugin, proxy::Proxy, tls};
+use crate::strategy::connector::tcp_connector;
 use crate::strategy::describe::{display_address, root_cause};
 
 /// The idle time before the first TCP keepalive probe, and the interval between the three probes.
@@ -202,8 +200,7 @@ fn client(access: &Config, proxy: Option<&Proxy>, program: Option<&str>) -> Resu
         // This only fails if another thread has just installed a provider, which is fine.
         let _ = ring::default_provider().install_default();
     }
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
+    let mut tcp = tcp_connector();
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(access.connect_timeout);
     tcp.set_keepalive(Some(KEEPALIVE));

@@ -101,6 +101,7 @@ mod session;
 use std::{collections::BTreeSet, convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
 use beamline_external::postgres::{Keys, SERVICE, SOCKET_FORM, Server, split_socket};
+use beamline_node::internal::lookup_service;
 use beamline_proto::{Cookie, NodeName};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout, timeout_at};
 use tracing::info;
@@ -218,7 +219,7 @@ impl Postgres {
             config.port = Some(port);
         }
         // The environment is only read when the strategy starts.
-        super::service::check(section, Server::new(&config.keys(), &|_| None))?;
+        super::service::check(section, Server::new(&config.keys(), &|_| None, lookup_service))?;
         super::service::check(section, config.channel(Some(&"cookie".into())))?;
         Some(Arc::new(config))
     }
@@ -249,7 +250,7 @@ impl Postgres {
 
     fn listener(&self, cookie: Option<&Cookie>) -> Result<Listener, ServiceError> {
         Ok(Listener {
-            server: Server::new(&self.keys(), &super::service::variable)?,
+            server: Server::new(&self.keys(), &super::service::variable, lookup_service)?,
             channel: self.channel(cookie)?,
             heartbeat_interval: clamp_interval(self.heartbeat_interval),
         })

@@ -9,15 +9,13 @@ use bytes::Bytes;
 use http::{Request, Response, StatusCode, header::RETRY_AFTER};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
 use super::{ServiceError, SslOptions};
 use crate::backoff::{Backoff, jittered};
+use crate::strategy::connector::{TcpConnector, tcp_connector};
 use crate::strategy::describe::{display_address, root_cause};
 
 const MAX_RESPONSE_BYTES: usize = 32 << 20;
@@ -30,7 +28,7 @@ const THROTTLE_DELAY: Duration = Duration::from_secs(1);
 /// A request is not retried if the service asks for a longer delay. The next poll waits for it instead.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(5);
 
-type Pool = Client<HttpsConnector<HttpConnector>, Full<Bytes>>;
+type Pool = Client<HttpsConnector<TcpConnector>, Full<Bytes>>;
 
 /// A client for one service.
 #[derive(Debug)]
@@ -76,8 +74,7 @@ impl HttpClient {
     }
 
     async fn new_pool(&self) -> Result<Pool, ServiceError> {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
+        let mut tcp = tcp_connector();
         tcp.set_connect_timeout(Some(self.deadline / 3));
         let mut builder = HttpsConnectorBuilder::new()
             .with_tls_config(beamline_external::tls::load(&self.tls).await?)

@@ -5,7 +5,8 @@ use tokio_postgres::config::SslMode;
 use super::*;
 
 fn resolve(keys: &Keys<'_>, variables: &[(&str, &str)]) -> Result<Server, ServiceError> {
-    Server::new(keys, &|name| variables.iter().find(|(found, _)| *found == name).map(|(_, it)| (*it).to_owned()))
+    let variable = |name: &str| variables.iter().find(|(found, _)| *found == name).map(|(_, it)| (*it).to_owned());
+    Server::new(keys, &variable, |host, _| panic!("reading the settings should not look up {host}"))
 }
 
 #[test]

@@ -24,6 +24,7 @@ use std::time::Duration;
 use beamline_entities::internal::{LeaseTable, postgres_leases};
 use beamline_external::ServiceError;
 use beamline_external::postgres::{Database, Failure, Limits, Pool, Statement, may_be_starting};
+use beamline_node::internal::lookup_service;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -59,7 +60,7 @@ struct Postgres {
 }
 
 pub(super) fn store(url: &str) -> Result<Store, StoreError> {
-    let database = Database::new(url).map_err(StoreError::unavailable)?;
+    let database = Database::new(url, lookup_service).map_err(StoreError::unavailable)?;
     let postgres = Postgres {
         writes: Pool::new(&database, LIMITS),
         reads: Pool::new(&database, LIMITS),

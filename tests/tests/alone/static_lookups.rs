@@ -1,0 +1,52 @@
+//! The static program must never use the C library's resolver, which loads the modules in `nsswitch.conf` and crashes in some.
+
+use std::fs;
+use std::process::Command;
+
+use whole_clusters::{compose_program, skip};
+
+const KUBECONFIG: &str = r#"{
+  "current-context": "shop",
+  "contexts": [{"name": "shop", "context": {"cluster": "shop"}}],
+  "clusters": [{"name": "shop", "cluster": {"server": "http://localhost:1"}}]
+}"#;
+
+const TOPOLOGIES: &str = r#"
+[topologies.http]
+strategy = "consul"
+config = { base_url = "http://localhost:1", service.name = "shop", node_basename = "shop" }
+
+[topologies.database]
+strategy = "postgres"
+config.url = "postgres://shop@localhost:1/shop"
+"#;
+
+/// The C library finds no host here, so a refused connection shows that the built-in resolver has run.
+#[test]
+#[ignore = "long"]
+fn long_services_are_found_without_the_c_library() {
+    if let Err(needs) = compose_program() {
+        return skip("long_services_are_found_without_the_c_library", needs);
+    }
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut mounts = Vec::new();
+    for (name, text) in
+        [("nsswitch.conf", "hosts: missing\n"), ("kubeconfig", KUBECONFIG), ("beamline.toml", TOPOLOGIES)]
+    {
+        let file = folder.path().join(name);
+        fs::write(&file, text).expect("a file");
+        mounts.push(format!("--volume={}:/etc/{name}:ro", file.display()));
+    }
+    for (line, service) in [
+        ("ping --k8s deploy/shop --kubeconfig /etc/kubeconfig", "Kubernetes API at http://localhost:1"),
+        ("doctor shop@127.0.0.1 --config /etc/beamline.toml", "Consul at http://localhost:1"),
+        ("doctor shop@127.0.0.1 --config /etc/beamline.toml", "PostgreSQL at localhost:1"),
+    ] {
+        let mut docker = Command::new("docker");
+        // With this user, the umask cannot hide the files.
+        docker.args(["run", "--rm", "--network=none", "--user=0", "--env=BEAMLINE_COOKIE=unused"]).args(&mounts);
+        let output = docker.args(["notebook", "beamline"]).args(line.split(' ')).output().expect("docker should run");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(text.contains(&format!("{service}: Connection refused")), "{line}: {text}");
+    }
+}
