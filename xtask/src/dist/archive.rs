@@ -32,7 +32,8 @@ pub(super) fn pack(
     lay_out(program, platform, &prefix)?;
     let mut tar = Command::new("tar");
     let owner = if cfg!(target_os = "linux") { ["--owner=0", "--group=0"] } else { ["--uid=0", "--gid=0"] };
-    tar.arg("-czf").arg(&archive).args(owner);
+    // The tar of macOS would add sparse entries and `._` files, which other programs do not unpack as intended.
+    tar.arg("-czf").arg(&archive).args(owner).arg("--format=ustar").env("COPYFILE_DISABLE", "1");
     run(tar.arg("-C").arg(staging).arg(name))?;
 
     let Some(architecture) = platform.debian else { return Ok(archive) };
@@ -44,7 +45,8 @@ pub(super) fn pack(
     write(&tree.join("DEBIAN"), "control", &control_file(version, architecture))?;
     fs::rename(&prefix, tree.join("usr")).map_err(|error| io_error(&prefix, &error))?;
     reset_modes(&tree)?;
-    run(Command::new("dpkg-deb").args(["--root-owner-group", "-Zxz", "--build"]).arg(tree).arg(packages))?;
+    let package = packages.join(debian_name(version, architecture));
+    run(Command::new("dpkg-deb").args(["--root-owner-group", "-Zxz", "--build"]).arg(tree).arg(package))?;
     Ok(archive)
 }
 
@@ -52,6 +54,11 @@ pub(super) fn pack(
 /// For `cargo binstall`, the manifest of `beamline` has the same pattern.
 pub(super) fn folder_name(version: &str, platform: Platform) -> String {
     format!("beamline-{version}-{platform}")
+}
+
+/// Returns the name of a Debian package's file. GitHub would rename one with the tilde of a pre-release.
+pub(super) fn debian_name(version: &str, architecture: &str) -> String {
+    format!("beamline_{version}_{architecture}.deb")
 }
 
 /// Copies the tool's files to their places under an installation prefix.

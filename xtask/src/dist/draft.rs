@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use super::archive::folder_name;
+use super::archive::{debian_name, folder_name};
 use super::{CHECKSUMS, file_names, platform, tool_manifest, version, write_checksums};
 use crate::run::{output, root, succeeds, target_folder};
 
@@ -51,25 +51,25 @@ fn run(tag: &str, version: &str, packages: &Path, gh: &OsStr) -> Result<(), Stri
     write_checksums(packages)?;
     files.push(CHECKSUMS.to_owned());
 
-    let release = |action: &str| {
+    let release = |arguments: &[&str]| {
         let mut command = Command::new(gh);
-        command.args(["release", action, tag]).current_dir(root());
+        command.arg("release").args(arguments).current_dir(root());
         command
     };
-    let is_draft = output(release("view").args(["--json=isDraft", "--jq=.isDraft"]));
-    let mut attach = match is_draft.as_deref().map(str::trim) {
-        None => {
+    // `view` has one exit code for a missing release and a failed request, and `create` would make a second draft.
+    let filter = format!("--jq=map(select(.tagName == {tag:?})) | .[0].isDraft | values");
+    let is_draft = output(&mut release(&["list", "--limit=1000", "--json=tagName,isDraft", &filter]));
+    let is_draft = is_draft.ok_or("cannot list the releases; run `gh release list` for the reason")?;
+    let mut attach = match is_draft.trim() {
+        "" => {
             let changelog = fs::read_to_string(root().join("CHANGELOG.md")).unwrap_or_default();
-            let mut create = release("create");
+            let mut create = release(&["create", tag]);
             create.args(["--draft", "--verify-tag", "--title", version, "--notes", notes(&changelog, version)]);
+            create.args(version.contains('-').then_some("--prerelease"));
             create
         }
-        Some("true") => {
-            let mut upload = release("upload");
-            upload.arg("--clobber");
-            upload
-        }
-        Some(_) => return Err(format!("cannot change {tag}: it is published, and users have its checksums")),
+        "true" => release(&["upload", tag, "--clobber"]),
+        _ => return Err(format!("cannot change {tag}: it is published, and users have its checksums")),
     };
     attach.args(files.iter().map(|file| packages.join(file)));
     if succeeds(&mut attach) { Ok(()) } else { Err(format!("cannot attach the files to {tag}: gh has failed")) }
@@ -79,7 +79,7 @@ fn expected_files(version: &str) -> Vec<String> {
     let mut files = Vec::new();
     for platform in platform::ALL {
         files.push(format!("{}.tar.gz", folder_name(version, platform)));
-        files.extend(platform.debian.map(|name| format!("beamline_{}_{name}.deb", version.replace('-', "~"))));
+        files.extend(platform.debian.map(|name| debian_name(version, name)));
     }
     files.sort();
     files
@@ -99,7 +99,7 @@ mod tests {
 
     /// Stands in for `gh`. The file `state` has what it says about the release.
     const GH: &str =
-        "#!/bin/sh\ncd \"$(dirname \"$0\")\"\nif [ $2 = view ]; then cat state; else echo \"$@\" >call; fi\n";
+        "#!/bin/sh\ncd \"$(dirname \"$0\")\"\nif [ $2 = list ]; then cat state; else echo \"$@\" >call; fi\n";
 
     #[test]
     fn attaches_all_platforms_and_only_to_a_draft() {
@@ -121,6 +121,8 @@ mod tests {
             fs::write(packages.join(file), "").unwrap();
         }
         assert!(draft("v1.2.4").unwrap_err().contains("name the tag v1.2.3"));
+        assert!(draft("v1.2.3").unwrap_err().contains("cannot list the releases"));
+        fs::write(folder.path().join("state"), "").unwrap();
         let call = draft("v1.2.3").unwrap();
         assert!(call.starts_with("release create v1.2.3 --draft") && call.contains("macos-aarch64.tar.gz"), "{call}");
         assert_eq!(fs::read_to_string(packages.join(CHECKSUMS)).unwrap().lines().count(), 6);

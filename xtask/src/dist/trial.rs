@@ -26,16 +26,22 @@ pub(super) fn run(archive: &Path, version: &str, folder: &Path) -> Result<(), St
         tool.args(arguments).env_clear().env("HOME", folder).env("BEAMLINE_COOKIE", &cookie);
         // A node would start an installed epmd, which would outlive it.
         tool.env("PATH", folder.join("bin"));
-        tool.env("ERL_EPMD_PORT", &epmd_port).env("ERL_FLAGS", "-kernel inet_dist_use_interface {127,0,0,1}");
+        tool.env("ERL_EPMD_PORT", &epmd_port).env("ERL_EPMD_ADDRESS", "127.0.0.1");
+        tool.env("ERL_FLAGS", "-kernel inet_dist_use_interface {127,0,0,1}");
         tool
     };
     if output(&mut tool(&["--version"])).is_none_or(|text| !text.contains(version)) {
+        // Run it again, so that the log has the reason.
+        succeeds(&mut tool(&["--version"]));
         return Err(failure(&format!("its program does not print the version {version}")));
     }
     let node = tool(&["node", "--name", NODE]).stdin(Stdio::null()).spawn();
     let mut node = node.map_err(|error| failure(&format!("its program does not start: {error}")))?;
     let call = || output(&mut tool(&["rpc", NODE, "node()"]));
     let reply = poll_until(Duration::from_secs(60), Duration::from_millis(200), call);
+    if reply.is_none() {
+        succeeds(&mut tool(&["rpc", NODE, "node()"]));
+    }
     let _ = node.kill();
     let _ = node.wait();
     if reply.is_none_or(|reply| !reply.contains(NODE)) {
