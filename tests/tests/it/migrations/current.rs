@@ -5,6 +5,8 @@ use std::path::Path;
 use beamline::stored::internal::POSTGRES_STEPS;
 use whole_clusters::Postgres;
 
+use super::database::LZ4;
+
 const FILE: &str = "crates/stored/migrations/current_postgres.sql";
 
 const HEADER: &str = "\
@@ -45,7 +47,11 @@ fn file_shows_the_schema_of_a_migrated_database() {
     if std::env::var("BEAMLINE_SCHEMA").is_ok_and(|value| value == "write") {
         std::fs::write(&path, &schema).expect("the file is writable");
     }
-    let file = std::fs::read_to_string(path).expect("the file exists").replace('\r', "");
+    let mut file = std::fs::read_to_string(path).expect("the file exists").replace('\r', "");
+    if server.execute(&[LZ4]).trim().is_empty() {
+        // Step 2 leaves this setting out on such a server.
+        file = file.replace(" SET default_toast_compression TO 'lz4'\n", "");
+    }
     let difference = file.lines().zip(schema.lines()).find(|(saved, current)| saved != current);
     assert!(file == schema, "{FILE} is stale at {difference:?}; run this test with BEAMLINE_SCHEMA=write");
 }

@@ -14,6 +14,10 @@ use crate::common::database::{Database, Route};
 /// The tables of schema 1.
 pub(super) const TABLES: [&str; 7] = ["store", "leases", "fences", "states", "events", "keys", "tasks"];
 
+/// Returns a row if the server can compress with LZ4.
+pub(super) const LZ4: &str =
+    "SELECT 1 FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)";
+
 /// Returns one line for each object. A hash stands for the text of a function.
 const POSTGRES_SCHEMA: &str = r"
     WITH ours AS (SELECT * FROM pg_class WHERE relname LIKE 'beamline%')
@@ -118,8 +122,6 @@ impl Engine {
 
     /// Returns a new database with the contents of PostgreSQL's dump, or of SQLite's file.
     pub(super) fn restore(&self, dump: &str, file: &[u8]) -> Database {
-        const LZ4: &str =
-            "SELECT 1 FROM pg_settings WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)";
         let database = self.empty();
         match self {
             // Step 2 leaves this setting out on such a server.
