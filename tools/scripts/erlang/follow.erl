@@ -95,7 +95,7 @@ Pools = [
         size => length(Own),
         waiters => length(Select(With(Ask, Waiters, current_function), [{{'_', Checkout}, [], [true]}])),
         holders => [
-            {It, erlang:phash2(lists:keyfind(element(2, It), 2, Own)), Reductions, ets:match_spec_run(Stack, OwnFrames)}
+            {It, erlang:phash2(element(3, lists:keyfind(element(2, It), 2, Own))), Reductions, ets:match_spec_run(Stack, OwnFrames)}
          || It <- Identify(lists:sublist([Owner || {_, Owner, _} <- Own, is_pid(Owner)], 100)),
             [{_, Reductions}, {_, Stack}] <- [Ask(element(2, It), [reductions, current_stacktrace])]
         ]

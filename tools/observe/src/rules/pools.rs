@@ -37,7 +37,6 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
     let history = history(journal, pool);
     let time = history.first()?.0 - history.last()?.0;
     let intervals = history.len() - 1;
-    let held = history.windows(2).filter(|pair| is_held(pair[1].1, pair[0].1, pair[0].0 - pair[1].0)).count();
     // The pool drops its waiters after a while, so it can be without any for a moment.
     let with_waiters: Vec<u64> = history.iter().map(|(_, pool)| pool.waiters).filter(|waiters| *waiters > 0).collect();
     if time < HELD_UP || intervals < MIN_INTERVALS || 2 * with_waiters.len() < history.len() {
@@ -54,7 +53,7 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
         let finding = Finding::warning(&journal.node, key, what, format!("beamline logs {}", journal.node));
         return Some(finding.in_process(&pool.pid).error_if(true));
     }
-    if 3 * held < 2 * intervals {
+    if 3 * held_intervals(&history) < 2 * intervals {
         return None;
     }
 
@@ -91,16 +90,38 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
     Some(finding.in_process(&holder.pid).error_if(true).with_chain(chain, &detail))
 }
 
-/// A process that does work may have returned its connection and got it again. That hardly happens to all of several.
-fn is_held(before: &Pool, now: &Pool, time: Duration) -> bool {
-    let mut same = 0;
-    let mut quiet = 0;
-    for holder in &now.holders {
-        let is_same = |it: &&Holder| it.process.pid == holder.process.pid && it.connection == holder.connection;
-        if let Some(earlier) = before.holders.iter().find(is_same) {
-            same += 1;
-            quiet += usize::from(holder.reductions.saturating_sub(earlier.reductions) <= noise(time));
+/// Counts the intervals in which the connections have stayed with the same processes.
+///
+/// A process that does work may have returned its connection and got it again. That happens to all of several if they take
+/// turns in step, so busy holders only count in a pool that has not been seen to change hands.
+fn held_intervals(history: &[(Duration, &Pool)]) -> usize {
+    let takes_turns = history.windows(2).any(|pair| has_changed_hands(pair[1].1, pair[0].1));
+    let mut held = 0;
+    for pair in history.windows(2) {
+        let (at, now) = pair[0];
+        let (earlier_at, before) = pair[1];
+        let mut same = 0;
+        let mut quiet = 0;
+        for holder in &now.holders {
+            if let Some(earlier) = earlier_holder(before, holder).filter(|it| it.process.pid == holder.process.pid) {
+                same += 1;
+                quiet += usize::from(holder.reductions.saturating_sub(earlier.reductions) <= noise(at - earlier_at));
+            }
         }
+        let are_most_quiet = quiet > 0 && 2 * quiet >= now.holders.len();
+        let are_all_same = same > 1 && same == now.holders.len();
+        held += usize::from(are_most_quiet || (are_all_same && !takes_turns));
     }
-    (quiet > 0 && 2 * quiet >= now.holders.len()) || (same > 1 && same == now.holders.len())
+    held
+}
+
+/// Returns whether most connections have passed to another process. One that was replaced after a timeout has not.
+fn has_changed_hands(before: &Pool, now: &Pool) -> bool {
+    let is_passed_on =
+        |holder: &&Holder| earlier_holder(before, holder).is_some_and(|it| it.process.pid != holder.process.pid);
+    2 * now.holders.iter().filter(is_passed_on).count() > now.holders.len()
+}
+
+fn earlier_holder<'a>(before: &'a Pool, holder: &Holder) -> Option<&'a Holder> {
+    before.holders.iter().find(|earlier| earlier.connection == holder.connection)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::super::{Counters, Journal, Journals, Observation, judge};
 use super::{Expected, compare};
 use crate::evidence::names::{Address, Process};
-use crate::evidence::probe::{Followed, Probe, Sender};
+use crate::evidence::probe::{Followed, Holder, Pool, Probe, Sender};
 use crate::evidence::resources::{CpuLimit, Resources, Usage};
 use crate::evidence::samples::Load;
 use crate::evidence::scan::{CallerGroup, KindSum, Scan, TableSum};
@@ -209,4 +209,30 @@ fn one_sender_that_progresses_is_not_held_up() {
     };
     assert_finds(&[], with(1), &[&["connection to bank is full: Backup -> bank"]]);
     assert_finds(&[], with(5000), &[]);
+}
+
+#[test]
+fn workers_that_take_turns_do_not_exhaust_a_pool() {
+    // `holders` returns the connection and the process in each of four places, for a second. All processes are busy.
+    let with = |holders: fn(u64, u64) -> (u64, u64)| {
+        move |at: Duration| {
+            let holder = |place| {
+                let (connection, number) = holders(at.as_secs(), place);
+                let process = process(number as u32, "Worker");
+                Holder { process, connection, reductions: 5000 * at.as_secs(), frames: Vec::new() }
+            };
+            let holders = (0..4).map(holder).collect();
+            let pool = Pool { pid: "<0.99.0>".to_owned(), name: Some("Repo".to_owned()), size: 4, waiters: 8, holders };
+            vec![("shop", Observation::Probe(Arc::new(Probe { at, pools: vec![pool], ..Probe::default() })))]
+        }
+    };
+    // Two groups are in step, and most readings happen to meet the same one.
+    assert_finds(&[], with(|second, place| (place, if second == 25 { 4 + place } else { place })), &[]);
+
+    let exhausted: Expected = &[&["8 processes on shop wait for Repo"]];
+    assert_finds(&[], with(|_, place| (place, place)), exhausted);
+    // One long transaction ends, and another begins.
+    assert_finds(&[], with(|second, place| (place, if second >= 25 && place == 0 { 4 } else { place })), exhausted);
+    // After a timeout, the pool replaces the connections.
+    assert_finds(&[], with(|second, place| (second / 25 * 4 + place, second / 25 * 4 + place)), exhausted);
 }
