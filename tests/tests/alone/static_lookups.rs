@@ -30,9 +30,13 @@ fn long_services_are_found_without_the_c_library() {
     }
     let folder = tempfile::tempdir().expect("a folder");
     let mut mounts = Vec::new();
-    for (name, text) in
-        [("nsswitch.conf", "hosts: missing\n"), ("kubeconfig", KUBECONFIG), ("beamline.toml", TOPOLOGIES)]
-    {
+    for (name, text) in [
+        ("nsswitch.conf", "hosts: missing\n"),
+        // Docker's own file also lists ::1, which a container can lack.
+        ("hosts", "127.0.0.1 localhost\n"),
+        ("kubeconfig", KUBECONFIG),
+        ("beamline.toml", TOPOLOGIES),
+    ] {
         let file = folder.path().join(name);
         fs::write(&file, text).expect("a file");
         mounts.push(format!("--volume={}:/etc/{name}:ro", file.display()));
