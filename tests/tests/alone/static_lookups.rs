@@ -1,4 +1,4 @@
-//! The static program must never use the C library's resolver, which loads the modules in `nsswitch.conf` and crashes in some.
+//! The static program finds services without the C library's resolver, which can crash in a module of `nsswitch.conf`.
 
 use std::fs;
 use std::process::Command;
@@ -41,16 +41,16 @@ fn long_services_are_found_without_the_c_library() {
         fs::write(&file, text).expect("a file");
         mounts.push(format!("--volume={}:/etc/{name}:ro", file.display()));
     }
-    for (line, service) in [
-        ("ping --k8s deploy/shop --kubeconfig /etc/kubeconfig", "Kubernetes API at http://localhost:1"),
-        ("doctor shop@127.0.0.1 --config /etc/beamline.toml", "Consul at http://localhost:1"),
-        ("doctor shop@127.0.0.1 --config /etc/beamline.toml", "PostgreSQL at localhost:1"),
-    ] {
+    let run = |line: &str| {
         let mut docker = Command::new("docker");
-        // With this user, the umask cannot hide the files.
+        // Root can read the files with any umask.
         docker.args(["run", "--rm", "--network=none", "--user=0", "--env=BEAMLINE_COOKIE=unused"]).args(&mounts);
         let output = docker.args(["notebook", "beamline"]).args(line.split(' ')).output().expect("docker should run");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        assert!(text.contains(&format!("{service}: Connection refused")), "{line}: {text}");
-    }
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
+    };
+    let ping = run("ping --k8s deploy/shop --kubeconfig /etc/kubeconfig");
+    assert!(ping.contains("Kubernetes API at http://localhost:1: Connection refused"), "{ping}");
+    let doctor = run("doctor shop@127.0.0.1 --config /etc/beamline.toml");
+    assert!(doctor.contains("Consul at http://localhost:1: Connection refused"), "{doctor}");
+    assert!(doctor.contains("PostgreSQL at localhost:1: Connection refused"), "{doctor}");
 }
