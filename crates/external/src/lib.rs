@@ -2,6 +2,8 @@
 //!
 //! Only the types that `beamline` re-exports are supported. The rest can change in any release.
 
+#[cfg(feature = "account")]
+pub mod account;
 #[cfg(feature = "bare-key")]
 pub mod bare_key;
 mod error;

@@ -13,8 +13,9 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use super::encryption::Connector;
 use super::errors::with_ignored_settings;
 use super::ignored::Ignored;
+use super::server::invalid;
 use super::{SERVICE, Server, classify, unreachable};
-use crate::ServiceError;
+use crate::{ServiceError, account};
 
 pub(super) type Opened = (Client, Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>);
 
@@ -130,6 +131,11 @@ pub(super) async fn open_address(
     let (host, port) = &server.hosts[index];
     let mut config = server.config.clone();
     config.host(host).port(*port);
+    // Without a user, tokio-postgres asks the C library.
+    if account::HAS_STATIC_GLIBC && config.get_user().is_none() {
+        let unknown = || invalid("url", "it names no user, and the current one is not in /etc/passwd; set PGUSER");
+        config.user(account::user_name().ok_or_else(unknown)?);
+    }
     if let Some(file) = &server.password_file
         && let Some(password) = file.find(host, *port).await
     {

@@ -198,7 +198,7 @@ impl Command {
             Command::Shell(arguments) => shell::run(*arguments).await,
             #[cfg(all(feature = "full", unix))]
             Command::Attach(arguments) => attach::run(*arguments).await,
-            Command::Relay(arguments) => Ok(relay::run(&arguments)),
+            Command::Relay(arguments) => Ok(relay::run(arguments).await),
             Command::Nodes(arguments) => nodes::run(&arguments).await,
             Command::Ping(arguments) => ping::run(&arguments).await,
             Command::Stored(command) => stored::run(&command).await,

@@ -6,6 +6,7 @@
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpStream};
 
+use beamline_node::internal::lookup_service;
 use clap::Args;
 
 use crate::exit::Exit;
@@ -18,8 +19,9 @@ pub(super) struct RelayArguments {
     port: u16,
 }
 
-pub(super) fn run(arguments: &RelayArguments) -> Exit {
-    let Ok(socket) = TcpStream::connect((arguments.host.as_str(), arguments.port)) else {
+pub(super) async fn run(arguments: RelayArguments) -> Exit {
+    let addresses = lookup_service(arguments.host, arguments.port).await;
+    let Ok(socket) = addresses.and_then(|addresses| TcpStream::connect(addresses.as_slice())) else {
         let _ = writeln!(io::stdout(), "refused");
         return Exit::Unreachable;
     };

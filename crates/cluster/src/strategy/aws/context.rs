@@ -36,7 +36,7 @@ impl Env for Os {
     }
 
     fn home_dir(&self) -> Option<PathBuf> {
-        OsEnv.home_dir()
+        beamline_external::account::home_folder()
     }
 }
 

@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::{env, fmt, fs};
 
+use beamline_external::account::home_folder;
 use beamline_term::escape_controls;
 
 /// How much of the notebook's name the copy keeps. Even with four bytes per character, the name fits in 255 bytes.
@@ -44,7 +45,7 @@ impl fmt::Display for UnsavedNotebook {
 /// Returns the folders to try. The last one is in memory, so it has room even if the only disk is full.
 fn folders() -> impl Iterator<Item = PathBuf> {
     let state = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|folder| folder.is_absolute());
-    let state = state.or_else(|| Some(env::home_dir()?.join(".local/state")));
+    let state = state.or_else(|| Some(home_folder()?.join(".local/state")));
     let recovered = state.map(|state| state.join("beamline/recovered")).filter(|it| create_private_folder(it).is_ok());
     let temporary = Some(env::temp_dir()).filter(|folder| !folder.as_os_str().is_empty());
     recovered.into_iter().chain([temporary.unwrap_or_else(|| "/tmp".into()), "/var/tmp".into(), "/dev/shm".into()])
