@@ -2,9 +2,9 @@
 
 use std::process::{Command, ExitCode, Stdio};
 
-use crate::assets;
 use crate::packages::{Packages, TARGETS};
-use crate::run::{ALLOCATOR_SETTINGS, cargo, output, root, succeeds};
+use crate::run::{ALLOCATOR_SETTINGS, cargo, succeeds};
+use crate::{assets, timed_tests};
 
 const MANIFEST: &str = "bench/Cargo.toml";
 
@@ -130,32 +130,18 @@ fn terms(name: &str) -> bool {
     succeeds(cargo().args(["run", "--profile", "terms", "--manifest-path", MANIFEST, "--bin", name]))
 }
 
-/// Returns a command that runs the tests of each module with a speed target, one at a time, and enforces the targets.
+/// Returns a command that runs the tests of each file with a speed target, one at a time, and enforces the targets.
 pub(crate) fn speed_targets(filters: &[&str]) -> Option<Command> {
-    let mut grep = Command::new("git");
-    grep.current_dir(root()).args([
-        "grep",
-        "--files-with-matches",
-        "speed_target(",
-        "--",
-        "*.rs",
-        ":!xtask",
-        ":!tests/support",
-    ]);
-    let Some(files) = output(&mut grep) else {
-        eprintln!("xtask: cannot find the speed targets; run this in a git checkout");
+    if !succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments())) {
         return None;
-    };
+    }
+    let names = timed_tests::list().inspect_err(|error| eprintln!("xtask: {error}")).ok()?;
     let mut test = cargo();
     test.args(["test", "--tests", "--no-fail-fast"]).args(Packages::All.arguments());
     test.args(["--", "--test-threads=1", "--include-ignored"]).args(filters);
     test.args(["otp27", "otp28", "otp29"].iter().flat_map(|release| ["--skip", release]));
     // These need an optimised bank.
     test.args(["--skip", FAILOVER]);
-    for file in files.lines() {
-        let module = file.trim_end_matches(".rs").trim_end_matches("/mod").rsplit('/').next().unwrap_or_default();
-        test.arg(format!("{module}::"));
-    }
-    test.env("BEAMLINE_BENCHMARK", "1");
-    succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments())).then_some(test)
+    test.args(names).env("BEAMLINE_BENCHMARK", "1");
+    Some(test)
 }

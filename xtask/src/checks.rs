@@ -27,7 +27,8 @@ pub(crate) fn long_tests_are_ignored(report: &mut Report) {
     }
 }
 
-fn list_tests(filter: &str) -> BTreeSet<String> {
+/// Returns the paths of the tests that a filter or an option of libtest selects.
+pub(crate) fn list_tests(filter: &str) -> BTreeSet<String> {
     let list = output(cargo().args(["test", "--tests"]).args(Packages::All.arguments()).args(["--", "--list", filter]));
     list.unwrap_or_default().lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
 }

@@ -31,6 +31,7 @@ mod semver;
 mod simulate;
 mod suite;
 mod tidy;
+mod timed_tests;
 mod tools;
 
 use std::process::ExitCode;
