@@ -4,7 +4,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use whole_clusters::{Beam, Epmd, Otp, Program, Site, speed_target, unique};
+use whole_clusters::{Beam, Epmd, Otp, Program, Site, is_benchmark, speed_target, unique};
 
 /// A client makes a call every 2 ms. Its latency includes the delay of its timer.
 const METER: &str = r#"
@@ -16,6 +16,8 @@ defmodule Meter do
   end
 
   def take, do: send(Meter, self()) && receive(do: ({Meter, figures} -> figures))
+
+  def scanning?, do: Enum.any?(:ets.all(), &(:ets.info(&1, :name) == :beamline_scan))
 
   defp counters do
     {_, {:output, sent}} = :erlang.statistics(:io)
@@ -44,9 +46,9 @@ defmodule Meter do
 end"#;
 
 /// Returns the share of one core that the node has used during `work`.
-fn measure(beam: &mut Beam, what: &str, work: impl FnOnce()) -> f64 {
+fn measure(beam: &mut Beam, what: &str, work: impl FnOnce(&mut Beam)) -> f64 {
     beam.eval("Meter.take()");
-    work();
+    work(beam);
     let [time, cpu, sent, memory, p99]: [f64; 5] = serde_json::from_str(&beam.eval("Meter.take()")).expect("JSON");
     println!(
         "{what}: {:.0} s, {:.1} % of a core, {:.0} KB sent, {:.1} MB more memory, p99 {:.1} ms",
@@ -59,27 +61,40 @@ fn measure(beam: &mut Beam, what: &str, work: impl FnOnce()) -> f64 {
     cpu / time
 }
 
+/// Keeps the first page open for three minutes. The target is an average, and the pause that pays for a scan can be longer than
+/// that, so a benchmark continues until the next scan starts.
+fn watch(beam: &mut Beam, site: &Site) {
+    let started = Instant::now();
+    let mut was_scanning = false;
+    loop {
+        assert_eq!(site.get("/", "text/html").0, 200);
+        sleep(Duration::from_secs(2));
+        let is_scanning = beam.eval("Meter.scanning?()") == "true";
+        let has_new_scan = is_scanning && !was_scanning;
+        if started.elapsed() >= Duration::from_secs(180) && (has_new_scan || !is_benchmark()) {
+            return;
+        }
+        assert!(started.elapsed() < Duration::from_secs(780), "no further scan has started");
+        was_scanning = is_scanning;
+    }
+}
+
 fn costs(otp: Otp, processes: u32) {
     let epmd = Epmd::beamline();
     let flags = "-start_epmd false +S 1 +P 2000000 +sbwt none +sbwtdcpu none +sbwtdio none";
     let mut beam = Beam::start_with(otp, &unique("shop"), epmd.port(), "c", flags);
     beam.eval(&format!("Code.compile_string({METER:?}); Meter.start({processes})"));
     let name = beam.name().to_owned();
-    let idle = measure(&mut beam, &format!("{processes} processes"), || sleep(Duration::from_secs(20)));
-    let once = measure(&mut beam, "health", || {
+    let idle = measure(&mut beam, &format!("{processes} processes"), |_| sleep(Duration::from_secs(20)));
+    let once = measure(&mut beam, "health", |_| {
         let output = Program::run("beamline", epmd.port(), &["health", &name, "--cookie", "c", "-o", "json"]);
         let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         println!("{}", report["notes"]);
         assert_eq!(report["findings"], Value::Array(Vec::new()));
         assert_eq!(output.status.code(), Some(if report["is_complete"] == true { 0 } else { 3 }));
     });
-    let watching = measure(&mut beam, "dashboard", || {
-        let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c"]);
-        let started = Instant::now();
-        while started.elapsed() < Duration::from_secs(180) {
-            assert_eq!(site.get("/", "text/html").0, 200);
-            sleep(Duration::from_secs(2));
-        }
+    let watching = measure(&mut beam, "dashboard", |beam| {
+        watch(beam, &Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c"]));
     });
     let second = Duration::from_secs(1);
     speed_target("a second of `health`", second.mul_f64((once - idle).max(0.0)), second / 4);
