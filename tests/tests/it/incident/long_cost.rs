@@ -6,6 +6,11 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use whole_clusters::{Beam, Epmd, Otp, Program, Site, is_benchmark, speed_target, unique};
 
+const MIN_WATCHING: Duration = Duration::from_secs(180);
+
+/// `cargo xtask` ends a test that is silent for 15 minutes. Cutting a pause short can only overstate the average.
+const MAX_WATCHING: Duration = Duration::from_secs(780);
+
 /// A client makes a call every 2 ms. Its latency includes the delay of its timer.
 const METER: &str = r#"
 defmodule Meter do
@@ -61,21 +66,27 @@ fn measure(beam: &mut Beam, what: &str, work: impl FnOnce(&mut Beam)) -> f64 {
     cpu / time
 }
 
-/// Keeps the first page open for three minutes. The target is an average, and the pause that pays for a scan can be longer than
-/// that, so a benchmark continues until the next scan starts.
+/// Keeps the first page open. The target is an average over scans and the pauses that pay for them, so a benchmark continues
+/// until another scan starts.
 fn watch(beam: &mut Beam, site: &Site) {
+    let limit = if is_benchmark() { MAX_WATCHING } else { MIN_WATCHING };
     let started = Instant::now();
+    let mut scans = 0;
     let mut was_scanning = false;
-    loop {
+    while started.elapsed() < limit {
         assert_eq!(site.get("/", "text/html").0, 200);
         sleep(Duration::from_secs(2));
         let is_scanning = beam.eval("Meter.scanning?()") == "true";
-        let has_new_scan = is_scanning && !was_scanning;
-        if started.elapsed() >= Duration::from_secs(180) && (has_new_scan || !is_benchmark()) {
-            return;
+        if is_scanning && !was_scanning {
+            scans += 1;
+            if started.elapsed() >= MIN_WATCHING {
+                break;
+            }
         }
-        assert!(started.elapsed() < Duration::from_secs(780), "no further scan has started");
         was_scanning = is_scanning;
+    }
+    if is_benchmark() {
+        assert!(scans >= 2, "the dashboard should keep scanning, but {scans} scans were seen");
     }
 }
 
