@@ -146,6 +146,36 @@ fn heavy_store_connects_like_psql() {
     }
 }
 
+/// Containers set no `USER`, and `su` can leave that of another account.
+#[test]
+fn password_file_matches_the_account_if_the_url_has_no_user() {
+    let Some(rig) = Rig::start("database_urls::password_file_matches_the_account_if_the_url_has_no_user") else {
+        return;
+    };
+    let id = Command::new("id").arg("-un").output().expect("id should start");
+    let account = String::from_utf8_lossy(&id.stdout).trim().to_owned();
+    rig.server.execute(&[&format!(
+        "DO $$ BEGIN CREATE USER \"{account}\" PASSWORD '{PASSWORD}'; \
+         EXCEPTION WHEN duplicate_object THEN ALTER USER \"{account}\" PASSWORD '{PASSWORD}'; END $$"
+    )]);
+    let passwords = rig.file(".pgpass");
+    fs::write(&passwords, format!("*:*:*:{account}:{PASSWORD}\n*:*:*:*:wrong\n")).expect("a file");
+    fs::set_permissions(&passwords, fs::Permissions::from_mode(0o600)).expect("the mode should change");
+    let url = format!("postgres://localhost:{}/postgres", rig.server.port());
+    let is_local = fs::read("/etc/passwd").is_ok_and(|passwd| {
+        passwd.split(|byte| *byte == b'\n').any(|line| line.starts_with(format!("{account}:").as_bytes()))
+    });
+    // An account from a directory service, as on a Mac, is only known by `USER`.
+    let cases: &[Variables<'_>] = if is_local { &[&[], &[("USER", "other")]] } else { &[&[("USER", &account)]] };
+    for (number, variables) in cases.iter().enumerate() {
+        assert_eq!(rig.psql(&url, variables), Some(true), "psql, case {number}");
+        let name = format!("case_{number}_");
+        let mut bank = rig.bank(&url, variables);
+        bank.env("PGAPPNAME", &name);
+        rig.wait_for_line(&Program::spawn(bank), &format!("application_name={name}"));
+    }
+}
+
 #[test]
 fn store_fails_at_once_if_the_connection_cannot_be_secured() {
     let Some(rig) = Rig::start("database_urls::store_fails_at_once_if_the_connection_cannot_be_secured") else {

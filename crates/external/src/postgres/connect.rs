@@ -133,7 +133,7 @@ pub(super) async fn open_address(
     config.host(host).port(*port);
     // Without a user, tokio-postgres asks the C library.
     if account::HAS_STATIC_GLIBC && config.get_user().is_none() {
-        let unknown = || invalid("url", "it names no user, and the current one is not in /etc/passwd; set PGUSER");
+        let unknown = || invalid("url", "it has no user name, and this account is not in /etc/passwd; set PGUSER");
         config.user(account::user_name().ok_or_else(unknown)?);
     }
     if let Some(file) = &server.password_file

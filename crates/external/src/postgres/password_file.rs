@@ -8,6 +8,7 @@ use tokio_postgres::Config;
 
 use super::ignored::Ignored;
 use super::sources::Sources;
+use crate::account;
 
 /// The folders that builds of libpq have as their default. A socket there matches the host `localhost`.
 const DEFAULT_SOCKET_FOLDERS: [&str; 3] = ["/tmp", "/run/postgresql", "/var/run/postgresql"];
@@ -35,7 +36,7 @@ impl PasswordFile {
             None if cfg!(windows) => PathBuf::from(variable("APPDATA")?).join("postgresql/pgpass.conf"),
             None => PathBuf::from(variable("HOME")?).join(".pgpass"),
         };
-        let user = config.get_user().map(str::to_owned).or_else(|| variable("USER")).unwrap_or_default();
+        let user = config.get_user().map(str::to_owned).or_else(account::user_name).unwrap_or_default();
         let database = config.get_dbname().unwrap_or(&user).to_owned();
         Some(PasswordFile { path, is_named: named.is_some(), database, user })
     }
