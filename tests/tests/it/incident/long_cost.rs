@@ -26,7 +26,19 @@ defmodule Meter do
 
   defp counters do
     {_, {:output, sent}} = :erlang.statistics(:io)
-    [System.monotonic_time(:millisecond), elem(:erlang.statistics(:runtime), 0), sent, :erlang.memory(:total)]
+    [System.monotonic_time(:millisecond), cpu_time(), sent, :erlang.memory(:total)]
+  end
+
+  # The VM's own counter leaves out system time. Linux counts both in hundredths of a second.
+  defp cpu_time do
+    case File.read("/proc/self/stat") do
+      {:ok, stat} ->
+        fields = stat |> String.split(")") |> List.last() |> String.split()
+        10 * (String.to_integer(Enum.at(fields, 11)) + String.to_integer(Enum.at(fields, 12)))
+
+      {:error, _} ->
+        elem(:erlang.statistics(:runtime), 0)
+    end
   end
 
   defp run(server, start, latencies, calls, peak) do
