@@ -114,8 +114,7 @@ fn flapping(seconds: &str) -> Option<Command> {
 /// Builds the bank for release, and returns a command that runs cluster tests with it. The caller adds their filters.
 fn test_optimised_bank() -> Option<Command> {
     let release = ["build", "--release", "--package", "bank", "--bins", "--example", "failover_bank"];
-    if !succeeds(cargo().args(release)) || !succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments()))
-    {
+    if !succeeds(cargo().args(release)) || !build_workspace() {
         return None;
     }
     let mut test = cargo();
@@ -126,13 +125,18 @@ fn test_optimised_bank() -> Option<Command> {
     Some(test)
 }
 
+/// Builds the tests, and the programs that they start.
+fn build_workspace() -> bool {
+    succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments()))
+}
+
 fn terms(name: &str) -> bool {
     succeeds(cargo().args(["run", "--profile", "terms", "--manifest-path", MANIFEST, "--bin", name]))
 }
 
 /// Returns a command that runs the tests of each file with a speed target, one at a time, and enforces the targets.
 pub(crate) fn speed_targets(filters: &[&str]) -> Option<Command> {
-    if !succeeds(cargo().arg("build").args(TARGETS).args(Packages::All.arguments())) {
+    if !build_workspace() {
         return None;
     }
     let names = timed_tests::list().inspect_err(|error| eprintln!("xtask: {error}")).ok()?;

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::image::io_error;
-use crate::run::{output, poll_until, succeeds};
+use crate::run::{poll_until, succeeds};
 
 const NODE: &str = "trial@127.0.0.1";
 
@@ -30,25 +30,34 @@ pub(super) fn run(archive: &Path, version: &str, folder: &Path) -> Result<(), St
         tool.env("ERL_FLAGS", "-kernel inet_dist_use_interface {127,0,0,1}");
         tool
     };
-    if output(&mut tool(&["--version"])).is_none_or(|text| !text.contains(version)) {
-        // Run it again, so that the log has the reason.
-        succeeds(&mut tool(&["--version"]));
-        return Err(failure(&format!("its program does not print the version {version}")));
-    }
+    expect(reply_of(&mut tool(&["--version"])), version)
+        .map_err(|reason| failure(&format!("its program does not print the version {version}: {reason}")))?;
     let node = tool(&["node", "--name", NODE]).stdin(Stdio::null()).spawn();
     let mut node = node.map_err(|error| failure(&format!("its program does not start: {error}")))?;
-    let call = || output(&mut tool(&["rpc", NODE, "node()"]));
-    let reply = poll_until(Duration::from_secs(60), Duration::from_millis(200), call);
-    if reply.is_none() {
-        succeeds(&mut tool(&["rpc", NODE, "node()"]));
-    }
+    let mut reply = Err(String::new());
+    poll_until(Duration::from_secs(60), Duration::from_millis(200), || {
+        reply = reply_of(&mut tool(&["rpc", NODE, "node()"]));
+        reply.is_ok().then_some(())
+    });
     let _ = node.kill();
     let _ = node.wait();
-    if reply.is_none_or(|reply| !reply.contains(NODE)) {
-        return Err(failure("its node does not answer a call"));
-    }
+    expect(reply, NODE).map_err(|reason| failure(&format!("its node does not answer a call: {reason}")))?;
     println!("The program from {} runs a node, and calls it.", archive.display());
     Ok(())
+}
+
+/// Returns a command's output, or why it failed.
+fn reply_of(command: &mut Command) -> Result<String, String> {
+    let output = command.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    if !output.status.success() {
+        return Err(format!("{}: {}", output.status, String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn expect(reply: Result<String, String>, text: &str) -> Result<(), String> {
+    let reply = reply?;
+    if reply.contains(text) { Ok(()) } else { Err(format!("it printed `{}`", reply.trim())) }
 }
 
 #[cfg(test)]
@@ -68,6 +77,7 @@ mod tests {
         for (version, problem) in [("2.0.0", "does not print the version"), ("1.2.3", "does not answer")] {
             let error = run(&folder.path().join("tool.tar.gz"), version, &folder.path().join(version)).unwrap_err();
             assert!(error.contains(problem), "{error}");
+            assert!(error.ends_with("it printed `beamline 1.2.3`"), "{error}");
         }
     }
 }
