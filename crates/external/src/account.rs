@@ -7,7 +7,7 @@ use std::env;
 use std::path::PathBuf;
 
 /// Whether glibc is linked statically.
-pub const HAS_STATIC_GLIBC: bool = cfg!(all(target_os = "linux", target_env = "gnu", target_feature = "crt-static"));
+const HAS_STATIC_GLIBC: bool = cfg!(all(target_os = "linux", target_env = "gnu", target_feature = "crt-static"));
 
 /// Like [`env::home_dir`], but safe in a static program.
 pub fn home_folder() -> Option<PathBuf> {
@@ -17,9 +17,11 @@ pub fn home_folder() -> Option<PathBuf> {
     Some(Account::current()?.home)
 }
 
-/// Returns the user's name from `/etc/passwd`, or else from `USER`, which a login and systemd set.
-pub fn user_name() -> Option<String> {
-    Account::current().map(|account| account.name).or_else(|| crate::variable("USER"))
+/// Returns the name of the user's account, or else `USER`, which a login and systemd set.
+#[cfg(feature = "postgres")]
+pub(crate) fn user_name() -> Option<String> {
+    let name = if HAS_STATIC_GLIBC { Account::current().map(|account| account.name) } else { whoami::username().ok() };
+    name.or_else(|| crate::variable("USER"))
 }
 
 #[derive(Debug, PartialEq, Eq)]

@@ -63,6 +63,12 @@ impl Rig {
         self.server.folder().join(name).display().to_string()
     }
 
+    fn write_passwords(&self, content: impl AsRef<[u8]>) {
+        let file = self.file(".pgpass");
+        fs::write(&file, content).expect("a file");
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).expect("the mode should change");
+    }
+
     fn command(&self, program: &Path, variables: Variables<'_>) -> Command {
         let mut command = Command::new(program);
         command.env_clear().env("HOME", self.server.folder()).envs(variables.iter().copied());
@@ -114,9 +120,7 @@ impl Rig {
 fn heavy_store_connects_like_psql() {
     let Some(rig) = Rig::start("database_urls::heavy_store_connects_like_psql") else { return };
     let port = rig.server.port();
-    let passwords = rig.file(".pgpass");
-    fs::write(&passwords, format!("*:1:*:*:wrong\nlocalhost:{port}:*:app:{PASSWORD}\n")).expect("a file");
-    fs::set_permissions(&passwords, fs::Permissions::from_mode(0o600)).expect("the mode should change");
+    rig.write_passwords(format!("*:1:*:*:wrong\nlocalhost:{port}:*:app:{PASSWORD}\n"));
     let authority = rig.file("certs/ca.crt");
     let port_text = port.to_string();
     let cases: [(String, Variables<'_>, bool); 11] = [
@@ -146,33 +150,55 @@ fn heavy_store_connects_like_psql() {
     }
 }
 
-/// Containers set no `USER`, and `su` can leave that of another account.
+/// Containers set no `USER`, `su` can leave that of another account, and a template can leave a part of the URL empty.
 #[test]
-fn password_file_matches_the_account_if_the_url_has_no_user() {
-    let Some(rig) = Rig::start("database_urls::password_file_matches_the_account_if_the_url_has_no_user") else {
-        return;
-    };
+fn heavy_missing_user_and_password_default_as_in_psql() {
+    let Some(rig) = Rig::start("database_urls::heavy_missing_user_and_password_default_as_in_psql") else { return };
     let id = Command::new("id").arg("-un").output().expect("id should start");
     let account = String::from_utf8_lossy(&id.stdout).trim().to_owned();
     rig.server.execute(&[&format!(
         "DO $$ BEGIN CREATE USER \"{account}\" PASSWORD '{PASSWORD}'; \
          EXCEPTION WHEN duplicate_object THEN ALTER USER \"{account}\" PASSWORD '{PASSWORD}'; END $$"
     )]);
-    let passwords = rig.file(".pgpass");
-    fs::write(&passwords, format!("*:*:*:{account}:{PASSWORD}\n*:*:*:*:wrong\n")).expect("a file");
-    fs::set_permissions(&passwords, fs::Permissions::from_mode(0o600)).expect("the mode should change");
-    let url = format!("postgres://localhost:{}/postgres", rig.server.port());
-    let is_local = fs::read("/etc/passwd").is_ok_and(|passwd| {
-        passwd.split(|byte| *byte == b'\n').any(|line| line.starts_with(format!("{account}:").as_bytes()))
-    });
-    // An account from a directory service, as on a Mac, is only known by `USER`.
-    let cases: &[Variables<'_>] = if is_local { &[&[], &[("USER", "other")]] } else { &[&[("USER", &account)]] };
-    for (number, variables) in cases.iter().enumerate() {
+    rig.write_passwords(format!("*:*:postgres:{account}:{PASSWORD}\n*:*:*:postgres:wrong\n*:*:*:other:wrong\n"));
+    let server = format!("localhost:{}/postgres", rig.server.port());
+    let as_app = [("PGUSER", "app"), ("PGPASSWORD", PASSWORD)];
+    let cases: [(String, Variables<'_>, &str); 6] = [
+        (format!("postgres://{server}"), &[], &account),
+        (format!("postgres://{server}"), &[("USER", "other")], &account),
+        (format!("postgres://@{server}"), &[], &account),
+        (format!("postgres://{server}?user="), &[("PGUSER", "other")], &account),
+        (format!("postgres://:@{server}"), &as_app, "app"),
+        (format!("postgres://app:@{server}"), &as_app, "app"),
+    ];
+    for (number, (url, variables, user)) in cases.into_iter().enumerate() {
         assert_eq!(rig.psql(&url, variables), Some(true), "psql, case {number}");
         let name = format!("case_{number}_");
         let mut bank = rig.bank(&url, variables);
         bank.env("PGAPPNAME", &name);
-        rig.wait_for_line(&Program::spawn(bank), &format!("application_name={name}"));
+        let login = rig.wait_for_line(&Program::spawn(bank), &format!("application_name={name}"));
+        assert!(login.contains(&format!("user={user} ")), "{login}");
+    }
+}
+
+#[test]
+fn password_file_is_read_as_editors_save_it_and_named_in_errors() {
+    let Some(rig) = Rig::start("database_urls::password_file_is_read_as_editors_save_it_and_named_in_errors") else {
+        return;
+    };
+    let url = format!("postgres://app@localhost:{}/postgres", rig.server.port());
+    rig.write_passwords(format!("\u{feff}*:*:*:app:{PASSWORD}\r\r\n"));
+    let mut bank = rig.bank(&url, &[]);
+    bank.env("PGAPPNAME", "marked");
+    rig.wait_for_line(&Program::spawn(bank), "application_name=marked");
+
+    let text = format!("\u{feff}*:*:*:app:{PASSWORD}\r\n");
+    let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for (content, cause) in [(wide, "saved as UTF-16"), (b"*:*:*:app:old".to_vec(), "is from the password file")] {
+        rig.write_passwords(content);
+        let output = rig.bank(&url, &[]).output().expect("the bank should start");
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert!(log.contains(cause), "{log}");
     }
 }
 

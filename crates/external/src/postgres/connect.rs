@@ -131,17 +131,25 @@ pub(super) async fn open_address(
     let (host, port) = &server.hosts[index];
     let mut config = server.config.clone();
     config.host(host).port(*port);
-    // Without a user, tokio-postgres asks the C library.
-    if account::HAS_STATIC_GLIBC && config.get_user().is_none() {
-        let unknown = || invalid("url", "it has no user name, and this account is not in /etc/passwd; set PGUSER");
+    // tokio-postgres would find a user by itself, but the password file must be searched for the same one.
+    if config.get_user().is_none() {
+        let unknown = || invalid("url", "it has no user name, and this program's account has none either; set PGUSER");
         config.user(account::user_name().ok_or_else(unknown)?);
     }
-    if let Some(file) = &server.password_file
-        && let Some(password) = file.find(host, *port).await
-    {
+    let saved_password = match &server.password_file {
+        Some(file) => file.find(&config, host, *port).await,
+        None => None,
+    };
+    if let Some(password) = &saved_password {
         config.password(password);
     }
-    Target { server, config: &config, host, address }.open().await
+    let mut result = Target { server, config: &config, host, address }.open().await;
+    if let Err(ServiceError::Credentials { reason, .. }) = &mut result
+        && saved_password.is_some()
+    {
+        reason.push_str(" (the password is from the password file)");
+    }
+    result
 }
 
 /// Returns the addresses of the host with this index.

@@ -13,14 +13,12 @@ use crate::account;
 /// The folders that builds of libpq have as their default. A socket there matches the host `localhost`.
 const DEFAULT_SOCKET_FOLDERS: [&str; 3] = ["/tmp", "/run/postgresql", "/var/run/postgresql"];
 
-/// Where to look for a password, and for whom. The file is read for each connection, so a new password needs no restart.
+/// Where to look for a password. The file is read for each connection, so a new password needs no restart.
 #[derive(Clone)]
 pub(super) struct PasswordFile {
     path: PathBuf,
     /// Whether a setting names the file, so that it is expected to exist.
     is_named: bool,
-    database: String,
-    user: String,
 }
 
 impl PasswordFile {
@@ -34,18 +32,16 @@ impl PasswordFile {
         let path = match &named {
             Some(path) => PathBuf::from(path),
             None if cfg!(windows) => PathBuf::from(variable("APPDATA")?).join("postgresql/pgpass.conf"),
-            None => PathBuf::from(variable("HOME")?).join(".pgpass"),
+            None => variable("HOME").map(PathBuf::from).or_else(account::home_folder)?.join(".pgpass"),
         };
-        let user = config.get_user().map(str::to_owned).or_else(account::user_name).unwrap_or_default();
-        let database = config.get_dbname().unwrap_or(&user).to_owned();
-        Some(PasswordFile { path, is_named: named.is_some(), database, user })
+        Some(PasswordFile { path, is_named: named.is_some() })
     }
 
     /// Returns the password in the first line that matches.
-    pub(super) async fn find(&self, host: &str, port: u16) -> Option<Vec<u8>> {
+    pub(super) async fn find(&self, config: &Config, host: &str, port: u16) -> Option<Vec<u8>> {
         let file = self.clone();
         match tokio::task::spawn_blocking(move || file.read()).await.ok()? {
-            Ok(content) => self.find_in(&content, host, port),
+            Ok(content) => Self::find_in(&content, config, host, port),
             Err(advice) => {
                 Ignored::new("the password file (`passfile`, PGPASSFILE or ~/.pgpass)", advice).warn();
                 None
@@ -70,17 +66,27 @@ impl PasswordFile {
         if std::os::unix::fs::PermissionsExt::mode(&metadata.permissions()) & 0o077 != 0 {
             return Err("other users have access to it, so run `chmod 600` on it");
         }
-        fs::read(&self.path).map_err(|_| "it cannot be read")
+        let content = fs::read(&self.path).map_err(|_| "it cannot be read")?;
+        if content.starts_with(b"\xFF\xFE") || content.starts_with(b"\xFE\xFF") {
+            return Err("it is saved as UTF-16, so save it as UTF-8");
+        }
+        Ok(content)
     }
 
-    pub(super) fn find_in(&self, content: &[u8], host: &str, port: u16) -> Option<Vec<u8>> {
+    pub(super) fn find_in(content: &[u8], config: &Config, host: &str, port: u16) -> Option<Vec<u8>> {
+        let user = config.get_user()?;
+        let database = config.get_dbname().unwrap_or(user);
         let alias = if DEFAULT_SOCKET_FOLDERS.contains(&host) { "localhost" } else { host };
         let port = port.to_string();
-        for line in content.split(|byte| *byte == b'\n') {
-            let fields = split_fields(line.strip_suffix(b"\r").unwrap_or(line));
+        let content = content.strip_prefix("\u{feff}".as_bytes()).unwrap_or(content);
+        for mut line in content.split(|byte| *byte == b'\n') {
+            while let Some(shorter) = line.strip_suffix(b"\r") {
+                line = shorter;
+            }
+            let fields = split_fields(line);
             let [in_host, in_port, in_database, in_user, password, ..] = &fields[..] else { continue };
             let is_server = (in_host.matches(host) || in_host.matches(alias)) && in_port.matches(&port);
-            if is_server && in_database.matches(&self.database) && in_user.matches(&self.user) {
+            if is_server && in_database.matches(database) && in_user.matches(user) {
                 return Some(password.text.clone()).filter(|password| !password.is_empty());
             }
         }

@@ -144,21 +144,25 @@ fn ports(sources: &mut Sources<'_>) -> Result<Vec<u16>, ServiceError> {
 fn set_account(config: &mut Config, keys: &Keys<'_>, sources: &mut Sources<'_>) {
     let url = sources.url;
     let main = &url.main;
-    if let Some(user) = keys.username.or(main.get_user()).map(str::to_owned).or(sources.value("user", "PGUSER")) {
+    // A template leaves these empty if its variables are not set. As in libpq, that is the same as leaving them out.
+    let main_user = main.get_user().filter(|user| !user.is_empty());
+    let main_password = main.get_password().filter(|password| !password.is_empty());
+    let user = keys.username.or(main_user).map(str::to_owned);
+    if let Some(user) = user.or(sources.value("user", "PGUSER")).filter(|user| !user.is_empty()) {
         config.user(user);
     }
     let database = keys.database.or(main.get_dbname()).map(str::to_owned);
-    if let Some(database) = database.or(sources.value("dbname", "PGDATABASE")) {
+    if let Some(database) = database.or(sources.value("dbname", "PGDATABASE")).filter(|database| !database.is_empty()) {
         config.dbname(database);
     }
-    let password = keys.password.map(str::as_bytes).or(main.get_password()).map(<[u8]>::to_vec);
+    let password = keys.password.map(str::as_bytes).or(main_password).map(<[u8]>::to_vec);
     if let Some(password) = password.or(sources.value("password", "PGPASSWORD").map(Vec::from)) {
         config.password(password);
     }
     for (key, in_main) in [
-        ("user", main.get_user().map(str::as_bytes)),
+        ("user", main_user.map(str::as_bytes)),
         ("dbname", main.get_dbname().map(str::as_bytes)),
-        ("password", main.get_password()),
+        ("password", main_password),
     ] {
         if in_main.zip(url.get(key)).is_some_and(|(in_main, in_query)| in_main != in_query.as_bytes()) {
             sources.ignored.push(Ignored::redirecting(key_name(key), "the part before the ? takes precedence"));

@@ -150,14 +150,20 @@ fn derives_the_user_timeout_from_the_keepalive() {
 
 #[test]
 fn finds_the_first_matching_line_of_the_password_file() {
-    let file = server("postgres://app@db/shop", &[("HOME", "/home/app")]).password_file.unwrap();
+    let config = server("postgres://app@db/shop", &[]).config;
     let content = b"#db:*:*:*:comment\ndb:1:shop:other:a\n\\*:*:*:*:b\ndb:1:*:app:c\\:\\\\:d\r\n\\:\\:1:*:*:*:e\nlocalhost:*:*:*:f";
     for (host, port, expected) in
         [("db", 1, Some("c:\\")), ("db", 2, None), ("::1", 1, Some("e")), ("/tmp", 1, Some("f")), ("/srv", 1, None)]
     {
-        assert_eq!(file.find_in(content, host, port), expected.map(Vec::from), "{host}:{port}");
+        assert_eq!(PasswordFile::find_in(content, &config, host, port), expected.map(Vec::from), "{host}:{port}");
     }
     assert!(server("postgres://app:given@db/shop", &[("HOME", "/home/app")]).password_file.is_none());
+}
+
+#[test]
+#[cfg(unix)]
+fn has_a_password_file_without_the_variable_home() {
+    assert_eq!(server("postgres://app@db/shop", &[]).password_file.is_some(), std::env::home_dir().is_some());
 }
 
 #[test]
