@@ -13,11 +13,16 @@ impl CpuTime {
         CpuTime(clock_gettime(ClockId::ThreadCPUTime).try_into().expect("a time is not negative"))
     }
 
+    /// Returns how long this thread has computed since the reading.
+    pub fn elapsed(&self) -> Duration {
+        CpuTime::now().0 - self.0
+    }
+
     /// Panics if this thread has computed for longer than `limit` since the reading. Choose a limit that only a worse
     /// algorithm exceeds, and not a slower machine.
     #[track_caller]
     pub fn assert_within(self, what: &str, limit: Duration) {
-        let took = CpuTime::now().0 - self.0;
+        let took = self.elapsed();
         println!("CPU time: {what}: {took:.1?} of {limit:.1?}");
         assert!(took <= limit, "{what} took {took:?} of CPU time, and the limit is {limit:?}");
     }

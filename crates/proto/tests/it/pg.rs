@@ -259,10 +259,18 @@ fn memberships_converge_after_random_faults() {
     }
 }
 
+/// Compares two sizes, because an emulator exceeds any fixed limit that suits a real machine.
 #[test]
 fn bulk_leave_is_not_quadratic() {
+    let few = bulk_leave_time(10_000);
+    let many = bulk_leave_time(200_000);
+    println!("CPU time: {few:.1?} for 10 000 leaves, {many:.1?} for 200 000");
+    assert!(many <= 80 * few, "20 times as many leaves took {many:?} instead of {few:?}");
+}
+
+fn bulk_leave_time(count: u32) -> std::time::Duration {
     let peer = Pid::new(atom("b@h"), 0, 0, Creation::new(4));
-    let pids: Vec<Pid> = (1..=200_000).map(|id| Pid::at(peer.origin(), id, 0)).collect();
+    let pids: Vec<Pid> = (1..=count).map(|id| Pid::at(peer.origin(), id, 0)).collect();
     let list = |pids: &[Pid]| Term::list(pids.iter().cloned().map(Term::from));
     let mut scope = Scope::new(Pid::new(atom("a@h"), 1, 0, Creation::new(4)));
     scope.message(&(atom("discover"), peer.clone()).into());
@@ -271,8 +279,9 @@ fn bulk_leave_is_not_quadratic() {
     let leaving: Vec<Pid> = pids.into_iter().rev().collect();
     let start = test_support::CpuTime::now();
     scope.message(&(atom("leave"), peer, list(&leaving), Term::list([1.into()])).into());
-    start.assert_within("200 000 leaves", std::time::Duration::from_secs(10));
+    let took = start.elapsed();
     assert_eq!(scope.members(&1.into()).expect("two joined twice").remote().len(), 2);
+    took
 }
 
 #[test]
