@@ -92,6 +92,7 @@
 //! - A verified certificate needs a subject alternative name, and must not be a CA's own certificate.
 //! - `allow` and `prefer` do not use `sslrootcert`, and files in `~/.postgresql` are not read.
 //! - The default host is `localhost`, not a Unix socket.
+//! - If the account that runs the program has no name, the default user is `USER`.
 //! - If a pooler refuses `PGOPTIONS`, Beamline connects without it.
 //! - The form `host=db dbname=shop` is not accepted.
 //! - As in Ecto, a password can contain `@`, and `+` in the query is a space. Percent-encode `/`, `?` and `&`.
