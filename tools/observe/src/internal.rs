@@ -49,6 +49,11 @@ pub fn concerns(finding: &Finding, node: &str) -> bool {
     finding.concerns(node)
 }
 
+/// Returns all nodes that have a finding's problem.
+pub fn nodes_of(finding: &Finding) -> &[String] {
+    &finding.nodes
+}
+
 /// Returns whether a finding is about a node that is gone or does not respond.
 pub fn is_lost_node(finding: &Finding) -> bool {
     finding.is_error && Cause::Down.is_cause_of(finding)

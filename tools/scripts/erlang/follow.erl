@@ -93,16 +93,6 @@ end,
 Tables = Named('Elixir.DBConnection.Holder'),
 Queues = Named('Elixir.DBConnection.ConnectionPool.Queue'),
 Connections = lists:zip3(With(fun ets:info/2, Tables, heir), With(fun ets:info/2, Tables, owner), Tables),
-NameOf = fun
-    Up(Pid, Steps) when is_pid(Pid), node(Pid) =:= node(), Steps > 0 ->
-        case catch Ask(Pid, [registered_name, parent]) of
-            [{_, []}, {_, Parent}] -> Up(Parent, Steps - 1);
-            [{_, Name}, _] -> Name;
-            _ -> []
-        end;
-    Up(_, _) ->
-        []
-end,
 CountWaiters = fun(Pool) ->
     Waiters = Local(hd(ets:match_spec_run([Ask(Pool, monitored_by)], AnyStack))),
     lists:sum([length(Select(With(Ask, It, current_function), [{{'_', Checkout}, [], [true]}])) || It <- Chunks(Waiters)])

@@ -1,5 +1,5 @@
-%% The definitions that the scan, `follow.erl` and `stacks.erl` start with. Variable: `MaxTranslated`, the size of the largest process
-%% whose dictionary may be copied.
+%% The definitions that the scan, `follow.erl`, `stacks.erl` and `crowds.erl` start with. Variable: `MaxTranslated`, the size of the
+%% largest process whose dictionary may be copied.
 %%
 %% Interpreted loops are slow, so library functions and match specifications do all the work for each process.
 Each = fun(Value, List) -> lists:duplicate(length(List), Value) end,
@@ -61,6 +61,18 @@ Identify = fun(Pids) ->
         {{'$1', Call ++ [{'_', '$3'}, {'_', '$4'}, {'_', '$5'}]}, Guards, [{{'$2', '$1', '$3', '$4', '$5'}}]}
      || {Call, Guards} <- CallPatterns
     ]))
+end,
+
+%% Returns the name of a process, or else of the nearest of its parents that has one.
+NameOf = fun
+    Up(Pid, Steps) when is_pid(Pid), node(Pid) =:= node(), Steps > 0 ->
+        case catch Ask(Pid, [registered_name, parent]) of
+            [{_, []}, {_, Parent}] -> Up(Parent, Steps - 1);
+            [{_, Name}, _] -> Name;
+            _ -> []
+        end;
+    Up(_, _) ->
+        []
 end,
 
 %% The functions in which a process has sent a request to another's mailbox, and waits for the reply.

@@ -9,10 +9,11 @@ Spare = (MaxHeap - 3500000) div Frugality,
 
 %% A stack takes several kilobytes, and a whole chunk of them must fit.
 ChunkSize = max(20, min(500, Spare div 25000)),
-Chunks = fun
-    Next([]) -> [];
-    Next(List) -> Chunk = lists:sublist(List, ChunkSize), [Chunk | Next(lists:nthtail(length(Chunk), List))]
+Parts = fun
+    Next(_, []) -> [];
+    Next(Size, List) -> Chunk = lists:sublist(List, Size), [Chunk | Next(Size, lists:nthtail(length(Chunk), List))]
 end,
+Chunks = fun(List) -> Parts(ChunkSize, List) end,
 
 %% Returns `Function(Argument)`, which copies up to `Bytes`, or else `too_large`. A large copy is made in another process, so that
 %% the limit on the heap ends only that one.

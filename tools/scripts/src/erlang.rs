@@ -45,6 +45,11 @@ pub fn trace(lease: Duration) -> Source {
     agent(lease, &format!("({})(Job, {}, {INSPECT})", source!("trace"), source!("tracer")))
 }
 
+/// The agent that counts errors for the checks. It adds a log handler, deepens stacks and counts calls. Variables: `Tool`, `Job`.
+pub fn errors(lease: Duration) -> Source {
+    agent(lease, &format!("({})(Job, {})", source!("errors/count"), source!("errors/describe")))
+}
+
 /// Wraps a job in the loop that cleans up once the tool exits or has been silent for `lease`.
 fn agent(lease: Duration, job: &str) -> Source {
     Source(format!("({})(Tool, {}, {job})", source!("agent"), lease.as_millis()))
@@ -87,6 +92,16 @@ pub fn follow() -> Source {
 /// Samples the stacks of busy processes.
 pub fn stacks() -> Source {
     Source([PROCESSES, source!("stacks")].concat())
+}
+
+/// Samples where processes wait, and looks at listeners, Mnesia and the lock of `global`.
+pub fn crowds() -> Source {
+    Source([PROCESSES, source!("crowds")].concat())
+}
+
+/// Lists the applications with their modules.
+pub fn code() -> Source {
+    Source(source!("code").to_owned())
 }
 
 /// Counts the node's open files, on Linux before 6.2.

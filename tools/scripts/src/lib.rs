@@ -16,7 +16,7 @@ mod tests {
     /// preempted in the middle of a match. A timer's message is safe, and so is a timeout of 0.
     #[test]
     fn no_script_waits_in_a_receive_with_a_timeout() {
-        for language in ["erlang", "erlang/scan", "elixir"] {
+        for language in ["erlang", "erlang/errors", "erlang/scan", "elixir"] {
             for file in std::fs::read_dir(format!("{}/{language}", env!("CARGO_MANIFEST_DIR"))).unwrap() {
                 let path = file.unwrap().path();
                 if path.is_dir() {

@@ -50,17 +50,14 @@ fn heavy_first_page_names_each_fault_until_it_ends(otp: Otp) {
     wait_until("the busy process is named", DEADLINE, || expect(&findings(&site), &[BUSY]));
     beam.eval("Process.exit(Process.whereis(:spinner), :kill)");
     wait_until("every other fault is named", DEADLINE, || {
-        let others = [
-            ETS,
-            RESTARTS,
-            &["Faults is in a restart loop", "dynamic"],
-            &["binary memory grows", "table blobs"],
-            &["atoms grows"],
-            &["ports grows", "opener"],
-            &["processes grows", "Faults.forgotten/0"],
-        ];
-        let findings = findings(&site);
+        let others =
+            [ETS, RESTARTS, &["Faults is in a restart loop", "dynamic"], &["binary memory grows", "table blobs"]];
+        let mut checks = site.json("/").1["checks"].take();
+        let findings = checks["findings"].take();
         expect(&findings, &others)?;
+        // The slow leaks are far from their limits.
+        let notes = array(&checks["notes"]).iter().map(|note| serde_json::json!({ "what": note })).collect();
+        expect(&notes, &[&["atoms grows"], &["ports grows", "opener"], &["processes grows", "Faults.forgotten/0"]])?;
         if array(&findings).len() == others.len() { Ok(()) } else { Err(format!("{findings:#}")) }
     });
     let order: Vec<_> =
@@ -133,7 +130,7 @@ fn long_silence_between_rust_nodes_is_found_and_dropped() {
     let site = Site::start(4369, &["dashboard", &name(2), "--cookie", "c"]);
     wait_until("the checks have a verdict", DEADLINE, || {
         let checks = site.json("/").1["checks"].take();
-        if checks["summary"] == "no problems found on 3 nodes" { Ok(()) } else { Err(checks) }
+        if checks["summary"] == "no findings on 3 nodes: no process stuck in 30 s" { Ok(()) } else { Err(checks) }
     });
     isolate_first(&network, 3);
     let silent = format!("{:?} \"silent towards {} and {}", name(1), name(2), name(3));
@@ -184,6 +181,7 @@ fn long_healthy_cluster_has_no_finding_in_ten_minutes() {
             assert_eq!(findings(&site), serde_json::json!([]), "after {:?}", started.elapsed());
             std::thread::sleep(Duration::from_millis(500));
         }
-        assert_eq!(site.json("/").1["checks"]["summary"], "no problems found on 4 nodes");
+        let summary = site.json("/").1["checks"]["summary"].take();
+        assert!(summary.as_str().is_some_and(|text| text.starts_with("no findings on 4 nodes: ")), "{summary}");
     });
 }

@@ -127,6 +127,7 @@ impl Check for Growth {
         subject.record(Observation::Counters(Counters {
             at: subject.sampled_at.saturating_duration_since(subject.source.instant(Duration::ZERO)),
             total: memory.map(|memory| memory.total),
+            code: memory.map(|memory| memory.code),
             heaps: memory.map(|memory| memory.processes),
             binaries: memory.map(|memory| memory.binary),
             ets: memory.map(|memory| memory.ets),

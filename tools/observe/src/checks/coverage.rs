@@ -103,13 +103,12 @@ impl Gaps {
         self.nodes > 0 && self.failures.is_empty() && !self.has_gap()
     }
 
-    /// Returns the verdict in a few words.
-    pub(super) fn summary(&self, findings: usize) -> String {
+    /// Returns the verdict in a few words. Without findings, it says what was `observed`, and never that there is no problem.
+    pub(super) fn summary(&self, findings: usize, observed: &str) -> String {
         let is_limited = self.is_limited || self.has_gap();
         let verdict = match findings {
             0 if self.is_measuring => "no findings so far".to_owned(),
-            0 if self.nodes == 0 || is_limited => "no findings".to_owned(),
-            0 => "no problems found".to_owned(),
+            0 => "no findings".to_owned(),
             1 => "1 finding".to_owned(),
             _ => format!("{findings} findings"),
         };
@@ -122,6 +121,9 @@ impl Gaps {
             (false, true) => "; some checks are limited",
             (false, false) => "",
         };
+        if findings == 0 && self.nodes > 0 && !self.is_measuring && !self.has_gap() {
+            return format!("{verdict} on {nodes}: {observed}{gap}");
+        }
         format!("{verdict} on {nodes}{gap}")
     }
 }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::check::{Check, Coverage, JournalStore, Outcome, ROUND, Subject};
 use super::collectors::{Entities, Growth, Limits, Processes, Restarts, Schedulers, Waits};
 use super::neighbours::{LostNodes, Silence};
+use super::work::{Crowds, Errors};
 use crate::evidence::Sources;
 use crate::rules::finding::{Finding, Hop};
 use crate::sampler::{Sampler, lock};
@@ -23,9 +24,11 @@ use crate::unit;
 const LEASE: Duration = Duration::from_secs(35);
 
 /// The checks that [`inspect`] runs.
-pub(super) const TOPICS: [&str; 9] = [
+pub(super) const TOPICS: [&str; 11] = [
     LostNodes::TOPIC,
     Silence::TOPIC,
+    Errors::TOPIC,
+    Crowds::TOPIC,
     Waits::TOPIC,
     Processes::TOPIC,
     Growth::TOPIC,
@@ -139,6 +142,8 @@ async fn inspect(inspection: Inspection) {
         () = lease => {}
         () = repeat::<LostNodes>(&inspection) => {}
         () = repeat::<Silence>(&inspection) => {}
+        () = repeat::<Errors>(&inspection) => {}
+        () = repeat::<Crowds>(&inspection) => {}
         () = repeat::<Waits>(&inspection) => {}
         () = repeat::<Processes>(&inspection) => {}
         () = repeat::<Growth>(&inspection) => {}

@@ -14,8 +14,8 @@ mod recorder;
 pub(crate) mod summary;
 #[cfg(test)]
 mod tests;
+mod work;
 
-use std::cmp::Reverse;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -41,7 +41,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Report {
-    /// The findings, errors first. Among each, waits come first, and then the most recent.
+    /// The findings, errors first, and causes before their symptoms. Among equals, waits come first, and then the most recent.
     pub findings: Vec<Finding>,
     /// What the checks could not cover, what has ended, and what was checked.
     pub notes: Vec<String>,
@@ -101,11 +101,11 @@ impl Report {
         findings.sort_by_cached_key(Finding::id);
         findings.dedup_by_key(|finding| finding.id());
         inspectors.date(&mut findings);
-        findings.sort_by_key(|finding| Reverse((finding.is_error, !finding.chain.is_empty(), finding.since_ms)));
+        rules::sort(&mut findings);
 
         let nodes = summary::of_journals(&cluster, &journals, &findings);
         let is_complete = gaps.is_complete() && !journals.residents().any(|it| it.is_listed && it.is_unreachable());
-        let summary = gaps.summary(findings.len());
+        let summary = gaps.summary(findings.len(), &rules::observed(&journals));
         let mut notes = Vec::new();
         let mut routine = Vec::new();
         for note in gaps.notes {
@@ -135,7 +135,8 @@ pub async fn check(sampler: &Sampler, top: &Top) -> Report {
         sleep(POLL_INTERVAL).await;
     }
     let scanned = top.processes.iter().filter_map(|it| {
-        let leak = it.growth.filter(|_| it.is_growing).map(|growth| (growth, it.memory));
+        let leak =
+            it.growth.filter(|growth| it.is_growing && *growth >= rules::FAST_GROWTH).map(|growth| (growth, it.memory));
         rules::of_process(&it.node, &it.pid, &it.name, it.queue, leak)
     });
     Report::with(sampler, scanned.collect()).await

@@ -24,7 +24,7 @@ async fn names_a_restarting_child_until_it_is_removed() {
     supervisor.terminate_child("flaky").await.unwrap();
     sleep(Duration::from_secs(20)).await;
     let report = Report::current(&sampler).await;
-    assert_eq!(report.summary, "no problems found on 1 node", "{report:#?}");
+    assert_eq!(report.summary, "no findings on 1 node: no process stuck in 30 s", "{report:#?}");
 }
 
 #[tokio::test(start_paused = true)]

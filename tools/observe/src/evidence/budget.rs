@@ -21,6 +21,7 @@ pub(crate) enum Activity {
     Scan,
     Probe,
     Samples,
+    Crowds,
 }
 
 #[derive(Clone, Copy)]
@@ -57,11 +58,12 @@ impl Activity {
         SCRIPT_HEAP + room.spare() / if matches!(self, Activity::Scan) { 2 } else { 8 }
     }
 
-    /// Returns its part of the CPU time. The rest is for reading the limits.
+    /// Returns its part of the CPU time. The rest is for reading the limits and counting errors.
     fn part(self) -> f64 {
         match self {
             Activity::Scan => 0.65,
-            Activity::Probe | Activity::Samples => 0.15,
+            Activity::Probe => 0.12,
+            Activity::Samples | Activity::Crowds => 0.1,
         }
     }
 }
@@ -74,7 +76,7 @@ mod tests {
     fn all_activities_together_stay_within_the_limits() {
         let cost = Duration::from_secs(1);
         let total = |cores, is_one_off| -> f64 {
-            let all = [Activity::Scan, Activity::Probe, Activity::Samples];
+            let all = [Activity::Scan, Activity::Probe, Activity::Samples, Activity::Crowds];
             all.iter().map(|it| cost.div_duration_f64(Budget { cores, is_one_off }.period(*it, cost))).sum()
         };
         for (cores, is_one_off, limit) in

@@ -3,6 +3,8 @@
 //! A BEAM node reduces its data itself, in scripts that `budget` paces and that stay within its [room](crate::room).
 
 mod budget;
+mod code;
+pub(crate) mod errors;
 pub(crate) mod names;
 pub(crate) mod peers;
 pub(crate) mod probe;
@@ -11,6 +13,7 @@ pub(crate) mod samples;
 pub(crate) mod scan;
 mod source;
 pub(crate) mod traces;
+pub(crate) mod work;
 
 pub(crate) use budget::Activity;
 pub(crate) use source::{Source, Sources};

@@ -65,7 +65,7 @@ pub(crate) struct Process {
 
 /// A process as `Identify` in `processes.erl` returns it: its kind, pid, memory, current function and name.
 #[derive(Deserialize)]
-pub(super) struct Identified(Term, pub(super) Pid, u64, Term, Term);
+pub(super) struct Identified(pub(super) Term, pub(super) Pid, u64, Term, Term);
 
 impl Process {
     pub(super) fn new(kind: &Term, pid: &Pid, name: &Term) -> Process {
@@ -110,17 +110,37 @@ pub(crate) struct Frame {
     pub(crate) function: String,
     /// The file and the line.
     pub(crate) place: Option<String>,
+    /// The library that it belongs to, unless it is the application's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) library: Option<String>,
+    /// The function as the VM knows it, which for an anonymous one is not the function around it.
+    #[serde(skip)]
+    pub(crate) call: Option<Function>,
 }
 
 impl Frame {
-    /// Converts `[{Module, Function, Arity, Location}]`.
-    pub(super) fn all(frames: &[Term]) -> Vec<Frame> {
-        let convert = |frame: &Term| {
-            let location = Props::parse(frame.as_tuple()?.get(3)?).unwrap_or_default();
-            let place = location.text("file").zip(location.number("line")).map(|(file, line)| format!("{file}:{line}"));
-            Some(Frame { function: enclosing_function(&function(frame)?), place })
-        };
-        frames.iter().filter_map(convert).collect()
+    /// Converts `{Module, Function, Arity, Location}`. Only the node's [`Code`](super::code::Code) knows the rest.
+    pub(super) fn parse(frame: &Term) -> Option<Frame> {
+        let location = Props::parse(frame.as_tuple()?.get(3)?).unwrap_or_default();
+        let place = location.text("file").zip(location.number("line")).map(|(file, line)| format!("{file}:{line}"));
+        Some(Frame { function: enclosing_function(&function(frame)?), place, library: None, call: None })
+    }
+}
+
+/// A module, a function and an arity.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Function(pub(crate) String, pub(crate) String, pub(crate) u64);
+
+impl Function {
+    pub(super) fn parse(term: &Term) -> Option<Function> {
+        let [Term::Atom(module), Term::Atom(name), arity, ..] = term.as_tuple()? else { return None };
+        // In a trace pattern, that name would stand for all.
+        let is_wildcard = module.as_str() == "_" || name.as_str() == "_";
+        (!is_wildcard).then_some(Function(module.as_str().to_owned(), name.as_str().to_owned(), arity.as_u64()?))
+    }
+
+    pub(super) fn to_term(&self) -> Option<Term> {
+        Some((Atom::new(&self.0).ok()?, Atom::new(&self.1).ok()?, self.2).into())
     }
 }
 

@@ -8,6 +8,7 @@ use beamline_term::{Atom, Pid, Term};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
+use super::code::Code;
 use super::names::{Address, Frame, Identified, Process, to_terms};
 use super::{Activity, Source};
 use crate::error::QueryError;
@@ -153,6 +154,7 @@ impl Prober {
             ("Senders", Term::list(to_terms(source, &plan.senders))),
             ("HasPools", plan.has_pools.into()),
         ];
+        let code = source.code().await;
         let script = (&mut self.0, "the query of its waits");
         let (reply, cost): (Reply, _) = source.run(script, Activity::Probe, variables, TIMEOUT).await?;
         let (identities, counts) = reply.senders;
@@ -161,8 +163,8 @@ impl Prober {
         };
         let probe = Probe {
             at: source.now(),
-            processes: reply.processes.into_iter().map(|it| it.convert(source.name.as_str())).collect(),
-            pools: reply.pools.into_iter().map(PoolReply::convert).collect(),
+            processes: reply.processes.into_iter().map(|it| it.convert(source.name.as_str(), &code)).collect(),
+            pools: reply.pools.into_iter().map(|pool| pool.convert(&code)).collect(),
             senders: counts.into_iter().filter_map(sender).collect(),
             full: reply.full.iter().map(|peer| text(&peer.clone().into())).collect(),
             omitted: reply.omitted.iter().map(local).collect(),
@@ -172,7 +174,7 @@ impl Prober {
 }
 
 impl FollowedReply {
-    fn convert(self, node: &str) -> Followed {
+    fn convert(self, node: &str, code: &Code) -> Followed {
         let (more, targets): (Vec<_>, Vec<_>) = self.targets.iter().partition(|it| it.as_list().is_some());
         Followed {
             process: Process::of(&self.identity),
@@ -181,7 +183,7 @@ impl FollowedReply {
             status: text(&self.status.into()),
             heap: self.heap,
             stack: self.stack.iter().filter_map(function).collect(),
-            frames: Frame::all(&self.frames),
+            frames: code.frames(&self.frames),
             targets: targets.into_iter().filter_map(|target| Address::parse(target, node)).collect(),
             has_more_targets: !more.is_empty(),
             monitors: self.monitors.0,
@@ -192,12 +194,12 @@ impl FollowedReply {
 }
 
 impl PoolReply {
-    fn convert(self) -> Pool {
+    fn convert(self, code: &Code) -> Pool {
         let holder = |(identity, connection, reductions, frames): (_, _, _, Vec<Term>)| Holder {
             process: Process::of(&identity),
             connection,
             reductions,
-            frames: Frame::all(&frames),
+            frames: code.frames(&frames),
         };
         let holders = self.holders.into_iter().map(holder).collect();
         Pool {

@@ -104,6 +104,7 @@ impl StackSampler {
         let moments = if pids.is_none() && count > MAX_PROCESSES_FOR_SEVERAL { 1 } else { SAMPLES };
         let pids = pids.map_or(Term::atom("all"), |pids| Term::list(to_terms(source, pids)));
         let variables = vec![("Pids", pids), ("Count", moments.into())];
+        let code = source.code().await;
         let script = (&mut self.script, "the sampling of stacks");
         let (reply, cost): (Reply, _) = source.run(script, Activity::Samples, variables, TIMEOUT).await?;
         let mut moments = Vec::new();
@@ -113,7 +114,7 @@ impl StackSampler {
                 weight,
                 is_running: status.is_atom("running"),
                 current: top.first().and_then(function).unwrap_or_default(),
-                frames: Frame::all(&frames),
+                frames: code.frames(&frames),
             };
             moments.push(moment.into_iter().map(convert).collect());
         }

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::budget::{Activity, Budget};
+use super::code::CodeCache;
 use super::scan::Scanner;
 use crate::client::NodeClient;
 use crate::error::QueryError;
@@ -38,6 +39,7 @@ pub(crate) struct Source {
     pub(crate) name: NodeName,
     pub(crate) identity: Arc<Identity>,
     pub(super) scanner: Scanner,
+    pub(super) code: CodeCache,
     pub(crate) resources: Arc<ResourceReader>,
     node: Node,
     /// The times in all evidence count from this.
@@ -48,6 +50,8 @@ pub(crate) struct Source {
     /// Whether a script has exceeded its heap in spite of its estimates. The later ones plan with a part of theirs.
     is_frugal: AtomicBool,
     max_translated: AtomicU64,
+    /// The scripts that sample take turns, because the budget has room for only one of them.
+    sampling: tokio::sync::Mutex<()>,
 }
 
 impl Sources {
@@ -67,6 +71,8 @@ impl Sources {
             name: name.clone(),
             identity: Arc::clone(identity),
             scanner: Scanner::default(),
+            code: CodeCache::default(),
+            sampling: tokio::sync::Mutex::default(),
             resources: ResourceReader::of(sampler, name, identity),
             node: sampler.node().clone(),
             start: sampler.started(),
@@ -146,6 +152,10 @@ impl Source {
         variables: Vec<(&'static str, Term)>,
         timeout: Duration,
     ) -> Result<(T, Duration), QueryError> {
+        let _turn = match activity {
+            Activity::Samples | Activity::Crowds => Some(self.sampling.lock().await),
+            Activity::Scan | Activity::Probe => None,
+        };
         loop {
             let client = self.careful_client().await;
             let room = client.room();

@@ -90,7 +90,9 @@ fn findings(journal: &Journal) -> Vec<Finding> {
             longest.process.label()
         );
         findings.push(
-            Finding::warning(&journal.node, key(kind), what, journal.top("queue")).in_process(&longest.process.pid),
+            Finding::warning(&journal.node, key(kind), what, journal.top("queue"))
+                .in_process(&longest.process.pid)
+                .about(key(kind)),
         );
     }
     for sum in scan.kinds.iter().filter(|sum| !kinds.contains_key(sum.example.kind.as_str())) {
@@ -99,7 +101,10 @@ fn findings(journal: &Journal) -> Vec<Finding> {
             let owners = format!("{} of {kind}", processes(sum.count));
             let what =
                 format!("the queues of {owners} grow by {} messages per minute, to {}", count(rate), count(sum.queue));
-            findings.push(Finding::warning(&journal.node, key(&sum.example.kind), what, journal.top("queue")));
+            findings.push(
+                Finding::warning(&journal.node, key(&sum.example.kind), what, journal.top("queue"))
+                    .about(key(&sum.example.kind)),
+            );
         }
     }
     findings
@@ -138,6 +143,7 @@ pub(crate) fn of_process(node: &str, pid: &str, name: &str, queue: u64, leak: Op
     };
     Some(
         Finding::warning(node, Cause::Process(pid.to_owned()), what, format!("beamline top {node} --sort {sort}"))
-            .in_process(pid),
+            .in_process(pid)
+            .about(name),
     )
 }

@@ -30,6 +30,11 @@ pub(crate) enum Cause {
     /// A resource of the whole node, such as `memory`.
     Resource(&'static str),
     Restarts(String),
+    /// The function or process with this name fails.
+    Failures(String),
+    LogHandler,
+    Application(String),
+    Listener(u16),
     /// The hosts of these kinds of entities.
     Hosts(Vec<String>),
     Standby(String),
@@ -72,6 +77,10 @@ impl fmt::Display for Cause {
             Cause::Ports(owner) => write!(f, "ports {owner}"),
             Cause::Resource(name) => f.write_str(name),
             Cause::Restarts(pid) => write!(f, "restarts {pid}"),
+            Cause::Failures(name) => write!(f, "failures {name}"),
+            Cause::LogHandler => f.write_str("logger"),
+            Cause::Application(name) => write!(f, "application {name}"),
+            Cause::Listener(port) => write!(f, "listener {port}"),
             Cause::Hosts(kinds) => write!(f, "entities {}", kinds.join(" ")),
             Cause::Standby(kind) => write!(f, "standby {kind}"),
             Cause::Rejection(kind) => write!(f, "rejection {kind}"),

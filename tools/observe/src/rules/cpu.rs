@@ -170,8 +170,10 @@ fn findings(journal: &Journal) -> Vec<Finding> {
         _ => by_function(journal, &sampled).or_else(|| by_kind(journal)).unwrap_or_default(),
     };
     what += &text;
+    let subject = heaviest(&sampled, function_of).first().map(|(_, group)| function_of(group[0]).clone());
     vec![Finding {
         pid,
+        subject,
         ..Finding::warning(&journal.node, Cause::Resource("schedulers"), what, journal.top("reductions"))
     }]
 }
@@ -185,7 +187,8 @@ fn hot_processes(journal: &Journal) -> Vec<Finding> {
             let what = format!("{} keeps a scheduler busy, in {}", named(journal, &busy.process).label(), place(busy));
             findings.push(
                 Finding::warning(&journal.node, Cause::Process(pid.clone()), what, journal.top("reductions"))
-                    .in_process(pid),
+                    .in_process(pid)
+                    .about(named(journal, &busy.process).title()),
             );
         }
     }
@@ -202,6 +205,11 @@ fn named<'a>(journal: &'a Journal, process: &'a Process) -> &'a Process {
 fn kind_of(busy: &BusyProcess) -> &String {
     let is_generic = ["proc_lib:", "erlang:apply"].iter().any(|start| busy.process.kind.starts_with(start));
     busy.frames.last().filter(|_| is_generic).map_or(&busy.process.kind, |frame| &frame.function)
+}
+
+/// Without a frame outside OTP and Elixir, the kind of process says more than a function of theirs.
+fn function_of(busy: &BusyProcess) -> &String {
+    busy.frames.first().map_or(&busy.process.kind, |frame| &frame.function)
 }
 
 fn place(busy: &BusyProcess) -> String {
@@ -226,8 +234,7 @@ fn heaviest<'a, K: Ord>(
 
 /// Names the innermost functions outside OTP and Elixir that do the work, and who runs the first.
 fn by_function(journal: &Journal, sampled: &[&BusyProcess]) -> Option<(String, Option<String>)> {
-    // Without such a frame, the kind of process says more than a function of OTP.
-    let mut functions = heaviest(sampled, |it| it.frames.first().map_or(&it.process.kind, |frame| &frame.function));
+    let mut functions = heaviest(sampled, function_of);
     let first = functions.first()?.0;
     functions.retain(|(share, _)| *share >= MIN_SHARE.max(first / 2.0));
     let (_, most) = functions.first()?;

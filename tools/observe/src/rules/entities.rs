@@ -25,9 +25,8 @@ fn judge(journals: &Journals) -> Verdict {
             if matches!(cause, Cause::UnhostedMessages(_) | Cause::UnhostedJobs(_)) && !unhosted.insert(cause.clone()) {
                 continue;
             }
-            verdict
-                .findings
-                .push(Finding::for_doctor(&journal.node, cause, concern.to_string()).error_if(concern.is_error()));
+            let finding = Finding::for_doctor(&journal.node, cause, concern.to_string());
+            verdict.findings.push(finding.error_if(concern.is_error()).about(concern));
         }
     }
     verdict

@@ -10,11 +10,11 @@ use crate::unit;
 /// The number of names that a finding lists before it counts the rest.
 const MAX_NAMES: usize = 3;
 
-/// A problem on one node.
+/// A problem on one node, or the same problem on several.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// The affected node.
+    /// The affected node, or one of them.
     pub node: String,
     /// Identifies the problem on its node, even when the numbers change.
     pub key: String,
@@ -31,6 +31,23 @@ pub struct Finding {
     /// Who waits for whom, from the callers to the cause. `what` has it as text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) chain: Vec<Hop>,
+    /// All nodes that have the problem. It is empty in recordings from before 0.1.5.
+    #[serde(default)]
+    pub(crate) nodes: Vec<String>,
+    /// What the problem is about, in words that are the same on each node that has it.
+    #[serde(skip)]
+    pub(crate) subject: Option<String>,
+    #[serde(skip)]
+    pub(crate) role: Role,
+}
+
+/// Whether another finding can explain this one.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    #[default]
+    Cause,
+    /// An error whose subject is one of the suspects explains it.
+    Symptom { suspects: Vec<String> },
 }
 
 /// A process in a chain of waits, or the callers at its start.
@@ -82,6 +99,9 @@ impl Finding {
         let node = node.to_string();
         let advice = advice.into();
         Finding {
+            nodes: vec![node.clone()],
+            subject: None,
+            role: Role::Cause,
             node,
             key: cause.to_string(),
             is_error: false,
@@ -113,13 +133,30 @@ impl Finding {
         Finding { pid: Some(pid.to_owned()), ..self }
     }
 
+    pub(crate) fn about(self, subject: impl ToString) -> Finding {
+        Finding { subject: Some(subject.to_string()), ..self }
+    }
+
+    pub(crate) fn on_nodes<'a>(self, nodes: impl IntoIterator<Item = &'a str>) -> Finding {
+        Finding { nodes: nodes.into_iter().map(str::to_owned).collect(), ..self }
+    }
+
+    pub(crate) fn into_symptom(self, suspects: Vec<String>) -> Finding {
+        Finding { role: Role::Symptom { suspects }, ..self }
+    }
+
+    /// Appends a sentence, which comes without its full stop.
+    pub(crate) fn add_sentence(&mut self, sentence: &str) {
+        self.what = format!("{}. {sentence}.", self.what.trim_end_matches('.'));
+    }
+
     pub(crate) fn since(self, time: SystemTime) -> Finding {
         Finding { since_ms: Some(unit::unix_ms(time)), ..self }
     }
 
     /// Returns whether it is about a node, or has a chain that passes through it.
     pub(crate) fn concerns(&self, node: &str) -> bool {
-        self.node == node || self.chain.iter().any(|hop| hop.node == node)
+        self.node == node || self.nodes.iter().any(|it| it == node) || self.chain.iter().any(|hop| hop.node == node)
     }
 
     pub(crate) fn id(&self) -> (String, String) {

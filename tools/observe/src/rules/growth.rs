@@ -3,28 +3,41 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::Journal;
 use super::backlog::{SEVERAL, of_process};
 use super::cause::Cause;
 use super::finding::{Finding, count};
 use super::holders::{self, Measure};
 use super::journal::Counters;
-use super::rule::{self, Rule};
+use super::rule::{self, Note, Rule};
 use super::series::{Series, Verdict, WINDOW};
+use super::{Journal, Journals};
 use crate::evidence::names::kind_title;
 use crate::evidence::scan::{BYTES_PER_PROCESS, Leader, Scan};
-use crate::resources::Resources;
+use crate::resources::{Resources, Usage};
 use crate::unit;
 
 pub(super) const RULE: Rule = Rule {
     name: "Leak",
-    about: "A warning if a process grows steadily by 1 MiB per minute, beyond 16 MiB and beyond its earlier size. Also if a node grows \
-            steadily for 24 s, beyond its peak of the last two minutes: per minute by 4 MiB of ETS, 16 MiB of binaries, 32 MiB of other \
-            memory, 300 atoms or processes, or 30 ports or files. It names what explains at least half of that. Binaries that \
-            nothing explains count from 256 MiB, and memory outside the VM's count from 128 MiB. The binaries in a private \
-            table or a large bag are not counted.",
-    judge: |journals| rule::Verdict::of_each(journals, findings).undecided(journals, decided_at),
+    about: "A warning if memory grows by 60 MiB a minute for 24 s. Slower growth counts once it has lasted for five minutes, or \
+            would reach a limit within ten: per minute 1 MiB of a process beyond 16 MiB, 4 MiB of ETS, 16 MiB of binaries, 32 MiB \
+            of other memory, 300 atoms or processes, or 30 ports or files. Until then it is a note. Loading code never counts. It \
+            names what explains at least half of the growth. Binaries that nothing explains count from 256 MiB, and memory \
+            outside the VM's count from 128 MiB. The binaries in a private table or a large bag are not counted.",
+    judge,
 };
+
+/// Memory that grows by this much in a minute is a warning at once. It leaves a measured 64 MiB some room for noise.
+pub(crate) const FAST_GROWTH: u64 = 60 << 20;
+
+/// A node that starts or fills up grows too. Slower growth only counts after this time, or with a limit this near.
+const LASTING: Duration = Duration::from_secs(300);
+const MINUTES_TO_LIMIT: u64 = 10;
+
+/// Loaded code brings at most one atom for this many of its bytes.
+const CODE_PER_ATOM: u64 = 50;
+
+/// The number of things whose harmless growth the summary shows.
+const MAX_NOTES: usize = 3;
 
 /// The counters of the resources come less often, and so fill their window this much later.
 const RESOURCES_DELAY: Duration = Duration::from_secs(5);
@@ -66,6 +79,7 @@ enum Resource {
 pub(crate) struct Leaks {
     counters: BTreeMap<Resource, (Series, Option<Verdict>)>,
     processes: BTreeMap<String, History>,
+    code: Series,
 }
 
 #[derive(Clone, Default)]
@@ -80,15 +94,16 @@ impl Leaks {
     pub(super) fn add_counters(&mut self, counters: &Counters, is_rust: bool) {
         // A Rust node cannot attribute the memory of its tasks, so its total stands in for it.
         let heaps = if is_rust { counters.total } else { counters.heaps };
-        let known = [counters.heaps, counters.binaries, counters.ets].into_iter().flatten();
+        let known = [counters.heaps, counters.binaries, counters.ets, counters.code].into_iter().flatten();
         let system = counters.total.filter(|_| !is_rust).map(|total| known.fold(total, u64::saturating_sub));
+        self.code.add(counters.at, counters.code.unwrap_or_default(), u64::MAX);
         for (resource, value, least) in [
             (Resource::Ets, counters.ets, 0),
             (Resource::Binaries, counters.binaries, 0),
             (Resource::Heaps, heaps, if is_rust { 0 } else { own_rise(counters) }),
             (Resource::System, system, own_rise(counters)),
             (Resource::Processes, counters.processes, 0),
-            (Resource::Atoms, counters.atoms, 0),
+            (Resource::Atoms, counters.atoms, self.code.rate() / CODE_PER_ATOM),
             (Resource::Ports, counters.ports, 0),
         ] {
             if let Some(value) = value {
@@ -102,7 +117,11 @@ impl Leaks {
         let native = resources.resident.zip(counters.total).filter(|_| !is_rust);
         for (resource, value, least) in [
             (Resource::Files, resources.files.map(|files| files.used.saturating_sub(ports.unwrap_or_default())), 0),
-            (Resource::Native, native.map(|(resident, total)| resident.saturating_sub(total)), own_rise(counters)),
+            (
+                Resource::Native,
+                native.map(|(resident, total)| resident.saturating_sub(total)),
+                own_rise(counters).max(2 * self.code.rate()),
+            ),
         ] {
             if let Some(value) = value {
                 self.add(resource, resources.at, value, least);
@@ -177,7 +196,33 @@ fn decided_at(journal: &Journal) -> Option<Duration> {
     journal.leaks.doubtful(scan).map(|_| journal.started + WINDOW)
 }
 
-fn findings(journal: &Journal) -> Vec<Finding> {
+fn judge(journals: &Journals) -> rule::Verdict {
+    let mut verdict = rule::Verdict::default();
+    let mut harmless = BTreeMap::new();
+    for journal in journals.nodes.values() {
+        for (finding, is_urgent) in growths(journal) {
+            if is_urgent {
+                verdict.findings.push(finding);
+            } else {
+                harmless.entry(finding.subject.clone()).or_insert(finding);
+            }
+        }
+    }
+    for finding in harmless.values().take(MAX_NOTES) {
+        verdict
+            .notes
+            .push(Note::Notable(format!("Growing, but far from a limit, on {}: {}.", finding.node, finding.what)));
+    }
+    verdict.undecided(journals, decided_at)
+}
+
+/// Returns everything that grows, each with whether it deserves a warning.
+fn growths(journal: &Journal) -> Vec<(Finding, bool)> {
+    let is_urgent = |leader: &Leader| {
+        let since = journal.leaks.processes.get(&leader.process.pid).and_then(|history| history.growing_since);
+        let time = journal.scan().zip(since).map(|(scan, since)| scan.at.saturating_sub(since));
+        Resource::Heaps.is_urgent(journal, leader.growth.unwrap_or_default(), time.unwrap_or_default())
+    };
     let mut kinds: BTreeMap<&str, Vec<&Leader>> = BTreeMap::new();
     for leader in journal.scan().iter().flat_map(|scan| &scan.processes).filter(|it| journal.leaks.is_leaking(it)) {
         kinds.entry(&leader.process.kind).or_default().push(leader);
@@ -185,18 +230,33 @@ fn findings(journal: &Journal) -> Vec<Finding> {
     let single =
         |it: &Leader| of_process(&journal.node, &it.process.pid, &it.process.title(), 0, Some((it.growth?, it.memory)));
     let mut findings = Vec::new();
-    findings.extend(kinds.values().filter(|it| it.len() < SEVERAL).flatten().filter_map(|leader| single(leader)));
+    findings.extend(
+        kinds
+            .values()
+            .filter(|it| it.len() < SEVERAL)
+            .flatten()
+            .filter_map(|leader| Some((single(leader)?, is_urgent(leader)))),
+    );
 
     let rising = journal.leaks.counters.iter().filter_map(|(resource, (series, verdict))| match verdict {
-        Some(Verdict::Rising(rate)) => Some((*resource, *rate, series.latest())),
+        Some(Verdict::Rising(rate)) => Some((*resource, *rate, series)),
         _ => None,
     });
     let rising: Vec<_> = rising.collect();
-    for (resource, rate, value) in &rising {
+    // One leak can be spread over heaps, binaries and tables. The largest part stands for it.
+    let memory =
+        Vec::from_iter(rising.iter().filter(|(resource, ..)| *resource < Resource::Native).map(|(_, rate, _)| *rate));
+    for (resource, rate, series) in &rising {
         // The allocators reserve more than the VM asks for.
         let is_rest = [Resource::System, Resource::Native].contains(resource);
         if !is_rest || rising.iter().all(|(other, ..)| other >= resource) {
-            findings.extend(resource.finding(journal, *rate, *value));
+            let whole = if *resource < Resource::Native && memory.iter().max() == Some(rate) {
+                memory.iter().sum()
+            } else {
+                *rate
+            };
+            let is_urgent = resource.is_urgent(journal, whole, series.rising_for());
+            findings.extend(resource.finding(journal, *rate, series.latest()).map(|finding| (finding, is_urgent)));
         }
     }
 
@@ -206,7 +266,10 @@ fn findings(journal: &Journal) -> Vec<Finding> {
         };
         let kind = kind_title(kind);
         let what = format!("{}, and at least {} more processes of {kind} grow too", first.what, leaders.len() - 1);
-        findings.push(Finding { key: Cause::Kind(kind).to_string(), what, ..first });
+        findings.push((
+            Finding { key: Cause::Kind(kind).to_string(), what, ..first },
+            leaders.iter().any(|leader| is_urgent(leader)),
+        ));
     }
     findings
 }
@@ -223,13 +286,28 @@ impl Resource {
         }
     }
 
+    /// Returns whether growth of this much per minute, which has lasted for `time`, is more than a node that fills up.
+    fn is_urgent(self, journal: &Journal, rate: u64, time: Duration) -> bool {
+        let resources = journal.resources.back();
+        let left = |usage: Option<Usage>| usage.map(|usage| usage.limit.saturating_sub(usage.used));
+        let room = resources.and_then(|it| match self {
+            Resource::Atoms => left(it.atoms),
+            Resource::Processes => left(it.processes),
+            Resource::Files => left(it.files),
+            Resource::Ports => left(it.ports).into_iter().chain(left(it.files)).min(),
+            _ => it.memory.iter().map(|limit| limit.free).min(),
+        });
+        let is_fast = self <= Resource::Native && rate >= FAST_GROWTH;
+        is_fast || time >= LASTING || room.is_some_and(|room| room <= rate.saturating_mul(MINUTES_TO_LIMIT))
+    }
+
     fn finding(self, journal: &Journal, rate: u64, value: u64) -> Option<Finding> {
         let (name, measure, advice) = match self {
             Resource::Ets => ("ETS memory", Some(Measure::Ets), journal.view("tables")),
             Resource::Binaries => ("binary memory", Some(Measure::Binaries), journal.top("growth")),
             Resource::Heaps => ("process memory", Some(Measure::Heaps), journal.top("growth")),
             Resource::System => {
-                ("the VM's other memory", None, "look for persistent terms or modules that keep being added".to_owned())
+                ("the VM's other memory", None, "look for persistent terms that keep being added".to_owned())
             }
             Resource::Native => {
                 ("memory outside the VM's count", None, "look for a leak in a NIF or a driver".to_owned())
@@ -252,7 +330,8 @@ impl Resource {
                 Resource::Native => UNEXPLAINED_NATIVE,
                 _ => 0,
             };
-            return (value >= least).then(|| Finding::warning(&journal.node, Cause::Resource(name), what, advice));
+            return (value >= least)
+                .then(|| Finding::warning(&journal.node, Cause::Resource(name), what, advice).about(name));
         };
         if holder.name.contains(BOUNDED_OWNER) {
             return None;
@@ -266,6 +345,6 @@ impl Resource {
             Resource::Ports if holder.pid.is_some() => Cause::Ports(Box::new(holder.cause)),
             _ => holder.cause,
         };
-        Some(Finding { pid: holder.pid, ..Finding::warning(&journal.node, cause, what, advice) })
+        Some(Finding { pid: holder.pid, ..Finding::warning(&journal.node, cause, what, advice).about(holder.subject) })
     }
 }

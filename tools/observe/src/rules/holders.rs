@@ -37,6 +37,8 @@ pub(super) enum Measure {
 pub(crate) struct Holder {
     pub(super) cause: Cause,
     pub(crate) name: String,
+    /// The name without the figures and pids of this node.
+    pub(super) subject: String,
     /// The number of processes or tables, for the verb.
     number: u64,
     pub(super) pid: Option<String>,
@@ -48,15 +50,32 @@ pub(crate) struct Holder {
 impl Holder {
     fn process(process: &Process, amount: u64) -> Holder {
         let cause = Cause::Process(process.pid.clone());
-        Holder { cause, name: process.label(), number: 1, pid: Some(process.pid.clone()), amount, is_guess: false }
+        Holder {
+            cause,
+            name: process.label(),
+            subject: process.title(),
+            number: 1,
+            pid: Some(process.pid.clone()),
+            amount,
+            is_guess: false,
+        }
     }
 
     fn kind(sum: &KindSum, amount: u64) -> Holder {
         if sum.count <= 1 {
             return Holder::process(&sum.example, amount);
         }
-        let cause = Cause::Kind(kind_title(&sum.example.kind));
-        Holder { cause, name: group(&sum.example, sum.count), number: sum.count, pid: None, amount, is_guess: false }
+        let subject = kind_title(&sum.example.kind);
+        let cause = Cause::Kind(subject.clone());
+        Holder {
+            cause,
+            subject,
+            name: group(&sum.example, sum.count),
+            number: sum.count,
+            pid: None,
+            amount,
+            is_guess: false,
+        }
     }
 
     fn table(table: &TableSum, amount: u64) -> Holder {
@@ -70,6 +89,7 @@ impl Holder {
         Holder {
             cause: Cause::Table(table.name.clone()),
             name: format!("{tables} {} ({} rows{})", table.name, count(table.rows), owner.unwrap_or_default()),
+            subject: table.name.clone(),
             number: table.count,
             pid: table.owner.as_ref().map(|owner| owner.pid.clone()),
             amount,

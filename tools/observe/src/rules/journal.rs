@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::backlog::LongQueues;
 use super::cpu::Busy;
+use super::failures;
 use super::growth::Leaks;
 use super::members::MemberFacts;
 use super::restarts::Histories;
@@ -18,18 +19,23 @@ use super::series::WINDOW;
 use super::traffic::Traffic;
 use super::waits::Standstills;
 use crate::event::Event;
+use crate::evidence::errors::ErrorCounts;
 use crate::evidence::peers::{ByteCounts, Relayed};
 use crate::evidence::probe::Probe;
 use crate::evidence::restarts::Supervisors;
 use crate::evidence::samples::{Load, Samples};
 use crate::evidence::scan::Scan;
 use crate::evidence::traces::Traces;
+use crate::evidence::work::Work;
 use crate::resources::Resources;
 use crate::state::Standing;
 
 /// How long other evidence than scans is kept, and how much of it in any case.
 const RECENT: Duration = Duration::from_secs(12);
 const MIN_KEPT: usize = 5;
+
+/// How long the samples of where work waits are kept.
+const CROWDS: Duration = Duration::from_secs(20);
 
 /// The evidence of a cluster. Its durations count from the start of the sampler.
 pub(crate) struct Journals {
@@ -79,8 +85,12 @@ pub(crate) enum Observation {
     Samples(#[serde(with = "shared")] Arc<Samples>),
     Scan(#[serde(with = "shared")] Arc<Scan>),
     Probe(#[serde(with = "shared")] Arc<Probe>),
-    /// The scans so far may be outdated.
+    /// The scans so far may be outdated. The other failed readings mean the same.
     FailedScan,
+    Errors(#[serde(with = "shared")] Arc<ErrorCounts>),
+    FailedErrors,
+    Work(#[serde(with = "shared")] Arc<Work>),
+    FailedWork,
     Traces(Traces),
     /// The connected peers that have not answered a BEAM node's ping.
     SilentPeers(Vec<NodeName>),
@@ -96,6 +106,7 @@ pub(crate) enum Observation {
 pub(crate) struct Counters {
     pub(crate) at: Duration,
     pub(crate) total: Option<u64>,
+    pub(crate) code: Option<u64>,
     pub(crate) heaps: Option<u64>,
     pub(crate) binaries: Option<u64>,
     pub(crate) ets: Option<u64>,
@@ -118,6 +129,8 @@ pub(crate) struct Journal {
     pub(super) samples: VecDeque<Arc<Samples>>,
     pub(super) scans: VecDeque<Arc<Scan>>,
     pub(super) probes: VecDeque<Arc<Probe>>,
+    pub(crate) errors: VecDeque<Arc<ErrorCounts>>,
+    pub(super) work: VecDeque<Arc<Work>>,
     pub(crate) busy: Busy,
     pub(crate) leaks: Leaks,
     pub(crate) long_queues: LongQueues,
@@ -178,6 +191,10 @@ impl Journal {
                 self.scans.clear();
                 self.calling_since.clear();
             }
+            Observation::Errors(counts) => push(&mut self.errors, counts, |it| it.at, failures::WINDOW, 1),
+            Observation::FailedErrors => self.errors.clear(),
+            Observation::Work(work) => push(&mut self.work, work, |it| it.at, CROWDS, MIN_KEPT),
+            Observation::FailedWork => self.work.clear(),
             Observation::Traces(traces) => self.traces = traces,
             Observation::SilentPeers(peers) => self.silent_peers = peers,
             Observation::Traffic(at, counts) => self.traffic.add(at, counts),

@@ -59,9 +59,10 @@ fn findings(journal: &Journal) -> Vec<Finding> {
             "files" => "close them, or raise the limit with `ulimit -n` or LimitNOFILE",
             _ => "find what creates them before the node hits the limit",
         };
+        let subject = format!("{key} {}", holder.as_ref().map_or("", |holder| &holder.subject));
         let finding = Finding {
             pid: holder.and_then(|it| it.pid),
-            ..Finding::warning(&journal.node, Cause::Resource(key), what, advice)
+            ..Finding::warning(&journal.node, Cause::Resource(key), what, advice).about(subject)
         };
         findings.push(finding.error_if(Fullness::of(usage.share()) == Fullness::Full));
     }

@@ -77,5 +77,6 @@ fn finding(journal: &Journal) -> Option<Finding> {
         _ => journal.top("memory"),
     };
     let finding = Finding::warning(&journal.node, Cause::Resource("memory"), what, advice);
+    let finding = finding.about(holder.as_ref().map_or("memory", |holder| &holder.subject));
     Some(Finding { pid: holder.and_then(|it| it.pid), ..finding }.error_if(is_error(limit, resources)))
 }

@@ -5,8 +5,11 @@
 mod backlog;
 pub(crate) mod cause;
 pub(crate) mod cpu;
+mod crowds;
 mod discovery;
 mod entities;
+mod facts;
+pub(crate) mod failures;
 pub(crate) mod finding;
 mod growth;
 pub(crate) mod holders;
@@ -16,6 +19,9 @@ mod links;
 mod lost;
 pub(crate) mod members;
 mod memory;
+mod merge;
+mod mnesia;
+mod places;
 mod pools;
 mod restarts;
 mod rule;
@@ -30,9 +36,10 @@ mod words;
 use std::time::Duration;
 
 pub(crate) use self::backlog::of_process;
-use self::cause::Cause;
-use self::finding::Finding;
+use self::finding::{Finding, count};
+pub(crate) use self::growth::FAST_GROWTH;
 pub(crate) use self::journal::{Counters, Journal, Journals, Observation};
+pub(crate) use self::merge::sort;
 pub use self::rule::Rule;
 pub(crate) use self::rule::{FIRST_LOOK, Note};
 
@@ -47,7 +54,13 @@ pub const RULES: &[Rule] = &[
     lost::RULE,
     links::RULE,
     discovery::RULE,
+    mnesia::RULE,
+    facts::APPLICATION,
+    facts::GLOBAL,
+    failures::RULE,
     waits::RULE,
+    crowds::RULE,
+    facts::LISTENER,
     pools::RULE,
     senders::RULE,
     restarts::RULE,
@@ -70,19 +83,32 @@ pub(crate) struct Judgement {
 
 pub(crate) fn judge(journals: &Journals) -> Judgement {
     let mut judgement = Judgement::default();
+    let mut findings = Vec::new();
     for rule in RULES {
         let verdict = (rule.judge)(journals);
-        judgement.findings.extend(verdict.findings);
+        findings.extend(verdict.findings.into_iter().map(|finding| (rule.name, finding)));
         judgement.notes.extend(verdict.notes);
         for (node, _) in verdict.undecided.into_iter().filter(|(_, until)| *until > journals.now) {
             judgement.undecided.push((node, rule.name));
         }
     }
-    // A chain of waits explains the queues along it.
-    let mut explained = Vec::new();
-    for hop in judgement.findings.iter().flat_map(|finding| &finding.chain) {
-        explained.extend(hop.pid.clone().map(|pid| (hop.node.clone(), Cause::Process(pid))));
+    Judgement { findings: merge::merge(findings), ..judgement }
+}
+
+/// Says what the checks have seen of the nodes' work, such as `no errors logged and nothing waiting in 30 s`.
+pub(crate) fn observed(journals: &Journals) -> String {
+    let time = words::seconds(journals.now.saturating_sub(journals.started).min(failures::WINDOW));
+    if journals.nodes.values().all(|journal| journal.errors.back().is_none_or(|counts| counts.is_muted)) {
+        return format!("no process stuck in {time}");
     }
-    judgement.findings.retain(|it| !explained.iter().any(|(node, cause)| it.node == *node && cause.is_cause_of(it)));
-    judgement
+    let errors = match journals.nodes.values().map(|journal| failures::total(journal)).sum() {
+        0 => "no errors".to_owned(),
+        1 => "1 error".to_owned(),
+        total => format!("{} errors", count(total)),
+    };
+    let waiting = match crowds::largest(journals).iter().map(|place| place.size).sum() {
+        0 => "nothing".to_owned(),
+        total => words::processes(total),
+    };
+    format!("{errors} logged and {waiting} waiting in {time}")
 }

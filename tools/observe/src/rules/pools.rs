@@ -61,7 +61,7 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
         let what =
             format!("{waiters} {waiting}, which has had no connection to its database for at least {}", seconds(time));
         let finding = Finding::warning(&journal.node, key, what, format!("beamline logs {}", journal.node));
-        return Some(finding.in_process(&pool.pid).error_if(true));
+        return Some(finding.in_process(&pool.pid).error_if(true).about(name));
     }
     if 3 * held_intervals(&history) < 2 * intervals {
         return None;
@@ -94,9 +94,9 @@ fn finding(journal: &Journal, pool: &Pool) -> Option<Finding> {
     let hop = |pid: &String, name| Hop { node: journal.node.clone(), pid: Some(pid.clone()), name };
     let holders =
         if most.len() == 1 { holder.title() } else { format!("{} ({})", kind_title(&holder.kind), most.len()) };
-    let chain = vec![hop(&pool.pid, name), hop(&holder.pid, holders)];
+    let chain = vec![hop(&pool.pid, name.clone()), hop(&holder.pid, holders)];
     let advice = "shorten those transactions or queries, or else raise pool_size";
-    let finding = Finding::warning(&journal.node, key, what, advice);
+    let finding = Finding::warning(&journal.node, key, what, advice).about(name);
     Some(finding.in_process(&holder.pid).error_if(true).with_chain(chain, &detail))
 }
 

@@ -109,5 +109,8 @@ fn finding(journal: &Journal, pid: &str, history: &History, now: Duration) -> Fi
         history.second(now).saturating_sub(first).saturating_add(1),
     );
     let advice = format!("beamline logs {} --level error", journal.node);
-    Finding::warning(&journal.node, Cause::Restarts(pid.to_owned()), what, advice).in_process(pid).error_if(true)
+    Finding::warning(&journal.node, Cause::Restarts(pid.to_owned()), what, advice)
+        .in_process(pid)
+        .error_if(true)
+        .about(child)
 }

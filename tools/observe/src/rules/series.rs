@@ -27,7 +27,8 @@ pub(crate) struct Series {
     samples: VecDeque<(Duration, u64)>,
     /// The samples that have left the window, and are younger than [`MEMORY`].
     earlier: Vec<(Duration, u64)>,
-    is_rising: bool,
+    /// The start of the window in which it was first found to rise, while it does.
+    rising_since: Option<Duration>,
 }
 
 impl Series {
@@ -36,6 +37,11 @@ impl Series {
         let samples = Vec::from_iter(self.samples.iter().copied());
         let (older, newer) = samples.split_at(samples.len() / 2);
         if older.is_empty() { 0 } else { per_minute(older, newer) }
+    }
+
+    /// Returns how long the counter has been rising.
+    pub(crate) fn rising_for(&self) -> Duration {
+        self.samples.back().zip(self.rising_since).map(|((at, _), since)| *at - since).unwrap_or_default()
     }
 
     pub(crate) fn latest(&self) -> u64 {
@@ -63,9 +69,10 @@ impl Series {
         let is_clear_of_noise = self.earlier.iter().chain(part(0)).all(|(_, value)| *value < low(part(PARTS - 1)));
         let is_steady = is_clear_of_noise && (1..PARTS).all(|index| rate(index - 1, index) >= limit / 2);
         // A leak that pauses for a moment has not ended.
-        let continues = self.is_rising && rate(1, PARTS - 1) >= limit / 2;
-        self.is_rising = is_measured && overall >= limit && (is_steady || continues);
-        match (self.is_rising, is_measured) {
+        let continues = self.rising_since.is_some() && rate(1, PARTS - 1) >= limit / 2;
+        let is_rising = is_measured && overall >= limit && (is_steady || continues);
+        self.rising_since = self.rising_since.or(Some(samples[0].0)).filter(|_| is_rising);
+        match (is_rising, is_measured) {
             (true, _) => Verdict::Rising(overall),
             (false, false) if rate(1, PARTS - 1) >= limit => Verdict::Suspect,
             (false, _) => Verdict::Flat,

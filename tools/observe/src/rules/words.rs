@@ -5,31 +5,47 @@ use std::time::Duration;
 use super::finding::count;
 use crate::evidence::names::{Frame, Process, kind_title};
 
-/// Libraries in which the application's own function says more than theirs.
-const LIBRARIES: [&str; 22] = [
-    "Bandit",
-    "Beamline",
-    "DBConnection",
-    "Ecto",
-    "Finch",
-    "HTTPoison",
-    "Jason",
-    "Mint",
-    "MyXQL",
-    "NimblePool",
-    "Phoenix",
-    "Plug",
-    "Postgrex",
-    "Redix",
-    "Req",
-    "Tesla",
-    "ThousandIsland",
-    "cowboy",
-    "hackney",
-    "poolboy",
-    "ranch",
-    "telemetry",
+/// The functions in which OTP's behaviours wait for their next message.
+const IDLE_LOOPS: [&str; 5] =
+    ["gen_server:loop", "gen_statem:loop", "gen_event:fetch_msg", "erlang:hibernate", "proc_lib:hibernate"];
+
+/// What one process does, and what several do.
+type Verbs = (&'static str, &'static str);
+
+const SOCKET: Verbs = ("waits for a socket", "wait for a socket");
+
+/// What a process does, by the start of any function on its stack.
+const OUTER_ACTIVITIES: [(&[&str], Verbs); 3] = [
+    (&["global:"], ("waits for a global lock", "wait for a global lock")),
+    (&["mnesia_locker:"], ("waits for a lock of Mnesia", "wait for a lock of Mnesia")),
+    (&["ssl:", "ssl_gen_statem:", "tls_sender:"], SOCKET),
 ];
+
+/// The same by the innermost function.
+const INNER_ACTIVITIES: [(&[&str], Verbs); 7] = [
+    (&["inet_gethost", "inet_res:", "inet:gethostbyname"], ("waits for DNS", "wait for DNS")),
+    (&["prim_inet:", "gen_tcp", "gen_udp", "inet", "socket:", "prim_socket:"], SOCKET),
+    (&["prim_file:", "file:"], ("waits for a file", "wait for a file")),
+    (&["timer:sleep", "Process.sleep"], ("sleeps", "sleep")),
+    (&["sys:suspend_loop"], ("was suspended by sys:suspend", "were suspended by sys:suspend")),
+    (&["DBConnection.Holder."], ("waits for a connection of its pool", "wait for a connection of their pool")),
+    (&["os:", "System."], ("waits for a program", "wait for a program")),
+];
+
+/// Returns what a process with this stack does, if the stack shows that.
+pub(super) fn activity(stack: &[String]) -> Option<Verbs> {
+    let find = |table: &[(&[&str], Verbs)], functions: &[String]| {
+        let has_any =
+            |prefixes: &[&str]| functions.iter().any(|it| prefixes.iter().any(|prefix| it.starts_with(prefix)));
+        table.iter().find(|(prefixes, _)| has_any(prefixes)).map(|(_, verbs)| *verbs)
+    };
+    find(&OUTER_ACTIVITIES, stack).or_else(|| find(&INNER_ACTIVITIES, stack.get(..1)?))
+}
+
+/// Returns whether a BEAM process with this stack is ready for its next request.
+pub(super) fn is_idle(stack: &[String]) -> bool {
+    stack.first().is_none_or(|function| IDLE_LOOPS.iter().any(|name| function.starts_with(name)))
+}
 
 /// Formats a number of processes.
 pub(super) fn processes(number: u64) -> String {
@@ -62,9 +78,9 @@ pub(super) fn location(frames: &[Frame]) -> Option<String> {
     })
 }
 
-/// Returns the innermost frame outside the well-known libraries.
+/// Returns the innermost frame of the application's own code.
 pub(super) fn own_frame(frames: &[Frame]) -> Option<&Frame> {
-    frames.iter().find(|frame| !LIBRARIES.contains(&frame.function.split(['.', ':', '_']).next().unwrap_or_default()))
+    frames.iter().find(|frame| frame.library.is_none())
 }
 
 pub(super) fn with_place(frame: &Frame) -> String {

@@ -9,10 +9,10 @@ const WIDTH: usize = 80;
 const INDENT: usize = 19;
 
 const INTRODUCTION: &str = "\
-It watches a cluster for about 30 s. It looks for processes that wait for each
-other, leaks and backlogs, limits that are near, busy schedulers, restart loops,
-and lost nodes and connections. It does not see requests that fail or time out.
-It installs no code, shows no messages or state, and needs no runtime_tools.
+It watches a cluster for about 30 s. It looks for functions that fail, processes
+that wait, leaks and backlogs, limits that are near, busy schedulers, restart
+loops, and lost nodes and connections. It installs no code, shows no messages or
+state, and needs no runtime_tools.
 
 Examples:
   beamline health app_a@127.0.0.1      Check app_a's cluster

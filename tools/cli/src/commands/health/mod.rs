@@ -62,6 +62,7 @@ struct Health {
 struct Problem {
     weight: &'static str,
     node: String,
+    nodes: Vec<String>,
     key: String,
     what: String,
     #[serde(rename = "try")]
@@ -133,6 +134,7 @@ impl Problem {
         Problem {
             weight: if finding.is_error { "error" } else { "warning" },
             node: finding.node.clone(),
+            nodes: internal::nodes_of(finding).to_vec(),
             key: finding.key.clone(),
             what: finding.what.clone(),
             advice: with_way_in(&finding.advice),

@@ -151,6 +151,7 @@ mod tests {
         Problem {
             weight,
             node: node.to_owned(),
+            nodes: vec![node.to_owned()],
             key: "memory".to_owned(),
             what: what.to_owned(),
             advice: format!("beamline top {node} --sort memory"),

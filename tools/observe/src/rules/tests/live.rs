@@ -19,13 +19,13 @@ fn start(otp: Otp, epmd: &Epmd, name: &str) -> Beam {
     beam
 }
 
-fn report(observer: &TestSampler) -> Report {
+pub(super) fn report(observer: &TestSampler) -> Report {
     Sources::of(&observer.sampler).hurry();
     observer.runtime.block_on(Report::current(&observer.sampler))
 }
 
 /// The machine's own limits and the test's stopped nodes are not the subject.
-fn expect(observer: &TestSampler, expected: Expected) {
+pub(super) fn expect(observer: &TestSampler, expected: Expected) {
     wait_until("each outage is named", 2 * DEADLINE, || {
         let mut findings = report(observer).findings;
         findings.retain(|finding| !["down", "memory"].contains(&finding.key.as_str()));

@@ -4,7 +4,9 @@
 //! `BEAMLINE_RECORD_EVIDENCE` set to that path.
 
 mod edges;
+mod failures;
 mod live;
+mod live_failures;
 mod members;
 mod memory;
 

@@ -2,14 +2,10 @@
 
 use std::time::Duration;
 
-use super::super::{HELD_UP, Journal, Journals};
+use super::super::{HELD_UP, Journal, Journals, words};
 use super::progress::Standstill;
 use crate::evidence::names::{Address, Process};
 use crate::evidence::probe::Followed;
-
-/// The functions in which OTP's behaviours wait for their next message.
-const IDLE_LOOPS: [&str; 5] =
-    ["gen_server:loop", "gen_statem:loop", "gen_event:fetch_msg", "erlang:hibernate", "proc_lib:hibernate"];
 
 /// The number of frames that the VM reports by default.
 const STACK_DEPTH: usize = 8;
@@ -81,8 +77,7 @@ impl<'a> Link<'a> {
 
     /// Returns whether it is ready for its next request, and so can only be keeping the last one for later.
     pub(super) fn is_idle(&self) -> bool {
-        let is_loop = |function: &String| IDLE_LOOPS.iter().any(|name| function.starts_with(name));
-        !self.journal.is_rust && self.followed.stack.first().is_none_or(is_loop)
+        !self.journal.is_rust && words::is_idle(&self.followed.stack)
     }
 
     /// Returns whether one of OTP's behaviours is on its stack, or may be below the frames that we see.

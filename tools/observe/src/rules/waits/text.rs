@@ -4,22 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::cause::Cause;
 use super::super::finding::{Finding, Hop, count, list};
-use super::super::words::{location, processes, seconds, verb};
+use super::super::words::{self, location, processes, seconds, verb};
 use super::super::{HELD_UP, Journals};
 use super::chain::{Callers, End, Link};
 use super::{Blockage, Reason};
 use crate::evidence::names::kind_title;
 use crate::rules::LONG_QUEUE;
-
-/// What a process does, by the start of the innermost function on its stack.
-const ACTIVITIES: [(&[&str], &str); 6] = [
-    (&["prim_inet:", "gen_tcp", "gen_udp", "inet", "socket:", "prim_socket:"], "waits for a socket"),
-    (&["prim_file:", "file:"], "waits for a file"),
-    (&["timer:sleep", "Process.sleep"], "sleeps"),
-    (&["sys:suspend_loop"], "was suspended by sys:suspend"),
-    (&["DBConnection.Holder."], "waits for a connection of its pool"),
-    (&["os:", "System."], "waits for a program"),
-];
 
 /// Words the blockages of one root or cycle.
 pub(super) fn finding(journals: &Journals, blockages: &[Blockage<'_>]) -> Option<Finding> {
@@ -92,6 +82,8 @@ pub(super) fn finding(journals: &Journals, blockages: &[Blockage<'_>]) -> Option
     };
     let finding = Finding::warning(&root.node, Cause::Wait(root.process.clone()), headline, advice);
     let finding = if open.node == root.node { finding.in_process(&open.process) } else { finding };
+    let finding =
+        if matches!(main.chain.end, End::Unasked(_)) { finding } else { finding.about(last.followed.process.title()) };
     Some(finding.error_if(blockages.iter().any(|it| it.cause > Reason::Abandoned)).with_chain(chain, &detail))
 }
 
@@ -203,14 +195,9 @@ fn activity(links: &[Link<'_>], helper: Option<&Link<'_>>) -> String {
         return format!("It is idle, and has not replied to the request that it took.{caller}");
     }
     let current = followed.stack.first().map_or("", String::as_str);
-    let is_on_stack =
-        |prefixes: &[&str]| followed.stack.iter().any(|it| prefixes.iter().any(|prefix| it.starts_with(prefix)));
-    let known = ACTIVITIES.iter().find(|(prefixes, _)| prefixes.iter().any(|prefix| current.starts_with(prefix)));
-    let activity = match (known, followed.status.as_str()) {
+    let activity = match (words::activity(&followed.stack), followed.status.as_str()) {
         (_, "suspended") => "is suspended, because a connection or a port is full",
-        _ if is_on_stack(&["global:"]) => "waits for a global lock",
-        _ if is_on_stack(&["ssl:", "ssl_gen_statem:", "tls_sender:"]) => "waits for a socket",
-        (Some((_, activity)), _) => activity,
+        (Some((activity, _)), _) => activity,
         (None, "running" | "runnable" | "garbage_collecting") => "is busy",
         _ if helper.is_some() || !followed.targets.is_empty() => "waits for a reply",
         _ => "waits for a message",

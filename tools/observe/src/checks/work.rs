@@ -1,0 +1,66 @@
+//! The checks that collect what fails on a BEAM node, and where its work waits.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::check::{Check, Coverage, MIN_MEASURING, Outcome, ROUND, Subject};
+use crate::error::QueryError;
+use crate::evidence::Activity;
+use crate::evidence::errors::ErrorCounter;
+use crate::evidence::work::WorkSampler;
+use crate::rules::{Observation, failures};
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(super) struct Errors {
+    counter: ErrorCounter,
+}
+
+impl Check for Errors {
+    const TOPIC: &'static str = "logged errors";
+
+    async fn run(&mut self, subject: &Subject<'_>) -> Result<Outcome, QueryError> {
+        if subject.is_rust() {
+            return Ok(Outcome::new(Coverage::Inherent("the log of a Rust node is not counted")));
+        }
+        let functions = failures::functions_to_count(&subject.journal());
+        let seconds = self.counter.read(subject.source, functions).await;
+        for counts in seconds.inspect_err(|_| subject.record(Observation::FailedErrors))? {
+            subject.record(Observation::Errors(Arc::new(counts)));
+        }
+        let coverage = match subject.journal().errors.back() {
+            None => Coverage::Measuring,
+            Some(counts) if counts.is_muted => Coverage::Partial("the level of its logger is above error".to_owned()),
+            Some(_) => Coverage::Complete,
+        };
+        // The agent sets the pace.
+        Ok(Outcome::new(coverage).measuring_until(subject.started + MIN_MEASURING).with_pause(Duration::ZERO))
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Crowds {
+    sampler: WorkSampler,
+}
+
+impl Check for Crowds {
+    const TOPIC: &'static str = "crowds, listeners, applications, Mnesia and global's lock";
+
+    async fn run(&mut self, subject: &Subject<'_>) -> Result<Outcome, QueryError> {
+        if subject.is_rust() {
+            return Ok(Outcome::new(Coverage::Complete).with_pause(3 * ROUND));
+        }
+        let source = subject.source;
+        let (work, cost) = self.sampler.run(source).await.inspect_err(|_| subject.record(Observation::FailedWork))?;
+        let coverage = match work.is_complete {
+            true => Coverage::Complete,
+            false => {
+                Coverage::Skipped("the list of its processes or ports is too large for the free memory".to_owned())
+            }
+        };
+        subject.record(Observation::Work(Arc::new(work)));
+        let outcome = Outcome::new(coverage).measuring_until(subject.started + MIN_MEASURING);
+        Ok(outcome.with_pause(SAMPLE_INTERVAL.max(source.period(Activity::Crowds, cost))))
+    }
+}

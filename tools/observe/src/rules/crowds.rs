@@ -1,0 +1,129 @@
+//! Which crowds are harmful by themselves?
+//!
+//! Most are not: a slow service, a burst and a backlog of jobs each have one. Those go into the summary.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::cause::Cause;
+use super::finding::{Finding, count};
+use super::places::{self, CROWD, Place, Reading};
+use super::rule::{Note, Rule, Verdict};
+use super::waits::CONFIRMATION;
+use super::words::{own_frame, processes, seconds, with_place};
+use super::{HELD_UP, Journal, Journals};
+use crate::evidence::names::kind_title;
+
+pub(super) const RULE: Rule = Rule {
+    name: "Crowd",
+    about: "An error if the callers of a server keep giving up while its queue grows. A warning if, for 10 s, three processes wait \
+            in a log handler, or wait to send on a socket while 100 messages are queued for them.",
+    judge,
+};
+
+/// The number of crowds that the summary shows.
+const MAX_SHOWN: usize = 3;
+
+/// Slow clients matter once this many messages wait behind their sends, and this many for each.
+const MIN_QUEUED: u64 = 100;
+const MIN_QUEUED_EACH: u64 = 5;
+
+/// A queue must gain this many messages that nobody waits for.
+const MIN_ABANDONED: u64 = 10;
+
+fn judge(journals: &Journals) -> Verdict {
+    let mut verdict = Verdict::default();
+    for journal in journals.nodes.values() {
+        for place in places::of(journal).iter().filter(|place| place.size >= CROWD) {
+            let Some(finding) = in_log_handler(journal, place)
+                .or_else(|| in_send(journal, place))
+                .or_else(|| giving_up(journal, place))
+            else {
+                continue;
+            };
+            if place.span() >= HELD_UP {
+                verdict.findings.push(finding);
+            } else if let Some(time) = journal.decided_at(place.readings.first().map(|it| it.at), CONFIRMATION) {
+                verdict.undecided.push((journal.node.clone(), time));
+            }
+        }
+    }
+    for place in largest(journals).iter().take(MAX_SHOWN) {
+        verdict.notes.push(Note::Notable(format!("{}.", place.sentence())));
+    }
+    verdict
+}
+
+/// Returns the crowds of all nodes together. Those of libraries alone are mostly idle connections, unless they are in a call.
+pub(super) fn largest(journals: &Journals) -> Vec<Place<'_>> {
+    let mut merged: BTreeMap<_, Place<'_>> = BTreeMap::new();
+    for place in journals.nodes.values().flat_map(|journal| places::of(journal)) {
+        if place.size >= CROWD && (own_frame(&place.waiter().frames).is_some() || place.has_on_stack("gen:do_call")) {
+            merged.entry(places::key(place.crowd)).and_modify(|known| known.size += place.size).or_insert(place);
+        }
+    }
+    let mut places = Vec::from_iter(merged.into_values());
+    places.sort_by_key(|place| Reverse(place.size));
+    places
+}
+
+fn in_log_handler(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
+    let stack = &place.waiter().stack;
+    let position = stack.iter().position(|function| function.starts_with("logger_backend:"))?;
+    let handler = stack[..position].last()?;
+    let what = format!("the log handler {handler} holds up the processes that log. {}", place.sentence());
+    let advice = "make the handler hand its work to another process, or log less";
+    Some(Finding::warning(&journal.node, Cause::LogHandler, what, advice).about("the log handler"))
+}
+
+fn in_send(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
+    let is_sending = ["prim_inet:send", "erts_internal:port_command", "socket:send", "tls_sender:"]
+        .iter()
+        .any(|it| place.has_on_stack(it));
+    let queue = place.readings.last()?.queue;
+    if !is_sending || queue < MIN_QUEUED.max(MIN_QUEUED_EACH * place.size) {
+        return None;
+    }
+    let waiter = place.waiter();
+    let kind = kind_title(&waiter.process.kind);
+    let site = own_frame(&waiter.frames).map(|frame| format!(" in {}", with_place(frame))).unwrap_or_default();
+    let what = format!(
+        "{} of {kind} wait to send on their sockets{site}, because the other ends read too slowly; {} messages are queued for them",
+        processes(place.size),
+        count(queue)
+    );
+    let advice = "send those clients less, or disconnect them with the socket's send_timeout";
+    Some(
+        Finding::warning(&journal.node, Cause::Queues(kind.clone()), what, advice)
+            .in_process(&waiter.process.pid)
+            .about(kind),
+    )
+}
+
+/// Callers that waited for their turn would wait ever longer, and so become more or stay the same ones.
+fn giving_up(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
+    let server = places::target(place.crowd)?;
+    let queue = |reading: &Reading<'_>| {
+        places::target(reading.crowd).filter(|it| it.process.pid == server.process.pid).map(|it| it.queue)
+    };
+    let first = place.readings.first()?;
+    let last = place.readings.last()?;
+    let gain = queue(last)?.checked_sub(queue(first)?)?;
+    let oldest = |reading: &Reading<'_>| reading.crowd.example.process.pid.clone();
+    let changes = place.readings.windows(2).filter(|pair| oldest(&pair[0]) != oldest(&pair[1])).count();
+    let has_grown = gain >= MIN_ABANDONED.max(queue(first)? / 10) && server.queue >= last.count + last.count / 2;
+    let are_steady = last.count <= first.count + first.count / 4 + 2;
+    let is_ever_drained = place.readings.iter().any(|reading| queue(reading) < Some(reading.count / 2));
+    if !has_grown || !are_steady || is_ever_drained || 2 * changes < place.readings.len() {
+        return None;
+    }
+    let what = format!(
+        "most calls to {} have timed out for at least {}, and its queue has grown to {} messages. {}",
+        server.title(),
+        seconds(place.span()),
+        count(server.queue),
+        place.sentence()
+    );
+    let finding = Finding::warning(&journal.node, Cause::Wait(server.process.pid.clone()), what, journal.top("queue"));
+    Some(finding.in_process(&server.process.pid).error_if(true).about(server.process.title()))
+}

@@ -1,0 +1,146 @@
+//! What fails? Finds the functions that lose a large share of their calls, and explains that with the places where work waits.
+
+mod tally;
+mod text;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use self::tally::Tally;
+pub(crate) use self::tally::functions_to_count;
+use super::places::{self, CROWD, Place};
+use super::rule::{Rule, Verdict};
+use super::waits::CONFIRMATION;
+use super::words::own_frame;
+use super::{Journal, Journals};
+
+pub(super) const RULE: Rule = Rule {
+    name: "Failures",
+    about: "An error if a function has crashed in a fifth of its calls for 10 s, and a warning if it has logged an error that \
+            often. It takes a crash every 2.5 s, a logged error a second, or three processes that wait there. A function that \
+            always fails by itself must also have 8% of its callers' work. Errors whose calls cannot be counted are a warning \
+            from 50 a second. All others are in the summary.",
+    judge,
+};
+
+/// How long the errors of a node are kept.
+pub(super) const WINDOW: Duration = Duration::from_secs(30);
+
+const MIN_SHARE: f64 = 0.2;
+
+/// Fewer errors in a second are a trickle, unless processes also wait there.
+const MIN_CRASHES: f64 = 0.4;
+const MIN_MESSAGES: f64 = 0.8;
+
+/// This many errors in a second are a finding without a share.
+const STORM: f64 = 50.0;
+
+/// A function that fails too often on one node.
+struct Failure<'a> {
+    tally: Tally<'a>,
+    share: Option<f64>,
+    /// Where processes wait in this function, or for the same server.
+    direct: Vec<Place<'a>>,
+    /// Where others wait in the library that it fails in. They may hold what it lacks.
+    nearby: Vec<Place<'a>>,
+}
+
+fn judge(journals: &Journals) -> Verdict {
+    let mut verdict = Verdict::default();
+    let mut incidents: Vec<Vec<Failure<'_>>> = Vec::new();
+    let mut others: BTreeMap<(String, bool), Vec<Tally<'_>>> = BTreeMap::new();
+    for journal in journals.nodes.values() {
+        let places = places::of(journal);
+        for tally in tally::of(journal) {
+            let failure = Failure::new(tally, &places);
+            if failure.is_finding() {
+                // A failure can be what two earlier ones have in common.
+                let (related, rest) =
+                    incidents.into_iter().partition(|incident| incident.iter().any(|it| it.is_related(&failure)));
+                incidents = rest;
+                let mut incident = Vec::from_iter(Vec::into_iter(related).flatten());
+                incident.push(failure);
+                incidents.push(incident);
+                continue;
+            }
+            if failure.is_frequent() && (!failure.tally.has_lasted() || failure.share.is_none()) {
+                let time = journal.decided_at(Some(failure.tally.since()), CONFIRMATION);
+                verdict.undecided.extend(time.map(|time| (journal.node.clone(), time)));
+            }
+            others
+                .entry((failure.tally.name.clone(), failure.tally.example.has_crashed))
+                .or_default()
+                .push(failure.tally);
+        }
+    }
+    verdict.findings.extend(incidents.iter().filter_map(|incident| text::finding(incident)));
+    verdict.notes.extend(text::trickles(others.into_values().collect()));
+    verdict
+}
+
+/// Returns the number of errors that a node has logged in the window.
+pub(super) fn total(journal: &Journal) -> u64 {
+    tally::of(journal).iter().map(Tally::total).sum::<f64>().round() as u64
+}
+
+impl<'a> Failure<'a> {
+    fn new(tally: Tally<'a>, places: &[Place<'a>]) -> Failure<'a> {
+        let error = tally.example;
+        let function = own_frame(&error.frames).map(|frame| &frame.function);
+        let libraries = places::libraries(&error.frames);
+        let mut direct = Vec::new();
+        let mut nearby = Vec::new();
+        for place in places {
+            let frames = &place.waiter().frames;
+            let server = places::target(place.crowd).map(|it| [it.process.title(), it.process.pid.clone()]);
+            let is_same_server = server.iter().flatten().any(|name| error.target.as_ref() == Some(name));
+            if is_same_server || frames.iter().any(|frame| Some(&frame.function) == function) {
+                direct.push(place.clone());
+            } else if own_frame(frames).is_some() && places::libraries(frames).iter().any(|it| libraries.contains(it)) {
+                nearby.push(place.clone());
+            }
+        }
+        Failure { share: tally.share().map(|share| share.of_function), tally, direct, nearby }
+    }
+
+    fn has_crowd(&self) -> bool {
+        self.direct.iter().any(|place| place.size >= CROWD)
+    }
+
+    fn is_frequent(&self) -> bool {
+        let least = if self.tally.example.has_crashed { MIN_CRASHES } else { MIN_MESSAGES };
+        self.tally.rate() >= least || self.has_crowd()
+    }
+
+    fn is_finding(&self) -> bool {
+        let is_outage = match self.tally.share() {
+            Some(share) if share.is_marginal => self.tally.is_external() || self.has_crowd(),
+            Some(share) => share.of_function >= MIN_SHARE,
+            None => self.tally.rate() >= STORM,
+        };
+        self.tally.has_lasted() && self.is_frequent() && is_outage
+    }
+
+    /// A crash loses its work. Code that logs an error may have recovered.
+    fn loses_work(&self) -> bool {
+        self.tally.example.has_crashed && self.share.is_some()
+    }
+
+    /// Returns whether two failures have one cause: the same function, server or crowd, or the same error of the same library.
+    fn is_related(&self, other: &Failure<'_>) -> bool {
+        let own = self.tally.example;
+        let theirs = other.tally.example;
+        let has_same_origin = own
+            .frames
+            .first()
+            .zip(theirs.frames.first())
+            .is_some_and(|(a, b)| a.library.is_some() && a.library == b.library);
+        let has_same_kind = !own.kind.is_empty() && own.kind.first() == theirs.kind.first();
+        let shares_crowd =
+            self.direct.iter().any(|a| other.direct.iter().any(|b| places::key(a.crowd) == places::key(b.crowd)));
+        self.tally.name == other.tally.name
+            || (own.target.is_some() && own.target == theirs.target)
+            || (has_same_origin && has_same_kind)
+            || shares_crowd
+    }
+}

@@ -1,0 +1,177 @@
+//! Sums the errors of one node by the function that fails, and measures them against that function's calls.
+//!
+//! A rate cannot tell an outage from a large, healthy node. The share of the calls that fail can.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::super::words::own_frame;
+use super::super::{HELD_UP, Journal};
+use crate::evidence::errors::{ErrorCounts, LoggedError, MAX_CALLS};
+use crate::evidence::names::Function;
+
+/// The calls are counted for the functions with this many errors, and for this many functions.
+const MIN_TO_COUNT: f64 = 3.0;
+const MAX_COUNTED: usize = 24;
+
+/// Failures have lasted if there are this many, in this many different seconds.
+const MIN_ERRORS: f64 = 5.0;
+const MIN_SECONDS: usize = 3;
+
+/// Failures have ended after a pause of this length, or of three times their usual one.
+const QUIET: Duration = Duration::from_secs(5);
+
+/// The calls of a function are known after this time.
+const MIN_COUNTING: Duration = Duration::from_secs(4);
+
+/// A function with more errors than this for each call is a loop or a batch, whose calls say nothing.
+const MAX_SHARE: f64 = 2.5;
+
+/// A function that fails this often may exist only to raise or log an error, or only serve bad requests. It counts if it also
+/// has the second share of all the work that passes through its callers.
+const ALWAYS: f64 = 0.8;
+const MIN_SHARE_OF_ALL: f64 = 0.08;
+
+/// The errors of one function on one node.
+pub(super) struct Tally<'a> {
+    pub(super) journal: &'a Journal,
+    /// The function, or for errors without a stack the process.
+    pub(super) name: String,
+    /// The most common of them.
+    pub(super) example: &'a LoggedError,
+    /// The seconds that have any, oldest first, with their numbers.
+    seconds: Vec<(Duration, f64)>,
+}
+
+fn name(error: &LoggedError) -> String {
+    let frame = own_frame(&error.frames).or(error.frames.first());
+    frame
+        .map(|frame| frame.function.clone())
+        .or(error.process.clone())
+        .unwrap_or_else(|| "a process without a name".to_owned())
+}
+
+/// Returns the tallies of a node, the largest first.
+pub(super) fn of(journal: &Journal) -> Vec<Tally<'_>> {
+    let mut tallies: BTreeMap<(String, bool), Vec<(Duration, f64)>> = BTreeMap::new();
+    let mut kinds: BTreeMap<_, (f64, &LoggedError)> = BTreeMap::new();
+    for counts in &journal.errors {
+        let mut by_form: BTreeMap<(String, bool), BTreeMap<&str, f64>> = BTreeMap::new();
+        for error in &counts.errors {
+            let key = (name(error), error.has_crashed);
+            *by_form.entry(key.clone()).or_default().entry(&error.form).or_default() += error.count;
+            let known = kinds.entry((key, &error.kind)).or_insert((0.0, error));
+            *known = (known.0 + error.count, if error.frames.len() >= known.1.frames.len() { error } else { known.1 });
+        }
+        // One crash is reported in several forms.
+        for (key, forms) in by_form {
+            tallies.entry(key).or_default().push((counts.at, forms.into_values().fold(0.0, f64::max)));
+        }
+    }
+    let mut all = Vec::new();
+    for (key, seconds) in tallies {
+        let own = kinds.iter().filter(|((it, _), _)| *it == key).map(|(_, kind)| kind);
+        if let Some((_, example)) = own.max_by(|a, b| a.0.total_cmp(&b.0)) {
+            all.push(Tally { journal, name: key.0, example, seconds });
+        }
+    }
+    all.sort_by(|a, b| b.total().total_cmp(&a.total()));
+    all
+}
+
+/// Returns the functions whose calls the node should count.
+pub(crate) fn functions_to_count(journal: &Journal) -> BTreeSet<Function> {
+    let mut functions = BTreeSet::new();
+    for tally in of(journal).iter().filter(|tally| tally.total() >= MIN_TO_COUNT) {
+        for function in tally.functions() {
+            let is_hot =
+                calls(journal.errors.iter().map(|it| &**it), function).is_some_and(|rate| rate > MAX_CALLS as f64);
+            if functions.len() < MAX_COUNTED && !is_hot {
+                functions.insert(function.clone());
+            }
+        }
+    }
+    functions
+}
+
+/// Returns the calls of a function per second, once they have been counted for long enough.
+fn calls<'a>(seconds: impl Iterator<Item = &'a ErrorCounts>, function: &Function) -> Option<f64> {
+    let mut count = 0;
+    let mut time = Duration::ZERO;
+    for (_, calls, span) in seconds.flat_map(|counts| &counts.calls).filter(|(it, ..)| it == function) {
+        count += calls;
+        time += *span;
+    }
+    (time >= MIN_COUNTING || count >= MAX_CALLS / 10).then(|| count as f64 / time.as_secs_f64().max(0.001))
+}
+
+impl<'a> Tally<'a> {
+    /// Returns the number of errors that were counted.
+    pub(super) fn total(&self) -> f64 {
+        self.seconds.iter().map(|(_, count)| count).sum()
+    }
+
+    pub(super) fn since(&self) -> Duration {
+        self.seconds.first().map(|(at, _)| *at).unwrap_or_default()
+    }
+
+    fn window(&self) -> impl Iterator<Item = &'a ErrorCounts> {
+        let since = self.since();
+        self.journal.errors.iter().map(|counts| &**counts).filter(move |counts| counts.at >= since)
+    }
+
+    /// Returns the errors per second since the first.
+    pub(super) fn rate(&self) -> f64 {
+        self.total() / self.window().map(|counts| counts.open.as_secs_f64()).sum::<f64>().max(0.001)
+    }
+
+    /// Returns whether the errors have gone on for a while, and still do.
+    pub(super) fn has_lasted(&self) -> bool {
+        let Some(((last, _), now)) = self.seconds.last().zip(self.journal.errors.back()) else { return false };
+        let span = *last - self.since();
+        let usual_pause = span / self.seconds.len() as u32;
+        let is_over = now.at - *last > QUIET.max(3 * usual_pause);
+        self.total() >= MIN_ERRORS && self.seconds.len() >= MIN_SECONDS && span >= HELD_UP && !is_over
+    }
+
+    /// Returns the functions whose calls say how much work there is, innermost first. The last is where that work comes in.
+    fn functions(&self) -> Vec<&'a Function> {
+        let frames = &self.example.frames;
+        let own = Vec::from_iter(frames.iter().filter(|frame| frame.library.is_none()));
+        // A library logs from its error handling, whose callers are unknown.
+        let entry = frames.last().filter(|_| self.example.has_crashed || !own.is_empty());
+        let mut functions = Vec::new();
+        for frame in own.iter().take(2).chain(own.last()).copied().chain(entry) {
+            functions.extend(frame.call.as_ref().filter(|call| !functions.contains(call)));
+        }
+        functions
+    }
+
+    /// Returns the share of the work that fails, from 0 to 1, if the calls are known.
+    pub(super) fn share(&self) -> Option<Share> {
+        let rate = self.rate();
+        let shares = self.functions().into_iter().filter_map(|function| Some(rate / calls(self.window(), function)?));
+        let shares = Vec::from_iter(shares.filter(|share| *share <= MAX_SHARE));
+        let of_all = shares.iter().copied().reduce(f64::min)?;
+        // A crash also ends the callers, which may have called the innermost function many times.
+        let of_function = if self.example.has_crashed { shares.iter().copied().fold(0.0, f64::max) } else { shares[0] };
+        Some(Share {
+            of_function: of_function.min(1.0),
+            is_marginal: of_function >= ALWAYS && of_all < MIN_SHARE_OF_ALL,
+        })
+    }
+
+    /// Returns whether the failure has come from outside the application's own code: a library, a call or a returned error.
+    pub(super) fn is_external(&self) -> bool {
+        let error = self.example;
+        let is_in_library = error.frames.first().is_some_and(|frame| frame.library.is_some());
+        error.has_crashed && (error.target.is_some() || error.kind.len() > 1 || is_in_library)
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Share {
+    pub(super) of_function: f64,
+    /// Whether the function always fails, but is a small part of the work.
+    pub(super) is_marginal: bool,
+}

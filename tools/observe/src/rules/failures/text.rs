@@ -1,0 +1,154 @@
+//! Words a finding about failures: what fails, how often and with what, and where the work waits.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::super::cause::Cause;
+use super::super::finding::{Finding, count, list};
+use super::super::places::{self, Place};
+use super::super::rule::Note;
+use super::super::words::{own_frame, with_place};
+use super::Failure;
+use super::tally::Tally;
+use crate::evidence::errors::LoggedError;
+use crate::unit;
+
+/// The number of places that explain a finding, and of functions in the note about other errors.
+const MAX_PLACES: usize = 2;
+const MAX_TRICKLES: usize = 3;
+
+/// Words the failures that have one cause.
+pub(super) fn finding(incident: &[Failure<'_>]) -> Option<Finding> {
+    // Whoever waits for the outside holds what the others queue for.
+    let rank = |it: &&Failure<'_>| {
+        let waits_outside = it.direct.iter().any(|place| places::target(place.crowd).is_none());
+        (it.loses_work(), waits_outside, it.tally.total() as u64)
+    };
+    let lead = incident.iter().max_by_key(rank)?;
+    let error = lead.tally.example;
+    let (same, victims): (Vec<&Failure<'_>>, Vec<_>) = incident.iter().partition(|it| it.tally.name == lead.tally.name);
+    let rate: f64 =
+        same.iter().filter(|it| it.tally.example.has_crashed == error.has_crashed).map(|it| it.tally.rate()).sum();
+    let nodes = BTreeSet::from_iter(incident.iter().map(|it| it.tally.journal.node.as_str()));
+
+    let site = own_frame(&error.frames).or(error.frames.first()).map_or(lead.tally.name.clone(), with_place);
+    let mut what =
+        format!("{site} has {} {}", if error.has_crashed { "failed" } else { "logged an error" }, frequency(rate));
+    let own_nodes = BTreeSet::from_iter(same.iter().map(|it| &it.tally.journal.node)).len();
+    if own_nodes > 1 {
+        what += &format!(" on {own_nodes} nodes");
+    }
+    what += &lead.share.map(|share| format!(", in {} of its calls", rough(share))).unwrap_or_default();
+    what += &reason(error, &lead.direct);
+    for place in explanation(incident).iter().take(MAX_PLACES) {
+        what += &format!(". {}", place.sentence());
+    }
+    let others = BTreeSet::from_iter(victims.iter().map(|it| &it.tally.name));
+    if !others.is_empty() {
+        what += &format!(". The same cause hits {}", list(others));
+    }
+
+    let node = nodes.first()?;
+    let finding = Finding::warning(
+        node,
+        Cause::Failures(lead.tally.name.clone()),
+        what,
+        format!("beamline logs {node} --level error"),
+    );
+    Some(
+        finding
+            .error_if(incident.iter().any(Failure::loses_work))
+            .on_nodes(nodes.iter().copied())
+            .into_symptom(suspects(incident)),
+    )
+}
+
+/// Returns the places of all nodes together. Those that wait for no other process come first, since the others wait behind them.
+fn explanation<'a>(incident: &[Failure<'a>]) -> Vec<Place<'a>> {
+    let mut seen = BTreeSet::new();
+    let mut merged: BTreeMap<_, (bool, Place<'a>)> = BTreeMap::new();
+    for failure in incident {
+        for (index, place) in failure.direct.iter().chain(&failure.nearby).enumerate() {
+            let key = places::key(place.crowd);
+            let is_new = seen.insert((&failure.tally.journal.node, key.clone()));
+            let (is_direct, sum) = merged.entry(key).or_insert((false, Place { size: 0, ..place.clone() }));
+            *is_direct |= index < failure.direct.len();
+            sum.size += if is_new { place.size } else { 0 };
+        }
+    }
+    let mut places = Vec::from_iter(merged.into_values());
+    let is_end = |place: &Place<'_>| places::target(place.crowd).is_none_or(|target| !target.frames.is_empty());
+    places.sort_by_key(|(is_direct, place)| Reverse((is_end(place), *is_direct, place.size)));
+    places.into_iter().map(|(_, place)| place).collect()
+}
+
+/// Returns the names under which another rule may have found the cause.
+fn suspects(incident: &[Failure<'_>]) -> Vec<String> {
+    let mut names = Vec::new();
+    for failure in incident {
+        let error = failure.tally.example;
+        names.extend(error.target.iter().chain(&error.process).cloned());
+        // A child without a name is known by the module of its callbacks.
+        names.extend(error.frames.last().and_then(|frame| Some(frame.function.rsplit_once(['.', ':'])?.0.to_owned())));
+        for target in failure.direct.iter().filter_map(|place| places::target(place.crowd)) {
+            names.push(target.process.title());
+            names.extend(target.parent.clone());
+        }
+    }
+    names
+}
+
+/// Returns a clause such as `, with timeout in a call to Shop.Rates`, or nothing.
+fn reason(error: &LoggedError, places: &[Place<'_>]) -> String {
+    let mut reason = match error.kind.split_first() {
+        None => String::new(),
+        Some((kind, [])) => format!(", with {kind}"),
+        Some((kind, details)) => format!(", with {kind} ({})", details.join(", ")),
+    };
+    if let Some(target) = &error.target {
+        let named = places.iter().filter_map(|place| places::target(place.crowd)).find(|it| it.process.pid == *target);
+        reason += &format!(" in a call to {}", named.map_or(target.clone(), |it| it.title()));
+    } else if let Some(library) =
+        places::libraries(&error.frames).first().filter(|_| own_frame(&error.frames).is_some())
+    {
+        // The name of an exception often starts with that of its library.
+        if !reason.contains(library) {
+            reason += &format!(" in {library}");
+        }
+    }
+    reason
+}
+
+fn frequency(rate: f64) -> String {
+    match rate {
+        ..1.5 => format!("{:.0} times a minute", 60.0 * rate),
+        _ => format!("{} times a second", count(rate.round() as u64)),
+    }
+}
+
+/// Calls and failures are counted at different moments, so the share is not exact.
+fn rough(share: f64) -> String {
+    match share {
+        0.9.. => "nearly all".to_owned(),
+        0.1.. => format!("about {}", unit::percent((share * 10.0).round() / 10.0)),
+        _ => unit::percent(share),
+    }
+}
+
+/// Words the errors that are no finding. Each list has one function's tallies on all nodes.
+pub(super) fn trickles(mut functions: Vec<Vec<Tally<'_>>>) -> Option<Note> {
+    let total = |tallies: &[Tally<'_>]| tallies.iter().map(Tally::total).sum::<f64>().round() as u64;
+    functions.sort_by_key(|tallies| Reverse(total(tallies)));
+    let mut parts = Vec::new();
+    for tallies in functions.iter().take(MAX_TRICKLES) {
+        let first = tallies.first()?;
+        let share =
+            first.share().map(|share| format!(" ({} of its calls)", rough(share.of_function))).unwrap_or_default();
+        parts.push(format!("{} in {}{share}{}", count(total(tallies)), first.name, reason(first.example, &[])));
+    }
+    let rest: u64 = functions.iter().skip(MAX_TRICKLES).map(|tallies| total(tallies)).sum();
+    if rest > 0 {
+        parts.push(format!("{} elsewhere", count(rest)));
+    }
+    (!parts.is_empty()).then(|| Note::Notable(format!("Logged errors that are no finding: {}.", parts.join("; "))))
+}

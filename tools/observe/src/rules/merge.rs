@@ -1,0 +1,99 @@
+//! Makes one finding of one cause, and puts causes before their symptoms.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use super::cause::Cause;
+use super::finding::{Finding, Role, list};
+
+/// Takes the findings of all rules, each with its rule's name. Of those with the same node and key, the first is the most direct.
+pub(super) fn merge(findings: Vec<(&'static str, Finding)>) -> Vec<Finding> {
+    // A chain of waits explains the queues along it.
+    let mut explained = Vec::new();
+    for hop in findings.iter().flat_map(|(_, finding)| &finding.chain) {
+        explained.extend(hop.pid.clone().map(|pid| (hop.node.clone(), Cause::Process(pid).to_string())));
+    }
+    for (_, finding) in findings.iter().filter(|(_, it)| it.is_error && it.key.starts_with("wait ")) {
+        explained.extend(finding.pid.clone().map(|pid| (finding.node.clone(), Cause::Process(pid).to_string())));
+    }
+    let mut distinct: Vec<(&str, Finding)> = Vec::new();
+    for (rule, finding) in findings.into_iter().filter(|(_, it)| !explained.contains(&it.id())) {
+        match distinct.iter_mut().find(|(_, known)| known.node == finding.node && known.key == finding.key) {
+            Some((_, known)) => known.is_error |= finding.is_error,
+            None => distinct.push((rule, finding)),
+        }
+    }
+    join_symptoms(join_nodes(distinct))
+}
+
+/// Joins the findings that one rule has about the same subject on several nodes.
+fn join_nodes(mut findings: Vec<(&str, Finding)>) -> Vec<Finding> {
+    findings.sort_by_key(|(_, finding)| !finding.is_error);
+    let mut joined: Vec<Finding> = Vec::new();
+    let mut positions = BTreeMap::new();
+    let mut others: BTreeMap<usize, Vec<String>> = BTreeMap::new();
+    for (rule, finding) in findings {
+        let position = match &finding.subject {
+            Some(subject) => *positions.entry((rule, subject.clone())).or_insert(joined.len()),
+            None => joined.len(),
+        };
+        match joined.get_mut(position).filter(|known| !known.nodes.contains(&finding.node)) {
+            Some(known) => {
+                known.nodes.push(finding.node.clone());
+                others.entry(position).or_default().push(finding.node);
+            }
+            None => joined.push(finding),
+        }
+    }
+    for (position, nodes) in others {
+        joined[position].add_sentence(&format!("The same is true on {}", list(nodes)));
+    }
+    joined
+}
+
+/// Adds each symptom to the finding that explains it.
+fn join_symptoms(findings: Vec<Finding>) -> Vec<Finding> {
+    let (symptoms, mut causes): (Vec<Finding>, Vec<Finding>) =
+        findings.into_iter().partition(|it| it.role != Role::Cause);
+    let mut unexplained = Vec::new();
+    for symptom in symptoms {
+        let Role::Symptom { suspects } = &symptom.role else { continue };
+        let explains = |cause: &&mut Finding| {
+            let mut names = cause.subject.iter().chain(cause.chain.iter().map(|hop| &hop.name));
+            let is_near = symptom.nodes.iter().any(|node| cause.concerns(node));
+            cause.is_error && is_near && names.any(|name| suspects.contains(name))
+        };
+        let Some(cause) = causes.iter_mut().find(explains) else {
+            unexplained.push(symptom);
+            continue;
+        };
+        let headline = symptom.what.split(". ").next().unwrap_or_default();
+        cause.add_sentence(headline);
+        for node in symptom.nodes {
+            if !cause.nodes.contains(&node) {
+                cause.nodes.push(node);
+            }
+        }
+    }
+    causes.extend(unexplained);
+    causes
+}
+
+/// Puts errors first, and among each weight the waits and then the most recent. A symptom comes after the other errors, and after
+/// the warning that its node has run short of something.
+pub(crate) fn sort(findings: &mut [Finding]) {
+    let symptoms = findings.iter().filter(|it| it.role != Role::Cause);
+    let suffering = Vec::from_iter(symptoms.flat_map(|it| it.nodes.clone()));
+    let shortages = ["schedulers", "memory", "files", "ports", "processes"].map(Cause::Resource);
+    findings.sort_by_cached_key(|it| {
+        let is_shortage = shortages.iter().chain([&Cause::LogHandler]).any(|cause| cause.is_cause_of(it));
+        let tier = match (&it.role, it.is_error) {
+            (Role::Cause, true) => 0,
+            (Role::Cause, false) if is_shortage && it.nodes.iter().any(|node| suffering.contains(node)) => 1,
+            (Role::Symptom { .. }, true) => 2,
+            (Role::Cause, false) => 3,
+            (Role::Symptom { .. }, false) => 4,
+        };
+        (tier, it.chain.is_empty(), Reverse(it.since_ms))
+    });
+}

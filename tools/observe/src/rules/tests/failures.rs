@@ -1,0 +1,246 @@
+//! Made-up errors, crowds and growth, for the measures that tell an outage from a busy node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::super::{Counters, Journals, Judgement, Observation, failures, judge, sort};
+use super::record;
+use crate::evidence::errors::{ErrorCounts, LoggedError};
+use crate::evidence::names::{Frame, Function};
+use crate::evidence::restarts::{Supervisor, Supervisors};
+use crate::evidence::samples::Load;
+use crate::evidence::work::{Crowd, Mnesia, Waiter, Work};
+use crate::resources::{Resources, Usage};
+
+const SECOND: Duration = Duration::from_secs(1);
+const MIB: u64 = 1 << 20;
+
+fn journals(nodes: &[&str], seconds: u64, report: impl Fn(Duration) -> Vec<Observation>) -> Journals {
+    let mut journals = Journals::of(BTreeMap::new());
+    for second in 1..=seconds {
+        journals.now = Duration::from_secs(second);
+        for node in nodes {
+            for observation in report(Duration::from_secs(second)) {
+                record(&mut journals, node, observation);
+            }
+        }
+    }
+    journals
+}
+
+fn watch(seconds: u64, report: impl Fn(Duration) -> Vec<Observation>) -> Judgement {
+    judge(&journals(&["shop"], seconds, report))
+}
+
+/// Returns the weight and the key of each finding.
+fn keys(judgement: &Judgement) -> Vec<String> {
+    judgement
+        .findings
+        .iter()
+        .map(|it| format!("{} {}", if it.is_error { "error" } else { "warning" }, it.key))
+        .collect()
+}
+
+fn call(name: &str) -> Function {
+    Function("m".to_owned(), name.to_owned(), 0)
+}
+
+/// A name with a dot is in the library before that dot.
+fn frames(names: &str) -> Vec<Frame> {
+    let library = |name: &str| name.split_once('.').map(|(library, _)| library.to_owned());
+    names
+        .split(' ')
+        .map(|name| Frame { function: name.to_owned(), place: None, library: library(name), call: Some(call(name)) })
+        .collect()
+}
+
+fn crash(stack: &str, count: f64) -> LoggedError {
+    LoggedError {
+        has_crashed: true,
+        kind: vec!["Oops".to_owned()],
+        frames: frames(stack),
+        count,
+        ..LoggedError::default()
+    }
+}
+
+fn message(stack: &str, count: f64) -> LoggedError {
+    LoggedError { frames: frames(stack), count, ..LoggedError::default() }
+}
+
+fn errors(at: Duration, errors: Vec<LoggedError>, calls: &[(&str, u64)]) -> Observation {
+    let calls = calls.iter().map(|(name, count)| (call(name), *count, SECOND)).collect();
+    Observation::Errors(Arc::new(ErrorCounts { at, open: SECOND, errors, calls, is_muted: false }))
+}
+
+#[track_caller]
+fn assert_judges(error: LoggedError, calls: &[(&str, u64)], expected: &[&str]) {
+    let judgement = watch(28, |at| vec![errors(at, vec![error.clone()], calls)]);
+    assert_eq!(keys(&judgement), expected);
+    assert_eq!(format!("{:?}", judgement.notes).contains("Logged errors"), expected.is_empty());
+}
+
+#[test]
+fn share_of_calls_decides_and_not_the_rate() {
+    assert_judges(crash("title page", 1.0), &[("title", 1), ("page", 1)], &["error failures title"]);
+    assert_judges(crash("title page", 200.0), &[("title", 9000), ("page", 9000)], &[]);
+    assert_judges(message("title page", 3.0), &[("title", 4), ("page", 9)], &["warning failures title"]);
+    // One bad row fails each page.
+    assert_judges(crash("row page", 5.0), &[("row", 500), ("page", 5)], &["error failures row"]);
+    // One batch logs some of its rows.
+    assert_judges(message("row batch", 5.0), &[("row", 500), ("batch", 1)], &[]);
+}
+
+#[test]
+fn function_that_only_reports_errors_is_measured_by_its_callers() {
+    assert_judges(message("complain page", 5.0), &[("complain", 5), ("page", 400)], &[]);
+    assert_judges(message("complain page", 5.0), &[("complain", 5), ("page", 10)], &["warning failures complain"]);
+    assert_judges(crash("refuse Web.serve", 5.0), &[("refuse", 5), ("Web.serve", 400)], &[]);
+    // Payments are few, but none gets through.
+    assert_judges(crash("Http.get pay Web.serve", 5.0), &[("pay", 5), ("Web.serve", 400)], &["error failures pay"]);
+}
+
+#[test]
+fn errors_without_calls_count_only_as_a_storm() {
+    assert_judges(message("Web.complain", 10.0), &[], &[]);
+    assert_judges(message("Web.complain", 500.0), &[], &["warning failures Web.complain"]);
+}
+
+#[test]
+fn burst_and_ended_failures_are_no_finding() {
+    let during = |seconds: std::ops::Range<u64>| {
+        let count = |at: Duration| Vec::from_iter(seconds.contains(&at.as_secs()).then(|| crash("title", 50.0)));
+        keys(&watch(28, |at| vec![errors(at, count(at), &[("title", 50)])]))
+    };
+    assert_eq!(during(25..29), [""; 0]);
+    assert_eq!(during(1..20), [""; 0]);
+    assert_eq!(during(15..29), ["error failures title"]);
+}
+
+#[test]
+fn one_crash_in_several_forms_counts_once_and_a_storm_is_scaled() {
+    let forms = ["proc_lib", "behaviour"].map(|form| LoggedError { form: form.to_owned(), ..crash("title", 60.0) });
+    let open = Duration::from_millis(6);
+    let calls = vec![(call("title"), 10_000, SECOND)];
+    let second = |at| ErrorCounts { at, open, errors: forms.to_vec(), calls: calls.clone(), is_muted: false };
+    let judgement = watch(28, |at| vec![Observation::Errors(Arc::new(second(at)))]);
+    assert_eq!(
+        judgement.findings[0].what,
+        "title has failed 10 000 times a second, in nearly all of its calls, with Oops"
+    );
+}
+
+#[test]
+fn hot_function_is_not_counted_again() {
+    let journals = journals(&["shop"], 5, |at| vec![errors(at, vec![crash("row page", 5.0)], &[("row", 900_000)])]);
+    assert_eq!(Vec::from_iter(failures::functions_to_count(&journals.nodes["shop"])), [call("page")]);
+}
+
+#[test]
+fn cause_leads_its_victims_on_all_nodes() {
+    let stack = vec!["prim_inet:recv0/3".to_owned()];
+    let example = Waiter { stack, frames: frames("Driver.recv Db.query search"), ..Waiter::default() };
+    let report = |at| {
+        let crowds = vec![Crowd { count: 10, example: example.clone(), monitored: Vec::new() }];
+        let failing = vec![crash("Db.query list", 9.0), crash("Db.query search", 2.0)];
+        vec![
+            errors(at, failing, &[("list", 10), ("search", 6)]),
+            Observation::Work(Arc::new(Work { at, crowds, ..Work::default() })),
+        ]
+    };
+    let findings = judge(&journals(&["a", "b"], 28, report)).findings;
+    assert_eq!(findings.len(), 1, "{findings:#?}");
+    assert_eq!(
+        findings[0].what,
+        "search has failed 4 times a second on 2 nodes, in about 30% of its calls, with Oops in Db. \
+         20 processes wait for a socket in search, through Db and Driver. The same cause hits list"
+    );
+    assert_eq!(findings[0].node, "a");
+    assert_eq!(findings[0].nodes, ["a", "b"]);
+}
+
+#[test]
+fn restart_loop_takes_in_the_failures_of_its_child_on_all_nodes() {
+    let report = |at: Duration| {
+        let clock = at.as_secs() as i64;
+        let children = vec![(format!("<0.{clock}.0>"), "Feed".to_owned())];
+        let readings =
+            vec![Supervisor { pid: "<0.99.0>".to_owned(), name: None, restarts: Some(vec![clock]), children }];
+        let error = LoggedError { process: Some("Feed".to_owned()), ..crash("poll", 1.0) };
+        vec![errors(at, vec![error], &[("poll", 1)]), Observation::Supervisors(Supervisors { at, clock, readings })]
+    };
+    let judgement = judge(&journals(&["a", "b"], 28, report));
+    assert_eq!(keys(&judgement), ["error restarts <0.99.0>"]);
+    assert!(judgement.findings[0].what.contains("The same is true on b. poll has failed"), "{:?}", judgement.findings);
+}
+
+#[test]
+fn saturation_comes_before_the_failures_that_it_causes() {
+    let load = |at| Observation::Load(Load { at, normal: 1.0, dirty: 0.0, is_disturbed: false });
+    let mut judgement = watch(28, |at| vec![errors(at, vec![crash("page", 5.0)], &[("page", 5)]), load(at)]);
+    sort(&mut judgement.findings);
+    assert_eq!(keys(&judgement), ["warning schedulers", "error failures page"]);
+}
+
+#[test]
+fn member_of_mnesia_that_was_absent_from_the_start_is_a_note() {
+    let with = |was_lost| {
+        let mnesia =
+            Mnesia { members: vec!["shop".to_owned(), "old".to_owned()], absent: vec![("old".to_owned(), was_lost)] };
+        watch(9, |at| vec![Observation::Work(Arc::new(Work { at, mnesia: Some(mnesia.clone()), ..Work::default() }))])
+    };
+    assert_eq!(keys(&with(true)), ["error mnesia members"]);
+    assert_eq!(keys(&with(false)), [""; 0]);
+    assert!(format!("{:?}", with(false).notes).contains("old. They may be retired"));
+}
+
+#[test]
+fn growth_warns_if_it_is_fast_lasting_or_near_a_limit() {
+    let ets = |seconds, mib_per_minute: u64| {
+        watch(seconds, |at| {
+            vec![Observation::Counters(Counters {
+                at,
+                ets: Some(mib_per_minute * MIB * at.as_secs() / 60),
+                ..Counters::default()
+            })]
+        })
+    };
+    assert_eq!(keys(&ets(30, 64)), ["warning ETS memory"]);
+    assert_eq!(keys(&ets(290, 40)), [""; 0]);
+    assert!(format!("{:?}", ets(30, 40).notes).contains("ETS memory grows by 40.0 MiB"));
+    assert_eq!(keys(&ets(310, 40)), ["warning ETS memory"]);
+
+    let ports = |limit| {
+        let report = |at: Duration| {
+            let files = Some(Usage { used: at.as_secs(), limit });
+            vec![
+                Observation::Counters(Counters { at, ports: Some(at.as_secs()), ..Counters::default() }),
+                Observation::Resources(Arc::new(Resources { at, files, ports: files, ..Resources::default() })),
+            ]
+        };
+        keys(&watch(30, report))
+    };
+    assert_eq!(ports(600), ["warning the number of ports"]);
+    assert_eq!(ports(700), [""; 0]);
+}
+
+#[test]
+fn loading_code_is_no_growth() {
+    let with = |is_code: bool| {
+        let report = |at: Duration| {
+            let bytes = 2 * MIB * at.as_secs();
+            let code = Some(if is_code { bytes } else { 0 });
+            vec![Observation::Counters(Counters {
+                at,
+                total: Some(bytes),
+                code,
+                atoms: Some(3000 * at.as_secs()),
+                ..Counters::default()
+            })]
+        };
+        watch(400, report).findings.len()
+    };
+    assert_eq!(with(true), 0);
+    assert_eq!(with(false), 2);
+}

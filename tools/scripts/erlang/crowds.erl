@@ -1,0 +1,86 @@
+%% Samples the places where processes wait, and reads a few plain facts. `evidence/work.rs` describes the reply.
+%%
+%% Variable: `Listeners`, which is the listening ports of the last run, or `all` to search for them.
+Idle = [{gen_server, loop, '_'}, {gen_statem, loop_receive, '_'}, {gen_event, fetch_msg, '_'}, {gen_fsm, loop, '_'},
+    {erlang, hibernate, '_'}, {gen_server, loop_hibernate, '_'}, {gen_statem, loop_hibernate, '_'}, {prim_inet, accept0, '_'},
+    {application_master, '_', '_'}, {erl_eval, '_', '_'}, {prim_eval, '_', '_'}],
+Waits = ets:match_spec_compile([{{'_', ['_', {'_', It}]}, [], [[]]} || It <- Idle] ++
+    [{{'$1', [{'_', It}, {'_', '$2'}]}, [], [[['$2', '$1']]]} || It <- [waiting, suspended]]),
+Group = fun(Pairs) -> maps:to_list(maps:groups_from_list(fun erlang:hd/1, fun lists:last/1, Pairs)) end,
+
+%% Requests are the newest processes. Many idle connections in one function must not crowd the others out of the sample.
+Fits = fun(Item) -> 100 * erlang:system_info(Item) =< Spare end,
+Recent = case Fits(process_count) of true -> lists:sublist(lists:reverse(processes()), min(10000, Spare div 1000)); false -> [] end,
+Waiting = lists:append(lists:flatmap(
+    fun(Chunk) -> ets:match_spec_run(lists:zip(Chunk, With(Ask, Chunk, [status, current_function])), Waits) end,
+    Chunks(Recent)
+)),
+ByFunction = Largest(40, 1, [{length(Pids), Pids} || {_, Pids} <- Group(Waiting)]),
+PerFunction = max(20, 1000 div max(1, length([It || {Count, _} = It <- ByFunction, Count > 20]))),
+
+%% A deep stack takes tens of kilobytes, so only its hash is kept.
+ByStack = fun(Count, Pids) ->
+    Sampled = lists:sublist(Pids, min(PerFunction, 300)),
+    Hashes = lists:flatmap(fun(Chunk) -> lists:map(fun erlang:phash2/1, With(Ask, Chunk, current_stacktrace)) end, Parts(ChunkSize div 5, Sampled)),
+    [{length(Same) * Count div length(Sampled), Same} || {_, Same} <- Group(Select(lists:zip(Hashes, Sampled), [{{'$1', '$2'}, [], [['$1', '$2']]}]))]
+end,
+Stacks = Largest(30, 1, [Crowd || {Count, Pids} <- ByFunction, Crowd <- ByStack(Count, Pids)]),
+
+Stack = fun(Pid) -> hd(ets:match_spec_run([Ask(Pid, current_stacktrace)], AnyStack)) end,
+Queued = fun(Pids) -> lists:sum(Select(With(Ask, Pids, message_queue_len), [{{'_', '$1'}, [], ['$1']}])) end,
+%% A call monitors its target. What a process monitors besides is usually idle.
+Targets = fun({_, Pid, Memory, _, _}) when Memory < 1000000 ->
+        Monitors = Column(2, lists:sublist(hd(ets:match_spec_run([Ask(Pid, monitors)], AnyStack)), 4)),
+        Pids = [case It of {Name, Node} when Node =:= node() -> whereis(Name); _ -> It end || length(Monitors) < 4, It <- Monitors],
+        [{It, NameOf(Target, 3), Queued([Target]), Stack(Target)} || {_, Target, _, _, _} = It <- Identify([It || It <- Pids, is_pid(It), node(It) =:= node()])];
+    (_) ->
+        []
+end,
+Crowds = [
+    {Count, Example, Queued(Pids) * Count div length(Pids), Frames, Targets(Example)}
+ || {Count, Pids} <- Stacks,
+    Frames <- [Stack(lists:last(Pids))],
+    Count > 1 orelse ets:match_spec_run(Frames, OwnFrames) =/= [],
+    Example <- Identify([lists:last(Pids)])
+],
+
+%% Linux has the state of a socket in the first byte of TCP_INFO, and for a listener the length of its queue at byte 24.
+Quiet = fun(Ports) ->
+    Infos = lists:zip3(Ports, With(fun erlang:port_info/2, Ports, input), With(fun erlang:port_info/2, Ports, name)),
+    Select(Infos, [{{'$1', {'_', 0}, {'_', "tcp_inet"}}, [], ['$1']}])
+end,
+Candidates =
+    case os:type() =:= {unix, linux} andalso Fits(port_count) of
+        true when Listeners =:= all -> lists:sublist(lists:flatmap(Quiet, Chunks(lists:sublist(erlang:ports(), 50000))), 500);
+        true -> Listeners;
+        false -> []
+    end,
+Listening = [
+    {Port, Number, Clients, Owner, NameOf(Pid, 3)}
+ || {Port, {ok, [{raw, _, _, <<10, _:23/binary, Clients:32/native, _/binary>>}]}} <-
+        lists:zip(Candidates, With(fun prim_inet:getopts/2, Candidates, [{raw, 6, 11, 32}])),
+    {ok, {_, Number}} <- [prim_inet:sockname(Port)],
+    {_, Pid} <- [erlang:port_info(Port, connected)],
+    Owner <- Identify([Pid])
+],
+
+%% Mnesia answers from its own table while it runs. Otherwise it would ask the other members.
+Mnesia =
+    try
+        true = is_pid(whereis(mnesia_controller)),
+        yes = mnesia:system_info(is_running),
+        Members = mnesia:system_info(db_nodes),
+        Absent = Members -- mnesia:system_info(running_db_nodes),
+        Seconds = fun calendar:datetime_to_gregorian_seconds/1,
+        Age = fun(Node) -> [Seconds(erlang:localtime()) - Seconds({Date, Time}) || {mnesia_down, _, Date, Time} <- ets:lookup(mnesia_decision, Node)] end,
+        [{Members, [{Node, Age(Node)} || Node <- Absent]}]
+    catch
+        _:_ -> []
+    end,
+
+%% Each time that `global`'s own lock is taken, it gets a new monitor.
+Lock = [
+    {erlang:phash2(Holders), Holder, Identify([Holder || node(Holder) =:= node()])}
+ || ets:whereis(global_locks) =/= undefined, {_, _, [{Holder, _} | _] = Holders} <- ets:lookup(global_locks, global), is_pid(Holder)
+],
+{Crowds, Listening, Mnesia, Lock, Fits(process_count) andalso Fits(port_count)}
