@@ -38,7 +38,7 @@ fun(Owner, Lease, {Names, Prepare}) ->
         end
     end,
 
-    Worker = spawn(fun() ->
+    Body = fun() ->
         monitor(process, Relay),
         receive
             {Run, CleanUp} ->
@@ -48,7 +48,9 @@ fun(Owner, Lease, {Names, Prepare}) ->
             {'DOWN', _, _, Relay, _} ->
                 ok
         end
-    end),
+    end,
+    %% By this initial call, scans know the processes of tools.
+    Worker = spawn(erl_eval, expr, [{call, 0, {var, 0, 'Body'}, []}, [{'Body', Body}], none]),
     monitor(process, Worker),
 
     Outcome =

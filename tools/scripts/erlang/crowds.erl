@@ -22,7 +22,7 @@ PerFunction = max(20, 1000 div max(1, length([It || {Count, _} = It <- ByFunctio
 ByStack = fun(Count, Pids) ->
     Sampled = lists:sublist(Pids, min(PerFunction, 300)),
     Hashes = lists:flatmap(fun(Chunk) -> lists:map(fun erlang:phash2/1, With(Ask, Chunk, current_stacktrace)) end, Parts(ChunkSize div 5, Sampled)),
-    [{length(Same) * Count div length(Sampled), Same} || {_, Same} <- Group(Select(lists:zip(Hashes, Sampled), [{{'$1', '$2'}, [], [['$1', '$2']]}]))]
+    [{length(Same) * Count div length(Sampled), Hash, Same} || {Hash, Same} <- Group(Select(lists:zip(Hashes, Sampled), [{{'$1', '$2'}, [], [['$1', '$2']]}]))]
 end,
 Stacks = Largest(30, 1, [Crowd || {Count, Pids} <- ByFunction, Crowd <- ByStack(Count, Pids)]),
 
@@ -36,12 +36,22 @@ Targets = fun({_, Pid, Memory, _, _}) when Memory < 1000000 ->
     (_) ->
         []
 end,
+%% Some of a crowd have moved on by now.
+Member = fun
+    Next(_, []) -> [];
+    Next(Hash, [Pid | Others]) ->
+        Info = Ask(Pid, current_stacktrace),
+        case erlang:phash2(Info) =:= Hash andalso Info of
+            {_, Frames} -> [{Pid, Frames}];
+            _ -> Next(Hash, Others)
+        end
+end,
 Crowds = [
-    {Count, Example, Queued(Pids) * Count div length(Pids), Frames, Targets(Example)}
- || {Count, Pids} <- Stacks,
-    Frames <- [Stack(lists:last(Pids))],
+    {Count, lists:min(Pids), Example, Queued(Pids) * Count div length(Pids), Frames, Targets(Example)}
+ || {Count, Hash, Pids} <- Stacks,
+    {Pid, Frames} <- Member(Hash, lists:sublist(lists:reverse(lists:sort(Pids)), 5)),
     Count > 1 orelse ets:match_spec_run(Frames, OwnFrames) =/= [],
-    Example <- Identify([lists:last(Pids)])
+    Example <- Identify([Pid])
 ],
 
 %% Linux has the state of a socket in the first byte of TCP_INFO, and for a listener the length of its queue at byte 24.

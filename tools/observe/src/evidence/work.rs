@@ -11,7 +11,7 @@ use super::code::Code;
 use super::names::{Address, Frame, Identified, Process};
 use super::{Activity, Source};
 use crate::error::QueryError;
-use crate::terms::{Props, function, present, text};
+use crate::terms::{Props, function, local, present, text};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -38,7 +38,9 @@ pub(crate) struct Work {
 pub(crate) struct Crowd {
     /// An estimate, if many processes wait in the same function.
     pub(crate) count: u64,
-    /// The oldest of them. Its queue is the sum of all their queues.
+    /// The pid of the oldest.
+    pub(crate) oldest: String,
+    /// One of the newest. Its queue is the sum of all their queues.
     pub(crate) example: Waiter,
     /// The local processes that it monitors. The target of a call is among them.
     pub(crate) monitored: Vec<Waiter>,
@@ -82,14 +84,17 @@ pub(crate) struct GlobalLock {
 /// The reply of `crowds.erl`.
 #[derive(Deserialize)]
 struct Reply {
-    /// The count, an example, the sum of the queues, the stack, and the monitored processes.
-    crowds: Vec<(u64, Identified, u64, Vec<Term>, Vec<MonitoredReply>)>,
+    crowds: Vec<CrowdReply>,
     /// The port, its number, the waiting clients, the owner and its parent's name.
     listeners: Vec<(Term, u16, u64, Identified, Term)>,
     mnesia: Vec<MnesiaReply>,
     lock: Vec<(u64, Pid, Vec<Identified>)>,
     is_complete: bool,
 }
+
+/// The count, the oldest, an example, the sum of the queues, the stack, and the monitored processes.
+#[derive(Deserialize)]
+struct CrowdReply(u64, Pid, Identified, u64, Vec<Term>, Vec<MonitoredReply>);
 
 /// The process, its parent's name, its queue and its stack.
 #[derive(Deserialize)]
@@ -124,10 +129,11 @@ impl WorkSampler {
         self.listeners = reply.listeners.iter().map(|listener| listener.0.clone()).collect();
 
         let mut work = Work { at: source.now(), is_complete: reply.is_complete, ..Work::default() };
-        for (count, example, queue, stack, monitored) in reply.crowds {
+        for CrowdReply(count, oldest, example, queue, stack, monitored) in reply.crowds {
             let example = Waiter::of(&code, MonitoredReply(example, Term::nil(), queue, stack));
             work.crowds.push(Crowd {
                 count,
+                oldest: local(&oldest),
                 example,
                 monitored: monitored.into_iter().map(|it| Waiter::of(&code, it)).collect(),
             });
@@ -157,7 +163,7 @@ impl Waiter {
         let needs_parent = process.name.is_none() && !code.is_own(&identity.0);
         Waiter {
             process,
-            parent: present(&parent).filter(|_| needs_parent).map(text),
+            parent: present(&parent).filter(|name| needs_parent && !name.is_atom("init")).map(text),
             queue,
             stack: stack.iter().filter_map(function).collect(),
             frames: code.frames(&stack),

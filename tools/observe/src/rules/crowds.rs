@@ -109,8 +109,7 @@ fn giving_up(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
     let first = place.readings.first()?;
     let last = place.readings.last()?;
     let gain = queue(last)?.checked_sub(queue(first)?)?;
-    let oldest = |reading: &Reading<'_>| reading.crowd.example.process.pid.clone();
-    let changes = place.readings.windows(2).filter(|pair| oldest(&pair[0]) != oldest(&pair[1])).count();
+    let changes = place.readings.windows(2).filter(|pair| pair[0].crowd.oldest != pair[1].crowd.oldest).count();
     let has_grown = gain >= MIN_ABANDONED.max(queue(first)? / 10) && server.queue >= last.count + last.count / 2;
     let are_steady = last.count <= first.count + first.count / 4 + 2;
     let is_ever_drained = place.readings.iter().any(|reading| queue(reading) < Some(reading.count / 2));

@@ -143,8 +143,14 @@ fn whereabouts(waiter: &Waiter) -> String {
     let Some(frame) = named_frame(waiter) else {
         return format!(" in {}", waiter.stack.first().unwrap_or(&waiter.process.kind));
     };
-    // The outermost library is the one that the programmer knows, and the innermost says what is at the other end.
+    // The outermost library is the one that the programmer knows, and the innermost says what is at the other end. A library
+    // with a single frame only wraps the call, as telemetry does.
     let mut through = libraries(&waiter.frames);
+    let is_wrapper =
+        |library: &str| waiter.frames.iter().filter(|it| it.library.as_deref() == Some(library)).count() == 1;
+    while through.len() > 1 && through.last().is_some_and(|library| is_wrapper(library)) {
+        through.pop();
+    }
     through.reverse();
     if through.len() > 2 {
         through.drain(1..through.len() - 1);

@@ -111,8 +111,8 @@ fn reason(error: &LoggedError, places: &[Place<'_>]) -> String {
     } else if let Some(library) =
         places::libraries(&error.frames).first().filter(|_| own_frame(&error.frames).is_some())
     {
-        // The name of an exception often starts with that of its library.
-        if !reason.contains(library) {
+        // A library's own exception has its name.
+        if !reason.contains('.') {
             reason += &format!(" in {library}");
         }
     }

@@ -140,9 +140,9 @@ fn hot_function_is_not_counted_again() {
 #[test]
 fn cause_leads_its_victims_on_all_nodes() {
     let stack = vec!["prim_inet:recv0/3".to_owned()];
-    let example = Waiter { stack, frames: frames("Driver.recv Db.query search"), ..Waiter::default() };
+    let example = Waiter { stack, frames: frames("Driver.recv Db.run Db.query search"), ..Waiter::default() };
     let report = |at| {
-        let crowds = vec![Crowd { count: 10, example: example.clone(), monitored: Vec::new() }];
+        let crowds = vec![Crowd { count: 10, example: example.clone(), ..Crowd::default() }];
         let failing = vec![crash("Db.query list", 9.0), crash("Db.query search", 2.0)];
         vec![
             errors(at, failing, &[("list", 10), ("search", 6)]),
@@ -153,7 +153,7 @@ fn cause_leads_its_victims_on_all_nodes() {
     assert_eq!(findings.len(), 1, "{findings:#?}");
     assert_eq!(
         findings[0].what,
-        "search has failed 4 times a second on 2 nodes, in about 30% of its calls, with Oops in Db. \
+        "search has failed 4 times a second on 2 nodes, in about 30 % of its calls, with Oops in Db. \
          20 processes wait for a socket in search, through Db and Driver. The same cause hits list"
     );
     assert_eq!(findings[0].node, "a");
