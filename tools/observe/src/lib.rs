@@ -27,7 +27,9 @@
 //!   that. The process is also linked to the tool. If the tool is suspended or the network fails silently, the node
 //!   notices that after its `net_ticktime`.
 //! - While a viewer shows a BEAM node, one process there holds the `scheduler_wall_time` flag, which the node resets
-//!   when its last holder exits. No other system flag is changed.
+//!   when its last holder exits.
+//! - The checks run an agent on each BEAM node, which adds a log handler, raises `backtrace_depth` to 32, and counts the calls of up
+//!   to 24 functions that fail. It undoes all that when the tool is gone. No other system flag is changed.
 //!
 //! # Limits
 //!
@@ -41,6 +43,8 @@
 //! | Processes, and the scan of a Rust node | 10 s | One pass over the processes. Without `observer_backend`, 50 000 processes and 5 s per 1000 |
 //! | The scan of a BEAM node | 22 s at first and in a one-off report, otherwise 3 min | The remaining processes are skipped, and reported as such |
 //! | Waits, each second | 20 s | 150 processes, 1000 suspended senders, and 100 holders of a pool |
+//! | Logged errors, each second | | 20 are described and 60 are counted. The rate of a storm is estimated from the time that those took |
+//! | Crowds and listeners, every 2 s | 20 s | The newest 10 000 processes, about 1000 of their stacks, and 50 000 ports |
 //! | The process tree of an application | 5 s | 2000 entries, 64 levels and 10 000 checked links. A Rust node reports its first 1000 processes |
 //! | Ports | 5 s | Refused above 50 000 ports. Above 5000 sockets of the `socket` module, those are only counted |
 //! | ETS tables | 5 s | Refused above 200 000 tables |
@@ -57,6 +61,7 @@
 //! | tool | what it shows | raw terms |
 //! | --- | --- | --- |
 //! | `logs` | What the node's log handler would write | `--raw` |
+//! | checks | Of a logged error, the functions on its stack, and the exception's module or the atoms that tag its reason | never |
 //! | `trace` | Arguments, results and exceptions, through the node's `inspect` | `--raw` |
 //! | `--reveal` | State, dictionary and messages, through the node's `inspect`. `format_status` also applies to the state. | never |
 //! | `rpc` | The node's `inspect` | `--raw`, `-o erlang` |
