@@ -82,7 +82,9 @@ Mnesia =
         Members = mnesia:system_info(db_nodes),
         Absent = Members -- mnesia:system_info(running_db_nodes),
         Seconds = fun calendar:datetime_to_gregorian_seconds/1,
-        Age = fun(Node) -> [Seconds(erlang:localtime()) - Seconds({Date, Time}) || {mnesia_down, _, Date, Time} <- ets:lookup(mnesia_decision, Node)] end,
+        %% The key of a loss differs between releases.
+        Losses = fun(Node) -> ets:lookup(mnesia_decision, Node) ++ ets:lookup(mnesia_decision, {node, Node}) end,
+        Age = fun(Node) -> [Seconds(erlang:localtime()) - Seconds({Date, Time}) || {mnesia_down, _, Date, Time} <- Losses(Node)] end,
         [{Members, [{Node, Age(Node)} || Node <- Absent]}]
     catch
         _:_ -> []

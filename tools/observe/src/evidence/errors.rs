@@ -17,7 +17,7 @@ use super::code::Code;
 use super::names::{Frame, Function};
 use crate::error::QueryError;
 use crate::room::SMALLEST_BUDGET;
-use crate::terms::{present, text};
+use crate::terms::{function, present, text};
 
 const QUESTION: &str = "the counting of errors";
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -58,6 +58,8 @@ pub(crate) struct LoggedError {
     pub(crate) target: Option<String>,
     /// The name of the process that has logged it.
     pub(crate) process: Option<String>,
+    /// The function of OTP or Elixir that has raised it, and the frames outside those.
+    pub(crate) raiser: Option<String>,
     pub(crate) frames: Vec<Frame>,
     /// Their number in `open`. It is an estimate if not all were described.
     pub(crate) count: f64,
@@ -204,6 +206,10 @@ fn convert(code: &Code, total: u64, descriptions: &[(Term, u64)]) -> Vec<LoggedE
             kind: kind.iter().filter(|word| !word.is_atom("error")).filter_map(present).map(text).collect(),
             target: target.iter().find(|name| !name.is_atom("global")).map(text),
             process: present(&process).map(text).filter(|name| name != "logger_proxy"),
+            raiser: stack
+                .first()
+                .filter(|top| has_crashed && code.frames(std::slice::from_ref(top)).is_empty())
+                .and_then(function),
             frames: code.frames(&stack),
             count,
         });

@@ -32,6 +32,8 @@ pub(crate) enum Cause {
     Restarts(String),
     /// The function or process with this name fails.
     Failures(String),
+    /// Processes pile up in this function.
+    Crowd(String),
     LogHandler,
     Application(String),
     Listener(u16),
@@ -78,6 +80,7 @@ impl fmt::Display for Cause {
             Cause::Resource(name) => f.write_str(name),
             Cause::Restarts(pid) => write!(f, "restarts {pid}"),
             Cause::Failures(name) => write!(f, "failures {name}"),
+            Cause::Crowd(function) => write!(f, "crowd {function}"),
             Cause::LogHandler => f.write_str("logger"),
             Cause::Application(name) => write!(f, "application {name}"),
             Cause::Listener(port) => write!(f, "listener {port}"),

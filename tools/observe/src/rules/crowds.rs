@@ -6,17 +6,18 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::cause::Cause;
-use super::finding::{Finding, count};
+use super::finding::{Finding, count, most_common};
 use super::places::{self, CROWD, Place, Reading};
 use super::rule::{Note, Rule, Verdict};
 use super::waits::CONFIRMATION;
-use super::words::{own_frame, processes, seconds, with_place};
+use super::words::{is_in_service, own_frame, processes, seconds, with_place};
 use super::{HELD_UP, Journal, Journals};
 use crate::evidence::names::kind_title;
 
 pub(super) const RULE: Rule = Rule {
     name: "Crowd",
-    about: "An error if the callers of a server keep giving up while its queue grows. A warning if, for 10 s, three processes wait \
+    about: "An error if the callers of a server keep giving up while its queue grows, or if processes pile up for 10 s \
+            behind a lock of Mnesia or global, a file, stdout, DNS or a connect, and the oldest stays. A warning if, for 10 s, three processes wait \
             in a log handler, or wait to send on a socket while 100 messages are queued for them.",
     judge,
 };
@@ -28,8 +29,8 @@ const MAX_SHOWN: usize = 3;
 const MIN_QUEUED: u64 = 100;
 const MIN_QUEUED_EACH: u64 = 5;
 
-/// A queue must gain this many messages that nobody waits for.
-const MIN_ABANDONED: u64 = 10;
+/// A queue must gain this many messages that nobody waits for, and a crowd this many processes.
+const MIN_GAIN: u64 = 10;
 
 fn judge(journals: &Journals) -> Verdict {
     let mut verdict = Verdict::default();
@@ -38,6 +39,7 @@ fn judge(journals: &Journals) -> Verdict {
             let Some(finding) = in_log_handler(journal, place)
                 .or_else(|| in_send(journal, place))
                 .or_else(|| giving_up(journal, place))
+                .or_else(|| piling_up(journal, place))
             else {
                 continue;
             };
@@ -110,7 +112,7 @@ fn giving_up(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
     let last = place.readings.last()?;
     let gain = queue(last)?.checked_sub(queue(first)?)?;
     let changes = place.readings.windows(2).filter(|pair| pair[0].crowd.oldest != pair[1].crowd.oldest).count();
-    let has_grown = gain >= MIN_ABANDONED.max(queue(first)? / 10) && server.queue >= last.count + last.count / 2;
+    let has_grown = gain >= MIN_GAIN.max(queue(first)? / 10) && server.queue >= last.count + last.count / 2;
     let are_steady = last.count <= first.count + first.count / 4 + 2;
     let is_ever_drained = place.readings.iter().any(|reading| queue(reading) < Some(reading.count / 2));
     if !has_grown || !are_steady || is_ever_drained || 2 * changes < place.readings.len() {
@@ -125,4 +127,25 @@ fn giving_up(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
     );
     let finding = Finding::warning(&journal.node, Cause::Wait(server.process.pid.clone()), what, journal.top("queue"));
     Some(finding.in_process(&server.process.pid).error_if(true).about(server.process.title()))
+}
+
+/// Elsewhere, such a crowd can be the long polls of clients that return.
+fn piling_up(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
+    let first = place.readings.first()?;
+    let last = place.readings.last()?;
+    let has_grown = last.count >= first.count + MIN_GAIN.max(first.count / 20);
+    let have_none_left = place.readings.windows(2).all(|pair| pair[1].count + pair[0].count / 10 >= pair[0].count);
+    // The oldest of the largest group can vary, as when a transaction alternates between a lock and a pause.
+    let stays = most_common(place.readings.iter().map(|reading| &reading.crowd.oldest))?.1 * 2 >= place.readings.len();
+    if !is_in_service(&place.waiter().stack) || !has_grown || !have_none_left || !stays {
+        return None;
+    }
+    let what = format!(
+        "{}. More have kept arriving for at least {}, and the first have not got through",
+        Place { size: last.count, ..place.clone() }.sentence(),
+        seconds(place.span())
+    );
+    let (function, ..) = places::key(place.crowd);
+    let finding = Finding::warning(&journal.node, Cause::Crowd(function.clone()), what, journal.view("processes"));
+    Some(finding.in_process(&last.crowd.oldest).error_if(true).about(function))
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::cause::Cause;
 use super::finding::{Finding, count};
+use super::holders::{self, Measure};
 use super::places::CROWD;
 use super::rule::{Rule, Verdict};
 use super::waits::CONFIRMATION;
@@ -37,6 +38,9 @@ pub(super) const GLOBAL: Rule = Rule {
     about: "An error if one process has held the lock of global for 10 s, so that no name can be registered.",
     judge: global_lock,
 };
+
+/// This many open files can be the connections that use up a listener's limit.
+const MANY_CONNECTIONS: u64 = 20;
 
 /// Returns the latest samples for which something has held without a break, newest first.
 pub(super) fn streak(journal: &Journal, holds: impl Fn(&Work) -> bool) -> Vec<&Work> {
@@ -84,13 +88,17 @@ fn listeners(journal: &Journal) -> Vec<Finding> {
     for (Listener { port, owner, .. }, streak) in full_listeners(journal).filter(|(_, streak)| span(streak) >= HELD_UP)
     {
         let has_shrunk = streak.windows(2).any(|pair| clients(pair[0], *port) < clients(pair[1], *port));
-        let what = format!(
-            "the listener on port {port} has {} for at least {}, and {} clients wait in its queue; it belongs to {}",
-            if has_shrunk { "accepted too few connections" } else { "not kept up with new connections" },
-            seconds(span(&streak)),
+        let mut what = format!(
+            "the listener on port {port} does not accept clients in time: {} wait in its queue, which has not {} for at least {}; it \
+             belongs to {}",
             count(clients(streak[0], *port)),
+            if has_shrunk { "emptied" } else { "shrunk" },
+            seconds(span(&streak)),
             owner.title()
         );
+        if let Some(holder) = holders::of_count(journal, Measure::Files).filter(|it| it.amount >= MANY_CONNECTIONS) {
+            what += &format!(". Of the node's open files, {}", holder.owns());
+        }
         let advice = "check whether the server has reached its limit of connections, or its acceptors are blocked";
         let finding =
             Finding::warning(&journal.node, Cause::Listener(*port), what, advice).in_process(&owner.process.pid);

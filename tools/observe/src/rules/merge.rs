@@ -1,7 +1,7 @@
 //! Makes one finding of one cause, and puts causes before their symptoms.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::Cause;
 use super::finding::{Finding, Role, list};
@@ -18,35 +18,51 @@ pub(super) fn merge(findings: Vec<(&'static str, Finding)>) -> Vec<Finding> {
     }
     let mut distinct: Vec<(&str, Finding)> = Vec::new();
     for (rule, finding) in findings.into_iter().filter(|(_, it)| !explained.contains(&it.id())) {
-        match distinct.iter_mut().find(|(_, known)| known.node == finding.node && known.key == finding.key) {
+        let is_along = |known: &Finding| {
+            let mut pids = known.chain.iter().filter(|hop| hop.node == finding.node).filter_map(|hop| hop.pid.clone());
+            finding.chain.is_empty() && pids.any(|pid| Cause::Wait(pid).is_cause_of(&finding))
+        };
+        match distinct
+            .iter_mut()
+            .find(|(_, known)| (known.node == finding.node && known.key == finding.key) || is_along(known))
+        {
             Some((_, known)) => known.is_error |= finding.is_error,
             None => distinct.push((rule, finding)),
         }
     }
-    join_symptoms(join_nodes(distinct))
+    join_symptoms(join_alike(distinct))
 }
 
-/// Joins the findings that one rule has about the same subject on several nodes.
-fn join_nodes(mut findings: Vec<(&str, Finding)>) -> Vec<Finding> {
+/// Joins the findings that one rule has about the same subject, on several nodes or in several processes of one kind.
+fn join_alike(mut findings: Vec<(&str, Finding)>) -> Vec<Finding> {
     findings.sort_by_key(|(_, finding)| !finding.is_error);
-    let mut joined: Vec<Finding> = Vec::new();
+    let mut groups: Vec<Vec<Finding>> = Vec::new();
     let mut positions = BTreeMap::new();
-    let mut others: BTreeMap<usize, Vec<String>> = BTreeMap::new();
     for (rule, finding) in findings {
         let position = match &finding.subject {
-            Some(subject) => *positions.entry((rule, subject.clone())).or_insert(joined.len()),
-            None => joined.len(),
+            Some(subject) => *positions.entry((rule, subject.clone())).or_insert(groups.len()),
+            None => groups.len(),
         };
-        match joined.get_mut(position).filter(|known| !known.nodes.contains(&finding.node)) {
-            Some(known) => {
-                known.nodes.push(finding.node.clone());
-                others.entry(position).or_default().push(finding.node);
-            }
-            None => joined.push(finding),
+        match groups.get_mut(position) {
+            Some(group) => group.push(finding),
+            None => groups.push(vec![finding]),
         }
     }
-    for (position, nodes) in others {
-        joined[position].add_sentence(&format!("The same is true on {}", list(nodes)));
+    let mut joined = Vec::new();
+    for mut group in groups {
+        let mut first = group.remove(0);
+        let (here, elsewhere): (Vec<Finding>, Vec<Finding>) = group.into_iter().partition(|it| it.node == first.node);
+        match here.len() {
+            0 => {}
+            1 => first.add_sentence("The node has 1 more like it"),
+            more => first.add_sentence(&format!("The node has {more} more like it")),
+        }
+        let others = BTreeSet::from_iter(elsewhere.into_iter().map(|it| it.node));
+        if !others.is_empty() {
+            first.add_sentence(&format!("The same is true on {}", list(&others)));
+        }
+        first.nodes.extend(others);
+        joined.push(first);
     }
     joined
 }

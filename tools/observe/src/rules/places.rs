@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::Journal;
 use super::finding::{count, list};
-use super::words::{activity, is_idle, own_frame, verb, with_place};
+use super::words::{activity, is_idle, is_in_service, own_frame, verb, with_place};
 use crate::evidence::names::Frame;
 use crate::evidence::work::{Crowd, Waiter};
 
@@ -82,7 +82,8 @@ pub(super) fn target(crowd: &Crowd) -> Option<&Waiter> {
     let is_in_call = stack.first().is_some_and(|function| function.starts_with("gen:"));
     let is_in_library = crowd.example.frames.first().is_none_or(|frame| frame.library.is_some());
     let is_in_socket = stack.first().is_some_and(|function| function.starts_with("prim_"));
-    let candidates = crowd.monitored.iter().filter(|_| is_in_call || (is_in_library && !is_in_socket));
+    let candidates =
+        crowd.monitored.iter().filter(|_| !is_in_service(stack) && (is_in_call || (is_in_library && !is_in_socket)));
     candidates.max_by_key(|it| (it.queue > 0, !is_idle(&it.stack)))
 }
 

@@ -14,32 +14,45 @@ type Verbs = (&'static str, &'static str);
 
 const SOCKET: Verbs = ("waits for a socket", "wait for a socket");
 
-/// What a process does, by the start of any function on its stack.
-const OUTER_ACTIVITIES: [(&[&str], Verbs); 3] = [
-    (&["global:"], ("waits for a global lock", "wait for a global lock")),
-    (&["mnesia_locker:"], ("waits for a lock of Mnesia", "wait for a lock of Mnesia")),
-    (&["ssl:", "ssl_gen_statem:", "tls_sender:"], SOCKET),
+/// What a process does, by the start of any function on its stack. The flag marks the services of OTP, which no program uses
+/// for a long poll.
+const OUTER_ACTIVITIES: [(&[&str], Verbs, bool); 4] = [
+    (&["global:"], ("waits for a global lock", "wait for a global lock"), true),
+    (&["mnesia_locker:", "mnesia_tm:restart"], ("waits for a lock of Mnesia", "wait for a lock of Mnesia"), true),
+    (&["inet_gethost", "inet_res:", "inet:gethostbyname"], ("waits for DNS", "wait for DNS"), true),
+    (&["ssl:", "ssl_gen_statem:", "tls_sender:"], SOCKET, false),
 ];
 
 /// The same by the innermost function.
-const INNER_ACTIVITIES: [(&[&str], Verbs); 7] = [
-    (&["inet_gethost", "inet_res:", "inet:gethostbyname"], ("waits for DNS", "wait for DNS")),
-    (&["prim_inet:", "gen_tcp", "gen_udp", "inet", "socket:", "prim_socket:"], SOCKET),
-    (&["prim_file:", "file:"], ("waits for a file", "wait for a file")),
-    (&["timer:sleep", "Process.sleep"], ("sleeps", "sleep")),
-    (&["sys:suspend_loop"], ("was suspended by sys:suspend", "were suspended by sys:suspend")),
-    (&["DBConnection.Holder."], ("waits for a connection of its pool", "wait for a connection of their pool")),
-    (&["os:", "System."], ("waits for a program", "wait for a program")),
+const INNER_ACTIVITIES: [(&[&str], Verbs, bool); 9] = [
+    (&["prim_inet:connect"], ("waits to connect", "wait to connect"), true),
+    (&["prim_inet:", "gen_tcp", "gen_udp", "inet", "socket:", "prim_socket:"], SOCKET, false),
+    (&["prim_file:", "file:"], ("waits for a file", "wait for a file"), true),
+    (&["io:"], ("waits for stdout or another I/O device", "wait for stdout or another I/O device"), true),
+    (&["code_server:"], ("waits for the code server", "wait for the code server"), true),
+    (&["timer:sleep", "Process.sleep"], ("sleeps", "sleep"), false),
+    (&["sys:suspend_loop"], ("was suspended by sys:suspend", "were suspended by sys:suspend"), false),
+    (&["DBConnection.Holder."], ("waits for a connection of its pool", "wait for a connection of their pool"), false),
+    (&["os:", "System."], ("waits for a program", "wait for a program"), false),
 ];
+
+fn find_activity(stack: &[String]) -> Option<(Verbs, bool)> {
+    let find = |table: &[(&[&str], Verbs, bool)], functions: &[String]| {
+        let has_any =
+            |prefixes: &[&str]| functions.iter().any(|it| prefixes.iter().any(|prefix| it.starts_with(prefix)));
+        table.iter().find(|(prefixes, ..)| has_any(prefixes)).map(|(_, verbs, is_service)| (*verbs, *is_service))
+    };
+    find(&OUTER_ACTIVITIES, stack).or_else(|| find(&INNER_ACTIVITIES, stack.get(..1)?))
+}
 
 /// Returns what a process with this stack does, if the stack shows that.
 pub(super) fn activity(stack: &[String]) -> Option<Verbs> {
-    let find = |table: &[(&[&str], Verbs)], functions: &[String]| {
-        let has_any =
-            |prefixes: &[&str]| functions.iter().any(|it| prefixes.iter().any(|prefix| it.starts_with(prefix)));
-        table.iter().find(|(prefixes, _)| has_any(prefixes)).map(|(_, verbs)| *verbs)
-    };
-    find(&OUTER_ACTIVITIES, stack).or_else(|| find(&INNER_ACTIVITIES, stack.get(..1)?))
+    find_activity(stack).map(|(verbs, _)| verbs)
+}
+
+/// Returns whether a process with this stack waits for something that OTP usually does at once.
+pub(super) fn is_in_service(stack: &[String]) -> bool {
+    find_activity(stack).is_some_and(|(_, is_service)| is_service)
 }
 
 /// Returns whether a BEAM process with this stack is ready for its next request.

@@ -2,8 +2,16 @@
 %%
 %% The result has only atoms, numbers, pids and the names of source files. No text of a message and no argument is read.
 fun(#{msg := Message, meta := Meta}) ->
-    %% The process that logs is not the one that has crashed if the VM, a supervisor or a connection reports it.
     IsStack = fun([{M, F, _, Place} | _]) when is_atom(M), is_atom(F), is_list(Place) -> true; (_) -> false end,
+    %% The VM and many libraries report a crash with a format, whose last values are the reason and the stack.
+    InValues = fun(Values) ->
+        case lists:reverse(Values) of
+            [{Why, [{_, _, _, _} | _] = Frames} | _] -> {format, Why, Frames};
+            [[{_, _, _, _} | _] = Frames, Why | _] -> {format, Why, Frames};
+            [{_, {_, _, [_ | _]}} = Why | _] -> {format, Why, []};
+            _ -> {text, none, []}
+        end
+    end,
     {Source, Reason, Stack} =
         case {Message, Meta} of
             {{report, #{label := {supervisor, _}}}, _} -> {supervisor, none, []};
@@ -15,12 +23,8 @@ fun(#{msg := Message, meta := Meta}) ->
             {{report, #{label := {_, terminate}, reason := Why}}, _} -> {behaviour, Why, []};
             {{report, #{label := {_, terminating}, report := #{reason := Why}}}, _} -> {behaviour, Why, []};
             {{report, #{stacktrace := Frames} = Report}, _} -> {report, maps:get(reason, Report, none), Frames};
-            {{_, [_ | _] = Values}, _} when element(1, Message) =/= string, element(1, Message) =/= report ->
-                case lists:reverse(Values) of
-                    [{Why, [{_, _, _, _} | _] = Frames} | _] -> {format, Why, Frames};
-                    [[{_, _, _, _} | _] = Frames, Why | _] -> {format, Why, Frames};
-                    _ -> {text, none, []}
-                end;
+            {{report, #{label := {error_logger, _}, args := Values}}, _} -> InValues(Values);
+            {{Format, Values}, _} when Format =/= string, Format =/= report -> InValues(Values);
             _ -> {text, none, []}
         end,
 
@@ -51,6 +55,7 @@ fun(#{msg := Message, meta := Meta}) ->
             end];
         Next({Tag, Detail}, Left) when is_map_key(Tag, Wrappers), not is_atom(Detail) orelse Tag =:= error orelse Tag =:= shutdown ->
             [Tag | Next(Detail, Left - 1)];
+        Next(Record, Left) when element(1, Record) =:= error, Left < 4 -> [It || It <- lists:sublist(tuple_to_list(Record), 5), is_atom(It)];
         Next(Tuple, _) when is_atom(element(1, Tuple)) -> [element(1, Tuple)];
         Next(_, _) -> []
     end,

@@ -108,6 +108,11 @@ fn reason(error: &LoggedError, places: &[Place<'_>]) -> String {
     if let Some(target) = &error.target {
         let named = places.iter().filter_map(|place| places::target(place.crowd)).find(|it| it.process.pid == *target);
         reason += &format!(" in a call to {}", named.map_or(target.clone(), |it| it.title()));
+        if error.kind.first().is_some_and(|kind| kind == "noproc") {
+            reason += ", which is not running";
+        }
+    } else if let Some(function) = &error.raiser {
+        reason += &format!(" in {function}");
     } else if let Some(library) =
         places::libraries(&error.frames).first().filter(|_| own_frame(&error.frames).is_some())
     {

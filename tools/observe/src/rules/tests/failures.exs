@@ -49,6 +49,8 @@ defmodule ShopWeb.Page do
 
   def pay(port), do: {Shop.Payments.charge(port)}
   def product(product), do: {Shop.Catalog.title(product)}
+  def label(_), do: {GenServer.call(Shop.Labels, :render)}
+  def book(slot), do: {:mnesia.transaction(fn -> {:mnesia.write({:slots, slot, true})} end)}
   def home(_), do: {Logger.warning("GET /"), :ok}
   def report(_), do: {Process.sleep(1500)}
 
@@ -86,6 +88,23 @@ defmodule Failing do
 
   def every_request_raises(rate \\ 5), do: load(:product, %{name: "secret-4711"}, rate)
 
+  # Like Cowboy, another process reports each crash, in a format for `error_logger`.
+  def server_is_gone do
+    report = fn ->
+      {_, monitor} = spawn_monitor(fn -> exit(catch_with_stack(fn -> ShopWeb.Page.serve(:label, nil) end)) end)
+      receive do: ({:DOWN, ^monitor, _, _, reason} -> :error_logger.error_msg(~c"request ~p: ~p", [1, reason]))
+    end
+
+    spawn(fn -> Enum.each(Stream.interval(200), fn _ -> report.() end) end)
+  end
+
+  def table_is_locked do
+    :ok = :mnesia.start()
+    {:atomic, :ok} = :mnesia.create_table(:slots, [])
+    spawn(:mnesia, :transaction, [fn -> :mnesia.write_lock_table(:slots) && Process.sleep(:infinity) end])
+    load(:book, 1, 5)
+  end
+
   def server_is_overloaded do
     {:ok, _} = GenServer.start(Shop.Rates, 400, name: Shop.Rates)
     load(:rates, 1500, 5)
@@ -121,6 +140,12 @@ defmodule Failing do
   def busy do
     load(:search, nil, 200)
     load(:report, nil, 5)
+  end
+
+  defp catch_with_stack(work) do
+    work.()
+  catch
+    :exit, reason -> {reason, __STACKTRACE__}
   end
 
   defp listen do

@@ -22,7 +22,7 @@ fn start(otp: Otp, epmd: &Epmd, situations: &str) -> Beam {
 
 fn heavy_names_what_fails_once_for_all_nodes(otp: Otp) {
     let epmd = Epmd::beamline();
-    let mut first = start(otp, &epmd, "upstream_hangs every_request_raises");
+    let mut first = start(otp, &epmd, "upstream_hangs every_request_raises server_is_gone");
     let second = start(otp, &epmd, "upstream_hangs");
     assert_eq!(first.eval(&format!("Node.connect({})", second.atom())), "true");
     let observer = TestSampler::of(&[first.name()], &epmd);
@@ -35,6 +35,7 @@ fn heavy_names_what_fails_once_for_all_nodes(otp: Otp) {
             "through Acme",
         ],
         &["Shop.Catalog.title/1 (", "has failed"],
+        &["ShopWeb.Page.label/1 (", "in a call to Shop.Labels, which is not running"],
     ];
     expect(&observer, expected);
     let report = report(&observer);
@@ -47,19 +48,21 @@ fn heavy_names_what_fails_once_for_all_nodes(otp: Otp) {
 fn heavy_names_harmful_crowds_and_plain_facts(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut situations =
-        "server_is_overloaded clients_do_not_read log_handler_is_slow application_crashes lock_is_kept".to_owned();
+        "server_is_overloaded clients_do_not_read table_is_locked log_handler_is_slow application_crashes lock_is_kept"
+            .to_owned();
     let mut expected: Expected = &[
         &["most calls to Shop.Rates have timed out", "ShopWeb.Page.rates/1"],
         &["5 processes of Shop.Socket wait to send"],
+        &["wait for a lock of Mnesia in ShopWeb.Page.book/1"],
         &["the log handler Shop.LogShipper.log/2"],
         &["the application shop has crashed"],
         &["holder on", "the lock of global"],
-        &["the listener on port", "7 clients"],
+        &["the listener on port", "7 wait"],
     ];
     if cfg!(target_os = "linux") {
         situations += " listener_is_full";
     } else {
-        expected = &expected[..5];
+        expected = &expected[..6];
     }
     let shop = start(otp, &epmd, &situations);
     expect(&TestSampler::of(&[shop.name()], &epmd), expected);
