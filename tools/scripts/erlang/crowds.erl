@@ -1,11 +1,16 @@
 %% Samples the places where processes wait, and reads a few plain facts. `evidence/work.rs` describes the reply.
 %%
 %% Variable: `Listeners`, which is the listening ports of the last run, or `all` to search for them.
-Idle = [{gen_server, loop, '_'}, {gen_statem, loop_receive, '_'}, {gen_event, fetch_msg, '_'}, {gen_fsm, loop, '_'},
-    {erlang, hibernate, '_'}, {gen_server, loop_hibernate, '_'}, {gen_statem, loop_hibernate, '_'}, {prim_inet, accept0, '_'},
-    {application_master, '_', '_'}, {erl_eval, '_', '_'}, {prim_eval, '_', '_'}],
-Waits = ets:match_spec_compile([{{'_', ['_', {'_', It}]}, [], [[]]} || It <- Idle] ++
-    [{{'$1', [{'_', It}, {'_', '$2'}]}, [], [[['$2', '$1']]]} || It <- [waiting, suspended]]),
+Waits = ets:match_spec_compile([
+    {{'_', ['_', {'_', '$1'}]}, [{is_map_key, {{{element, 1, '$1'}, {element, 2, '$1'}}}, {const, #{
+        {gen_server, loop} => 0, {gen_server, loop_hibernate} => 0, {gen_statem, loop_receive} => 0, {gen_statem, loop_hibernate} => 0,
+        {gen_event, fetch_msg} => 0, {gen_fsm, loop} => 0, {erlang, hibernate} => 0, {prim_inet, accept0} => 0, {prim_eval, 'receive'} => 0,
+        {application_master, main_loop} => 0, {application_master, loop_it} => 0, {erts_dirty_process_signal_handler, msg_loop} => 0
+    }}}], [[]]},
+    {{'$1', [{'_', waiting}, {'_', '$2'}]}, [], [[['$2', '$1']]]},
+    {{'$1', [{'_', suspended}, {'_', '$2'}]}, [], [[['$2', '$1']]]}
+]),
+BySize = fun(Lists) -> lists:zip(lists:map(fun erlang:length/1, Lists), Lists) end,
 Group = fun(Pairs) -> maps:to_list(maps:groups_from_list(fun erlang:hd/1, fun lists:last/1, Pairs)) end,
 
 %% Requests are the newest processes. Many idle connections in one function must not crowd the others out of the sample.
@@ -15,24 +20,30 @@ Waiting = lists:append(lists:flatmap(
     fun(Chunk) -> ets:match_spec_run(lists:zip(Chunk, With(Ask, Chunk, [status, current_function])), Waits) end,
     Chunks(Recent)
 )),
-ByFunction = Largest(40, 1, [{length(Pids), Pids} || {_, Pids} <- Group(Waiting)]),
-PerFunction = max(20, 1000 div max(1, length([It || {Count, _} = It <- ByFunction, Count > 20]))),
+ByFunction = Largest(40, 1, BySize(Column(2, Group(Waiting)))),
+PerFunction = max(20, 1000 div max(1, length(Select(ByFunction, [{{'$1', '_'}, [{'>', '$1', 20}], [true]}])))),
 
 %% A deep stack takes tens of kilobytes, so only its hash is kept.
-ByStack = fun(Count, Pids) ->
-    Sampled = lists:sublist(Pids, min(PerFunction, 300)),
-    Hashes = lists:flatmap(fun(Chunk) -> lists:map(fun erlang:phash2/1, With(Ask, Chunk, current_stacktrace)) end, Parts(ChunkSize div 5, Sampled)),
-    [{length(Same) * Count div length(Sampled), Hash, Same} || {Hash, Same} <- Group(Select(lists:zip(Hashes, Sampled), [{{'$1', '$2'}, [], [['$1', '$2']]}]))]
-end,
-Stacks = Largest(30, 1, [Crowd || {Count, Pids} <- ByFunction, Crowd <- ByStack(Count, Pids)]),
-
 Stack = fun(Pid) -> hd(ets:match_spec_run([Ask(Pid, current_stacktrace)], AnyStack)) end,
+Hashes = fun(Pids) -> lists:map(fun erlang:phash2/1, With(Ask, Pids, current_stacktrace)) end,
+Pairs = ets:match_spec_compile([{{'$1', '$2'}, [], [['$1', '$2']]}]),
+ByStack = fun
+    ({1, [Pid]}) ->
+        [{1, hd(Hashes([Pid])), [Pid]} || ets:match_spec_run(Stack(Pid), OwnFrames) =/= []];
+    ({Count, Pids}) ->
+        Sampled = lists:sublist(Pids, min(PerFunction, 300)),
+        Known = ets:match_spec_run(lists:zip(lists:flatmap(Hashes, Parts(ChunkSize div 5, Sampled)), Sampled), Pairs),
+        [{length(Same) * Count div length(Sampled), Hash, Same} || {Hash, Same} <- Group(Known)]
+end,
+Stacks = Largest(20, 1, lists:flatmap(ByStack, ByFunction)),
+
 Queued = fun(Pids) -> lists:sum(Select(With(Ask, Pids, message_queue_len), [{{'_', '$1'}, [], ['$1']}])) end,
+IdentifyAny = fun([]) -> []; (Pids) -> Identify(Pids) end,
 %% A call monitors its target. What a process monitors besides is usually idle.
 Targets = fun({_, Pid, Memory, _, _}) when Memory < 1000000 ->
         Monitors = Column(2, lists:sublist(hd(ets:match_spec_run([Ask(Pid, monitors)], AnyStack)), 4)),
         Pids = [case It of {Name, Node} when Node =:= node() -> whereis(Name); _ -> It end || length(Monitors) < 4, It <- Monitors],
-        [{It, NameOf(Target, 3), Queued([Target]), Stack(Target)} || {_, Target, _, _, _} = It <- Identify([It || It <- Pids, is_pid(It), node(It) =:= node()])];
+        [{It, NameOf(Target, 3), Queued([Target]), Stack(Target)} || {_, Target, _, _, _} = It <- IdentifyAny([It || It <- Pids, is_pid(It), node(It) =:= node()])];
     (_) ->
         []
 end,
@@ -46,13 +57,13 @@ Member = fun
             _ -> Next(Hash, Others)
         end
 end,
-Crowds = [
-    {Count, lists:min(Pids), Example, Queued(Pids) * Count div length(Pids), Frames, Targets(Example)}
- || {Count, Hash, Pids} <- Stacks,
-    {Pid, Frames} <- Member(Hash, lists:sublist(lists:reverse(lists:sort(Pids)), 5)),
-    Count > 1 orelse ets:match_spec_run(Frames, OwnFrames) =/= [],
-    Example <- Identify([Pid])
-],
+Describe = fun({Count, Hash, Pids}) ->
+    [
+        {Count, lists:min(Pids), Example, Queued(Pids) * Count div length(Pids), Frames, Targets(Example)}
+     || {Pid, Frames} <- Member(Hash, lists:sublist(lists:reverse(lists:sort(Pids)), 5)), Example <- Identify([Pid])
+    ]
+end,
+Crowds = lists:flatmap(Describe, Stacks),
 
 %% Linux has the state of a socket in the first byte of TCP_INFO, and for a listener the length of its queue at byte 24.
 Quiet = fun(Ports) ->

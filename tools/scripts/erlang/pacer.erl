@@ -21,7 +21,10 @@ Run = fun() ->
                     {binary_to_term(Binary), nil}
             end,
         Rest = fun(Time) -> Pacer ! {rest, Time}, receive continue -> ok end end,
-        Value = erl_eval:expr(Form, lists:keysort(1, [{'MaxHeap', MaxHeap}, {'Rest', Rest} | Variables]), none, none, value),
+        Sorted = lists:keysort(1, [{'MaxHeap', MaxHeap}, {'Rest', Rest} | Variables]),
+        %% Since OTP 25, the variables can be a map, which makes a long script about twice as fast.
+        Bindings = case erlang:system_info(otp_release) >= "25" of true -> maps:from_list(Sorted); false -> Sorted end,
+        Value = erl_eval:expr(Form, Bindings, none, none, value),
         Pacer ! {done, term_to_binary(Value, [{compressed, 1}]), Parsed}
     catch
         %% An error would go to the node's log.

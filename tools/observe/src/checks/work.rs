@@ -8,9 +8,13 @@ use crate::error::QueryError;
 use crate::evidence::Activity;
 use crate::evidence::errors::ErrorCounter;
 use crate::evidence::work::WorkSampler;
+use crate::rules::series::WINDOW;
 use crate::rules::{Observation, failures};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Fewer samples cannot show that a crowd lasts.
+const MIN_SAMPLES: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Errors {
@@ -52,15 +56,22 @@ impl Check for Crowds {
             return Ok(Outcome::new(Coverage::Complete).with_pause(3 * ROUND));
         }
         let source = subject.source;
+        if source.identity.otp.as_deref().is_some_and(|release| release < "25") {
+            return Ok(Outcome::new(Coverage::Partial("that needs OTP 25".to_owned())));
+        }
         let (work, cost) = self.sampler.run(source).await.inspect_err(|_| subject.record(Observation::FailedWork))?;
-        let coverage = match work.is_complete {
-            true => Coverage::Complete,
-            false => {
+        let has_room = work.is_complete;
+        subject.record(Observation::Work(Arc::new(work)));
+        let is_early = subject.journal().work.len() < MIN_SAMPLES;
+        let coverage = match (has_room, is_early) {
+            (false, _) => {
                 Coverage::Skipped("the list of its processes or ports is too large for the free memory".to_owned())
             }
+            (true, true) => Coverage::Partial("too few samples have fit into the time".to_owned()),
+            (true, false) => Coverage::Complete,
         };
-        subject.record(Observation::Work(Arc::new(work)));
-        let outcome = Outcome::new(coverage).measuring_until(subject.started + MIN_MEASURING);
+        let outcome =
+            Outcome::new(coverage).measuring_until(subject.started + if is_early { WINDOW } else { MIN_MEASURING });
         Ok(outcome.with_pause(SAMPLE_INTERVAL.max(source.period(Activity::Crowds, cost))))
     }
 }

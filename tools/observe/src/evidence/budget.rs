@@ -61,9 +61,9 @@ impl Activity {
     /// Returns its part of the CPU time. The rest is for reading the limits and counting errors.
     fn part(self) -> f64 {
         match self {
-            Activity::Scan => 0.65,
-            Activity::Probe => 0.12,
-            Activity::Samples | Activity::Crowds => 0.1,
+            Activity::Scan => 0.6,
+            Activity::Crowds => 0.15,
+            Activity::Probe | Activity::Samples => 0.11,
         }
     }
 }

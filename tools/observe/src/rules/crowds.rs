@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::cause::Cause;
-use super::finding::{Finding, count, most_common};
+use super::finding::{Finding, count};
 use super::places::{self, CROWD, Place, Reading};
 use super::rule::{Note, Rule, Verdict};
 use super::waits::CONFIRMATION;
@@ -31,6 +31,9 @@ const MIN_QUEUED_EACH: u64 = 5;
 
 /// A queue must gain this many messages that nobody waits for, and a crowd this many processes.
 const MIN_GAIN: u64 = 10;
+
+/// A crowd of this size need not grow any more, since clients give up.
+const LARGE_CROWD: u64 = 50;
 
 fn judge(journals: &Journals) -> Verdict {
     let mut verdict = Verdict::default();
@@ -133,19 +136,25 @@ fn giving_up(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
 fn piling_up(journal: &Journal, place: &Place<'_>) -> Option<Finding> {
     let first = place.readings.first()?;
     let last = place.readings.last()?;
-    let has_grown = last.count >= first.count + MIN_GAIN.max(first.count / 20);
-    let have_none_left = place.readings.windows(2).all(|pair| pair[1].count + pair[0].count / 10 >= pair[0].count);
-    // The oldest of the largest group can vary, as when a transaction alternates between a lock and a pause.
-    let stays = most_common(place.readings.iter().map(|reading| &reading.crowd.oldest))?.1 * 2 >= place.readings.len();
-    if !is_in_service(&place.waiter().stack) || !has_grown || !have_none_left || !stays {
+    let earlier = place.readings.iter().rfind(|reading| last.at - reading.at >= HELD_UP).unwrap_or(first);
+    let newest = |reading: &Reading<'_>| age_rank(&reading.crowd.example.process.pid);
+    // A fixed set of busy workers has no new pids, and a crowd that moves has no old ones.
+    let is_stuck = newest(last) > newest(earlier) && age_rank(&last.crowd.oldest) <= newest(earlier);
+    let is_large = last.count >= LARGE_CROWD || last.count >= first.count + MIN_GAIN;
+    if !is_in_service(&place.waiter().stack) || !is_stuck || !is_large {
         return None;
     }
     let what = format!(
-        "{}. More have kept arriving for at least {}, and the first have not got through",
+        "{}. More keep arriving, and some have not got through for at least {}",
         Place { size: last.count, ..place.clone() }.sentence(),
-        seconds(place.span())
+        seconds(last.at - earlier.at)
     );
     let (function, ..) = places::key(place.crowd);
     let finding = Finding::warning(&journal.node, Cause::Crowd(function.clone()), what, journal.view("processes"));
     Some(finding.in_process(&last.crowd.oldest).error_if(true).about(function))
+}
+
+/// Returns a key by which a later process of a node is greater.
+fn age_rank(pid: &str) -> Vec<u64> {
+    pid.trim_matches(['<', '>']).rsplit('.').filter_map(|number| number.parse().ok()).collect()
 }

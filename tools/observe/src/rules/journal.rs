@@ -130,7 +130,7 @@ pub(crate) struct Journal {
     pub(super) scans: VecDeque<Arc<Scan>>,
     pub(super) probes: VecDeque<Arc<Probe>>,
     pub(crate) errors: VecDeque<Arc<ErrorCounts>>,
-    pub(super) work: VecDeque<Arc<Work>>,
+    pub(crate) work: VecDeque<Arc<Work>>,
     pub(crate) busy: Busy,
     pub(crate) leaks: Leaks,
     pub(crate) long_queues: LongQueues,
