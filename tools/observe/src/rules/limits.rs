@@ -17,7 +17,7 @@ pub(super) const RULE: Rule = Rule {
 };
 
 fn judge(journals: &Journals) -> Verdict {
-    let mut verdict = Verdict::of_each(journals, findings);
+    let mut verdict = Verdict::default();
     for member in journals.residents() {
         if member.is_unreachable() && matches!(journals.relayed(&member.name), Some((Relayed::OutOfFiles, _))) {
             verdict.findings.push(out_of_files(&member.name));
@@ -30,6 +30,8 @@ fn judge(journals: &Journals) -> Verdict {
                 .push(Finding::warning(&member.name, Cause::Resource("processes"), what, advice).error_if(true));
         }
     }
+    // A node that has run out answers no further reading, so its last one is outdated.
+    verdict.findings.extend(journals.nodes.values().flat_map(|journal| findings(journal)));
     verdict
 }
 

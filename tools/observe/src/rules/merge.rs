@@ -26,7 +26,11 @@ pub(super) fn merge(findings: Vec<(&'static str, Finding)>) -> Vec<Finding> {
             .iter_mut()
             .find(|(_, known)| (known.node == finding.node && known.key == finding.key) || is_along(known))
         {
-            Some((_, known)) => known.is_error |= finding.is_error,
+            Some((_, known)) if finding.is_error && !known.is_error => {
+                known.is_error = true;
+                known.add_sentence(finding.what.split(". ").next().unwrap_or_default());
+            }
+            Some(_) => {}
             None => distinct.push((rule, finding)),
         }
     }

@@ -152,7 +152,7 @@ impl<'a> Tally<'a> {
         let rate = self.rate();
         let shares = self.functions().into_iter().filter_map(|function| Some(rate / calls(self.window(), function)?));
         let shares = Vec::from_iter(shares.filter(|share| *share <= MAX_SHARE));
-        let of_all = shares.iter().copied().reduce(f64::min)?;
+        let of_all = *shares.last()?;
         // A crash also ends the callers, which may have called the innermost function many times.
         let of_function = if self.example.has_crashed { shares.iter().copied().fold(0.0, f64::max) } else { shares[0] };
         Some(Share {

@@ -172,8 +172,6 @@ fn work_without_a_host_is_reported_once() {
         ];
         record(&mut journals, node, Observation::Concerns(concerns));
     }
-    assert_eq!(
-        findings(&journals),
-        ["warning rust1 unhosted cart", "warning rust1 standby room", "warning rust2 standby room"]
-    );
+    assert_eq!(findings(&journals), ["warning rust1 unhosted cart", "warning rust1 standby room"]);
+    assert_eq!(judge(&journals).findings[1].nodes, ["rust1", "rust2"]);
 }
