@@ -24,7 +24,7 @@ const NODE: Layers = &[
     &["backoff", "limited_read", "listener", "warning_limit"],
     &["resolver", "dns", "host_resolver", "transport", "epmd", "erlang_text", "environment", "tool_name"],
     &["cause", "tls", "call_failure", "error", "config", "metrics", "context"],
-    &["connection", "probe", "process", "functions", "call", "actor"],
+    &["connection", "probe", "process", "activity", "functions", "call", "actor"],
     &["watchdog", "typed", "service", "builtin", "node", "supervisor", "internal"],
 ];
 
@@ -64,7 +64,7 @@ const OBSERVE: Layers = &[
         "resources",
         "observed_node",
     ],
-    &["application", "port", "distribution", "module", "name", "service", "system", "table"],
+    &["application", "port", "distribution", "module", "name", "workload", "service", "system", "table"],
     &["evidence", "rules", "top", "checks", "recording", "columns", "internal", "deprecated"],
 ];
 

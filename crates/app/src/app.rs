@@ -123,6 +123,8 @@ impl App {
             };
             let node = launch::start(&flags.node, &mut topologies, reach, &mut configure).await?;
             flags.tools.serve_remsh(&node);
+            // Its peers can read its log, which names the entities that fail.
+            beamline_node::internal::activity::show_ids(&node);
             let started = async {
                 #[cfg(feature = "axum")]
                 http.serve_metrics(&node).await?;

@@ -44,7 +44,8 @@
 //! rust-only peers. The item `:beamline_draining` is `true` at the start of a drain, before the node refuses calls.
 //! `:beamline_resources` gives `beamline health` the number of open files, and Linux's files about the memory of the
 //! program, its container and its machine. `:net_kernel.beamline_probe/1` asks a peer that is already connected whether
-//! it has run out of file descriptors.
+//! it has run out of file descriptors. `:net_kernel.beamline_activity/0` returns the counts of the methods that the caller may call,
+//! the oldest running calls, the busiest entities and the recent stalls.
 //!
 //! A node that serves a module also has `Beamline.Replica.list/0`, with the counts that `beamline services` shows. A
 //! host of entities has `Beamline.Entities.list/0`, with each kind's status and the cause of any trouble. Each kind's
@@ -106,6 +107,7 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+mod activity;
 mod actor;
 mod auto_connect;
 mod backoff;

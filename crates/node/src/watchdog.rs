@@ -4,7 +4,7 @@
 //! work when `main` returns.
 
 use std::future::pending;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use crate::functions::has_blocking_jobs;
+use crate::activity::watch_threads;
+use crate::functions::blocking_jobs;
 use crate::signal::shutdown_signal;
 
 /// How long a program gets to exit by itself, after a second signal or the drain's limit.
@@ -44,6 +45,8 @@ struct Program {
 pub struct Watchdog {
     signals: watch::Receiver<Signals>,
     program: watch::Sender<Program>,
+    /// Keeps the thread running that looks for stalls. That is another one, because its log lines can block.
+    _stalls: Arc<()>,
 }
 
 impl Watchdog {
@@ -66,7 +69,9 @@ impl Watchdog {
         // If the thread cannot start, the signals keep their default effect.
         let _ = thread::Builder::new().name("beamline-watchdog".to_owned()).spawn(run);
         let _ = listening.recv();
-        Watchdog { signals, program }
+        let stalls = Arc::new(());
+        watch_threads(Arc::downgrade(&stalls));
+        Watchdog { signals, program, _stalls: stalls }
     }
 
     pub(crate) async fn first_signal(&self) {
@@ -111,7 +116,7 @@ impl Watchdog {
 
     /// Lets a program whose node has stopped without a signal exit, although blocking calls are still running.
     pub fn abandon_blocking_calls(&self) {
-        if *self.signals.borrow() == Signals::None && has_blocking_jobs() {
+        if *self.signals.borrow() == Signals::None && blocking_jobs() > 0 {
             let guard = ExitIfBlocked;
             tokio::spawn(async move {
                 let _guard = guard;
@@ -172,7 +177,7 @@ impl Drop for ExitIfBlocked {
     fn drop(&mut self) {
         let _ = thread::Builder::new().spawn(|| {
             thread::sleep(EXIT_TIME);
-            if has_blocking_jobs() {
+            if blocking_jobs() > 0 {
                 exit(1)
             }
         });

@@ -1,14 +1,16 @@
 //! The calls that a port or a session is running, with their cancellation and the demand of their streams.
 
 use std::future::pending;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use beamline_node::Raise;
 use beamline_node::dispatcher::DispatchedCall;
+use beamline_node::internal::activity::{MethodId, MethodName};
 use beamline_node::internal::hosting::{CALL_CONTEXT, THREAD_GUARD};
 use beamline_term::atom;
 use tokio::sync::{Semaphore, oneshot};
+use tokio::time::Instant;
 
 use crate::context::{CallContext, Caller, Output};
 use crate::resource::Holder;
@@ -17,8 +19,11 @@ use crate::{HashMap, frame, lock};
 /// The calls from one caller that run in tasks. Dropping this cancels them, and closes the caller's resources.
 pub struct RunningCalls {
     caller: Arc<Caller>,
-    table: Arc<Mutex<HashMap<u64, RunningCall>>>,
+    table: Arc<CallTable>,
 }
+
+/// The running calls, by their ids.
+pub(crate) type CallTable = Mutex<HashMap<u64, RunningCall>>;
 
 /// A call that has not finished.
 pub struct Job {
@@ -30,8 +35,10 @@ pub struct Job {
 pub(crate) struct FinishedJob(Arc<CallContext>);
 
 /// A call that runs in a task. Dropping this cancels it.
-struct RunningCall {
+pub(crate) struct RunningCall {
     context: Arc<CallContext>,
+    /// The method and the arrival of a service's call.
+    pub(crate) label: Option<(MethodName, Instant)>,
     _cancel: oneshot::Sender<()>,
 }
 
@@ -50,6 +57,10 @@ impl Job {
             return None;
         }
         CALL_CONTEXT.sync_scope(Some(Arc::clone(&self.context) as _), || self.call.try_inline())
+    }
+
+    pub(crate) fn method(&self) -> Option<(MethodName, MethodId)> {
+        self.call.method()
     }
 
     pub(crate) fn finish(self) -> FinishedJob {
@@ -95,7 +106,7 @@ impl RunningCalls {
         timeout: Option<Duration>,
         finish: impl FnOnce(Option<Result<Vec<u8>, Raise>>) + Send + 'static,
     ) {
-        tokio::spawn(self.register(job, timeout, finish));
+        tokio::spawn(self.register(job, timeout, None, finish));
     }
 
     /// Like [`Self::spawn`], but returns the task's future.
@@ -103,11 +114,12 @@ impl RunningCalls {
         &self,
         Job { call, context }: Job,
         timeout: Option<Duration>,
+        label: Option<(MethodName, Instant)>,
         finish: F,
     ) -> impl Future<Output = ()> + Send + use<F> {
         let id = context.id;
         let (_cancel, cancelled) = oneshot::channel();
-        lock(&self.table).insert(id, RunningCall { context: Arc::clone(&context), _cancel });
+        lock(&self.table).insert(id, RunningCall { context: Arc::clone(&context), label, _cancel });
         let table = Arc::clone(&self.table);
         let (guard, threads_done) = self.caller.output.waits_for_threads().then(oneshot::channel).unzip();
         async move {
@@ -145,6 +157,10 @@ impl RunningCalls {
         if let Some(holder) = &self.caller.holder {
             holder.close(resource, move || drop(output.send(frame::RETURN, id, frame::encoded(&atom("ok").into()))));
         }
+    }
+
+    pub(crate) fn table(&self) -> Weak<CallTable> {
+        Arc::downgrade(&self.table)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -45,6 +45,7 @@
 //! | Waits, each second | 20 s | 150 processes, 1000 suspended senders, and 100 holders of a pool |
 //! | Logged errors, each second | | 20 are described and 60 are counted. The rate of a storm is estimated from the time that those took |
 //! | Crowds and listeners, every 2 s | 20 s | The newest 10 000 processes, about 1000 of their stacks, and 50 000 ports |
+//! | The activity of a Rust node, each second | 20 s | 4096 methods, 20 calls, 20 entities and 10 stalls |
 //! | The process tree of an application | 5 s | 2000 entries, 64 levels and 10 000 checked links. A Rust node reports its first 1000 processes |
 //! | Ports | 5 s | Refused above 50 000 ports. Above 5000 sockets of the `socket` module, those are only counted |
 //! | ETS tables | 5 s | Refused above 200 000 tables |
@@ -181,6 +182,7 @@ pub mod topology;
 #[doc(hidden)]
 pub mod unit;
 mod utilisation;
+mod workload;
 
 #[doc(hidden)]
 pub use deprecated::*;

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
+use beamline_node::CallFailure;
+use beamline_node::internal::activity::{MethodName, record_failed_call};
 use beamline_node::internal::{gate, hosting};
 use beamline_service::internal::MAX_INLINE_SIZE;
 use beamline_term::codec::Decoder;
@@ -115,13 +117,17 @@ impl<T> EntityCall<T> {
             Ok(reply) => (self.read)(&reply).map_err(|source| error(Failure::Decode, Some(source))),
             Err(failure) => Err(error(failure, None)),
         };
-        self.record(result.is_ok(), started);
+        self.record(result.as_ref().err(), started);
         result
     }
 
-    fn record(&self, is_ok: bool, started: Instant) {
-        if !self.is_long_poll {
-            self.router.durations[usize::from(is_ok)].record(hosting::elapsed_since(started));
+    fn record(&self, error: Option<&EntityError>, started: Instant) {
+        if self.is_long_poll {
+            return;
+        }
+        self.router.durations[usize::from(error.is_none())].record(hosting::elapsed_since(started));
+        if let Some(error) = error {
+            record_failed_call(MethodName::new(self.router.kind, ""), error.failure_kind());
         }
     }
 }
@@ -197,8 +203,9 @@ impl<T> Future for EntityCall<T> {
                 Poll::Pending
             }
             Err(failure) => {
-                self.record(false, started);
-                self.state = State::Failed(EntityError::new(self.router.kind, &self.id, failure, None));
+                let error = EntityError::new(self.router.kind, &self.id, failure, None);
+                self.record(Some(&error), started);
+                self.state = State::Failed(error);
                 self.poll(context)
             }
         }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
+use beamline_node::internal::activity::{MethodId, MethodName, Scoped};
 use bytes::Bytes;
 
 use super::Router;
@@ -18,6 +19,9 @@ tokio::task_local! {
 
 /// An entity, as its own requests see it.
 pub(crate) trait Caller: Send + Sync {
+    /// Records that a method begins, and returns the entity's token.
+    fn begin(&self, method: MethodId) -> u64;
+
     fn waiter(&self, kind: &str) -> Arc<Waiter>;
 
     fn time_in_queue(&self) -> Duration;
@@ -25,6 +29,16 @@ pub(crate) trait Caller: Send + Sync {
     fn queued_requests(&self, limit: usize) -> Vec<Bytes>;
 
     fn pass_call_on(&self) -> bool;
+}
+
+/// Runs a method of the running entity, under its name.
+#[inline]
+pub fn in_method<F: Future>(name: MethodName, method: F) -> Scoped<F> {
+    name.scope(begin_method, method)
+}
+
+fn begin_method(method: MethodId) -> u64 {
+    CALLER.try_with(|(_, caller)| caller.begin(method)).unwrap_or_default()
 }
 
 /// Returns how long the request that the running entity has taken had waited for it on this node.

@@ -201,7 +201,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
     }
 
     fn poll_work(&mut self, context: &Context<'_>) -> Poll<Work> {
-        let work = self.slot.poll(context, self.table.clock, &mut self.stopping);
+        let work = self.slot.poll(context, self.table.clock, &self.table.load, &mut self.stopping);
         if work.is_ready() {
             self.end = End::Working;
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_node::internal::hosting;
+use beamline_node::internal::{activity, hosting};
 use beamline_node::{Module, Node, Raise};
 use beamline_service::internal::call_timeout;
 use beamline_term::serde::from_term;
@@ -28,6 +28,7 @@ pub(super) fn register(node: &Node, host: &Arc<Host>) -> bool {
     if !Arc::ptr_eq(lock(&hosts.0).entry(host.table.kind).or_insert_with(|| Arc::clone(host)), host) {
         return false;
     }
+    activity::add_reporter(node, Arc::downgrade(&host.table) as _);
     let hosts = Arc::downgrade(&hosts);
     let all = move || hosts.upgrade().map(|hosts| lock(&hosts.0).clone()).unwrap_or_default();
     let list = {

@@ -7,6 +7,7 @@ mod builder;
 mod entity;
 mod exports;
 mod inputs;
+mod load;
 mod lru;
 mod patience;
 mod reply;
@@ -373,6 +374,8 @@ impl Host {
             moves_in: self.table.metrics.moves_in.load(Relaxed),
             moves_out: self.table.metrics.moves_out.load(Relaxed),
             trouble,
+            requests: Some(self.table.load.taken.load(Relaxed)),
+            timeouts: Some(self.table.load.timeouts.load(Relaxed)),
         }
     }
 }

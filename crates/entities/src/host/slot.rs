@@ -3,15 +3,17 @@
 //! A million of these can exist at once, so keep them small. Times are in the host's microseconds.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use beamline_node::internal::activity::{EntityRow, MethodId};
 use beamline_node::internal::hosting::Work;
 use beamline_term::{Pid, Term, atom};
 use bytes::Bytes;
 
+use super::load::{CROWDED, Load, Millis, Progress};
 use super::reply::PendingReply;
 use crate::client::{Caller, Waiter};
 use crate::clock::Clock;
@@ -21,6 +23,9 @@ use crate::protocol::{Shard, StopReason};
 
 /// What a queued request counts as, in addition to its term.
 const REQUEST_OVERHEAD: usize = 128;
+
+/// A report looks at this many requests of a queue.
+const MAX_DESCRIBED: usize = 1000;
 
 pub(super) struct Request {
     pub(super) term: Bytes,
@@ -38,6 +43,8 @@ pub(crate) struct Slot {
     pub(super) is_waiting: AtomicBool,
     /// Whether it must not begin another.
     pub(super) is_halted: AtomicBool,
+    /// The number of the method that has begun since the process last asked for work.
+    method: AtomicU16,
     /// Two small allocations fit into the gaps between tokio's aligned tasks. A single one would not.
     state: Box<Mutex<SlotState>>,
 }
@@ -67,6 +74,7 @@ pub(super) struct SlotState {
     waiter: Option<Arc<Waiter>>,
     /// Their [depth](Wait::depth).
     depth: u8,
+    pub(super) progress: Progress,
 }
 
 impl Request {
@@ -81,19 +89,58 @@ impl Request {
 
 impl Slot {
     pub(super) fn new(id: Arc<str>, shard: Shard) -> Slot {
-        Slot { id, shard, is_waiting: AtomicBool::new(false), is_halted: AtomicBool::new(false), state: Box::default() }
+        Slot {
+            id,
+            shard,
+            is_waiting: AtomicBool::new(false),
+            is_halted: AtomicBool::new(false),
+            method: AtomicU16::new(0),
+            state: Box::default(),
+        }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, SlotState> {
         lock(&self.state)
     }
 
+    /// Returns a number that tells it from the program's other slots. It has the shard, so that it can be found again.
+    pub(super) fn token(&self) -> u64 {
+        (std::ptr::from_ref(self).addr() as u64) << 16 | u64::from(self.shard)
+    }
+
+    pub(super) fn shard_of(token: u64) -> Shard {
+        token as Shard
+    }
+
+    fn method(&self) -> MethodId {
+        MethodId(self.method.load(Relaxed))
+    }
+
+    /// Returns its rank among the slow and the crowded entities, if it is one.
+    pub(super) fn rank(&self, load: &Load) -> Option<impl Ord + use<>> {
+        self.state().rank(self, load)
+    }
+
+    /// Describes it for a report, without its kind and id.
+    pub(super) fn describe(&self, now: u64) -> EntityRow {
+        let state = self.state();
+        EntityRow {
+            token: self.token(),
+            method: self.method().method().map(str::to_owned),
+            is_starting: state.has_own_limit && state.stop.is_none(),
+            queue: state.queue.len() as u64,
+            waiting_calls: state.queue.iter().take(MAX_DESCRIBED).filter(|request| !request.is_cast).count() as u64,
+            ..state.progress.describe(now)
+        }
+    }
+
     /// Queues a request, or refuses it if `limit` bytes are queued. It cancels an idle stop that the process has not seen.
-    pub(super) fn push(&self, request: Request, now: u64, limit: usize) -> Pushed {
+    pub(super) fn push(&self, request: Request, now: u64, limit: usize, load: &Load) -> Pushed {
         let mut state = self.state();
         if state.bytes >= limit {
             request.reply.refuse(Refusal::Overloaded, "");
-            return Pushed { waker: None, was_evicted: false };
+            state.progress.time_out(load);
+            return Pushed { waker: None, was_evicted: false, should_list: !state.progress.is_listed };
         }
         if request.is_cast {
             request.reply.send(&[]);
@@ -102,7 +149,9 @@ impl Slot {
         state.queue.push_back(request);
         state.last_used = now;
         let was_evicted = state.stop.take_if(|reason| *reason == StopReason::Idle).is_some();
-        Pushed { waker: state.waker.take(), was_evicted }
+        let is_crowded =
+            state.queue.front().is_some_and(|first| now.saturating_sub(first.arrived) >= 1000 * u64::from(CROWDED));
+        Pushed { waker: state.waker.take(), was_evicted, should_list: is_crowded && !state.progress.is_listed }
     }
 
     /// Asks the process to stop after the queued requests. Returns `false` if it had been asked already.
@@ -121,17 +170,27 @@ impl Slot {
     }
 
     /// Returns the process's next work. If that is a stop, it also stores the reason in `stopping`.
-    pub(super) fn poll(&self, context: &Context<'_>, clock: Clock, stopping: &mut Option<StopReason>) -> Poll<Work> {
+    pub(super) fn poll(
+        &self,
+        context: &Context<'_>,
+        clock: Clock,
+        load: &Load,
+        stopping: &mut Option<StopReason>,
+    ) -> Poll<Work> {
         let mut state = self.state();
         state.stalled_since = None;
         state.waiter = None;
         state.running = Weak::new();
+        state.progress.finish(load, self.method());
+        self.method.store(0, Relaxed);
         while let Some(request) = state.queue.pop_front() {
             state.bytes -= request.size();
             let now = clock.micros();
             if !request.is_cast && request.reply.expire(now) {
+                state.progress.time_out(load);
                 continue;
             }
+            state.progress.begin(load, now, request.reply.deadline.filter(|_| !request.is_cast));
             state.waited = (now.saturating_sub(request.arrived) / 1000).try_into().unwrap_or(u32::MAX);
             // A stopping shard that waits for a later request also waits for this one.
             state.depth = if request.depth() > 0 { request.depth().saturating_add(1) } else { state.depth.min(1) };
@@ -204,24 +263,37 @@ impl Slot {
     }
 
     /// Refuses the calls that have expired. Returns whether work has waited for the running callback for `limit`, and
-    /// that has no caller who still waits.
-    pub(super) fn sweep(&self, now: u64, limit: u64) -> bool {
+    /// that has no caller who still waits. It lists a slow or crowded entity.
+    pub(super) fn sweep(self: &Arc<Self>, now: u64, limit: u64, load: &Load) -> bool {
         let mut state = self.state();
         if state.has_requests() || state.stop.is_some() {
             state.stalled_since.get_or_insert(now.div_ceil(1_000_000) as u32);
         }
         while let Some(request) = state.queue.pop_front_if(|request| !request.is_cast && request.reply.expire(now)) {
             state.bytes -= request.size();
+            state.progress.time_out(load);
         }
-        let Some(since) = state.stalled_since.filter(|_| !state.has_own_limit) else { return false };
+        let should_list = state.rank(self, load).is_some() && !state.progress.is_listed;
+        let since = state.stalled_since.filter(|_| !state.has_own_limit);
         let is_awaited = |call: Arc<PendingReply>| call.deadline.map_or(!call.is_version_1, |deadline| now < deadline);
-        now.saturating_sub(u64::from(since) * 1_000_000) >= limit && !state.running.upgrade().is_some_and(is_awaited)
+        let has_stalled = since.is_some_and(|since| now.saturating_sub(u64::from(since) * 1_000_000) >= limit);
+        let is_stuck = has_stalled && !state.running.upgrade().is_some_and(is_awaited);
+        drop(state);
+        if should_list {
+            load.list(self);
+        }
+        is_stuck
     }
 }
 
 impl SlotState {
     pub(super) fn has_requests(&self) -> bool {
         !self.queue.is_empty()
+    }
+
+    fn rank(&mut self, slot: &Slot, load: &Load) -> Option<impl Ord + use<>> {
+        let first = self.queue.front().map_or(Millis::NONE, |request| Millis::of(request.arrived));
+        self.progress.rank(load, slot.method(), !slot.is_waiting.load(Relaxed), (self.queue.len(), first))
     }
 
     pub(super) fn started(&mut self) {
@@ -242,6 +314,11 @@ impl SlotState {
 }
 
 impl Caller for Slot {
+    fn begin(&self, method: MethodId) -> u64 {
+        self.method.store(method.0, Relaxed);
+        self.token()
+    }
+
     fn waiter(&self, kind: &str) -> Arc<Waiter> {
         let mut state = self.state();
         let waiter = Arc::clone(state.waiter.get_or_insert_with(|| Arc::new(Waiter::new(kind, &self.id))));
@@ -271,6 +348,8 @@ pub(super) struct Pushed {
     pub(super) waker: Option<Waker>,
     /// Whether the entity had been chosen to stop, and is now in use again.
     pub(super) was_evicted: bool,
+    /// Whether it now belongs on the list of crowded entities.
+    pub(super) should_list: bool,
 }
 
 /// Returns the reason that `terminate` receives.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use beamline_node::internal::activity::recent_stall;
 use metrics::gauge;
 
 use crate::protocol::{Layout, Notice};
@@ -57,7 +58,11 @@ impl Trouble {
         current.extend(self.given_up.map(|reason| (Cause::Commit, reason.to_owned())));
         // A single failed request is no trouble while the lease lasts.
         if let Some(error) = self.lease_error.as_ref().filter(|_| !is_member) {
-            current.insert(Cause::Lease, format!("cannot use the lease store: {error}"));
+            let message = match recent_stall() {
+                Some(code) => format!("has not renewed its lease while {code} held up its threads: {error}"),
+                None => format!("cannot use the lease store: {error}"),
+            };
+            current.insert(Cause::Lease, message);
         }
         for cause in current.keys().chain(self.current.keys()) {
             if current.contains_key(cause) != self.current.contains_key(cause) {

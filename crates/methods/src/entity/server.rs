@@ -3,7 +3,9 @@
 use std::panic::resume_unwind;
 use std::pin::pin;
 
-use beamline_node::internal::hosting::{self, MethodName};
+use beamline_entities::internal::in_method;
+use beamline_node::internal::activity::{Count, MethodName};
+use beamline_node::internal::hosting;
 use beamline_node::{Answer, Caller, GenServer, Next, Process};
 use beamline_term::{Term, escape_controls};
 use tracing::{error, warn};
@@ -26,10 +28,11 @@ impl<E: EntityType> EntityServer<E> {
     }
 
     fn handle(&mut self, request: E::Request) -> impl Future<Output = Handled> + Send {
-        Self::name(E::beamline_method(&request)).scope(self.state.beamline_handle(request, &mut self.cx))
+        in_method(Self::name(E::beamline_method(&request)), self.state.beamline_handle(request, &mut self.cx))
     }
 
-    fn log_fault(&self, method: &str, fault: &str) {
+    fn log_fault(&self, method: &'static str, fault: &str) {
+        Self::name(method).id().count(Count::Faults);
         error!(kind = E::Client::KIND, id = ?self.cx.id().to_string(), method, "a method has failed: {}", escape_controls(fault));
     }
 
@@ -54,9 +57,12 @@ impl<E: EntityType> GenServer for EntityServer<E> {
 
     async fn init(&mut self, me: &mut Process) -> Next {
         self.cx.pid = Some(me.pid().clone());
-        match Self::name("on_start").scope(self.state.beamline_start(&mut self.cx)).await {
+        match in_method(Self::name("on_start"), self.state.beamline_start(&mut self.cx)).await {
             Ok(()) => self.next(),
-            Err(fault) => Next::Stop(Term::from(fault.to_string()).into()),
+            Err(fault) => {
+                Self::name("on_start").id().count(Count::Faults);
+                Next::Stop(Term::from(fault.to_string()).into())
+            }
         }
     }
 
@@ -92,7 +98,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
     }
 
     async fn terminate(&mut self, _: &Term, _: &mut Process) {
-        if let Err(fault) = Self::name("on_stop").scope(self.state.beamline_stop(&mut self.cx)).await {
+        if let Err(fault) = in_method(Self::name("on_stop"), self.state.beamline_stop(&mut self.cx)).await {
             self.log_fault("on_stop", &fault.to_string());
         }
     }

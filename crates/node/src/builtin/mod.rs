@@ -4,6 +4,7 @@
 //! `net_kernel:set_net_ticktime`, `net_kernel:beamline_probe/1` asks a connected peer about its open files, and
 //! `global:resolve_it/4` resolves a name conflict between two processes. The opt-in functions are in [`observer`].
 
+mod activity;
 mod code;
 mod elixir;
 mod erlang;

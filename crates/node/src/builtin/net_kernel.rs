@@ -1,11 +1,11 @@
-//! The `net_kernel` module: the tick time, connection statistics, and a probe of a connected peer.
+//! The `net_kernel` module: the tick time, connection statistics, a probe of a connected peer, and the node's activity.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use beamline_term::{Atom, Term, atom};
 
-use super::{resources, with_weak};
+use super::{activity, resources, upgrade, with_weak};
 use crate::call::Calls;
 use crate::connection::{Connection, TickTime, TickTimeChange};
 use crate::functions::{Module, Raise};
@@ -32,6 +32,14 @@ pub(super) fn module(processes: &Weak<Processes>, calls: &Weak<Calls>) -> Module
         .function("node_info", with_weak!(processes, |processes, peer: Atom| Ok(node_info(&processes, &peer))))
         .function("nodes_info", with_weak!(processes, |processes| Ok(nodes_info(&processes))))
         .function("beamline_probe", with_weak!(calls, |calls, peer: Atom| Ok(resources::probe(&calls, &peer).await)))
+        .function_with_origin("beamline_activity", 0, {
+            let calls = Weak::clone(calls);
+            move |origin, _| {
+                let calls = Weak::clone(&calls);
+                async move { activity::read(&*upgrade(&calls)?, &origin.node) }
+            }
+        })
+        .own_task()
 }
 
 fn get_ticktime(processes: &Processes) -> Term {

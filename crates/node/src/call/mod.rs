@@ -26,6 +26,7 @@ pub use self::serve::Spawned;
 pub(crate) use self::server::{MonitorGuard, ServerCall};
 use self::spawn_on::PendingSpawns;
 pub use self::spawn_on::SpawnOn;
+use crate::activity::Reporters;
 use crate::connection::{Connection, Connections};
 use crate::context::NodeContext;
 use crate::functions::{CastFaults, FunctionTable, Module};
@@ -44,6 +45,7 @@ pub(crate) struct Calls {
     spawns: PendingSpawns,
     running: RunningCalls,
     cast_faults: CastFaults,
+    reporters: Reporters,
 }
 
 impl Calls {
@@ -56,6 +58,7 @@ impl Calls {
             spawns: PendingSpawns::default(),
             running: RunningCalls::default(),
             cast_faults: CastFaults::default(),
+            reporters: Reporters::default(),
             processes,
         }
     }
@@ -78,6 +81,10 @@ impl Calls {
 
     pub(crate) fn processes(&self) -> &Arc<Processes> {
         &self.processes
+    }
+
+    pub(crate) fn reporters(&self) -> &Reporters {
+        &self.reporters
     }
 
     pub(crate) fn functions(&self) -> &FunctionTable {

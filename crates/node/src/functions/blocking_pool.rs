@@ -10,7 +10,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tracing::Span;
 
-use super::{MethodName, Raise, method_name};
+use super::Raise;
+use crate::activity::{Method, MethodName};
 use crate::process::CaughtPanic;
 
 /// A value that follows a call to the thread that runs it.
@@ -41,9 +42,9 @@ pub fn is_cancelled() -> bool {
     WAITER.try_with(|waiter| waiter.strong_count() == 0).unwrap_or(false)
 }
 
-/// Returns whether any node of this program has work on the pool.
-pub(crate) fn has_blocking_jobs() -> bool {
-    Arc::strong_count(&JOBS) > 1
+/// Returns the number of jobs that the nodes of this program have on the pool, running or waiting.
+pub(crate) fn blocking_jobs() -> usize {
+    Arc::strong_count(&JOBS) - 1
 }
 
 /// Runs `work` in the caller's span, and passes on its panic. Dropping the future cancels work that has not started.
@@ -61,7 +62,7 @@ pub(super) fn prepare<T, Work: FnOnce() -> T>(
 ) -> impl FnOnce() -> Result<T, CaughtPanic> + use<T, Work> {
     let span = Span::current();
     let method = MethodName::current();
-    let work = move || method_name::CURRENT.sync_scope(method, work);
+    let work = move || Method::on_pool(method, work);
     let weak = Arc::downgrade(waiter);
     let context = CALL_CONTEXT.try_with(Option::clone).unwrap_or_default();
     let permit = PERMIT.try_with(Arc::clone).ok();

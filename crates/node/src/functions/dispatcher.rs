@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::{
     CallerInfo, FunctionNameRef, FunctionTable, MAX_INLINE_ARGUMENTS, Module, Raise, RunningCall, UNKNOWN_CALLER,
 };
+use crate::activity::{MethodId, MethodName};
 use crate::process::{Mfa, catch_payload, panic_line, panic_reason, record_locations};
 
 pub use super::blocking_pool::is_cancelled;
@@ -65,6 +66,12 @@ pub struct DispatchedCall {
 impl DispatchedCall {
     pub(crate) fn new(call: RunningCall, size: usize) -> DispatchedCall {
         DispatchedCall { call, size }
+    }
+
+    /// Returns the name of a service's function, and the number under which it is counted.
+    #[doc(hidden)]
+    pub fn method(&self) -> Option<(MethodName, MethodId)> {
+        self.call.function.as_ref()?.method()
     }
 
     /// Polls the call once if its function is usually quick. If this returns `None`, continue with [`Self::run`].

@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::probation::Probation;
-use super::{CallFuture, Handler, InlineScore, MethodName, Raise, method_name};
+use super::{CallFuture, Handler, InlineScore, Raise};
+use crate::activity::{Count, Method, MethodId, MethodName, Place};
 use crate::process::Mfa;
 use crate::warning_limit::WarningLimit;
 
@@ -51,6 +52,7 @@ struct ServiceMethod {
     /// An error is the normal way for a method to stop once its caller has left.
     has_caller_left: fn() -> bool,
     faults: WarningLimit,
+    method: Method,
 }
 
 impl ExportedFunction {
@@ -69,7 +71,25 @@ impl ExportedFunction {
     }
 
     pub(super) fn mark_service(&self, has_caller_left: fn() -> bool) {
-        self.service.get_or_init(|| ServiceMethod { has_caller_left, faults: WarningLimit::new() });
+        let name = MethodName::new(self.mfa.module, self.mfa.function);
+        // A host's service only passes requests on, and its entities count them.
+        let method = match self.author.get() {
+            Some(Author::Beamline) => Method::uncounted(name),
+            _ => Method::new(name, Place::Worker),
+        };
+        self.service.get_or_init(|| ServiceMethod { has_caller_left, faults: WarningLimit::new(), method });
+    }
+
+    /// Counts a call of a service's function.
+    pub(super) fn count(&self, count: Count) {
+        if let Some(service) = self.service.get() {
+            service.method.id().count(count);
+        }
+    }
+
+    /// Returns the name of a service's function, and the number under which it is counted.
+    pub(super) fn method(&self) -> Option<(MethodName, MethodId)> {
+        Some((MethodName::new(self.mfa.module, self.mfa.function), self.service.get()?.method.id()))
     }
 
     pub(super) fn set_author(&self, author: Author) {
@@ -79,11 +99,12 @@ impl ExportedFunction {
     /// Polls one of this function's calls. The log lines of a service's function get its name.
     #[inline]
     pub(crate) fn poll(&self, call: &mut CallFuture, context: &mut Context<'_>) -> Poll<Result<Vec<u8>, Raise>> {
-        if self.service.get().is_none() {
-            return call.as_mut().poll(context);
+        let Some(service) = self.service.get() else { return call.as_mut().poll(context) };
+        let polled = service.method.poll(|| call.as_mut().poll(context));
+        if matches!(polled, Poll::Ready(Err(_))) && !(service.has_caller_left)() {
+            self.count(Count::Faults);
         }
-        let name = MethodName::new(self.mfa.module, self.mfa.function);
-        method_name::CURRENT.sync_scope(Some(name), || call.as_mut().poll(context))
+        polled
     }
 
     /// Returns whether the next call can run in the reader task.
@@ -156,7 +177,7 @@ impl ExportedFunction {
             if let Some(suppressed) = self.argument_warnings.admit(std::time::Instant::now()) {
                 warn!(module, function, arity, suppressed, "cannot decode the arguments of a call: {cause}");
             }
-        } else if let Some(ServiceMethod { has_caller_left, faults }) = self.service.get()
+        } else if let Some(ServiceMethod { has_caller_left, faults, .. }) = self.service.get()
             && !has_caller_left()
             && let Some(suppressed) = faults.admit(std::time::Instant::now())
         {

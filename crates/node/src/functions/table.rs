@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::{
     Access, CallFuture, CallerInfo, Entry, Handler, HashMap, Module, Origin, Raise, RunningCall, apply, explain,
 };
+use crate::activity::Count;
 use crate::function_name::FunctionName;
 use crate::process::detached;
 
@@ -76,6 +77,16 @@ impl FunctionTable {
         let atoms =
             |module: &Module| module.functions.keys().map(|(name, arity)| (Atom::from_static(name), *arity)).collect();
         self.0.load().get(module.as_str()).map(atoms).unwrap_or_default()
+    }
+
+    /// Returns whether a peer may call a function, or else any function of its module. `None` is this node as the caller, and in the
+    /// result a module that it lacks.
+    pub(crate) fn allows(&self, module: &str, function: &str, peer: Option<&Atom>) -> Option<bool> {
+        let modules = self.0.load();
+        let functions = &modules.get(module)?.functions;
+        let is_exported = functions.keys().any(|(name, _)| *name == function);
+        let mut entries = functions.iter().filter(|((name, _), _)| !is_exported || *name == function);
+        Some(peer.is_none_or(|peer| entries.any(|(_, entry)| entry.access.allows(peer))))
     }
 
     /// Returns whether a function is marked as safe to repeat.
@@ -178,6 +189,7 @@ impl FunctionTable {
             Some(limit) => match limit.admit(future) {
                 Some(admitted) => admitted,
                 None => {
+                    function.count(Count::Overloaded);
                     let raise = Raise::overloaded(function.mfa, limit.explain());
                     return RunningCall::refused(|| raise);
                 }

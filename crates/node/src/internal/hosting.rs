@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 pub use super::descendants::Descendants;
 pub use super::lossy_send::send_unless_silent;
+pub use crate::activity::MethodName;
 pub use crate::actor::gen_server::ReplyTo;
 pub use crate::actor::gen_server::hosted::{Feed, Work};
 use crate::actor::gen_server::{Caller, GenServer, hosted};
@@ -23,7 +24,7 @@ use crate::connection::TickTime;
 use crate::destination::Destination;
 use crate::functions::dispatcher::DispatchedCall;
 use crate::functions::{Author, CallerInfo, FunctionNameRef, Module, Raise, apply};
-pub use crate::functions::{CALL_CONTEXT, CallContext, MethodName, Refusal, THREAD_GUARD};
+pub use crate::functions::{CALL_CONTEXT, CallContext, Refusal, THREAD_GUARD};
 use crate::metrics::ElapsedSince;
 use crate::node::Node;
 use crate::node::participants::Participants;

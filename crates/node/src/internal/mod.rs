@@ -1,5 +1,6 @@
 //! Items for Beamline's other crates. They are not part of the API, and can change in any release.
 
+pub mod activity;
 mod descendants;
 pub mod discovery;
 pub mod hosting;

@@ -446,6 +446,7 @@ impl NodeBuilder {
         let mut modules = builtin::modules(node.calls(), node.services());
         modules.push(builtin::live_dashboard::module(&Arc::downgrade(node.calls()), self.observer));
         if self.observer {
+            node.calls().reporters().show_ids();
             modules.extend(builtin::observer::modules(&Arc::downgrade(node.calls())));
         }
         for module in &modules {

@@ -52,7 +52,9 @@ pub(crate) use mailbox::PrivateQueue;
 pub use message::{Down, Exit, Message};
 pub(crate) use message::{detached, encoded, reason, reason_term};
 pub use options::{AliasKind, MonitorOptions};
-pub(crate) use panic::{CaughtPanic, catch_panic, catch_panic_as_term, panic_line, panic_reason, record_locations};
+pub(crate) use panic::{
+    CaughtPanic, catch_panic, catch_panic_as_term, last_panic_line, panic_line, panic_reason, record_locations,
+};
 pub use panic::{catch_payload, describe_panic};
 pub(crate) use pending_calls::{Completer, MIN_SWEPT_TIMEOUT, Outcome, PendingCall, PendingCalls};
 pub(crate) use send::{alias, build_reply};

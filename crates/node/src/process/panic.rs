@@ -85,7 +85,13 @@ pub(crate) async fn catch_panic_as_term<T>(future: Pin<&mut impl Future<Output =
 
 /// Returns the file and the line of a panic that this thread has just caught.
 pub(crate) fn panic_line(panic: &(dyn Any + Send)) -> Option<(String, u32)> {
-    let record = LAST_PANIC.take().filter(|last| last.message == message(panic))?;
+    LAST_PANIC.set(LAST_PANIC.take().filter(|last| last.message == message(panic)));
+    last_panic_line()
+}
+
+/// Returns the file and the line of this thread's last panic.
+pub(crate) fn last_panic_line() -> Option<(String, u32)> {
+    let record = LAST_PANIC.take()?;
     LAST_PANIC.set(Some(record.clone()));
     let (rest, _column) = record.location.rsplit_once(':')?;
     let (file, line) = rest.rsplit_once(':')?;

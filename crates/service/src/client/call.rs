@@ -121,7 +121,7 @@ async fn run<T: DeserializeOwned>(
     started: Instant,
 ) -> Result<T, ServiceError> {
     let result = request.finish(first, started).await.and_then(|(attempt, event)| request.value(&attempt.link, event));
-    request.record(result.is_ok(), started);
+    request.record(result.as_ref().err(), started);
     match result {
         Ok(value) => Ok(value),
         Err(error) => fail(error).await,
@@ -136,7 +136,7 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
             let result = match &mut self.0 {
                 State::Sent(request, attempt, started) => ready!(attempt.poll_result(context)).map(|term| {
                     let result = request.value(&attempt.link, Event::Returned(term));
-                    request.record(result.is_ok(), *started);
+                    request.record(result.as_ref().err(), *started);
                     result
                 }),
                 State::Running(call) => Some(ready!(call.as_mut().poll(context))),

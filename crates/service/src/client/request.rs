@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
+use beamline_node::CallFailure;
+use beamline_node::internal::activity::{MethodName, record_failed_call};
 use beamline_node::internal::hosting;
 use beamline_term::codec::Decoder;
 use beamline_term::internal::read_reply;
@@ -318,8 +320,11 @@ impl Request {
         Failure::NoReplica { callee: self.callee(), after: self.timeout }.into()
     }
 
-    pub(super) fn record(&self, is_ok: bool, started: Instant) {
-        self.pool.metrics.record_call(self.function, self.arity, is_ok, started);
+    pub(super) fn record(&self, error: Option<&ServiceError>, started: Instant) {
+        self.pool.metrics.record_call(self.function, self.arity, error.is_none(), started);
+        if let Some(error) = error {
+            record_failed_call(MethodName::new(self.pool.service, self.function), error.failure_kind());
+        }
     }
 
     fn callee(&self) -> String {

@@ -107,7 +107,7 @@ async fn open<T: DeserializeOwned>(request: Result<Request, ServiceError>) -> St
     match request.finish(request.start(started), started).await {
         Ok((attempt, event)) => Box::new(Reader { request, attempt, started, ahead: MAX_DEMAND }).handle(event),
         Err(error) => {
-            request.record(false, started);
+            request.record(Some(&error), started);
             (Some(fail(error).await), None)
         }
     }
@@ -155,7 +155,7 @@ impl Reader {
     }
 
     fn end<T>(&self, error: Option<ServiceError>) -> Step<T> {
-        self.request.record(error.is_none(), self.started);
+        self.request.record(error.as_ref(), self.started);
         (error.map(Err), None)
     }
 }

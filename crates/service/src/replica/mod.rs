@@ -1,6 +1,7 @@
 //! A node's replicas. Each is a process in its service's `pg` group, which starts a [`session`] for every client.
 
 mod lone_call;
+mod reporter;
 mod session;
 mod statistics;
 
@@ -9,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use arc_swap::ArcSwap;
-use beamline_node::internal::hosting;
+use beamline_node::internal::{activity, hosting};
 use beamline_node::{Module, Node, PgError};
 use beamline_term::{Atom, Pid, Term, atom};
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use self::session::Session;
 use self::statistics::FunctionStatistics;
 use crate::channel::listen;
 use crate::context::{Messenger, add_messenger};
+use crate::running::CallTable;
 use crate::status::{self, ReplicaStatus};
 use crate::{HashMap, SCOPE, frame, lock, packing};
 
@@ -38,6 +40,8 @@ struct Replica {
     /// The statistics of the calls that match no function.
     undefined: Arc<FunctionStatistics>,
     clients: AtomicU64,
+    /// The running calls of each session, with its client's node.
+    calls: Mutex<Vec<(Atom, Weak<CallTable>)>>,
     /// The process that has joined the service's group.
     has_joined: OnceCell<Option<Pid>>,
 }
@@ -110,8 +114,10 @@ impl Replica {
             exports: ArcSwap::default(),
             undefined: FunctionStatistics::new(node, name, "undefined".to_owned()),
             clients: AtomicU64::new(0),
+            calls: Mutex::default(),
             has_joined: OnceCell::new(),
         });
+        activity::add_reporter(node, Arc::downgrade(&replica) as _);
         add_messenger(Arc::downgrade(&replica) as _);
         replica
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use beamline_node::internal::activity::Count;
 use beamline_node::internal::hosting::{self, DrainGuard, Refusal};
 use beamline_node::{Process, Raise};
 use beamline_term::serde::from_bytes;
@@ -55,6 +56,7 @@ impl Session {
         let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
         let holder = Holder::new(client.clone(), Some(replica.node.name().to_atom()));
         let calls = RunningCalls::new(Arc::clone(&outbox) as _, Some(holder));
+        replica.add_calls(client.node(), calls.table());
         Session {
             replica,
             client,
@@ -129,11 +131,19 @@ impl Session {
         let guards = (DrainGuard::for_call(node, &self.client), hosting::count_call(node, size));
         let running = statistics.start();
         let outbox = Arc::clone(&self.outbox);
-        let call = self.calls.register(job, header.timeout, move |outcome| {
+        let (name, method) = job.method().unzip();
+        let label = name.filter(|_| !is_stream).map(|name| (name, started));
+        let timeout = header.timeout;
+        let call = self.calls.register(job, timeout, label, move |outcome| {
             let ending = match outcome {
                 Some(outcome) => reply(&outbox, id, form.apply(outcome)),
                 None if is_stream => Ending::Ok,
-                None => Ending::Cancelled,
+                None => {
+                    // The caller's own timer can end a moment before ours.
+                    let is_late = timeout.is_some_and(|timeout| started.elapsed() >= timeout - timeout / 10);
+                    method.unwrap_or_default().count(if is_late { Count::Timeouts } else { Count::Abandoned });
+                    Ending::Cancelled
+                }
             };
             running.finish(ending, started);
             drop(guards);

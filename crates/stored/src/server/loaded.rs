@@ -4,8 +4,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use beamline_entities::internal::in_method;
 use beamline_methods::internal::{Handled, finish_request};
-use beamline_node::internal::hosting::{MethodName, describe_panic};
+use beamline_node::internal::activity::{Count, MethodName};
+use beamline_node::internal::hosting::describe_panic;
 use beamline_term::escape_controls;
 use futures_util::FutureExt;
 use tokio::time::timeout;
@@ -76,7 +78,7 @@ impl Loaded {
         }
         if Absence::of(&loaded.row).is_some_and(|absence| absence.is_new) {
             let name = MethodName::new(session.host.kind, "import");
-            let import = timeout(IMPORT_TIMEOUT, name.scope(loaded.entity.import()));
+            let import = timeout(IMPORT_TIMEOUT, in_method(name, loaded.entity.import()));
             let import = import.map(|result| finish_request(result.unwrap_or_else(|elapsed| Err(elapsed.into()))));
             let handled = guard(session, None, import).await?;
             let imported = match loaded.resolve_jobs(session, handled).await? {
@@ -84,6 +86,7 @@ impl Loaded {
                 _ => loaded.save(session, Change::default()).map_err(|error| error.to_string()),
             };
             if let Err(message) = imported {
+                name.id().count(Count::Faults);
                 // The next load must find what this one has stored.
                 session.committed().await?;
                 return Err(Obstacle::Import(message));
@@ -123,12 +126,16 @@ impl Loaded {
         let handled = match work {
             Invocation::Method(request) => {
                 let name = MethodName::new(session.host.kind, request.method);
-                guard(session, message, name.scope(self.entity.handle(request))).await?
+                let handled = guard(session, message, in_method(name, self.entity.handle(request))).await?;
+                if matches!(handled, Handled::Fault(_)) {
+                    name.id().count(Count::Faults);
+                }
+                handled
             }
             Invocation::GiveUp(alarm, error) => {
                 let handler = self.entity.give_up(alarm, error).map(finish_request);
                 let name = MethodName::new(session.host.kind, "on_give_up");
-                Box::pin(guard(session, None, name.scope(handler))).await?
+                Box::pin(guard(session, None, in_method(name, handler))).await?
             }
         };
         self.resolve_jobs(session, handled).await

@@ -130,7 +130,11 @@ fn long_silence_between_rust_nodes_is_found_and_dropped() {
     let site = Site::start(4369, &["dashboard", &name(2), "--cookie", "c"]);
     wait_until("the checks have a verdict", DEADLINE, || {
         let checks = site.json("/").1["checks"].take();
-        if checks["summary"] == "no findings on 3 nodes: no process stuck in 30 s" { Ok(()) } else { Err(checks) }
+        if checks["summary"].to_string().contains("no findings on 3 nodes: no failed calls and nothing stuck") {
+            Ok(())
+        } else {
+            Err(checks)
+        }
     });
     isolate_first(&network, 3);
     let silent = format!("{:?} \"silent towards {} and {}", name(1), name(2), name(3));

@@ -41,7 +41,10 @@ fn long_rust_cluster_is_healthy_until_its_chain_blocks() {
     let _node = Program::app(epmd.port(), "app_a", &name);
     let (code, text) = health(&epmd, &[&name, "--cookie", "c"]);
     assert_eq!(code, Some(0), "{text}");
-    assert!(text.contains("\nno findings on 1 node: no process stuck in ") && !text.contains("note:"), "{text}");
+    assert!(
+        text.contains("\nno findings on 1 node: no failed calls and nothing stuck in ") && !text.contains("note:"),
+        "{text}"
+    );
     assert!(Program::run("beamline", epmd.port(), &["rpc", &name, "Outage.start()", "--cookie", "c"]).status.success());
     let (code, text) = health(&epmd, &[&name, "--cookie", "c"]);
     assert_eq!(code, Some(1), "{text}");

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use beamline_entities::internal::{HostStatus, Location, locate_on};
 use beamline_node::{CallError, Node, NodeName};
+use beamline_observe::service::{Workload, count_entity_calls};
+use beamline_observe::unit;
 use beamline_service::internal::{ReplicaRow, replicas_on};
 use beamline_stored::internal::concerns_on;
 use beamline_term::{Atom, atom};
@@ -19,10 +21,13 @@ use crate::output::{JsonArguments, describe_concern, print, print_json, print_ta
 const HELP: &str = "\
 Each replica counts the calls of service clients since it started. RUNNING includes
 queued calls. ERRORS raised, timed out or were cancelled, and REFUSED did not run.
+The replica of a kind counts the requests to its entities on that node.
 
 A second table lists the nodes that host entities. MOVING counts the shards that are
 leaving or arriving now, and IN and OUT those that have been handed over.
-The lines below it show why a host is failing, which changes the store has rejected,
+Two more list the calls that have run for half a second, and the entities that are
+slow or have a queue.
+The lines below them show why a host is failing, which changes the store has rejected,
 and messages that wait for a kind without a host.
 
 If a node does not reply, the command lists the others and then fails.";
@@ -77,18 +82,26 @@ async fn show_lists(
     arguments: &ServicesArguments,
 ) -> Result<Vec<CallError>, CliError> {
     let query = |node: Node, member: NodeName| async move {
-        tokio::try_join!(replicas_on(&node, &member, timeout), concerns_on(&node, &member, timeout))
+        tokio::try_join!(
+            replicas_on(&node, &member, timeout),
+            concerns_on(&node, &member, timeout),
+            Workload::of(&node, &member, timeout)
+        )
     };
     let (answers, failures) = survey(node, via, timeout, query).await?;
     let mut replicas = Vec::new();
     let mut hosts = Vec::new();
     let mut problems = Vec::new();
-    for (member, (statuses, (kinds, concerns))) in answers {
+    let mut workload = Workload::default();
+    for (member, (statuses, (kinds, concerns), rows)) in answers {
+        workload.add(rows);
         problems.extend(concerns.iter().map(|concern| describe_concern(&member, concern)));
         replicas.extend(statuses.into_iter().map(|status| ReplicaRow::new(&member, status)));
         hosts.extend(kinds);
     }
+    count_entity_calls(&mut replicas, &hosts);
     replicas.retain(|_| !arguments.entities);
+    workload.slowest_calls.retain(|_| !arguments.entities);
     replicas.sort_by(|one, other| one.service.cmp(&other.service));
     hosts.sort_by(|one, other| one.kind.cmp(&other.kind));
     if arguments.output.is_json() && arguments.entities {
@@ -103,6 +116,7 @@ async fn show_lists(
             print("");
         }
         print_hosts(&hosts);
+        print_workload(&workload);
     }
     for problem in problems {
         if arguments.output.is_json() { eprintln!("{problem}") } else { print(&problem) }
@@ -208,6 +222,41 @@ fn print_hosts(hosts: &[HostStatus]) {
         lines.push(cells(&[&host.kind, &host.node, &status, leases, &shards], counts));
     }
     print_table(&["KIND", "NODE", "STATUS", "LEASES", "SHARDS", "ENTITIES", "MOVING", "IN", "OUT"], 4, lines);
+}
+
+fn print_workload(workload: &Workload) {
+    let age = |milliseconds| unit::duration(Duration::from_millis(milliseconds));
+    let mut calls = Vec::new();
+    for call in &workload.slowest_calls {
+        calls.push(vec![
+            call.method.clone(),
+            call.node.clone(),
+            call.caller.clone(),
+            call.running.to_string(),
+            age(call.age_ms),
+        ]);
+    }
+    let mut entities = Vec::new();
+    for entity in &workload.busiest_entities {
+        let name = entity.id.as_ref().map_or(entity.kind.clone(), |id| format!("{} {id:?}", entity.kind));
+        let method = entity.method.clone().unwrap_or("-".to_owned());
+        entities.push(vec![
+            name,
+            entity.node.clone(),
+            method,
+            age(entity.age_ms),
+            entity.queue.to_string(),
+            entity.timeouts.to_string(),
+        ]);
+    }
+    let tables: [(&[&str], _); 2] = [
+        (&["SLOWEST CALL", "NODE", "CALLER", "RUNNING", "OLDEST"], calls),
+        (&["BUSIEST ENTITY", "NODE", "METHOD", "FOR", "QUEUE", "TIMEOUTS"], entities),
+    ];
+    for (headings, lines) in tables.into_iter().filter(|(_, lines)| !lines.is_empty()) {
+        print("");
+        print_table(headings, 3, lines);
+    }
 }
 
 fn cells(texts: &[&str], counts: [u64; 4]) -> Vec<String> {

@@ -1,6 +1,6 @@
 //! What a check of one node is, and what each of its rounds returns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::client::NodeClient;
 use crate::error::QueryError;
 use crate::evidence::Source;
+use crate::history::SPAN;
 use crate::metrics::Sample;
 use crate::rules::{FIRST_LOOK, Journal, Journals, Observation};
 use crate::sampler::{Sampler, lock};
@@ -59,7 +60,7 @@ impl Subject<'_> {
     pub(super) fn record(&self, observation: Observation) {
         #[cfg(test)]
         super::recorder::write(self.source, &observation);
-        let mut journals = lock(&self.journals.0);
+        let mut journals = lock(&self.journals.journals);
         let creation = self.source.identity.creation;
         let new =
             || Journal::new(self.name().as_str(), self.is_rust(), self.source.identity.schedulers, self.source.now());
@@ -71,7 +72,7 @@ impl Subject<'_> {
     }
 
     pub(super) fn journal(&self) -> Arc<Journal> {
-        lock(&self.journals.0).get(self.name()).map(|(_, journal)| Arc::clone(journal)).unwrap_or_default()
+        lock(&self.journals.journals).get(self.name()).map(|(_, journal)| Arc::clone(journal)).unwrap_or_default()
     }
 
     /// Returns the journals of all nodes, without what is known about the cluster as a whole.
@@ -82,12 +83,16 @@ impl Subject<'_> {
 
 /// The journal of each node that is being checked, with the node's creation.
 #[derive(Default)]
-pub(super) struct JournalStore(Mutex<BTreeMap<NodeName, (u32, Arc<Journal>)>>);
+pub(super) struct JournalStore {
+    journals: Mutex<BTreeMap<NodeName, (u32, Arc<Journal>)>>,
+    /// When each node was last seen to drain. It outlives the node's journal.
+    drains: Mutex<BTreeMap<String, Instant>>,
+}
 
 impl JournalStore {
     /// Returns the journals of the members that respond.
     pub(super) fn current(&self, sampler: &Sampler) -> BTreeMap<String, Arc<Journal>> {
-        let mut journals = lock(&self.0).clone();
+        let mut journals = lock(&self.journals).clone();
         sampler.with_state(|state| {
             journals.retain(|name, (creation, _)| {
                 let member = state.member(name).filter(|member| member.reach == Reachability::Up);
@@ -99,8 +104,19 @@ impl JournalStore {
         journals.into_iter().map(|(name, (_, journal))| (name.to_string(), journal)).collect()
     }
 
+    pub(super) fn set_draining(&self, node: &NodeName, is_draining: bool) {
+        let mut drains = lock(&self.drains);
+        drains.retain(|name, at| name != node.as_str() && at.elapsed() < 2 * SPAN);
+        drains.extend(is_draining.then(|| (node.to_string(), Instant::now())));
+    }
+
+    /// Returns the nodes that were draining when they last answered.
+    pub(super) fn drained(&self) -> BTreeSet<String> {
+        lock(&self.drains).keys().cloned().collect()
+    }
+
     pub(super) fn retain(&self, keeps: impl Fn(&NodeName) -> bool) {
-        lock(&self.0).retain(|name, _| keeps(name));
+        lock(&self.journals).retain(|name, _| keeps(name));
     }
 }
 

@@ -172,7 +172,7 @@ impl Check for Schedulers {
         }
         let journal = subject.journal();
         let coverage = match journal.busy.load {
-            _ if subject.is_rust() => Coverage::Inherent("a Rust node cannot report a single task that never yields"),
+            _ if subject.is_rust() => Coverage::Inherent("a Rust node names only its methods, and not its other tasks"),
             None => Coverage::Skipped("the node has not reported its load".to_owned()),
             Some(_) => Coverage::Complete,
         };

@@ -1,11 +1,12 @@
 //! Reads the clocks and the sampler once for each report, so that the rules need neither.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use tokio::time::Instant;
 
 use crate::error::QueryError;
+use crate::identity::Kind;
 use crate::rules::Journals;
 use crate::rules::members::{MemberFacts, Presence};
 use crate::sampler::{Cluster, Sampler};
@@ -22,6 +23,7 @@ pub(super) fn of_cluster(sampler: &Sampler, cluster: &Cluster, started: Instant)
         members: observed.iter().map(|observed| of_member(observed, now)).collect(),
         hidden: cluster.hidden.keys().chain([sampler.node().name()]).map(ToString::to_string).collect(),
         standings,
+        drained: BTreeSet::new(),
         events,
         started: started - sampler.started(),
         now: now - sampler.started(),
@@ -45,6 +47,7 @@ fn of_member(Observed { member, is_listed, delay, failure }: &Observed, now: Ins
             Reachability::Down { since, .. } => Presence::Down(now - since, trouble),
         },
         uptime: member.identity.as_ref().and_then(|identity| identity.uptime(now)),
+        is_beam: member.identity.as_ref().is_some_and(|identity| identity.kind != Kind::Rust),
         delay: *delay,
         is_out_of_processes: matches!(failure, Some(QueryError::Failed { reason, .. }) if reason == ":system_limit"),
         lacks: member.missing.keys().filter(|other| member.lacks(other, sampled_at)).map(ToString::to_string).collect(),

@@ -10,6 +10,7 @@ use beamline_node::NodeName;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
+use super::activity::{Drains, Methods};
 use super::check::{Check, Coverage, JournalStore, Outcome, ROUND, Subject};
 use super::collectors::{Entities, Growth, Limits, Processes, Restarts, Schedulers, Waits};
 use super::neighbours::{LostNodes, Silence};
@@ -24,11 +25,12 @@ use crate::unit;
 const LEASE: Duration = Duration::from_secs(35);
 
 /// The checks that [`inspect`] runs.
-pub(super) const TOPICS: [&str; 11] = [
+pub(super) const TOPICS: [&str; 12] = [
     LostNodes::TOPIC,
     Silence::TOPIC,
     Errors::TOPIC,
     Crowds::TOPIC,
+    Methods::TOPIC,
     Waits::TOPIC,
     Processes::TOPIC,
     Growth::TOPIC,
@@ -79,6 +81,7 @@ impl Inspectors {
         let mut tasks = lock(&self.tasks);
         tasks.retain(|name, it| !it.task.is_finished() && members.iter().any(|member| member.name == *name));
         self.journals.retain(|name| tasks.contains_key(name));
+        let drained = self.journals.drained();
         let mut outcomes = BTreeMap::new();
         for member in members {
             let inspector = tasks.entry(member.name.clone()).or_insert_with(|| {
@@ -95,7 +98,8 @@ impl Inspectors {
             let mut board = lock(&inspector.board);
             board.report_interval = now - board.last_report;
             board.last_report = now;
-            if !matches!(member.reach, Reachability::Down { .. }) {
+            // A node that drains refuses the calls of the checks.
+            if !matches!(member.reach, Reachability::Down { .. }) && !drained.contains(member.name.as_str()) {
                 outcomes.insert(member.name.clone(), board.outcomes.clone());
             }
         }
@@ -144,6 +148,8 @@ async fn inspect(inspection: Inspection) {
         () = repeat::<Silence>(&inspection) => {}
         () = repeat::<Errors>(&inspection) => {}
         () = repeat::<Crowds>(&inspection) => {}
+        () = repeat::<Methods>(&inspection) => {}
+        () = repeat::<Drains>(&inspection) => {}
         () = repeat::<Waits>(&inspection) => {}
         () = repeat::<Processes>(&inspection) => {}
         () = repeat::<Growth>(&inspection) => {}

@@ -3,6 +3,9 @@
 //! `inspector` runs each check on each node in the background. The checks only collect evidence, which a [`Report`] has the rules
 //! judge. Whatever could not be checked is a finding or a note, so that an empty result is never a false all-clear.
 
+mod activity;
+#[cfg(test)]
+mod activity_tests;
 mod check;
 mod collectors;
 mod coverage;
@@ -87,6 +90,7 @@ impl Report {
         let cluster = sampler.cluster().await;
         let inspectors = sampler.attachment::<Inspectors>();
         let mut journals = facts::of_cluster(sampler, &cluster, *inspectors.started.get_or_init(Instant::now));
+        journals.drained = inspectors.journals.drained();
         let mut members = cluster.members.clone();
         members.retain(|member| !journals.is_visitor(member.name.as_str()));
         let outcomes = inspectors.renew(sampler, &members);
@@ -104,7 +108,8 @@ impl Report {
         rules::sort(&mut findings);
 
         let nodes = summary::of_journals(&cluster, &journals, &findings);
-        let is_complete = gaps.is_complete() && !journals.residents().any(|it| it.is_listed && it.is_unreachable());
+        let is_complete = gaps.is_complete()
+            && !journals.residents().any(|it| it.is_listed && it.is_unreachable() && !journals.has_drained(&it.name));
         let summary = gaps.summary(findings.len(), &rules::observed(&journals));
         let mut notes = Vec::new();
         let mut routine = Vec::new();

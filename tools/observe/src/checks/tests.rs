@@ -24,7 +24,8 @@ async fn names_a_restarting_child_until_it_is_removed() {
     supervisor.terminate_child("flaky").await.unwrap();
     sleep(Duration::from_secs(20)).await;
     let report = Report::current(&sampler).await;
-    assert_eq!(report.summary, "no findings on 1 node: no process stuck in 30 s", "{report:#?}");
+    assert_eq!(report.findings, []);
+    assert!(report.summary.starts_with("no findings on 1 node: no failed calls and nothing stuck in "), "{report:#?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 //!
 //! A BEAM node reduces its data itself, in scripts that `budget` paces and that stay within its [room](crate::room).
 
+pub(crate) mod activity;
 mod budget;
 mod code;
 pub(crate) mod errors;

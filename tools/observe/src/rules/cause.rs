@@ -37,6 +37,15 @@ pub(crate) enum Cause {
     LogHandler,
     Application(String),
     Listener(u16),
+    /// The calls of this method, or to this kind, find nobody to run them.
+    NoReplica(String),
+    /// The entities of a kind, or those that are in one of its methods.
+    Entity(String),
+    /// The store and the jobs of a kind.
+    Commits(String),
+    WaitingJobs(String),
+    /// This method holds workers of the runtime.
+    HeldThread(String),
     /// The hosts of these kinds of entities.
     Hosts(Vec<String>),
     Standby(String),
@@ -84,6 +93,11 @@ impl fmt::Display for Cause {
             Cause::LogHandler => f.write_str("logger"),
             Cause::Application(name) => write!(f, "application {name}"),
             Cause::Listener(port) => write!(f, "listener {port}"),
+            Cause::NoReplica(name) => write!(f, "replica {name}"),
+            Cause::Entity(name) => write!(f, "entity {name}"),
+            Cause::Commits(kind) => write!(f, "commits {kind}"),
+            Cause::WaitingJobs(kind) => write!(f, "jobs {kind}"),
+            Cause::HeldThread(name) => write!(f, "thread {name}"),
             Cause::Hosts(kinds) => write!(f, "entities {}", kinds.join(" ")),
             Cause::Standby(kind) => write!(f, "standby {kind}"),
             Cause::Rejection(kind) => write!(f, "rejection {kind}"),

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::activity::threads::busiest_method;
 use super::cause::Cause;
 use super::finding::{Finding, list};
 use super::rule::{Rule, Verdict};
@@ -17,7 +18,7 @@ use crate::unit;
 pub(super) const RULE: Rule = Rule {
     name: "CPU",
     about: "A warning if, for 10 s, all schedulers are 95% busy, a container is throttled in half of its periods, or one process \
-            never waits. A Rust node cannot report a single task that never yields.",
+            never waits.",
     judge: |journals| {
         Verdict::of_each(journals, findings)
             .undecided(journals, |it| it.decided_at(it.busy.undecided_since(), CONFIRMATION))
@@ -167,7 +168,10 @@ fn findings(journal: &Journal) -> Vec<Finding> {
             "; its schedulers use little of that, so the rest goes to other programs or native threads".to_owned(),
             None,
         ),
-        _ => by_function(journal, &sampled).or_else(|| by_kind(journal)).unwrap_or_default(),
+        _ => by_function(journal, &sampled)
+            .or_else(|| by_kind(journal))
+            .or_else(|| by_method(journal))
+            .unwrap_or_default(),
     };
     what += &text;
     let subject = heaviest(&sampled, function_of).first().map(|(_, group)| function_of(group[0]).clone());
@@ -263,4 +267,10 @@ fn by_kind(journal: &Journal) -> Option<(String, Option<String>)> {
     kinds.sort_by_key(|sum| Reverse(sum.rate));
     let pid = Some(kinds.first()?).filter(|sum| sum.count == 1).map(|sum| sum.example.pid.clone());
     Some((format!(", mostly by {}", list(kinds.iter().map(|sum| group(&sum.example, sum.count)))), pid))
+}
+
+/// Names the method that a Rust node's workers are mostly in.
+fn by_method(journal: &Journal) -> Option<(String, Option<String>)> {
+    let (name, share) = busiest_method(journal).filter(|(_, share)| *share >= MIN_SHARE)?;
+    Some((format!("; {} of the workers' time is in {name}", unit::percent(share)), None))
 }

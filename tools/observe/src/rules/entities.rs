@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use beamline_stored::internal::Concern;
 
 use super::Journals;
+use super::activity::{stores, threads};
 use super::cause::Cause;
 use super::finding::Finding;
 use super::rule::{Rule, Verdict};
@@ -21,12 +22,20 @@ fn judge(journals: &Journals) -> Verdict {
     for journal in journals.nodes.values() {
         for concern in &journal.concerns {
             let cause = cause(concern.clone());
+            // A held runtime is late with its leases and its commits, through no fault of the store.
+            if matches!(cause, Cause::Hosts(_) | Cause::Standby(_)) && threads::is_held(journal) {
+                continue;
+            }
+            let aliases = match &cause {
+                Cause::Hosts(kinds) => kinds.iter().flat_map(|kind| [stores::alias(kind), kind.clone()]).collect(),
+                _ => Vec::new(),
+            };
             // Every host of a store sees the same waiting work.
             if matches!(cause, Cause::UnhostedMessages(_) | Cause::UnhostedJobs(_)) && !unhosted.insert(cause.clone()) {
                 continue;
             }
             let finding = Finding::for_doctor(&journal.node, cause, concern.to_string());
-            verdict.findings.push(finding.error_if(concern.is_error()).about(concern));
+            verdict.findings.push(finding.error_if(concern.is_error()).about(concern).known_as(aliases));
         }
     }
     verdict

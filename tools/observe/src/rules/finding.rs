@@ -37,6 +37,9 @@ pub struct Finding {
     /// What the problem is about, in words that are the same on each node that has it.
     #[serde(skip)]
     pub(crate) subject: Option<String>,
+    /// Further names by which a symptom can refer to it, whatever its weight.
+    #[serde(skip)]
+    pub(crate) aliases: Vec<String>,
     #[serde(skip)]
     pub(crate) role: Role,
 }
@@ -46,7 +49,7 @@ pub struct Finding {
 pub(crate) enum Role {
     #[default]
     Cause,
-    /// An error whose subject is one of the suspects explains it.
+    /// A finding explains it if one of the suspects is its alias, or its subject if it is an error.
     Symptom { suspects: Vec<String> },
 }
 
@@ -101,6 +104,7 @@ impl Finding {
         Finding {
             nodes: vec![node.clone()],
             subject: None,
+            aliases: Vec::new(),
             role: Role::Cause,
             node,
             key: cause.to_string(),
@@ -135,6 +139,10 @@ impl Finding {
 
     pub(crate) fn about(self, subject: impl ToString) -> Finding {
         Finding { subject: Some(subject.to_string()), ..self }
+    }
+
+    pub(crate) fn known_as(self, aliases: impl IntoIterator<Item = String>) -> Finding {
+        Finding { aliases: aliases.into_iter().collect(), ..self }
     }
 
     pub(crate) fn on_nodes<'a>(self, nodes: impl IntoIterator<Item = &'a str>) -> Finding {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::activity;
 use super::backlog::{SEVERAL, of_process};
 use super::cause::Cause;
 use super::finding::{Finding, count};
@@ -20,7 +21,7 @@ pub(super) const RULE: Rule = Rule {
     name: "Leak",
     about: "A warning if memory grows by 60 MiB a minute for 24 s. Slower growth counts once it has lasted for five minutes, or \
             would reach a limit within ten: per minute 1 MiB of a process beyond 16 MiB, 4 MiB of ETS, 16 MiB of binaries, 32 MiB \
-            of other memory, 300 atoms or processes, or 30 ports or files. Until then it is a note. Loading code never counts. It \
+            of other memory, 300 atoms, processes or tasks, or 30 ports or files. Until then it is a note. Loading code never counts. It \
             names what explains at least half of the growth. Binaries that nothing explains count from 256 MiB, and memory \
             outside the VM's count from 128 MiB. The binaries in a private table or a large bag are not counted.",
     judge,
@@ -72,6 +73,8 @@ enum Resource {
     /// The open files that are not ports.
     Files,
     Processes,
+    /// The tasks of a Rust node that are neither processes nor calls.
+    Tasks,
 }
 
 /// The verdicts on a node's counters, and the histories of its leading processes by pid.
@@ -127,6 +130,10 @@ impl Leaks {
                 self.add(resource, resources.at, value, least);
             }
         }
+    }
+
+    pub(super) fn add_tasks(&mut self, at: Duration, tasks: u64) {
+        self.add(Resource::Tasks, at, tasks, 0);
     }
 
     fn add(&mut self, resource: Resource, at: Duration, value: u64, least: u64) {
@@ -281,7 +288,7 @@ impl Resource {
             Resource::Ets => 4 << 20,
             Resource::Binaries => 16 << 20,
             Resource::Heaps | Resource::System | Resource::Native => 32 << 20,
-            Resource::Atoms | Resource::Processes => 300,
+            Resource::Atoms | Resource::Processes | Resource::Tasks => 300,
             Resource::Ports | Resource::Files => 30,
         }
     }
@@ -294,6 +301,7 @@ impl Resource {
             Resource::Atoms => left(it.atoms),
             Resource::Processes => left(it.processes),
             Resource::Files => left(it.files),
+            Resource::Tasks => None,
             Resource::Ports => left(it.ports).into_iter().chain(left(it.files)).min(),
             _ => it.memory.iter().map(|limit| limit.free).min(),
         });
@@ -320,6 +328,9 @@ impl Resource {
             Resource::Files => {
                 ("the number of open files", Some(Measure::Files), "look for files that are never closed".to_owned())
             }
+            Resource::Tasks => {
+                ("the number of tasks", None, "look for a tokio::spawn whose task never ends".to_owned())
+            }
             Resource::Processes => ("the number of processes", Some(Measure::Processes), journal.view("processes")),
         };
         let format = if self <= Resource::Native { unit::bytes } else { count };
@@ -330,6 +341,7 @@ impl Resource {
                 Resource::Native => UNEXPLAINED_NATIVE,
                 _ => 0,
             };
+            let what = if self == Resource::Heaps { what + &activity::explain_growth(journal) } else { what };
             return (value >= least)
                 .then(|| Finding::warning(&journal.node, Cause::Resource(name), what, advice).about(name));
         };

@@ -8,6 +8,7 @@ use beamline_node::NodeName;
 use beamline_stored::internal::Concern;
 use serde::{Deserialize, Serialize};
 
+use super::activity;
 use super::backlog::LongQueues;
 use super::cpu::Busy;
 use super::failures;
@@ -19,6 +20,7 @@ use super::series::WINDOW;
 use super::traffic::Traffic;
 use super::waits::Standstills;
 use crate::event::Event;
+use crate::evidence::activity::Activity;
 use crate::evidence::errors::ErrorCounts;
 use crate::evidence::peers::{ByteCounts, Relayed};
 use crate::evidence::probe::Probe;
@@ -47,6 +49,8 @@ pub(crate) struct Journals {
     pub(crate) hidden: BTreeSet<String>,
     /// How each node has appeared so far.
     pub(crate) standings: BTreeMap<String, Standing>,
+    /// The Rust nodes that were draining when they last answered.
+    pub(crate) drained: BTreeSet<String>,
     /// The changes of membership, oldest first.
     pub(crate) events: Vec<Event>,
     /// When the checks started.
@@ -63,6 +67,7 @@ impl Journals {
             members: Vec::new(),
             hidden: BTreeSet::new(),
             standings: BTreeMap::new(),
+            drained: BTreeSet::new(),
             events: Vec::new(),
             started: Duration::ZERO,
             now: Duration::ZERO,
@@ -91,6 +96,7 @@ pub(crate) enum Observation {
     FailedErrors,
     Work(#[serde(with = "shared")] Arc<Work>),
     FailedWork,
+    Activity(#[serde(with = "shared")] Arc<Activity>),
     Traces(Traces),
     /// The connected peers that have not answered a BEAM node's ping.
     SilentPeers(Vec<NodeName>),
@@ -131,6 +137,7 @@ pub(crate) struct Journal {
     pub(super) probes: VecDeque<Arc<Probe>>,
     pub(crate) errors: VecDeque<Arc<ErrorCounts>>,
     pub(crate) work: VecDeque<Arc<Work>>,
+    pub(super) activity: VecDeque<Arc<Activity>>,
     pub(crate) busy: Busy,
     pub(crate) leaks: Leaks,
     pub(crate) long_queues: LongQueues,
@@ -153,7 +160,9 @@ impl Journal {
     pub(crate) fn add(&mut self, observation: Observation) {
         match observation {
             Observation::Counters(counters) => {
-                self.leaks.add_counters(&counters, self.is_rust);
+                // New entities are no leak: they stop once they are idle, and their number has a limit.
+                let processes = counters.processes.map(|count| count.saturating_sub(activity::entity_count(self)));
+                self.leaks.add_counters(&Counters { processes, ..counters }, self.is_rust);
                 self.counters = counters;
             }
             Observation::Resources(resources) => {
@@ -195,6 +204,10 @@ impl Journal {
             Observation::FailedErrors => self.errors.clear(),
             Observation::Work(work) => push(&mut self.work, work, |it| it.at, CROWDS, MIN_KEPT),
             Observation::FailedWork => self.work.clear(),
+            Observation::Activity(activity) => {
+                self.leaks.add_tasks(activity.at, activity.report.tasks);
+                push(&mut self.activity, activity, |it| it.at, failures::WINDOW, 2);
+            }
             Observation::Traces(traces) => self.traces = traces,
             Observation::SilentPeers(peers) => self.silent_peers = peers,
             Observation::Traffic(at, counts) => self.traffic.add(at, counts),

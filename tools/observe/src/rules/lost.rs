@@ -18,7 +18,8 @@ pub(super) const RULE: Rule = Rule {
     name: "Lost node",
     about: "An error if a node closes or refuses its connection, has not answered for 20 s, left in the last 15 minutes and is not \
             back, or went down three times in that time. A shorter silence is a warning. A node that has answered after more than \
-            3 s is slow, and its checks are incomplete. Shells and control scripts are ignored, unless you name them.",
+            3 s is slow, and its checks are incomplete. Shells, control scripts and Rust nodes that were seen to drain are \
+            ignored, unless you name them.",
     judge,
 };
 
@@ -41,7 +42,7 @@ struct Loss {
 
 fn judge(journals: &Journals) -> Verdict {
     let mut verdict = Verdict::default();
-    for member in journals.residents() {
+    for member in journals.residents().filter(|member| !journals.has_drained(&member.name)) {
         judge_member(journals, member, &mut verdict);
     }
     let (losses, removed) = losses(journals);
@@ -50,6 +51,7 @@ fn judge(journals: &Journals) -> Verdict {
         let ago = unit::duration(journals.age(*at));
         let lost = |what| Finding::for_doctor(node, Cause::Down, what).error_if(true).since(*at);
         match journals.member(node).filter(|member| member.is_listed) {
+            _ if journals.has_drained(node) => ended.push(format!("{node} drained and stopped {ago} ago")),
             None => verdict.findings.push(lost(what.clone())),
             Some(_) if *count >= MIN_RESTARTS => {
                 verdict.findings.push(lost(format!("went down {count} times in 15 min, last {ago} ago")));
@@ -112,7 +114,10 @@ fn judge_member(journals: &Journals, member: &MemberFacts, verdict: &mut Verdict
         }
         (_, presence) => {
             let may_run = member.is_listed || matches!(presence, Presence::Silent(..));
-            let what = format!("{}: {why}", if may_run { "does not respond" } else { "is down" });
+            let mut what = format!("{}: {why}", if may_run { "does not respond" } else { "is down" });
+            if matches!(presence, Presence::Silent(..)) && !member.is_beam {
+                what += ". If a method holds the threads of a Rust node, that node's own log names it";
+            }
             verdict.findings.push(finding(Cause::Down, what).error_if(true));
         }
     }

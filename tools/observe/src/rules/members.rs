@@ -27,6 +27,8 @@ pub(crate) struct MemberFacts {
     pub(crate) is_listed: bool,
     pub(crate) presence: Presence,
     pub(crate) uptime: Option<Duration>,
+    /// Whether it is known to run on the BEAM.
+    pub(crate) is_beam: bool,
     /// The longest time that it has taken to answer in the last minute.
     pub(crate) delay: Duration,
     /// Whether it cannot start the process that a call needs.
@@ -60,6 +62,11 @@ impl Journals {
 
     pub(super) fn is_unreachable(&self, name: &str) -> bool {
         self.member(name).is_some_and(|member| member.is_listed && member.is_unreachable())
+    }
+
+    /// Returns whether a node has left on purpose. One that the user has named is expected to run in any case.
+    pub(crate) fn has_drained(&self, name: &str) -> bool {
+        self.drained.contains(name) && !self.standings.get(name).is_some_and(|standing| standing.is_named)
     }
 
     /// Returns the polled nodes that are no visitors.

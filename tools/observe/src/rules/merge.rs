@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::cause::Cause;
 use super::finding::{Finding, Role, list};
 
+/// A finding describes this many of its symptoms.
+const MAX_SYMPTOMS: usize = 2;
+
 /// Takes the findings of all rules, each with its rule's name. Of those with the same node and key, the first is the most direct.
 pub(super) fn merge(findings: Vec<(&'static str, Finding)>) -> Vec<Finding> {
     // A chain of waits explains the queues along it.
@@ -28,7 +31,7 @@ pub(super) fn merge(findings: Vec<(&'static str, Finding)>) -> Vec<Finding> {
         {
             Some((_, known)) if finding.is_error && !known.is_error => {
                 known.is_error = true;
-                known.add_sentence(finding.what.split(". ").next().unwrap_or_default());
+                known.add_sentence(headline(&finding));
             }
             Some(_) => {}
             None => distinct.push((rule, finding)),
@@ -61,6 +64,7 @@ fn join_alike(mut findings: Vec<(&str, Finding)>) -> Vec<Finding> {
             1 => first.add_sentence("The node has 1 more like it"),
             more => first.add_sentence(&format!("The node has {more} more like it")),
         }
+        first.aliases.extend(elsewhere.iter().flat_map(|it| it.aliases.clone()));
         let others = BTreeSet::from_iter(elsewhere.into_iter().map(|it| it.node));
         if !others.is_empty() {
             first.add_sentence(&format!("The same is true on {}", list(&others)));
@@ -71,32 +75,50 @@ fn join_alike(mut findings: Vec<(&str, Finding)>) -> Vec<Finding> {
     joined
 }
 
-/// Adds each symptom to the finding that explains it.
+/// Adds each symptom to the finding that explains it, which can be the symptom of a third.
 fn join_symptoms(findings: Vec<Finding>) -> Vec<Finding> {
-    let (symptoms, mut causes): (Vec<Finding>, Vec<Finding>) =
-        findings.into_iter().partition(|it| it.role != Role::Cause);
-    let mut unexplained = Vec::new();
-    for symptom in symptoms {
-        let Role::Symptom { suspects } = &symptom.role else { continue };
-        let explains = |cause: &&mut Finding| {
-            let mut names = cause.subject.iter().chain(cause.chain.iter().map(|hop| &hop.name));
-            let is_near = symptom.nodes.iter().any(|node| cause.concerns(node));
-            cause.is_error && is_near && names.any(|name| suspects.contains(name))
-        };
-        let Some(cause) = causes.iter_mut().find(explains) else {
-            unexplained.push(symptom);
+    // Each finding comes with the headlines of its symptoms.
+    let mut all = Vec::from_iter(findings.into_iter().map(|finding| (finding, Vec::new())));
+    all.sort_by_key(|(finding, _)| finding.role != Role::Cause);
+    let mut index = 0;
+    while let Some((symptom, _)) = all.get(index) {
+        let Some(position) = (0..all.len()).find(|other| *other != index && explains(&all[*other].0, symptom)) else {
+            index += 1;
             continue;
         };
-        let headline = symptom.what.split(". ").next().unwrap_or_default();
-        cause.add_sentence(headline);
+        let (symptom, indirect) = all.remove(index);
+        let (cause, headlines) = &mut all[position - usize::from(position > index)];
+        headlines.push(headline(&symptom).to_owned());
+        headlines.extend(indirect);
+        cause.is_error |= symptom.is_error;
+        cause.aliases.extend(symptom.aliases.into_iter().chain(symptom.subject));
         for node in symptom.nodes {
             if !cause.nodes.contains(&node) {
                 cause.nodes.push(node);
             }
         }
     }
-    causes.extend(unexplained);
-    causes
+    let mut joined = Vec::new();
+    for (mut finding, headlines) in all {
+        for headline in headlines.iter().take(MAX_SYMPTOMS) {
+            finding.add_sentence(headline);
+        }
+        if headlines.len() > MAX_SYMPTOMS {
+            finding.add_sentence(&format!("The same cause has {} more symptoms", headlines.len() - MAX_SYMPTOMS));
+        }
+        joined.push(finding);
+    }
+    joined
+}
+
+fn headline(finding: &Finding) -> &str {
+    finding.what.split(". ").next().unwrap_or_default()
+}
+
+fn explains(cause: &Finding, symptom: &Finding) -> bool {
+    let Role::Symptom { suspects } = &symptom.role else { return false };
+    let names = cause.subject.iter().chain(cause.chain.iter().map(|hop| &hop.name)).filter(|_| cause.is_error);
+    names.chain(&cause.aliases).any(|name| suspects.contains(name))
 }
 
 /// Puts errors first, and among each weight the waits and then the most recent. A symptom comes after the other errors, and after

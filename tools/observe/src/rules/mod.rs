@@ -2,6 +2,7 @@
 //!
 //! A [`Journal`] keeps one node's recent [`Observation`]s, and each of the [`RULES`] answers one question from the [`Journals`].
 
+mod activity;
 mod backlog;
 pub(crate) mod cause;
 pub(crate) mod cpu;
@@ -36,7 +37,7 @@ mod words;
 use std::time::Duration;
 
 pub(crate) use self::backlog::of_process;
-use self::finding::{Finding, count};
+use self::finding::{Finding, count, list};
 pub(crate) use self::growth::FAST_GROWTH;
 pub(crate) use self::journal::{Counters, Journal, Journals, Observation};
 pub(crate) use self::merge::sort;
@@ -64,7 +65,11 @@ pub const RULES: &[Rule] = &[
     pools::RULE,
     senders::RULE,
     restarts::RULE,
+    activity::threads::RULE,
     entities::RULE,
+    activity::stores::RULE,
+    activity::methods::RULE,
+    activity::entities::RULE,
     memory::RULE,
     limits::RULE,
     backlog::RULE,
@@ -98,17 +103,22 @@ pub(crate) fn judge(journals: &Journals) -> Judgement {
 /// Says what the checks have seen of the nodes' work, such as `no errors logged and nothing waiting in 30 s`.
 pub(crate) fn observed(journals: &Journals) -> String {
     let time = words::seconds(journals.now.saturating_sub(journals.started).min(failures::WINDOW));
-    if journals.nodes.values().all(|journal| journal.errors.back().is_none_or(|counts| counts.is_muted)) {
-        return format!("no process stuck in {time}");
+    let number = |total: u64, singular: &str| match total {
+        0 => format!("no {singular}s"),
+        1 => format!("1 {singular}"),
+        _ => format!("{} {singular}s", count(total)),
+    };
+    let nodes = || journals.nodes.values();
+    let mut parts = Vec::new();
+    if nodes().any(|journal| journal.errors.back().is_some_and(|counts| !counts.is_muted)) {
+        parts.push(number(nodes().map(|journal| failures::total(journal)).sum(), "error") + " logged");
     }
-    let errors = match journals.nodes.values().map(|journal| failures::total(journal)).sum() {
-        0 => "no errors".to_owned(),
-        1 => "1 error".to_owned(),
-        total => format!("{} errors", count(total)),
-    };
-    let waiting = match crowds::largest(journals).iter().map(|place| place.size).sum() {
-        0 => "nothing".to_owned(),
-        total => words::processes(total),
-    };
-    format!("{errors} logged and {waiting} waiting in {time}")
+    let failed = nodes().filter_map(|journal| activity::failed_calls(journal)).reduce(u64::saturating_add);
+    parts.extend(failed.map(|total| number(total, "failed call")));
+    parts.push(match crowds::largest(journals).iter().map(|place| place.size).sum() {
+        _ if nodes().all(|journal| journal.work.is_empty()) => "nothing stuck".to_owned(),
+        0 => "nothing waiting".to_owned(),
+        total => words::processes(total) + " waiting",
+    });
+    format!("{} in {time}", list(parts))
 }

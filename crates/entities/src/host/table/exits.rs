@@ -116,7 +116,7 @@ impl Table {
     pub(super) fn kill_stuck(&self, table: &ShardTable, now: Duration) {
         let limit = self.settings.idle_timeout.min(MAX_STALL).saturating_add(self.settings.stop_timeout);
         for slot in table.slots.values() {
-            if slot.sweep(micros(now), micros(limit)) && !slot.is_halted.load(Relaxed) {
+            if slot.sweep(micros(now), micros(limit), &self.load) && !slot.is_halted.load(Relaxed) {
                 error!(kind = self.kind, id = ?slot.id, "killing an entity that has been stuck for {limit:?}");
                 self.kill_entity(slot);
             }

@@ -1,9 +1,10 @@
 //! The entities on this node, by shard. Sessions deliver requests here, and the host opens and closes the shards.
 //!
-//! The locks are taken in this order: the router's routes, a shard, the list of last uses, a slot.
+//! The locks are taken in this order: the router's routes, a shard, the list of last uses or of busy entities, a slot.
 
 mod closing;
 mod exits;
+mod reporter;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -19,6 +20,7 @@ use self::closing::Closing;
 use self::exits::StartFailure;
 use super::Settings;
 use super::entity::{Exit, Launcher};
+use super::load::Load;
 use super::lru::Lru;
 use super::slot::{Request, Slot};
 use super::telemetry::HostMetrics;
@@ -39,6 +41,7 @@ pub(crate) struct Table {
     pub(super) settings: Settings,
     pub(super) metrics: HostMetrics,
     pub(super) clock: Clock,
+    pub(super) load: Load,
     launcher: Arc<dyn Launcher>,
     shards: Vec<Mutex<ShardTable>>,
     lru: Mutex<Lru>,
@@ -133,7 +136,10 @@ impl Table {
         now: u64,
     ) -> Option<Waker> {
         if let Some(slot) = table.slots.get(id) {
-            let pushed = slot.push(request, now, hosting::limits(&self.node).mailbox_bytes);
+            let pushed = slot.push(request, now, hosting::limits(&self.node).mailbox_bytes, &self.load);
+            if pushed.should_list {
+                self.load.list(slot);
+            }
             if pushed.was_evicted {
                 self.track(slot, now);
             }
@@ -145,7 +151,7 @@ impl Table {
             request.reply.refuse(Refusal::StartFailed, reason);
         } else {
             let slot = Arc::new(Slot::new(id.into(), shard));
-            slot.push(request, now, usize::MAX);
+            slot.push(request, now, usize::MAX, &self.load);
             table.slots.insert(Arc::clone(&slot.id), Arc::clone(&slot));
             self.slots.fetch_add(1, Relaxed);
             self.track(&slot, now);
@@ -211,6 +217,7 @@ impl Table {
             kind,
             metrics: HostMetrics::new(node, kind),
             clock,
+            load: Load::default(),
             launcher,
             shards: (0..settings.shards).map(|_| Mutex::default()).collect(),
             lru: Mutex::default(),
@@ -276,6 +283,7 @@ impl Table {
         let now = self.clock.now();
         let Settings { idle_timeout, shards, .. } = self.settings;
         while now.checked_sub(idle_timeout).is_some_and(|since| self.evict_unused_since(micros(since))) {}
+        self.load.review(micros(now));
         let mut stopped = Vec::new();
         let mut swept = 0;
         let first = self.next_to_sweep.load(Relaxed) as Shard;

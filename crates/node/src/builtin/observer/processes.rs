@@ -1,5 +1,6 @@
 //! `observer_backend:procs_info/1` and `etop_collect/1`: the Processes tab, and `etop`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,9 +19,10 @@ const CHUNK: usize = 10_000;
 pub(super) async fn in_chunks(me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let to = collector(&arguments)?;
     let processes = other_processes(&me);
+    let labels = me.calls().reporters().labels();
     // Send one message even if there are no processes.
     for chunk in processes.chunks(CHUNK).chain(processes.is_empty().then_some(&[] as &[Arc<ProcessState>])) {
-        let records = Term::list(chunk.iter().filter_map(|process| record(process)));
+        let records = Term::list(chunk.iter().filter_map(|process| record(process, &labels)));
         let message: Term = (atom("procs_info"), me.pid().clone(), records).into();
         me.send(to, &message).await.map_err(|_| Raise::exit(atom("noconnection")))?;
     }
@@ -30,7 +32,8 @@ pub(super) async fn in_chunks(me: Process, arguments: Vec<Term>) -> Result<Term,
 /// Implements `etop_collect(Collector)`: sends `{self(), Info}`, where `Info` is an `etop_info` record.
 pub(super) async fn for_etop(me: Process, arguments: Vec<Term>) -> Result<Term, Raise> {
     let to = collector(&arguments)?;
-    let records: Vec<Term> = other_processes(&me).iter().filter_map(|process| record(process)).collect();
+    let labels = me.calls().reporters().labels();
+    let records: Vec<Term> = other_processes(&me).iter().filter_map(|process| record(process, &labels)).collect();
     let processes = me.processes();
     let info = Term::tuple([
         Term::atom("etop_info"),
@@ -57,9 +60,9 @@ fn other_processes(me: &Process) -> Vec<Arc<ProcessState>> {
     processes
 }
 
-/// Returns `{etop_proc_info, Pid, Memory, Reductions, Name | Mfa, Runtime, CurrentFunction,
+/// Returns `{etop_proc_info, Pid, Memory, Reductions, Name | Label | Mfa, Runtime, CurrentFunction,
 /// MessageQueueLength}`, or `None` if the process has exited.
-fn record(process: &ProcessState) -> Option<Term> {
+fn record(process: &ProcessState, labels: &BTreeMap<Pid, String>) -> Option<Term> {
     let name = process.name()?;
     let message_counts = process.message_counts();
     let code = process_info::mfa(&process.entry_point.initial_call());
@@ -68,7 +71,9 @@ fn record(process: &ProcessState) -> Option<Term> {
         process.pid.clone().into(),
         process.memory().into(),
         message_counts.handled.into(),
-        name.map_or_else(|| code.clone(), Term::from),
+        name.map(Term::from)
+            .or_else(|| labels.get(&process.pid).map(|label| label.as_str().into()))
+            .unwrap_or_else(|| code.clone()),
         0.into(),
         code,
         message_counts.waiting().into(),

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use beamline_node::Node;
-use beamline_node::internal::hosting::{MethodName, continue_trace, describe_panic};
+use beamline_node::internal::activity::{Count, MethodName};
+use beamline_node::internal::hosting::{continue_trace, describe_panic};
 use futures_util::FutureExt;
 use metrics::{Gauge, Histogram, gauge, histogram};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -87,13 +88,22 @@ impl Executor {
             drop(running);
             report
         };
-        let work = AssertUnwindSafe(work).catch_unwind();
+        let name = MethodName::new(self.kind, self.names[self.names.len() - 1]);
+        let work = work.inspect(move |report| {
+            if matches!(report, Report::Fault(..) | Report::Unstorable(_)) {
+                name.id().count(Count::Faults);
+            }
+        });
+        let work = AssertUnwindSafe(name.scope_job(work)).catch_unwind();
         let work =
             work.map(|result| result.unwrap_or_else(|panic| Report::Fault(describe_panic(panic.as_ref()), None)));
-        let work = MethodName::new(self.kind, self.names[self.names.len() - 1]).scope(work).instrument(span);
+        let work = work.instrument(span);
         let limit = self.limits.timeout.unwrap_or(DEFAULT_TIMEOUT);
         let result = self.threads.run(Box::pin(work), limit).await;
-        result.unwrap_or_else(|| Report::Fault(format!("it did not finish within {limit:?}"), None))
+        result.unwrap_or_else(|| {
+            name.id().count(Count::Timeouts);
+            Report::Fault(format!("it did not finish within {limit:?}"), None)
+        })
     }
 }
 

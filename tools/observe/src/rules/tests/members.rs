@@ -72,6 +72,19 @@ fn member_is_missed_whatever_its_name() {
 }
 
 #[test]
+fn drained_node_is_only_missed_if_it_was_named() {
+    for is_named in [false, true] {
+        let mut journals = cluster();
+        journals.standings.insert("old@h".to_owned(), Standing { is_named, ..STAYED });
+        journals.drained.insert("old@h".to_owned());
+        let what = EventKind::NodeDown("connection_closed".to_owned());
+        journals.events.push(Event { number: 0, at: journals.wall_time, node: "old@h".parse().unwrap(), what });
+        assert_eq!(findings(&journals).len(), usize::from(is_named));
+        assert_eq!(notes(&journals).contains("old@h drained"), !is_named);
+    }
+}
+
+#[test]
 fn shells_and_passing_scripts_are_not_missed() {
     for name in ["rem-1f3a-shop@h", "remsh4711-shop@h", "debug-2-ejabberd@h"] {
         assert!(!is_missed(name, STAYED), "{name}");

@@ -9,6 +9,7 @@ mod live;
 mod live_failures;
 mod members;
 mod memory;
+mod threads;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,11 @@
 //! Words a finding about waits: who waits, the chain, and what its end does.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use beamline_node::internal::activity::display_name;
+
+use super::super::activity;
 use super::super::cause::Cause;
 use super::super::finding::{Finding, Hop, count, list};
 use super::super::words::{self, location, processes, seconds, verb};
@@ -46,7 +50,14 @@ pub(super) fn finding(journals: &Journals, blockages: &[Blockage<'_>]) -> Option
         _ => format!("{waiters} {have} waited for {target} for at least {time}"),
     };
     let (headline, mut detail) = match &main.chain.end {
-        End::Root => (waited(&place(last)), activity(links, helper)),
+        End::Root => {
+            let mut detail = activity(links, helper);
+            if let Some((hop, sentence)) = rust_method(journals, last) {
+                chain.push(hop);
+                detail += &sentence;
+            }
+            (waited(&place(last)), detail)
+        }
         End::Unasked(target) => {
             chain.push(Hop { node: target.node.clone(), pid: None, name: target.title() });
             let why =
@@ -85,6 +96,23 @@ pub(super) fn finding(journals: &Journals, blockages: &[Blockage<'_>]) -> Option
     let finding =
         if matches!(main.chain.end, End::Unasked(_)) { finding } else { finding.about(last.followed.process.title()) };
     Some(finding.error_if(blockages.iter().any(|it| it.cause > Reason::Abandoned)).with_chain(chain, &detail))
+}
+
+/// Returns the Rust method that an Elixir process waits for in the Mix package, and a sentence that starts with a space.
+///
+/// The process's arguments are not read, so that is the youngest call from its node that is old enough.
+fn rust_method(journals: &Journals, link: &Link<'_>) -> Option<(Hop, String)> {
+    link.followed.stack.first().filter(|function| function.starts_with("Beamline."))?;
+    let calls = activity::calls_from(journals, &link.journal.node, link.still_for().saturating_sub(HELD_UP / 2));
+    let (node, call) = *calls.first()?;
+    let name = display_name(&call.owner, &call.method);
+    let is_certain = calls.iter().all(|(_, other)| other.owner == call.owner && other.method == call.method);
+    let age = seconds(Duration::from_millis(call.age_ms));
+    let sentence = format!(
+        " Its call is {}to {name} on {node}, which has run for {age}.",
+        if is_certain { "" } else { "probably " }
+    );
+    Some((Hop { node: node.to_owned(), pid: None, name }, sentence))
 }
 
 /// Reports the callers of a member that does not respond.

@@ -6,13 +6,14 @@ use beamline_node::NodeName;
 use beamline_observe::ObservedNode;
 use beamline_observe::error::QueryError;
 use beamline_observe::service::{
-    Concern, HostStatus, Location, ReplicaRow, StoredStatus, hosts, locate, replicas, stored,
+    Concern, HostStatus, Location, ReplicaRow, StoredStatus, Workload, count_entity_calls, hosts, locate, replicas,
+    stored, workload,
 };
 use futures_util::future::join_all;
 use maud::{Markup, html};
 use serde::{Deserialize, Serialize};
 
-use super::super::view::{link, unit};
+use super::super::view::{busy, link, unit};
 use super::failed_work;
 use super::lookup::note;
 use crate::site::{Page, Problem, Site, plural};
@@ -36,6 +37,8 @@ pub(crate) struct View {
     hosts: Vec<HostStatus>,
     /// The hosts of stored kinds.
     stored: Vec<StoredStatus>,
+    #[serde(flatten)]
+    workload: Workload,
     /// Where each host of the chosen kind sends the requests for the chosen id, by host.
     owners: BTreeMap<String, Location>,
     /// Why members are missing.
@@ -53,6 +56,10 @@ async fn query(site: &Site, node: &NodeName, params: &Params) -> Result<View, Qu
         hosts: observed.query("entities", || hosts(&client)).await?.value.to_vec(),
         ..View::default()
     };
+    count_entity_calls(&mut view.replicas, &view.hosts);
+    if !view.replicas.is_empty() {
+        view.workload = Workload::clone(&observed.query("workload", || workload(&client)).await?.value);
+    }
     if view.hosts.iter().any(|host| host.is_leased) {
         view.stored = observed.query("stored", || stored(&client)).await?.value.to_vec();
     }
@@ -82,6 +89,7 @@ impl Page for Services {
                     view.replicas.extend(part.replicas);
                     view.hosts.extend(part.hosts);
                     view.stored.extend(part.stored);
+                    view.workload.add(part.workload);
                     view.owners.extend(part.owners);
                     view.concerns.extend(part.concerns);
                 }
@@ -104,10 +112,12 @@ impl Page for Services {
             @if !view.concerns.is_empty() { (concerns(site, &view.concerns)) }
             p.hint {
                 "Each replica counts the calls of service clients since it started. "
-                "A call counts as an error if it raised, timed out or was cancelled. A refused call did not run."
+                "A call counts as an error if it raised, timed out or was cancelled. A refused call did not run. "
+                "The replica of a kind counts the requests to its entities."
             }
             @for problem in &view.problems { (note(Some(&format!("Replicas may be missing: {problem}")))) }
             @if view.replicas.is_empty() { p { "No services were found on the nodes that responded." } }
+            (busy::section(site, &view.workload))
             @for replicas in view.replicas.chunk_by(|one, other| one.service == other.service) {
                 (service(site, replicas))
             }

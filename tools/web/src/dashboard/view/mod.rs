@@ -2,6 +2,7 @@
 //!
 //! These modules never query a node. All text that comes from peers is escaped by maud.
 
+pub(crate) mod busy;
 pub(crate) mod chart;
 pub(crate) mod findings;
 pub(crate) mod link;

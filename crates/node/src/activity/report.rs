@@ -1,0 +1,300 @@
+//! The reply of `net_kernel:beamline_activity/0`. Its size and its cost are bounded, however many entities a node has.
+//!
+//! Counts run from the start of the program, and times are in milliseconds. A later release can add keys.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
+
+use beamline_term::Pid;
+use serde::{Deserialize, Serialize};
+
+use super::beacon::{self, Place};
+use super::methods::{self, Count, Record};
+use super::{lock, stalls};
+
+/// A report has this many calls, and this many entities.
+pub const MAX_ROWS: usize = 20;
+
+const VERSION: u32 = 1;
+
+/// The reporters of all nodes, for the thread that watches the program.
+static ALL: Mutex<Vec<Weak<dyn Reporter>>> = Mutex::new(Vec::new());
+
+/// What a node is doing.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// The version of this format.
+    pub version: u32,
+    /// The runtime's workers.
+    pub workers: u64,
+    /// The runtime's tasks that are neither a process nor a service's call.
+    pub tasks: u64,
+    /// The work that waits for a thread of the blocking pool.
+    pub waiting_for_pool: u64,
+    /// The methods that have been called.
+    pub methods: Vec<MethodRow>,
+    /// The oldest running call of each method and calling node, oldest first.
+    pub calls: Vec<CallRow>,
+    /// The entities whose callers time out, then those with the longest queues, and then those in the oldest requests.
+    pub entities: Vec<EntityRow>,
+    /// The kinds that the node hosts.
+    pub kinds: Vec<KindRow>,
+    /// The methods that have held a worker within the last minute.
+    pub stalls: Vec<HeldThread>,
+}
+
+/// One method. [`Count`] describes the counts.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[expect(missing_docs, reason = "most fields are counts")]
+pub struct MethodRow {
+    /// The method with its service or kind, as [`display_name`] formats it.
+    pub name: String,
+    pub is_job: bool,
+    pub ended: u64,
+    pub faults: u64,
+    pub panics: u64,
+    pub timeouts: u64,
+    pub abandoned: u64,
+    pub overloaded: u64,
+    pub unavailable: u64,
+    pub failed_calls: u64,
+    pub on_worker_ms: u64,
+    pub blocked_ms: u64,
+    /// The threads of the blocking pool that it has now.
+    pub pool_threads: u64,
+    /// The method or the kind that it has last failed to call.
+    pub failed_callee: Option<String>,
+    /// The file and the line of its last panic.
+    pub panicked_at: Option<String>,
+}
+
+/// The running calls of one method of a service, from one node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CallRow {
+    /// The service.
+    pub owner: String,
+    /// The method.
+    pub method: String,
+    /// The calling node.
+    pub caller: String,
+    /// Their number.
+    pub running: u64,
+    /// The age of the oldest.
+    pub age_ms: u64,
+}
+
+/// An entity that is slow or busy.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EntityRow {
+    /// Its kind.
+    pub kind: String,
+    /// Its id, if the node shows ids.
+    pub id: Option<String>,
+    /// It tells the entity from the others of its node.
+    pub token: u64,
+    /// The method that it is in, if that is known.
+    pub method: Option<String>,
+    /// Whether it has not started yet.
+    pub is_starting: bool,
+    /// How long it has been in this request.
+    pub age_ms: u64,
+    /// The requests that wait for it.
+    pub queue: u64,
+    /// The calls among the first thousand of those.
+    pub waiting_calls: u64,
+    /// The requests that it has taken. The count wraps around.
+    pub taken: u16,
+    /// The requests that have timed out, or found its queue full. This count wraps around too.
+    pub timeouts: u16,
+    /// Whether one has done so in the last 30 s.
+    pub has_timeouts: bool,
+}
+
+/// One kind of entity on this node.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KindRow {
+    /// Its name.
+    pub kind: String,
+    /// The entities that run.
+    pub entities: u64,
+    /// The requests that they have taken.
+    pub taken: u64,
+    /// The requests that have timed out, or found a queue full.
+    pub timeouts: u64,
+}
+
+/// The longest recent stall of one method, or one that goes on.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HeldThread {
+    /// The service or the kind. It is empty for code outside all methods.
+    pub owner: String,
+    /// The method.
+    pub method: String,
+    /// The entity's id, if the node shows ids.
+    pub id: Option<String>,
+    /// How long it has held the thread.
+    pub held_ms: u64,
+    /// How long ago it has let go, unless it still holds it.
+    pub ended_ms_ago: Option<u64>,
+    /// What the thread did.
+    pub state: ThreadState,
+}
+
+/// What Linux reports about a thread.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "the names say it")]
+pub enum ThreadState {
+    Computes,
+    WaitsForLock,
+    Waits,
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl ThreadState {
+    /// Returns a clause such as `, and computes`, or nothing.
+    pub fn clause(self) -> &'static str {
+        match self {
+            ThreadState::Computes => ", and computes",
+            ThreadState::WaitsForLock => ", and waits for a lock or another thread",
+            ThreadState::Waits => ", and waits in a blocking call",
+            ThreadState::Unknown => "",
+        }
+    }
+}
+
+/// Formats a method as its callers know it, such as `Pricing.quote`. Without a method, that is its owner.
+pub fn display_name(owner: &str, method: &str) -> String {
+    let owner = owner.strip_prefix("Elixir.").unwrap_or(owner);
+    if method.is_empty() { owner.to_owned() } else { format!("{owner}.{method}") }
+}
+
+/// A replica or a host of entities, which knows its running calls.
+pub trait Reporter: Send + Sync {
+    /// Adds its calls, entities and kinds. It adds to `tasks` those of its tasks that are no processes.
+    fn add_to(&self, report: &mut Report);
+
+    /// Returns the id of the entity with this token. It must not wait for the runtime, which may be stuck.
+    fn entity_id(&self, _token: u64) -> Option<String> {
+        None
+    }
+
+    /// Names the processes of its entities.
+    fn add_labels(&self, _labels: &mut BTreeMap<Pid, String>) {}
+}
+
+/// The reporters of one node.
+#[derive(Default)]
+pub(crate) struct Reporters {
+    list: Mutex<Vec<Weak<dyn Reporter>>>,
+    /// An id can be personal data.
+    shows_ids: AtomicBool,
+}
+
+impl Reporters {
+    pub(crate) fn add(&self, reporter: Weak<dyn Reporter>) {
+        for list in [&self.list, &ALL] {
+            let mut list = lock(list);
+            list.retain(|known| known.strong_count() > 0);
+            list.push(Weak::clone(&reporter));
+        }
+    }
+
+    pub(crate) fn show_ids(&self) {
+        self.shows_ids.store(true, Relaxed);
+    }
+
+    pub(crate) fn labels(&self) -> BTreeMap<Pid, String> {
+        let mut labels = BTreeMap::new();
+        for reporter in alive(&self.list) {
+            reporter.add_labels(&mut labels);
+        }
+        labels
+    }
+
+    /// Returns the report, without the figures of the runtime. `access` says whether the caller may call a module's function, if
+    /// the node has that module.
+    pub(crate) fn report(&self, access: impl Fn(&str, &str) -> Option<bool>, pool_jobs: u64) -> Report {
+        let mut report = Report { version: VERSION, ..Report::default() };
+        for reporter in alive(&self.list) {
+            reporter.add_to(&mut report);
+        }
+        let mut pool_threads: BTreeMap<u16, u64> = BTreeMap::new();
+        for mark in beacon::all().iter().map(|beacon| beacon.read()).filter(|mark| mark.place == Place::BlockingPool) {
+            *pool_threads.entry(mark.method).or_default() += 1;
+        }
+        report.waiting_for_pool = pool_jobs.saturating_sub(pool_threads.values().sum());
+        for (number, record) in methods::all() {
+            let row = method_row(record, pool_threads.get(&number).copied().unwrap_or_default());
+            match access(record.owner, record.method) {
+                Some(true) => report.methods.push(row),
+                // The program only calls it, or it belongs to another of the program's nodes.
+                None if row.unavailable > 0 => report.methods.push(MethodRow {
+                    name: row.name,
+                    unavailable: row.unavailable,
+                    ..MethodRow::default()
+                }),
+                _ => {}
+            }
+        }
+        let is_allowed = |owner: &str, method: &str| access(owner, method) == Some(true);
+        report.stalls = stalls::recent();
+        report.stalls.retain(|stall| stall.owner.is_empty() || is_allowed(&stall.owner, &stall.method));
+        report.stalls.truncate(MAX_ROWS / 2);
+        report.calls.retain(|call| is_allowed(&call.owner, &call.method));
+        report.kinds.retain(|kind| is_allowed(&kind.kind, ""));
+        report.entities.retain(|entity| is_allowed(&entity.kind, ""));
+        report.entities.sort_by_key(|entity| Reverse((entity.has_timeouts, entity.queue, entity.age_ms)));
+        report.entities.truncate(MAX_ROWS - report.stalls.iter().filter(|stall| stall.id.is_some()).count());
+        report.calls.sort_by_key(|call| Reverse(call.age_ms));
+        report.calls.truncate(MAX_ROWS);
+        if !self.shows_ids.load(Relaxed) {
+            for id in
+                report.entities.iter_mut().map(|it| &mut it.id).chain(report.stalls.iter_mut().map(|it| &mut it.id))
+            {
+                *id = None;
+            }
+        }
+        report
+    }
+}
+
+fn alive(list: &Mutex<Vec<Weak<dyn Reporter>>>) -> Vec<Arc<dyn Reporter>> {
+    lock(list).iter().filter_map(Weak::upgrade).collect()
+}
+
+/// Returns the id of an entity on any node of the program.
+pub(super) fn entity_id(token: u64) -> Option<String> {
+    alive(&ALL).iter().filter(|_| token != 0).find_map(|reporter| reporter.entity_id(token))
+}
+
+fn method_row(record: &Record, pool_threads: u64) -> MethodRow {
+    let callee = methods::record(record.failed_callee.load(Relaxed));
+    MethodRow {
+        name: display_name(record.owner, record.method),
+        is_job: record.is_job.load(Relaxed),
+        ended: record.get(Count::Ended),
+        faults: record.get(Count::Faults),
+        panics: record.get(Count::Panics),
+        timeouts: record.get(Count::Timeouts),
+        abandoned: record.get(Count::Abandoned),
+        overloaded: record.get(Count::Overloaded),
+        unavailable: record.get(Count::Unavailable),
+        failed_calls: record.get(Count::FailedCalls),
+        on_worker_ms: record.get(Count::OnWorker),
+        blocked_ms: record.get(Count::Blocked),
+        pool_threads,
+        failed_callee: callee.map(|callee| display_name(callee.owner, callee.method)),
+        panicked_at: lock(&record.panicked_at).clone(),
+    }
+}

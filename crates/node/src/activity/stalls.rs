@@ -1,0 +1,279 @@
+//! The thread that notices a method which holds a worker of the runtime, and logs it. It works while the runtime is stuck.
+//!
+//! Time only counts while the held thread sleeps or uses the CPU. A paused process or a throttled container therefore holds nothing.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use tokio::runtime::Handle;
+use tracing::warn;
+
+use super::beacon::{self, Beacon, Mark, Place};
+use super::lock;
+use super::methods::{self, Count};
+use super::report::{self, HeldThread, ThreadState, display_name};
+use crate::warning_limit::WarningLimit;
+
+const TICK: Duration = Duration::from_millis(250);
+
+/// A poll is a stall from this length on.
+const STALL: Duration = Duration::from_secs(1);
+
+/// A worker only reports its progress every 61 polls, so code outside the methods needs longer to be certain.
+const UNNAMED_STALL: Duration = Duration::from_secs(5);
+
+/// How long a report has a stall that has ended, and how long that can explain a late renewal of a lease.
+const MEMORY: Duration = Duration::from_secs(60);
+const AFTERMATH: Duration = Duration::from_secs(10);
+
+/// Linux counts a thread's CPU time in these units.
+const CPU_UNIT: Duration = Duration::from_millis(10);
+
+static IS_WATCHING: AtomicBool = AtomicBool::new(false);
+
+/// The stall of each method, by its number, and when it was last seen. The number 0 stands for all other code.
+static STALLS: Mutex<BTreeMap<u16, (HeldThread, Instant)>> = Mutex::new(BTreeMap::new());
+
+static UNNAMED_WARNINGS: WarningLimit = WarningLimit::new();
+
+/// Watches the current runtime for as long as `owner` lives, unless another of the program's runtimes is being watched.
+pub(crate) fn watch_threads(owner: Weak<()>) {
+    if IS_WATCHING.swap(true, Relaxed) {
+        return;
+    }
+    let mut watcher = Watcher { runtime: Handle::current(), workers: Vec::new(), polls: BTreeMap::new() };
+    let run = move || {
+        while owner.strong_count() > 0 {
+            thread::sleep(TICK);
+            watcher.look();
+        }
+        IS_WATCHING.store(false, Relaxed);
+    };
+    if thread::Builder::new().name("beamline-stalls".to_owned()).spawn(run).is_err() {
+        IS_WATCHING.store(false, Relaxed);
+    }
+}
+
+/// Returns the stalls of the last minute. Those that go on come first, and then the longest.
+pub(super) fn recent() -> Vec<HeldThread> {
+    let mut stalls = Vec::new();
+    for (stall, seen) in lock(&STALLS).values().filter(|(_, seen)| seen.elapsed() < MEMORY) {
+        let ended_ms_ago = Some(seen.elapsed()).filter(|time| *time > 3 * TICK).map(|time| time.as_millis() as u64);
+        stalls.push(HeldThread { ended_ms_ago, ..stall.clone() });
+    }
+    stalls.sort_by_key(|stall| (stall.ended_ms_ago.is_some(), Reverse(stall.held_ms)));
+    stalls
+}
+
+/// Names the code that holds a worker, or has just done so.
+pub fn recent_stall() -> Option<String> {
+    let stall = recent().into_iter().find(|stall| stall.ended_ms_ago < Some(AFTERMATH.as_millis() as u64))?;
+    Some(if stall.owner.is_empty() { "a task".to_owned() } else { display_name(&stall.owner, &stall.method) })
+}
+
+struct Watcher {
+    runtime: Handle,
+    /// What each worker has last reported, and for how long it has been awake without reporting.
+    workers: Vec<((u64, Duration), Duration)>,
+    /// The polls that the last look has found, by the address of their beacon.
+    polls: BTreeMap<usize, Poll>,
+}
+
+struct Poll {
+    mark: Mark,
+    cpu_time: Duration,
+    held: Duration,
+    id: Option<String>,
+}
+
+impl Watcher {
+    fn look(&mut self) {
+        let (awake, stuck) = self.look_at_workers();
+        if !stuck.is_empty() {
+            // The other workers sleep without polling the sockets until a task wakes one of them.
+            self.runtime.spawn(async {});
+        }
+        let mut earlier = std::mem::take(&mut self.polls);
+        // A thread in `block_in_place` has handed its worker's tasks on, and then no worker is awake or stuck in its place.
+        for beacon in beacon::all().into_iter().filter(|_| awake > 0) {
+            let mark = beacon.read();
+            let Some(record) = methods::record(mark.method).filter(|_| mark.place == Place::Worker) else { continue };
+            let (state, cpu_time) = read_state(&beacon);
+            let is_waiting = matches!(state, ThreadState::Waits | ThreadState::WaitsForLock) && beacon.read() == mark;
+            record.add(Count::OnWorker, TICK.as_millis() as u64);
+            if is_waiting && self.polls.len() < awake {
+                record.add(Count::Blocked, TICK.as_millis() as u64);
+            }
+            let key = Arc::as_ptr(&beacon).addr();
+            let mut poll = Poll { mark, cpu_time, held: Duration::ZERO, id: None };
+            if let Some(before) = earlier.remove(&key).filter(|before| before.mark == mark) {
+                let time = if state == ThreadState::Computes { cpu_time.saturating_sub(before.cpu_time) } else { TICK };
+                poll = Poll { held: before.held + time, id: before.id, ..poll };
+            }
+            if poll.held >= STALL && !stuck.is_empty() {
+                poll.id = poll.id.or_else(|| report::entity_id(mark.entity));
+                let names = (record.owner, record.method);
+                report_stall(mark.method, names, poll.id.clone(), (poll.held, state), &record.stall_warnings);
+            }
+            self.polls.insert(key, poll);
+        }
+        let unnamed = stuck.iter().filter(|time| **time >= UNNAMED_STALL).nth(self.polls.len());
+        if let Some(time) = unnamed {
+            report_stall(0, ("", ""), None, (*time, ThreadState::Unknown), &UNNAMED_WARNINGS);
+        }
+    }
+
+    /// Returns the number of workers that are awake, and the times of those that have not reported since the last look.
+    fn look_at_workers(&mut self) -> (usize, Vec<Duration>) {
+        let metrics = self.runtime.metrics();
+        self.workers.resize(metrics.num_workers(), Default::default());
+        let mut awake = 0;
+        let mut stuck = Vec::new();
+        for (index, (last, time)) in self.workers.iter_mut().enumerate() {
+            let now = (metrics.worker_park_unpark_count(index), metrics.worker_total_busy_duration(index));
+            let is_awake = now.0.is_multiple_of(2);
+            awake += usize::from(is_awake);
+            *time = if is_awake && now == *last { *time + TICK } else { Duration::ZERO };
+            *last = now;
+            stuck.extend((!time.is_zero()).then_some(*time));
+        }
+        (awake, stuck)
+    }
+}
+
+fn report_stall(
+    number: u16,
+    (owner, method): (&str, &str),
+    id: Option<String>,
+    (held, state): (Duration, ThreadState),
+    limit: &WarningLimit,
+) {
+    let now = Instant::now();
+    let held_ms = held.as_millis() as u64;
+    let stall = HeldThread {
+        owner: owner.to_owned(),
+        method: method.to_owned(),
+        id: id.clone(),
+        held_ms,
+        ended_ms_ago: None,
+        state,
+    };
+    {
+        let mut stalls = lock(&STALLS);
+        // Of two threads in one method, the one that has been held for longer stays.
+        if stalls.get(&number).is_none_or(|(known, seen)| now - *seen > TICK / 2 || known.held_ms <= held_ms) {
+            stalls.insert(number, (stall, now));
+        }
+    }
+    if limit.admit(now).is_none() {
+        return;
+    }
+    let name = if owner.is_empty() { "a task outside all methods".to_owned() } else { display_name(owner, method) };
+    warn!(
+        id = id.map(tracing::field::debug),
+        "{name} has held a thread for {} s{}; that holds up other work, so move such code to `spawn_blocking`",
+        held.as_secs(),
+        state.clause()
+    );
+}
+
+/// Returns what a thread does, and the CPU time that it has used.
+fn read_state(beacon: &Beacon) -> (ThreadState, Duration) {
+    let read = |file: &str| fs::read_to_string(format!("{}/{file}", beacon.folder.as_ref()?)).ok();
+    let stat = read("stat").unwrap_or_default();
+    let fields = Vec::from_iter(stat.rsplit(')').next().unwrap_or_default().split_whitespace());
+    let units: u32 =
+        fields.iter().skip(11).take(2).filter_map(|field| field.parse::<u32>().ok()).fold(0, u32::wrapping_add);
+    let state = match fields.first().copied() {
+        None => ThreadState::Unknown,
+        Some("S") if read("wchan").is_some_and(|function| function.contains("futex")) => ThreadState::WaitsForLock,
+        Some("S" | "D") => ThreadState::Waits,
+        Some(_) => ThreadState::Computes,
+    };
+    (state, CPU_UNIT * units)
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::sync::mpsc;
+
+    use test_support::{DEADLINE, wait_until};
+    use tokio::runtime::{Builder, Runtime};
+
+    use super::super::MethodName;
+    use super::*;
+
+    fn start() -> (Runtime, Watcher) {
+        let runtime = Builder::new_multi_thread().worker_threads(2).build().unwrap();
+        let watcher = Watcher { runtime: runtime.handle().clone(), workers: Vec::new(), polls: BTreeMap::new() };
+        (runtime, watcher)
+    }
+
+    /// Runs `work` as a method, and returns once it has begun. It gets a channel that closes at the end of the test.
+    fn hold(runtime: &Runtime, method: &'static str, work: fn(mpsc::Receiver<()>)) -> mpsc::Sender<()> {
+        let (release, released) = mpsc::channel();
+        let (begin, begun) = mpsc::channel();
+        runtime.spawn(MethodName::new("Elixir.Stalls", method).scope(|_| 0, async move {
+            begin.send(()).unwrap();
+            work(released);
+        }));
+        begun.recv().unwrap();
+        release
+    }
+
+    fn stall(method: &str) -> Option<HeldThread> {
+        recent().into_iter().find(|stall| stall.method == method)
+    }
+
+    #[test]
+    fn logs_both_methods_once_while_all_workers_are_held() {
+        if test_support::passed_in_own_process() {
+            return;
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let _log = test_support::subscribe(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+        let (runtime, mut watcher) = start();
+        let _waits = hold(&runtime, "evict", |released| while released.recv().is_ok() {});
+        let _spins = hold(&runtime, "split", |released| while released.try_recv() == Err(mpsc::TryRecvError::Empty) {});
+        wait_until("both have been stalls for a while", DEADLINE, || {
+            watcher.look();
+            let held = ["evict", "split"].map(|method| stall(method).map(|it| it.held_ms));
+            if held.iter().all(|time| *time > Some(1200)) { Ok(()) } else { Err(format!("{held:?}")) }
+        });
+        assert_eq!(stall("split").unwrap().state, ThreadState::Computes);
+        let log = fs::read_to_string(&file).unwrap();
+        assert!(log.contains("Stalls.split has held a thread for 1 s, and computes"), "{log}");
+        assert!(log.contains("Stalls.evict has held a thread for 1 s, and waits"), "{log}");
+        assert!(log.lines().count() < 15, "{log}");
+    }
+
+    #[test]
+    fn pause_and_block_in_place_are_no_stall() {
+        if test_support::passed_in_own_process() {
+            return;
+        }
+        let (runtime, mut watcher) = start();
+        let release = hold(&runtime, "paused", |released| while released.recv().is_ok() {});
+        watcher.look();
+        // The watcher stands still with the rest of a paused process.
+        thread::sleep(2 * STALL);
+        watcher.look();
+        drop(release);
+        assert!(stall("paused").is_none());
+
+        let _held =
+            hold(&runtime, "polite", |released| tokio::task::block_in_place(|| while released.recv().is_ok() {}));
+        wait_until("another thread has taken over", DEADLINE, || {
+            Some(watcher.look_at_workers().0).filter(|awake| *awake > 0).map_or(Ok(()), Err)
+        });
+        for _ in 0..20 {
+            watcher.look();
+        }
+        assert!(stall("polite").is_none());
+    }
+}

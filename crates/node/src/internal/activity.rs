@@ -1,0 +1,33 @@
+//! What services and entities add to a node's report of its activity, and how the tools read that.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use beamline_proto::NodeName;
+
+pub use crate::activity::{
+    CallRow, Count, EntityRow, HeldThread, KindRow, MAX_ROWS, MethodId, MethodName, MethodRow, Report, Reporter,
+    Scoped, ThreadState, display_name, recent_stall, record_failed_call,
+};
+use crate::error::CallError;
+use crate::node::Node;
+
+/// Makes something part of the node's reports, for as long as it lives.
+pub fn add_reporter(node: &Node, reporter: Weak<dyn Reporter>) {
+    node.calls().reporters().add(reporter);
+}
+
+/// Lets the node's reports have the ids of entities.
+pub fn show_ids(node: &Node) {
+    node.calls().reporters().show_ids();
+}
+
+/// Returns what `peer` is doing, or `None` if it is no Rust node, or older than 0.1.5.
+pub async fn report_of(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Option<Report>, CallError> {
+    match node.call(peer, ("net_kernel", "beamline_activity"), ()).timeout(timeout).await {
+        Ok(report) => Ok(Some(report)),
+        Err(error) if error.is_not_understood() => Ok(None),
+        Err(CallError::Refused { reason, .. }) if reason == "notsup" => Ok(None),
+        Err(error) => Err(error),
+    }
+}

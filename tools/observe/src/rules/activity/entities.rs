@@ -1,0 +1,159 @@
+//! Which entities are stuck, or get more requests than they can serve?
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use beamline_node::internal::activity::{EntityRow, KindRow, Report, display_name};
+
+use super::super::cause::Cause;
+use super::super::finding::{Finding, count, list, most_common};
+use super::super::rule::{Rule, Verdict};
+use super::super::words::seconds;
+use super::super::{HELD_UP, Journal, Journals, LONG_QUEUE};
+use super::{MIN_SHARE, Span, entity_title, latest, stores, threads};
+
+pub(in crate::rules) const RULE: Rule = Rule {
+    name: "Entity",
+    about: "An error if an entity has been in one request for 10 s while three others have timed out, or if a fifth of the \
+            requests to an entity or a kind have timed out for 10 s. A warning if three calls wait behind such a request, or if a \
+            queue of 1000 keeps growing.",
+    judge,
+};
+
+/// This many requests must suffer from one that takes long.
+const MIN_VICTIMS: u64 = 3;
+
+/// An entity in trouble.
+struct Case<'a> {
+    journal: &'a Journal,
+    row: &'a EntityRow,
+    /// The method that it is mostly in.
+    method: Option<&'a str>,
+    /// What follows its name in a sentence.
+    predicate: String,
+    timeouts: u64,
+}
+
+fn judge(journals: &Journals) -> Verdict {
+    let mut verdict = Verdict::default();
+    let mut groups: BTreeMap<(&str, Option<&str>), Vec<Case<'_>>> = BTreeMap::new();
+    for journal in journals.nodes.values() {
+        for row in latest(journal).iter().flat_map(|report| &report.entities) {
+            if let Some(case) = stuck(journal, row).or_else(|| overloaded(journal, row)) {
+                groups.entry((&row.kind, case.method)).or_default().push(case);
+            }
+        }
+    }
+    verdict.findings.extend(groups.values_mut().filter_map(|cases| finding(cases)));
+    for journal in journals.nodes.values() {
+        let kinds = latest(journal).into_iter().flat_map(|report| &report.kinds);
+        let unexplained = kinds.filter(|row| groups.keys().all(|(kind, _)| *kind != row.kind));
+        verdict.findings.extend(unexplained.filter_map(|row| of_kind(journal, row)));
+    }
+    verdict
+}
+
+/// A new entity can have the token of one that has stopped.
+fn find<'a>(report: &'a Report, row: &EntityRow) -> Option<&'a EntityRow> {
+    report.entities.iter().find(|it| it.token == row.token && it.id == row.id)
+}
+
+fn history<'a>(journal: &'a Journal, row: &EntityRow) -> Vec<(Duration, &'a EntityRow)> {
+    journal.activity.iter().filter_map(|activity| Some((activity.at, find(&activity.report, row)?))).collect()
+}
+
+fn stuck<'a>(journal: &'a Journal, row: &'a EntityRow) -> Option<Case<'a>> {
+    let age = Duration::from_millis(row.age_ms);
+    let (_, first) = history(journal, row).into_iter().find(|(_, it)| it.taken == row.taken)?;
+    let timeouts = u64::from(row.timeouts.wrapping_sub(first.timeouts));
+    let (victims, timeouts) = match timeouts {
+        MIN_VICTIMS.. => (format!("{} requests to it have timed out", count(row.timeouts.into())), timeouts),
+        _ => (format!("{} calls wait for it", count(row.waiting_calls)), 0),
+    };
+    let doing = match &row.method {
+        Some(method) => format!("in {method}"),
+        None if row.is_starting => "starting".to_owned(),
+        None => "in one request".to_owned(),
+    };
+    let predicate = format!("has been {doing} for {}, and {victims}", seconds(age));
+    let has_victims = timeouts > 0 || (row.waiting_calls >= MIN_VICTIMS && first.waiting_calls >= MIN_VICTIMS);
+    (age >= HELD_UP && has_victims).then_some(Case { journal, row, method: row.method.as_deref(), predicate, timeouts })
+}
+
+fn overloaded<'a>(journal: &'a Journal, row: &'a EntityRow) -> Option<Case<'a>> {
+    let history = history(journal, row);
+    let method = most_common(history.iter().filter_map(|(_, it)| it.method.as_deref())).map(|(method, _)| method);
+    let mostly = method.map(|method| format!("; it is mostly in {method}")).unwrap_or_default();
+    let case = |detail: String, timeouts| {
+        let predicate = format!("has more requests than it can serve: {detail}{mostly}");
+        Case { journal, row, method, predicate, timeouts }
+    };
+    if let Some(span) = Span::of_rise(journal, |report| Some(find(report, row)?.timeouts.into())) {
+        let before = find(&span.from.report, row)?;
+        let timeouts = u64::from(row.timeouts.wrapping_sub(before.timeouts));
+        let taken = u64::from(row.taken.wrapping_sub(before.taken));
+        let detail = format!(
+            "in {}, it has taken {}, and {} have timed out",
+            seconds(span.time()),
+            count(taken),
+            count(timeouts)
+        );
+        return (timeouts as f64 >= MIN_SHARE * (timeouts + taken) as f64).then(|| case(detail, timeouts));
+    }
+    let (start, first) = *history.first()?;
+    let time = history.last()?.0 - start;
+    let never_drains = history.windows(2).all(|pair| pair[1].1.queue >= pair[0].1.queue - pair[0].1.queue / 20);
+    let rises = history.windows(2).filter(|pair| pair[1].1.queue > pair[0].1.queue).count();
+    let keeps_growing = time >= HELD_UP && never_drains && 2 * rises >= history.len() && row.queue > first.queue;
+    (row.queue >= LONG_QUEUE && keeps_growing).then(|| case(format!("its queue has grown to {}", count(row.queue)), 0))
+}
+
+/// Words the entities of one kind that are in the same method.
+fn finding(cases: &mut [Case<'_>]) -> Option<Finding> {
+    cases.sort_by_key(|case| Reverse(case.timeouts));
+    let (lead, others) = cases.split_first()?;
+    let kind = &lead.row.kind;
+    let title = |case: &Case<'_>| entity_title(kind, case.row.id.as_ref());
+    let name = display_name(kind, lead.method.unwrap_or_default());
+    let callee = Span::whole(lead.journal)?.failed_callee(&name, MIN_VICTIMS);
+    let mut what = format!("{} {}", title(lead), lead.predicate);
+    if let Some(callee) = &callee {
+        what += &format!(", as its calls to {callee} fail");
+    }
+    if !others.is_empty() {
+        what += &format!(". The same is true of {}", list(others.iter().map(title)));
+    }
+    let node = &lead.journal.node;
+    let mut suspects = vec![threads::held_by(&name), stores::alias(kind)];
+    suspects.extend(callee.filter(|callee| callee != kind));
+    // An entity in a method has its own reason to be slow, unless that method holds the threads.
+    if lead.method.is_none() || !others.is_empty() {
+        suspects.extend(threads::aliases(node));
+    }
+    let finding = Finding::warning(node, Cause::Entity(name.clone()), what, format!("beamline services {node}"));
+    let finding = finding.error_if(lead.timeouts > 0).known_as([name, kind.clone()]);
+    let mut nodes = Vec::from_iter(cases.iter().map(|case| case.journal.node.as_str()));
+    nodes.sort_unstable();
+    nodes.dedup();
+    Some(finding.on_nodes(nodes).into_symptom(suspects))
+}
+
+/// Finds timeouts that are spread over many entities.
+fn of_kind(journal: &Journal, row: &KindRow) -> Option<Finding> {
+    let kind = &row.kind;
+    let counts = |report: &Report| report.kinds.iter().find(|it| it.kind == *kind).map(|it| (it.timeouts, it.taken));
+    let span = Span::of_rise(journal, |report| Some(counts(report)?.0))?;
+    let timeouts = span.gain(|report| counts(report).unwrap_or_default().0);
+    let taken = span.gain(|report| counts(report).unwrap_or_default().1);
+    if (timeouts as f64) < MIN_SHARE * (timeouts + taken) as f64 {
+        return None;
+    }
+    let what =
+        format!("{} requests to the entities of {kind} have timed out in {}", count(timeouts), seconds(span.time()));
+    let node = &journal.node;
+    let mut suspects = vec![kind.clone(), stores::alias(kind)];
+    suspects.extend(threads::aliases(node));
+    let finding = Finding::warning(node, Cause::Entity(kind.clone()), what, format!("beamline services {node}"));
+    Some(finding.error_if(true).about(kind).into_symptom(suspects))
+}

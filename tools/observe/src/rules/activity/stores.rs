@@ -1,0 +1,96 @@
+//! Which stores commit slowly, and whose jobs pile up?
+
+use std::time::Duration;
+
+use beamline_stored::internal::{Concern, Status};
+
+use super::super::cause::Cause;
+use super::super::finding::{Finding, count, list};
+use super::super::rule::{Rule, Verdict};
+use super::super::words::seconds;
+use super::super::{HELD_UP, Journal};
+use super::{Span, threads};
+use crate::evidence::activity::Activity;
+
+pub(in crate::rules) const RULE: Rule = Rule {
+    name: "Store",
+    about: "A warning if the commits of a stored kind take a second, or if 20 of its jobs wait, and more have kept arriving than \
+            it finishes for 20 s.",
+    judge: |journals| Verdict::of_each(journals, findings),
+};
+
+const SLOW_COMMIT_SECONDS: f64 = 1.0;
+
+const MIN_WAITING_JOBS: u64 = 20;
+
+/// The backlog must grow in each of this many parts of this time. One batch of new jobs is no pile-up.
+const PARTS: u32 = 4;
+const PILING_UP: Duration = Duration::from_secs(20);
+
+/// Returns the name by which a symptom refers to a finding about a kind's store.
+pub(in crate::rules) fn alias(kind: &str) -> String {
+    format!("the store of {kind}")
+}
+
+fn status<'a>(activity: &'a Activity, kind: &str) -> Option<&'a Status> {
+    activity.stores.iter().find(|status| status.kind == kind)
+}
+
+fn findings(journal: &Journal) -> Vec<Finding> {
+    let statuses = journal.activity.back().into_iter().flat_map(|activity| &activity.stores);
+    statuses.flat_map(|status| [slow_commits(journal, status), piling_jobs(journal, status)]).flatten().collect()
+}
+
+fn slow_commits(journal: &Journal, now: &Status) -> Option<Finding> {
+    let kind = &now.kind;
+    let before = status(Span::last(journal, HELD_UP)?.from, kind)?;
+    // The average stays as it is without commits, and falls by a tenth with each quick one.
+    let is_slow =
+        now.commit_seconds >= SLOW_COMMIT_SECONDS.max(0.8 * before.commit_seconds) && now.commits > before.commits;
+    let cannot_commit =
+        journal.concerns.iter().any(|it| matches!(it, Concern::Trouble { kinds, .. } if kinds.contains(kind)));
+    if !is_slow || cannot_commit || threads::is_held(journal) {
+        return None;
+    }
+    let what = format!(
+        "the commits of {kind} take {:.1} s on average, and each change waits for its commit",
+        now.commit_seconds
+    );
+    let advice = "look at the database: its disk, its locks and its triggers";
+    Some(
+        Finding::warning(&journal.node, Cause::Commits(kind.clone()), what, advice)
+            .about(alias(kind))
+            .known_as([alias(kind)]),
+    )
+}
+
+fn piling_jobs(journal: &Journal, now: &Status) -> Option<Finding> {
+    let kind = &now.kind;
+    let span = Span::last(journal, PILING_UP)?;
+    let mut waiting = vec![now.waiting_jobs];
+    for part in 1..=PARTS {
+        waiting.push(status(Span::last(journal, PILING_UP * part / PARTS)?.from, kind)?.waiting_jobs);
+    }
+    let jobs = Vec::from_iter(
+        span.to.report.methods.iter().filter(|it| it.is_job && it.name.starts_with(&format!("{kind}."))),
+    );
+    let finished: u64 = jobs.iter().map(|job| span.of_method(&job.name, |it| it.ended)).sum();
+    let gain = now.waiting_jobs.saturating_sub(*waiting.last()?);
+    if now.waiting_jobs < MIN_WAITING_JOBS || waiting.windows(2).any(|pair| pair[0] <= pair[1]) || 4 * gain < finished {
+        return None;
+    }
+    let names = if jobs.is_empty() { kind.clone() } else { list(jobs.iter().map(|job| &job.name)) };
+    let what = format!(
+        "the jobs of {names} pile up: {} wait, and {} run; in {}, {} have finished, and the backlog has grown by {}",
+        count(now.waiting_jobs),
+        count(now.running_jobs),
+        seconds(span.time()),
+        count(finished),
+        count(gain)
+    );
+    let advice = "find out why the running jobs take long, or raise their concurrency";
+    Some(
+        Finding::warning(&journal.node, Cause::WaitingJobs(kind.clone()), what, advice)
+            .about(format!("the jobs of {kind}")),
+    )
+}

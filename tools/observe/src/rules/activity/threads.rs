@@ -1,0 +1,145 @@
+//! Which methods hold the workers of a Rust node, or fill its blocking pool?
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use beamline_node::internal::activity::{HeldThread, MethodRow, Report, display_name};
+
+use super::super::cause::Cause;
+use super::super::finding::{Finding, count, list};
+use super::super::rule::{Note, Rule, Verdict};
+use super::super::words::seconds;
+use super::super::{HELD_UP, Journal, Journals};
+use super::{Span, entity_title, latest};
+use crate::unit;
+
+pub(in crate::rules) const RULE: Rule = Rule {
+    name: "Held thread",
+    about: "An error if Rust code has held a worker for 5 s, or if calls have waited for the blocking pool for 10 s. A warning if \
+            a method blocks a fifth of the workers' time, or computes for seconds in half of it. Shorter stalls are a note. Only \
+            an App and a node that drains on a signal watch their workers.",
+    judge,
+};
+
+const LONG_STALL: Duration = Duration::from_secs(5);
+
+/// The shares of the workers' time from which a method holds them up, if it blocks and if it computes.
+const BLOCKED_SHARE: f64 = 0.2;
+const BUSY_SHARE: f64 = 0.5;
+
+/// A pool with fewer of the methods' threads is only full if ten times as many calls wait.
+const MANY_THREADS: u64 = 32;
+
+/// Returns the names by which a symptom refers to the findings about a node's threads.
+pub(super) fn aliases(node: &str) -> [String; 2] {
+    [format!("the workers of {node}"), format!("the blocking pool of {node}")]
+}
+
+/// Returns the name by which a symptom refers to the finding that this method holds threads.
+pub(super) fn held_by(method: &str) -> String {
+    format!("the threads that {method} holds")
+}
+
+/// Returns whether a node's runtime is held up, which makes its requests to a store late too.
+pub(in crate::rules) fn is_held(journal: &Journal) -> bool {
+    !held_workers(journal).is_empty()
+}
+
+/// Returns the method that has most of a node's workers' time, with its share.
+pub(in crate::rules) fn busiest_method(journal: &Journal) -> Option<(&str, f64)> {
+    let span = Span::last(journal, HELD_UP)?;
+    let shares = span.to.report.methods.iter().map(|row| (row.name.as_str(), share(span, row, |it| it.on_worker_ms)));
+    shares.max_by(|a, b| a.1.total_cmp(&b.1))
+}
+
+fn share(span: Span<'_>, row: &MethodRow, milliseconds: fn(&MethodRow) -> u64) -> f64 {
+    let available = span.time().as_millis() as f64 * span.to.report.workers.max(1) as f64;
+    (span.of_method(&row.name, milliseconds) as f64 / available).min(1.0)
+}
+
+fn judge(journals: &Journals) -> Verdict {
+    let mut verdict = Verdict::default();
+    for (node, journal) in &journals.nodes {
+        let findings = held_workers(journal);
+        if let Some(stall) = latest(journal).and_then(|report| report.stalls.first()).filter(|_| findings.is_empty()) {
+            verdict.notes.push(Note::Notable(format!("Within the last minute, on {node}, {}.", describe(stall))));
+        }
+        verdict.findings.extend(findings);
+        verdict.findings.extend(full_pool(journal));
+    }
+    verdict
+}
+
+fn name_of(stall: &HeldThread) -> String {
+    if stall.owner.is_empty() {
+        "a task outside all methods".to_owned()
+    } else {
+        display_name(&stall.owner, &stall.method)
+    }
+}
+
+fn describe(stall: &HeldThread) -> String {
+    let entity =
+        stall.id.as_ref().map(|id| format!(", in {},", entity_title(&stall.owner, Some(id)))).unwrap_or_default();
+    let time = seconds(Duration::from_millis(stall.held_ms));
+    format!("{}{entity} has held a thread for {time}{}", name_of(stall), stall.state.clause())
+}
+
+fn held_workers(journal: &Journal) -> Vec<Finding> {
+    let Some(report) = latest(journal) else { return Vec::new() };
+    let finding = |name: String, what: String| {
+        let advice =
+            "move what blocks or computes for long into spawn_blocking, or into a service's #[blocking] method";
+        let [workers, _] = aliases(&journal.node);
+        let finding = Finding::warning(&journal.node, Cause::HeldThread(name.clone()), what, advice);
+        finding.known_as([workers, held_by(&name)]).about(name)
+    };
+    let mut findings = Vec::new();
+    let is_long =
+        |stall: &&HeldThread| stall.ended_ms_ago.is_none() && Duration::from_millis(stall.held_ms) >= LONG_STALL;
+    for stall in report.stalls.iter().filter(is_long) {
+        findings.push(finding(name_of(stall), describe(stall)).error_if(true));
+    }
+    let Some(span) = Span::last(journal, HELD_UP) else { return findings };
+    for row in &report.methods {
+        let stall = report.stalls.iter().find(|stall| name_of(stall) == row.name);
+        let blocked = share(span, row, |it| it.blocked_ms);
+        let busy = share(span, row, |it| it.on_worker_ms);
+        let mut what = match stall {
+            _ if blocked >= BLOCKED_SHARE => {
+                format!("{} blocks the runtime's workers for {} of their time", row.name, unit::percent(blocked))
+            }
+            Some(_) if busy >= BUSY_SHARE => {
+                format!("{} takes {} of the time of the runtime's workers", row.name, unit::percent(busy))
+            }
+            _ => continue,
+        };
+        what += &stall.map(|stall| format!(". {}", describe(stall))).unwrap_or_default();
+        findings.push(finding(row.name.clone(), what));
+    }
+    findings
+}
+
+fn full_pool(journal: &Journal) -> Option<Finding> {
+    let span = Span::last(journal, HELD_UP)?;
+    let threads = |report: &Report| report.methods.iter().map(|row| row.pool_threads).sum::<u64>();
+    let is_full = |it: &Report| {
+        it.waiting_for_pool > 0 && (threads(it) >= MANY_THREADS || it.waiting_for_pool >= 10 * threads(it).max(1))
+    };
+    if !journal.activity.iter().filter(|it| it.at >= span.from.at).all(|it| is_full(&it.report)) {
+        return None;
+    }
+    let report = &span.to.report;
+    let mut holders =
+        Vec::from_iter(report.methods.iter().filter(|row| 10 * row.pool_threads >= threads(report).max(1)));
+    holders.sort_by_key(|row| Reverse(row.pool_threads));
+    let holding = match holders.as_slice() {
+        [] => "code outside all methods has its threads".to_owned(),
+        rows => list(rows.iter().map(|row| format!("{} has {} of its threads", row.name, count(row.pool_threads)))),
+    };
+    let what = format!("the blocking pool has been full for at least {}, and {holding}", seconds(span.time()));
+    let advice = "give that code a timeout, and a limit on its running calls";
+    let [_, pool] = aliases(&journal.node);
+    let finding = Finding::warning(&journal.node, Cause::Resource("blocking pool"), what, advice).error_if(true);
+    Some(finding.known_as([pool]).about(holders.first().map_or("the blocking pool", |row| &row.name)))
+}
