@@ -161,7 +161,7 @@ pub mod internal {
 
     pub use crate::client::{
         Retry, as_long_poll, cast_as, in_method, missing_shard, node_of, pass_call_to_next_owner, queued_requests,
-        time_in_queue, with_retry,
+        record_fault, time_in_queue, with_retry,
     };
     pub use crate::clock::Clock;
     pub use crate::host::storage::*;

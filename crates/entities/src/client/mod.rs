@@ -19,4 +19,4 @@ pub use self::retries::Retry;
 pub(crate) use self::router::{Observer, Router, scope};
 pub(crate) use self::shortcut::{LocalSession, Shortcut};
 pub(crate) use self::waiter::{CALLER, Caller, Waiter};
-pub use self::waiter::{in_method, pass_call_to_next_owner, queued_requests, time_in_queue};
+pub use self::waiter::{in_method, pass_call_to_next_owner, queued_requests, record_fault, time_in_queue};

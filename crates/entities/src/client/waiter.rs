@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use beamline_node::internal::activity::{MethodId, MethodName, Scoped};
+use beamline_node::internal::activity::{Count, MethodId, MethodName, Scoped};
 use bytes::Bytes;
 
 use super::Router;
@@ -22,6 +22,9 @@ pub(crate) trait Caller: Send + Sync {
     /// Records that a method begins, and returns the entity's token.
     fn begin(&self, method: MethodId) -> u64;
 
+    /// Records that the method has failed.
+    fn fail(&self);
+
     fn waiter(&self, kind: &str) -> Arc<Waiter>;
 
     fn time_in_queue(&self) -> Duration;
@@ -35,6 +38,13 @@ pub(crate) trait Caller: Send + Sync {
 #[inline]
 pub fn in_method<F: Future>(name: MethodName, method: F) -> Scoped<F> {
     name.scope(begin_method, method)
+}
+
+/// Counts a fault for a method, and for the running entity.
+#[cold]
+pub fn record_fault(name: MethodName) {
+    name.id().count(Count::Faults);
+    let _ = CALLER.try_with(|(_, caller)| caller.fail());
 }
 
 fn begin_method(method: MethodId) -> u64 {

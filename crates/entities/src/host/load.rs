@@ -17,8 +17,11 @@ const MAX_LISTED: usize = 10 * MAX_ROWS;
 const SLOW: u32 = 500;
 pub(super) const CROWDED: u32 = 100;
 
-/// It stays listed for this long after a timeout.
+/// It stays listed for this long after a timeout, or after a few faults in a row.
 const MEMORY: u32 = 30_000;
+
+/// A single fault is not worth a place on the list.
+const FAULTS_IN_A_ROW: u8 = 3;
 
 /// A time in milliseconds. It wraps around after 49 days, and is never 0.
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -44,9 +47,12 @@ pub(super) struct Progress {
     busy_since: Millis,
     /// When the caller of that request gives up.
     deadline: Millis,
-    last_timeout: Millis,
+    last_trouble: Millis,
     taken: u16,
     timeouts: u16,
+    faults: u16,
+    /// The number of the request that has failed last, and how many before it have too.
+    last_fault: (u16, u8),
     pub(super) is_listed: bool,
 }
 
@@ -77,8 +83,19 @@ impl Progress {
     /// Counts a request that has expired in the queue, or found that full.
     pub(super) fn time_out(&mut self, load: &Load) {
         self.timeouts = self.timeouts.wrapping_add(1);
-        self.last_timeout = load.now();
+        self.last_trouble = load.now();
         load.timeouts.fetch_add(1, Relaxed);
+    }
+
+    /// Counts a fault of the running request.
+    pub(super) fn fail(&mut self) {
+        let (request, before) = self.last_fault;
+        let in_a_row = if self.taken.wrapping_sub(request) <= 1 { before.saturating_add(1) } else { 1 };
+        self.last_fault = (self.taken, in_a_row);
+        self.faults = self.faults.wrapping_add(1);
+        if in_a_row >= FAULTS_IN_A_ROW {
+            self.last_trouble = self.busy_since;
+        }
     }
 
     /// Counts the running request once, if its caller has given up. It is only the method's fault if it has had most of the time.
@@ -105,15 +122,22 @@ impl Progress {
             self.busy_since = now;
         }
         let age = now.since(self.busy_since).unwrap_or_default();
-        let has_timeouts = now.since(self.last_timeout).is_some_and(|time| time < MEMORY);
+        let has_trouble = now.since(self.last_trouble).is_some_and(|time| time < MEMORY);
         let is_crowded = now.since(first).is_some_and(|time| time >= CROWDED);
-        (has_timeouts || is_crowded || age >= SLOW).then_some((has_timeouts, queue, age))
+        (has_trouble || is_crowded || age >= SLOW).then_some((has_trouble, queue, age))
     }
 
     pub(super) fn describe(&self, now: u64) -> EntityRow {
         let age_ms = Millis::of(now).since(self.busy_since).unwrap_or_default().into();
-        let has_timeouts = Millis::of(now).since(self.last_timeout).is_some_and(|time| time < MEMORY);
-        EntityRow { age_ms, has_timeouts, taken: self.taken, timeouts: self.timeouts, ..EntityRow::default() }
+        let has_trouble = Millis::of(now).since(self.last_trouble).is_some_and(|time| time < MEMORY);
+        EntityRow {
+            age_ms,
+            has_trouble,
+            taken: self.taken,
+            timeouts: self.timeouts,
+            faults: self.faults,
+            ..EntityRow::default()
+        }
     }
 }
 

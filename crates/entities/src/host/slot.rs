@@ -319,6 +319,10 @@ impl Caller for Slot {
         self.token()
     }
 
+    fn fail(&self) {
+        self.state().progress.fail();
+    }
+
     fn waiter(&self, kind: &str) -> Arc<Waiter> {
         let mut state = self.state();
         let waiter = Arc::clone(state.waiter.get_or_insert_with(|| Arc::new(Waiter::new(kind, &self.id))));

@@ -3,8 +3,8 @@
 use std::panic::resume_unwind;
 use std::pin::pin;
 
-use beamline_entities::internal::in_method;
-use beamline_node::internal::activity::{Count, MethodName};
+use beamline_entities::internal::{in_method, record_fault};
+use beamline_node::internal::activity::MethodName;
 use beamline_node::internal::hosting;
 use beamline_node::{Answer, Caller, GenServer, Next, Process};
 use beamline_term::{Term, escape_controls};
@@ -32,7 +32,7 @@ impl<E: EntityType> EntityServer<E> {
     }
 
     fn log_fault(&self, method: &'static str, fault: &str) {
-        Self::name(method).id().count(Count::Faults);
+        record_fault(Self::name(method));
         error!(kind = E::Client::KIND, id = ?self.cx.id().to_string(), method, "a method has failed: {}", escape_controls(fault));
     }
 
@@ -60,7 +60,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         match in_method(Self::name("on_start"), self.state.beamline_start(&mut self.cx)).await {
             Ok(()) => self.next(),
             Err(fault) => {
-                Self::name("on_start").id().count(Count::Faults);
+                record_fault(Self::name("on_start"));
                 Next::Stop(Term::from(fault.to_string()).into())
             }
         }

@@ -40,6 +40,8 @@ pub enum Count {
     Unavailable,
     /// Its own calls to other methods that have failed.
     FailedCalls,
+    /// Those of them that would have waited for the entity that made them.
+    Cycles,
     /// The milliseconds for which it was seen on a worker.
     OnWorker,
     /// The part of those in which it has blocked.
@@ -49,7 +51,7 @@ pub enum Count {
 pub(super) struct Record {
     pub(super) owner: &'static str,
     pub(super) method: &'static str,
-    counts: [AtomicU64; 10],
+    counts: [AtomicU64; Count::Blocked as usize + 1],
     pub(super) is_job: AtomicBool,
     /// The method that it has last failed to call.
     pub(super) failed_callee: AtomicU16,

@@ -38,7 +38,7 @@ pub struct Report {
     pub methods: Vec<MethodRow>,
     /// The oldest running call of each method and calling node, oldest first.
     pub calls: Vec<CallRow>,
-    /// The entities whose callers time out, then those with the longest queues, and then those in the oldest requests.
+    /// The entities whose requests time out or fail, then those with the longest queues, and then those in the oldest requests.
     pub entities: Vec<EntityRow>,
     /// The kinds that the node hosts.
     pub kinds: Vec<KindRow>,
@@ -62,6 +62,7 @@ pub struct MethodRow {
     pub overloaded: u64,
     pub unavailable: u64,
     pub failed_calls: u64,
+    pub cycles: u64,
     pub on_worker_ms: u64,
     pub blocked_ms: u64,
     /// The threads of the blocking pool that it has now.
@@ -112,8 +113,10 @@ pub struct EntityRow {
     pub taken: u16,
     /// The requests that have timed out, or found its queue full. This count wraps around too.
     pub timeouts: u16,
-    /// Whether one has done so in the last 30 s.
-    pub has_timeouts: bool,
+    /// The requests whose methods have failed. So does this count.
+    pub faults: u16,
+    /// Whether a request has timed out or failed in the last 30 s.
+    pub has_trouble: bool,
 }
 
 /// One kind of entity on this node.
@@ -254,7 +257,7 @@ impl Reporters {
         report.calls.retain(|call| is_allowed(&call.owner, &call.method));
         report.kinds.retain(|kind| is_allowed(&kind.kind, ""));
         report.entities.retain(|entity| is_allowed(&entity.kind, ""));
-        report.entities.sort_by_key(|entity| Reverse((entity.has_timeouts, entity.queue, entity.age_ms)));
+        report.entities.sort_by_key(|entity| Reverse((entity.has_trouble, entity.queue, entity.age_ms)));
         report.entities.truncate(MAX_ROWS - report.stalls.iter().filter(|stall| stall.id.is_some()).count());
         report.calls.sort_by_key(|call| Reverse(call.age_ms));
         report.calls.truncate(MAX_ROWS);
@@ -291,6 +294,7 @@ fn method_row(record: &Record, pool_threads: u64) -> MethodRow {
         overloaded: record.get(Count::Overloaded),
         unavailable: record.get(Count::Unavailable),
         failed_calls: record.get(Count::FailedCalls),
+        cycles: record.get(Count::Cycles),
         on_worker_ms: record.get(Count::OnWorker),
         blocked_ms: record.get(Count::Blocked),
         pool_threads,

@@ -96,6 +96,7 @@ pub(crate) fn register(host: &Arc<Host>) {
     let status = |host: &Arc<Host>| Status {
         running_jobs: host.jobs.running(),
         held_jobs: host.jobs.held(),
+        full_job_methods: host.jobs.full_methods(),
         ..host.telemetry.status()
     };
     let statuses = move || std::future::ready(Ok(all().values().map(status).collect::<Vec<_>>()));

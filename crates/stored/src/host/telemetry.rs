@@ -62,6 +62,9 @@ pub struct Status {
     /// The jobs that this host holds back.
     #[serde(default)]
     pub held_jobs: Vec<HeldJobs>,
+    /// The job methods that are at their limit on concurrency.
+    #[serde(default)]
+    pub full_job_methods: Vec<String>,
 }
 
 pub(crate) struct Telemetry {
@@ -122,6 +125,11 @@ impl Telemetry {
 
     pub(super) fn record_rejection(&self, error: &str) {
         self.rejections.increment(1);
+        self.show_rejection(error);
+    }
+
+    /// Puts a change that cannot be stored into the status.
+    pub(crate) fn show_rejection(&self, error: &str) {
         *lock(&self.last_rejection) = Some((Instant::now(), error.to_owned()));
     }
 

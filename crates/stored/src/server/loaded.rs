@@ -4,9 +4,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_entities::internal::in_method;
+use beamline_entities::internal::{in_method, record_fault};
 use beamline_methods::internal::{Handled, finish_request};
-use beamline_node::internal::activity::{Count, MethodName};
+use beamline_node::internal::activity::MethodName;
 use beamline_node::internal::hosting::describe_panic;
 use beamline_term::escape_controls;
 use futures_util::FutureExt;
@@ -86,7 +86,7 @@ impl Loaded {
                 _ => loaded.save(session, Change::default()).map_err(|error| error.to_string()),
             };
             if let Err(message) = imported {
-                name.id().count(Count::Faults);
+                record_fault(name);
                 // The next load must find what this one has stored.
                 session.committed().await?;
                 return Err(Obstacle::Import(message));
@@ -128,7 +128,7 @@ impl Loaded {
                 let name = MethodName::new(session.host.kind, request.method);
                 let handled = guard(session, message, in_method(name, self.entity.handle(request))).await?;
                 if matches!(handled, Handled::Fault(_)) {
-                    name.id().count(Count::Faults);
+                    record_fault(name);
                 }
                 handled
             }
@@ -157,6 +157,7 @@ impl Loaded {
         key: Option<NewKey>,
     ) -> Result<Handled, Obstacle> {
         let method = request.sent_as;
+        let name = MethodName::new(session.host.kind, request.method);
         let handled = self.run(session, Invocation::Method(request), None).await?;
         let remember = |session: &Session, reply| {
             Ok(Change { key: key.map(|key| key.row(session, reply)).transpose()?, ..Change::default() })
@@ -176,6 +177,13 @@ impl Loaded {
                 remember(session, reply).map(|change| session.write(change))
             }
         };
+        if let Err(error) = &stored {
+            record_fault(name);
+            // Every later change of this entity fails too, until somebody shrinks it.
+            if let ValueError::TooLarge { .. } = error {
+                session.host.telemetry.show_rejection(&error.to_string());
+            }
+        }
         let handled = stored.map_or_else(|error| Handled::Fault(error.to_string()), |()| handled);
         match &handled {
             Handled::Done(_) => {}

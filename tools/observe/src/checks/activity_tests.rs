@@ -138,6 +138,27 @@ async fn hot_entity_is_found_behind_many_in_long_requests() {
     assert_eq!(raw.entities.len(), activity::MAX_ROWS);
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Meter;
+
+#[beamline::entity(kind = "meter")]
+impl Meter {
+    pub async fn read(&mut self, value: String) -> Outcome<u64> {
+        Ok(value.parse()?)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_entity_that_always_fails_is_named_although_its_method_mostly_works() {
+    let node = node().await;
+    activity::show_ids(&node);
+    let meters = node.host::<Meter>().start().await.unwrap();
+    load(20, move |number| {
+        meters.get((number % 20).to_string()).read(if number % 20 == 7 { "x" } else { "1" }.to_owned())
+    });
+    assert_only(&watch(&node).await, &["meter \"7\" has failed in"]);
+}
+
 struct Feed;
 
 #[derive(Debug, Serialize, Deserialize)]

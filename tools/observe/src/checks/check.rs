@@ -104,6 +104,15 @@ impl JournalStore {
         journals.into_iter().map(|(name, (_, journal))| (name.to_string(), journal)).collect()
     }
 
+    /// Returns the journals of the members that have stopped answering.
+    pub(super) fn silent(&self, sampler: &Sampler) -> Vec<Arc<Journal>> {
+        let mut journals = lock(&self.journals).clone();
+        sampler.with_state(|state| {
+            journals.retain(|name, _| state.member(name).is_some_and(|it| it.silent_since().is_some()))
+        });
+        journals.into_values().map(|(_, journal)| journal).collect()
+    }
+
     pub(super) fn set_draining(&self, node: &NodeName, is_draining: bool) {
         let mut drains = lock(&self.drains);
         drains.retain(|name, at| name != node.as_str() && at.elapsed() < 2 * SPAN);

@@ -20,6 +20,7 @@ pub(super) fn of_cluster(sampler: &Sampler, cluster: &Cluster, started: Instant)
     events.reverse();
     Journals {
         nodes: BTreeMap::new(),
+        silent: Vec::new(),
         members: observed.iter().map(|observed| of_member(observed, now)).collect(),
         hidden: cluster.hidden.keys().chain([sampler.node().name()]).map(ToString::to_string).collect(),
         standings,

@@ -95,6 +95,7 @@ impl Report {
         members.retain(|member| !journals.is_visitor(member.name.as_str()));
         let outcomes = inspectors.renew(sampler, &members);
         journals.nodes = inspectors.journals.current(sampler);
+        journals.silent = inspectors.journals.silent(sampler);
         let judgement = rules::judge(&journals);
         let gaps = Gaps::of(&outcomes, &judgement, cluster.unread);
 

@@ -41,6 +41,7 @@ pub(crate) enum Cause {
     NoReplica(String),
     /// The entities of a kind, or those that are in one of its methods.
     Entity(String),
+    FailingEntity(String),
     /// The store and the jobs of a kind.
     Commits(String),
     WaitingJobs(String),
@@ -95,6 +96,7 @@ impl fmt::Display for Cause {
             Cause::Listener(port) => write!(f, "listener {port}"),
             Cause::NoReplica(name) => write!(f, "replica {name}"),
             Cause::Entity(name) => write!(f, "entity {name}"),
+            Cause::FailingEntity(kind) => write!(f, "faults {kind}"),
             Cause::Commits(kind) => write!(f, "commits {kind}"),
             Cause::WaitingJobs(kind) => write!(f, "jobs {kind}"),
             Cause::HeldThread(name) => write!(f, "thread {name}"),

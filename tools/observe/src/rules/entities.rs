@@ -28,6 +28,7 @@ fn judge(journals: &Journals) -> Verdict {
             }
             let aliases = match &cause {
                 Cause::Hosts(kinds) => kinds.iter().flat_map(|kind| [stores::alias(kind), kind.clone()]).collect(),
+                Cause::Rejection(kind) => vec![kind.clone()],
                 _ => Vec::new(),
             };
             // Every host of a store sees the same waiting work.

@@ -43,6 +43,8 @@ const CROWDS: Duration = Duration::from_secs(20);
 pub(crate) struct Journals {
     /// The members that respond, by name.
     pub(crate) nodes: BTreeMap<String, Arc<Journal>>,
+    /// The last evidence of the members that have fallen silent.
+    pub(crate) silent: Vec<Arc<Journal>>,
     /// Every node that is polled.
     pub(crate) members: Vec<MemberFacts>,
     /// The hidden nodes that are connected to a member, such as this tool.
@@ -64,6 +66,7 @@ impl Journals {
     pub(crate) fn of(nodes: BTreeMap<String, Arc<Journal>>) -> Journals {
         Journals {
             nodes,
+            silent: Vec::new(),
             members: Vec::new(),
             hidden: BTreeSet::new(),
             standings: BTreeMap::new(),

@@ -191,6 +191,11 @@ impl Jobs {
         self.executors.iter().map(|executor| executor.running()).sum()
     }
 
+    pub(crate) fn full_methods(&self) -> Vec<String> {
+        let full = self.executors.iter().filter(|executor| executor.slots.available_permits() == 0);
+        full.filter_map(|executor| executor.names.last().map(|name| (*name).to_owned())).collect()
+    }
+
     pub(crate) fn held(&self) -> Vec<HeldJobs> {
         let mut held = self.live.report(Hold::Thread, |id| !lock(&self.taken).contains_key(id));
         held.extend(self.suspects.report(Hold::Suspect, |_| true));

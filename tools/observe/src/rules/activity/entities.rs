@@ -16,7 +16,7 @@ use super::{MIN_SHARE, Span, entity_title, latest, stores, threads};
 pub(in crate::rules) const RULE: Rule = Rule {
     name: "Entity",
     about: "An error if an entity has been in one request for 10 s while three others have timed out, or if a fifth of the \
-            requests to an entity or a kind have timed out for 10 s. A warning if three calls wait behind such a request, or if a \
+            requests to an entity or a kind have timed out for 10 s. Also if most requests to one entity fail. A warning if three calls wait behind such a request, or if a \
             queue of 1000 keeps growing.",
     judge,
 };
@@ -45,6 +45,7 @@ fn judge(journals: &Journals) -> Verdict {
             }
         }
     }
+    verdict.findings.extend(journals.nodes.values().flat_map(|journal| failing(journal)));
     verdict.findings.extend(groups.values_mut().filter_map(|cases| finding(cases)));
     for journal in journals.nodes.values() {
         let kinds = latest(journal).into_iter().flat_map(|report| &report.kinds);
@@ -137,6 +138,27 @@ fn finding(cases: &mut [Case<'_>]) -> Option<Finding> {
     nodes.sort_unstable();
     nodes.dedup();
     Some(finding.on_nodes(nodes).into_symptom(suspects))
+}
+
+/// Finds the entities that fail in most of their requests, although their methods work for the others.
+fn failing(journal: &Journal) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for row in latest(journal).iter().flat_map(|report| &report.entities) {
+        let Some(span) = Span::of_rise(journal, |report| Some(find(report, row)?.faults.into())) else { continue };
+        let Some(before) = find(&span.from.report, row) else { continue };
+        let faults = row.faults.wrapping_sub(before.faults);
+        let taken = row.taken.wrapping_sub(before.taken).max(faults);
+        if faults >= taken - taken / 4 {
+            let kind = &row.kind;
+            let what =
+                format!("{} has failed in {faults} of its {taken} requests", entity_title(kind, row.id.as_ref()));
+            let advice = format!("beamline logs {} --level error", journal.node);
+            let finding =
+                Finding::warning(&journal.node, Cause::FailingEntity(kind.clone()), what, advice).error_if(true);
+            findings.push(finding.about(format!("the faults of {kind}")).into_symptom(vec![kind.clone()]));
+        }
+    }
+    findings
 }
 
 /// Finds timeouts that are spread over many entities.

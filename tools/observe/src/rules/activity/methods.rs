@@ -137,7 +137,13 @@ fn finding(journals: &Journals, failures: &[Failure<'_>]) -> Option<Finding> {
     }
     let callee = span.failed_callee(name, failures[0].failed);
     if let Some(callee) = &callee {
-        what += &format!(", as its calls to {callee} fail");
+        what += &match 2 * sum(|it| it.cycles) >= failed {
+            true => format!(", as its calls to {callee} form a cycle and would deadlock"),
+            false => format!(", as its calls to {callee} fail"),
+        };
+    }
+    if let Some((other, place)) = earlier_panic(*span, row).filter(|_| most == panics) {
+        what += &format!(". {other} has panicked before, at {place}, which may have poisoned a lock that they share");
     }
     let works = |journal: &Journal| {
         Span::whole(journal)
@@ -167,6 +173,14 @@ fn finding(journals: &Journals, failures: &[Failure<'_>]) -> Option<Finding> {
     let finding = Finding::warning(node, Cause::Failures(name.clone()), what, advice).error_if(is_error).about(name);
     let finding = finding.known_as(kind_of(&span.to.report, row).map(str::to_owned));
     Some(finding.on_nodes(failures.iter().map(|it| it.node)).into_symptom(suspects))
+}
+
+/// Returns another method of the same service whose panics have ended, with their place.
+fn earlier_panic<'a>(span: Span<'a>, row: &MethodRow) -> Option<(&'a str, &'a str)> {
+    let owner = |row: &MethodRow| row.name.rsplit_once('.').map(|(owner, _)| owner.to_owned());
+    let siblings = span.to.report.methods.iter().filter(|it| owner(it) == owner(row));
+    let mut ended = siblings.filter(|it| span.of_method(&it.name, |it| it.panics) == 0);
+    ended.find_map(|it| Some((it.name.as_str(), it.panicked_at.as_deref()?)))
 }
 
 /// The oldest call of a service often holds what its other methods wait for.

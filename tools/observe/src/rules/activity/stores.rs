@@ -1,7 +1,9 @@
 //! Which stores commit slowly, and whose jobs pile up?
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use beamline_node::internal::activity::display_name;
 use beamline_stored::internal::{Concern, Status};
 
 use super::super::cause::Cause;
@@ -14,17 +16,17 @@ use crate::evidence::activity::Activity;
 
 pub(in crate::rules) const RULE: Rule = Rule {
     name: "Store",
-    about: "A warning if the commits of a stored kind take a second, or if 20 of its jobs wait, and more have kept arriving than \
-            it finishes for 20 s.",
+    about: "A warning if the commits of a stored kind take a second, or if ten of its jobs wait for a method that is at its \
+            limit, and more have kept arriving than it finishes for 20 s.",
     judge: |journals| Verdict::of_each(journals, findings),
 };
 
 const SLOW_COMMIT_SECONDS: f64 = 1.0;
 
-const MIN_WAITING_JOBS: u64 = 20;
+const MIN_WAITING_JOBS: u64 = 10;
 
-/// The backlog must grow in each of this many parts of this time. One batch of new jobs is no pile-up.
-const PARTS: u32 = 4;
+/// The backlog must rise this often within this time, and never fall. One batch of new jobs is no pile-up.
+const MIN_RISES: usize = 2;
 const PILING_UP: Duration = Duration::from_secs(20);
 
 /// Returns the name by which a symptom refers to a finding about a kind's store.
@@ -67,23 +69,27 @@ fn slow_commits(journal: &Journal, now: &Status) -> Option<Finding> {
 fn piling_jobs(journal: &Journal, now: &Status) -> Option<Finding> {
     let kind = &now.kind;
     let span = Span::last(journal, PILING_UP)?;
-    let mut waiting = vec![now.waiting_jobs];
-    for part in 1..=PARTS {
-        waiting.push(status(Span::last(journal, PILING_UP * part / PARTS)?.from, kind)?.waiting_jobs);
-    }
-    let jobs = Vec::from_iter(
-        span.to.report.methods.iter().filter(|it| it.is_job && it.name.starts_with(&format!("{kind}."))),
-    );
-    let finished: u64 = jobs.iter().map(|job| span.of_method(&job.name, |it| it.ended)).sum();
-    let gain = now.waiting_jobs.saturating_sub(*waiting.last()?);
-    if now.waiting_jobs < MIN_WAITING_JOBS || waiting.windows(2).any(|pair| pair[0] <= pair[1]) || 4 * gain < finished {
+    let readings = journal.activity.iter().filter(|activity| activity.at >= span.from.at);
+    let readings = Vec::from_iter(readings.filter_map(|activity| status(activity, kind)));
+    // A slot is free for a moment between two jobs.
+    let is_full = |method: &&String| {
+        4 * readings.iter().filter(|it| it.full_job_methods.contains(method)).count() >= 3 * readings.len()
+    };
+    let methods = BTreeSet::from_iter(readings.iter().flat_map(|it| &it.full_job_methods));
+    let names = Vec::from_iter(methods.into_iter().filter(is_full).map(|method| display_name(kind, method)));
+    let finished: u64 = names.iter().map(|name| span.of_method(name, |it| it.ended)).sum();
+    // The host counts its backlog only every few seconds.
+    let mut waiting = Vec::from_iter(readings.iter().map(|it| it.waiting_jobs));
+    waiting.dedup();
+    let gain = now.waiting_jobs.saturating_sub(*waiting.first()?);
+    let keeps_growing = waiting.len() > MIN_RISES && waiting.is_sorted() && 4 * gain >= finished;
+    if names.is_empty() || now.waiting_jobs < MIN_WAITING_JOBS || !keeps_growing {
         return None;
     }
-    let names = if jobs.is_empty() { kind.clone() } else { list(jobs.iter().map(|job| &job.name)) };
     let what = format!(
-        "the jobs of {names} pile up: {} wait, and {} run; in {}, {} have finished, and the backlog has grown by {}",
+        "the jobs of {} pile up: {} wait for a free slot; in {}, {} have finished, and the backlog has grown by {}",
+        list(names),
         count(now.waiting_jobs),
-        count(now.running_jobs),
         seconds(span.time()),
         count(finished),
         count(gain)

@@ -67,6 +67,8 @@ fn judge(journals: &Journals) -> Verdict {
         verdict.findings.extend(findings);
         verdict.findings.extend(full_pool(journal));
     }
+    // What a node said before it fell silent explains its silence.
+    verdict.findings.extend(journals.silent.iter().flat_map(|journal| held_workers(journal)));
     verdict
 }
 

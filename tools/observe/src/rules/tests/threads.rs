@@ -122,11 +122,18 @@ fn jobs_count_if_they_fail_or_pile_up_but_not_after_one_batch() {
         move |second: u64| {
             let charge =
                 MethodRow { is_job: true, ended: 4 * second, faults: faults * second, ..method("order.charge") };
-            with_store(vec![charge], Status { waiting_jobs: waiting(second), ..Status::default() })
+            with_store(
+                vec![charge],
+                Status {
+                    waiting_jobs: waiting(second),
+                    full_job_methods: vec!["charge".to_owned()],
+                    ..Status::default()
+                },
+            )
         }
     };
     assert_finds(with(4, |_| 0), alone, &[&["the job order.charge has failed in all of its"]]);
-    assert_finds(with(1, |second| 3 * second), alone, &[&["the jobs of order.charge pile up: 90 wait"]]);
+    assert_finds(with(1, |second| second / 10 * 30), alone, &[&["the jobs of order.charge pile up: 90 wait"]]);
     assert_finds(with(1, |second| if second > 15 { 5000 - 4 * second } else { 0 }), alone, &[]);
 }
 
