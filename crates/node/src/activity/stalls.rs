@@ -20,6 +20,9 @@ use crate::warning_limit::WarningLimit;
 
 const TICK: Duration = Duration::from_millis(250);
 
+/// If the watcher wakes later than this, the whole process was paused or throttled.
+const MAX_DELAY: Duration = Duration::from_millis(25);
+
 /// A poll is a stall from this length on.
 const STALL: Duration = Duration::from_secs(1);
 
@@ -48,7 +51,11 @@ pub(crate) fn watch_threads(owner: Weak<()>) {
     let mut watcher = Watcher { runtime: Handle::current(), workers: Vec::new(), polls: BTreeMap::new() };
     let run = move || {
         while owner.strong_count() > 0 {
+            let since = Instant::now();
             thread::sleep(TICK);
+            if since.elapsed() > TICK + MAX_DELAY {
+                watcher.forgive_workers();
+            }
             watcher.look();
         }
         IS_WATCHING.store(false, Relaxed);
@@ -124,6 +131,13 @@ impl Watcher {
         let unnamed = stuck.iter().filter(|time| **time >= UNNAMED_STALL).nth(self.polls.len());
         if let Some(time) = unnamed {
             report_stall(0, ("", ""), None, (*time, ThreadState::Unknown), &UNNAMED_WARNINGS);
+        }
+    }
+
+    /// The thread of a worker is unknown, and so is whether it has had any CPU time.
+    fn forgive_workers(&mut self) {
+        for (_, time) in &mut self.workers {
+            *time = Duration::ZERO;
         }
     }
 

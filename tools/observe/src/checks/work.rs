@@ -22,7 +22,7 @@ pub(super) struct Errors {
 }
 
 impl Check for Errors {
-    const TOPIC: &'static str = "logged errors";
+    const TOPIC: &'static str = "logged failures";
 
     async fn run(&mut self, subject: &Subject<'_>) -> Result<Outcome, QueryError> {
         if subject.is_rust() {

@@ -132,8 +132,10 @@ impl ErrorCounter {
                     what: "eight other tools count the node's errors already".to_owned(),
                 });
             }
+            // It also ends while its node is silent. The next reading starts another.
+            Some((_, Update::Ended(_))) if agent.worker.is_some() => return Ok(Vec::new()),
             Some((_, Update::Ended(_))) | None => {
-                return Err(QueryError::Absent { what: format!("{QUESTION} was interrupted") });
+                return Err(QueryError::Absent { what: format!("{QUESTION} did not start") });
             }
         };
         let mut seconds = Vec::new();
