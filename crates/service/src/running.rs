@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use beamline_node::Raise;
 use beamline_node::dispatcher::DispatchedCall;
-use beamline_node::internal::activity::{MethodId, MethodName};
+use beamline_node::internal::activity::{MethodId, MethodName, method_of};
 use beamline_node::internal::hosting::{CALL_CONTEXT, THREAD_GUARD};
 use beamline_term::atom;
 use tokio::sync::{Semaphore, oneshot};
@@ -60,7 +60,7 @@ impl Job {
     }
 
     pub(crate) fn method(&self) -> Option<(MethodName, MethodId)> {
-        self.call.method()
+        method_of(&self.call)
     }
 
     pub(crate) fn finish(self) -> FinishedJob {

@@ -13,6 +13,7 @@ pub use crate::rules::finding::{Hop, Parts};
 pub use crate::rules::{RULES, Rule};
 use crate::sampler::Sampler;
 use crate::state::Member;
+pub use crate::workload::{BusyEntity, SlowCall, Workload, count_entity_calls, workload};
 
 /// The memory that the system counts for a node.
 pub const RESIDENT: Column<NodeSummary> = Header::number("resident", "Resident")

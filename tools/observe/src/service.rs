@@ -13,8 +13,6 @@ use beamline_stored::internal::{MODULE, Operator, statuses_on};
 
 use super::client::{DEFAULT_TIMEOUT, NodeClient};
 use super::error::QueryError;
-#[doc(hidden)]
-pub use crate::workload::{BusyEntity, SlowCall, Workload};
 
 /// Returns the node's replicas, with their counts.
 pub async fn replicas(client: &NodeClient<'_>) -> Result<Vec<ReplicaRow>, QueryError> {
@@ -22,26 +20,6 @@ pub async fn replicas(client: &NodeClient<'_>) -> Result<Vec<ReplicaRow>, QueryE
     match replicas_on(client.node(), peer, DEFAULT_TIMEOUT).await {
         Ok(replicas) => Ok(replicas.into_iter().map(|status| ReplicaRow::new(peer, status)).collect()),
         Err(error) => Err(QueryError::of(peer, "Beamline.Replica.list", error)),
-    }
-}
-
-/// Returns the node's oldest calls and busiest entities. An older node has none.
-#[doc(hidden)]
-pub async fn workload(client: &NodeClient<'_>) -> Result<Workload, QueryError> {
-    let result = Workload::of(client.node(), client.peer(), DEFAULT_TIMEOUT).await;
-    result.map_err(|error| QueryError::of(client.peer(), "net_kernel:beamline_activity", error))
-}
-
-/// Gives the replica of each kind the counts of that host's entities. Its own service only sees the callers without a router.
-#[doc(hidden)]
-pub fn count_entity_calls(replicas: &mut [ReplicaRow], hosts: &[HostStatus]) {
-    for host in hosts {
-        let Some((requests, timeouts)) = host.requests.zip(host.timeouts) else { continue };
-        let service = beamline_term::Atom::new(&host.kind).map(|kind| format!("{kind:?}")).unwrap_or_default();
-        for replica in replicas.iter_mut().filter(|replica| replica.node == host.node && replica.service == service) {
-            replica.calls = replica.calls.max(requests);
-            replica.errors = replica.errors.max(timeouts);
-        }
     }
 }
 

@@ -3,9 +3,15 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
+use beamline_entities::internal::HostStatus;
 use beamline_node::internal::activity::{MAX_ROWS, display_name, report_of};
 use beamline_node::{CallError, Node, NodeName};
+use beamline_service::internal::ReplicaRow;
+use beamline_term::Atom;
 use serde::Serialize;
+
+use crate::client::{DEFAULT_TIMEOUT, NodeClient};
+use crate::error::QueryError;
 
 /// A younger call is not worth a row.
 const SLOW_MS: u64 = 500;
@@ -90,5 +96,23 @@ impl Workload {
         self.busiest_entities.extend(other.busiest_entities);
         self.busiest_entities.sort_by_key(|entity| Reverse((entity.queue, entity.age_ms)));
         self.busiest_entities.truncate(MAX_ROWS);
+    }
+}
+
+/// Returns the node's oldest calls and busiest entities. An older node has none.
+pub async fn workload(client: &NodeClient<'_>) -> Result<Workload, QueryError> {
+    let result = Workload::of(client.node(), client.peer(), DEFAULT_TIMEOUT).await;
+    result.map_err(|error| QueryError::of(client.peer(), "net_kernel:beamline_activity", error))
+}
+
+/// Gives the replica of each kind the counts of that host's entities. Its own service only sees the callers without a router.
+pub fn count_entity_calls(replicas: &mut [ReplicaRow], hosts: &[HostStatus]) {
+    for host in hosts {
+        let Some((requests, timeouts)) = host.requests.zip(host.timeouts) else { continue };
+        let service = Atom::new(&host.kind).map(|kind| format!("{kind:?}")).unwrap_or_default();
+        for replica in replicas.iter_mut().filter(|replica| replica.node == host.node && replica.service == service) {
+            replica.calls = replica.calls.max(requests);
+            replica.errors = replica.errors.max(timeouts);
+        }
     }
 }

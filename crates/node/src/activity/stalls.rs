@@ -219,8 +219,8 @@ mod tests {
     use test_support::{DEADLINE, wait_until};
     use tokio::runtime::{Builder, Runtime};
 
-    use super::super::MethodName;
     use super::*;
+    use crate::activity::MethodName;
 
     fn start() -> (Runtime, Watcher) {
         let runtime = Builder::new_multi_thread().worker_threads(2).build().unwrap();

@@ -69,8 +69,7 @@ impl DispatchedCall {
     }
 
     /// Returns the name of a service's function, and the number under which it is counted.
-    #[doc(hidden)]
-    pub fn method(&self) -> Option<(MethodName, MethodId)> {
+    pub(crate) fn method(&self) -> Option<(MethodName, MethodId)> {
         self.call.function.as_ref()?.method()
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use beamline_entities::internal::{HostStatus, Location, locate_on};
 use beamline_node::{CallError, Node, NodeName};
-use beamline_observe::service::{Workload, count_entity_calls};
+use beamline_observe::internal::{Workload, count_entity_calls};
 use beamline_observe::unit;
 use beamline_service::internal::{ReplicaRow, replicas_on};
 use beamline_stored::internal::concerns_on;

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::service::{Workload, count_entity_calls, hosts, replicas};
+use crate::service::{hosts, replicas};
+use crate::workload::{Workload, count_entity_calls};
 
 async fn node() -> Node {
     Node::builder("shop@127.0.0.1").cookie("c").listen(Listen::Off).epmd(Epmd::None).start().await.unwrap()

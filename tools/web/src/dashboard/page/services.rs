@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use beamline_node::NodeName;
 use beamline_observe::ObservedNode;
 use beamline_observe::error::QueryError;
+use beamline_observe::internal::{Workload, count_entity_calls, workload};
 use beamline_observe::service::{
-    Concern, HostStatus, Location, ReplicaRow, StoredStatus, Workload, count_entity_calls, hosts, locate, replicas,
-    stored, workload,
+    Concern, HostStatus, Location, ReplicaRow, StoredStatus, hosts, locate, replicas, stored,
 };
 use futures_util::future::join_all;
 use maud::{Markup, html};

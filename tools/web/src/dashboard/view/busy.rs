@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline_observe::service::Workload;
+use beamline_observe::internal::Workload;
 use maud::{Markup, html};
 
 use super::{link, unit};
