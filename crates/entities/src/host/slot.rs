@@ -3,8 +3,9 @@
 //! A million of these can exist at once, so keep them small. Times are in the host's microseconds.
 
 use std::collections::VecDeque;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -26,6 +27,9 @@ const REQUEST_OVERHEAD: usize = 128;
 
 /// A report looks at this many requests of a queue.
 const MAX_DESCRIBED: usize = 1000;
+
+/// A token is an address, which a peer has no need to know.
+static DISGUISE: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 pub(super) struct Request {
     pub(super) term: Bytes,
@@ -125,7 +129,7 @@ impl Slot {
     pub(super) fn describe(&self, now: u64) -> EntityRow {
         let state = self.state();
         EntityRow {
-            token: self.token(),
+            token: DISGUISE.hash_one(self.token()),
             method: self.method().method().map(str::to_owned),
             is_starting: state.has_own_limit && state.stop.is_none(),
             queue: state.queue.len() as u64,

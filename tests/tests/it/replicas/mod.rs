@@ -1,5 +1,6 @@
 //! Services with replicas and callers in both languages, and the tools that show them.
 
+mod busy;
 mod entities;
 mod keyed_calls;
 mod long_load;
