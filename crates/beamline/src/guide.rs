@@ -60,6 +60,7 @@ pub mod node_registry {}
 /// [telemetry]: crate::guide#the-mix-package
 /// [mix]: crate::guide#the-mix-package
 /// [bindings]: crate::guide#tools
+/// [health]: crate::guide#tools
 /// [entities]: crate::guide::entities
 /// [discovery]: crate::guide::discovery
 /// [metrics]: crate::guide::metrics

@@ -19,8 +19,10 @@ pub const MAX_ROWS: usize = 20;
 
 const VERSION: u32 = 1;
 
-/// The reporters of all nodes, for the thread that watches the program.
-static ALL: Mutex<Vec<Weak<dyn Reporter>>> = Mutex::new(Vec::new());
+type List = Mutex<Vec<Weak<dyn Reporter>>>;
+
+/// The lists of all nodes, for the thread that watches the program.
+static ALL: Mutex<Vec<Arc<List>>> = Mutex::new(Vec::new());
 
 /// What a node is doing.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -197,20 +199,23 @@ pub trait Reporter: Send + Sync {
 }
 
 /// The reporters of one node.
-#[derive(Default)]
 pub(crate) struct Reporters {
-    list: Mutex<Vec<Weak<dyn Reporter>>>,
+    list: Arc<List>,
     /// An id can be personal data.
     shows_ids: AtomicBool,
 }
 
 impl Reporters {
+    pub(crate) fn new() -> Reporters {
+        let list = Arc::default();
+        lock(&ALL).push(Arc::clone(&list));
+        Reporters { list, shows_ids: AtomicBool::new(false) }
+    }
+
     pub(crate) fn add(&self, reporter: Weak<dyn Reporter>) {
-        for list in [&self.list, &ALL] {
-            let mut list = lock(list);
-            list.retain(|known| known.strong_count() > 0);
-            list.push(Weak::clone(&reporter));
-        }
+        let mut list = lock(&self.list);
+        list.retain(|known| known.strong_count() > 0);
+        list.push(reporter);
     }
 
     pub(crate) fn show_ids(&self) {
@@ -272,13 +277,22 @@ impl Reporters {
     }
 }
 
-fn alive(list: &Mutex<Vec<Weak<dyn Reporter>>>) -> Vec<Arc<dyn Reporter>> {
+impl Drop for Reporters {
+    fn drop(&mut self) {
+        let mut all = lock(&ALL);
+        all.retain(|list| !Arc::ptr_eq(list, &self.list));
+        all.shrink_to_fit();
+    }
+}
+
+fn alive(list: &List) -> Vec<Arc<dyn Reporter>> {
     lock(list).iter().filter_map(Weak::upgrade).collect()
 }
 
 /// Returns the id of an entity on any node of the program.
 pub(super) fn entity_id(token: u64) -> Option<String> {
-    alive(&ALL).iter().filter(|_| token != 0).find_map(|reporter| reporter.entity_id(token))
+    let lists = lock(&ALL).clone();
+    lists.iter().filter(|_| token != 0).flat_map(|list| alive(list)).find_map(|reporter| reporter.entity_id(token))
 }
 
 fn method_row(record: &Record, pool_threads: u64) -> MethodRow {

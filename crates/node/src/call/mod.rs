@@ -58,7 +58,7 @@ impl Calls {
             spawns: PendingSpawns::default(),
             running: RunningCalls::default(),
             cast_faults: CastFaults::default(),
-            reporters: Reporters::default(),
+            reporters: Reporters::new(),
             processes,
         }
     }

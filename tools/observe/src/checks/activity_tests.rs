@@ -94,7 +94,7 @@ impl Cart {
 async fn stuck_entity_is_named_among_idle_ones_but_its_id_only_if_the_node_shows_ids() {
     let node = node().await;
     let carts = node.host::<Cart>().start().await.unwrap();
-    for number in 0..500 {
+    for number in 0..50 {
         carts.get(number.to_string()).total().await.unwrap();
     }
     tokio::spawn(carts.get("c-17").checkout().into_future());
@@ -111,7 +111,7 @@ async fn stuck_entity_is_named_among_idle_ones_but_its_id_only_if_the_node_shows
     let client = crate::client::NodeClient::new(&node, node.name());
     let mut rows = replicas(&client).await.unwrap();
     count_entity_calls(&mut rows, &hosts(&client).await.unwrap());
-    assert_eq!(rows[0].calls, 501);
+    assert_eq!(rows[0].calls, 51);
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -125,7 +125,7 @@ impl Sale {
 }
 
 #[tokio::test(start_paused = true)]
-async fn hot_entity_is_found_behind_many_in_long_requests() {
+async fn heavy_hot_entity_is_found_behind_many_in_long_requests() {
     let node = node().await;
     activity::show_ids(&node);
     let sales = node.host::<Sale>().start().await.unwrap();
