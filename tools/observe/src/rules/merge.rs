@@ -29,7 +29,7 @@ pub(super) fn merge(findings: Vec<(&'static str, Finding)>) -> Vec<Finding> {
             .iter_mut()
             .find(|(_, known)| (known.node == finding.node && known.key == finding.key) || is_along(known))
         {
-            Some((_, known)) if finding.is_error && !known.is_error => {
+            Some((_, known)) if finding.is_error && (!known.is_error || is_about_root(known, &finding)) => {
                 known.is_error = true;
                 known.add_sentence(headline(&finding));
             }
@@ -38,6 +38,11 @@ pub(super) fn merge(findings: Vec<(&'static str, Finding)>) -> Vec<Finding> {
         }
     }
     join_symptoms(join_alike(distinct))
+}
+
+/// A chain does not tell whether its callers still wait or keep giving up, which a finding about its root adds.
+fn is_about_root(known: &Finding, finding: &Finding) -> bool {
+    !known.chain.is_empty() && finding.chain.is_empty() && known.key == finding.key
 }
 
 /// Joins the findings that one rule has about the same subject, on several nodes or in several processes of one kind.
