@@ -15,7 +15,8 @@ Group = fun(Pairs) -> maps:to_list(maps:groups_from_list(fun erlang:hd/1, fun li
 
 %% Requests are the newest processes. Many idle connections in one function must not crowd the others out of the sample.
 Fits = fun(Item) -> 100 * erlang:system_info(Item) =< Spare end,
-Recent = case Fits(process_count) of true -> lists:sublist(lists:reverse(processes()), min(10000, Spare div 1000)); false -> [] end,
+Newest = fun(Count, All) -> lists:reverse(lists:nthtail(max(0, length(All) - Count), All)) end,
+Recent = case Fits(process_count) of true -> Newest(min(10000, Spare div 1000), processes()); false -> [] end,
 Waiting = lists:append(lists:flatmap(
     fun(Chunk) -> ets:match_spec_run(lists:zip(Chunk, With(Ask, Chunk, [status, current_function])), Waits) end,
     Chunks(Recent)

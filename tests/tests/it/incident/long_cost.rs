@@ -142,7 +142,7 @@ defmodule Storm do
   require Logger
   def start(rate), do: spawn(fn -> :timer.send_interval(10, :batch) && run(div(rate, 100)) end)
   defp run(count), do: receive(do: (:batch -> Enum.each(1..count//1, &request/1))) && run(count)
-  defp request(n), do: {Logger.error("request #{n} has failed")}
+  defp request(n), do: {Logger.error("a request has failed", number: n)}
 end"#;
 
 #[test]
