@@ -180,7 +180,7 @@ impl Feed {
 }
 
 #[tokio::test(start_paused = true)]
-async fn long_polls_refusals_and_a_few_faults_are_healthy_but_timeouts_are_not() {
+async fn waiting_polls_refusals_and_a_few_faults_are_healthy_but_timeouts_are_not() {
     let node = node().await;
     node.serve(Feed.into()).await.unwrap();
     let feed = FeedClient::new(&node);
