@@ -39,10 +39,19 @@ pub(crate) struct ErrorCounts {
     /// How long the agent has counted. In a storm, that is a small part of the second.
     pub(crate) open: Duration,
     pub(crate) errors: Vec<LoggedError>,
-    /// The calls of each function that the agent was asked to count, and in what time.
-    pub(crate) calls: Vec<(Function, u64, Duration)>,
+    /// The calls of the functions that the agent was asked to count. A function can have several readings.
+    pub(crate) calls: Vec<Calls>,
     /// Whether the level of the node's logger is above `error`.
     pub(crate) is_muted: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Calls {
+    pub(crate) function: Function,
+    pub(crate) count: u64,
+    pub(crate) time: Duration,
+    /// Whether the agent has counted the errors of that time.
+    pub(crate) was_open: bool,
 }
 
 /// Errors that are alike.
@@ -75,8 +84,11 @@ enum Event {
     /// This process takes `{count, Functions}`.
     Worker(Pid),
     /// The open milliseconds, the total, the descriptions with their numbers, the calls, and the logger's level.
-    Second(u64, u64, Vec<(Term, u64)>, Vec<(Term, u64, u64)>, Atom),
+    Second(u64, u64, Vec<(Term, u64)>, Vec<Reading>, Atom),
 }
+
+/// The fields of [`Calls`].
+type Reading = ((Term, u64, u64), bool);
 
 /// The result of `errors/describe.erl`: the fields of a [`LoggedError`], without its count.
 #[derive(Deserialize)]
@@ -146,18 +158,19 @@ impl ErrorCounter {
                     at: source.now(),
                     open: Duration::from_millis(open.max(1)),
                     errors: convert(&code, total, &errors),
-                    calls: calls
-                        .iter()
-                        .filter_map(|(it, count, time)| {
-                            Some((Function::parse(it)?, *count, Duration::from_millis(*time)))
-                        })
-                        .collect(),
+                    calls: calls.into_iter().filter_map(Calls::parse).collect(),
                     is_muted: ["critical", "alert", "emergency", "none"].contains(&level.as_str()),
                 }),
             }
         }
         self.0 = Some(agent);
         Ok(seconds)
+    }
+}
+
+impl Calls {
+    fn parse(((function, count, time), was_open): Reading) -> Option<Calls> {
+        Some(Calls { function: Function::parse(&function)?, count, time: Duration::from_millis(time), was_open })
     }
 }
 

@@ -77,8 +77,10 @@ fun({Described, Counted, Depth, MaxCalls}, Describe) ->
             [Stop(Table, Function) || Function <- Hot],
             {Rates, [Start(Table, Function) || {Function, _, _} <- Readings, not lists:member(Function, Hot)]}
         end,
-        %% The handler was open from `Opened`, and until `Closed` if a flood has raised its level.
+        %% The handler was open from `Opened`, and if a flood has raised its level, `Closed` has the time and the errors until then.
+        %% The calls of that time are read separately, because errors come in bursts, and describing them slows the process that logs.
         Work = fun Loop(Opened, Closed, Readings, Rates) ->
+            Mark = fun(New) -> [{It, Closed =:= open} || It <- New] ++ Rates end,
             receive
                 installed ->
                     process_flag(priority, high),
@@ -86,8 +88,11 @@ fun({Described, Counted, Depth, MaxCalls}, Describe) ->
                     erlang:send_after(1000, self(), tick),
                     Loop(Now(), open, [], []);
                 flood ->
+                    %% Other processes run while the logger changes the level, so both counts are read before.
+                    End = {Now(), atomics:get(Total, 1)},
+                    {Watched, Left} = Read(Readings),
                     logger:set_handler_config(Name, level, none),
-                    Loop(Opened, Now(), Readings, Rates);
+                    Loop(Opened, End, Left, Mark(Watched));
                 {count, Functions} ->
                     [Stop(Table, Function) || {Function, _, _} <- Readings, not lists:member(Function, Functions)],
                     erlang:send_after(100, self(), read),
@@ -95,20 +100,26 @@ fun({Described, Counted, Depth, MaxCalls}, Describe) ->
                     Loop(Opened, Closed, Kept ++ [Start(Table, It) || It <- Functions, not lists:keymember(It, 1, Kept)], Rates);
                 read ->
                     {Early, Left} = Read(Readings),
-                    Loop(Opened, Closed, Left, Early ++ Rates);
+                    Loop(Opened, Closed, Left, Mark(Early));
                 tick ->
                     Raise(Table),
                     {Latest, Left} = Read(Readings),
                     Errors = [{Error, Count} || [Key] <- ets:match(Table, {{error, '$1'}, '_'}), {{_, Error}, Count} <- ets:take(Table, {error, Key})],
-                    End = Now(),
-                    Open = if Closed =:= open -> End; true -> Closed end - Opened,
+                    All = atomics:exchange(Total, 1, 0),
+                    {End, Seen} = if Closed =:= open -> {Now(), All}; true -> Closed end,
                     #{level := Level} = logger:get_primary_config(),
-                    Second = {second, Open, atomics:exchange(Total, 1, 0), Errors, Latest ++ Rates, Level},
+                    Second = {second, End - Opened, Seen, Errors, Mark(Latest), Level},
                     %% While the tool is behind, seconds are left out. That bounds the relay's queue.
                     process_info(Relay, message_queue_len) < {message_queue_len, 3} andalso (Relay ! {event, Second}),
-                    Closed =:= open orelse logger:set_handler_config(Name, level, error),
                     erlang:send_after(1000, self(), tick),
-                    Loop(if Closed =:= open -> End; true -> Now() end, open, Left, []);
+                    case Closed of
+                        open ->
+                            Loop(End, open, Left, []);
+                        _ ->
+                            logger:set_handler_config(Name, level, error),
+                            {_, Fresh} = Read(Left),
+                            Loop(Now(), open, Fresh, [])
+                    end;
                 {'DOWN', _, _, Relay, _} ->
                     orphaned
             end

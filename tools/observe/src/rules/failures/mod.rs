@@ -19,7 +19,7 @@ pub(super) const RULE: Rule = Rule {
     about: "An error if a function has crashed in a fifth of its calls for 10 s, and a warning if it has logged an error that \
             often. It takes a crash every 2.5 s, a logged error a second, or three processes that wait there. A function that \
             always fails by itself must also have 8% of its callers' work. Errors whose calls cannot be counted are a warning \
-            from 50 a second. All others are in the summary.",
+            from 50 a second, and any from 500. All others are in the summary.",
     judge,
 };
 
@@ -34,6 +34,10 @@ const MIN_MESSAGES: f64 = 0.8;
 
 /// This many errors in a second are a finding without a share.
 const STORM: f64 = 50.0;
+
+/// OTP's own handler drops the lines beyond this many in a second. The share may then be too low, because the agent slows down a
+/// process that reports the crashes of others.
+const FLOOD: f64 = 500.0;
 
 /// A function that fails too often on one node.
 struct Failure<'a> {
@@ -80,7 +84,7 @@ fn judge(journals: &Journals) -> Verdict {
 
 /// Returns the number of errors that a node has logged in the window.
 pub(super) fn total(journal: &Journal) -> u64 {
-    tally::of(journal).iter().map(Tally::total).sum::<f64>().round() as u64
+    tally::of(journal).iter().map(Tally::estimate).sum::<f64>().round() as u64
 }
 
 impl<'a> Failure<'a> {
@@ -118,12 +122,12 @@ impl<'a> Failure<'a> {
             Some(share) => share.of_function >= MIN_SHARE,
             None => self.tally.rate() >= STORM,
         };
-        self.tally.has_lasted() && self.is_frequent() && is_outage
+        self.tally.has_lasted() && self.is_frequent() && (is_outage || self.tally.rate() >= FLOOD)
     }
 
     /// A crash loses its work. Code that logs an error may have recovered.
     fn loses_work(&self) -> bool {
-        self.tally.example.has_crashed && self.share.is_some()
+        self.tally.example.has_crashed && self.share.is_some_and(|share| share >= MIN_SHARE)
     }
 
     /// Returns whether two failures have one cause: the same function, server or crowd, or the same error of the same library.

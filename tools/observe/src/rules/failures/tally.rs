@@ -32,6 +32,9 @@ const MAX_SHARE: f64 = 2.5;
 const ALWAYS: f64 = 0.8;
 const MIN_SHARE_OF_ALL: f64 = 0.08;
 
+/// The agent reports this often. It has counted all errors of a report that was open for so long.
+const SECOND: Duration = Duration::from_secs(1);
+
 /// The errors of one function on one node.
 pub(super) struct Tally<'a> {
     pub(super) journal: &'a Journal,
@@ -40,7 +43,7 @@ pub(super) struct Tally<'a> {
     /// The most common of them.
     pub(super) example: &'a LoggedError,
     /// The seconds that have any, oldest first, with their numbers.
-    seconds: Vec<(Duration, f64)>,
+    seconds: Vec<(&'a ErrorCounts, f64)>,
 }
 
 fn name(error: &LoggedError) -> String {
@@ -53,7 +56,7 @@ fn name(error: &LoggedError) -> String {
 
 /// Returns the tallies of a node, the largest first.
 pub(super) fn of(journal: &Journal) -> Vec<Tally<'_>> {
-    let mut tallies: BTreeMap<(String, bool), Vec<(Duration, f64)>> = BTreeMap::new();
+    let mut tallies: BTreeMap<(String, bool), Vec<(&ErrorCounts, f64)>> = BTreeMap::new();
     let mut kinds: BTreeMap<_, (f64, &LoggedError)> = BTreeMap::new();
     for counts in &journal.errors {
         let mut by_form: BTreeMap<(String, bool), BTreeMap<&str, f64>> = BTreeMap::new();
@@ -65,7 +68,7 @@ pub(super) fn of(journal: &Journal) -> Vec<Tally<'_>> {
         }
         // One crash is reported in several forms.
         for (key, forms) in by_form {
-            tallies.entry(key).or_default().push((counts.at, forms.into_values().fold(0.0, f64::max)));
+            tallies.entry(key).or_default().push((counts, forms.into_values().fold(0.0, f64::max)));
         }
     }
     let mut all = Vec::new();
@@ -98,11 +101,27 @@ pub(crate) fn functions_to_count(journal: &Journal) -> BTreeSet<Function> {
 fn calls<'a>(seconds: impl Iterator<Item = &'a ErrorCounts>, function: &Function) -> Option<f64> {
     let mut count = 0;
     let mut time = Duration::ZERO;
-    for (_, calls, span) in seconds.flat_map(|counts| &counts.calls).filter(|(it, ..)| it == function) {
-        count += calls;
-        time += *span;
+    for calls in seconds.flat_map(|counts| &counts.calls).filter(|calls| calls.function == *function) {
+        count += calls.count;
+        time += calls.time;
     }
     (time >= MIN_COUNTING || count >= MAX_CALLS / 10).then(|| count as f64 / time.as_secs_f64().max(0.001))
+}
+
+/// Estimates the errors of a whole second of a storm, from those that the function had for each call while the agent counted.
+fn scale_by_calls(counts: &ErrorCounts, function: &Function, errors: f64) -> Option<f64> {
+    let mut all = 0.0;
+    let mut watched = 0.0;
+    let mut time = Duration::ZERO;
+    for calls in counts.calls.iter().filter(|calls| calls.function == *function) {
+        all += calls.count as f64;
+        if calls.was_open {
+            watched += calls.count as f64;
+            time += calls.time;
+        }
+    }
+    // The counting of calls may have begun after some of the errors.
+    (time >= counts.open && errors < MAX_SHARE * watched).then(|| errors * all / watched)
 }
 
 impl<'a> Tally<'a> {
@@ -112,7 +131,7 @@ impl<'a> Tally<'a> {
     }
 
     pub(super) fn since(&self) -> Duration {
-        self.seconds.first().map(|(at, _)| *at).unwrap_or_default()
+        self.seconds.first().map(|(counts, _)| counts.at).unwrap_or_default()
     }
 
     fn window(&self) -> impl Iterator<Item = &'a ErrorCounts> {
@@ -120,17 +139,38 @@ impl<'a> Tally<'a> {
         self.journal.errors.iter().map(|counts| &**counts).filter(move |counts| counts.at >= since)
     }
 
+    /// Returns the seconds since the first error.
+    fn length(&self) -> f64 {
+        self.window().map(|counts| counts.open.max(SECOND).as_secs_f64()).sum::<f64>().max(1.0)
+    }
+
+    /// Returns the number of errors, with those that the agent has left out in a storm.
+    pub(super) fn estimate(&self) -> f64 {
+        let functions = self.functions();
+        let open: f64 = self.window().map(|counts| counts.open.as_secs_f64()).sum();
+        let scale_by_time = self.length() / open.max(0.001);
+        let mut estimate = 0.0;
+        for &(counts, errors) in &self.seconds {
+            estimate += if counts.open >= SECOND {
+                errors
+            } else {
+                functions.iter().find_map(|it| scale_by_calls(counts, it, errors)).unwrap_or(errors * scale_by_time)
+            };
+        }
+        estimate
+    }
+
     /// Returns the errors per second since the first.
     pub(super) fn rate(&self) -> f64 {
-        self.total() / self.window().map(|counts| counts.open.as_secs_f64()).sum::<f64>().max(0.001)
+        self.estimate() / self.length()
     }
 
     /// Returns whether the errors have gone on for a while, and still do.
     pub(super) fn has_lasted(&self) -> bool {
         let Some(((last, _), now)) = self.seconds.last().zip(self.journal.errors.back()) else { return false };
-        let span = *last - self.since();
+        let span = last.at - self.since();
         let usual_pause = span / self.seconds.len() as u32;
-        let is_over = now.at - *last > QUIET.max(3 * usual_pause);
+        let is_over = now.at - last.at > QUIET.max(3 * usual_pause);
         self.total() >= MIN_ERRORS && self.seconds.len() >= MIN_SECONDS && span >= HELD_UP && !is_over
     }
 

@@ -142,7 +142,7 @@ fn rough(share: f64) -> String {
 
 /// Words the errors that are no finding. Each list has one function's tallies on all nodes.
 pub(super) fn trickles(mut functions: Vec<Vec<Tally<'_>>>) -> Option<Note> {
-    let total = |tallies: &[Tally<'_>]| tallies.iter().map(Tally::total).sum::<f64>().round() as u64;
+    let total = |tallies: &[Tally<'_>]| tallies.iter().map(Tally::estimate).sum::<f64>().round() as u64;
     functions.sort_by_key(|tallies| Reverse(total(tallies)));
     let mut parts = Vec::new();
     for tallies in functions.iter().take(MAX_TRICKLES) {

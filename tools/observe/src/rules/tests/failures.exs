@@ -53,6 +53,7 @@ defmodule ShopWeb.Page do
   def book(slot), do: {:mnesia.transaction(fn -> {:mnesia.write({:slots, slot, true})} end)}
   def home(_), do: {Logger.warning("GET /"), :ok}
   def report(_), do: {Process.sleep(1500)}
+  def import(rows), do: {Enum.each(1..rows, &import_row/1)}
 
   def rates(timeout) do
     {GenServer.call(Shop.Rates, :current, timeout)}
@@ -70,6 +71,7 @@ defmodule ShopWeb.Page do
   end
 
   defp complain, do: {Logger.error("no results")}
+  defp import_row(_), do: {Logger.error("cannot save a row")}
 end
 
 defmodule Failing do
@@ -87,6 +89,9 @@ defmodule Failing do
   end
 
   def every_request_raises(rate \\ 5), do: load(:product, %{name: "secret-4711"}, rate)
+
+  # The agent stops counting early in each batch.
+  def every_row_fails, do: load(:import, 5000, 1)
 
   # Like Cowboy, another process reports each crash, in a format for `error_logger`.
   def server_is_gone do

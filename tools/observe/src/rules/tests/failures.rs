@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::super::{Counters, Journals, Judgement, Observation, failures, judge, sort};
 use super::record;
-use crate::evidence::errors::{ErrorCounts, LoggedError};
+use crate::evidence::errors::{Calls, ErrorCounts, LoggedError};
 use crate::evidence::names::{Frame, Function};
 use crate::evidence::restarts::{Supervisor, Supervisors};
 use crate::evidence::samples::Load;
@@ -69,8 +69,19 @@ fn message(stack: &str, count: f64) -> LoggedError {
     LoggedError { frames: frames(stack), count, ..LoggedError::default() }
 }
 
-fn errors(at: Duration, errors: Vec<LoggedError>, calls: &[(&str, u64)]) -> Observation {
-    let calls = calls.iter().map(|(name, count)| (call(name), *count, SECOND)).collect();
+fn calls(name: &str, count: u64, time: Duration, was_open: bool) -> Calls {
+    Calls { function: call(name), count, time, was_open }
+}
+
+/// A second in which the agent has stopped after 60 crashes of `title`, and the first of its calls.
+fn storm(at: Duration, open: u64, (first, all): (u64, u64)) -> Observation {
+    let open = Duration::from_millis(open);
+    let calls = vec![calls("title", first, open, true), calls("title", all - first, SECOND - open, false)];
+    Observation::Errors(Arc::new(ErrorCounts { at, open, errors: vec![crash("title", 60.0)], calls, is_muted: false }))
+}
+
+fn errors(at: Duration, errors: Vec<LoggedError>, counts: &[(&str, u64)]) -> Observation {
+    let calls = counts.iter().map(|(name, count)| calls(name, *count, SECOND, true)).collect();
     Observation::Errors(Arc::new(ErrorCounts { at, open: SECOND, errors, calls, is_muted: false }))
 }
 
@@ -122,13 +133,41 @@ fn burst_and_ended_failures_are_no_finding() {
 fn one_crash_in_several_forms_counts_once_and_a_storm_is_scaled() {
     let forms = ["proc_lib", "behaviour"].map(|form| LoggedError { form: form.to_owned(), ..crash("title", 60.0) });
     let open = Duration::from_millis(6);
-    let calls = vec![(call("title"), 10_000, SECOND)];
+    let calls = vec![calls("title", 10_000, SECOND, false)];
     let second = |at| ErrorCounts { at, open, errors: forms.to_vec(), calls: calls.clone(), is_muted: false };
     let judgement = watch(28, |at| vec![Observation::Errors(Arc::new(second(at)))]);
     assert_eq!(
         judgement.findings[0].what,
         "title has failed 10 000 times a second, in nearly all of its calls, with Oops"
     );
+}
+
+#[test]
+fn storm_is_measured_by_the_calls_that_were_made_while_the_agent_counted() {
+    let judge = |open, calls| watch(28, |at| vec![storm(at, open, calls)]);
+    // The agent slows the process down, or has to wait for a batch.
+    for open in [35, 900] {
+        assert_eq!(
+            judge(open, (60, 10_000)).findings[0].what,
+            "title has failed 10 000 times a second, in nearly all of its calls, with Oops"
+        );
+    }
+    // A healthy batch comes just as the agent begins.
+    let healthy = judge(20, (3000, 5000));
+    assert_eq!(keys(&healthy), [""; 0]);
+    assert!(format!("{:?}", healthy.notes).contains("2 800 in title"), "{:?}", healthy.notes);
+    // One process reports all crashes, and the callers do not wait for it.
+    assert_eq!(keys(&judge(30, (900, 30_000))), ["warning failures title"]);
+}
+
+#[test]
+fn quiet_seconds_do_not_hide_a_storm_and_one_burst_is_none() {
+    let judge = |is_storm: fn(u64) -> bool| {
+        let quiet = |at| errors(at, vec![crash("title", 1.0)], &[("title", 1000)]);
+        keys(&watch(28, |at| vec![if is_storm(at.as_secs()) { storm(at, 30, (60, 1000)) } else { quiet(at) }]))
+    };
+    assert_eq!(judge(|second| second % 10 < 5), ["error failures title"]);
+    assert_eq!(judge(|second| second == 20), [""; 0]);
 }
 
 #[test]

@@ -45,6 +45,13 @@ fn heavy_names_what_fails_once_for_all_nodes(otp: Otp) {
     assert!(!format!("{report:?}").contains("secret"), "{report:#?}");
 }
 
+fn heavy_measures_a_storm_that_comes_in_batches(otp: Otp) {
+    let epmd = Epmd::beamline();
+    let shop = start(otp, &epmd, "every_row_fails");
+    let expected: Expected = &[&["ShopWeb.Page.import_row/1 (", "has logged an error", "in nearly all of its calls"]];
+    expect(&TestSampler::of(&[shop.name()], &epmd), expected);
+}
+
 fn heavy_names_harmful_crowds_and_plain_facts(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut situations =
@@ -140,6 +147,7 @@ for_each_otp!(
     heavy_names_what_fails_once_for_all_nodes;
     long:
     heavy_agents_leave_nothing_when_tools_and_their_processes_die,
+    heavy_measures_a_storm_that_comes_in_batches,
     heavy_names_harmful_crowds_and_plain_facts,
     heavy_busy_node_has_its_errors_and_crowds_in_the_summary,
     heavy_names_a_split_and_a_lost_member_of_mnesia,
