@@ -43,7 +43,7 @@
 //! | Processes, and the scan of a Rust node | 10 s | One pass over the processes. Without `observer_backend`, 50 000 processes and 5 s per 1000 |
 //! | The scan of a BEAM node | 22 s at first and in a one-off report, otherwise 3 min | The remaining processes are skipped, and reported as such |
 //! | Waits, each second | 20 s | 150 processes, 1000 suspended senders, and 100 holders of a pool |
-//! | Logged errors, each second | | 15 are described and 60 are counted. The rate of a storm is estimated from the calls, or else the time, that those took |
+//! | Logged errors, each second | | 12 are described and 24 are counted. The rate of a storm is estimated from the calls, or else the time, that those took |
 //! | Crowds and listeners, every 2 s | 20 s | The newest 10 000 processes, about 1000 of their stacks, and 50 000 ports |
 //! | The activity of a Rust node, each second | 20 s | 4096 methods, 20 calls, 20 entities and 10 stalls |
 //! | The process tree of an application | 5 s | 2000 entries, 64 levels and 10 000 checked links. A Rust node reports its first 1000 processes |

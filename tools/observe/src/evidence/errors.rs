@@ -23,8 +23,8 @@ const QUESTION: &str = "the counting of errors";
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// In each second, the agent describes this many errors, and counts up to that many. It then rests until the next second.
-const DESCRIBED: u64 = 15;
-const COUNTED: u64 = 60;
+const DESCRIBED: u64 = 12;
+const COUNTED: u64 = 24;
 
 /// The VM keeps 8 frames, which do not get past a database driver or an HTTP client.
 const STACK_DEPTH: u64 = 32;
