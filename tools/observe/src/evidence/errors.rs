@@ -45,6 +45,13 @@ pub(crate) struct ErrorCounts {
     pub(crate) is_muted: bool,
 }
 
+impl ErrorCounts {
+    /// Returns whether the agent has described only some of the errors.
+    pub(crate) fn is_sample(&self) -> bool {
+        self.errors.iter().map(|error| error.count).sum::<f64>() > DESCRIBED as f64
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Calls {
     pub(crate) function: Function,

@@ -77,10 +77,10 @@ fun({Described, Counted, Depth, MaxCalls}, Describe) ->
             [Stop(Table, Function) || Function <- Hot],
             {Rates, [Start(Table, Function) || {Function, _, _} <- Readings, not lists:member(Function, Hot)]}
         end,
+        Mark = fun(New, Closed, Rates) -> [{It, Closed =:= open} || It <- New] ++ Rates end,
         %% The handler was open from `Opened`, and if a flood has raised its level, `Closed` has the time and the errors until then.
         %% The calls of that time are read separately, because errors come in bursts, and describing them slows the process that logs.
         Work = fun Loop(Opened, Closed, Readings, Rates) ->
-            Mark = fun(New) -> [{It, Closed =:= open} || It <- New] ++ Rates end,
             receive
                 installed ->
                     process_flag(priority, high),
@@ -92,7 +92,7 @@ fun({Described, Counted, Depth, MaxCalls}, Describe) ->
                     End = {Now(), atomics:get(Total, 1)},
                     {Watched, Left} = Read(Readings),
                     logger:set_handler_config(Name, level, none),
-                    Loop(Opened, End, Left, Mark(Watched));
+                    Loop(Opened, End, Left, Mark(Watched, Closed, Rates));
                 {count, Functions} ->
                     [Stop(Table, Function) || {Function, _, _} <- Readings, not lists:member(Function, Functions)],
                     erlang:send_after(100, self(), read),
@@ -100,7 +100,7 @@ fun({Described, Counted, Depth, MaxCalls}, Describe) ->
                     Loop(Opened, Closed, Kept ++ [Start(Table, It) || It <- Functions, not lists:keymember(It, 1, Kept)], Rates);
                 read ->
                     {Early, Left} = Read(Readings),
-                    Loop(Opened, Closed, Left, Mark(Early));
+                    Loop(Opened, Closed, Left, Mark(Early, Closed, Rates));
                 tick ->
                     Raise(Table),
                     {Latest, Left} = Read(Readings),
@@ -108,7 +108,7 @@ fun({Described, Counted, Depth, MaxCalls}, Describe) ->
                     All = atomics:exchange(Total, 1, 0),
                     {End, Seen} = if Closed =:= open -> {Now(), All}; true -> Closed end,
                     #{level := Level} = logger:get_primary_config(),
-                    Second = {second, End - Opened, Seen, Errors, Mark(Latest), Level},
+                    Second = {second, End - Opened, Seen, Errors, Mark(Latest, Closed, Rates), Level},
                     %% While the tool is behind, seconds are left out. That bounds the relay's queue.
                     process_info(Relay, message_queue_len) < {message_queue_len, 3} andalso (Relay ! {event, Second}),
                     erlang:send_after(1000, self(), tick),

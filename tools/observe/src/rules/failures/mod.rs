@@ -18,8 +18,8 @@ pub(super) const RULE: Rule = Rule {
     name: "Failures",
     about: "An error if a function has crashed in a fifth of its calls for 10 s, and a warning if it has logged an error that \
             often. It takes a crash every 2.5 s, a logged error a second, or three processes that wait there. A function that \
-            always fails by itself must also have 8% of its callers' work. Errors whose calls cannot be counted are a warning \
-            from 50 a second, and any from 500. All others are in the summary.",
+            always fails by itself must also have 8% of its callers' work. If the calls cannot be counted, 50 errors \
+            a second are a warning. 500 errors a second are a warning whatever their share. All others are in the summary.",
     judge,
 };
 
@@ -118,8 +118,8 @@ impl<'a> Failure<'a> {
 
     fn is_finding(&self) -> bool {
         let is_outage = match self.tally.share() {
-            Some(share) if share.is_marginal => self.tally.is_external() || self.has_crowd(),
-            Some(share) => share.of_function >= MIN_SHARE,
+            Some(share) if share.of_function < MIN_SHARE => false,
+            Some(share) => !share.is_marginal || self.tally.is_external() || self.has_crowd(),
             None => self.tally.rate() >= STORM,
         };
         self.tally.has_lasted() && self.is_frequent() && (is_outage || self.tally.rate() >= FLOOD)

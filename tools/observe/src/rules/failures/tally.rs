@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::super::words::own_frame;
 use super::super::{HELD_UP, Journal};
-use crate::evidence::errors::{ErrorCounts, LoggedError, MAX_CALLS};
+use crate::evidence::errors::{Calls, ErrorCounts, LoggedError, MAX_CALLS};
 use crate::evidence::names::Function;
 
 /// The calls are counted for the functions with this many errors, and for this many functions.
@@ -32,6 +32,9 @@ const MAX_SHARE: f64 = 2.5;
 const ALWAYS: f64 = 0.8;
 const MIN_SHARE_OF_ALL: f64 = 0.08;
 
+/// A share that comes from a sample of the errors can be too low by this many standard deviations.
+const DEVIATIONS: f64 = 3.0;
+
 /// The agent reports this often. It has counted all errors of a report that was open for so long.
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -42,8 +45,43 @@ pub(super) struct Tally<'a> {
     pub(super) name: String,
     /// The most common of them.
     pub(super) example: &'a LoggedError,
-    /// The seconds that have any, oldest first, with their numbers.
-    seconds: Vec<(&'a ErrorCounts, f64)>,
+    /// All seconds since the first of them.
+    seconds: Vec<Second<'a>>,
+}
+
+struct Second<'a> {
+    counts: &'a ErrorCounts,
+    /// The function's errors that the agent has counted.
+    counted: f64,
+    /// Their number with those that it has left out in a storm.
+    estimate: f64,
+}
+
+/// The calls of one function in one second.
+#[derive(Default)]
+struct Reading {
+    calls: f64,
+    time: Duration,
+}
+
+impl Reading {
+    fn sum<'a>(readings: impl Iterator<Item = &'a Calls>, function: &Function) -> Reading {
+        let mut sum = Reading::default();
+        for reading in readings.filter(|it| it.function == *function) {
+            sum.calls += reading.count as f64;
+            sum.time += reading.time;
+        }
+        sum
+    }
+
+    fn all(counts: &ErrorCounts, function: &Function) -> Reading {
+        Reading::sum(counts.calls.iter(), function)
+    }
+
+    /// Returns the calls that were made while the agent counted errors.
+    fn watched(counts: &ErrorCounts, function: &Function) -> Reading {
+        Reading::sum(counts.calls.iter().filter(|it| it.was_open), function)
+    }
 }
 
 fn name(error: &LoggedError) -> String {
@@ -56,9 +94,9 @@ fn name(error: &LoggedError) -> String {
 
 /// Returns the tallies of a node, the largest first.
 pub(super) fn of(journal: &Journal) -> Vec<Tally<'_>> {
-    let mut tallies: BTreeMap<(String, bool), Vec<(&ErrorCounts, f64)>> = BTreeMap::new();
+    let mut tallies: BTreeMap<(String, bool), BTreeMap<usize, f64>> = BTreeMap::new();
     let mut kinds: BTreeMap<_, (f64, &LoggedError)> = BTreeMap::new();
-    for counts in &journal.errors {
+    for (index, counts) in journal.errors.iter().enumerate() {
         let mut by_form: BTreeMap<(String, bool), BTreeMap<&str, f64>> = BTreeMap::new();
         for error in &counts.errors {
             let key = (name(error), error.has_crashed);
@@ -68,17 +106,17 @@ pub(super) fn of(journal: &Journal) -> Vec<Tally<'_>> {
         }
         // One crash is reported in several forms.
         for (key, forms) in by_form {
-            tallies.entry(key).or_default().push((counts, forms.into_values().fold(0.0, f64::max)));
+            tallies.entry(key).or_default().insert(index, forms.into_values().fold(0.0, f64::max));
         }
     }
     let mut all = Vec::new();
-    for (key, seconds) in tallies {
+    for (key, counted) in tallies {
         let own = kinds.iter().filter(|((it, _), _)| *it == key).map(|(_, kind)| kind);
         if let Some((_, example)) = own.max_by(|a, b| a.0.total_cmp(&b.0)) {
-            all.push(Tally { journal, name: key.0, example, seconds });
+            all.push(Tally::new(journal, key.0, example, &counted));
         }
     }
-    all.sort_by(|a, b| b.total().total_cmp(&a.total()));
+    all.sort_by(|a, b| b.estimate().total_cmp(&a.estimate()));
     all
 }
 
@@ -99,65 +137,63 @@ pub(crate) fn functions_to_count(journal: &Journal) -> BTreeSet<Function> {
 
 /// Returns the calls of a function per second, once they have been counted for long enough.
 fn calls<'a>(seconds: impl Iterator<Item = &'a ErrorCounts>, function: &Function) -> Option<f64> {
-    let mut count = 0;
-    let mut time = Duration::ZERO;
-    for calls in seconds.flat_map(|counts| &counts.calls).filter(|calls| calls.function == *function) {
-        count += calls.count;
-        time += calls.time;
-    }
-    (time >= MIN_COUNTING || count >= MAX_CALLS / 10).then(|| count as f64 / time.as_secs_f64().max(0.001))
+    let sum = Reading::sum(seconds.flat_map(|counts| &counts.calls), function);
+    let is_known = sum.time >= MIN_COUNTING || sum.calls >= MAX_CALLS as f64 / 10.0;
+    is_known.then(|| sum.calls / sum.time.as_secs_f64().max(0.001))
 }
 
 /// Estimates the errors of a whole second of a storm, from those that the function had for each call while the agent counted.
 fn scale_by_calls(counts: &ErrorCounts, function: &Function, errors: f64) -> Option<f64> {
-    let mut all = 0.0;
-    let mut watched = 0.0;
-    let mut time = Duration::ZERO;
-    for calls in counts.calls.iter().filter(|calls| calls.function == *function) {
-        all += calls.count as f64;
-        if calls.was_open {
-            watched += calls.count as f64;
-            time += calls.time;
-        }
-    }
+    let watched = Reading::watched(counts, function);
     // The counting of calls may have begun after some of the errors.
-    (time >= counts.open && errors < MAX_SHARE * watched).then(|| errors * all / watched)
+    let is_comparable = watched.time >= counts.open && errors < MAX_SHARE * watched.calls;
+    is_comparable.then(|| errors * Reading::all(counts, function).calls / watched.calls)
+}
+
+fn length(counts: &ErrorCounts) -> f64 {
+    counts.open.max(SECOND).as_secs_f64()
 }
 
 impl<'a> Tally<'a> {
+    /// `counted` has the errors of each second that has any, by its index in the journal.
+    fn new(journal: &'a Journal, name: String, example: &'a LoggedError, counted: &BTreeMap<usize, f64>) -> Tally<'a> {
+        let mut seconds = Vec::new();
+        for (index, counts) in journal.errors.iter().enumerate().skip_while(|(index, _)| !counted.contains_key(index)) {
+            let counted = counted.get(&index).copied().unwrap_or_default();
+            seconds.push(Second { counts, counted, estimate: counted });
+        }
+        let mut tally = Tally { journal, name, example, seconds };
+        let functions = tally.functions();
+        let open: f64 = tally.window().map(|counts| counts.open.as_secs_f64()).sum();
+        let scale_by_time = tally.length() / open.max(0.001);
+        for second in tally.seconds.iter_mut().filter(|second| second.counts.open < SECOND) {
+            let by_calls = functions.iter().find_map(|it| scale_by_calls(second.counts, it, second.counted));
+            second.estimate = by_calls.unwrap_or(second.counted * scale_by_time);
+        }
+        tally
+    }
+
     /// Returns the number of errors that were counted.
-    pub(super) fn total(&self) -> f64 {
-        self.seconds.iter().map(|(_, count)| count).sum()
+    fn total(&self) -> f64 {
+        self.seconds.iter().map(|second| second.counted).sum()
     }
 
     pub(super) fn since(&self) -> Duration {
-        self.seconds.first().map(|(counts, _)| counts.at).unwrap_or_default()
+        self.seconds.first().map(|second| second.counts.at).unwrap_or_default()
     }
 
     fn window(&self) -> impl Iterator<Item = &'a ErrorCounts> {
-        let since = self.since();
-        self.journal.errors.iter().map(|counts| &**counts).filter(move |counts| counts.at >= since)
+        self.seconds.iter().map(|second| second.counts)
     }
 
     /// Returns the seconds since the first error.
     fn length(&self) -> f64 {
-        self.window().map(|counts| counts.open.max(SECOND).as_secs_f64()).sum::<f64>().max(1.0)
+        self.window().map(length).sum::<f64>().max(1.0)
     }
 
     /// Returns the number of errors, with those that the agent has left out in a storm.
     pub(super) fn estimate(&self) -> f64 {
-        let functions = self.functions();
-        let open: f64 = self.window().map(|counts| counts.open.as_secs_f64()).sum();
-        let scale_by_time = self.length() / open.max(0.001);
-        let mut estimate = 0.0;
-        for &(counts, errors) in &self.seconds {
-            estimate += if counts.open >= SECOND {
-                errors
-            } else {
-                functions.iter().find_map(|it| scale_by_calls(counts, it, errors)).unwrap_or(errors * scale_by_time)
-            };
-        }
-        estimate
+        self.seconds.iter().map(|second| second.estimate).sum()
     }
 
     /// Returns the errors per second since the first.
@@ -167,11 +203,12 @@ impl<'a> Tally<'a> {
 
     /// Returns whether the errors have gone on for a while, and still do.
     pub(super) fn has_lasted(&self) -> bool {
-        let Some(((last, _), now)) = self.seconds.last().zip(self.journal.errors.back()) else { return false };
-        let span = last.at - self.since();
-        let usual_pause = span / self.seconds.len() as u32;
-        let is_over = now.at - last.at > QUIET.max(3 * usual_pause);
-        self.total() >= MIN_ERRORS && self.seconds.len() >= MIN_SECONDS && span >= HELD_UP && !is_over
+        let times = Vec::from_iter(self.seconds.iter().filter(|it| it.counted > 0.0).map(|it| it.counts.at));
+        let Some((&last, now)) = times.last().zip(self.journal.errors.back()) else { return false };
+        let span = last - self.since();
+        let usual_pause = span / times.len() as u32;
+        let is_over = now.at - last > QUIET.max(3 * usual_pause);
+        self.total() >= MIN_ERRORS && times.len() >= MIN_SECONDS && span >= HELD_UP && !is_over
     }
 
     /// Returns the functions whose calls say how much work there is, innermost first. The last is where that work comes in.
@@ -187,17 +224,39 @@ impl<'a> Tally<'a> {
         functions
     }
 
+    /// Returns the errors for each call of a function. The load changes, so both come from the same moments.
+    fn errors_per_call(&self, function: &Function) -> Option<f64> {
+        let calls_per_second = calls(self.window(), function)?;
+        let mut errors = 0.0;
+        let mut calls = 0.0;
+        for second in &self.seconds {
+            // In a storm of other errors, the agent may have rested during all calls.
+            if second.counted > 0.0 || Reading::watched(second.counts, function).calls > 0.0 {
+                let reading = Reading::all(second.counts, function);
+                errors += second.estimate * (reading.time.as_secs_f64() / length(second.counts)).min(1.0);
+                calls += reading.calls;
+            }
+        }
+        // A hot function is only counted for a moment, which may have had no error.
+        Some(if errors > 0.0 { errors / calls } else { self.rate() / calls_per_second })
+    }
+
+    /// Returns the lowest share that a function which always fails could show.
+    fn always(&self) -> f64 {
+        let is_sample = self.window().any(ErrorCounts::is_sample);
+        if is_sample { ALWAYS.min(1.0 - DEVIATIONS / self.total().sqrt()) } else { ALWAYS }
+    }
+
     /// Returns the share of the work that fails, from 0 to 1, if the calls are known.
     pub(super) fn share(&self) -> Option<Share> {
-        let rate = self.rate();
-        let shares = self.functions().into_iter().filter_map(|function| Some(rate / calls(self.window(), function)?));
+        let shares = self.functions().into_iter().filter_map(|function| self.errors_per_call(function));
         let shares = Vec::from_iter(shares.filter(|share| *share <= MAX_SHARE));
         let of_all = *shares.last()?;
         // A crash also ends the callers, which may have called the innermost function many times.
         let of_function = if self.example.has_crashed { shares.iter().copied().fold(0.0, f64::max) } else { shares[0] };
         Some(Share {
             of_function: of_function.min(1.0),
-            is_marginal: of_function >= ALWAYS && of_all < MIN_SHARE_OF_ALL,
+            is_marginal: of_function >= self.always() && of_all < MIN_SHARE_OF_ALL,
         })
     }
 
@@ -212,6 +271,6 @@ impl<'a> Tally<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct Share {
     pub(super) of_function: f64,
-    /// Whether the function always fails, but is a small part of the work.
+    /// Whether the function may always fail, but is a small part of the work.
     pub(super) is_marginal: bool,
 }

@@ -22,7 +22,7 @@ pub(super) fn finding(incident: &[Failure<'_>]) -> Option<Finding> {
     // Whoever waits for the outside holds what the others queue for.
     let rank = |it: &&Failure<'_>| {
         let waits_outside = it.direct.iter().any(|place| places::target(place.crowd).is_none());
-        (it.loses_work(), waits_outside, it.tally.total() as u64)
+        (it.loses_work(), waits_outside, it.tally.estimate() as u64)
     };
     let lead = incident.iter().max_by_key(rank)?;
     let error = lead.tally.example;

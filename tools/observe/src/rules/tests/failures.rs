@@ -1,6 +1,6 @@
 //! Made-up errors, crowds and growth, for the measures that tell an outage from a busy node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,11 +73,11 @@ fn calls(name: &str, count: u64, time: Duration, was_open: bool) -> Calls {
     Calls { function: call(name), count, time, was_open }
 }
 
-/// A second in which the agent has stopped after 60 crashes of `title`, and the first of its calls.
+/// A second in which the agent has stopped after 24 crashes of `title`, and the first of its calls.
 fn storm(at: Duration, open: u64, (first, all): (u64, u64)) -> Observation {
     let open = Duration::from_millis(open);
     let calls = vec![calls("title", first, open, true), calls("title", all - first, SECOND - open, false)];
-    Observation::Errors(Arc::new(ErrorCounts { at, open, errors: vec![crash("title", 60.0)], calls, is_muted: false }))
+    Observation::Errors(Arc::new(ErrorCounts { at, open, errors: vec![crash("title", 24.0)], calls, is_muted: false }))
 }
 
 fn errors(at: Duration, errors: Vec<LoggedError>, counts: &[(&str, u64)]) -> Observation {
@@ -112,6 +112,50 @@ fn function_that_only_reports_errors_is_measured_by_its_callers() {
     assert_judges(crash("Http.get pay Web.serve", 5.0), &[("pay", 5), ("Web.serve", 400)], &["error failures pay"]);
 }
 
+/// Returns the keys of all findings at any time in the first 28 seconds.
+fn ever_found(report: impl Fn(Duration) -> Observation) -> BTreeSet<String> {
+    (1..=28).flat_map(|seconds| keys(&watch(seconds, |at| vec![report(at)]))).collect()
+}
+
+#[test]
+fn errors_are_compared_with_the_calls_of_the_same_seconds() {
+    // The load changes just as the counting of calls begins.
+    let with = |before: f64, after: u64, calls: u64| {
+        ever_found(|at| match at.as_secs() {
+            ..7 => errors(at, vec![message("complain page", before)], &[]),
+            _ => errors(at, vec![message("complain page", after as f64)], &[("complain", calls), ("page", 400)]),
+        })
+    };
+    assert_eq!(with(2.0, 8, 8), BTreeSet::new());
+    assert_eq!(with(10.0, 1, 10), BTreeSet::new());
+    assert_eq!(with(2.0, 4, 8), BTreeSet::from(["warning failures complain".to_owned()]));
+}
+
+#[test]
+fn other_errors_do_not_make_a_function_that_only_reports_errors_an_outage() {
+    // The agent stops after 24 errors. It has described half of them, and counts each of those twice.
+    let second = |at, watched: u64, described: f64| {
+        let open = Duration::from_millis(400);
+        let mut errors = vec![crash("title page", 24.0 - 2.0 * described)];
+        errors.extend((described > 0.0).then(|| message("complain page", 2.0 * described)));
+        let mut readings = Vec::new();
+        for (name, first, rest) in
+            [("complain", watched, 3 * watched.max(2) / 2), ("title", 800, 1200), ("page", 800, 1200)]
+        {
+            readings.extend([calls(name, first, open, true), calls(name, rest, SECOND - open, false)]);
+        }
+        Observation::Errors(Arc::new(ErrorCounts { at, open, errors, calls: readings, is_muted: false }))
+    };
+    // By chance, it describes a third of the function's errors.
+    let unlucky = ever_found(|at| second(at, 2, if at.as_secs() % 3 == 0 { 0.0 } else { 1.0 }));
+    assert_eq!(unlucky, BTreeSet::new());
+    // In most seconds, the function is only called while the agent rests.
+    let unseen = ever_found(|at| if at.as_secs() % 3 == 0 { second(at, 8, 4.0) } else { second(at, 0, 0.0) });
+    assert_eq!(unseen, BTreeSet::new());
+    // With enough errors, it is certain that some calls succeed.
+    assert_eq!(ever_found(|at| second(at, 16, 4.0)), BTreeSet::from(["warning failures complain".to_owned()]));
+}
+
 #[test]
 fn errors_without_calls_count_only_as_a_storm() {
     assert_judges(message("Web.complain", 10.0), &[], &[]);
@@ -131,8 +175,8 @@ fn burst_and_ended_failures_are_no_finding() {
 
 #[test]
 fn one_crash_in_several_forms_counts_once_and_a_storm_is_scaled() {
-    let forms = ["proc_lib", "behaviour"].map(|form| LoggedError { form: form.to_owned(), ..crash("title", 60.0) });
-    let open = Duration::from_millis(6);
+    let forms = ["proc_lib", "behaviour"].map(|form| LoggedError { form: form.to_owned(), ..crash("title", 24.0) });
+    let open = Duration::from_micros(2400);
     let calls = vec![calls("title", 10_000, SECOND, false)];
     let second = |at| ErrorCounts { at, open, errors: forms.to_vec(), calls: calls.clone(), is_muted: false };
     let judgement = watch(28, |at| vec![Observation::Errors(Arc::new(second(at)))]);
@@ -148,23 +192,23 @@ fn storm_is_measured_by_the_calls_that_were_made_while_the_agent_counted() {
     // The agent slows the process down, or has to wait for a batch.
     for open in [35, 900] {
         assert_eq!(
-            judge(open, (60, 10_000)).findings[0].what,
+            judge(open, (24, 10_000)).findings[0].what,
             "title has failed 10 000 times a second, in nearly all of its calls, with Oops"
         );
     }
     // A healthy batch comes just as the agent begins.
-    let healthy = judge(20, (3000, 5000));
+    let healthy = judge(20, (1200, 5000));
     assert_eq!(keys(&healthy), [""; 0]);
     assert!(format!("{:?}", healthy.notes).contains("2 800 in title"), "{:?}", healthy.notes);
     // One process reports all crashes, and the callers do not wait for it.
-    assert_eq!(keys(&judge(30, (900, 30_000))), ["warning failures title"]);
+    assert_eq!(keys(&judge(30, (360, 30_000))), ["warning failures title"]);
 }
 
 #[test]
 fn quiet_seconds_do_not_hide_a_storm_and_one_burst_is_none() {
     let judge = |is_storm: fn(u64) -> bool| {
         let quiet = |at| errors(at, vec![crash("title", 1.0)], &[("title", 1000)]);
-        keys(&watch(28, |at| vec![if is_storm(at.as_secs()) { storm(at, 30, (60, 1000)) } else { quiet(at) }]))
+        keys(&watch(28, |at| vec![if is_storm(at.as_secs()) { storm(at, 30, (24, 1000)) } else { quiet(at) }]))
     };
     assert_eq!(judge(|second| second % 10 < 5), ["error failures title"]);
     assert_eq!(judge(|second| second == 20), [""; 0]);
