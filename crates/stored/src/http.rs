@@ -23,19 +23,24 @@
 //! # fn main() {}
 //! ```
 
+use std::task::Poll;
+use std::time::Duration;
+
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use beamline_methods::internal::Reply;
 use beamline_methods::{ClientError, Refusal};
-use beamline_node::{CallFailure, ErrorChain, FailureKind};
-use futures_util::StreamExt;
+use beamline_node::internal::hosting;
+use beamline_node::{CallFailure, ErrorChain, FailureKind, Node};
+use futures_util::stream::{self, BoxStream, StreamExt};
 use serde_json::{Value, json};
 use tracing::debug;
 
+use crate::client::turns::Turns;
 use crate::client::{EventError, EventStream, StoredRequest};
 use crate::protocol::cursor::Cursor;
 
@@ -99,6 +104,25 @@ fn event_type(name: &str) -> String {
     }
 }
 
+/// The comments that keep a node's idle responses open. With a timer each, thousands could be due at once, and the renewal of a lease
+/// would wait behind them.
+struct KeepAlive(Turns);
+
+impl Default for KeepAlive {
+    fn default() -> KeepAlive {
+        KeepAlive(Turns::after(Duration::from_secs(15)))
+    }
+}
+
+fn comments(node: &Node) -> BoxStream<'static, Event> {
+    let state = (hosting::extension::<KeepAlive>(node), node.clone());
+    let comments = stream::unfold(state, |(keep_alive, node)| async move {
+        keep_alive.0.wait(&node).await;
+        Some((Event::DEFAULT_KEEP_ALIVE, (keep_alive, node)))
+    });
+    comments.boxed()
+}
+
 /// **Feature `axum`:** sends server-sent events, each with its cursor as its id and its JSON as its data.
 ///
 /// The response ends when the node drains or the entity is unavailable, and a browser then resumes by itself. If the next event
@@ -107,7 +131,8 @@ impl IntoResponse for EventStream {
     fn into_response(self) -> Response {
         let draining = self.node.draining();
         let is_named = self.is_named;
-        let events = self.map(move |event| match event {
+        let mut comments = comments(&self.node);
+        let mut events = self.map(move |event| match event {
             Ok(event) => {
                 let head = if is_named { Event::default().event(event_type(event.name())) } else { Event::default() };
                 Ok(head.id(event.cursor().to_string()).data(event.json()))
@@ -115,7 +140,11 @@ impl IntoResponse for EventStream {
             Err(error @ EventError::Unavailable(_)) => Err(error),
             Err(gap) => Ok(Event::default().event("gap").data(gap.to_string())),
         });
-        Sse::new(events.take_until(draining)).keep_alive(KeepAlive::new()).into_response()
+        let frames = stream::poll_fn(move |context| match events.poll_next_unpin(context) {
+            Poll::Pending => comments.poll_next_unpin(context).map(|comment| comment.map(Ok)),
+            ready => ready,
+        });
+        Sse::new(frames.take_until(draining)).into_response()
     }
 }
 

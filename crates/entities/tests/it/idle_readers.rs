@@ -6,9 +6,11 @@ use beamline::stored::internal::{Memory, custom_store, with_shards};
 use beamline::stored::{EventStream, Store};
 use beamline::term::{Atom, term};
 use beamline::{Context, EntitySet};
+use futures_util::FutureExt;
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::common::{Cluster, SECOND, eventually};
 
@@ -155,6 +157,46 @@ async fn follow_to_other_hosts(max_entities: usize) {
             eventually("it has entities", || owns("n4")).await;
         }
         assert_prompt(&bells, readers, fault).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_streams_that_nobody_polls_again_hold_up_no_other_reader() {
+    let mut cluster = Cluster::new();
+    add_host(&mut cluster, 1, &Memory::default()).await;
+    let bells = add_client(&mut cluster).await;
+    let mut set_aside = Vec::from_iter((0..READERS).map(|id| bells.events(id, 0)));
+    for events in &mut set_aside {
+        assert!(events.next().now_or_never().is_none());
+    }
+    let readers = follow_all(&bells).await;
+    timeout(60 * SECOND, assert_prompt(&bells, readers, "one poll of other streams")).await.unwrap();
+    for events in &mut set_aside {
+        assert_eq!(events.next().await.unwrap().unwrap().number(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_that_are_set_aside_during_a_failover_hold_up_no_other_reader() {
+    let mut cluster = Cluster::new();
+    let store = Memory::default();
+    add_host(&mut cluster, 1, &store).await;
+    let bells = add_client(&mut cluster).await;
+    let mut set_aside = Vec::from_iter((0..READERS).map(|id| bells.events(id, 0)));
+    let mut poll_for =
+        async |time| timeout(time, join_all(set_aside.iter_mut().map(EventStream::next))).await.unwrap_err();
+    let mut others = Vec::from_iter((0..READERS).map(|id| bells.events(id, 0)));
+    let _ =
+        tokio::join!(poll_for(10 * SECOND), timeout(10 * SECOND, join_all(others.iter_mut().map(EventStream::next))));
+    cluster.drain(1).await;
+    // These are the first to wait for a host.
+    poll_for(SECOND).await;
+    let readers = Vec::from_iter(others.into_iter().map(follow));
+    sleep(SECOND).await;
+    add_host(&mut cluster, 2, &store).await;
+    assert_prompt(&bells, readers, "a pause of other streams").await;
+    for events in &mut set_aside {
+        assert_eq!(events.next().await.unwrap().unwrap().number(), 1);
     }
 }
 

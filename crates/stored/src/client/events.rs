@@ -7,13 +7,15 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use beamline_entities::internal::as_long_poll;
+use beamline_entities::internal::{as_long_poll, node_of};
 use beamline_entities::{Entity, EntityError};
 use beamline_methods::internal::address;
 use beamline_methods::{EntityClient, EntitySet, HasId};
+use beamline_node::internal::hosting;
 use beamline_node::{CallFailure, FailureKind};
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::reader_queue::ReaderQueue;
@@ -126,7 +128,7 @@ impl EventStream {
             Reader { queue: ReaderQueue::of(&entity), entity, cursor, page: VecDeque::new(), activity: Activity::New };
         EventStream {
             #[cfg(feature = "axum")]
-            node: beamline_entities::internal::node_of(&reader.entity),
+            node: node_of(&reader.entity),
             #[cfg(feature = "axum")]
             is_named: false,
             events: stream::try_unfold(reader, Reader::next).boxed(),
@@ -172,7 +174,7 @@ enum Activity {
 impl Reader {
     async fn next(mut self) -> Result<Option<(Event, Reader)>, EventError> {
         if self.cursor.skips_expired {
-            self.queue.take_turn().await;
+            self.queue.take_turn(&self.entity).await;
             self.cursor.number = self.end_of_newest_hole().await?;
         }
         loop {
@@ -198,7 +200,7 @@ impl Reader {
         if self.activity == Activity::Reading {
             return self.ask(self.cursor, DEFAULT_TIMEOUT).await;
         }
-        self.queue.take_turn().await;
+        self.queue.take_turn(&self.entity).await;
         if self.activity == Activity::New {
             return self.ask(self.cursor, DEFAULT_TIMEOUT).await;
         }
@@ -206,15 +208,22 @@ impl Reader {
         if let Ok(page) = as_long_poll(self.entity.call_server(request.wrap())).await {
             return Ok(page);
         }
-        let interrupted = Instant::now();
-        let _ = timeout(DEFAULT_TIMEOUT - LAST_CHANCE, self.queue.wait_for_host(&self.entity)).await;
-        let left = DEFAULT_TIMEOUT.saturating_sub(interrupted.elapsed()).max(LAST_CHANCE);
-        // The time in a line that moves does not count.
-        let place = self.queue.wait_for_place(left - LAST_CHANCE).await;
-        let left = if place.is_some() { left } else { LAST_CHANCE };
-        // A request for events can wait for one, and so would not show how soon the entity has loaded.
-        let _gap = self.queue.load(place, self.ask(BEYOND_ALL.into(), left)).await?;
+        self.wait_until_loaded().await.map_err(EventError::Unavailable)?;
         self.ask(self.cursor, DEFAULT_TIMEOUT).await
+    }
+
+    /// A task of its own holds the reader's places in the queue, because the stream's owner can stop polling at any time.
+    async fn wait_until_loaded(&self) -> Result<(), EntityError> {
+        let (mut answer, answered) = oneshot::channel();
+        let loaded = load_in_turn(Arc::clone(&self.queue), self.entity.clone());
+        hosting::spawn_task(&node_of(&self.entity), async move {
+            tokio::select! {
+                result = loaded => drop(answer.send(result)),
+                () = answer.closed() => {}
+            }
+        });
+        // If the node has stopped, the next request says so.
+        answered.await.unwrap_or(Ok(()))
     }
 
     async fn ask(&self, cursor: Cursor, limit: Duration) -> Result<Page<String>, EventError> {
@@ -278,4 +287,17 @@ impl Reader {
         // With a tag that does not match, a host neither sends events nor waits for one.
         Ok(matches!(self.ask(Cursor::tagged(number - 1, 0), DEFAULT_TIMEOUT).await?, Err(Gap::Expired)))
     }
+}
+
+async fn load_in_turn(queue: Arc<ReaderQueue>, entity: Entity<()>) -> Result<(), EntityError> {
+    let interrupted = Instant::now();
+    let _ = timeout(DEFAULT_TIMEOUT - LAST_CHANCE, queue.wait_for_host(&entity)).await;
+    let left = DEFAULT_TIMEOUT.saturating_sub(interrupted.elapsed()).max(LAST_CHANCE);
+    // The time in a line that moves does not count.
+    let place = queue.wait_for_place(left - LAST_CHANCE).await;
+    let left = if place.is_some() { left } else { LAST_CHANCE };
+    // A request for events can wait for one, and so would not show how soon the entity has loaded.
+    let request = Builtin::Events(Cursor::from(BEYOND_ALL).to_string(), EventForm::Json);
+    let _gap: Page<String> = queue.load(place, repeat(&entity, &request, left)).await?;
+    Ok(())
 }

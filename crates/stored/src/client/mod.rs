@@ -4,6 +4,7 @@ mod erase;
 mod events;
 mod reader_queue;
 mod request;
+pub(crate) mod turns;
 
 use std::time::Duration;
 

@@ -14,10 +14,8 @@ use beamline_node::internal::hosting;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::turns::Turns;
 use crate::lock;
-
-/// The readers that go on in one round of the runtime's queue. On an idle runtime, a round takes microseconds.
-const READERS_PER_ROUND: usize = 4;
 
 /// The interrupted readers that wait for their entities to load at one time. The Mix package has the same limits.
 const RETURNING_READERS: usize = 16;
@@ -31,7 +29,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 type Line = Arc<tokio::sync::Mutex<()>>;
 
 pub(super) struct ReaderQueue {
-    places: Semaphore,
+    turns: Turns,
     returns: Semaphore,
     /// When an entity has last answered a returning reader.
     last_answer: Mutex<Option<Instant>>,
@@ -42,7 +40,7 @@ pub(super) struct ReaderQueue {
 impl Default for ReaderQueue {
     fn default() -> ReaderQueue {
         ReaderQueue {
-            places: Semaphore::new(READERS_PER_ROUND),
+            turns: Turns::after(Duration::ZERO),
             returns: Semaphore::new(RETURNING_READERS),
             last_answer: Mutex::default(),
             lines: Mutex::default(),
@@ -56,9 +54,8 @@ impl ReaderQueue {
     }
 
     /// Lets the tasks that are ready go first.
-    pub(super) async fn take_turn(&self) {
-        let _place = self.places.acquire().await;
-        tokio::task::yield_now().await;
+    pub(super) async fn take_turn(&self, entity: &Entity<()>) {
+        self.turns.wait(&node_of(entity)).await;
     }
 
     /// Waits for a place among the returning readers. Returns `None` once no entity has answered any of them for `patience`.

@@ -1,4 +1,7 @@
-//! Where server-sent events start, and the types that they have.
+//! Where server-sent events start, the types that they have, and the comments between them.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use axum::extract::FromRequestParts;
 use axum::http::Request;
@@ -6,10 +9,11 @@ use axum::response::IntoResponse;
 use beamline::prelude::*;
 use beamline::stored::{Cursor, EventStream, NamedEvent, Store};
 use beamline::{Context, EntitySet, Outcome, testing};
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use serde::{Deserialize, Serialize};
 use test_support::DEADLINE;
-use tokio::time::sleep;
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep, sleep_until};
 
 #[derive(Deserialize, Serialize)]
 struct Named<const N: usize>;
@@ -126,5 +130,45 @@ async fn named_events_have_types_of_their_own() -> Outcome {
     sources.get(0).emit_names().await?;
     let expected = ["Sent", "gap_", "gap__", "error_", "a%0D%0Aid: 1%25"].map(|name| format!("event: {name}"));
     assert_eq!(heads(sources.events(0, 0).named(), 5).await, expected);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_responses_send_their_comments_a_few_at_a_time() -> Outcome {
+    const RESPONSES: usize = 200;
+    let node = testing::node().await?;
+    let sources = node.host::<Source>().store(Store::memory()).start().await?;
+    let respond = || sources.events(0, 0).into_response().into_body().into_data_stream();
+    // A server stops polling a response whose client does not read.
+    let mut blocked = respond();
+    assert!(blocked.next().now_or_never().is_none());
+    let started = Instant::now();
+    let comments = Arc::new(AtomicUsize::new(0));
+    let mut responses = Vec::new();
+    for _ in 0..RESPONSES {
+        let comments = Arc::clone(&comments);
+        responses.push(tokio::spawn(respond().for_each(move |frame| {
+            assert_eq!(frame.expect("a frame"), ":\n\n");
+            comments.fetch_add(1, Relaxed);
+            async {}
+        })));
+    }
+    for period in 1..=2 {
+        let due = started + period * Duration::from_secs(15);
+        sleep_until(due - Duration::from_secs(1)).await;
+        assert_eq!(comments.load(Relaxed), 0);
+        sleep_until(due).await;
+        let mut rounds = Vec::new();
+        for _ in 0..10 * RESPONSES {
+            rounds.push(comments.swap(0, Relaxed));
+            yield_now().await;
+        }
+        assert_eq!(rounds.iter().sum::<usize>(), RESPONSES);
+        assert!(rounds.iter().all(|count| *count <= 8), "{:?} in one round", rounds.iter().max());
+    }
+    node.drain(DEADLINE).await;
+    for response in responses {
+        response.await?;
+    }
     Ok(())
 }
