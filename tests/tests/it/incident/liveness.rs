@@ -1,12 +1,14 @@
 //! Nodes that are slow, silent or out of something are not down, and a shell that leaves is no loss.
 
+use std::io::Read;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
 use test_support::has_programs;
-use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, Site, Terminal, for_each_otp, unique, wait_until};
+use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Program, Site, Terminal, for_each_otp, unique, wait_until};
 
 use super::array;
 
@@ -78,9 +80,16 @@ fn heavy_hung_disk_and_code_server_stop_no_other_check(otp: Otp) {
     shop.eval("Enum.each([:kernel, :stdlib], &:code.ensure_modules_loaded(Application.spec(&1, :modules)))");
     let pipe = format!("/tmp/{}", unique("volume"));
     assert_eq!(shop.eval(&format!("elem(System.cmd(\"mkfifo\", [{pipe:?}]), 1)")), "0");
-    shop.eval(&format!(
-        "for _ <- 1..2, do: spawn(:prim_file, :open, [{pipe:?}, [:read]]); :erlang.suspend_process(Process.whereis(:code_server))"
+    // From OTP 26 on, a node cannot print a reply while its disk hangs. So a connection starts the fault, and ends once it is there.
+    let port = shop.eval(&format!(
+        "{{:ok, listener}} = :gen_tcp.listen(0, ip: :loopback, active: false);
+         spawn(fn -> {{:ok, socket}} = :gen_tcp.accept(listener);
+             for _ <- 1..2, do: spawn(:prim_file, :open, [{pipe:?}, [:read]]);
+             :erlang.suspend_process(Process.whereis(:code_server)); :gen_tcp.close(socket); Process.sleep(:infinity) end);
+         elem(:inet.port(listener), 1)"
     ));
+    let mut trigger = TcpStream::connect(format!("{HOST}:{port}")).expect("the node listens");
+    assert_eq!(trigger.read(&mut [0]).expect("the node closes the connection"), 0);
     let site = dashboard(&epmd, shop.name());
     let page = page_where(&site, "the queue is found", |page| has(page, "findings", "2 000 messages"));
     std::fs::remove_file(otp.chroot().unwrap_or(Path::new("/")).join(&pipe[1..])).expect("the pipe exists");
