@@ -141,6 +141,7 @@ mod host;
 mod lease;
 mod protocol;
 mod status;
+mod workload;
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -171,6 +172,7 @@ pub mod internal {
     pub use crate::lease::{LeaseTable, postgres_leases};
     pub use crate::protocol::times::TRUST_TIME;
     pub use crate::status::{HostStatus, Location, hosts_on, locate_on};
+    pub use crate::workload::{BusyEntity, SlowCall, Workload, count_entity_calls};
 
     /// Returns the shard of an id.
     pub fn shard_of_id(id: &str, shards: u16) -> u16 {

@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
+pub use beamline_entities::internal::{Workload, count_entity_calls};
 use beamline_node::NodeName;
 use tokio::time::Instant;
 
 pub use crate::checks::summary::{NodeSummary, node_summaries};
 use crate::checks::{Finding, Report};
+use crate::client::{DEFAULT_TIMEOUT, NodeClient};
 use crate::columns::{Column, Header, Value};
+use crate::error::QueryError;
 use crate::rules::cause::Cause;
 pub use crate::rules::finding::{Hop, Parts};
 pub use crate::rules::{RULES, Rule};
 use crate::sampler::Sampler;
 use crate::state::Member;
-pub use crate::workload::{BusyEntity, SlowCall, Workload, count_entity_calls, workload};
 
 /// The memory that the system counts for a node.
 pub const RESIDENT: Column<NodeSummary> = Header::number("resident", "Resident")
@@ -63,6 +65,12 @@ pub fn is_lost_node(finding: &Finding) -> bool {
 /// Returns the warning for a target that a tool could not connect to.
 pub fn unreachable(node: &NodeName, reason: &str) -> Finding {
     Finding::for_doctor(node, Cause::Down, format!("was not checked: {reason}"))
+}
+
+/// Returns the node's oldest calls and busiest entities. An older node has none.
+pub async fn workload(client: &NodeClient<'_>) -> Result<Workload, QueryError> {
+    let result = Workload::of(client.node(), client.peer(), DEFAULT_TIMEOUT).await;
+    result.map_err(|error| QueryError::of(client.peer(), "net_kernel:beamline_activity", error))
 }
 
 /// Returns `new`, `up`, `slow`, `silent` or `down`.

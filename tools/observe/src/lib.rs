@@ -182,7 +182,6 @@ pub mod topology;
 #[doc(hidden)]
 pub mod unit;
 mod utilisation;
-mod workload;
 
 #[doc(hidden)]
 pub use deprecated::*;

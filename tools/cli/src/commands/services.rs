@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use beamline_entities::internal::{HostStatus, Location, locate_on};
+use beamline_entities::internal::{HostStatus, Location, Workload, count_entity_calls, locate_on};
 use beamline_node::{CallError, Node, NodeName};
-use beamline_observe::internal::{Workload, count_entity_calls};
-use beamline_observe::unit;
 use beamline_service::internal::{ReplicaRow, replicas_on};
 use beamline_stored::internal::concerns_on;
 use beamline_term::{Atom, atom};
@@ -225,7 +223,7 @@ fn print_hosts(hosts: &[HostStatus]) {
 }
 
 fn print_workload(workload: &Workload) {
-    let age = |milliseconds| unit::duration(Duration::from_millis(milliseconds));
+    let age = |milliseconds: u64| humantime::format_duration(Duration::from_secs(milliseconds / 1000)).to_string();
     let mut calls = Vec::new();
     for call in &workload.slowest_calls {
         calls.push(vec![

@@ -5,6 +5,7 @@
 use std::future::pending;
 
 use beamline::{Outcome, prelude::*};
+use beamline_entities::internal::{Workload, count_entity_calls};
 use beamline_node::internal::activity::{self, report_of};
 use beamline_node::{Access, Epmd, Listen, Module, Node};
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,6 @@ use tokio::task::JoinSet;
 
 use super::*;
 use crate::service::{hosts, replicas};
-use crate::workload::{Workload, count_entity_calls};
 
 async fn node() -> Node {
     Node::builder("shop@127.0.0.1").cookie("c").listen(Listen::Off).epmd(Epmd::None).start().await.unwrap()

@@ -3,15 +3,13 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use beamline_entities::internal::HostStatus;
 use beamline_node::internal::activity::{MAX_ROWS, display_name, report_of};
 use beamline_node::{CallError, Node, NodeName};
 use beamline_service::internal::ReplicaRow;
 use beamline_term::Atom;
 use serde::Serialize;
 
-use crate::client::{DEFAULT_TIMEOUT, NodeClient};
-use crate::error::QueryError;
+use crate::status::HostStatus;
 
 /// A younger call is not worth a row.
 const SLOW_MS: u64 = 500;
@@ -97,12 +95,6 @@ impl Workload {
         self.busiest_entities.sort_by_key(|entity| Reverse((entity.queue, entity.age_ms)));
         self.busiest_entities.truncate(MAX_ROWS);
     }
-}
-
-/// Returns the node's oldest calls and busiest entities. An older node has none.
-pub async fn workload(client: &NodeClient<'_>) -> Result<Workload, QueryError> {
-    let result = Workload::of(client.node(), client.peer(), DEFAULT_TIMEOUT).await;
-    result.map_err(|error| QueryError::of(client.peer(), "net_kernel:beamline_activity", error))
 }
 
 /// Gives the replica of each kind the counts of that host's entities. Its own service only sees the callers without a router.
