@@ -154,7 +154,7 @@ impl Drop for StopOnDrop<'_> {
     }
 }
 
-/// Waits until each of the six pods lists the five others.
+/// Waits until each of the six pods runs, and lists the five others.
 pub(crate) fn wait_until_connected(cluster: &Kubernetes, folder: &str) {
     let time = wait_until(&format!("{folder}: the pods are connected"), LIMIT, || {
         let pods = pods(cluster);
@@ -163,6 +163,10 @@ pub(crate) fn wait_until_connected(cluster: &Kubernetes, folder: &str) {
         }
         for pod in &pods {
             let (name, address) = (text(&pod["metadata"]["name"]), text(&pod["status"]["podIP"]));
+            // A node can join its peers before the kubelet reports that it runs, and the tools go by that report.
+            if pod["status"]["phase"] != "Running" {
+                return Err(format!("{name} is {}", pod["status"]["phase"]));
+            }
             let list = node_list(&name, &address).map_err(|error| format!("{name}: {error}"))?;
             if list.matches('@').count() != 5 {
                 return Err(format!("{name} does not list five nodes: {list}"));
