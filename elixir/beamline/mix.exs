@@ -4,7 +4,7 @@ defmodule Beamline.MixProject do
   def project do
     [
       app: :beamline,
-      version: "0.1.5",
+      version: "0.1.6",
       elixir: "~> 1.14",
       xref: xref(),
       name: "Beamline",
