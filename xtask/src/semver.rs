@@ -17,7 +17,7 @@ use crate::{checks, tools};
 
 /// The commits whose API is promised, oldest first, with the crates that each made reachable through `beamline`. The tool
 /// cannot follow a re-export from another crate, so each is checked by itself.
-const BASELINES: [(&str, &[&str]); 6] = [
+const BASELINES: [(&str, &[&str]); 7] = [
     (
         "621c334",
         &[
@@ -44,6 +44,7 @@ const BASELINES: [(&str, &[&str]); 6] = [
     ("6bcbdaee", &[]),
     ("e65ff472", &[]),
     ("2d1a66b1", &[]),
+    ("32ea49bd", &[]),
 ];
 
 /// The paths that are now re-exports from another crate. The programs in `tests/compat` check them instead.

@@ -53,6 +53,11 @@ fn idempotent_reads_and_recordings() {
     succeeds(env!("CARGO_BIN_EXE_rooms_2d1a66b1"));
 }
 
+#[test]
+fn monitor_of_32ea49bd() {
+    succeeds(env!("CARGO_BIN_EXE_monitor_32ea49bd"));
+}
+
 #[tokio::test]
 async fn example_service_of_621c334() -> beamline::Result<()> {
     let deadline = Duration::from_secs(60);

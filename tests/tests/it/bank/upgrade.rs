@@ -66,6 +66,19 @@ fn long_upgrade_from_2d1a66b1_and_back_with_sqlite() {
 
 #[test]
 #[ignore = "long"]
+fn long_upgrade_from_32ea49bd_and_back_with_postgres() {
+    let Some(database) = Database::postgres("long_upgrade_from_32ea49bd_and_back_with_postgres") else { return };
+    upgrade_and_roll_back("32ea49bd", &database);
+}
+
+#[test]
+#[ignore = "long"]
+fn long_upgrade_from_32ea49bd_and_back_with_sqlite() {
+    upgrade_and_roll_back("32ea49bd", &Database::sqlite());
+}
+
+#[test]
+#[ignore = "long"]
 fn long_host_on_a_copy_forwards_to_d994f9c7_with_postgres() {
     forwards_with_postgres("d994f9c7");
 }

@@ -1,14 +1,17 @@
-//! Compares today's tools with the output of commit 2d1a66b1. `2d1a66b1/README.md` describes its outage.
+//! Compares today's tools with the output of earlier commits. The README in each commit's folder describes its outage.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use whole_clusters::{Beam, Epmd, Otp, Program, Site, unique};
+use whole_clusters::bank::BankHost;
+use whole_clusters::{Beam, Epmd, Otp, Program, Site, free_port, unique};
 
 use super::array;
 use super::health::OUTAGES;
+use crate::common::Database;
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/incident/2d1a66b1");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/incident");
+const FAILURES: &str = include_str!("../../../../tools/observe/src/rules/tests/failures.exs");
 
 /// Adds the path of every key, and the type of every value except `null`.
 fn add_shape(value: &Value, path: &str, shape: &mut BTreeSet<String>) {
@@ -40,6 +43,23 @@ fn shape(document: &Value) -> BTreeSet<String> {
     shape
 }
 
+/// Asserts that `today` has every key of the document `old`, with the same type, and returns that document.
+#[track_caller]
+fn assert_has_keys_of(today: &Value, old: &str) -> Value {
+    let old = serde_json::from_str(old).expect("JSON");
+    let missing = &shape(&old) - &shape(today);
+    assert!(missing.is_empty(), "{missing:?} in {today:#}");
+    old
+}
+
+/// Starts a bank that has taken a deposit.
+fn start_bank(epmd: &Epmd, database: &Database, name: &str) -> BankHost {
+    let bank = BankHost::spawn_with(epmd, &database.url(), free_port(), &["--name", name], &[]);
+    bank.wait_until_ready();
+    bank.deposit("ada", "first", 100);
+    bank
+}
+
 /// Returns the weight of each finding, and its key without the pid.
 fn kinds(document: &Value) -> Vec<(Option<&str>, Option<&str>)> {
     let mut kinds = Vec::new();
@@ -66,9 +86,7 @@ fn long_health_prints_the_keys_of_2d1a66b1() {
         cart.kill();
         let output = Program::run("beamline", epmd.port(), &["health", shop.name(), "--cookie", "c", "-o", "json"]);
         let today: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let old: Value = serde_json::from_str(include_str!("2d1a66b1/health.json")).unwrap();
-        let missing = &shape(&old) - &shape(&today);
-        assert!(missing.is_empty(), "{missing:?} in {today:#}");
+        let old = assert_has_keys_of(&today, include_str!("2d1a66b1/health.json"));
         assert_eq!(today["schema_version"], old["schema_version"]);
         assert_eq!(kinds(&today), kinds(&old), "{today:#}");
         assert_eq!(output.status.code(), Some(1));
@@ -78,9 +96,69 @@ fn long_health_prints_the_keys_of_2d1a66b1() {
 #[test]
 fn dashboard_replays_the_recording_of_2d1a66b1() {
     let epmd = Epmd::beamline();
-    let replay = Site::start(epmd.port(), &["dashboard", "--replay", FOLDER]);
+    let replay = Site::start(epmd.port(), &["dashboard", "--replay", &format!("{FOLDER}/2d1a66b1")]);
     let incident = replay.json("/").1;
     assert_eq!(incident["losses"][0]["node"], "cart@127.0.0.1", "{incident}");
     let page = replay.get(&format!("/?at={}", incident["last_ms"]), "text/html").1;
     assert!(page.contains("It waits for a socket in Shop.Payments.charge/2"), "{page}");
+}
+
+#[test]
+#[ignore = "long"]
+fn long_health_prints_the_keys_of_32ea49bd() {
+    Otp::Host.run("incident::baseline::long_health_prints_the_keys_of_32ea49bd", |otp| {
+        let epmd = Epmd::beamline();
+        let database = Database::sqlite();
+        let name = unique("bank");
+        let _bank = start_bank(&epmd, &database, &name);
+        let mut shop = Beam::start(otp, &unique("shop"), epmd.port(), "c");
+        shop.eval(&format!("Code.compile_string({FAILURES:?}, \"failures.exs\"); Failing.setup()"));
+        assert_eq!(shop.eval(&format!("Failing.every_request_raises(); Node.connect(:{name:?})")), "true");
+        let output = Program::run("beamline", epmd.port(), &["health", shop.name(), "--cookie", "c", "-o", "json"]);
+        let today: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let old = assert_has_keys_of(&today, include_str!("32ea49bd/health.json"));
+        assert_eq!(today["schema_version"], old["schema_version"]);
+        assert_eq!(kinds(&today), kinds(&old), "{today:#}");
+        assert_eq!(output.status.code(), Some(1));
+    });
+}
+
+#[test]
+fn services_prints_the_keys_of_32ea49bd() {
+    let epmd = Epmd::beamline();
+    let database = Database::sqlite();
+    let name = unique("bank");
+    let _bank = start_bank(&epmd, &database, &name);
+    let services = |flags: &[&str]| {
+        let arguments = [&["services", &name, "--cookie", "c", "-o", "json"], flags].concat();
+        serde_json::from_slice::<Value>(&Program::run("beamline", epmd.port(), &arguments).stdout).unwrap()
+    };
+    assert_has_keys_of(&services(&[]), include_str!("32ea49bd/services.json"));
+    assert_has_keys_of(&services(&["--entities"]), include_str!("32ea49bd/entities.json"));
+}
+
+#[test]
+fn activity_query_has_the_keys_of_32ea49bd() {
+    Otp::Host.run("incident::baseline::activity_query_has_the_keys_of_32ea49bd", |otp| {
+        let epmd = Epmd::beamline();
+        let database = Database::sqlite();
+        let name = unique("bank");
+        let _bank = start_bank(&epmd, &database, &name);
+        let mut beam = Beam::start(otp, &unique("tool"), epmd.port(), "c");
+        beam.eval(&format!("old = :erlang.binary_to_term(File.read!(\"{FOLDER}/32ea49bd/activity.etf\")); :ok"));
+        beam.eval(&format!("today = :erpc.call(:{name:?}, :net_kernel, :beamline_activity, []); :ok"));
+        assert_eq!(beam.eval("Map.keys(old) -- Map.keys(today)"), "[]");
+        for rows in ["methods", "kinds"] {
+            assert_eq!(beam.eval(&format!("Map.keys(hd(old.{rows})) -- Map.keys(hd(today.{rows}))")), "[]");
+        }
+    });
+}
+
+#[test]
+fn dashboard_replays_the_recording_of_32ea49bd() {
+    let epmd = Epmd::beamline();
+    let replay = Site::start(epmd.port(), &["dashboard", "--replay", &format!("{FOLDER}/32ea49bd")]);
+    let incident = replay.json("/").1;
+    let page = replay.get(&format!("/?at={}", incident["last_ms"]), "text/html").1;
+    assert!(page.contains("Shop.Catalog.title/1 (failures.exs:21) has failed 5 times a second"), "{page}");
 }
