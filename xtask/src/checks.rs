@@ -40,6 +40,12 @@ pub(crate) fn lints(report: &mut Report, packages: Packages) {
     report.check("clippy", clippy(&[&packages::TARGETS, packages.arguments().as_slice()].concat()));
 }
 
+/// Checks the program that the application images contain. Every other build of the two tiers has the larger `cli`.
+pub(crate) fn small_tool(report: &mut Report) {
+    report.stage("the feature `tool`");
+    feature_alone(report, "tool");
+}
+
 /// With all features enabled, one feature can hide a dependency that another forgets to declare, or a broken link.
 /// This is slow, because each set of features compiles the dependencies again.
 pub(crate) fn fewer_features(report: &mut Report) {
@@ -58,9 +64,13 @@ fn each_feature_alone(report: &mut Report) {
     let features = packages::features();
     report.check("the list of features", !features.is_empty());
     for feature in features {
-        let compiles = clippy(&["--package", "beamline", "--no-default-features", "--features", &feature]);
-        report.check(&format!("build with only the feature `{feature}` (cargo clippy)"), compiles);
+        feature_alone(report, &feature);
     }
+}
+
+fn feature_alone(report: &mut Report, feature: &str) {
+    let compiles = clippy(&["--package", "beamline", "--no-default-features", "--features", feature]);
+    report.check(&format!("build with only the feature `{feature}` (cargo clippy)"), compiles);
 }
 
 /// Builds the documentation of the programs. The API comparison builds that of the libraries.

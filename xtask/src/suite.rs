@@ -23,7 +23,7 @@ Usage: cargo xtask test [--core | --quick | --extended | --long [STAGE...]]
   --quick      Try fewer random cases, and skip the tests with fixed ports
   --extended   Run the second tier instead: clippy, rustdoc and its tests, Dialyzer, OTP 27 and 29,
                browsers, images, heavy tests, the examples, fuzzing, the public API, the compile
-               errors, the book, and the library for macOS and Windows
+               errors, the book, the feature `tool`, and the library for macOS and Windows
   --long       Run the slow tests and checks instead, stage by stage; see `--long --help`";
 
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
@@ -91,6 +91,7 @@ fn extended(report: &mut Report) {
     report.in_parallel(installation, |report| {
         runner::doctests(report, Scope::Extended);
         checks::lints(report, Packages::All);
+        checks::small_tool(report);
     });
     // Cargo locks its build folder, so only checks with a folder of their own can run next to these.
     let in_build_folder = |report: &mut Report| {
