@@ -45,6 +45,7 @@
 /// [reach]: crate::guide#deploying
 /// [security]: crate::guide#deploying
 /// [visibility]: crate::node::Visibility
+/// [epmd]: crate::guide::corner_cases#epmd-is-killed-or-restarted
 ///
 #[doc = include_str!("../docs/guide/nodes.md")]
 pub mod nodes {}
@@ -101,6 +102,8 @@ pub mod names_and_groups {}
 /// [metrics]: crate::guide::metrics
 /// [methods]: crate::guide::methods
 /// [stored]: crate::guide::stored_entities
+/// [shutdown]: crate::guide::shutdown#how-long-a-shutdown-takes
+/// [ticks]: crate::guide::nodes#watching-nodes
 ///
 #[doc = include_str!("../docs/guide/entities.md")]
 #[cfg(any(not(doctest), feature = "app"))]
@@ -122,6 +125,7 @@ pub mod recipes {}
 /// [calls]: crate::guide::calls
 /// [names]: crate::guide::names_and_groups
 /// [troubleshooting]: crate::guide#deploying
+/// [restart]: crate::guide::corner_cases#a-peer-restarts-under-the-same-name
 ///
 #[doc = include_str!("../docs/guide/discovery.md")]
 pub mod discovery {}
@@ -162,6 +166,7 @@ pub mod methods {}
 /// [discovery]: crate::guide::discovery
 /// [configuration]: crate::node::environment
 /// [shutdown]: crate::guide::shutdown
+/// [files]: crate::guide::corner_cases#http-clients-use-up-the-open-files
 ///
 #[doc = include_str!("../docs/guide/applications.md")]
 #[cfg(any(not(doctest), feature = "axum"))]
@@ -173,6 +178,8 @@ pub mod applications {}
 /// [parked]: crate::guide::storage#work-that-fails
 /// [methods]: crate::guide::methods
 /// [storage]: crate::guide::storage
+/// [old host]: crate::guide::corner_cases#an-old-host-meets-a-newer-state
+/// [order]: crate::guide::corner_cases#alarms-messages-and-calls-are-due-together
 ///
 #[doc = include_str!("../docs/guide/stored-entities.md")]
 #[cfg(any(not(doctest), all(feature = "app", feature = "stored")))]
@@ -181,14 +188,15 @@ pub mod stored_entities {}
 /// [querying]: crate::guide::stored_entities#querying
 /// [search]: crate::guide::stored_recipes#feeding-a-search-index
 /// [stored]: crate::guide::stored_entities
+/// [retention]: crate::guide::corner_cases#a-retention-is-set-later
 ///
 #[doc = include_str!("../docs/guide/events.md")]
 pub mod events {}
 
 /// [alarms]: crate::guide::stored_entities#alarms
 /// [examples]: crate::guide#examples
-/// [failover]: crate::guide::stored_entities#when-a-host-fails
-/// [limits]: crate::guide::stored_entities#limits
+/// [interrupted]: crate::guide::corner_cases#a-job-is-interrupted
+/// [late]: crate::guide::corner_cases#a-message-from-a-transaction-is-late
 /// [methods]: crate::guide::methods
 /// [operators]: crate::guide::storage#work-that-fails
 /// [phoenix]: crate::guide#the-mix-package
@@ -232,3 +240,10 @@ pub mod metrics {}
 ///
 #[doc = include_str!("../docs/reference/semantics.md")]
 pub mod semantics {}
+
+/// [failover]: crate::guide::stored_entities#when-a-host-fails
+/// [operators]: crate::guide::storage#work-that-fails
+/// [shutdown]: crate::guide::shutdown#how-long-a-shutdown-takes
+///
+#[doc = include_str!("../docs/reference/corner-cases.md")]
+pub mod corner_cases {}

@@ -279,6 +279,10 @@ struct Readme;
 #[doc = include_str!("../docs/start/first-node.md")]
 struct FirstNode;
 
+#[cfg(all(doctest, feature = "axum"))]
+#[doc = include_str!("../docs/start/walkthrough.md")]
+struct Walkthrough;
+
 #[cfg(all(doctest, feature = "app"))]
 #[doc = include_str!("../docs/start/elixir-cluster.md")]
 struct ElixirCluster;

@@ -1,15 +1,16 @@
 //! Runs the commands in `docs/start/walkthrough.md` and compares their output with the page.
 //!
 //! In a `console` block, each command starts with `$ ` and is followed by its output. A `console terminal` block keeps
-//! running until the next section. A `console hosts` block has app-a1.docker in its /etc/hosts. Cargo commands are
-//! skipped, and so are `console cluster` blocks, which need Kubernetes. In expected output, `...` stands for any text.
+//! running until the next section, and so does a `console shell` block, whose transcript is typed in. A `console hosts`
+//! block has app-a1.docker in its /etc/hosts. Cargo commands are skipped, and so are `console cluster` blocks, which need
+//! Kubernetes. In expected output, `...` stands for any text.
 
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use whole_clusters::{DEADLINE, Epmd, Otp, compose_program, path, skip, wait_until};
+use whole_clusters::{DEADLINE, Epmd, Otp, Terminal, compose_program, path, skip, wait_until};
 
 struct Block {
     section: String,
@@ -71,6 +72,7 @@ struct Reader {
     epmd: Epmd,
     compose: String,
     terminals: Vec<Child>,
+    shells: Vec<Terminal>,
 }
 
 impl Reader {
@@ -81,7 +83,7 @@ impl Reader {
         // The link may exist from an earlier run.
         let _ = std::os::unix::fs::symlink(deploy, folder.join("deploy"));
         fs::write(folder.join("hosts"), "127.0.0.1 localhost app-a1.docker\n").expect("a file");
-        Self { folder, epmd: Epmd::beamline(), compose, terminals: Vec::new() }
+        Self { folder, epmd: Epmd::beamline(), compose, terminals: Vec::new(), shells: Vec::new() }
     }
 
     /// Returns a shell command that runs `line`.
@@ -117,6 +119,8 @@ impl Reader {
                 let mut shell = self.shell("", &format!("exec env {}", step.command));
                 let child = shell.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("a shell");
                 self.terminals.push(child);
+            } else if block.kind == "shell" {
+                self.shells.push(self.type_transcript(&block.kind, step));
             } else if step.command.starts_with("iex ") {
                 self.iex(&block.kind, step);
             } else if step.expected_output.is_empty() {
@@ -142,6 +146,11 @@ impl Reader {
         if !Otp::Host.is_installed("the iex of docs/start/walkthrough.md") {
             return;
         }
+        if step.command.contains(" --remsh ") {
+            // A remote shell needs a terminal.
+            drop(self.type_transcript(kind, step));
+            return;
+        }
         let (mut input, mut expected) = (String::new(), Vec::new());
         for line in step.expected_output.lines() {
             match line.strip_prefix("iex(").and_then(|rest| rest.split_once("> ")) {
@@ -160,8 +169,32 @@ impl Reader {
         assert_eq!(results, expected, "{printed}{}", String::from_utf8_lossy(&output.stderr));
     }
 
+    /// Starts a command on a terminal, and enters each line of its transcript. Each has one line of output.
+    fn type_transcript(&self, kind: &str, step: &Step) -> Terminal {
+        let shell = self.shell(kind, &format!("exec env {}", step.command));
+        let mut arguments = Vec::new();
+        let mut variables = Terminal::variables(self.epmd.port());
+        for (name, value) in shell.get_envs().filter(|(name, _)| *name != "TERM") {
+            let name = name.to_str().expect("a UTF-8 name");
+            match value {
+                Some(value) => variables.push((name, value.display().to_string())),
+                None => arguments.extend(["-u".to_owned(), name.to_owned()]),
+            }
+        }
+        arguments.push(shell.get_program().display().to_string());
+        arguments.extend(shell.get_args().map(|argument| argument.display().to_string()));
+        let mut terminal = Terminal::start("env", &arguments, &variables);
+        let mut lines = step.expected_output.lines();
+        while let Some(line) = lines.next() {
+            let (prompt, input) = line.split_once("> ").expect("a prompt");
+            terminal.assert_eval(&format!("{prompt}> "), input, lines.next().expect("a result"));
+        }
+        terminal
+    }
+
     /// Kills all commands that are still running.
     fn close_terminals(&mut self) {
+        self.shells.clear();
         for mut terminal in self.terminals.drain(..) {
             // The process may have exited already.
             let _ = terminal.kill();
