@@ -82,13 +82,13 @@ fn main() -> ExitCode {
         ("simulate", rest) => simulate::main(rest),
         ("fuzz", rest) => fuzz::main(rest),
         ("image", rest) => image::main(rest),
+        ("book", rest) => book::main(rest),
         ("dist", rest) => dist::main(rest),
         ("draft", rest) => dist::draft::main(rest),
         ("clippy", []) => Report::run(|report| checks::lints(report, Packages::All)),
         ("dialyzer", []) => Report::run(mix::dialyzer),
         ("compile-fail", []) => Report::run(compile_fail::check),
         ("manual", []) => Report::run(manual::check),
-        ("book", []) => Report::run(book::build),
         ("platforms", []) => Report::run(|report| {
             platforms::check_library(report);
             platforms::check_workspace(report);
@@ -99,8 +99,7 @@ fn main() -> ExitCode {
         ("tools", []) => tools::main(),
         ("help" | "--help" | "-h", _)
         | (
-            "book" | "clippy" | "compile-fail" | "dialyzer" | "manual" | "package" | "platforms" | "semver" | "tidy"
-            | "tools",
+            "clippy" | "compile-fail" | "dialyzer" | "manual" | "package" | "platforms" | "semver" | "tidy" | "tools",
             ["--help" | "-h"],
         ) => {
             println!("{USAGE}");
