@@ -11,6 +11,7 @@ use clap::Args;
 use crate::connection::parse_duration;
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::monitor::CountingArguments;
 use crate::output::write;
 
 /// The settings that `observer` and `top` share.
@@ -28,6 +29,8 @@ pub(crate) struct DisplayArguments {
     /// Use ASCII instead of Unicode symbols
     #[arg(long)]
     ascii: bool,
+    #[command(flatten)]
+    counting: CountingArguments,
 }
 
 /// Prints the observer's view in `format`, or runs it interactively if there is no format. Then stops the node.
@@ -37,7 +40,7 @@ pub(crate) async fn show(
     arguments: &DisplayArguments,
     format: Option<ViewFormat>,
 ) -> Result<Exit, CliError> {
-    observer = observer.interval(arguments.interval);
+    observer = observer.interval(arguments.interval).count_errors(arguments.counting.count_errors);
     if arguments.reveal {
         observer = observer.reveal();
     }

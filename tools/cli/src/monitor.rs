@@ -1,7 +1,7 @@
 //! The arguments of the commands that monitor a whole cluster.
 
 use beamline_node::{Node, NodeName};
-use clap::Args;
+use clap::{ArgAction, Args};
 
 use crate::client::{ClientArguments, start_client};
 use crate::error::CliError;
@@ -16,6 +16,15 @@ pub(crate) struct ClusterArguments {
     nodes: Vec<String>,
     #[command(flatten)]
     client: ClientArguments,
+}
+
+/// Whether the checks count logged errors. That changes the nodes, so only `health` does it by default.
+#[derive(Debug, Args)]
+pub(crate) struct CountingArguments {
+    /// Count the errors that BEAM nodes log, to find the functions that fail. This adds a log filter and call counters to each node
+    #[arg(long, value_name = "BOOL", action = ArgAction::Set, num_args = 0..=1, require_equals = true)]
+    #[arg(default_value = "false", default_missing_value = "true", hide_possible_values = true)]
+    pub(crate) count_errors: bool,
 }
 
 impl ClusterArguments {

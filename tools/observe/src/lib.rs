@@ -28,8 +28,10 @@
 //!   notices that after its `net_ticktime`.
 //! - While a viewer shows a BEAM node, one process there holds the `scheduler_wall_time` flag, which the node resets
 //!   when its last holder exits.
-//! - The checks run an agent on each BEAM node, which adds a log handler, raises `backtrace_depth` to 32, and counts the calls of up
-//!   to 24 functions that fail. It undoes all that when the tool is gone. No other system flag is changed.
+//! - The checks raise a BEAM node's `backtrace_depth` to 32 while they read stacks, for at most 20 ms at a time.
+//! - With [`Sampler::count_errors`], and for a one-off report, they also run an agent on each BEAM node. It adds a filter to one log
+//!   handler, and counts the calls of up to 24 functions that fail. If crashes keep coming without a frame of the application, it
+//!   raises the depth for a second at a time. It undoes all that when the tool is gone. No other system flag is changed.
 //!
 //! # Limits
 //!
@@ -43,7 +45,7 @@
 //! | Processes, and the scan of a Rust node | 10 s | One pass over the processes. Without `observer_backend`, 50 000 processes and 5 s per 1000 |
 //! | The scan of a BEAM node | 22 s at first and in a one-off report, otherwise 3 min | The remaining processes are skipped, and reported as such |
 //! | Waits, each second | 20 s | 150 processes, 1000 suspended senders, and 100 holders of a pool |
-//! | Logged errors, each second | | 12 are described and 24 are counted. The rate of a storm is estimated from the calls, or else the time, that those took |
+//! | Logged errors, each second | | 12 are described and 24 are counted. The filter also rests after 1600 other lines, or up to 18 000 in a one-off report. The rate of a storm is estimated from the calls, or else the time, that those took |
 //! | Crowds and listeners, every 2 s | 20 s | The newest 10 000 processes, about 1000 of their stacks, and 50 000 ports |
 //! | The activity of a Rust node, each second | 20 s | 4096 methods, 20 calls, 20 entities and 10 stalls |
 //! | The process tree of an application | 5 s | 2000 entries, 64 levels and 10 000 checked links. A Rust node reports its first 1000 processes |

@@ -1,10 +1,12 @@
 %% Runs a job on a BEAM node and relays its events to `Owner`; see tools/agents for the protocol.
 %%
-%% The job's `Prepare` changes nothing on the node, and returns three funs. `Install` and `Uninstall` run in this
-%% process, the relay. `Work` runs in a worker. The two monitor each other, so either cleans up if the other is killed.
+%% The job's `Prepare` changes nothing on the node, and returns three funs. `Install` and
+%% `Uninstall` run in this process, the relay. `Work` runs in a worker. The two monitor each other,
+%% so either cleans up if the other is killed.
 %%
-%% In erl_eval, a nested fun captures every variable that its scope has used so far. The copy of a fun can therefore
-%% double with each fun defined before it. Keep long series of funs in a script that the final process calls.
+%% In erl_eval, a nested fun captures every variable that its scope has used so far. The copy of a
+%% fun can therefore double with each fun defined before it. Define long series of funs outside any
+%% other fun, or in a script that the final process calls.
 fun(Owner, Lease, {Names, Prepare}) ->
     %% The inherited group leader would forward log events to the tool.
     group_leader(whereis(init), self()),
@@ -14,27 +16,52 @@ fun(Owner, Lease, {Names, Prepare}) ->
 
     %% The registered name is a lock that the VM releases.
     Register = fun
-        Next([]) -> exit(busy);
-        Next([Name | Rest]) -> try register(Name, Relay), Name catch error:badarg -> Next(Rest) end
+        Next([]) ->
+            exit(busy);
+        Next([Name | Rest]) ->
+            try register(Name, Relay) of
+                true -> Name
+            catch
+                error:badarg -> Next(Rest)
+            end
     end,
 
+    %% Takes the events that are queued, until they exceed `Bytes`.
     Take = fun
-        More(Bytes) when Bytes =< 0 -> [];
-        More(Bytes) -> receive {event, Event} -> [Event | More(Bytes - erlang:external_size(Event))] after 0 -> [] end
+        More(Bytes) when Bytes =< 0 ->
+            [];
+        More(Bytes) ->
+            receive
+                {event, Event} -> [Event | More(Bytes - erlang:external_size(Event))]
+            after 0 -> []
+            end
+    end,
+
+    Cancel = fun(Timer) ->
+        erlang:cancel_timer(Timer) =:= false andalso
+            receive
+                {timeout, Timer, _} -> ok
+            end
     end,
 
     %% A batch is smaller than the distribution buffer, so a stalled tool cannot suspend the relay.
     Serve = fun Loop(Requested) ->
         Timer = erlang:start_timer(if Requested -> 1000; true -> Lease end, Relay, nil),
-        Cancel = fun() -> erlang:cancel_timer(Timer) =:= false andalso receive {timeout, Timer, _} -> ok end end,
         receive
-            {event, Event} when Requested -> Cancel(), Send({events, [Event | Take(256 * 1024)]}), Loop(false);
-            next -> Cancel(), Loop(true);
-            stop -> stopped;
+            {event, Event} when Requested ->
+                Cancel(Timer),
+                Send({events, [Event | Take(256 * 1024)]}),
+                Loop(false);
+            next ->
+                Cancel(Timer),
+                Loop(true);
+            {timeout, Timer, _} when Requested ->
+                Send({events, []}),
+                Loop(false);
+            {timeout, Timer, _} -> expired;
             {'DOWN', _, _, Owner, _} -> expired;
             {'DOWN', _, _, _, Reason} -> Reason;
-            {timeout, Timer, _} when Requested -> Send({events, []}), Loop(false);
-            {timeout, Timer, _} -> expired
+            stop -> stopped
         end
     end,
 

@@ -45,9 +45,19 @@ pub fn trace(lease: Duration) -> Source {
     agent(lease, &format!("({})(Job, {}, {INSPECT})", source!("trace"), source!("tracer")))
 }
 
-/// The agent that counts errors for the checks. It adds a log handler, deepens stacks and counts calls. Variables: `Tool`, `Job`.
+/// The agent that counts errors for the checks. It adds a log filter, counts calls and can deepen stacks. Variables: `Tool`, `Job`.
 pub fn errors(lease: Duration) -> Source {
-    agent(lease, &format!("({})(Job, {})", source!("errors/count"), source!("errors/describe")))
+    let parts = [
+        source!("depth"),
+        source!("errors/filter"),
+        source!("errors/forms"),
+        source!("errors/describe"),
+        source!("errors/heaps"),
+        source!("errors/handlers"),
+        source!("errors/calls"),
+        source!("errors/count"),
+    ];
+    agent(lease, &format!("begin\n{}end", parts.concat()))
 }
 
 /// Wraps a job in the loop that cleans up once the tool exits or has been silent for `lease`.
@@ -89,14 +99,17 @@ pub fn follow() -> Source {
     Source([PROCESSES, source!("follow")].concat())
 }
 
+/// Reads stacks with more frames than the node usually keeps. It follows [`PROCESSES`].
+const DEEP_INFOS: &str = concat!(source!("depth"), source!("deep_infos"));
+
 /// Samples the stacks of busy processes.
 pub fn stacks() -> Source {
-    Source([PROCESSES, source!("stacks")].concat())
+    Source([PROCESSES, DEEP_INFOS, source!("stacks")].concat())
 }
 
 /// Samples where processes wait, and looks at listeners, Mnesia and the lock of `global`.
 pub fn crowds() -> Source {
-    Source([PROCESSES, source!("crowds")].concat())
+    Source([PROCESSES, DEEP_INFOS, source!("crowds"), source!("facts")].concat())
 }
 
 /// Lists the applications with their modules.

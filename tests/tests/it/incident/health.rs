@@ -83,6 +83,44 @@ fn heavy_first_screens_lead_with_the_whole_chain() {
 }
 
 #[test]
+fn heavy_tools_that_stay_open_count_errors_only_with_the_flag() {
+    Otp::Host.run("incident::health::heavy_tools_that_stay_open_count_errors_only_with_the_flag", |otp| {
+        let epmd = Epmd::beamline();
+        let mut shop = Beam::start(otp, &unique("shop"), epmd.port(), "c");
+        let name = shop.name().to_owned();
+        let agents = "Enum.count(Process.registered(), &(to_string(&1) =~ \"beamline_errors\"))";
+        let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c"]);
+        let screen = Terminal::beamline(epmd.port(), &["observer", &name, "--cookie", "c", "--view", "checks"]);
+        wait_until("the verdict says what is left out", DEADLINE, || {
+            let summary = site.json("/").1["checks"]["summary"].to_string();
+            if summary.contains("; logged errors are not counted") { Ok(()) } else { Err(summary) }
+        });
+        screen.wait_for("logged errors are not counted");
+        assert_eq!(shop.eval(agents), "0");
+
+        let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c", "--count-errors"]);
+        assert!(!site.json("/").1["checks"]["summary"].to_string().contains("not counted"));
+        let _screen = Terminal::beamline(epmd.port(), &["observer", "--count-errors", &name, "--cookie", "c"]);
+        shop.eval_until(agents, "2");
+    });
+}
+
+#[test]
+#[ignore = "long"]
+fn long_health_counts_errors_unless_it_is_told_not_to() {
+    Otp::Host.run("incident::health::long_health_counts_errors_unless_it_is_told_not_to", |otp| {
+        let epmd = Epmd::beamline();
+        let shop = Beam::start(otp, &unique("shop"), epmd.port(), "c");
+        let (code, text) = health(&epmd, &[shop.name(), "--cookie", "c"]);
+        assert_eq!(code, Some(0), "{text}");
+        assert!(text.contains("no errors logged"), "{text}");
+        let (code, text) = health(&epmd, &[shop.name(), "--cookie", "c", "--count-errors=false"]);
+        assert_eq!(code, Some(0), "{text}");
+        assert!(text.contains("; logged errors are not counted"), "{text}");
+    });
+}
+
+#[test]
 fn process_has_one_size_on_every_page() {
     Otp::Host.run("incident::health::process_has_one_size_on_every_page", |otp| {
         let epmd = Epmd::beamline();

@@ -136,48 +136,60 @@ fn of_a_million_processes() {
     Otp::Host.run("incident::long_cost::of_a_million_processes", |otp| costs(otp, 1_000_000));
 }
 
-/// Logs `rate` errors a second, in batches of 10 ms. The node has no handler of its own, which would cost far more than ours.
+/// Logs `rate` lines a second, in batches of 10 ms. The node's only handler does nothing, since a real one would cost far more than
+/// our filter.
 const STORM: &str = r#"
 defmodule Storm do
   require Logger
-  def start(rate), do: spawn(fn -> :timer.send_interval(10, :batch) && run(div(rate, 100)) end)
-  defp run(count), do: receive(do: (:batch -> Enum.each(1..count//1, &request/1))) && run(count)
-  defp request(n), do: {Logger.error("a request has failed", number: n)}
+
+  def start(level, rate) do
+    for id <- :logger.get_handler_ids(), do: :logger.remove_handler(id)
+    :ok = :logger.add_handler(:null, Storm, %{})
+    spawn(fn -> :timer.send_interval(10, :batch) && run(List.duplicate(level, div(rate, 100))) end)
+  end
+
+  def log(_, _), do: :ok
+  defp run(batch), do: receive(do: (:batch -> Enum.each(batch, &request/1))) && run(batch)
+  defp request(level), do: {Logger.log(level, "a request has ended")}
 end"#;
+
+/// Returns the share of a core that a dashboard which counts errors takes from a node that logs `rate` lines a second.
+fn cost_of_counting(otp: Otp, level: &str, rate: u32) -> f64 {
+    let epmd = Epmd::beamline();
+    let flags = "-start_epmd false +S 1 +sbwt none +sbwtdcpu none +sbwtdio none";
+    let mut beam = Beam::start_with(otp, &unique("shop"), epmd.port(), "c", flags);
+    beam.eval(&format!("Code.compile_string({METER:?}); Meter.start(1000)"));
+    beam.eval(&format!("Code.compile_string({STORM:?}); Storm.start(:{level}, {rate})"));
+    let name = beam.name().to_owned();
+    let idle = measure(&mut beam, &format!("{rate} lines of {level} a second"), |_| sleep(Duration::from_secs(20)));
+    measure(&mut beam, "health", |_| {
+        let output = Program::run("beamline", epmd.port(), &["health", &name, "--cookie", "c"]);
+        let text = String::from_utf8_lossy(&output.stdout);
+        println!("{text}");
+        assert_eq!(text.contains("warning") && text.contains("Storm.request/1"), level == "error", "{text}");
+    });
+    let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c", "--count-errors"]);
+    let mut keep_open = |seconds| {
+        measure(&mut beam, "dashboard", |_| {
+            for _ in 0..seconds / 2 {
+                assert_eq!(site.get("/", "text/html").0, 200);
+                sleep(Duration::from_secs(2));
+            }
+        })
+    };
+    keep_open(20);
+    keep_open(40) - idle
+}
 
 #[test]
 #[ignore = "long"]
-fn of_an_error_storm() {
-    Otp::Host.run("incident::long_cost::of_an_error_storm", |otp| {
-        let costs = [0, 10_000].map(|rate| {
-            let epmd = Epmd::beamline();
-            let flags = "-start_epmd false +S 1 +sbwt none +sbwtdcpu none +sbwtdio none";
-            let mut beam = Beam::start_with(otp, &unique("shop"), epmd.port(), "c", flags);
-            beam.eval("for id <- :logger.get_handler_ids(), do: :logger.remove_handler(id)");
-            beam.eval(&format!(
-                "Code.compile_string({METER:?}); Meter.start(1000); Code.compile_string({STORM:?}); Storm.start({rate})"
-            ));
-            let name = beam.name().to_owned();
-            let idle = measure(&mut beam, &format!("{rate} errors a second"), |_| sleep(Duration::from_secs(30)));
-            measure(&mut beam, "health", |_| {
-                let output = Program::run("beamline", epmd.port(), &["health", &name, "--cookie", "c"]);
-                let text = String::from_utf8_lossy(&output.stdout);
-                println!("{text}");
-                assert_eq!(text.contains("warning") && text.contains("Storm.request/1"), rate > 0, "{text}");
-            });
-            let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c"]);
-            let mut keep_open = |seconds| {
-                measure(&mut beam, "dashboard", |_| {
-                    for _ in 0..seconds / 2 {
-                        assert_eq!(site.get("/", "text/html").0, 200);
-                        sleep(Duration::from_secs(2));
-                    }
-                })
-            };
-            keep_open(20);
-            keep_open(40) - idle
-        });
+fn of_a_busy_log() {
+    Otp::Host.run("incident::long_cost::of_a_busy_log", |otp| {
         let second = Duration::from_secs(1);
-        speed_target("a second of counting a storm", second.mul_f64((costs[1] - costs[0]).max(0.0)), second / 50);
+        let quiet = cost_of_counting(otp, "info", 0);
+        for level in ["info", "error"] {
+            let added = (cost_of_counting(otp, level, 10_000) - quiet).max(0.0);
+            speed_target(&format!("a second of 10 000 lines of {level}"), second.mul_f64(added), second / 50);
+        }
     });
 }

@@ -11,6 +11,7 @@ use crate::client::{ClientArguments, start_client};
 use crate::doctor_options::connection_options;
 use crate::error::CliError;
 use crate::exit::Exit;
+use crate::monitor::CountingArguments;
 use crate::recording::RecordOptions;
 use crate::site::{SiteArguments, SiteServer};
 use crate::targets::resolve_targets;
@@ -96,13 +97,15 @@ pub(super) struct DashboardArguments {
     /// Allow signed-in users to kill processes, and to retry or discard the failed work of stored entities
     #[arg(long, conflicts_with = "readonly")]
     allow_destructive: bool,
+    #[command(flatten)]
+    counting: CountingArguments,
     /// Also record the cluster to this directory, like `beamline record`
     #[arg(long, value_name = "DIR")]
     record: Option<PathBuf>,
     #[command(flatten)]
     record_options: RecordOptions,
     /// Show the recording in this directory, without connecting to any node
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["record", "reveal", "allow_destructive", "visible", "k8s", "ssh", "docker", "exec"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["record", "count_errors", "reveal", "allow_destructive", "visible", "k8s", "ssh", "docker", "exec"])]
     replay: Option<PathBuf>,
 }
 
@@ -121,7 +124,7 @@ pub(super) async fn run(arguments: DashboardArguments) -> Result<Exit, CliError>
     let metrics = MetricsRecorder::install().map_err(CliError::config)?;
     let doctor = connection_options(&arguments.client.cookie, &arguments.client.ports);
     let node = start_client(arguments.client, &targets, "dashboard").await?;
-    let sampler = Sampler::new(&node, targets, Some(doctor));
+    let sampler = Sampler::new(&node, targets, Some(doctor)).count_errors(arguments.counting.count_errors);
     let mut web = Web::new(&node).sampler(sampler.clone()).metrics(move || metrics.render());
     if arguments.reveal {
         web = web.reveal();

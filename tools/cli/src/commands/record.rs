@@ -8,7 +8,7 @@ use clap::Args;
 
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::monitor::ClusterArguments;
+use crate::monitor::{ClusterArguments, CountingArguments};
 use crate::recording::RecordOptions;
 
 const RECORD_HELP: &str = "\
@@ -64,13 +64,18 @@ pub(super) struct RecordArguments {
     #[command(flatten)]
     options: RecordOptions,
     #[command(flatten)]
+    counting: CountingArguments,
+    #[command(flatten)]
     cluster: ClusterArguments,
 }
 
 pub(super) async fn run(arguments: RecordArguments) -> Result<Exit, CliError> {
     let recorder = arguments.options.open(&arguments.record)?;
     let (node, targets) = arguments.cluster.connect("record").await?;
-    let sampler = Sampler::new(&node, targets, None);
+    let sampler = Sampler::new(&node, targets, None).count_errors(arguments.counting.count_errors);
+    if !arguments.counting.count_errors {
+        eprintln!("logged errors are not counted; add --count-errors to record the functions that fail on BEAM nodes");
+    }
     let exit = tokio::select! {
         () = arguments.options.record(recorder, &sampler) => Exit::Failure,
         () = shutdown_signal() => Exit::Ok,

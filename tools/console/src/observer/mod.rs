@@ -131,6 +131,12 @@ impl Observer {
         self
     }
 
+    /// Sets whether the checks count the errors that BEAM nodes log, which adds a log filter to each of those nodes. By default,
+    /// only [`once`](Self::once) does that, for [`View::Checks`].
+    pub fn count_errors(self, counts: bool) -> Observer {
+        Observer { sampler: self.sampler.count_errors(counts), ..self }
+    }
+
     /// Draws with ASCII characters only.
     pub fn ascii(self) -> Observer {
         Observer { theme: Theme { ascii: true }, ..self }

@@ -59,6 +59,18 @@ pub struct Report {
     is_starting: bool,
 }
 
+impl Sampler {
+    /// Sets whether the checks count the errors that BEAM nodes log, for this sampler and all of its clones.
+    ///
+    /// Counting finds the functions that fail. While it runs, each BEAM node has one more log filter, and call counters on those
+    /// functions. By default, only a one-off report counts, so a dashboard or a recorder leaves the nodes' loggers alone. Rust
+    /// nodes report their failures in either case.
+    pub fn count_errors(self, counts: bool) -> Sampler {
+        Sources::of(&self).set_counts_errors(counts);
+        self
+    }
+}
+
 impl Report {
     /// Returns what the checks have found so far. They run until 35 s after the last call.
     pub async fn current(sampler: &Sampler) -> Report {
@@ -67,7 +79,7 @@ impl Report {
 
     /// Waits until the checks have measured long enough. Use it for one-off reports.
     ///
-    /// That takes 8 to 30 s, and up to a minute on a node with very many processes, or while one is silent.
+    /// It counts logged errors, unless [`Sampler::count_errors`] has turned that off. It takes 8 to 30 s, and up to a minute on a node with very many processes, or while one is silent.
     pub async fn measured(sampler: &Sampler) -> Report {
         Report::watch(sampler, Duration::ZERO, |_| {}).await
     }
@@ -111,7 +123,10 @@ impl Report {
         let nodes = summary::of_journals(&cluster, &journals, &findings);
         let is_complete = gaps.is_complete()
             && !journals.residents().any(|it| it.is_listed && it.is_unreachable() && !journals.has_drained(&it.name));
-        let summary = gaps.summary(findings.len(), &rules::observed(&journals));
+        let mut summary = gaps.summary(findings.len(), &rules::observed(&journals));
+        if let Some(clause) = rules::uncounted(&journals, Sources::of(sampler).counts_errors()) {
+            summary = format!("{summary}; {clause}");
+        }
         let mut notes = Vec::new();
         let mut routine = Vec::new();
         for note in gaps.notes {

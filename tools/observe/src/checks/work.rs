@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::check::{Check, Coverage, MIN_MEASURING, Outcome, ROUND, Subject};
 use crate::error::QueryError;
-use crate::evidence::Activity;
-use crate::evidence::errors::ErrorCounter;
+use crate::evidence::errors::{ErrorCounter, Gap, Questions};
 use crate::evidence::work::WorkSampler;
+use crate::evidence::{Activity, Sources};
 use crate::rules::series::WINDOW;
 use crate::rules::{Observation, failures};
 
@@ -28,19 +28,43 @@ impl Check for Errors {
         if subject.is_rust() {
             return Ok(Outcome::new(Coverage::Inherent("the log of a Rust node is not counted")));
         }
-        let functions = failures::functions_to_count(&subject.journal());
-        let seconds = self.counter.read(subject.source, functions).await;
+        if !Sources::of(subject.sampler).counts_errors() {
+            self.counter.stop();
+            subject.record(Observation::FailedErrors);
+            return Ok(Outcome::new(Coverage::Inherent("they are only counted with --count-errors")));
+        }
+        let journal = subject.journal();
+        let questions = Questions {
+            functions: failures::functions_to_count(&journal),
+            needs_deep_stacks: journal.deep_stacks.are_needed(),
+        };
+        drop(journal);
+        let seconds = self.counter.read(subject.source, questions).await;
         for counts in seconds.inspect_err(|_| subject.record(Observation::FailedErrors))? {
             subject.record(Observation::Errors(Arc::new(counts)));
         }
-        let coverage = match subject.journal().errors.back() {
-            None => Coverage::Measuring,
-            Some(counts) if counts.is_muted => Coverage::Partial("the level of its logger is above error".to_owned()),
-            Some(_) => Coverage::Complete,
+        let journal = subject.journal();
+        let coverage = match failures::gap(&journal) {
+            _ if journal.errors.is_empty() => Coverage::Measuring,
+            Some(gap) => coverage_with(gap),
+            None => Coverage::Complete,
         };
         // The agent sets the pace.
         Ok(Outcome::new(coverage).measuring_until(subject.started + MIN_MEASURING).with_pause(Duration::ZERO))
     }
+}
+
+fn coverage_with(gap: Gap) -> Coverage {
+    let reason = match gap {
+        Gap::Muted => "the level of its logger is above error",
+        Gap::NoHandler => "no log handler admits errors, and its persistent terms are too many to add a primary filter",
+        Gap::Displaced => "the application has changed its log handlers, so some errors may be missing",
+        Gap::Sampled => "it logs so many lines that only a part of each second was counted",
+        Gap::Memory => {
+            return Coverage::Skipped("describing its errors has taken too much of the free memory".to_owned());
+        }
+    };
+    Coverage::Partial(reason.to_owned())
 }
 
 #[derive(Default)]

@@ -15,6 +15,16 @@ const ONE_OFF: f64 = 0.5;
 const ONE_OFF_PER_CORE: f64 = 0.25;
 const HEADROOM: f64 = 0.9;
 
+/// The filter that counts errors also runs for the node's other log lines. It takes this long for each, and may use this much on
+/// top of the activities' share.
+const LOG_LINE: Duration = Duration::from_nanos(3500);
+const FILTER_PART: f64 = 0.14;
+
+/// Returns the bytes that counting errors may add to the application's processes. The activities have the rest.
+pub(super) fn for_errors(room: Room) -> u64 {
+    room.spare() / 4
+}
+
 /// What a node spends time on for the checks.
 #[derive(Clone, Copy)]
 pub(crate) enum Activity {
@@ -43,8 +53,16 @@ impl Budget {
 
     /// Returns the least time from the start of a run that has used `cost` to the start of the next.
     pub(super) fn period(self, activity: Activity, cost: Duration) -> Duration {
-        let share = if self.is_one_off { self.peak() } else { self.peak().min(WATCHING) };
-        cost.min(Duration::from_secs(600)).div_f64(share * activity.part())
+        cost.min(Duration::from_secs(600)).div_f64(self.share() * activity.part())
+    }
+
+    /// Returns the number of log lines in a second that the filter may see.
+    pub(super) fn log_lines(self) -> u64 {
+        (self.share() * FILTER_PART / LOG_LINE.as_secs_f64()) as u64
+    }
+
+    fn share(self) -> f64 {
+        if self.is_one_off { self.peak() } else { self.peak().min(WATCHING) }
     }
 
     fn peak(self) -> f64 {
@@ -77,7 +95,9 @@ mod tests {
         let cost = Duration::from_secs(1);
         let total = |cores, is_one_off| -> f64 {
             let all = [Activity::Scan, Activity::Probe, Activity::Samples, Activity::Crowds];
-            all.iter().map(|it| cost.div_duration_f64(Budget { cores, is_one_off }.period(*it, cost))).sum()
+            let budget = Budget { cores, is_one_off };
+            let filter = budget.log_lines() as f64 * LOG_LINE.as_secs_f64();
+            filter + all.iter().map(|it| cost.div_duration_f64(budget.period(*it, cost))).sum::<f64>()
         };
         for (cores, is_one_off, limit) in
             [(64.0, false, 0.05), (64.0, true, 0.5), (1.0, true, 0.25), (0.1, false, 0.025)]

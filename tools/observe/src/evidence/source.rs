@@ -30,6 +30,8 @@ const ONE_OFF_TIME: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct Sources {
     one_off_until: Arc<Mutex<Option<Instant>>>,
+    /// Whether to count logged errors, if the program has said so.
+    counts_errors: Mutex<Option<bool>>,
     nodes: Mutex<HashMap<NodeName, Arc<Source>>>,
     /// These end with the sampler.
     tasks: Mutex<JoinSet<()>>,
@@ -52,6 +54,10 @@ pub(crate) struct Source {
     max_translated: AtomicU64,
     /// The scripts that sample take turns, because the budget has room for only one of them.
     sampling: tokio::sync::Mutex<()>,
+}
+
+fn is_one_off(until: &Mutex<Option<Instant>>) -> bool {
+    lock(until).is_some_and(|until| Instant::now() < until)
 }
 
 impl Sources {
@@ -97,6 +103,15 @@ impl Sources {
         result
     }
 
+    pub(crate) fn set_counts_errors(&self, counts: bool) {
+        *lock(&self.counts_errors) = Some(counts);
+    }
+
+    /// Returns whether the checks count logged errors now. By default, only a one-off report does.
+    pub(crate) fn counts_errors(&self) -> bool {
+        lock(&self.counts_errors).unwrap_or_else(|| is_one_off(&self.one_off_until))
+    }
+
     /// Grants the budget of a one-off report for a while.
     pub(crate) fn hurry(&self) {
         *lock(&self.one_off_until) = Some(Instant::now() + ONE_OFF_TIME);
@@ -129,7 +144,7 @@ impl Source {
         let quota = self.resources.latest().and_then(|resources| Some(resources.cpu.as_ref()?.cores));
         Budget {
             cores: quota.unwrap_or(f64::MAX).min(self.identity.schedulers as f64),
-            is_one_off: lock(&self.one_off_until).is_some_and(|until| Instant::now() < until),
+            is_one_off: is_one_off(&self.one_off_until),
         }
     }
 

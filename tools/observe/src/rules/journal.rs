@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::activity;
 use super::backlog::LongQueues;
 use super::cpu::Busy;
-use super::failures;
+use super::failures::{self, DeepStacks};
 use super::growth::Leaks;
 use super::members::MemberFacts;
 use super::restarts::Histories;
@@ -141,6 +141,7 @@ pub(crate) struct Journal {
     pub(crate) errors: VecDeque<Arc<ErrorCounts>>,
     pub(crate) work: VecDeque<Arc<Work>>,
     pub(super) activity: VecDeque<Arc<Activity>>,
+    pub(crate) deep_stacks: DeepStacks,
     pub(crate) busy: Busy,
     pub(crate) leaks: Leaks,
     pub(crate) long_queues: LongQueues,
@@ -203,8 +204,14 @@ impl Journal {
                 self.scans.clear();
                 self.calling_since.clear();
             }
-            Observation::Errors(counts) => push(&mut self.errors, counts, |it| it.at, failures::WINDOW, 1),
-            Observation::FailedErrors => self.errors.clear(),
+            Observation::Errors(counts) => {
+                push(&mut self.errors, counts, |it| it.at, failures::WINDOW, 1);
+                self.deep_stacks.complete(&mut self.errors);
+            }
+            Observation::FailedErrors => {
+                self.errors.clear();
+                self.deep_stacks = DeepStacks::default();
+            }
             Observation::Work(work) => push(&mut self.work, work, |it| it.at, CROWDS, MIN_KEPT),
             Observation::FailedWork => self.work.clear(),
             Observation::Activity(activity) => {

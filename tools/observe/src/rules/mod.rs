@@ -43,6 +43,7 @@ pub(crate) use self::journal::{Counters, Journal, Journals, Observation};
 pub(crate) use self::merge::sort;
 pub use self::rule::Rule;
 pub(crate) use self::rule::{FIRST_LOOK, Note};
+use crate::evidence::errors::Gap;
 
 /// How long something must hold work up before it is a finding.
 pub(crate) const HELD_UP: Duration = Duration::from_secs(10);
@@ -100,6 +101,21 @@ pub(crate) fn judge(journals: &Journals) -> Judgement {
     Judgement { findings: merge::merge(findings), ..judgement }
 }
 
+/// Returns whether the agent of a node cannot count its errors at present.
+fn is_uncounted(journal: &Journal) -> bool {
+    journal.errors.back().and_then(|counts| counts.gap).is_some_and(Gap::is_total)
+}
+
+/// Returns the clause of the verdict that says where logged errors were not counted. Rust nodes count their own failures.
+pub(crate) fn uncounted(journals: &Journals, counts_errors: bool) -> Option<String> {
+    let beams = Vec::from_iter(journals.nodes.values().filter(|journal| !journal.is_rust));
+    if !counts_errors {
+        return (!beams.is_empty()).then(|| "logged errors are not counted".to_owned());
+    }
+    let nodes = Vec::from_iter(beams.iter().filter(|journal| is_uncounted(journal)).map(|journal| &journal.node));
+    (!nodes.is_empty()).then(|| format!("logged errors could not be counted on {}", list(nodes)))
+}
+
 /// Says what the checks have seen of the nodes' work, such as `no errors logged and nothing waiting in 30 s`.
 pub(crate) fn observed(journals: &Journals) -> String {
     let time = words::seconds(journals.now.saturating_sub(journals.started).min(failures::WINDOW));
@@ -110,8 +126,14 @@ pub(crate) fn observed(journals: &Journals) -> String {
     };
     let nodes = || journals.nodes.values();
     let mut parts = Vec::new();
-    if nodes().any(|journal| journal.errors.back().is_some_and(|counts| !counts.is_muted)) {
-        parts.push(number(nodes().map(|journal| failures::total(journal)).sum(), "error") + " logged");
+    let counted = || nodes().filter(|journal| !journal.errors.is_empty() && !is_uncounted(journal));
+    if counted().next().is_some() {
+        parts.push(match nodes().map(|journal| failures::total(journal)).sum() {
+            0 if counted().any(|journal| failures::gap(journal).is_some()) => {
+                "no errors in a part of the log".to_owned()
+            }
+            total => number(total, "error") + " logged",
+        });
     }
     let failed = nodes().filter_map(|journal| activity::failed_calls(journal)).reduce(u64::saturating_add);
     parts.extend(failed.map(|total| number(total, "failed call")));

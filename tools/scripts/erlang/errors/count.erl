@@ -1,130 +1,194 @@
-%% The job that counts a node's errors for the checks; see agent.erl. `evidence/errors.rs` describes its events.
+%% The job that counts a node's errors for the checks; see agent.erl. It follows depth.erl and the
+%% other files of this folder. `evidence/errors/mod.rs` describes `Job` and the events.
 %%
-%% It makes three changes, and undoes each: it adds a log handler like that of logs.erl, raises `backtrace_depth`, and counts the
-%% calls of the functions that the tool names. The table has `Describe`, the errors of this second, and what must be undone.
-fun({Described, Counted, Depth, MaxCalls}, Describe) ->
-    %% Runs in the process that logs. The logger copies it each time, so it is short.
-    Filter = fun
-        (#{meta := #{pid := Pid}}, _) when node(Pid) =/= node() ->
-            stop;
-        (Event, {Worker, Total, Table}) ->
-            Count = atomics:add_get(Total, 1, 1),
-            Count =:= Counted andalso (Worker ! flood),
-            Count =< Described andalso (catch (ets:lookup_element(Table, record, 2))(Event, Table)),
-            stop
-    end,
-    Record = fun(Event, Table) ->
-        [{_, Words}, {_, #{size := MaxWords}}] = process_info(self(), [total_heap_size, max_heap_size]),
-        %% The interpreter needs some room on the heap.
-        Error = (MaxWords =:= 0 orelse MaxWords > 8 * Words + 200000) andalso (ets:lookup_element(Table, describe, 2))(Event),
-        ets:update_counter(Table, {error, Error}, 1, {nil, 0}),
-        %% A small process that now goes idle would otherwise keep that heap.
-        Words < 20000 andalso garbage_collect()
-    end,
+%% It makes three changes, and undoes each. It adds a filter to one log handler, counts the calls of
+%% the functions that the tool names, and raises `backtrace_depth` for a second when the tool asks.
+%%
+%% The worker reports once a second. In between, its state is a map:
+%%
+%% - `opened` is the start of the second, and `status` is what `Attach` returned then.
+%% - `closed` is `open`, or `{Time, Errors, Cause}` once a flood has ended the counting early.
+%% - `readings` and `rates` are those of calls.erl. Each rate says whether errors were counted too.
+%% - `wants_depth` asks for deep stacks in the next second, and `is_deep` is set in that second.
+%% - `retained` is the bytes that heaps.erl has reported.
+#{
+    described := MaxDescribed, counted := MaxCounted, max_lines := LinesPerSecond,
+    max_calls := CallsPerSecond, max_terms := TermLimit, max_copy := CopyLimit
+} = Job,
+Milliseconds = fun() -> erlang:monotonic_time(millisecond) end,
 
-    %% The flag can only be read by setting it, which could lower it. The length of a deep stack shows it too.
-    Nest = fun
-        Next(0) -> length(element(2, process_info(self(), current_stacktrace)));
-        Next(Left) -> hd(lists:map(Next, [Left - 1]))
-    end,
-    Raise = fun(Table) ->
-        Nest(Depth div 2) < Depth andalso
-            case erlang:system_flag(backtrace_depth, Depth) of
-                Before when Before < Depth -> ets:insert(Table, {depth, Before});
-                Before -> Before > Depth andalso erlang:system_flag(backtrace_depth, Before)
-            end
-    end,
-    Restore = fun(Table) ->
-        %% A value that the application has set meanwhile stays.
-        [erlang:system_flag(backtrace_depth, Before) || {_, Before} <- ets:take(Table, depth), Nest(Depth) =:= Depth]
-    end,
+%% Setting the flag to read it could lower it. The length of a deep stack shows it too.
+ReadDepth = fun
+    Next(0) -> length(element(2, process_info(self(), current_stacktrace)));
+    Next(Left) -> hd(lists:map(Next, [Left - 1]))
+end,
 
-    %% A function that somebody else counts is only read, and one that is traced in another way is left alone.
-    Calls = fun(Function) -> element(2, erlang:trace_info(Function, call_count)) end,
-    Start = fun(Table, Function) ->
-        erlang:trace_info(Function, all) =:= {all, false} andalso
-            ets:insert(Table, {{counts, Function}, true}) andalso erlang:trace_pattern(Function, true, [call_count]),
-        {Function, Calls(Function), erlang:monotonic_time(millisecond)}
-    end,
-    Stop = fun(Table, Function) ->
-        ets:member(Table, {counts, Function}) andalso erlang:trace_pattern(Function, false, [call_count]),
-        ets:delete(Table, {counts, Function})
-    end,
+%% Notes and returns the application's own depth. A single higher reading may be a tool's doing.
+UsualDepth = fun(Table) ->
+    [{_, _, Previous}] = ets:lookup(Table, depth),
+    Reading = ReadDepth(32),
+    ets:insert(Table, {depth, min(Previous, Reading), Reading}),
+    min(Previous, Reading)
+end,
 
-    Prepare = fun(Name, Relay, Worker) ->
-        Total = atomics:new(1, []),
-        Table = ets:new(beamline_errors, [public, {heir, Worker, nil}]),
-        Now = fun() -> erlang:monotonic_time(millisecond) end,
-        Install = fun() ->
-            ets:insert(Table, [{record, Record}, {describe, Describe}]),
-            logger:remove_handler(Name),
-            Filters = [{Name, {Filter, {Worker, Total, Table}}}],
-            ok = logger:add_handler(Name, logger, #{level => error, filter_default => stop, filters => Filters}),
-            Relay ! {event, {worker, Worker}},
-            Worker ! installed
+%% Restores the depth for a process that was killed or held up in `Locate`.
+RepairDepth = fun(Table) ->
+    Raising = lists:append(ets:match(Table, {{raising, '$1'}})),
+    Raising =/= [] andalso ReadDepth(32) =:= FullDepth andalso
+        RestoreDepth(ets:lookup_element(Table, depth, 2)),
+    [ets:delete(Table, {raising, Pid}) || Pid <- Raising, process_info(Pid, status) =:= undefined]
+end,
+
+TakeErrors = fun(Table) ->
+    [
+        {Process, Description, Number}
+     || [Process, Description] <- ets:match(Table, {{error, '$1', '$2'}, '_'}),
+        {_, Number} <- ets:take(Table, {error, Process, Description})
+    ]
+end,
+
+AddRates = fun(#{table := Table, readings := Readings, rates := Rates} = State) ->
+    {Latest, Next} = ReadCounters(Table, Readings, CallsPerSecond),
+    WasOpen = map_get(closed, State) =:= open,
+    State#{readings := Next, rates := [{Rate, WasOpen} || Rate <- Latest] ++ Rates}
+end,
+
+%% The calls until now are read separately, because errors come in bursts, and describing them slows
+%% the process that logs. Other processes run during the call to the logger, so that comes last.
+Close = fun
+    (#{closed := open, gates := Gates, entry := {Name, _}} = State, Cause) ->
+        Closed = {Milliseconds(), ErrorsSoFar(Gates), Cause},
+        Read = AddRates(State),
+        Detach(Name, CopyLimit),
+        Read#{closed := Closed};
+    (State, _) ->
+        State
+end,
+
+%% Sends the report of a second. While the tool is behind, seconds are left out, which bounds the
+%% relay's queue.
+SendSecond = fun(#{table := Table, relay := Relay} = State, IsInPlace) ->
+    {End, Total, Flood} =
+        case State of
+            #{closed := open, gates := Gates} -> {Milliseconds(), ErrorsSoFar(Gates), none};
+            #{closed := Closed} -> Closed
         end,
-        Uninstall = fun() ->
-            Restore(Table),
-            [Stop(Table, Function) || [Function] <- ets:match(Table, {{counts, '$1'}, '_'})],
-            logger:remove_handler(Name)
+    Second = #{
+        open => End - map_get(opened, State),
+        total => Total,
+        flood => Flood,
+        errors => TakeErrors(Table),
+        calls => map_get(rates, State),
+        level => map_get(level, logger:get_primary_config()),
+        status =>
+            case State of
+                #{status := attached, closed := open} when not IsInPlace -> displaced;
+                #{status := Status} -> Status
+            end,
+        depth => UsualDepth(Table),
+        was_deep => map_get(is_deep, State),
+        retained => map_get(retained, State)
+    },
+    process_info(Relay, message_queue_len) < {message_queue_len, 3} andalso
+        (Relay ! {event, {second, Second}})
+end,
+
+OpenSecond = fun(#{gates := Gates, entry := Entry} = State, IsInPlace) ->
+    OpenGates(Gates, LinesPerSecond),
+    Status =
+        case State of
+            _ when IsInPlace -> attached;
+            %% Counting very many persistent terms takes too long to do it every second.
+            #{status := no_handler} -> Attach(Entry, 0, CopyLimit);
+            _ -> Attach(Entry, TermLimit, CopyLimit)
         end,
-        %% Returns the calls of each function since its last reading, and the readings of those that stay counted.
-        Read = fun(Readings) ->
-            Time = Now(),
-            Rates = [{Function, Count - Before, Time - At} || {Function, Before, At} <- Readings, is_integer(Before),
-                Count <- [Calls(Function)], is_integer(Count), Count >= Before],
-            Hot = [Function || {Function, Count, Span} <- Rates, 1000 * Count > MaxCalls * max(Span, 100)],
-            [Stop(Table, Function) || Function <- Hot],
-            {Rates, [Start(Table, Function) || {Function, _, _} <- Readings, not lists:member(Function, Hot)]}
-        end,
-        Mark = fun(New, Closed, Rates) -> [{It, Closed =:= open} || It <- New] ++ Rates end,
-        %% The handler was open from `Opened`, and if a flood has raised its level, `Closed` has the time and the errors until then.
-        %% The calls of that time are read separately, because errors come in bursts, and describing them slows the process that logs.
-        Work = fun Loop(Opened, Closed, Readings, Rates) ->
-            receive
-                installed ->
-                    process_flag(priority, high),
-                    Raise(Table),
-                    erlang:send_after(1000, self(), tick),
-                    Loop(Now(), open, [], []);
-                flood ->
-                    %% Other processes run while the logger changes the level, so both counts are read before.
-                    End = {Now(), atomics:get(Total, 1)},
-                    {Watched, Left} = Read(Readings),
-                    logger:set_handler_config(Name, level, none),
-                    Loop(Opened, End, Left, Mark(Watched, Closed, Rates));
-                {count, Functions} ->
-                    [Stop(Table, Function) || {Function, _, _} <- Readings, not lists:member(Function, Functions)],
-                    erlang:send_after(100, self(), read),
-                    Kept = [It || It <- Readings, lists:member(element(1, It), Functions)],
-                    Loop(Opened, Closed, Kept ++ [Start(Table, It) || It <- Functions, not lists:keymember(It, 1, Kept)], Rates);
-                read ->
-                    {Early, Left} = Read(Readings),
-                    Loop(Opened, Closed, Left, Mark(Early, Closed, Rates));
-                tick ->
-                    Raise(Table),
-                    {Latest, Left} = Read(Readings),
-                    Errors = [{Error, Count} || [Key] <- ets:match(Table, {{error, '$1'}, '_'}), {{_, Error}, Count} <- ets:take(Table, {error, Key})],
-                    All = atomics:exchange(Total, 1, 0),
-                    {End, Seen} = if Closed =:= open -> {Now(), All}; true -> Closed end,
-                    #{level := Level} = logger:get_primary_config(),
-                    Second = {second, End - Opened, Seen, Errors, Mark(Latest, Closed, Rates), Level},
-                    %% While the tool is behind, seconds are left out. That bounds the relay's queue.
-                    process_info(Relay, message_queue_len) < {message_queue_len, 3} andalso (Relay ! {event, Second}),
-                    erlang:send_after(1000, self(), tick),
-                    case Closed of
-                        open ->
-                            Loop(End, open, Left, []);
-                        _ ->
-                            logger:set_handler_config(Name, level, error),
-                            {_, Fresh} = Read(Left),
-                            Loop(Now(), open, Fresh, [])
-                    end;
-                {'DOWN', _, _, Relay, _} ->
-                    orphaned
-            end
-        end,
-        {Install, fun() -> Work(0, open, [], []) end, Uninstall}
-    end,
-    {[list_to_atom("beamline_errors_" ++ [Digit]) || Digit <- "12345678"], Prepare}
-end
+    %% The calls while the filter was off belong to no second.
+    Fresh = case IsInPlace of true -> State; false -> AddRates(State) end,
+    IsDeep = map_get(wants_depth, State) andalso element(2, HoldDepth(950)),
+    %% A sample must not always miss the errors that come at a fixed time in each second.
+    Length = case State of #{closed := {_, _, lines}} -> 1070; _ -> 1000 end,
+    Opened = Milliseconds(),
+    erlang:send_after(Length, self(), tick),
+    Fresh#{
+        opened := Opened, status := Status, closed := open, rates := [], retained := 0,
+        wants_depth := false, is_deep := IsDeep
+    }
+end,
+
+Tick = fun(#{table := Table, entry := Entry} = State) ->
+    RepairDepth(Table),
+    ShrinkHeaps(Table),
+    IsInPlace = IsAttached(Entry),
+    Read = AddRates(State),
+    SendSecond(Read, IsInPlace),
+    OpenSecond(Read, IsInPlace)
+end,
+
+Work = fun Loop(#{table := Table, relay := Relay} = State) ->
+    receive
+        installed ->
+            process_flag(priority, high),
+            Loop(OpenSecond(State, false));
+        tick ->
+            Loop(Tick(State));
+        {flood, Cause} ->
+            Loop(Close(State, Cause));
+        {count, Functions} ->
+            %% An early reading finds the functions that are too hot to count.
+            erlang:send_after(100, self(), read),
+            Loop(State#{readings := SwitchCounters(Table, map_get(readings, State), Functions)});
+        read ->
+            Loop(AddRates(State));
+        deepen ->
+            Loop(State#{wants_depth := true});
+        {retained, Bytes} ->
+            Loop(State#{retained := map_get(retained, State) + Bytes});
+        {'DOWN', _, _, Relay, _} ->
+            orphaned
+    end
+end,
+
+%% From its first step on, the filter does nothing. The logger comes last, as it can be blocked.
+Uninstall = fun(Name, Table, Gates) ->
+    ets:insert(Table, {pass, fun(_, _) -> ok end}),
+    RepairDepth(Table),
+    ShrinkHeaps(Table),
+    [StopCounter(Table, Function) || [Function] <- ets:match(Table, {{counter, '$1'}, '_'})],
+    Detach(Name, CopyLimit),
+    %% If the application writes the filter back, its first line removes it again.
+    OpenGates(Gates, 0)
+end,
+
+MakeRemove = fun(Name) -> term_to_binary(fun() -> catch Detach(Name, CopyLimit) end) end,
+
+MakeState = fun(Name, Relay, Worker) ->
+    Gates = atomics:new(4, []),
+    Table = ets:new(beamline_errors, [public, {heir, Worker, nil}]),
+    Depth = ReadDepth(32),
+    Pass = MakePass(Gates, Worker, MaxDescribed, MaxCounted),
+    ets:insert(Table, [{pass, Pass}, {depth, Depth, Depth} | DescribeRows]),
+    Arguments = {Gates, GateOfLevel, MakeEntry(Table, Gates, MakeRemove(Name))},
+    #{
+        relay => Relay, table => Table, gates => Gates, entry => {Name, {Filter, Arguments}},
+        opened => 0, status => displaced, closed => open, readings => [], rates => [],
+        retained => 0, wants_depth => false, is_deep => false
+    }
+end,
+
+%% Each of these captures only what it needs, because it is copied to the worker.
+MakeWork = fun(State) -> fun() -> Work(State) end end,
+MakeUninstall = fun(Name, #{table := Table, gates := Gates}) ->
+    fun() -> Uninstall(Name, Table, Gates) end
+end,
+MakeInstall = fun(Relay, Worker) ->
+    fun() ->
+        Relay ! {event, {worker, Worker}},
+        Worker ! installed
+    end
+end,
+
+Prepare = fun(Name, Relay, Worker) ->
+    State = MakeState(Name, Relay, Worker),
+    {MakeInstall(Relay, Worker), MakeWork(State), MakeUninstall(Name, State)}
+end,
+{[list_to_atom("beamline_errors_" ++ [Digit]) || Digit <- "12345678"], Prepare}

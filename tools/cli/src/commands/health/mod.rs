@@ -21,7 +21,7 @@ use crate::client::start_patient_client;
 use crate::doctor_options::connection_options;
 use crate::error::CliError;
 use crate::exit::Exit;
-use crate::monitor::ClusterArguments;
+use crate::monitor::{ClusterArguments, CountingArguments};
 use crate::output::{JsonArguments, print_json};
 
 /// A leak needs nearly this long to show.
@@ -33,11 +33,14 @@ const MAX_EXAMINED: usize = 6;
 /// The arguments of `beamline health`.
 #[derive(Debug, Args)]
 #[command(help_template = help::template(), after_help = help::EXIT_CODES, after_long_help = help::details())]
+#[command(mut_arg("count_errors", |argument| argument.default_value("true")))]
 pub(super) struct HealthArguments {
     #[command(flatten)]
     cluster: ClusterArguments,
     #[command(flatten)]
     output: JsonArguments,
+    #[command(flatten)]
+    counting: CountingArguments,
     /// Also list every node, and the notes that most healthy clusters have
     #[arg(short, long)]
     verbose: bool,
@@ -77,10 +80,11 @@ struct Problem {
 }
 
 pub(super) async fn run(arguments: HealthArguments) -> Result<Exit, CliError> {
-    let health = check(arguments.cluster).await.map_err(|error| match error.exit() {
-        Exit::Usage => error,
-        _ => error.with_exit(Exit::Unfinished),
-    })?;
+    let health =
+        check(arguments.cluster, arguments.counting.count_errors).await.map_err(|error| match error.exit() {
+            Exit::Usage => error,
+            _ => error.with_exit(Exit::Unfinished),
+        })?;
     if arguments.output.is_json() {
         print_json(&health);
     } else {
@@ -93,12 +97,12 @@ pub(super) async fn run(arguments: HealthArguments) -> Result<Exit, CliError> {
     })
 }
 
-async fn check(cluster: ClusterArguments) -> Result<Health, CliError> {
+async fn check(cluster: ClusterArguments, counts_errors: bool) -> Result<Health, CliError> {
     let (client, targets) = cluster.resolve("health").await?;
     let doctor = connection_options(&client.cookie, &client.ports);
     let mut health = match start_patient_client(client, &targets, "health").await {
         Ok(node) => {
-            let report = watch(&Sampler::new(&node, targets, None)).await;
+            let report = watch(&Sampler::new(&node, targets, None).count_errors(counts_errors)).await;
             node.stop().await;
             Health::of(&report)
         }

@@ -1,11 +1,13 @@
 //! What fails? Finds the functions that lose a large share of their calls, and explains that with the places where work waits.
 
+mod depth;
 mod tally;
 mod text;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub(super) use self::depth::DeepStacks;
 use self::tally::Tally;
 pub(crate) use self::tally::functions_to_count;
 use super::places::{self, CROWD, Place};
@@ -13,6 +15,7 @@ use super::rule::{Rule, Verdict};
 use super::waits::CONFIRMATION;
 use super::words::own_frame;
 use super::{Journal, Journals};
+use crate::evidence::errors::Gap;
 
 pub(super) const RULE: Rule = Rule {
     name: "Failures",
@@ -85,6 +88,11 @@ fn judge(journals: &Journals) -> Verdict {
 /// Returns the number of errors that a node has logged in the window.
 pub(super) fn total(journal: &Journal) -> u64 {
     tally::of(journal).iter().map(Tally::estimate).sum::<f64>().round() as u64
+}
+
+/// Returns the latest reason why errors may be missing from the window.
+pub(crate) fn gap(journal: &Journal) -> Option<Gap> {
+    journal.errors.iter().rev().find_map(|counts| counts.gap)
 }
 
 impl<'a> Failure<'a> {

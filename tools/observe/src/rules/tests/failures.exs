@@ -37,6 +37,10 @@ defmodule Shop.LogShipper do
   def log(_, _), do: Process.sleep(2000) && :ok
 end
 
+defmodule Shop.NullLog do
+  def log(_, _), do: :ok
+end
+
 defmodule Shop.Application do
   def start(_, _), do: Supervisor.start_link([], strategy: :one_for_one, name: Shop.Supervisor)
   def stop(_), do: :ok
@@ -77,6 +81,7 @@ end
 defmodule Failing do
   def setup do
     for id <- :logger.get_handler_ids(), do: :logger.remove_handler(id)
+    :ok = :logger.add_handler(:null, Shop.NullLog, %{})
     :ok = :application.load({:application, :acme, modules: [Acme.Client]})
     :ok = :application.load({:application, :shop, mod: {Shop.Application, []}})
     :ok = Application.start(:shop)

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::super::{Counters, Journals, Judgement, Observation, failures, judge, sort};
 use super::record;
-use crate::evidence::errors::{Calls, ErrorCounts, LoggedError};
+use crate::evidence::errors::{Calls, ErrorCounts, LoggedError, Reach};
 use crate::evidence::names::{Frame, Function};
 use crate::evidence::restarts::{Supervisor, Supervisors};
 use crate::evidence::samples::Load;
@@ -77,12 +77,12 @@ fn calls(name: &str, count: u64, time: Duration, was_open: bool) -> Calls {
 fn storm(at: Duration, open: u64, (first, all): (u64, u64)) -> Observation {
     let open = Duration::from_millis(open);
     let calls = vec![calls("title", first, open, true), calls("title", all - first, SECOND - open, false)];
-    Observation::Errors(Arc::new(ErrorCounts { at, open, errors: vec![crash("title", 24.0)], calls, is_muted: false }))
+    Observation::Errors(Arc::new(ErrorCounts { at, open, errors: vec![crash("title", 24.0)], calls, gap: None }))
 }
 
 fn errors(at: Duration, errors: Vec<LoggedError>, counts: &[(&str, u64)]) -> Observation {
     let calls = counts.iter().map(|(name, count)| calls(name, *count, SECOND, true)).collect();
-    Observation::Errors(Arc::new(ErrorCounts { at, open: SECOND, errors, calls, is_muted: false }))
+    Observation::Errors(Arc::new(ErrorCounts { at, open: SECOND, errors, calls, gap: None }))
 }
 
 #[track_caller]
@@ -144,7 +144,7 @@ fn other_errors_do_not_make_a_function_that_only_reports_errors_an_outage() {
         {
             readings.extend([calls(name, first, open, true), calls(name, rest, SECOND - open, false)]);
         }
-        Observation::Errors(Arc::new(ErrorCounts { at, open, errors, calls: readings, is_muted: false }))
+        Observation::Errors(Arc::new(ErrorCounts { at, open, errors, calls: readings, gap: None }))
     };
     // By chance, it describes a third of the function's errors.
     let unlucky = ever_found(|at| second(at, 2, if at.as_secs() % 3 == 0 { 0.0 } else { 1.0 }));
@@ -178,7 +178,7 @@ fn one_crash_in_several_forms_counts_once_and_a_storm_is_scaled() {
     let forms = ["proc_lib", "behaviour"].map(|form| LoggedError { form: form.to_owned(), ..crash("title", 24.0) });
     let open = Duration::from_micros(2400);
     let calls = vec![calls("title", 10_000, SECOND, false)];
-    let second = |at| ErrorCounts { at, open, errors: forms.to_vec(), calls: calls.clone(), is_muted: false };
+    let second = |at| ErrorCounts { at, open, errors: forms.to_vec(), calls: calls.clone(), gap: None };
     let judgement = watch(28, |at| vec![Observation::Errors(Arc::new(second(at)))]);
     assert_eq!(
         judgement.findings[0].what,
@@ -326,4 +326,43 @@ fn loading_code_is_no_growth() {
     };
     assert_eq!(with(true), 0);
     assert_eq!(with(false), 2);
+}
+
+/// Returns whether the agent is asked for deep stacks after each second with these errors.
+fn asks_for_depth(seconds: u64, logged: impl Fn(u64) -> Vec<LoggedError>) -> Vec<bool> {
+    let report = |at: Duration| vec![errors(at, logged(at.as_secs()), &[])];
+    (1..=seconds).map(|second| journals(&["shop"], second, report).nodes["shop"].deep_stacks.are_needed()).collect()
+}
+
+fn reaching(reach: Reach, stack: &str, count: f64) -> LoggedError {
+    LoggedError { reach, ..crash(stack, count) }
+}
+
+#[test]
+fn only_frequent_crashes_without_an_own_frame_get_deep_stacks() {
+    let never = |logged: &dyn Fn(u64) -> Vec<LoggedError>| !asks_for_depth(30, logged).contains(&true);
+    assert!(never(&|_| vec![reaching(Reach::Cut, "Db.query title", 9.0)]));
+    assert!(never(&|_| vec![reaching(Reach::Whole, "Db.query", 9.0)]));
+    assert!(never(&|second| Vec::from_iter((second % 4 == 0).then(|| reaching(Reach::Cut, "Db.query", 1.0)))));
+    assert!(never(&|second| Vec::from_iter((second == 3).then(|| reaching(Reach::Cut, "Db.query", 12.0)))));
+
+    // The stacks of the third second are enough for a while, even if they have no own frame either.
+    let asks = asks_for_depth(24, |second| {
+        vec![reaching(if second == 3 { Reach::Deep } else { Reach::Cut }, "Db.query", 5.0)]
+    });
+    assert_eq!(Vec::from_iter((1..=24).filter(|second| asks[second - 1])), [2, 23, 24]);
+}
+
+#[test]
+fn one_second_of_deep_stacks_names_the_crashes_before_and_after_it() {
+    let judgement = watch(28, |at| {
+        let logged = match at.as_secs() {
+            4 => vec![reaching(Reach::Deep, "Db.query pay", 6.0), reaching(Reach::Deep, "Db.query title", 2.0)],
+            _ => vec![reaching(Reach::Cut, "Db.query", 8.0)],
+        };
+        vec![errors(at, logged, &[("pay", 6), ("title", 200)])]
+    });
+    assert_eq!(keys(&judgement), ["error failures pay"]);
+    let what = &judgement.findings[0].what;
+    assert!(what.starts_with("pay has failed 6 times a second, in nearly all of its calls"), "{what}");
 }

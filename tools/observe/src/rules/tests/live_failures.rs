@@ -6,14 +6,13 @@ use super::Expected;
 use super::live::{expect, report};
 use crate::real_cluster_tests::{COOKIE, TestSampler};
 
-/// Evaluates to the depth of stacks, the number of agents' handlers, and whether the calls of a failing function are counted.
-const TRACES: &str = "{tap(:erlang.system_flag(:backtrace_depth, 64), &:erlang.system_flag(:backtrace_depth, &1)), \
-                      Enum.count(:logger.get_handler_ids(), &(to_string(&1) =~ \"beamline\")), \
-                      :erlang.trace_info({Shop.Catalog, :title, 1}, :all) != {:all, false}}";
+/// Evaluates to the depth of stacks, the number of agents' filters, and whether the calls of a failing function are counted.
+const TRACES: &str = "{Counting.depth(), length(Counting.filters()), :erlang.trace_info({Shop.Catalog, :title, 1}, :all) != {:all, false}}";
 
-fn start(otp: Otp, epmd: &Epmd, situations: &str) -> Beam {
+pub(super) fn start(otp: Otp, epmd: &Epmd, situations: &str) -> Beam {
     let mut beam = Beam::start_with(otp, &unique("shop"), epmd.port(), COOKIE, "-start_epmd false +S 1 +sbwt none");
     beam.eval(&format!("Code.compile_string({:?}, \"failures.exs\"); Failing.setup()", include_str!("failures.exs")));
+    beam.eval(&format!("Code.compile_string({:?}, \"counting.exs\"); :ok", include_str!("counting.exs")));
     for situation in situations.split_whitespace() {
         beam.eval(&format!("Failing.{situation}(); :ok"));
     }
@@ -103,12 +102,12 @@ fn heavy_agents_leave_nothing_when_tools_and_their_processes_die(otp: Otp) {
     };
     let before = shop.eval(TRACES);
     let first = TestSampler::of(&[shop.name()], &epmd);
-    watch(&mut shop, &[&first], "{32, 1, true}");
+    watch(&mut shop, &[&first], "{8, 1, true}");
     let second = TestSampler::of(&[shop.name()], &epmd);
-    watch(&mut shop, &[&first, &second], "{32, 2, true}");
+    watch(&mut shop, &[&first, &second], "{8, 2, true}");
     // The second takes over what the first has undone.
     drop(first);
-    watch(&mut shop, &[&second], "{32, 1, true}");
+    watch(&mut shop, &[&second], "{8, 1, true}");
     shop.eval("Process.exit(Process.whereis(:beamline_errors_2), :kill)");
     drop(second);
     shop.eval_until(TRACES, &before);
@@ -117,7 +116,7 @@ fn heavy_agents_leave_nothing_when_tools_and_their_processes_die(otp: Otp) {
     shop.eval(":erlang.system_flag(:backtrace_depth, 50); :erlang.trace_pattern({Shop.Catalog, :title, 1}, true, [:call_count])");
     let third = TestSampler::of(&[shop.name()], &epmd);
     expect(&third, &[&["Shop.Catalog.title/1", "of its calls"]]);
-    assert_eq!(shop.eval(TRACES), "{50, 1, true}");
+    watch(&mut shop, &[&third], "{50, 1, true}");
     drop(third);
     shop.eval_until(TRACES, "{50, 0, true}");
     shop.eval_until("for t <- :ets.all(), :ets.info(t, :name) == :beamline_errors, do: t", "[]");

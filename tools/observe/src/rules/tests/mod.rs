@@ -6,6 +6,7 @@
 mod edges;
 mod failures;
 mod live;
+mod live_counting;
 mod live_failures;
 mod members;
 mod memory;

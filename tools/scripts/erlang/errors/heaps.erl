@@ -1,0 +1,43 @@
+%% Takes back the memory that describing an error has added to a process, and counts what remains.
+%%
+%% A description takes some thousand words. If they do not fit, the VM enlarges the heap, and a
+%% process that then goes idle keeps it for good.
+
+%% Returns the words of an idle process, and otherwise 0. A busy one collects its garbage soon.
+IdleWords = fun(Pid) ->
+    case process_info(Pid, [status, message_queue_len]) of
+        [{_, waiting}, {_, Queue}] when Queue < 100 ->
+            case process_info(Pid, total_heap_size) of
+                {_, Words} -> Words;
+                undefined -> 0
+            end;
+        _ ->
+            0
+    end
+end,
+
+%% Collecting this many words takes about a millisecond.
+MaxCollected = 250000,
+
+%% Returns the words that a process still has of those that it gained during the description.
+Shrink = fun({{heap, Pid}, Before, {_, After}}) ->
+    case IdleWords(Pid) of
+        Words when Words =< Before ->
+            0;
+        Words ->
+            Words =< MaxCollected andalso garbage_collect(Pid),
+            max(0, min(After, IdleWords(Pid)) - Before)
+    end
+end,
+
+%% Sends the worker `{retained, Bytes}`. It uses a helper, because a process can be slow to answer.
+ShrinkHeaps = fun(Table) ->
+    Worker = self(),
+    Rows = ets:match_object(Table, {{heap, '_'}, '_', '_'}),
+    [ets:delete(Table, Key) || {Key, _, _} <- Rows],
+    Helper = fun() ->
+        process_flag(priority, normal),
+        Worker ! {retained, lists:sum(lists:map(Shrink, Rows)) * erlang:system_info(wordsize)}
+    end,
+    Rows =/= [] andalso SpawnHelper(Helper, [])
+end,
