@@ -1,5 +1,6 @@
 //! Starts an agent on a node and receives its events. The crate's documentation describes the protocol.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use beamline_node::{CallError, Node, NodeName, Process};
@@ -22,6 +23,36 @@ pub trait Job: Serialize + Clone + Send + Sync + 'static {
 
     /// Returns the script for BEAM nodes. The variable `Job` holds the serialized job.
     fn script(&self, lease: Duration) -> Source;
+
+    /// Returns the reason why a BEAM node cannot afford the job. The job's outcome is then `{no_room, Reason}`.
+    fn refusal(&self, _node: &Node, _peer: &NodeName) -> impl Future<Output = Option<String>> + Send {
+        std::future::ready(None)
+    }
+
+    /// Returns once a BEAM node can no longer afford the running job, which then ends with the same outcome.
+    fn shortage(&self, _node: &Node, _peer: &NodeName) -> impl Future<Output = Shortage> + Send {
+        std::future::pending()
+    }
+}
+
+/// A lack of memory that ends a running job.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Shortage {
+    /// A sentence for the user.
+    pub reason: String,
+    /// Whether the node can still afford to clean up. Otherwise the agent gets `no_room` before `stop`.
+    pub can_clean_up: bool,
+}
+
+/// The result of an attempt to start an agent.
+enum Start {
+    Beam(Pid),
+    Rust(Pid),
+    Refused(String),
+}
+
+fn no_room(reason: &str) -> Term {
+    (atom("no_room"), reason).into()
 }
 
 #[derive(Deserialize)]
@@ -89,8 +120,10 @@ impl<J: Job> AgentClient<J> {
     }
 
     async fn run(&self, mut me: Process, peer: &NodeName) -> Result<Term, AgentError> {
-        let agent = match self.start(&me, peer).await {
-            Ok(agent) => agent,
+        let (agent, is_beam) = match self.start(&me, peer).await {
+            Ok(Start::Beam(agent)) => (agent, true),
+            Ok(Start::Rust(agent)) => (agent, false),
+            Ok(Start::Refused(reason)) => return Ok(no_room(&reason)),
             Err(CallError::Raised { reason, .. }) => return Ok(reason),
             Err(CallError::Refused { reason, .. }) if reason == "notsup" => return Ok(reason.into()),
             Err(error) => return Err(error.into()),
@@ -99,10 +132,12 @@ impl<J: Job> AgentClient<J> {
         let mut stop = self.stop.clone();
         let mut ready_at = None::<Instant>;
         let mut is_stopping = false;
+        let mut watch = pin!(self.job.shortage(&self.node, peer));
+        let mut shortage = None::<Shortage>;
         loop {
             let limit = if is_stopping { self.timeout } else { LEASE };
             let time_left = ready_at.map_or(Duration::MAX, |at| self.duration.saturating_sub(at.elapsed()));
-            if !is_stopping && (time_left.is_zero() || *stop.borrow()) {
+            if !is_stopping && (time_left.is_zero() || *stop.borrow() || shortage.is_some()) {
                 is_stopping = true;
                 // The monitor reports a lost connection.
                 let _ = me.send(&agent, &atom("stop")).await;
@@ -112,6 +147,13 @@ impl<J: Job> AgentClient<J> {
                 message = me.receive_within(limit) => message,
                 () = sleep(time_left), if !is_stopping => continue,
                 Ok(()) = stop.changed() => continue,
+                found = &mut watch, if is_beam && !is_stopping => {
+                    if !found.can_clean_up {
+                        let _ = me.send(&agent, &atom("no_room")).await;
+                    }
+                    shortage = Some(found);
+                    continue;
+                }
             };
             let message = message.ok_or_else(|| CallError::Timeout { node: peer.clone(), after: limit })?;
             match message.as_down() {
@@ -129,7 +171,7 @@ impl<J: Job> AgentClient<J> {
                 Reply::Events(events) => self.report(peer, Update::Events(events)).await,
                 Reply::Done(outcome, events) => {
                     self.report(peer, Update::Events(events)).await;
-                    return Ok(outcome);
+                    return Ok(shortage.map_or(outcome, |it| no_room(&it.reason)));
                 }
             }
             if !is_stopping {
@@ -143,16 +185,19 @@ impl<J: Job> AgentClient<J> {
         let _ = self.updates.send((peer.clone(), update)).await;
     }
 
-    async fn start(&self, me: &Process, peer: &NodeName) -> Result<Pid, CallError> {
+    async fn start(&self, me: &Process, peer: &NodeName) -> Result<Start, CallError> {
         let AgentClient { node, job, timeout, .. } = self;
         let script = match (Script::parse(node, peer, &job.script(LEASE), *timeout).await, J::RUST_AGENT) {
             (Err(CallError::Raised { reason, .. }), Some(function)) if reason.is_atom("undef") => {
-                return node.call(peer, function, (me.pid(), job)).timeout(*timeout).await;
+                return node.call(peer, function, (me.pid(), job)).timeout(*timeout).await.map(Start::Rust);
             }
             (parsed, _) => parsed?,
         };
+        if let Some(reason) = job.refusal(node, peer).await {
+            return Ok(Start::Refused(reason));
+        }
         let job = beamline_term::serde::to_term(job).map_err(CallError::Arguments)?;
         let variables = vec![("Job", job), ("Tool", me.pid().clone().into())];
-        Ok(script.spawn(node, variables).timeout(*timeout).await?.pid)
+        Ok(Start::Beam(script.spawn(node, variables).timeout(*timeout).await?.pid))
     }
 }

@@ -10,7 +10,8 @@
 //! - It also cleans up if its owner exits, disconnects, or sends no `next` during the lease.
 //!
 //! On a BEAM node, an agent is two processes. One is registered as `beamline_logs_N` or `beamline_trace`, and the log
-//! agent also creates an ETS table. A node that loads code on demand may load the traced module, and parts of the
+//! agent also creates an ETS table. A third process, `beamline_logger`, exists while it adds or removes its handler.
+//! A node that loads code on demand may load the traced module, and parts of the
 //! standard library. While a tool is stalled, a bounded number of events is queued, and no process of the application
 //! waits.
 
@@ -20,6 +21,7 @@ pub mod logs;
 mod timeline;
 pub mod trace;
 
-pub use client::{AgentClient, AgentError, Job, Update};
+pub use beamline_scripts::erlang::Source;
+pub use client::{AgentClient, AgentError, Job, Shortage, Update};
 pub use function::Function;
 pub use timeline::{EventTime, Timeline};

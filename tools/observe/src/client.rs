@@ -19,6 +19,13 @@ pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The module, the function and the arguments of one step in a sequence of calls.
 pub(crate) type Step = (&'static str, &'static str, Vec<Term>);
 
+/// The number of a node's persistent terms, and the size of their keys and values.
+#[derive(Clone, Copy)]
+pub(crate) struct PersistentTerms {
+    pub(crate) count: u64,
+    pub(crate) bytes: u64,
+}
+
 /// A client that calls functions on one peer through the local node.
 #[derive(Debug, Clone)]
 pub struct NodeClient<'a> {
@@ -156,9 +163,20 @@ impl<'a> NodeClient<'a> {
         if self.room.is_plenty() {
             return self.room.max_translated(0);
         }
-        let info = self.call("persistent_term", "info", ()).await.ok();
-        let bytes = info.as_ref().and_then(Props::parse).and_then(|info| info.number("memory"));
-        self.room.max_translated(bytes.unwrap_or(u64::MAX))
+        self.room.max_translated(self.persistent_terms().await.map_or(u64::MAX, |terms| terms.bytes))
+    }
+
+    /// Counts the persistent terms of a BEAM node, without copying them.
+    ///
+    /// This call must never be killed. `persistent_term:info/0` holds the VM's permission to update the terms while it
+    /// yields, and a killed process does not release that, so every later `persistent_term:put/2` would wait for ever.
+    pub(crate) async fn persistent_terms(&self) -> Result<PersistentTerms, QueryError> {
+        let reply = self.clone().for_counters().call("persistent_term", "info", ()).await?;
+        let info = Props::parse(&reply).unwrap_or_default();
+        match (info.number("count"), info.number("memory")) {
+            (Some(count), Some(bytes)) => Ok(PersistentTerms { count, bytes }),
+            _ => Err(self.unexpected_reply("persistent_term:info")),
+        }
     }
 
     /// Returns the error for a reply to `question` that has an unexpected shape.

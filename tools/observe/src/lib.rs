@@ -13,7 +13,8 @@
 //! - Whether a node is alive is decided by a ping, which its `net_kernel` answers without a disk, the code server or a new process.
 //! - A sample only calls functions that return at once. The process count and a BEAM node's run queue are read
 //!   separately, so that they do not count the other calls. Process lists omit the processes that answer those calls.
-//! - A list makes one `process_info` call per process. One tool lists the processes, ports, tables or a tree of a node one at a
+//! - No query walks a queue of more than 10 000 messages, except `--reveal`. The memory of such a process is estimated.
+//! - A list makes two `process_info` calls per process. One tool lists the processes, ports, tables or a tree of a node one at a
 //!   time, and repeats a query only after five times its duration.
 //! - For the checks and `top`, a BEAM node reduces its processes and tables to leaders and sums. These scripts run at high
 //!   priority, in slices of about 2 ms plus one question to a process. Together, they use 4 % of one core on average, so a large
@@ -112,7 +113,7 @@
 //    checks.
 // 3. Pages and views request details through an `ObservedNode`, and `query_cache` shares each result between viewers.
 // 4. `checks/inspector` collects `evidence` in the background, so a report never waits for a node. A BEAM node reduces
-//    it in the scripts `scan/*.erl`, `follow.erl` and `stacks.erl`, which `pacer.erl` runs in short slices.
+//    it in the scripts `scan/*.erl`, `follow/*.erl` and `stacks.erl`, which `pacer.erl` runs in short slices.
 // 5. `rules` keeps each node's evidence in a `Journal`, and judges the journals without I/O or a clock. To add a rule,
 //    list its `Rule` in `RULES`, from which `health --help` is made.
 // 6. `columns` defines the tables that `console/observer` and `web/dashboard` show.
@@ -143,6 +144,7 @@ pub mod history;
 pub mod identity;
 #[doc(hidden)]
 pub mod internal;
+mod log_handler;
 #[doc(hidden)]
 pub mod mesh;
 #[doc(hidden)]

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use beamline_term::Term;
+use beamline_term::{Term, atom};
 use serde::Serialize;
 
 use super::client::{NodeClient, optional};
 use super::error::QueryError;
-use super::metrics::Memory;
-use super::terms::Props;
+use super::metrics::{Memory, parse_io};
+use super::terms::{Props, text};
 
 /// Each scheduler has its own allocators, whose statistics take this much.
 const BYTES_PER_SCHEDULER: u64 = 256 << 10;
@@ -47,7 +47,7 @@ pub struct System {
     pub word: Option<u64>,
     /// Senders are suspended when this many bytes are queued for one peer.
     pub distribution_buffer: Option<u64>,
-    /// The allocators, sorted by descending carrier size. Empty without `observer_backend`.
+    /// The allocators, sorted by descending carrier size. Empty on a Rust node.
     pub allocators: Vec<Allocator>,
 }
 
@@ -64,15 +64,43 @@ pub struct Allocator {
     pub most_carriers: u64,
 }
 
-/// Returns node-wide statistics. Falls back to individual calls if the node lacks `observer_backend`.
+/// Returns node-wide statistics. Falls back to individual calls if a Rust node lacks `observer_backend`.
 pub async fn system(client: &NodeClient<'_>) -> Result<System, QueryError> {
     if client.check_room("the statistics", &[("schedulers", BYTES_PER_SCHEDULER)]).await.is_err() {
         return query_individually(client).await;
+    }
+    if text(&client.system_info("machine").await?) == "BEAM" {
+        return query_beam(client).await;
     }
     match optional(client.call("observer_backend", "sys_info", ()).await)?.as_ref().and_then(Props::parse) {
         Some(info) => Ok(from_sys_info(&info)),
         None => query_individually(client).await,
     }
+}
+
+/// Asks for what `observer_backend:sys_info/0` has. That function calls `statistics(wall_clock)`, which would reset the
+/// application's "time since the last call".
+async fn query_beam(client: &NodeClient<'_>) -> Result<System, QueryError> {
+    let sizes = async {
+        let names = client.system_info("alloc_util_allocators").await?;
+        client.call("erlang", "system_info", ((atom("allocator_sizes"), names),)).await
+    };
+    let run_queue = client.call("erlang", "statistics", (atom("run_queue"),)).await?;
+    let (basics, io, threads, sizes) = tokio::join!(
+        query_individually(client),
+        client.call("erlang", "statistics", (atom("io"),)),
+        client.system_info("thread_pool_size"),
+        sizes,
+    );
+    let (io_in, io_out) = parse_io(&io?).unzip();
+    Ok(System {
+        run_queue: run_queue.as_u64(),
+        io_in,
+        io_out,
+        threads_for_io: threads?.as_u64(),
+        allocators: allocators(&optional(sizes)?.as_ref().and_then(Props::parse).unwrap_or_default()),
+        ..basics?
+    })
 }
 
 fn from_sys_info(info: &Props) -> System {

@@ -10,7 +10,7 @@ fun(Value, Budget, Options) ->
     Entries = fun
         Take(none, _) -> [];
         Take(_, 0) -> [];
-        Take({Key, Value, Iterator}, Count) -> [{Key, Value} | Take(maps:next(Iterator), Count - 1)]
+        Take({Key, Field, Iterator}, Count) -> [{Key, Field} | Take(maps:next(Iterator), Count - 1)]
     end,
 
     %% `inspect` turns a whole tuple or map into a list before it applies the limit.

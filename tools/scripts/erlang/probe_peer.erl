@@ -1,5 +1,5 @@
-%% Asks `Peer` whether it has run out of descriptors, like `net_kernel:beamline_probe/1` on a Rust node. Returns `emfile`, `ok`, `timeout` or
-%% `noconnection`.
+%% Asks `Peer` whether it has run out of descriptors, like `net_kernel:beamline_probe/1` on a Rust node. Returns
+%% `emfile`, `ok`, `timeout` or `noconnection`.
 %%
 %% A ping comes first, which never opens a connection and never waits for a full one.
 Timer = erlang:start_timer(5000, self(), nil),
@@ -10,8 +10,8 @@ Ping =
         noconnect -> noconnection
     end,
 
-%% While a connection waits that a BEAM node has no descriptor for, the node retries at the highest priority. With one scheduler,
-%% no process of a lower priority runs.
+%% While a connection waits that a BEAM node has no descriptor for, the node retries at the highest priority. With one
+%% scheduler, no process of a lower priority runs.
 Call = fun(Module, Function, Argument) ->
     Options = [monitor, {reply, error_only}, {priority, max}],
     Request = spawn_request(Peer, erpc, execute_call, [make_ref(), Module, Function, [Argument]], Options),

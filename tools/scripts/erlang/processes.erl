@@ -1,5 +1,5 @@
-%% The definitions that the scan, `follow.erl`, `stacks.erl` and `crowds.erl` start with. Variable: `MaxTranslated`, the size of the
-%% largest process whose dictionary may be copied.
+%% The definitions that the scan, the probe, `stacks.erl` and `crowds.erl` start with, after `sizes.erl`. Variable:
+%% `MaxTranslated`, the size of the largest process whose dictionary may be copied.
 %%
 %% Interpreted loops are slow, so library functions and match specifications do all the work for each process.
 Each = fun(Value, List) -> lists:duplicate(length(List), Value) end,
@@ -25,12 +25,13 @@ end,
 CallItems = [initial_call, Keyed('$initial_call', initial_call)],
 %% The patterns for the replies to `CallItems`, with their guards. Both bind '$2' to the initial call.
 CallPatterns = [
-    {['_', {'_', '$2'}], [{is_atom, {element, 1, '$2'}}, {is_atom, {element, 2, '$2'}}, {is_integer, {element, 3, '$2'}}]},
+    {['_', {'_', '$2'}],
+        [{is_atom, {element, 1, '$2'}}, {is_atom, {element, 2, '$2'}}, {is_integer, {element, 3, '$2'}}]},
     {[{'_', '$2'}, '_'], []}
 ],
 
-%% Takes tuples that start with an initial call, a pid, its memory and its current function, and replaces the calls that say
-%% nothing about the process. The order changes.
+%% Takes tuples that start with an initial call, a pid, its memory and its current function, and replaces the calls that
+%% say nothing about the process. The order changes.
 Halves = fun(Guard) -> [ets:match_spec_compile([{'$1', [Test], ['$1']}]) || Test <- [Guard, {'not', Guard}]] end,
 Starter = {element, 1, {element, 1, '$1'}},
 [Untranslated, Translated] = Halves({'andalso', {'=:=', Starter, proc_lib}, {'=<', {element, 3, '$1'}, MaxTranslated}}),
@@ -56,7 +57,7 @@ end,
 
 %% Returns `{Kind, Pid, Memory, Current, Name}` for each process that is alive.
 Identify = fun(Pids) ->
-    Infos = With(Ask, Pids, CallItems ++ [memory, current_function, registered_name]),
+    Infos = AskSizes(Pids, CallItems ++ [memory, current_function, registered_name]),
     Classify(Select(lists:zip(Pids, Infos), [
         {{'$1', Call ++ [{'_', '$3'}, {'_', '$4'}, {'_', '$5'}]}, Guards, [{{'$2', '$1', '$3', '$4', '$5'}}]}
      || {Call, Guards} <- CallPatterns

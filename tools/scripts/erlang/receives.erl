@@ -1,8 +1,8 @@
 %% Rewrites the user's parsed expressions, so that each `receive ... after` waits for a timer's message instead.
 %%
 %% `erl_eval` matches each message in a fun that `prim_eval` calls from its receive loop. When the timeout ends, the VM
-%% resumes the process at that loop's timeout branch, even if it was preempted inside the fun. The fun's stack frames are
-%% then still there, and the VM crashes. Without a timeout, or with one of 0, the VM never does that.
+%% resumes the process at that loop's timeout branch, even if it was preempted inside the fun. The fun's stack frames
+%% are then still there, and the VM crashes. Without a timeout, or with one of 0, the VM never does that.
 %%
 %% The result needs only OTP, since its funs can outlive the tool. It binds variables with a space in their names, which
 %% the caller must discard. It binds a clause's variables outside the clause, so lint the original expressions.
@@ -18,8 +18,8 @@ Template = "
     Choice > 0 andalso After =/= Timeout andalso not is_integer(erlang:cancel_timer(Timer)) andalso
         receive {timeout, Timer, _} -> ok end.",
 
-%% The receive only sets `Choice` to a clause's number, or to 0 for the timeout. The bodies follow in a `case`, where their
-%% tail calls stay tail calls.
+%% The receive only sets `Choice` to a clause's number, or to 0 for the timeout. The bodies follow in a `case`, where
+%% their tail calls stay tail calls.
 Replace = fun({'receive', Anno, Clauses, Timeout, AfterBody}, Number) ->
     Variable = fun(Name) -> {var, Anno, list_to_atom(lists:concat([Name, " ", Number]))} end,
     Place = fun

@@ -1,7 +1,9 @@
 %% Reads the recent restarts of each of the supervisors `Pids`. `evidence/restarts.rs` describes the reply.
+%% It follows `sizes.erl`.
 %%
-%% A supervisor's state has the arguments of its children. A copy would lose their sharing, and so can have any size. The
-%% supervisor therefore picks out times, pids and atoms itself. Errors do not leave the node, because they can quote the state.
+%% A supervisor's state has the arguments of its children. A copy would lose their sharing, and so can have any size.
+%% The supervisor therefore picks out times, pids and atoms itself. Errors do not leave the node, because they can quote
+%% the state.
 %%
 %% Variable: `Seen`, with the reductions that each supervisor had after its last reading. A reading is work too.
 Now = erlang:monotonic_time(second),
@@ -16,7 +18,8 @@ end,
 %% Each returns `[{Pid, Id, Start, RestartType}]`.
 Children = fun
     (#{children := Dynamic}) ->
-        [{Pid, undefined, element(1, Spec), element(2, Spec)} || {Pid, Spec} <- Newest(maps:to_list(Dynamic)), tuple_size(Spec) > 2];
+        Running = Newest(maps:to_list(Dynamic)),
+        [{Pid, undefined, element(1, Spec), element(2, Spec)} || {Pid, Spec} <- Running, tuple_size(Spec) > 2];
     (State) ->
         {_, Specs} = element(4, State),
         Static = [{element(2, Spec), Spec} || Spec <- lists:sublist(maps:values(Specs), 1000)],
@@ -31,7 +34,9 @@ RecentRestarts = fun(State) ->
     Restarts = if is_map(State) -> map_get(restarts, State); element(1, State) =:= state -> element(8, State) end,
     lists:sublist(Restarts, 200)
 end,
-Restartable = fun(State) -> [{Pid, Label(Pid, Id, Start)} || {Pid, Id, Start, Type} <- Children(State), Type =/= temporary] end,
+Restartable = fun(State) ->
+    [{Pid, Label(Pid, Id, Start)} || {Pid, Id, Start, Type} <- Children(State), Type =/= temporary]
+end,
 
 %% `sys` keeps the old state if the fun raises. The fun must catch its own errors, whose reasons would be copied.
 Inside = fun(Supervisor, Pick) ->
@@ -49,7 +54,7 @@ Read = fun(Supervisor) ->
 end,
 Reductions = fun(Pid) -> case process_info(Pid, reductions) of {_, Count} -> Count; undefined -> 0 end end,
 Try = fun(Pid) ->
-    case process_info(Pid, [reductions, total_heap_size, garbage_collection]) of
+    case hd(AskSizes([Pid], [reductions, total_heap_size, garbage_collection])) of
         undefined ->
             {[], []};
         [{_, Count} | _] when Count < map_get(Pid, Seen) + ActiveReductions ->

@@ -1,5 +1,5 @@
 %% Lists the rings that would admit one of `Names`, and the Horde supervisors that count every visible node in a quorum.
-%% survey.rs describes the reply.
+%% survey.rs describes the reply. It follows `sizes.erl`.
 %%
 %% It reads the options that each one was started with, and never sends a message to a ring, a cache or Horde's server.
 %% Only names and matching patterns leave the node. Errors do not, because they can quote a supervisor's state.
@@ -57,7 +57,7 @@ fun(Tool, Names, Timeout) ->
 
     %% Another kind of process could crash on a supervisor's request, and a large state costs the node a copy.
     Supervisor = fun(Pid) ->
-        {memory, Bytes} = process_info(Pid, memory),
+        [[{memory, Bytes}]] = AskSizes([Pid], [memory]),
         Bytes =< MaxSupervisorBytes orelse throw(too_large),
         {supervisor, Module, _} = proc_lib:translate_initial_call(Pid),
         Module

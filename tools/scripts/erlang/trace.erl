@@ -1,4 +1,5 @@
 %% The job of `beamline trace`; see agent.erl. The worker is the tracer, and runs `Trace` from tracer.erl.
+%% It follows `sizes.erl`.
 %%
 %% A tracer that only counts messages reacts too late to a hot function. Here the match specification takes one credit
 %% per call from the node's trace control word, and the VM sends nothing while there is none. The word holds the number
@@ -16,9 +17,9 @@ fun(Options, Trace, Inspect) ->
 
     %% A match specification cannot measure a term, so the size of the caller's heap stands in for it.
     FindLarge = fun() ->
-        Limit = {total_heap_size, MaxBytes div lists:min([Max, Rate, 8]) div erlang:system_info(wordsize)},
+        Limit = [{total_heap_size, MaxBytes div lists:min([Max, Rate, 8]) div erlang:system_info(wordsize)}],
         Pids = processes(),
-        Sizes = Query(fun erlang:process_info/2, Pids, total_heap_size),
+        Sizes = AskSizes(Pids, [total_heap_size]),
         Sorted = case lists:max(Sizes) > Limit of true -> lists:keysort(2, lists:zip(Pids, Sizes)); false -> [] end,
         maps:from_list(lists:takewhile(fun({_, Size}) -> Size > Limit end, lists:reverse(Sorted)))
     end,
@@ -37,10 +38,27 @@ fun(Options, Trace, Inspect) ->
     %% Returns whether a call has found no credit since the last time.
     SetCredit = fun(Calls) -> erlang:system_flag(trace_control_word, min(Calls, Rate) + 1) =:= 0 end,
 
-    %% Each backend returns funs that set a process's flags, set the pattern, and release the backend.
+    %% Setting the flags of `all` processes would stop every scheduler, so each process gets its own call. Interpreted
+    %% code only handles the chunks in which a process has exited.
+    SetEach = fun
+        Next(_, []) ->
+            ok;
+        Next({Function, Arguments} = Call, Pids) ->
+            Chunk = lists:sublist(Pids, 200),
+            Lists = ets:match_spec_run(Chunk, ets:match_spec_compile([{'$1', [], [Arguments]}])),
+            try
+                lists:zipwith(fun erlang:apply/2, lists:duplicate(length(Lists), Function), Lists)
+            catch
+                error:badarg -> [catch apply(Function, List) || List <- Lists]
+            end,
+            Next(Call, lists:nthtail(length(Chunk), Pids))
+    end,
+
+    %% Each backend returns three funs. The first returns the call that sets a process's flags, with '$1' for the pid.
+    %% The others set the pattern, and release the backend.
     Session = fun(Tracer) ->
         Id = trace:session_create(beamline_trace, Tracer, []),
-        {fun(Who, How, Which) -> trace:process(Id, Who, How, Which) end,
+        {fun(How, Which) -> {fun trace:process/4, [{const, Id}, '$1', How, Which]} end,
          fun(How) -> trace:function(Id, Pattern, How, [local]) end,
          fun() -> trace:session_destroy(Id) end}
     end,
@@ -54,7 +72,7 @@ fun(Options, Trace, Inspect) ->
             (How =/= false orelse lists:member({match_spec, Spec}, Info(Functions, match_spec))) andalso
                 erlang:trace_pattern(Pattern, How, [local])
         end,
-        {fun(Who, How, Which) -> erlang:trace(Who, How, [{tracer, Tracer} || How] ++ Which) end,
+        {fun(How, Which) -> {fun erlang:trace/3, ['$1', How, {const, [{tracer, Tracer} || How] ++ Which}]} end,
          Set,
          fun() -> Set(false) end}
     end,
@@ -67,17 +85,16 @@ fun(Options, Trace, Inspect) ->
         erlang:system_info(trace_control_word) =:= 0 orelse exit(control_word),
         Large = if Values -> FindLarge(); true -> #{} end,
         Spec = MatchSpec(Large),
-        {SetFlags, SetPattern, Release} =
+        {FlagsCall, SetPattern, Release} =
             case list_to_integer(erlang:system_info(otp_release)) >= 27 of
                 true -> Session(Tracer);
                 false -> Shared(Tracer, Functions, Spec)
             end,
 
         Install = fun() ->
-            SetFlags(all, true, Flags),
-            [try SetFlags(Pid, true, [arity]) catch error:badarg -> exited end || Pid <- maps:keys(Large)],
-            SetFlags(Relay, false, [all]),
-            SetFlags(Tracer, false, [all]),
+            SetEach(FlagsCall(true, Flags), [new_processes]),
+            SetEach(FlagsCall(true, Flags), processes() -- [Relay, Tracer]),
+            SetEach(FlagsCall(true, [arity]), maps:keys(Large) -- [Relay, Tracer]),
             SetPattern(Spec),
             SetCredit(if OneAtATime -> 1; true -> Max end),
             erlang:send_after(Millis, Tracer, stop),

@@ -30,19 +30,27 @@ macro_rules! source {
 /// Formats values with the node's `inspect`, so that redacted fields stay hidden.
 const INSPECT: &str = source!("inspect");
 
+/// Defines how a script reads the sizes of processes without walking a long queue.
+const SIZES: &str = source!("sizes");
+
 /// The definitions that the scripts of the checks share.
-const PROCESSES: &str = concat!(source!("processes"), source!("room"));
+const PROCESSES: &str = concat!(source!("sizes"), source!("processes"), source!("room"));
 
 /// The agent of `beamline logs`, which adds a log handler. Variables: `Tool`, `Job`.
 pub fn logs(lease: Duration, is_raw: bool) -> Source {
-    let formats =
-        format!("[{{format, {}}}, {{elixir, {{{}, {INSPECT}}}}}]", source!("log_format"), source!("log_elixir"));
-    agent(lease, &format!("({})(Job, {is_raw}, {formats})", source!("logs")))
+    let funs = format!(
+        "[{{event, {}}}, {{format, {}}}, {{elixir, {{{}, {INSPECT}}}}}]",
+        source!("logs/event"),
+        source!("logs/format"),
+        source!("logs/elixir")
+    );
+    agent(lease, &format!("({})(Job, {is_raw}, {funs}, {})", source!("logs/job"), source!("logs/handler")))
 }
 
 /// The agent of `beamline trace`, which sets trace patterns and flags. Variables: `Tool`, `Job`.
 pub fn trace(lease: Duration) -> Source {
-    agent(lease, &format!("({})(Job, {}, {INSPECT})", source!("trace"), source!("tracer")))
+    let job = format!("(fun() -> {SIZES} {} end)()", source!("trace"));
+    agent(lease, &format!("({job})(Job, {}, {INSPECT})", source!("tracer")))
 }
 
 /// The agent that counts errors for the checks. It adds a log filter, counts calls and can deepen stacks. Variables: `Tool`, `Job`.
@@ -67,7 +75,7 @@ fn agent(lease: Duration, job: &str) -> Source {
 
 /// Reads the start options of hash rings for the doctor, for at most `time_limit`. Variables: `Tool`, `Names`.
 pub fn survey(time_limit: Duration) -> Source {
-    Source(format!("({})(Tool, Names, {})", source!("survey"), time_limit.as_millis()))
+    Source(format!("{SIZES}({})(Tool, Names, {})", source!("survey"), time_limit.as_millis()))
 }
 
 /// Reads a limited number of links per process, for an application's process tree.
@@ -77,7 +85,7 @@ pub fn links() -> Source {
 
 /// Reads the recent restarts of supervisors. Variables: `Pids`, `Seen` and `ActiveReductions`.
 pub fn restarts() -> Source {
-    Source(source!("restarts").to_owned())
+    Source([SIZES, source!("restarts")].concat())
 }
 
 /// Sums all processes and tables by kind, and finds the leaders and the callers that wait.
@@ -96,7 +104,7 @@ pub fn scan() -> Source {
 
 /// Follows the waits of some processes, and looks at pools and at suspended senders.
 pub fn follow() -> Source {
-    Source([PROCESSES, source!("follow")].concat())
+    Source([PROCESSES, source!("follow/chains"), source!("follow/pools"), source!("follow/reply")].concat())
 }
 
 /// Reads stacks with more frames than the node usually keeps. It follows [`PROCESSES`].
@@ -115,6 +123,11 @@ pub fn crowds() -> Source {
 /// Lists the applications with their modules.
 pub fn code() -> Source {
     Source(source!("code").to_owned())
+}
+
+/// Finds the length of the longest message queue.
+pub fn longest_queue() -> Source {
+    Source(source!("longest_queue").to_owned())
 }
 
 /// Counts the node's open files, on Linux before 6.2.

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-use beamline_agents::EventTime;
 use beamline_agents::logs::{Level, LogEvent, LogJob};
-use beamline_node::NodeName;
+use beamline_agents::{EventTime, Job, Shortage, Source};
+use beamline_node::{Node, NodeName};
+use beamline_observe::internal::{log_handler_refusal, log_handler_shortage};
 use beamline_term::{Atom, Term, escape_controls};
 use clap::{Args, value_parser};
 use regex::Regex;
+use serde::Serialize;
 use serde_json::json;
 
 use crate::connection::parse_duration;
@@ -23,7 +25,8 @@ What the node's own log hides or redacts stays hidden, unless you pass --raw.
 
 Cost: each node runs one more log handler and up to two processes. It removes
 them when this command ends, is killed or loses its connection. The node's log
-level does not change.
+level does not change. A BEAM node is refused if it lacks the memory to add the
+handler, for which OTP copies the keys of all persistent terms.
 
 Examples:
   beamline logs app_a -f                         Follow one node
@@ -110,8 +113,34 @@ pub(super) async fn run(arguments: LogsArguments) -> Result<Exit, CliError> {
     let until = if follow { "until Ctrl-C".to_owned() } else { format!("for {duration:?} (use -f to keep following)") };
     eprintln!("Showing new events {until}. Cost per node: one log handler, up to {rate} events/s per level.");
     let view = LogView { level, grep, json, name_width: selection.name_width() };
-    let job = LogJob(level.unwrap_or(Level::Debug), rate, raw);
+    let job = CheckedJob { job: LogJob(level.unwrap_or(Level::Debug), rate, raw), timeout: selection.timeout };
     Ok(session::run(selection, job, view, (!follow).then_some(duration)).await)
+}
+
+/// The job, with the checks that a BEAM node has the memory to add and to remove its handler.
+#[derive(Clone, Serialize)]
+#[serde(transparent)]
+struct CheckedJob {
+    job: LogJob,
+    #[serde(skip)]
+    timeout: Duration,
+}
+
+impl Job for CheckedJob {
+    type Event = LogEvent;
+    const RUST_AGENT: Option<(&str, &str)> = LogJob::RUST_AGENT;
+
+    fn script(&self, lease: Duration) -> Source {
+        self.job.script(lease)
+    }
+
+    async fn refusal(&self, node: &Node, peer: &NodeName) -> Option<String> {
+        log_handler_refusal(node, peer, self.timeout).await
+    }
+
+    async fn shortage(&self, node: &Node, peer: &NodeName) -> Shortage {
+        log_handler_shortage(node, peer).await
+    }
 }
 
 struct LogView {
@@ -137,7 +166,7 @@ impl LogView {
 }
 
 impl View for LogView {
-    type Job = LogJob;
+    type Job = CheckedJob;
     const READY: &str = "listening";
 
     fn event(&mut self, peer: &NodeName, event: LogEvent) -> Option<(EventTime, String)> {
@@ -160,6 +189,11 @@ impl View for LogView {
 
     fn outcome(&mut self, peer: &NodeName, outcome: &Term) -> Outcome {
         let cannot = |reason: &str| format!("cannot read the logs of {}: {reason}", escape_controls(peer.as_str()));
+        if let Some([tag, reason]) = outcome.as_tuple()
+            && tag.is_atom("no_room")
+        {
+            return Outcome::Failed(cannot(reason.as_str().unwrap_or_default()));
+        }
         match outcome.as_atom().map(Atom::as_str) {
             Some("stopped") => Outcome::Done(None),
             Some("undef") => Outcome::Skipped(cannot(EXPORT_ADVICE)),

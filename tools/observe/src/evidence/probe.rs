@@ -96,7 +96,7 @@ pub(crate) struct Sender {
     pub(crate) queue: u64,
 }
 
-/// The reply of `follow.erl`.
+/// The reply of `follow/reply.erl`.
 #[derive(Deserialize)]
 struct Reply {
     processes: Vec<FollowedReply>,

@@ -4,7 +4,9 @@ use std::collections::HashMap;
 
 use beamline_term::{ExportFun, Term, atom};
 
+use super::sizes;
 use crate::client::NodeClient;
+use crate::error::QueryError;
 use crate::terms::{Props, function, present, text};
 
 /// The initial call of every OTP process. `proc_lib` also reports it for processes that it did not start.
@@ -71,24 +73,44 @@ pub(crate) async fn improve_names(client: &NodeClient<'_>, mut names: Vec<(&Stri
 
 /// Calls `process_info/2` for all pids at once. Returns an empty list if that fails, as it does on a Rust node.
 pub(crate) async fn process_info(client: &NodeClient<'_>, pids: &[Term], items: &[&'static str]) -> Vec<Props> {
-    let items = Term::list(items.iter().map(|item| Term::atom(item)));
-    let infos = zip_with(client, ("erlang", "process_info"), pids, items).await;
-    infos.iter().map(|info| Props::parse(info).unwrap_or_default()).collect()
+    try_process_info(client, pids, items).await.unwrap_or_default()
 }
 
-/// Applies a function to each element and `argument` in one call. Returns an empty list if that fails.
-pub(crate) async fn zip_with(
+/// Calls `process_info/2` for all pids at once. The sizes of a process with a long queue are estimates.
+pub(super) async fn try_process_info(
     client: &NodeClient<'_>,
-    (module, function): (&'static str, &'static str),
-    list: &[Term],
-    argument: Term,
-) -> Vec<Term> {
-    if list.is_empty() {
-        return Vec::new();
+    pids: &[Term],
+    items: &[&'static str],
+) -> Result<Vec<Props>, QueryError> {
+    let list = |items: &[&'static str]| Term::list(items.iter().map(|item| Term::atom(item)));
+    let mut questions = vec![list(items); pids.len()];
+    if !items.iter().any(|item| sizes::walks_queue(item)) {
+        return ask_each(client, pids, questions).await;
     }
-    let function = Term::from(ExportFun { module: atom(module), function: atom(function), arity: 2 });
-    let arguments = Term::list(vec![argument; list.len()]);
-    elements(client.call("lists", "zipwith", (function, Term::list(list.to_vec()), arguments)).await.ok())
+    let queues = ask_each(client, pids, vec![list(&["message_queue_len"]); pids.len()]).await?;
+    for (question, queue) in questions.iter_mut().zip(&queues) {
+        if sizes::is_long(queue) {
+            *question = sizes::without_walk(items);
+        }
+    }
+    let mut infos = ask_each(client, pids, questions).await?;
+    for (info, queue) in infos.iter_mut().zip(&queues) {
+        if sizes::is_long(queue) {
+            *info = sizes::with_estimates(info);
+        }
+    }
+    Ok(infos)
+}
+
+/// Asks each process for its own list of items. The reply for a process that has exited is empty.
+async fn ask_each(client: &NodeClient<'_>, pids: &[Term], questions: Vec<Term>) -> Result<Vec<Props>, QueryError> {
+    if pids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let function = Term::from(ExportFun { module: atom("erlang"), function: atom("process_info"), arity: 2 });
+    let reply = client.call("lists", "zipwith", (function, Term::list(pids.to_vec()), Term::list(questions))).await?;
+    let replies = reply.as_list().ok_or_else(|| client.unexpected_reply("lists:zipwith"))?;
+    Ok(replies.iter().map(|info| Props::parse(&info).unwrap_or_default()).collect())
 }
 
 /// Applies a function to each element in one call. Returns an empty list if that fails.

@@ -8,7 +8,10 @@ use super::super::client::{NodeClient, optional};
 use super::super::error::QueryError;
 use super::super::identity::Identity;
 use super::super::terms::{Props, function, local, present, text, truncate};
-use super::describe::{PROC_LIB_CALL, binary_bytes, describe, has_room_for_label, process_info, should_translate};
+use super::describe::{
+    PROC_LIB_CALL, binary_bytes, describe, has_room_for_label, process_info, should_translate, try_process_info,
+};
+use super::sizes;
 
 /// The maximum length of each list of links or monitors.
 const MAX_RELATED: usize = 200;
@@ -17,6 +20,8 @@ const MAX_STACK_FRAMES: usize = 50;
 
 /// What a Rust node needs to report one link.
 const BYTES_PER_LINK: u64 = 200;
+
+const FIRST_ITEMS: [&str; 2] = ["status", "message_queue_len"];
 
 const ITEMS: &[&str] = &[
     "registered_name",
@@ -133,10 +138,12 @@ pub fn parse(text: &str, node: &NodeName, identity: &Identity) -> Result<Pid, Qu
 /// Returns the details of a process, or `None` if it is not alive.
 pub async fn detail(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Detail>, QueryError> {
     // The other queries wake the process, which would then report that it is running.
-    let status = client.call("erlang", "process_info", (pid, Term::list([Term::atom("status")]))).await?;
+    let status = client.call("erlang", "process_info", (pid, Term::list(FIRST_ITEMS.map(Term::atom)))).await?;
+    let status = Props::parse(&status).unwrap_or_default();
     let has_room = check_room(client, pid).await?;
     let label = async { if has_room { client.call("proc_lib", "get_label", (pid,)).await } else { Ok(Term::nil()) } };
-    let (info, label, max_translated) = tokio::join!(info(client, pid), label, client.max_translated());
+    let (info, label, max_translated) =
+        tokio::join!(info(client, pid, sizes::is_long(&status)), label, client.max_translated());
     let Some(props) = info? else { return Ok(None) };
     let label = optional(label)?;
     let initial = if should_translate(&props, has_room && label.is_some(), max_translated) {
@@ -165,7 +172,7 @@ pub async fn detail(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Detail>
             .filter(|call| call != PROC_LIB_CALL)
             .or_else(|| mfa("initial_call")),
         current: mfa("current_function"),
-        status: Props::parse(&status).and_then(|status| status.text("status")),
+        status: status.text("status"),
         queue: props.number("message_queue_len"),
         memory: props.number("memory").map(|bytes| bytes.saturating_add(binary_bytes(&props))),
         reductions: props.number("reductions"),
@@ -199,10 +206,10 @@ async fn check_room(client: &NodeClient<'_>, pid: &Pid) -> Result<bool, QueryErr
         return Ok(true);
     }
     let what = format!("the links and monitors of {}", local(pid));
-    let sizes = process_info(client, &[pid.clone().into()], &["memory", "total_heap_size", "message_queue_len"]).await;
-    let Some(info) = sizes.first() else {
-        // A Rust node does not count them, and a process can be linked to all others.
-        return client.check_room(&what, &[("process_count", BYTES_PER_LINK)]).await.map(|()| true);
+    let infos = process_info(client, &[pid.clone().into()], &["memory", "total_heap_size", "message_queue_len"]).await;
+    let Some(info) = infos.first().filter(|info| !sizes::is_long(info)) else {
+        // They are not counted on a Rust node or next to a long queue, and a process can be linked to all others.
+        return client.check_room(&what, &[("process_count", BYTES_PER_LINK)]).await.map(|()| infos.is_empty());
     };
     // They are what its memory has outside its heaps and its queue. Nodes are assumed to be 64-bit.
     let number = |key| info.number(key).unwrap_or_default();
@@ -226,7 +233,14 @@ async fn describe_related(client: &NodeClient<'_>, detail: &mut Detail) {
     }
 }
 
-async fn info(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Props>, QueryError> {
+async fn info(client: &NodeClient<'_>, pid: &Pid, has_long_queue: bool) -> Result<Option<Props>, QueryError> {
+    if has_long_queue {
+        match try_process_info(client, &[pid.clone().into()], ITEMS).await {
+            // A Rust node lacks that function, and does not walk its queues.
+            Err(QueryError::Missing { .. } | QueryError::Failed { .. }) => {}
+            infos => return Ok(infos?.pop().filter(|info| info.iter().next().is_some())),
+        }
+    }
     let items = |items: &[&'static str]| Term::list(items.iter().map(|item| Term::atom(item)));
     let reply = match client.call("erlang", "process_info", (pid, items(ITEMS))).await {
         // The node does not support one of the items.

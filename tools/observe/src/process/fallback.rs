@@ -1,13 +1,14 @@
-//! Lists processes on nodes without `observer_backend`, using only functions that every node has.
+//! Lists processes without `observer_backend`, using only functions that every node has.
 
 use beamline_term::codec::encode;
-use beamline_term::{ExportFun, Pid, Term, atom};
+use beamline_term::{Pid, Term};
 use bytes::Bytes;
 use futures_util::future::join_all;
 
 use super::super::client::NodeClient;
 use super::super::error::QueryError;
 use super::super::terms::Props;
+use super::describe::try_process_info;
 use super::top::{Collector, RawProcess};
 
 /// The number of processes queried per call.
@@ -37,16 +38,11 @@ pub(super) async fn query_in_batches(
     limit: usize,
 ) -> Result<(), QueryError> {
     let processes = list_pids(client, top, limit).await?;
-    let items = Term::list(ITEMS.map(Term::atom));
-    let info = Term::from(ExportFun { module: atom("erlang"), function: atom("process_info"), arity: 2 });
     for pids in processes.chunks(BATCH_SIZE) {
-        let items = Term::list(std::iter::repeat_n(items.clone(), pids.len()));
-        let arguments = (info.clone(), Term::list(pids.iter().cloned()), items);
-        let reply = client.call("lists", "zipwith", arguments).await?;
-        let replies = reply.as_list().ok_or_else(|| client.unexpected_reply("lists:zipwith"))?;
-        for (pid, reply) in pids.iter().zip(replies.iter()) {
-            if let Some((pid, props)) = pid.as_pid().zip(Props::parse(&reply)) {
-                top.offer(raw(pid, &props));
+        for (pid, info) in pids.iter().zip(try_process_info(client, pids, &ITEMS).await?) {
+            let is_alive = info.iter().next().is_some();
+            if let Some(pid) = pid.as_pid().filter(|_| is_alive) {
+                top.offer(raw(pid, &info));
             }
         }
     }

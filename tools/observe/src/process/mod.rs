@@ -10,6 +10,7 @@ mod detail;
 mod fallback;
 mod reductions;
 mod reveal;
+pub(crate) mod sizes;
 mod stream;
 mod top;
 
@@ -173,7 +174,9 @@ pub(crate) async fn collect<C: Collector>(
         _ => room.max_translated(0) > SMALL_PROCESS,
     };
     let stream_bytes = list_bytes.saturating_add(count.min(stream::CHUNK_SIZE) * BYTES_PER_RECORD);
-    if identity.has_observer && may_copy && stream_bytes <= room.budget() {
+    let can_stream = identity.has_observer && may_copy && stream_bytes <= room.budget();
+    // It also walks every queue, whatever its length.
+    if can_stream && (identity.kind == Kind::Rust || !sizes::may_have_long_queue(client).await?) {
         match stream::collect(client, new()).await {
             Err(QueryError::Missing { .. }) => {}
             streamed => return streamed,

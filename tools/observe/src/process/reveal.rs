@@ -14,6 +14,7 @@ use beamline_term::{Inspect, Pid, Term, atom, escape_controls};
 use serde::Deserialize;
 
 use super::SensitiveData;
+use super::describe::process_info;
 use crate::client::NodeClient;
 use crate::error::QueryError;
 use crate::room::SMALLEST_BUDGET;
@@ -72,8 +73,15 @@ pub async fn reveal(client: &NodeClient<'_>, pid: &Pid, what: SensitiveData) -> 
     let limit = if what == SensitiveData::Messages { MAX_QUEUE_BYTES } else { MAX_STATE_BYTES };
     let limit = limit.min(client.room().spare() / HEAP_FACTOR);
     client.room().check(SMALLEST_BUDGET, "the query")?;
-    let size = client.call("erlang", "process_info", (pid, atom("memory"))).await?;
-    let size = second(&size).and_then(Term::as_u64).ok_or_else(|| refuse("the process has exited"))?;
+    // Measuring walks the queue, so it is left out if the estimate is already too large.
+    let estimate = process_info(client, &[pid.clone().into()], &["memory"]).await.pop();
+    let size = match estimate.and_then(|info| info.number("memory")).filter(|size| *size > limit) {
+        Some(size) => size,
+        None => {
+            let size = client.call("erlang", "process_info", (pid, atom("memory"))).await?;
+            second(&size).and_then(Term::as_u64).ok_or_else(|| refuse("the process has exited"))?
+        }
+    };
     if size > limit {
         let (size, limit) = (unit::bytes(size), unit::bytes(limit));
         return Err(refuse(&format!(

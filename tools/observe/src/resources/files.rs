@@ -17,6 +17,10 @@ const KERNEL_PART: u64 = 128;
 /// What the kernel holds for an open socket, apart from its buffers. Version 1 counts that together with the caches.
 const DESCRIPTOR_BYTES: u64 = 4 << 10;
 
+/// The inode and the directory entry of an open socket or file. Version 2 counts them in `slab_reclaimable`, although the
+/// kernel cannot free them.
+const INODE_BYTES: u64 = 1280;
+
 /// The texts of files in `/proc` and `/sys/fs/cgroup`, by path.
 pub(super) struct Files<'a> {
     texts: BTreeMap<&'a str, &'a str>,
@@ -103,7 +107,8 @@ impl<'a> Files<'a> {
         // The kernel also frees its own caches of files before it kills a process.
         let kernel = self.field(&format!("{folder}memory.kmem.usage_in_bytes"), "");
         let kernel = kernel.map(|bytes| bytes.saturating_sub(self.descriptors.saturating_mul(DESCRIPTOR_BYTES)));
-        let kernel_cache = kernel.or_else(|| amount("slab_reclaimable")).unwrap_or(0);
+        let slab = amount("slab_reclaimable").unwrap_or(0).saturating_sub(self.descriptors.saturating_mul(INODE_BYTES));
+        let kernel_cache = kernel.unwrap_or(slab);
         let used = charged.saturating_sub(page_cache.unwrap_or(0)).saturating_sub(kernel_cache);
         let pinned = kernel.unwrap_or(0).min(KERNEL_BYTES + used / KERNEL_PART);
         let free = limit.saturating_sub(used).saturating_sub(pinned);
@@ -205,6 +210,17 @@ mod tests {
         ];
         let free_mib = |descriptors| Files::new(files, descriptors).resources().memory[0].free >> 20;
         assert_eq!([20, 13_000].map(free_mib), [45, 10]);
+    }
+
+    #[test]
+    fn sockets_are_no_cache_in_cgroup_v2() {
+        let files = [
+            ("/c/memory.max", "251658240\n"),
+            ("/c/memory.current", "241172480\n"),
+            ("/c/memory.stat", "inactive_file 0\nslab_reclaimable 41943040\n"),
+        ];
+        let free_mib = |descriptors| Files::new(files, descriptors).resources().memory[0].free >> 20;
+        assert_eq!([0, 16_384, 40_000].map(free_mib), [50, 30, 10]);
     }
 
     #[test]

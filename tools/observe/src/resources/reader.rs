@@ -93,18 +93,23 @@ impl ResourceReader {
             return Arc::clone(reader);
         }
         readers.retain(|name, _| sampler.peek_member(name).is_some());
+        let reader = Arc::new(ResourceReader::new(sampler.node(), name, identity.kind, sampler.started()));
+        readers.insert(name.clone(), (identity.creation, Arc::clone(&reader)));
+        reader
+    }
+
+    /// Creates a reader that is not shared. The times of its readings count from `start`.
+    pub(crate) fn new(node: &Node, name: &NodeName, kind: Kind, start: Instant) -> ResourceReader {
         let shared = Shared {
-            node: sampler.node().clone(),
+            node: node.clone(),
             name: name.clone(),
-            kind: identity.kind,
-            start: sampler.started(),
+            kind,
+            start,
             status: watch::Sender::default(),
             beam: tokio::sync::Mutex::default(),
             release: OnceCell::new(),
         };
-        let reader = Arc::new(ResourceReader { shared: Arc::new(shared), task: Mutex::default() });
-        readers.insert(name.clone(), (identity.creation, Arc::clone(&reader)));
-        reader
+        ResourceReader { shared: Arc::new(shared), task: Mutex::default() }
     }
 
     /// Returns a current reading, or `None` if that is overdue.

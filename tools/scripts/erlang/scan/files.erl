@@ -1,5 +1,5 @@
-%% Counts open files by their owner. A port is linked to its owner. An open file or a `socket` monitors its owner, which for
-%% `file:open` is a server.
+%% Counts open files by their owner. A port is linked to its owner. An open file or a `socket` monitors its owner, which
+%% for `file:open` is a server.
 InFile = Having(CurrentAt, [{file_io_server, '_', '_'}], '$_'),
 BothLists = ets:match_spec_compile([{[{'_', '$1'}, {'_', '$2'}], [], [{{'$1', '$2'}}]}, {'_', [], [{{[], []}}]}]),
 ByFiles = ets:match_spec_compile([{{'$1', '$2'}, [{'>', '$2', 0}],
@@ -11,14 +11,17 @@ OwnFiles = fun(Rows) ->
     Count = fun(Position, Test) ->
         lists:map(fun erlang:length/1, lists:zipwith(fun lists:filter/2, Each(Test, Lists), Column(Position, Lists)))
     end,
-    lists:zip(Rows, lists:zipwith(fun erlang:'+'/2, Count(1, fun erlang:is_port/1), Count(2, fun erlang:is_reference/1)))
+    Ports = Count(1, fun erlang:is_port/1),
+    Handles = Count(2, fun erlang:is_reference/1),
+    lists:zip(Rows, lists:zipwith(fun erlang:'+'/2, Ports, Handles))
 end,
 
 %% Adds to the sums, and returns `{Pid, Count}` for each owner.
 CountFiles = fun(Rows) ->
     Servers = ets:match_spec_run(Rows, InFile),
     Counted = WithRelations(OwnFiles, Rows -- Servers),
-    Openers = [{It, 1} || Servers =/= [], It <- Identify([Pid || {_, Pid, _} <- Targets(Servers), is_pid(Pid), node(Pid) =:= node()])],
+    OpenerPids = [Pid || {_, Pid, _} <- Targets(Servers), is_pid(Pid), node(Pid) =:= node()],
+    Openers = [{It, 1} || Servers =/= [], It <- Identify(OpenerPids)],
     Add(ets:match_spec_run(Counted ++ Openers, ByFiles)),
     lists:zip(Column(PidAt, Column(1, Counted)), Column(2, Counted))
 end,

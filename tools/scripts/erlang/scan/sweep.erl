@@ -1,8 +1,11 @@
-%% The last part of the scan: looks at every process once, and returns only leaders and sums. `evidence/scan/beam.rs` describes the reply.
+%% The last part of the scan: looks at every process once, and returns only leaders and sums. `evidence/scan/beam.rs`
+%% describes the reply.
 %%
-%% Variables: `Followed`, the pids to report in any case, and `CountsFiles`. From the deadline on, the remaining processes are skipped.
+%% Variables: `Followed`, the pids to report in any case, and `CountsFiles`. From the deadline on, the remaining
+%% processes are skipped.
 ByKind = ets:match_spec_compile([{'_', [], Sum({{kind, Cell(KindAt)}}, Cell(PidAt), [
-    {SumCount, 1}, {SumMemory, Cell(MemoryAt)}, {SumBinaries, Cell(BinariesAt)}, {SumQueue, Cell(QueueAt)}, {SumRate, Cell(RateAt)}
+    {SumCount, 1}, {SumMemory, Cell(MemoryAt)}, {SumBinaries, Cell(BinariesAt)},
+    {SumQueue, Cell(QueueAt)}, {SumRate, Cell(RateAt)}
 ])}]),
 InCheckout = Having(CurrentAt, [Checkout], true),
 Supervisors = Having(KindAt, [{supervisor, '_', '_'}], {{Cell(PidAt), Cell(MemoryAt), Cell(ReductionsAt)}}),
@@ -20,13 +23,15 @@ end,
 %% The rates need some time to pass.
 Rest(200),
 Counted = CountFirstCallers(),
-Uncounted = ets:match_spec_compile([{'_', [{'not', {is_map_key, Cell(PidAt), {const, maps:from_list(lists:zip(Counted, Counted))}}}], ['$_']}]),
+IsCounted = {is_map_key, Cell(PidAt), {const, maps:from_list(lists:zip(Counted, Counted))}},
+Uncounted = ets:match_spec_compile([{'_', [{'not', IsCounted}], ['$_']}]),
 Sweep = fun(Chunk, #{skipped := Skipped} = Found) ->
     case erlang:monotonic_time(millisecond) > Deadline of
         true ->
             Found#{skipped := Skipped + length(element(1, Chunk))};
         false ->
-            #{best := Best, supervisors := Busiest, owners := Owners, senders := Senders, checkouts := Checkouts} = Found,
+            #{best := Best, supervisors := Busiest, owners := Owners} = Found,
+            #{senders := Senders, checkouts := Checkouts} = Found,
             Rows = Measure(Chunk),
             CountCallers(Targets(ets:match_spec_run(ets:match_spec_run(Rows, InCall), Uncounted))),
             Add(ets:match_spec_run(Rows, ByKind)),
@@ -41,20 +46,23 @@ Sweep = fun(Chunk, #{skipped := Skipped} = Found) ->
     end
 end,
 Measures = [MemoryAt, BinariesAt, QueueAt, RateAt, ReductionsAt],
-Empty = #{best => [{It, []} || It <- Measures], supervisors => [], owners => [], senders => [], checkouts => 0, skipped => 0},
+NoLeaders = [{It, []} || It <- Measures],
+Empty = #{best => NoLeaders, supervisors => [], owners => [], senders => [], checkouts => 0, skipped => 0},
 Result = lists:foldl(Sweep, Empty, Started),
 
 Leading = lists:ukeysort(PidAt, lists:append(Column(2, map_get(best, Result)))),
 Others = MeasureNow(lists:usort(Column(1, Backlogged) ++ Followed) -- Column(PidAt, Leading)),
 Owned = map_get(owners, Result),
+Counts = fun(Count, Tag) -> Largest(Count, SumCount, Totals(Tag)) end,
 (maps:remove(best, Result))#{
     processes => Names(Leading ++ Others),
     kinds => Names(Leaders(40, [SumCount, SumMemory, SumBinaries, SumQueue, SumRate, SumFiles], Totals(kind))),
     tables => if is_list(TableSums) -> TableSums; true -> nil end,
     owners := [{It, element(2, lists:keyfind(element(PidAt, It), 1, Owned))} || It <- Identify(Column(1, Owned))],
-    groups => [{Key, Example, Count} || {{_, Key}, Example, Count, _, _, _, _, _} <- Largest(100, SumCount, Totals(callers))],
-    erpc => [{Key, Count} || {{_, Key}, _, Count, _, _, _, _, _} <- Largest(10, SumCount, Totals(erpc))],
+    groups => [{Key, Example, Count} || {{_, Key}, Example, Count, _, _, _, _, _} <- Counts(100, callers)],
+    erpc => [{Key, Count} || {{_, Key}, _, Count, _, _, _, _, _} <- Counts(10, erpc)],
     count => lists:sum(Column(SumCount, Totals(kind))),
+    memory => lists:sum(Column(SumMemory, Totals(kind))),
     unlisted => Unlisted,
     omitted => Omitted()
 }

@@ -13,6 +13,7 @@ use super::{CallerGroup, History, KindSum, Leader, Measured, Scan, TableSum};
 use crate::error::QueryError;
 use crate::evidence::restarts::ACTIVE_REDUCTIONS;
 use crate::metrics::Metrics;
+use crate::process::sizes::MAX_WALKED;
 use crate::resources::Resources;
 use crate::terms::{function, local, text};
 
@@ -29,9 +30,14 @@ const MIN_BINARY_BYTES: u64 = 8 << 20;
 /// On a larger node, the owners of files are only counted if those are scarce or have grown.
 const MAX_PROCESSES_FOR_FILES: u64 = 10_000;
 
+/// The VM's own tables of processes can take this much.
+const MIN_MISSING_BYTES: u64 = 16 << 20;
+
 #[derive(Deserialize)]
 struct Reply {
     count: u64,
+    /// The memory of those processes.
+    memory: u64,
     /// The processes for which there was no time, and those for which there was no memory.
     skipped: u64,
     unlisted: u64,
@@ -95,7 +101,8 @@ pub(super) async fn scan(
         ("TimeLimit", (time.as_secs() * 1000).into()),
     ];
     let script = (history.script.get_or_insert_with(|| PacedScript::new(erlang::scan)), "the scan of its processes");
-    let (reply, cost): (Reply, _) = source.run(script, Activity::Scan, variables, time + EXTRA_TIME).await?;
+    let (mut reply, cost): (Reply, _) = source.run(script, Activity::Scan, variables, time + EXTRA_TIME).await?;
+    correct_long_queues(&mut reply, metrics.memory.map_or(0, |memory| memory.processes));
 
     let node = source.name.as_str();
     let group = |((target, kind, is_sure), example, count): ((Term, Term, bool), Pid, u64)| {
@@ -127,6 +134,25 @@ pub(super) async fn scan(
         ..Scan::default()
     };
     Ok((scan, reply.processes.into_iter().map(measured).filter(|it| !is_query(&it.leader)).collect(), cost))
+}
+
+/// The script takes the messages of a long queue to be small. If much of the memory that the node reports for its
+/// processes belongs to none of them, they are not, and the long queues share that memory by their length.
+fn correct_long_queues(reply: &mut Reply, total: u64) {
+    let missing = total.saturating_sub(reply.memory);
+    if reply.skipped + reply.unlisted > 0 || missing < MIN_MISSING_BYTES.max(total / 4) {
+        return;
+    }
+    let is_long = |row: &&mut ProcessRow| row.queue > MAX_WALKED;
+    let rows = Vec::from_iter(reply.processes.iter_mut().map(|(row, _)| row).filter(is_long));
+    let queued = rows.iter().map(|row| row.queue).fold(0, u64::saturating_add);
+    for row in rows {
+        let share = missing / queued * row.queue;
+        row.memory = row.memory.saturating_add(share);
+        if let Some((kind, _)) = reply.kinds.iter_mut().find(|(kind, _)| kind.key.1 == row.kind) {
+            kind.memory = kind.memory.saturating_add(share);
+        }
+    }
 }
 
 fn wants_files(history: &mut History, resources: &Resources) -> bool {

@@ -3,29 +3,22 @@
 %% It adds a handler whose filter does all the work and then stops the event, so the handler needs no module. Unlike a
 %% primary filter, it runs after the filters with which the application drops, redacts or translates events.
 %%
-%% The logger copies the filter into each process that logs, so the large `Funs` for log_format.erl stay in a table.
-fun({Threshold, Rate}, Raw, Funs) ->
+%% The logger copies the filter into each process that logs, so the large `Funs` of event.erl, format.erl and
+%% elixir.erl stay in a table. The last argument comes from handler.erl.
+fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
+    %% Each level has a counter for the events of this second. Its slot is the level's position here.
     Levels = [debug, info, notice, warning, error, critical, alert, emergency],
     Slots = lists:seq(1, length(Levels)),
 
-    %% Runs in the process that logs. Formatting there means that a large term is never copied.
+    %% Runs in the process that logs.
     Filter = fun
         (#{meta := #{pid := Pid}}, _) when node(Pid) =/= node() ->
             stop;
-        (#{level := Level, meta := Meta} = Event, {Relay, Worker, Counts, SlotOf, Table}) ->
+        (#{level := Level} = Event, {Relay, Worker, Counts, SlotOf, Table}) ->
             Count = atomics:add_get(Counts, map_get(Level, SlotOf), 1),
             Count =:= Rate + 100 andalso (Worker ! {flood, map_get(Level, SlotOf)}),
-            Count =< Rate andalso
-                begin
-                    Time = logger:timestamp(),
-                    Source = case Meta of #{pid := Pid} when is_pid(Pid) -> Pid; _ -> self() end,
-                    {_, Words} = process_info(self(), total_heap_size),
-                    %% The table is gone if the relay has just exited.
-                    Text = try (ets:lookup_element(Table, format, 2))(Event, Raw, Table) catch _:_ -> hidden end,
-                    Text =:= hidden orelse (Relay ! {event, {log, Time, Level, pid_to_list(Source), Text}}),
-                    %% A small process that now goes idle would otherwise keep the heap that formatting needed.
-                    Words < 20000 andalso garbage_collect()
-                end,
+            %% The table is gone if the relay has just exited.
+            Count =< Rate andalso (catch (ets:lookup_element(Table, event, 2))(Event, Raw, Relay, Table)),
             stop
     end,
 
@@ -35,19 +28,20 @@ fun({Threshold, Rate}, Raw, Funs) ->
             Dropped = lists:sum([max(0, atomics:exchange(Counts, Slot, 0) - Rate) || Slot <- Slots]),
             Dropped > 0 andalso (Relay ! {event, {dropped, Dropped}})
         end,
+
         Install = fun() ->
-            %% A handler remains if both processes of an earlier run were killed at once.
-            logger:remove_handler(Name),
             Table = ets:new(beamline_logs, [{read_concurrency, true}]),
             ets:insert(Table, Funs),
-            Filters = [{Name, {Filter, {Relay, Worker, Counts, maps:from_list(lists:zip(Levels, Slots)), Table}}}],
-            %% The module must export log/2, but is never called.
-            ok = logger:add_handler(Name, logger, #{level => Threshold, filter_default => stop, filters => Filters}),
+            SlotOf = maps:from_list(lists:zip(Levels, Slots)),
+            Filters = [{Name, {Filter, {Relay, Worker, Counts, SlotOf, Table}}}],
+            ok = AddHandler(Name, Relay, #{level => Threshold, filter_default => stop, filters => Filters}),
             erlang:send_after(1000, Worker, tick),
             #{level := Primary} = logger:get_primary_config(),
             lists:member(Primary, Levels) andalso (Relay ! {event, {node_level, Primary}})
         end,
+
         %% Even counting is slow in the interpreter, so a flood raises the handler's level until the budget is renewed.
+        %% `Muted` is the slot of the highest level that is left out, or 0.
         Work = fun Loop(Muted) ->
             receive
                 {flood, Slot} ->
@@ -68,7 +62,14 @@ fun({Threshold, Rate}, Raw, Funs) ->
                     orphaned
             end
         end,
-        {Install, fun() -> Work(0) end, fun() -> logger:remove_handler(Name), ResetCounts() end}
+
+        Uninstall = fun() ->
+            %% The tool sends this before `stop` if the node no longer has the memory for a removal.
+            HasRoom = receive no_room -> false after 0 -> true end,
+            RemoveHandler(Name, Relay, HasRoom),
+            ResetCounts()
+        end,
+        {Install, fun() -> Work(0) end, Uninstall}
     end,
     {[list_to_atom("beamline_logs_" ++ [Digit]) || Digit <- "12345678"], Prepare}
 end

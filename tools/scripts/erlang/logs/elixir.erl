@@ -1,4 +1,4 @@
-%% Returns the message of a log event as Elixir's logger would write it, or `hidden`; see log_format.erl. Elixir's own
+%% Returns the message of a log event as Elixir's logger would write it, or `hidden`; see format.erl. Elixir's own
 %% formatter has no bound on the terms that it inspects, so this follows its rules with `Inspect` from inspect.erl.
 fun(Original, Translators, MaxChars, Inspect) ->
     OtpReport = fun logger:format_otp_report/1,

@@ -1,4 +1,4 @@
-%% Formats a log event for logs.erl, or returns `hidden`. `Table` holds the funs of log_elixir.erl and
+%% Formats a log event for event.erl, or returns `hidden`. `Table` holds the funs of elixir.erl and
 %% inspect.erl, which most events do not need.
 %%
 %% An application can redact an event in a handler's filters, in its formatter, or with `Inspect`. Unless `Raw` is set,
