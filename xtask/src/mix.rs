@@ -1,4 +1,4 @@
-//! The static checks of the Mix package in `elixir/beamline`, and of the bank's Elixir application.
+//! The static checks of the Mix package in `elixir/beamline`, of the bank's Elixir application and of the tools' scripts.
 
 use std::process::Command;
 
@@ -6,6 +6,7 @@ use crate::report::Report;
 use crate::run::{low_priority, on_path, output, root, succeeds, target_folder};
 
 const TELLER: &str = "apps/bank/teller";
+const SCRIPTS: &str = "tools/scripts";
 
 pub(crate) fn format(report: &mut Report) {
     let Some(version) = elixir_version() else {
@@ -17,9 +18,11 @@ pub(crate) fn format(report: &mut Report) {
         );
     }
     report.check("format (mix format)", succeeds(in_package("mix").args(["format", "--check-formatted"])));
-    let mut teller = in_package("mix");
-    teller.current_dir(root().join(TELLER)).args(["format", "--check-formatted"]);
-    report.check(&format!("format (mix format in {TELLER})"), succeeds(&mut teller));
+    for folder in [TELLER, SCRIPTS] {
+        let mut mix = in_package("mix");
+        mix.current_dir(root().join(folder)).args(["format", "--check-formatted"]);
+        report.check(&format!("format (mix format in {folder})"), succeeds(&mut mix));
+    }
 }
 
 pub(crate) fn dialyzer(report: &mut Report) {

@@ -39,7 +39,8 @@ port_please(Name, Address, Timeout) ->
 
 %% An option of net_kernel:start/2 can override -hidden. The handshake asks the same function.
 hidden_tunnel(Node, Family) ->
-    case erlang:function_exported(net_kernel, publish_on_node, 1) andalso net_kernel:publish_on_node(binary_to_atom(Node)) of
+    CanAsk = erlang:function_exported(net_kernel, publish_on_node, 1),
+    case CanAsk andalso net_kernel:publish_on_node(binary_to_atom(Node)) of
         true ->
             io:format(standard_error, "beamline: a visible node could split the cluster; start it hidden~n", []),
             noport;

@@ -91,11 +91,10 @@ impl Attachment {
     /// Uses the same `erl` as the program will. Version managers choose it by the current folder, so that is kept.
     async fn compile(&self, program: &Path) -> Result<(), ReachError> {
         let mut command = Command::new(if program.ends_with("erl") { program.into() } else { PathBuf::from("erl") });
-        let folder = self.folder.path().display();
-        let compile = format!(r#"{{ok, _}} = compile:file("{folder}/{MODULE}", [{{outdir, "{folder}"}}]), halt()."#);
         // Idle schedulers that spin would only take CPU time from the compiler.
         command.args(["+S", "1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]);
-        command.args(["-noinput", "-boot", "no_dot_erlang", "-eval", &compile]).env("ERL_CRASH_DUMP_SECONDS", "0");
+        command.args(["-noinput", "-boot", "no_dot_erlang", "-eval", include_str!("compile.erl")]);
+        command.env("BEAMLINE_ATTACH_FOLDER", self.folder.path()).env("ERL_CRASH_DUMP_SECONDS", "0");
         for variable in ["ERL_AFLAGS", "ERL_FLAGS", "ERL_ZFLAGS", "ERL_COMPILER_OPTIONS"] {
             command.env_remove(variable);
         }
