@@ -41,7 +41,7 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
 pub(super) fn with_links(page: &Path, text: &str) -> String {
     let up = "../".repeat(page.components().count().saturating_sub(1));
     let api = format!("{up}{FOLDER}/beamline/");
-    let mut text = text.to_owned();
+    let mut text = text.replace("*the rustdoc*", &format!("[*the rustdoc*]({api}index.html)"));
     for (file, module) in MODULES {
         text = text.replace(&format!("]({up}../{file})"), &format!("]({api}{module}index.html)"));
     }
@@ -74,6 +74,7 @@ mod tests {
 
     #[test]
     fn mentions_become_links() {
+        assert_eq!(with_links(Path::new("README.md"), "*the rustdoc*"), "[*the rustdoc*](api/beamline/index.html)");
         let linked = |text| with_links(Path::new("deploy/page.md"), text);
         assert_eq!(
             linked("The rustdoc of\n`Tls::new` and the rustdoc of the tools' `x`."),
