@@ -123,6 +123,15 @@ impl Network {
         }
     }
 
+    /// Makes the switch drop the packets to a host that exceed `mtu`, without telling their sender.
+    pub fn set_path_mtu(&self, host: usize, mtu: u16) {
+        run(&format!("-n {} link set p{host} mtu {mtu}", self.switch()));
+        // A virtual link carries a packet of any size if that is still to be split into segments.
+        for sender in 1..=self.hosts {
+            run(&format!("-n {} link set eth0 gso_max_segs 1", self.name(sender)));
+        }
+    }
+
     /// Kills all TCP connections between two hosts, which both notice immediately. Returns whether there were any.
     pub fn disconnect(&self, host: usize, other: usize) -> bool {
         let mut command = self.command(host, Path::new("ss"));

@@ -289,6 +289,40 @@ fn reports_firewalled_ports() {
 }
 
 #[test]
+fn reports_path_that_drops_large_packets() {
+    let Some(network) = Network::new("doctor::reports_path_that_drops_large_packets", 131, 2) else { return };
+    let name = format!("app_b@{}", network.address(1));
+    let _app = Program::start_on((&network, 1), "app_b", &["--name", &name, "--cookie", COOKIE], &[]);
+    let folder = Folder::new();
+    let cookie = folder.file("cookie", COOKIE);
+    let diagnose = || {
+        let mut command = network.program(2, "beamline");
+        command.args(["doctor", &name, "--cookie-file", &cookie, "-o", "json", "--timeout", "12s"]);
+        Report::run(command)
+    };
+    // On a busy machine, the doctor can decline to judge.
+    let judge = |exit| {
+        let mut judged = None;
+        wait_until("the doctor judges the path", DEADLINE, || {
+            let report = diagnose();
+            if report.exit != exit || report.printed.contains("not checked") {
+                return Err(report.printed);
+            }
+            judged = Some(report);
+            Ok(())
+        });
+        judged.expect("a report")
+    };
+    assert!(judge(0).printed.contains("9600 bytes went to the node and back"));
+    // First only the requests are dropped, and then only the replies.
+    for host in [1, 2] {
+        network.set_path_mtu(host, 1400);
+        assert_finds(&judge(1), "BL406", "a message of 2400 bytes");
+        network.set_path_mtu(host, 1500);
+    }
+}
+
+#[test]
 fn reports_another_program_on_the_port() {
     let epmd = Epmd::beamline();
     let listener = TcpListener::bind((HOST, 0)).expect("a port");

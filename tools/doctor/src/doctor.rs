@@ -36,6 +36,10 @@ impl Doctor {
             let failed = check.prerequisite().and_then(|prerequisite| match states.get(&prerequisite) {
                 Some(State::Failed | State::Unfinished) => Some(prerequisite),
                 Some(State::Skipped(root)) => Some(*root),
+                // The checks that call the node would hang, and blame the node.
+                _ if prerequisite == Check::Cookie && states.get(&Check::Mtu) == Some(&State::Failed) => {
+                    Some(Check::Mtu)
+                }
                 // If the config check is not reported, the handshake check reports this error.
                 _ if check == Check::Handshake && self.options.tls_error.is_some() => {
                     selection.includes(Check::Config).then_some(Check::Config)
@@ -87,6 +91,7 @@ async fn run_check(
         Check::Tcp => check::tcp::run(context).await,
         Check::Handshake => check::handshake::run(context).await,
         Check::Cookie => check::cookie::run(context).await,
+        Check::Mtu => check::mtu::run(context).await,
         Check::Mesh => check::mesh::run(context).await,
         Check::Strategy => check::strategy::run(context, listener).await,
         Check::Impact => check::impact::run(context).await,

@@ -29,8 +29,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const CONCURRENT_EXAMINATIONS: usize = 6;
 
 const DOCTOR_HELP: &str = "\
-Checks, in order: config, name, dns, epmd, tcp, handshake, cookie, mesh, strategy, impact,
-entities. When a check fails, the checks that depend on it are skipped.
+Checks, in order: config, name, dns, epmd, tcp, handshake, cookie, mtu, mesh, strategy,
+impact, entities. When a check fails, the checks that depend on it are skipped.
 
 Examples:
   beamline doctor                      Check every node on this machine
@@ -56,6 +56,7 @@ A check passes if:
   tcp        That port accepts connections.
   handshake  The node has the expected name and distribution flags.
   cookie     The node accepts the cookie.
+  mtu        Large packets reach the node from this machine, and come back.
   mesh       Every reachable node lists the others as peers. C and Java nodes
              cannot be asked for theirs. The nodes have the same net_ticktime.
              With --k8s and no NODE, every pod of the workload has a node.

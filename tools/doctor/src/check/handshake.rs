@@ -72,10 +72,17 @@ pub(super) fn explain(context: &Context<'_>, error: &ProbeError) -> Finding {
         Cause::Tls(failure) => tls::finding(cause.code(), &failure.to_string()).evidence("address", location),
         Cause::NameClash => name_clash(context),
         Cause::NameRejected { .. } => finding.fix("choose another name for --name or --sname"),
-        Cause::TimedOut { .. } => finding
-            .evidence("address", location)
-            .fix("check that the node is not hung or paused")
-            .fix(port_advice(context)),
+        Cause::TimedOut { .. } => {
+            let finding = finding
+                .evidence("address", location)
+                .fix("check that the node is not hung or paused")
+                .fix(port_advice(context));
+            // Certificates are the first large packets, so the MTU check is never reached.
+            match context.options.tls {
+                Some(_) => finding.fix("check that the path carries large packets: beamline doctor --explain BL406"),
+                None => finding,
+            }
+        }
         _ => finding.evidence("address", location),
     }
 }

@@ -9,6 +9,7 @@ mod epmd_port;
 pub(crate) mod handshake;
 pub(crate) mod impact;
 pub(crate) mod mesh;
+pub(crate) mod mtu;
 pub(crate) mod name;
 pub(crate) mod strategy;
 pub(crate) mod tcp;
@@ -52,6 +53,8 @@ pub enum Check {
     Impact,
     /// The node can run its entities and commit their changes.
     Entities,
+    /// Large packets reach the node, and come back.
+    Mtu,
 }
 
 impl Check {
@@ -65,6 +68,7 @@ impl Check {
             Check::Tcp,
             Check::Handshake,
             Check::Cookie,
+            Check::Mtu,
             Check::Mesh,
             Check::Strategy,
             Check::Impact,
@@ -83,6 +87,7 @@ impl Check {
             Check::Tcp => "tcp",
             Check::Handshake => "handshake",
             Check::Cookie => "cookie",
+            Check::Mtu => "mtu",
             Check::Mesh => "mesh",
             Check::Strategy => "strategy",
             Check::Impact => "impact",
@@ -100,14 +105,14 @@ impl Check {
             Check::Tcp => Some(Check::Epmd),
             Check::Handshake => Some(Check::Tcp),
             Check::Cookie => Some(Check::Handshake),
-            Check::Mesh | Check::Impact | Check::Entities => Some(Check::Cookie),
+            Check::Mtu | Check::Mesh | Check::Impact | Check::Entities => Some(Check::Cookie),
         }
     }
 
     /// Returns whether this check depends on `other`, directly or indirectly, or uses its results.
     pub fn needs(self, other: Check) -> bool {
         if self == Check::Strategy {
-            return !matches!(other, Check::Strategy | Check::Impact | Check::Entities);
+            return !matches!(other, Check::Mtu | Check::Strategy | Check::Impact | Check::Entities);
         }
         let mut prerequisite = self.prerequisite();
         while let Some(check) = prerequisite {

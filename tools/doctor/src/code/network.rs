@@ -1,7 +1,7 @@
 //! Codes for epmd (3xx) and the network (4xx).
 
 use super::{Code, error};
-use crate::Check::{Epmd, Handshake, Tcp};
+use crate::Check::{Epmd, Handshake, Mtu, Tcp};
 
 pub(super) const CODES: &[Code] = &[
     error(
@@ -90,5 +90,15 @@ pub(super) const CODES: &[Code] = &[
         "no route to the host",
         "This machine has no route to the host's address, or a router reported the host as unreachable.",
         "Check that the host is up and on the same network as this machine (VPN, container network, routes).",
+    ),
+    error(
+        "BL406",
+        Mtu,
+        "the path drops large packets",
+        "Small messages reach the node, but a large one blocks its connection. Usually an overlay network, a VPN or a \
+         tunnel carries smaller packets than the interfaces at its ends send, and nothing reports that to the sender. \
+         Nodes then connect and answer pings, but calls hang and connections time out.",
+        "Find the largest packet that gets through with `ping -M do -s SIZE HOST`, add 28, and set that as the MTU on \
+         both machines. Or allow ICMP's \"fragmentation needed\" and \"packet too big\", or clamp TCP's MSS.",
     ),
 ];

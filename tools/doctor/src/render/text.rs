@@ -5,7 +5,7 @@ use std::fmt::Write;
 use super::counts;
 use crate::check::entities::ROLES;
 use crate::check::impact::BLIND_SPOT;
-use crate::{CheckResult, Examination, Finding, Severity, State, Summary};
+use crate::{Check, CheckResult, Examination, Finding, Severity, State, Summary};
 
 /// The display options for the text report.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -98,6 +98,11 @@ fn write_examination(out: &mut String, examination: &Examination, style: TextSty
             let _ = writeln!(out, "  note: {fact}");
         }
     }
+    for result in examination.rungs.iter().filter(|result| result.rung == Check::Mtu && result.state == State::Empty) {
+        for fact in &result.facts {
+            let _ = writeln!(out, "  note: {fact}");
+        }
+    }
     let skipped = |check_result: &CheckResult| match check_result.state {
         State::Skipped(root) => Some((root, check_result.rung.name())),
         _ => None,
@@ -169,7 +174,6 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::Check;
 
     #[test]
     fn collapses_passed_checks() {
