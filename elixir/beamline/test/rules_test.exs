@@ -5,7 +5,7 @@ defmodule Beamline.RulesTest do
   import Beamline.TestHelper
 
   alias Beamline.{Frame, Service}
-  alias Beamline.Service.{Choice, Failures}
+  alias Beamline.Service.{Choice, Distance, Failures, Headroom, RoundTrip}
 
   defp rows(name) do
     for line <- String.split(File.read!("#{__DIR__}/rules/#{name}.txt"), "\n", trim: true),
@@ -46,6 +46,65 @@ defmodule Beamline.RulesTest do
     {now, Failures.record(failures, false, now), Choice.record(load, samples, duration, now)}
   end
 
+  test "round trip" do
+    for [history, [expected]] <- rows("round_trip") do
+      steps = for {what, count} <- pairs(history), _ <- 1..count, do: what
+      {_now, round_trip} = Enum.reduce(steps, {0, %RoundTrip{}}, &probe/2)
+      estimate = RoundTrip.estimate(round_trip)
+      assert {history, if(estimate, do: "#{div(estimate, 1000)}", else: "unknown")} == {history, expected}
+    end
+  end
+
+  defp probe(:send, {now, round_trip}), do: {now, RoundTrip.probe_sent(round_trip, now)}
+  defp probe(:answer, {now, round_trip}), do: {now, RoundTrip.probe_answered(round_trip, now)}
+  defp probe(:wait, {now, round_trip}), do: {now + 1000, round_trip}
+
+  defp probe(speed, state) do
+    {now, round_trip} = probe(:send, state)
+    probe(:answer, {now + if(speed == :slow, do: 200_000, else: 1000), round_trip})
+  end
+
+  test "distance" do
+    for [words, usual, trial] <- rows("distance"), {trial?, expected} <- [{false, usual}, {true, trial}] do
+      histories = for history <- String.split(Enum.join(words, " "), ","), do: pairs(String.split(history))
+      links = for {history, number} <- Enum.with_index(histories, 1), do: link_after(history, "#{number}")
+      chosen = for _ <- 1..200, uniq: true, do: Distance.choose(links, 0, fn -> trial? end).name
+      assert {words, Enum.sort(chosen)} == {words, expected}
+    end
+  end
+
+  # The history is played once to find its length, and again so that it ends at time 0.
+  defp link_after(history, name), do: play(history, name, -play(history, name, 0).now)
+
+  defp play(history, name, start) do
+    link = %{name: name, round_trip: nil, load: Choice.new_load(), headroom: Headroom.new_shared()}
+    link = Map.merge(link, %{now: start, duration: 1000, samples: {0, 0, 0}, recorded: %Headroom{}})
+    Enum.reduce(history, link, &event/2)
+  end
+
+  defp event({:away, time}, link), do: %{link | round_trip: 1000 * time}
+  defp event({:takes, time}, link), do: %{link | duration: 1000 * time}
+  defp event({:wait, time}, link), do: %{link | now: link.now + 1000 * time}
+  defp event({:busy, calls}, link), do: tap(link, &Choice.put_calls(&1.load, calls))
+  defp event({:refused, ahead}, link), do: tap(link, &Headroom.record_refusal(&1.headroom, ahead, &1.now))
+  defp event({what, count}, link), do: Enum.reduce(0..(count - 1), link, &call(what, &1, &2))
+
+  defp call(:fail, _index, link),
+    do: %{link | recorded: Headroom.record_outcome(link.recorded, link.headroom, true, link.now)}
+
+  defp call(what, index, link) do
+    now = if index == 0 or what != :together, do: link.now + link.duration, else: link.now
+    taken = if what == :queued, do: link.duration * (index + 1), else: link.duration
+
+    recorded =
+      link.recorded
+      |> Headroom.record_reply(taken, if(what == :ok, do: 0, else: index), now)
+      |> Headroom.publish(link.headroom)
+      |> Headroom.record_outcome(link.headroom, false, now)
+
+    %{link | now: now, recorded: recorded, samples: Choice.record(link.load, link.samples, taken, now)}
+  end
+
   test "retries" do
     for row <- rows("retries") do
       [[kind | options], answers, [attempts], [expected]] = row
@@ -66,6 +125,48 @@ defmodule Beamline.RulesTest do
       for _ <- 1..200, do: result("call", name)
       assert :counters.get(count, 1) in 5..19
     end
+  end
+
+  describe "with a near replica and two that are 150 ms away," do
+    test "calls stay near" do
+      name = start_regions(fn -> "ok" end)
+      for _ <- 1..100, do: Beamline.call(name, :f, [])
+      refute_received :far_call
+    end
+
+    test "a refused call goes far without a retry budget" do
+      name = start_regions(fn -> "overloaded" end, retry_budget: 0)
+      assert result("call", name) == "ok"
+      assert_received :far_call
+    end
+
+    test "calls leave a replica that fails" do
+      name = start_regions(fn -> "raise" end)
+      assert for(_ <- 1..6, do: result("call", name)) == ~w(raised raised raised raised raised ok)
+    end
+
+    test "calls leave a replica that has become slow" do
+      slow? = :atomics.new(1, [])
+      name = start_regions(fn -> with :ok <- Process.sleep(400 * :atomics.get(slow?, 1)), do: "ok" end)
+      :atomics.put(slow?, 1, 1)
+      for _ <- 1..4, do: Beamline.call(name, :f, [])
+      assert_received :far_call
+    end
+  end
+
+  defp start_regions(near, options \\ []) do
+    test = self()
+    name = start_service([near], [], options)
+    far = fn -> with :far_call <- send(test, :far_call), do: "ok" end
+    for _ <- 1..2, do: :pg.join(:beamline_services, name, spawn_link(fn -> open(%{idempotent: []}, far, 150) end))
+
+    wait_until(fn ->
+      {_version, links} = Service.Pool.links(Beamline.Config.get(name).service, nil)
+      times = Enum.sort(for link <- links, link.round_trip != nil, do: link.round_trip)
+      match?([near, _, far] when near < 50_000 and far < 200_000, times)
+    end)
+
+    name
   end
 
   defp result(kind, name) do
@@ -93,22 +194,23 @@ defmodule Beamline.RulesTest do
     name
   end
 
-  defp open(description, next) do
+  defp open(description, next, delay \\ 0) do
     assert_receive {:beamline_open, 1, client}
     send(client, {:beamline_session, 1, self(), 7})
     send(client, {7, Frame.encode(:ready, 0, description)})
-    serve(client, next)
+    serve(client, next, delay)
   end
 
-  defp serve(client, next) do
+  defp serve(client, next, delay) do
     {frames, _buffer} = receive do: ({7, batch} -> Frame.decode(Frame.empty_buffer(), batch))
 
     for {kind, id, _payload} <- frames, kind in [:call, :stream, :probe] do
       {kind, term} = if kind == :probe, do: {:probe, nil}, else: answer(next.())
-      send(client, {7, Frame.encode(kind, id, term)})
+      reply = {7, Frame.encode(kind, id, term)}
+      if delay == 0, do: send(client, reply), else: Process.send_after(client, reply, delay)
     end
 
-    serve(client, next)
+    serve(client, next, delay)
   end
 
   defp answer("ok"), do: {:return, :ok}

@@ -1,14 +1,14 @@
-//! The rules that choose a replica. `Beamline.Service.Choice` has the same ones.
+//! The rules that choose among replicas that are equally near. `Beamline.Service.Choice` has the same ones.
 
 use std::time::Duration;
 
 use md5::{Digest, Md5};
 
-use super::failures::THRESHOLD;
+use super::failures::is_worse;
 
 /// A replica that takes this many times as long as another counts as this many times as busy. A factor in proportion to
 /// the latency would send a whole burst to one replica, just because the other has recently run slow functions.
-const SLOW_FACTOR: u32 = 4;
+pub(super) const SLOW_FACTOR: u32 = 4;
 
 /// A smaller difference in latency is ignored. Otherwise a replica on the caller's own node would get every call.
 const LATENCY_TOLERANCE: Duration = Duration::from_millis(1);
@@ -23,8 +23,7 @@ pub(super) struct Load {
 
 impl Load {
     fn cost(self, other: Load) -> usize {
-        // Bad input fails everywhere, so only a difference counts.
-        if self.failures >= 2 * other.failures + THRESHOLD {
+        if is_worse(self.failures, other.failures) {
             return usize::MAX;
         }
         let is_slow = self.latency > SLOW_FACTOR * other.latency + LATENCY_TOLERANCE;

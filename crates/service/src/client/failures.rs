@@ -10,11 +10,15 @@ use crate::frame;
 const WINDOW: u32 = 20;
 
 /// With fewer failures, a replica is never avoided.
-pub(super) const THRESHOLD: u32 = 5;
+const THRESHOLD: u32 = 5;
 
 /// Failures are set aside after this time, so that the replica is tried again. It doubles whenever that trial fails.
 const MIN_MEMORY: Duration = Duration::from_secs(1);
 const MAX_MEMORY: Duration = Duration::from_secs(30);
+
+/// How much longer they count in a comparison between a near and a far replica. The far one gets few calls, and would
+/// otherwise seem free of the errors that bad input causes everywhere.
+const PAST_MEMORY: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct Failures {
@@ -33,6 +37,11 @@ pub(super) fn is_failure(kind: u8, term: &[u8]) -> bool {
     }
 }
 
+/// Returns whether a replica is avoided in favour of another. Bad input fails everywhere, so only a difference counts.
+pub(super) fn is_worse(failures: u32, other: u32) -> bool {
+    failures >= 2 * other + THRESHOLD
+}
+
 impl Failures {
     pub(super) fn record(&mut self, has_failed: bool, now: Instant) {
         if has_failed {
@@ -49,5 +58,14 @@ impl Failures {
     /// Returns the failures among the last calls, or zero if the replica is due for a trial.
     pub(super) fn count(&self, now: Instant) -> u32 {
         if self.expires_at.is_some_and(|at| now < at) { self.outcomes.count_ones() } else { 0 }
+    }
+
+    /// Like [`Self::count`], but with the failures that have only just been set aside.
+    pub(super) fn past_count(&self, now: Instant) -> u32 {
+        if self.expires_at.is_some_and(|at| now < at + PAST_MEMORY) { self.outcomes.count_ones() } else { 0 }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.outcomes == 0
     }
 }

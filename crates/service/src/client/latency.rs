@@ -23,7 +23,7 @@ impl Latency {
 
     /// Records a call that was cancelled. It would have taken longer, so it can only raise the estimate.
     pub(super) fn record_at_least(&mut self, duration: Duration, now: Instant) {
-        if duration > self.shortest() {
+        if duration > self.estimate(now) {
             self.record(duration, now);
         }
     }
@@ -33,6 +33,11 @@ impl Latency {
         let shortest = self.shortest();
         let memory = (10 * shortest).clamp(MIN_MEMORY, MAX_MEMORY);
         if self.recorded_at.is_some_and(|at| now < at + memory) { shortest } else { Duration::ZERO }
+    }
+
+    /// Returns the longest of the last three durations, however old they are.
+    pub(super) fn longest(&self) -> Duration {
+        self.samples.into_iter().max().unwrap_or_default()
     }
 
     fn shortest(&self) -> Duration {

@@ -1,17 +1,20 @@
 //! Calling a service.
 //!
-//! A [`pool`] has a [`link`] to each replica. A [`request`] asks [`choice`] for one, and decides whether to try another.
+//! A [`pool`] has a [`link`] to each replica. A [`request`] asks [`distance`] and [`choice`] for one, and decides whether to try another.
 
 mod arguments;
 mod call;
 mod choice;
+mod distance;
 mod error;
 mod failures;
+mod headroom;
 mod latency;
 mod link;
 mod options;
 mod pool;
 mod request;
+mod round_trip;
 mod stream;
 mod telemetry;
 
@@ -48,6 +51,19 @@ pub use self::stream::CallStream;
 /// failures in the last 20 calls, and the threshold is twice the other's count, plus five. An exception, an
 /// `{:error, ..}` result and an overload are failures. Bad input fails everywhere, so it changes nothing. The replica
 /// is tried again after 1 s, and after twice as long each time that fails, up to 30 s.
+///
+/// Those rules apply among the replicas whose round trip is within 10 ms of the shortest. The client measures it with a
+/// probe each second, and uses the best of the last 30 to 60. A call only goes to a farther replica in these cases:
+///
+/// - The near one is full: within the last 500 ms, it has refused a call while it had no more calls than now. The refused
+///   call goes to a farther replica with room, without using the retry budget.
+/// - It fails much more often than the far one.
+/// - It is slow: its last three calls all took a quarter longer than each of the far one's last three. To find that out,
+///   the far replicas get their first call, and then one in a hundred, while calls take longer than the extra round trip.
+/// - It has a burst: at least 16 calls, and four times as many as it has ever run at once for this client. The call goes
+///   farther if queueing that burst would take longer than the extra round trip.
+///
+/// A call with a key, and [`Call::all`], ignore the distance.
 ///
 /// The client probes a replica that has been silent for a third of [`ClientOptions::freeze_time`]. After all of that
 /// time, the replica gets no calls until it responds. A Rust replica also responds while it is receiving data, so a

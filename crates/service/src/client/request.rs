@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 
 use super::arguments::Arguments;
 use super::choice;
+use super::distance::{self, Candidate, TRIAL_INTERVAL};
 use super::error::{ErrorKind, Exception, Failure, ServiceError};
 use super::link::{Attempt, Event, Link};
 use super::pool::Pool;
@@ -184,7 +185,9 @@ impl Request {
         let links = self.pool.links();
         let untried = links.iter().filter(|link| !contains(tried, link));
         let link = match &self.target {
-            Target::Any => choice::less_busy(untried.filter(|link| link.is_ready()), |link| link.load(now)),
+            Target::Any => {
+                distance::choose(untried.filter(|link| link.is_ready()), now, || rand::random_ratio(1, TRIAL_INTERVAL))
+            }
             // Wait for a link that is opening, or the key would go to whichever replica answers first.
             Target::Key(key) => {
                 untried.filter(|link| link.is_expected()).max_by_key(|link| choice::rank(key, link.node.as_str()))
@@ -239,7 +242,7 @@ impl Request {
             }
             _ => {
                 let error = Failure::Overloaded { callee, node }.into();
-                if !has_alternative || !self.pool.spend_retry() {
+                if !has_alternative || !(self.can_spill(link, history) || self.pool.spend_retry()) {
                     return Err(error);
                 }
                 history.refusal = Some(error);
@@ -264,6 +267,18 @@ impl Request {
             self.pool.metrics.record_retry(RetryReason::Repeated);
         }
         repeats
+    }
+
+    /// Returns whether a farther replica has room for a call that was refused. That retry is free, because the near
+    /// replica got more than its share.
+    fn can_spill(&self, near: &Arc<Link>, history: &History) -> bool {
+        let has_room = |link: &Arc<Link>| {
+            distance::is_farther(link.round_trip(), near.round_trip())
+                && link.is_ready()
+                && !history.has_tried(link)
+                && !link.outlook(Instant::now()).is_full
+        };
+        matches!(self.target, Target::Any) && self.pool.links().iter().any(has_room)
     }
 
     fn has_alternative(&self, current: &Arc<Link>, history: &History) -> bool {

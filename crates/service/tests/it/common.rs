@@ -1,15 +1,18 @@
 //! A cluster on an in-memory network, and a service that reports what it does.
 
-use std::net::Ipv4Addr;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use beamline::node::transport::Memory;
+use beamline::node::transport::{BoxFuture, Channel, Listener, Memory, Transport};
 use beamline::node::{Epmd, Listen, Route, Visibility};
 use beamline::prelude::*;
 use beamline::service::{Client, Sink};
 pub(crate) use test_support::until as eventually;
-use tokio::time::sleep;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) const SERVICE: &str = "Elixir.Probe";
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
@@ -58,13 +61,27 @@ pub(crate) fn get(count: &AtomicUsize) -> usize {
 impl Cluster {
     pub(crate) async fn start() -> Cluster {
         let network = Memory::new();
-        let caller = start_node(&network, 0).await;
+        let caller = start_node(network.clone(), 0).await;
         Cluster { network, client: caller.service(SERVICE), caller }
     }
 
     /// Starts a replica whose calls take `slowdown` times as long as they ask for, and waits until it takes calls.
     pub(crate) async fn add_with(&self, number: u8, slowdown: u32, more: impl FnOnce(Module) -> Module) -> Replica {
-        let node = start_node(&self.network, number).await;
+        self.join(start_node(self.network.clone(), number).await, number, slowdown, more).await
+    }
+
+    /// Starts a replica whose link has this round trip.
+    pub(crate) async fn add_far(
+        &self,
+        number: u8,
+        round_trip: Duration,
+        more: impl FnOnce(Module) -> Module,
+    ) -> Replica {
+        let network = LongLinks { network: self.network.clone(), one_way: round_trip / 2 };
+        self.join(start_node(network, number).await, number, 1, more).await
+    }
+
+    async fn join(&self, node: Node, number: u8, slowdown: u32, more: impl FnOnce(Module) -> Module) -> Replica {
         let counts = Arc::new(Counts::default());
         node.serve(more(module(number, slowdown, &counts))).await.expect("the scope starts");
         node.connect(self.caller.name()).await.expect("the nodes connect");
@@ -81,10 +98,54 @@ impl Cluster {
     }
 }
 
-async fn start_node(network: &Memory, number: u8) -> Node {
+/// Delays the bytes of the connections that it opens.
+struct LongLinks {
+    network: Memory,
+    one_way: Duration,
+}
+
+impl Transport for LongLinks {
+    fn connect<'a>(&'a self, node: &'a NodeName, address: SocketAddr) -> BoxFuture<'a, io::Result<Channel>> {
+        Box::pin(async move {
+            let channel = self.network.connect(node, address).await?;
+            let (ours, relay) = tokio::io::duplex(1 << 16);
+            let (relay_read, relay_write) = tokio::io::split(relay);
+            delay(channel.read, relay_write, self.one_way);
+            delay(relay_read, channel.write, self.one_way);
+            let (read, write) = tokio::io::split(ours);
+            Ok(Channel::new(read, write, channel.local, channel.peer))
+        })
+    }
+
+    fn listen(&self, address: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
+        self.network.listen(address)
+    }
+}
+
+fn delay(
+    mut from: impl AsyncRead + Send + Unpin + 'static,
+    mut to: impl AsyncWrite + Send + Unpin + 'static,
+    time: Duration,
+) {
+    let (sender, mut queue) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok(length @ 1..) = from.read(&mut buffer).await {
+            let _ = sender.send((Instant::now() + time, buffer[..length].to_vec()));
+        }
+    });
+    tokio::spawn(async move {
+        while let Some((due, bytes)) = queue.recv().await {
+            sleep_until(due).await;
+            let _ = to.write_all(&bytes).await;
+        }
+    });
+}
+
+async fn start_node(network: impl Transport, number: u8) -> Node {
     let port = u16::from(number) + 1;
     let builder = Node::builder(format!("n{number}@memory")).cookie("secret").visibility(Visibility::Hidden);
-    let builder = builder.transport(network.clone()).epmd(Epmd::None).listen(Listen::Ports(port, port));
+    let builder = builder.transport(network).epmd(Epmd::None).listen(Listen::Ports(port, port));
     // Only the replicas dial, and the caller has the first port.
     let builder = builder.resolver(async |_: NodeName| Ok(Route::port(Ipv4Addr::LOCALHOST.into(), 1)));
     builder.start().await.expect("the node starts")

@@ -3,6 +3,7 @@
 mod calls;
 mod choosing;
 mod common;
+mod distance;
 mod failures;
 mod limits;
 mod metrics;

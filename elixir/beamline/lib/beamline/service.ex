@@ -7,7 +7,8 @@ defmodule Beamline.Service do
       Beamline.call(Pricing, :quote, [%{sku: "tea", qty: 2}])
       #=> {:ok, %{total: 10}}
 
-  Each call goes to the less busy of two replicas, and to another one if it did not run. `Beamline.call/4`,
+  Each call goes to the less busy of two replicas, and to another one if it did not run. Replicas that are
+  at least 10 ms farther away only get calls while the near ones are full, slow or failing. `Beamline.call/4`,
   `Beamline.stream/4` and the generated modules work as they do for a program. A call can also exit with these reasons:
 
   | reason | meaning |

@@ -31,13 +31,16 @@ impl Attempt {
     /// Waits for the call's result, but only until the link's next tick. Returns `None` then, or on any other event,
     /// which [`Self::next`] can still read.
     pub(in crate::client) fn poll_result(&mut self, context: &Context<'_>) -> Poll<Option<Bytes>> {
-        let State { calls, latency, heard_at, last_overdue_id, .. } = &mut *lock(&self.link.state);
+        let State { calls, latency, headroom, heard_at, last_overdue_id, .. } = &mut *lock(&self.link.state);
         let Entry::Occupied(mut entry) = calls.entry(self.id) else { return Poll::Ready(None) };
         let call = entry.get_mut();
         if let Some(Event::Returned(term)) = call.ending.take_if(|event| matches!(event, Event::Returned(_))) {
             self.is_registered = false;
-            if !entry.remove().has_failed {
-                latency.record(self.measured_from.map_or(Duration::ZERO, |started| *heard_at - started), *heard_at);
+            let PendingCall { has_failed, ahead, .. } = entry.remove();
+            if !has_failed {
+                let duration = self.measured_from.map_or(Duration::ZERO, |started| *heard_at - started);
+                latency.record(duration, *heard_at);
+                headroom.record_reply(duration, ahead, *heard_at);
             }
             return Poll::Ready(Some(term));
         }
@@ -87,13 +90,15 @@ impl Drop for Attempt {
             return;
         }
         let mut state = lock(&self.link.state);
-        let Some(PendingCall { has_ended, has_failed, .. }) = state.calls.remove(&self.id) else { return };
+        let Some(PendingCall { has_ended, has_failed, ahead, .. }) = state.calls.remove(&self.id) else { return };
         if let Some(started) = self.measured_from.filter(|_| !has_failed) {
             let now = Instant::now();
             if has_ended {
                 state.latency.record(now - started, now);
+                state.headroom.record_reply(now - started, ahead, now);
             } else {
                 state.latency.record_at_least(now - started, now);
+                state.headroom.record_duration(now - started, now);
             }
         }
         drop(state);

@@ -1,9 +1,10 @@
 //! A client's channel to one replica, with the calls that wait on it and the replica's health.
 
 mod attempt;
+mod frames;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
 use std::time::Duration;
@@ -11,24 +12,24 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use beamline_node::internal::hosting;
 use beamline_node::{Node, NodeName, Process};
-use beamline_term::codec::Decoder;
-use beamline_term::serde::from_bytes;
-use beamline_term::{Atom, DecodeError, Pid, Term, term};
+use beamline_term::{Atom, Pid, Term, term};
 use bytes::Bytes;
 use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
+use tracing::warn;
 
 pub(super) use self::attempt::Attempt;
 use super::arguments::Arguments;
 use super::choice::Load;
-use super::failures::{Failures, is_failure};
+use super::distance::{Candidate, Outlook};
+use super::failures::Failures;
+use super::headroom::Headroom;
 use super::latency::Latency;
 use super::options::ClientOptions;
-use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
-use crate::frame::{self, Frame};
-use crate::{HashMap, lock};
+use super::round_trip::RoundTrip;
+use crate::channel::{Channel, Outbox};
+use crate::{HashMap, frame, lock};
 
 /// Silence is counted in ticks instead of time, so that a pause of this program does not count against the replica.
 const TICK: Duration = Duration::from_millis(100);
@@ -66,6 +67,8 @@ pub(super) struct Link {
     outbox: Outbox,
     /// Whether the status is `Ready`, so that choosing a replica need not lock them all.
     is_ready: AtomicBool,
+    /// The round trip in microseconds, for the same reason. It is `u64::MAX` until it is known.
+    round_trip: AtomicU64,
     changed: watch::Sender<()>,
     state: Mutex<State>,
 }
@@ -87,6 +90,8 @@ struct State {
     calls: HashMap<u64, PendingCall>,
     latency: Latency,
     failures: Failures,
+    headroom: Headroom,
+    round_trip: RoundTrip,
     description: Description,
 }
 
@@ -99,6 +104,8 @@ struct PendingCall {
     waker: Option<Waker>,
     /// The number of items that the replica may still send.
     demand: usize,
+    /// The number of calls that the link had when this one started.
+    ahead: usize,
     is_stream: bool,
     has_ended: bool,
     /// A quick failure must not make the replica look fast.
@@ -187,6 +194,8 @@ impl Link {
             calls: HashMap::default(),
             latency: Latency::default(),
             failures: Failures::default(),
+            headroom: Headroom::default(),
+            round_trip: RoundTrip::default(),
             description: Description::default(),
         };
         let link = Arc::new(Link {
@@ -196,6 +205,7 @@ impl Link {
             options: Arc::clone(options),
             outbox: Outbox::new(None),
             is_ready: AtomicBool::new(false),
+            round_trip: AtomicU64::new(u64::MAX),
             changed,
             state: Mutex::new(state),
         });
@@ -238,7 +248,9 @@ impl Link {
             state.frozen_ticks = u32::try_from(ticks).unwrap_or(u32::MAX).max(MIN_FROZEN_TICKS);
         }
         state.silent_ticks = state.silent_ticks.saturating_add(1);
-        if state.silent_ticks == state.frozen_ticks / 3 {
+        let is_measurement_due = state.status == Status::Ready && state.round_trip.tick();
+        if is_measurement_due || state.silent_ticks == state.frozen_ticks / 3 {
+            state.round_trip.probe_sent(Instant::now());
             self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil()));
         }
         if state.silent_ticks == state.frozen_ticks {
@@ -296,11 +308,6 @@ impl Link {
         matches!(lock(&self.state).status, Status::Retiring | Status::Closed)
     }
 
-    pub(super) fn load(&self, now: Instant) -> Load {
-        let state = lock(&self.state);
-        Load { calls: state.calls.len(), latency: state.latency.estimate(now), failures: state.failures.count(now) }
-    }
-
     pub(super) fn is_idempotent(&self, function: &str, arity: usize, is_stream: bool) -> bool {
         let description = &lock(&self.state).description;
         let (marks, arity) = match &description.idempotent_without_sink {
@@ -324,13 +331,15 @@ impl Link {
         }
         state.last_id += 1;
         let id = state.last_id;
+        let ahead = state.calls.len();
         if state.is_full {
+            state.headroom.record_refusal(ahead, now);
             let refusal = frame::encoded(&term!({:overloaded, {:error, :overloaded, []}}));
             state.calls.entry(id).or_default().add(Event::Refused([frame::TERM_VERSION, &refusal].concat().into()));
             drop(state);
             return Some(Attempt::new(self, id, None));
         }
-        state.calls.insert(id, PendingCall { is_stream: kind == frame::STREAM, ..PendingCall::default() });
+        state.calls.insert(id, PendingCall { ahead, is_stream: kind == frame::STREAM, ..PendingCall::default() });
         let measured_from = (kind == frame::CALL).then_some(now);
         state.called_at = measured_from.or(state.called_at);
         drop(state);
@@ -339,86 +348,19 @@ impl Link {
     }
 }
 
-/// The frames from the replica.
-impl Link {
-    /// Returns the waker of the call that the frame belongs to.
-    fn handle_frame(
-        &self,
-        state: &mut State,
-        Frame { kind, call, payload }: Frame,
-    ) -> Result<Option<Waker>, ProtocolError> {
-        let has_failed = is_failure(kind, &payload);
-        let event = match kind {
-            frame::RETURN => Event::Returned(payload),
-            frame::RAISE => Event::Raised(payload),
-            frame::REFUSED => Event::Refused(payload),
-            frame::ITEM => Event::Item(payload),
-            _ => return self.handle_notice(state, kind, payload).map(|()| None),
-        };
-        // A call that is not in the table was cancelled.
-        let Some(pending) = state.calls.get_mut(&call) else { return Ok(None) };
-        if kind == frame::ITEM {
-            pending.demand = pending.demand.checked_sub(1).ok_or(ProtocolError("an item without demand"))?;
-        } else {
-            pending.has_failed = has_failed;
-            state.failures.record(has_failed, state.heard_at);
-        }
-        Ok(pending.add(event))
+impl Candidate for &Arc<Link> {
+    fn round_trip(self) -> Option<Duration> {
+        let microseconds = self.round_trip.load(Ordering::Relaxed);
+        (microseconds != u64::MAX).then(|| Duration::from_micros(microseconds))
     }
 
-    fn handle_notice(&self, state: &mut State, kind: u8, payload: Bytes) -> Result<(), ProtocolError> {
-        match kind {
-            frame::READY => {
-                state.description = from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
-            }
-            frame::MESSAGE => {
-                self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"))?
-            }
-            // No Rust process could own it, so the value would stay until this link closes.
-            frame::RESOURCE => self.outbox.push(frame::CLOSE, 0, &[], payload),
-            _ => {}
-        }
-        Ok(())
+    fn load(self, now: Instant) -> Load {
+        let state = lock(&self.state);
+        Load { calls: state.calls.len(), latency: state.latency.estimate(now), failures: state.failures.count(now) }
     }
 
-    fn deliver_message(&self, term: &Bytes) -> Result<(), DecodeError> {
-        let mut decoder = Decoder::new(term);
-        decoder.version()?;
-        decoder.tuple_header()?;
-        let to = decoder.pid()?;
-        // A copy does not keep the whole batch in the recipient's mailbox.
-        hosting::send_now(&self.local, to, Bytes::copy_from_slice(&decoder.rest()));
-        Ok(())
-    }
-}
-
-impl Endpoint for Link {
-    fn outbox(&self) -> &Outbox {
-        &self.outbox
-    }
-
-    fn handle(&self, mut frames: impl Iterator<Item = Frame>) -> Result<(), ProtocolError> {
-        let mut wakers = Vec::with_capacity(frames.size_hint().0);
-        let mut state = lock(&self.state);
-        state.silent_ticks = 0;
-        state.heard_at = Instant::now();
-        let handled =
-            frames.try_for_each(|frame| self.handle_frame(&mut state, frame).map(|waker| wakers.extend(waker)));
-        if state.status == Status::Frozen {
-            info!(peer = %self.node, "a silent replica responds again");
-        }
-        if handled.is_ok() && matches!(state.status, Status::Opening | Status::Frozen) {
-            self.set_status(&mut state, Status::Ready);
-        }
-        // A caller that woke earlier would only wait for the lock.
-        drop(state);
-        for waker in wakers {
-            waker.wake();
-        }
-        handled
-    }
-
-    fn is_busy(&self) -> bool {
-        lock(&self.state).calls.len() > 1
+    fn outlook(self, now: Instant) -> Outlook {
+        let state = lock(&self.state);
+        Outlook::new(state.calls.len(), &state.latency, &state.headroom, now)
     }
 }

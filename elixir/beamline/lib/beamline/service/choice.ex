@@ -1,7 +1,7 @@
 defmodule Beamline.Service.Choice do
   @moduledoc false
-  # The rules that choose a replica. `choice.rs` and `latency.rs` in `crates/service/src/client` have the same ones, and
-  # explain the numbers. Times are in microseconds.
+  # The rules that choose among replicas that are equally near. `choice.rs` and `latency.rs` in `crates/service/src/client`
+  # have the same ones, and explain the numbers. Times are in microseconds.
 
   alias Beamline.Service.Failures
 
@@ -28,6 +28,13 @@ defmodule Beamline.Service.Choice do
   @spec add_calls(load(), integer()) :: :ok
   def add_calls(load, count), do: :atomics.add(load, @calls, count)
 
+  @doc "Counts a new call, and returns the number of those ahead of it."
+  @spec add_call(load()) :: non_neg_integer()
+  def add_call(load), do: max(:atomics.add_get(load, @calls, 1) - 1, 0)
+
+  @spec calls(load()) :: non_neg_integer()
+  def calls(load), do: max(:atomics.get(load, @calls), 0)
+
   @spec put_calls(load(), non_neg_integer()) :: :ok
   def put_calls(load, count), do: :atomics.put(load, @calls, count)
 
@@ -37,15 +44,11 @@ defmodule Beamline.Service.Choice do
     :atomics.put(load, @failures, failures.count)
   end
 
-  @doc "Returns the shortest recent duration."
-  @spec latency(samples()) :: integer()
-  def latency({first, second, third}), do: first |> min(second) |> min(third)
-
   @doc "Adds a call's duration to the samples, and publishes the estimate."
   @spec record(load(), samples(), integer(), integer()) :: samples()
   def record(load, {newest, older, _oldest}, duration, now) do
     samples = {duration, newest, older}
-    latency = latency(samples)
+    latency = duration |> min(newest) |> min(older)
     :atomics.put(load, @latency, latency)
     :atomics.put(load, @expiry, now + min(max(10 * latency, @min_memory), @max_memory))
     samples
@@ -83,10 +86,12 @@ defmodule Beamline.Service.Choice do
     if count > 0 and now < :atomics.get(load, @failures_expiry), do: count, else: 0
   end
 
-  defp estimate(load, now), do: if(now < :atomics.get(load, @expiry), do: :atomics.get(load, @latency), else: 0)
+  @doc "Returns the shortest recent duration, or zero if there is no recent one."
+  @spec estimate(load(), integer()) :: integer()
+  def estimate(load, now), do: if(now < :atomics.get(load, @expiry), do: :atomics.get(load, @latency), else: 0)
 
   defp cost(load, latency, other_latency) do
-    calls = max(:atomics.get(load, @calls), 0) + 1
+    calls = calls(load) + 1
     if latency > @slow_factor * other_latency + @latency_tolerance, do: @slow_factor * calls, else: calls
   end
 

@@ -11,7 +11,7 @@ defmodule Beamline.Service.Link do
   require Logger
 
   alias Beamline.{Callers, Channel, Frame, Owners, Packing}
-  alias Beamline.Service.{Choice, Failures, LongPolls, Readiness}
+  alias Beamline.Service.{Choice, Failures, Headroom, LongPolls, Readiness, RoundTrip}
 
   @tick 100
   # The silence that ends long polls, whatever `:freeze_time` is. An ordinary request for events times out about then.
@@ -19,8 +19,8 @@ defmodule Beamline.Service.Link do
   # The number of waiting requests that the link takes without returning to its loop.
   @max_requests 64
 
-  # `pending` maps a call's id to `{caller, alias, phase}`. The phase is the start time of a plain call, `:stream`, or
-  # `:streaming` after the first item.
+  # `pending` maps a call's id to `{caller, alias, phase}`. The phase is `{start time, calls ahead}` for a plain call,
+  # `:stream`, or `:streaming` after the first item.
   @derive {Inspect, only: [:replica, :status]}
   defstruct [:pool, :replica, :load, :channel, :options, status: :opening, pending: %{}, description: %{idempotent: []}] ++
               [
@@ -29,6 +29,9 @@ defmodule Beamline.Service.Link do
                 silent_ticks: 0,
                 samples: {0, 0, 0},
                 failures: %Failures{},
+                headroom: %Headroom{},
+                shared_headroom: nil,
+                round_trip: %RoundTrip{},
                 callers: %{},
                 full?: false
               ]
@@ -38,11 +41,10 @@ defmodule Beamline.Service.Link do
   def retire(link), do: send(link, :retire)
 
   @impl true
-  def init({pool, replica, load, options}) do
+  def init({pool, replica, load, headroom, options}) do
     Process.monitor(pool)
-
-    {:ok, %__MODULE__{pool: pool, replica: replica, load: load, options: options, channel: %Channel{}},
-     {:continue, :open}}
+    state = %__MODULE__{pool: pool, replica: replica, load: load, shared_headroom: headroom, options: options}
+    {:ok, %{state | channel: %Channel{}}, {:continue, :open}}
   end
 
   # A busy connection suspends both signals, which must not hold up the pool.
@@ -71,6 +73,7 @@ defmodule Beamline.Service.Link do
 
   def handle_info({:request, _id, {_caller, ref}, _request}, %{status: :ready, full?: true} = state) do
     Choice.add_calls(state.load, -1)
+    Headroom.record_refusal(state.shared_headroom, map_size(state.pending), System.monotonic_time(:microsecond))
     send(ref, {ref, :refused, :erlang.term_to_binary({:overloaded, nil})})
     Channel.continue(state)
   end
@@ -171,10 +174,12 @@ defmodule Beamline.Service.Link do
     case :maps.take(id, pending) do
       {{_caller, ref, phase}, pending} ->
         failed? = Failures.failure?(kind, term)
+        if failed? and kind == :refused, do: Headroom.record_refusal(state.shared_headroom, ahead(phase, pending), now)
+        state = state |> record_outcome(failed?, now) |> record_error(kind, failed?, now)
         # A quick failure must not make the replica look fast.
         phase = if failed?, do: :failed, else: phase
         term = if kind == :raise, do: {node(state.replica), term}, else: term
-        handle_frames(frames, record_outcome(state, failed?, now), pending, [{phase, {ref, kind, term}} | ended], now)
+        handle_frames(frames, state, pending, [{phase, {ref, kind, term}} | ended], now)
 
       :error ->
         state = %{state | long_polls: LongPolls.finish(state.long_polls, id, kind, term)}
@@ -184,9 +189,17 @@ defmodule Beamline.Service.Link do
 
   defp handle_frames(frames, state, pending, [_ | _] = ended, now) do
     Choice.add_calls(state.load, -length(ended))
-    samples = record_latest(ended, tuple_size(state.samples), state, now)
+    {samples, headroom} = record_latest(ended, tuple_size(state.samples), state, now)
+    Headroom.publish(headroom, state.shared_headroom)
     for {_phase, reply} <- :lists.reverse(ended), do: send(elem(reply, 0), reply)
-    handle_frames(frames, %{state | pending: pending, samples: samples}, pending, [], now)
+    handle_frames(frames, %{state | pending: pending, samples: samples, headroom: headroom}, pending, [], now)
+  end
+
+  defp handle_frames([{:probe, _id, _term} | frames], state, pending, [], now) do
+    round_trip = RoundTrip.probe_answered(state.round_trip, now)
+    estimate = RoundTrip.estimate(round_trip)
+    if estimate != RoundTrip.estimate(state.round_trip), do: send(state.pool, {:round_trip, self(), estimate})
+    handle_frames(frames, %{state | round_trip: round_trip}, pending, [], now)
   end
 
   defp handle_frames([frame | frames], state, _pending, [], now) do
@@ -204,13 +217,24 @@ defmodule Beamline.Service.Link do
     %{state | failures: failures}
   end
 
+  defp record_error(%{headroom: %{errors: %{count: 0}}} = state, _kind, false, _now), do: state
+  defp record_error(state, :refused, _failed?, _now), do: state
+
+  defp record_error(state, _kind, failed?, now),
+    do: %{state | headroom: Headroom.record_outcome(state.headroom, state.shared_headroom, failed?, now)}
+
+  defp ahead({_started, ahead}, _pending), do: ahead
+  defp ahead(_stream, pending), do: map_size(pending)
+
   # Earlier durations would drop out of the samples at once.
-  defp record_latest([{started, {_ref, kind, _term}} | ended], left, state, now)
-       when left > 0 and is_integer(started) and kind != :refused,
-       do: Choice.record(state.load, record_latest(ended, left - 1, state, now), now - started, now)
+  defp record_latest([{{started, ahead}, {_ref, kind, _term}} | ended], left, state, now)
+       when left > 0 and kind != :refused do
+    {samples, headroom} = record_latest(ended, left - 1, state, now)
+    {Choice.record(state.load, samples, now - started, now), Headroom.record_reply(headroom, now - started, ahead, now)}
+  end
 
   defp record_latest([_unmeasured | ended], left, state, now) when left > 0, do: record_latest(ended, left, state, now)
-  defp record_latest(_ended, _left, state, _now), do: state.samples
+  defp record_latest(_ended, _left, state, _now), do: {state.samples, state.headroom}
 
   defp handle_frame({:item, id, term}, state) do
     case state.pending do
@@ -242,7 +266,7 @@ defmodule Beamline.Service.Link do
     %{state | description: description}
   end
 
-  defp handle_frame(_probe_or_unknown, state), do: state
+  defp handle_frame(_unknown, state), do: state
 
   defp push(state, id, frames), do: %{state | channel: Channel.push(state.channel, id, frames)}
 
@@ -266,17 +290,24 @@ defmodule Beamline.Service.Link do
   end
 
   # A cancelled call would have taken longer, so it can only raise the estimate.
-  defp record_at_least(state, started) do
+  defp record_at_least(state, {started, _ahead}) do
     now = System.monotonic_time(:microsecond)
 
-    if is_integer(started) and now - started > Choice.latency(state.samples),
-      do: %{state | samples: Choice.record(state.load, state.samples, now - started, now)},
-      else: state
+    if now - started > Choice.estimate(state.load, now) do
+      headroom =
+        state.headroom |> Headroom.record_duration(now - started, now) |> Headroom.publish(state.shared_headroom)
+
+      %{state | samples: Choice.record(state.load, state.samples, now - started, now), headroom: headroom}
+    else
+      state
+    end
   end
+
+  defp record_at_least(state, _stream), do: state
 
   # Ticks do not count a pause of this VM against the replica, as a clock would.
   defp count_silence(state) do
-    state = %{state | silent_ticks: state.silent_ticks + 1}
+    state = %{state | silent_ticks: state.silent_ticks + 1, round_trip: RoundTrip.tick(state.round_trip)}
     frozen_ticks = max(div(state.options.freeze_time + @tick - 1, @tick), 3)
     poll_ticks = min(frozen_ticks, @poll_ticks)
 
@@ -284,10 +315,16 @@ defmodule Beamline.Service.Link do
       if state.silent_ticks < poll_ticks, do: state, else: Enum.reduce(Map.keys(state.long_polls), state, &cancel/2)
 
     cond do
-      state.silent_ticks == div(poll_ticks, 3) -> push(state, 0, Frame.encode(:probe, 0, nil))
+      state.silent_ticks == div(poll_ticks, 3) -> probe(state)
       state.silent_ticks == frozen_ticks -> freeze(state)
+      state.status == :ready and RoundTrip.probe_due?(state.round_trip) -> probe(state)
       true -> state
     end
+  end
+
+  defp probe(state) do
+    round_trip = RoundTrip.probe_sent(state.round_trip, System.monotonic_time(:microsecond))
+    push(%{state | round_trip: round_trip}, 0, Frame.encode(:probe, 0, nil))
   end
 
   defp freeze(state) do

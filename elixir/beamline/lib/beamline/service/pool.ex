@@ -6,7 +6,7 @@ defmodule Beamline.Service.Pool do
   use GenServer
 
   alias Beamline.{Config, Scope}
-  alias Beamline.Service.{Choice, Link, Readiness}
+  alias Beamline.Service.{Choice, Headroom, Link, Readiness}
 
   @compile {:no_warn_undefined, {:pg, :monitor, 2}}
 
@@ -20,6 +20,8 @@ defmodule Beamline.Service.Pool do
           node: node(),
           status: :opening | :ready | :frozen,
           load: Choice.load(),
+          headroom: Headroom.shared(),
+          round_trip: non_neg_integer() | nil,
           packing: Beamline.Packing.version(),
           readiness: Readiness.t(),
           long_polls?: boolean()
@@ -84,7 +86,7 @@ defmodule Beamline.Service.Pool do
   def handle_info({:status, pid, :retiring}, state), do: {:noreply, remove(state, pid)}
   def handle_info({:EXIT, pid, _reason}, state), do: {:noreply, remove(state, pid)}
 
-  def handle_info({key, pid, value}, state) when key in [:status, :packing, :readiness, :long_polls?],
+  def handle_info({key, pid, value}, state) when key in [:status, :packing, :readiness, :long_polls?, :round_trip],
     do: {:noreply, update_link(state, pid, key, value)}
 
   def handle_info(_other, state), do: {:noreply, state}
@@ -121,8 +123,20 @@ defmodule Beamline.Service.Pool do
 
   defp open(member, options) do
     load = Choice.new_load()
-    {:ok, pid} = GenServer.start_link(Link, {self(), member, load, options})
-    %{pid: pid, node: node(member), status: :opening, load: load, packing: 0, readiness: nil, long_polls?: false}
+    headroom = Headroom.new_shared()
+    {:ok, pid} = GenServer.start_link(Link, {self(), member, load, headroom, options})
+
+    %{
+      pid: pid,
+      node: node(member),
+      status: :opening,
+      load: load,
+      headroom: headroom,
+      round_trip: nil,
+      packing: 0,
+      readiness: nil,
+      long_polls?: false
+    }
   end
 
   defp update_link(state, pid, key, value) do

@@ -4,7 +4,7 @@ defmodule Beamline.Service.Request do
   # `crates/service/src/client/request.rs`.
 
   alias Beamline.{Frame, Packing, Reply}
-  alias Beamline.Service.{Choice, Link, Pool, Watchdog}
+  alias Beamline.Service.{Choice, Distance, Link, Pool, Watchdog}
 
   @max_milliseconds 0xFFFFFFFF
 
@@ -54,7 +54,7 @@ defmodule Beamline.Service.Request do
   defp choose(%{target: {:key, _key}, tried: []}, [%{status: :ready} = link], _now), do: link
 
   defp choose(%{target: :any, tried: tried}, links, now),
-    do: Choice.less_busy(for(%{status: :ready} = link <- links, link.pid not in tried, do: link), now)
+    do: Distance.choose(for(%{status: :ready} = link <- links, link.pid not in tried, do: link), now)
 
   # This waits for a link that is opening, or the key would go to whichever replica answers first.
   defp choose(%{target: {:key, key}} = request, links, _now), do: Choice.by_key(alternatives(request, links), key)
@@ -81,8 +81,8 @@ defmodule Beamline.Service.Request do
     limit = if request.kind == :call and timeout < @max_milliseconds, do: timeout + 1, else: 0
     frame = Frame.call(request.kind, request.id, limit, request.carrier, encode(request.term, link))
     frames = if request.demand == [], do: frame, else: [frame, request.demand]
-    phase = if request.kind == :call, do: now, else: :stream
-    Choice.add_calls(link.load, 1)
+    ahead = Choice.add_call(link.load)
+    phase = if request.kind == :call, do: {now, ahead}, else: :stream
     {handle, event} = exchange(request, link, {phase, frames}, timeout)
     handle_event(event, handle, request, version)
   end
@@ -131,7 +131,8 @@ defmodule Beamline.Service.Request do
 
       {_overloaded, _exception} ->
         request = %{request | refusal: :overloaded}
-        if alternative?(request) and Pool.spend_retry(request.service), do: retry(request), else: refuse(request)
+        retry? = alternative?(request) and (can_spill?(request, link) or Pool.spend_retry(request.service))
+        if retry?, do: retry(request), else: refuse(request)
     end
   end
 
@@ -153,6 +154,15 @@ defmodule Beamline.Service.Request do
     do: retry_after_change(request, version)
 
   defp handle_event(event, handle, _request, _version), do: {handle, event}
+
+  # A retry on a farther replica with room is free, because the near one got more than its share.
+  defp can_spill?(%{target: :any} = request, pid) do
+    {_version, links} = links(request)
+    near = Enum.find(links, &(&1.pid == pid))
+    near != nil and Enum.any?(alternatives(request, links), &Distance.can_spill?(near, &1, now()))
+  end
+
+  defp can_spill?(_request, _pid), do: false
 
   # Decides whether a call that may have run goes to another replica, and pays for that.
   defp repeat?(request, description) do

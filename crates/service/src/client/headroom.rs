@@ -1,0 +1,76 @@
+//! What a client's calls have shown about how much more a replica can take. `Beamline.Service.Headroom` has the same rules.
+//!
+//! A call's `ahead` is the number of this client's calls that the replica had when that call was sent.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::failures::Failures;
+
+/// How long a refusal limits the calls that a replica gets. Other clients share its room, so that limit soon changes.
+const LIMIT_MEMORY: Duration = Duration::from_millis(500);
+
+/// A call has not been queued if it took at most one and a half times as long as a lone call, plus this.
+const QUEUE_TOLERANCE: Duration = Duration::from_millis(1);
+
+/// The time that a replica is assumed to need for each call, until one has returned.
+const ASSUMED_PACE: Duration = Duration::from_millis(5);
+
+#[derive(Default)]
+pub(super) struct Headroom {
+    /// The duration of the latest call with none ahead of it, or of a later one that was quicker.
+    lone_duration: Option<Duration>,
+    /// The most calls that the replica has run at once without queueing them.
+    pub(super) concurrency: usize,
+    /// The durations of two calls of which one started after the other had ended. One pause cannot delay both.
+    successive: [Duration; 2],
+    successive_end: Option<Instant>,
+    /// The calls ahead of one that was refused, and when that is forgotten.
+    limit: Option<(usize, Instant)>,
+    /// The failures other than refusals.
+    pub(super) errors: Failures,
+}
+
+impl Headroom {
+    /// Records a call that has returned.
+    pub(super) fn record_reply(&mut self, duration: Duration, ahead: usize, now: Instant) {
+        let lone = self.lone_duration.filter(|_| ahead > 0).map_or(duration, |lone| lone.min(duration));
+        self.lone_duration = Some(lone);
+        if ahead >= self.concurrency && duration <= lone + lone / 2 + QUEUE_TOLERANCE {
+            self.concurrency = ahead + 1;
+        }
+        self.record_duration(duration, now);
+    }
+
+    /// Records how long a call has taken, even if it was cancelled.
+    pub(super) fn record_duration(&mut self, duration: Duration, now: Instant) {
+        if self.successive_end.is_none_or(|end| now >= end + duration) {
+            self.successive = [duration, self.successive[0]];
+            self.successive_end = Some(now);
+        }
+    }
+
+    /// Records a call that was refused for overload.
+    pub(super) fn record_refusal(&mut self, ahead: usize, now: Instant) {
+        if !self.is_full(ahead, now) {
+            self.limit = Some((ahead, now + LIMIT_MEMORY));
+        }
+    }
+
+    /// Returns whether a replica with this many calls would probably refuse the next one.
+    pub(super) fn is_full(&self, calls: usize, now: Instant) -> bool {
+        self.limit.is_some_and(|(limit, until)| calls >= limit && now < until)
+    }
+
+    /// Returns the time that each call adds to a queue, if the replica can do no more at once than it has shown.
+    pub(super) fn pace(&self) -> Duration {
+        let concurrency = u32::try_from(self.concurrency.max(1)).unwrap_or(u32::MAX);
+        self.lone_duration.map_or(ASSUMED_PACE, |lone| lone / concurrency)
+    }
+
+    /// Returns the shorter duration of two successive calls.
+    pub(super) fn lasting_duration(&self) -> Duration {
+        self.successive[0].min(self.successive[1])
+    }
+}

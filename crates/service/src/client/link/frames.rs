@@ -1,0 +1,111 @@
+//! Handles the frames from a replica.
+
+use std::sync::atomic::Ordering;
+use std::task::Waker;
+
+use beamline_node::internal::hosting;
+use beamline_term::DecodeError;
+use beamline_term::codec::Decoder;
+use beamline_term::serde::from_bytes;
+use bytes::Bytes;
+use tokio::time::Instant;
+use tracing::info;
+
+use super::{Event, Link, State, Status};
+use crate::channel::{Endpoint, Outbox, ProtocolError};
+use crate::client::failures::is_failure;
+use crate::frame::{self, Frame};
+use crate::lock;
+
+impl Link {
+    /// Returns the waker of the call that the frame belongs to.
+    fn handle_frame(
+        &self,
+        state: &mut State,
+        Frame { kind, call, payload }: Frame,
+    ) -> Result<Option<Waker>, ProtocolError> {
+        let has_failed = is_failure(kind, &payload);
+        let event = match kind {
+            frame::RETURN => Event::Returned(payload),
+            frame::RAISE => Event::Raised(payload),
+            frame::REFUSED => Event::Refused(payload),
+            frame::ITEM => Event::Item(payload),
+            _ => return self.handle_notice(state, kind, payload).map(|()| None),
+        };
+        // A call that is not in the table was cancelled.
+        let Some(pending) = state.calls.get_mut(&call) else { return Ok(None) };
+        if kind == frame::ITEM {
+            pending.demand = pending.demand.checked_sub(1).ok_or(ProtocolError("an item without demand"))?;
+        } else {
+            pending.has_failed = has_failed;
+            state.failures.record(has_failed, state.heard_at);
+            if kind != frame::REFUSED {
+                state.headroom.errors.record(has_failed, state.heard_at);
+            } else if has_failed {
+                state.headroom.record_refusal(pending.ahead, state.heard_at);
+            }
+        }
+        Ok(pending.add(event))
+    }
+
+    fn handle_notice(&self, state: &mut State, kind: u8, payload: Bytes) -> Result<(), ProtocolError> {
+        match kind {
+            frame::READY => {
+                state.description = from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
+            }
+            frame::MESSAGE => {
+                self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"))?
+            }
+            frame::PROBE => {
+                state.round_trip.probe_answered(state.heard_at);
+                let microseconds = state.round_trip.estimate().and_then(|time| time.as_micros().try_into().ok());
+                self.round_trip.store(microseconds.unwrap_or(u64::MAX), Ordering::Relaxed);
+            }
+            // No Rust process could own it, so the value would stay until this link closes.
+            frame::RESOURCE => self.outbox.push(frame::CLOSE, 0, &[], payload),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn deliver_message(&self, term: &Bytes) -> Result<(), DecodeError> {
+        let mut decoder = Decoder::new(term);
+        decoder.version()?;
+        decoder.tuple_header()?;
+        let to = decoder.pid()?;
+        // A copy does not keep the whole batch in the recipient's mailbox.
+        hosting::send_now(&self.local, to, Bytes::copy_from_slice(&decoder.rest()));
+        Ok(())
+    }
+}
+
+impl Endpoint for Link {
+    fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
+    fn handle(&self, mut frames: impl Iterator<Item = Frame>) -> Result<(), ProtocolError> {
+        let mut wakers = Vec::with_capacity(frames.size_hint().0);
+        let mut state = lock(&self.state);
+        state.silent_ticks = 0;
+        state.heard_at = Instant::now();
+        let handled =
+            frames.try_for_each(|frame| self.handle_frame(&mut state, frame).map(|waker| wakers.extend(waker)));
+        if state.status == Status::Frozen {
+            info!(peer = %self.node, "a silent replica responds again");
+        }
+        if handled.is_ok() && matches!(state.status, Status::Opening | Status::Frozen) {
+            self.set_status(&mut state, Status::Ready);
+        }
+        // A caller that woke earlier would only wait for the lock.
+        drop(state);
+        for waker in wakers {
+            waker.wake();
+        }
+        handled
+    }
+
+    fn is_busy(&self) -> bool {
+        lock(&self.state).calls.len() > 1
+    }
+}
