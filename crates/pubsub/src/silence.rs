@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use beamline_node::internal::hosting;
+use beamline_node::internal::{count_for_peer, hosting};
 use beamline_node::{Node, NodeName};
 use beamline_term::Term;
 
@@ -18,8 +18,7 @@ impl SilentPeers {
 
     /// Counts a missed broadcast. The peer is silent until it answers a call or disconnects.
     pub(crate) fn record_miss(self: &Arc<Self>, node: &Node, peer: NodeName) {
-        let labels = [("node", node.name().to_string()), ("peer", peer.to_string())];
-        metrics::counter!("beamline_pubsub_missed_total", &labels).increment(1);
+        count_for_peer(node, "beamline_pubsub_missed_total", &peer);
         if !node.is_connected(&peer) || !self.peers().insert(peer.clone()) {
             return;
         }

@@ -1,6 +1,7 @@
 //! Runs the example `app_fixture` as a deployment would: with variables, requests and signals.
 #![cfg(all(feature = "axum", unix))]
 
+mod churn;
 mod drain;
 mod equipped;
 mod fixture;

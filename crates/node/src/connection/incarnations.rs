@@ -1,41 +1,46 @@
 //! Tracks the creation that each peer had when it was last connected. This distinguishes a lost connection from a
 //! restarted peer, whose application may still be starting.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use beamline_proto::{Creation, NodeName};
 use tokio::time::Instant;
 
-/// The size limit. When it is exceeded, the older half is dropped and treated as never connected.
-const MAX_PEERS: usize = 1 << 16;
+/// The number of lost peers that are remembered. Earlier ones are treated as never connected.
+const MAX_LOST: usize = 1024;
 
 #[derive(Default)]
 pub(super) struct Incarnations {
-    peers: HashMap<NodeName, Incarnation>,
-    connections: u64,
+    peers: BTreeMap<NodeName, Incarnation>,
+    /// The peers that are not connected, by the sequence number of their loss.
+    lost: BTreeMap<u64, NodeName>,
+    losses: u64,
 }
 
 struct Incarnation {
     creation: Creation,
-    /// The sequence number of the peer's last connection.
-    order: u64,
-    lost: Option<Instant>,
+    /// The sequence number and the time of the loss.
+    lost: Option<(u64, Instant)>,
 }
 
 impl Incarnations {
     pub(super) fn connected(&mut self, peer: &NodeName, creation: Creation) {
-        self.connections += 1;
-        self.peers.insert(peer.clone(), Incarnation { creation, order: self.connections, lost: None });
-        if self.peers.len() > MAX_PEERS {
-            let oldest = self.connections - MAX_PEERS as u64 / 2;
-            self.peers.retain(|_, incarnation| incarnation.order > oldest);
+        let earlier = self.peers.insert(peer.clone(), Incarnation { creation, lost: None });
+        if let Some((number, _)) = earlier.and_then(|earlier| earlier.lost) {
+            self.lost.remove(&number);
         }
     }
 
     pub(super) fn lost(&mut self, peer: &NodeName) {
-        if let Some(incarnation) = self.peers.get_mut(peer) {
-            incarnation.lost = Some(Instant::now());
+        let Some(incarnation) = self.peers.get_mut(peer).filter(|known| known.lost.is_none()) else { return };
+        self.losses += 1;
+        incarnation.lost = Some((self.losses, Instant::now()));
+        self.lost.insert(self.losses, peer.clone());
+        if self.lost.len() > MAX_LOST
+            && let Some((_, oldest)) = self.lost.pop_first()
+        {
+            self.peers.remove(&oldest);
         }
     }
 
@@ -46,7 +51,7 @@ impl Incarnations {
 
     /// Returns whether the connection to the peer was lost less than `age` ago.
     pub(super) fn lost_within(&self, peer: &NodeName, age: Duration) -> bool {
-        self.peers.get(peer).and_then(|incarnation| incarnation.lost).is_some_and(|lost| lost.elapsed() < age)
+        self.peers.get(peer).and_then(|incarnation| incarnation.lost).is_some_and(|(_, at)| at.elapsed() < age)
     }
 }
 
@@ -55,15 +60,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn forgets_the_peers_connected_longest_ago() {
+    fn forgets_only_the_peers_lost_longest_ago() {
         let name = |number: usize| format!("n{number}@h").parse().unwrap();
         let mut incarnations = Incarnations::default();
-        for number in 0..=MAX_PEERS {
+        for number in 0..=2 * MAX_LOST {
             incarnations.connected(&name(number), Creation::new(7));
+            incarnations.lost(&name(number));
+            if number == 0 {
+                incarnations.connected(&name(0), Creation::new(8));
+            }
         }
-        assert_eq!(incarnations.last(&name(0)), None);
-        assert_eq!(incarnations.last(&name(MAX_PEERS)), Some(Creation::new(7)));
-        assert_eq!(incarnations.peers.len(), MAX_PEERS / 2);
+        assert_eq!(incarnations.last(&name(0)), Some(Creation::new(8)));
+        assert_eq!(incarnations.last(&name(MAX_LOST)), None);
+        assert_eq!(incarnations.last(&name(MAX_LOST + 1)), Some(Creation::new(7)));
+        assert_eq!(incarnations.peers.len(), MAX_LOST + 1);
     }
 
     #[test]

@@ -59,6 +59,18 @@ pub mod listener {
     pub use crate::listener::{accept, bind};
 }
 
+/// The series that are dropped once their subject is gone.
+pub mod transient {
+    pub use crate::metrics::transient::{SeriesGroup, TransientLabel, copy_to, take_over};
+}
+
+/// Adds one to a counter with the label `peer`.
+pub fn count_for_peer(node: &Node, name: &'static str, peer: &NodeName) {
+    let connection = node.connections().get(peer.as_atom());
+    let open = connection.as_ref().map(|connection| &connection.metrics);
+    node.context().metrics().peer_counter(name, peer, open).increment(1);
+}
+
 /// Histogram bucket bounds, in seconds. They reach from a local call to a job that takes a day.
 pub const DURATION_BUCKETS: [f64; 22] = [
     1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 300.0,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, Once};
 use std::time::Duration;
 
+use beamline_node::internal::transient::{SeriesGroup, TransientLabel};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::escape_controls;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
@@ -83,6 +84,9 @@ pub(crate) struct Telemetry {
     parked: Gauge,
     waiting_jobs: Gauge,
     stranded_jobs: Gauge,
+    /// Any row of the outbox can name a new kind, so a kind's series only stays while it has messages.
+    unhosted_kinds: TransientLabel,
+    unhosted_series: Mutex<Vec<SeriesGroup>>,
     errors: Counter,
     pub(crate) failed_tasks: Counter,
     pub(crate) given_up: Counter,
@@ -107,6 +111,8 @@ impl Telemetry {
             parked: gauge!("beamline_stored_parked", &labels),
             waiting_jobs: gauge!("beamline_stored_jobs_waiting", &labels),
             stranded_jobs: gauge!("beamline_stored_unrunnable_jobs", &labels),
+            unhosted_kinds: TransientLabel::new(node.name().as_str(), "kind"),
+            unhosted_series: Mutex::default(),
             errors: counter!("beamline_stored_errors_total", &labels),
             given_up: counter!("beamline_stored_given_up_total", &labels),
             failed_tasks: counter!("beamline_stored_failed_attempts_total", &labels),
@@ -192,12 +198,18 @@ impl Telemetry {
         self.due.set(backlog.due as f64);
         self.parked.set(backlog.parked as f64);
         let mut status = lock(&self.status);
-        let gone = status.unhosted.iter().filter(|old| unhosted.iter().all(|new| new.kind != old.kind));
-        let counts = gone.map(|old| (&old.kind, 0)).chain(unhosted.iter().map(|new| (&new.kind, new.messages)));
-        for (kind, messages) in counts {
-            gauge!("beamline_stored_unhosted_messages", "node" => status.node.clone(), "kind" => kind.clone())
-                .set(messages as f64);
+        let gauge = |group: &SeriesGroup| group.gauge("beamline_stored_unhosted_messages");
+        let mut current = Vec::new();
+        for Unhosted { kind, messages } in &unhosted {
+            let group = self.unhosted_kinds.group(kind);
+            gauge(&group).set(*messages as f64);
+            current.push(group);
         }
+        let mut series = lock(&self.unhosted_series);
+        for gone in series.iter().filter(|old| !current.contains(old)) {
+            gauge(gone).set(0.0);
+        }
+        *series = current;
         status.backlog = backlog;
         status.unhosted = unhosted;
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline_node::internal::DURATION_BUCKETS;
+use beamline_node::internal::{DURATION_BUCKETS, transient};
 use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::task::AbortHandle;
 
@@ -11,7 +11,8 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A global recorder for the [`metrics`] facade that renders all metrics, including the node's, for Prometheus.
 ///
-/// Use it if your application has no other recorder. Install it before you start the node.
+/// Use it if your application has no other recorder. Install it before you start the node. The series of a peer are
+/// dropped 90 s after it has left.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -49,6 +50,7 @@ impl MetricsRecorder {
         let builder = PrometheusBuilder::new();
         let builder = builder.set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &DURATION_BUCKETS)?;
         let handle = builder.install_recorder()?;
+        transient::take_over();
         let upkeep_handle = handle.clone();
         let upkeep = tokio::spawn(async move {
             loop {
@@ -61,7 +63,9 @@ impl MetricsRecorder {
 
     /// Renders the current metrics in the Prometheus text format.
     pub fn render(&self) -> String {
-        self.handle.render()
+        let copy = PrometheusBuilder::new().build_recorder();
+        transient::copy_to(&copy);
+        self.handle.render() + &copy.handle().render()
     }
 }
 

@@ -19,9 +19,15 @@
 //! `made` or `served`. `outcome` is `ok`, `error` for a failed call, or the [error code](crate::Cause::code) for a
 //! failed connection attempt.
 //!
+//! `App`'s recorder drops a peer's series 90 s after the peer has left. The `metrics` crate cannot remove a series from
+//! your own recorder, so there, new peers share the value `other` after the first 1000 names.
+//!
 //! Install the recorder before starting the node. Without one, each measurement costs only a branch. Handles are looked
 //! up once per connection, and counters are updated once per read or write rather than per message.
 
+pub(crate) mod transient;
+
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use metrics::{Counter, Gauge, Histogram, IntoF64, counter, gauge, histogram};
@@ -30,11 +36,13 @@ use beamline_proto::NodeName;
 use beamline_proto::handshake::Peer;
 use tokio::time::Instant;
 
+use self::transient::{HIDDEN, SeriesGroup, TransientLabel, lock};
 use crate::cause::Cause;
 
 /// The metrics of a node.
 pub(crate) struct NodeMetrics {
     node: String,
+    peers: TransientLabel,
     pub(crate) connections: Gauge,
     pub(crate) half_open: Gauge,
     pub(crate) running_calls: Gauge,
@@ -82,6 +90,7 @@ impl NodeMetrics {
             made: CallMetrics::new(&node, "made"),
             served: CallMetrics::new(&node, "served"),
             past: [AtomicU64::new(0), AtomicU64::new(0)],
+            peers: TransientLabel::new(&node, "peer"),
             node,
         }
     }
@@ -102,13 +111,31 @@ impl NodeMetrics {
     /// Creates the metrics for a connection to this peer.
     pub(crate) fn connection(&self, peer: &Peer) -> ConnectionMetrics {
         let is_hidden = crate::visibility::is_hidden(peer.flags);
-        let node = &self.node;
-        let peer = if is_hidden { "hidden" } else { peer.name.as_str() };
+        let group = self.peers.group(if is_hidden { HIDDEN } else { peer.name.as_str() });
         ConnectionMetrics {
-            read: FlowMetrics::new(node, peer, "in"),
-            written: FlowMetrics::new(node, peer, "out"),
-            queue_bytes: gauge!("beamline_queue_bytes", "node" => node.clone(), "peer" => peer.to_owned()),
+            read: FlowMetrics::new(&group, "in"),
+            written: FlowMetrics::new(&group, "out"),
+            queue_bytes: group.gauge("beamline_queue_bytes"),
+            groups: Mutex::new(Some(vec![group])),
         }
+    }
+
+    /// Returns a counter with a peer's name. It stays for as long as the series of that peer's connection.
+    pub(crate) fn peer_counter(
+        &self,
+        name: &'static str,
+        peer: &NodeName,
+        open: Option<&ConnectionMetrics>,
+    ) -> Counter {
+        let group = self.peers.group(peer.as_str());
+        let counter = group.counter(name, None);
+        if let Some(connection) = open
+            && let Some(groups) = &mut *lock(&connection.groups)
+            && !groups.contains(&group)
+        {
+            groups.push(group);
+        }
+        counter
     }
 }
 
@@ -119,6 +146,7 @@ impl NodeMetrics {
             past.fetch_add(flow.total().bytes, Ordering::Relaxed);
         }
         connection.queue_bytes.set(0.0);
+        *lock(&connection.groups) = None;
     }
 
     /// Returns the bytes read and written on connections that have closed.
@@ -133,6 +161,8 @@ pub(crate) struct ConnectionMetrics {
     pub(crate) read: FlowMetrics,
     pub(crate) written: FlowMetrics,
     pub(crate) queue_bytes: Gauge,
+    /// These keep the peer's series until the connection closes. A process can refer to it for much longer.
+    groups: Mutex<Option<Vec<SeriesGroup>>>,
 }
 
 /// The metrics of one direction of a connection.
@@ -153,8 +183,8 @@ pub(crate) struct Total {
 }
 
 impl FlowMetrics {
-    fn new(node: &str, peer: &str, direction: &'static str) -> FlowMetrics {
-        let of = |name: &'static str| counter!(name, "node" => node.to_owned(), "peer" => peer.to_owned(), "direction" => direction);
+    fn new(group: &SeriesGroup, direction: &'static str) -> FlowMetrics {
+        let of = |name| group.counter(name, Some(direction));
         FlowMetrics {
             bytes: of("beamline_bytes_total"),
             frames: of("beamline_frames_total"),
