@@ -19,7 +19,7 @@
 //!
 //! `docs/deploy/security.md` says what the cookie protects, and `docs/deploy/kubernetes.md` has manifests.
 //! `docs/deploy/troubleshooting.md` has the usual reasons why a node does not join, and `docs/tools/reach.md` shows how to get in from a laptop.
-//! `docs/reference/builtins.md` lists the functions that every node exports.
+//! `docs/reference/builtins.md` lists the functions that every node exports, and `docs/reference/performance.md` has measurements.
 //!
 //! # Tools
 //!
@@ -58,6 +58,7 @@ pub mod nodes {}
 pub mod node_registry {}
 
 /// [access]: crate::guide::calls#access-rules
+/// [overload]: crate::guide::overload
 /// [telemetry]: crate::guide#the-mix-package
 /// [mix]: crate::guide#the-mix-package
 /// [bindings]: crate::guide#tools
@@ -158,10 +159,19 @@ pub mod testing {}
 
 /// [service]: crate::guide::services
 /// [entity]: crate::guide::entities
+/// [overload]: crate::guide::overload
 /// [upgrades]: crate::guide::upgrades
 ///
 #[doc = include_str!("../docs/guide/methods.md")]
 pub mod methods {}
+
+/// [entities]: crate::guide::entities
+/// [failures]: crate::guide#the-mix-package
+/// [performance]: crate::guide#deploying
+/// [services]: crate::guide::services
+///
+#[doc = include_str!("../docs/guide/overload.md")]
+pub mod overload {}
 
 /// [discovery]: crate::guide::discovery
 /// [configuration]: crate::node::environment

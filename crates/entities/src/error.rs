@@ -19,7 +19,7 @@ pub struct EntityError(Box<Details>);
 pub enum ErrorKind {
     /// No node took the request before its deadline. It did not run.
     Unavailable,
-    /// Too many requests are waiting, on this node or for the entity. This one did not run.
+    /// Too many requests are waiting, on this node or for the entity, or more than it can finish in time. This one did not run.
     Overloaded,
     /// The entity cannot decode the request. It did not run.
     NotUnderstood,
@@ -65,7 +65,7 @@ pub(crate) enum Failure {
     Stopped,
     #[error("too many requests are waiting for their shards, so this one did not run; retry later")]
     BufferFull,
-    #[error("its queue on {0} is full, so the request did not run; retry later")]
+    #[error("its queue on {0} is too long, so the request did not run; retry later")]
     QueueFull(NodeName),
     #[error("{0} did not understand the request: {1}")]
     NotUnderstood(NodeName, String),

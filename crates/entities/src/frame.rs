@@ -3,8 +3,8 @@
 //! A channel keeps the order of the frames that have the same *lane*, which is the shard for all frames about one.
 //! `docs/internals/entity-protocol.md` describes the exchange.
 //!
-//! Version 1 has the kinds 1 to 8. The capability `requests` adds `Request`, `Failure` and `Unknown`, and `waits` adds
-//! `Wait`. Only the announcement has a version byte. It is sent first, and after every change. A cast's reply is empty,
+//! Version 1 has the kinds 1 to 8. The capability `requests` adds `Request`, `Failure` and `Unknown`, `waits` adds
+//! `Wait`, and `hints` adds `Detach` and a header. Only the announcement has a version byte. It is sent first, and after every change. A cast's reply is empty,
 //! and so is the page after the last state.
 //!
 //! Callers ignore unknown kinds and map keys. A host ignores an unknown header below 128, and refuses a higher one or
@@ -38,6 +38,8 @@ pub(crate) const MAX_PATH_LENGTH: usize = 64;
 const DEADLINE: u8 = 1;
 /// The key of the header that makes a call a long poll. It has no value.
 const LONG_POLL: u8 = 2;
+/// The key of the header with the milliseconds after which nobody waits for the reply, as 32 bits.
+const HINT: u8 = 3;
 /// The headers from this key on change a request's meaning, so a host that does not know one must refuse the request.
 const FIRST_MANDATORY_HEADER: u8 = 128;
 
@@ -69,12 +71,14 @@ pub(crate) enum Kind {
     Unknown = 11,
     /// A request's number as 64 bits, its entity's id, and a [`Wait`].
     Wait = 12,
+    /// A request's number as 64 bits, and its entity's id. The request's hint no longer applies.
+    Detach = 13,
 }
 
 impl Kind {
     pub(crate) fn from_code(code: u8) -> Option<Kind> {
         use Kind::*;
-        let kinds = [Announce, Call, Cast, Fetch, Return, Fail, Flush, Probe, Request, Failure, Unknown, Wait];
+        let kinds = [Announce, Call, Cast, Fetch, Return, Fail, Flush, Probe, Request, Failure, Unknown, Wait, Detach];
         kinds.get(usize::from(code).checked_sub(1)?).copied()
     }
 
@@ -83,7 +87,7 @@ impl Kind {
         let number = head.try_get_u64().ok()?;
         match Kind::from_code(code)? {
             Kind::Call | Kind::Cast | Kind::Request | Kind::Return => Some(Role::Carries(number)),
-            Kind::Wait => Some(Role::RefersTo(number)),
+            Kind::Wait | Kind::Detach => Some(Role::RefersTo(number)),
             _ => None,
         }
     }
@@ -151,6 +155,8 @@ impl Refused {
 pub(crate) struct Headers {
     pub(crate) is_cast: bool,
     pub(crate) start_within: Option<Duration>,
+    /// How long anybody waits for the reply. It only tells an overloaded queue what to refuse.
+    pub(crate) hint: Option<Duration>,
     /// Whether the entity may keep the reply for most of that time, until it has news.
     pub(crate) is_long_poll: bool,
     /// Whether the mode or a mandatory header is from a later release.
@@ -160,12 +166,19 @@ pub(crate) struct Headers {
 impl Headers {
     /// Encodes everything before the body. The largest deadline stands for none.
     pub(crate) fn encode(head: &RequestHead, mode: Kind, start_within: Duration) -> [u8; 25] {
-        // Round up, so that the host never gives up before the caller.
-        let milliseconds = u32::try_from(start_within.as_millis() + 1).unwrap_or(u32::MAX);
         let mut out = [0; 25];
         out[..16].copy_from_slice(&head.encode());
         out[16..21].copy_from_slice(&[mode as u8, 1, DEADLINE, 0, 4]);
-        out[21..].copy_from_slice(&milliseconds.to_be_bytes());
+        out[21..].copy_from_slice(&encode_time(start_within));
+        out
+    }
+
+    pub(crate) fn encode_with_hint(head: &RequestHead, start_within: Duration, hint: Duration) -> [u8; 32] {
+        let mut out = [0; 32];
+        out[..25].copy_from_slice(&Headers::encode(head, Kind::Call, start_within));
+        out[17] += 1;
+        out[25..28].copy_from_slice(&[HINT, 0, 4]);
+        out[28..].copy_from_slice(&encode_time(hint));
         out
     }
 
@@ -184,13 +197,10 @@ impl Headers {
             Headers { is_cast, is_unsupported: !is_cast && mode != Kind::Call as u8, ..Headers::default() };
         for _ in 0..split_byte(&mut rest)? {
             let key = split_byte(&mut rest)?;
-            let mut value = split_short(&mut rest)?;
+            let value = split_short(&mut rest)?;
             match key {
-                DEADLINE => {
-                    let milliseconds = value.try_get_u32().map_err(|_| TRUNCATED)?;
-                    headers.start_within =
-                        (milliseconds < u32::MAX).then(|| Duration::from_millis(milliseconds.into()));
-                }
+                DEADLINE => headers.start_within = read_time(value)?,
+                HINT => headers.hint = read_time(value)?,
                 LONG_POLL => headers.is_long_poll = true,
                 FIRST_MANDATORY_HEADER.. => headers.is_unsupported = true,
                 _ => {}
@@ -199,6 +209,27 @@ impl Headers {
         payload.advance(payload.len() - rest.len());
         Ok(headers)
     }
+}
+
+/// Rounds up to milliseconds, so that the host never gives up before the caller.
+fn encode_time(time: Duration) -> [u8; 4] {
+    u32::try_from(time.as_millis() + 1).unwrap_or(u32::MAX).to_be_bytes()
+}
+
+fn read_time(mut value: &[u8]) -> Result<Option<Duration>, ProtocolError> {
+    let milliseconds = value.try_get_u32().map_err(|_| TRUNCATED)?;
+    Ok((milliseconds < u32::MAX).then(|| Duration::from_millis(milliseconds.into())))
+}
+
+/// Encodes the number of a request, and the id in its `body`.
+pub(crate) fn encode_reference(number: u64, mut body: &[u8]) -> Vec<u8> {
+    let mut out = number.to_be_bytes().to_vec();
+    put_short(&mut out, split_short(&mut body).unwrap_or_default());
+    out
+}
+
+pub(crate) fn split_reference<'a>(payload: &mut &'a [u8]) -> Result<(u64, &'a str), ProtocolError> {
+    Ok((split_number(payload)?, split_id(payload)?))
 }
 
 /// Says that entities wait for a request: `<<mark::64, depth::8, count::8>>`, and that many names with 16-bit sizes.
@@ -214,9 +245,8 @@ pub(crate) struct Wait {
 
 impl Wait {
     /// `body` is that of the request.
-    pub(crate) fn encode(&self, number: u64, mut body: &[u8]) -> Vec<u8> {
-        let mut out = number.to_be_bytes().to_vec();
-        put_short(&mut out, split_short(&mut body).unwrap_or_default());
+    pub(crate) fn encode(&self, number: u64, body: &[u8]) -> Vec<u8> {
+        let mut out = encode_reference(number, body);
         out.put_u64(self.mark);
         out.put_slice(&[self.depth, self.path.len() as u8]);
         for name in &self.path {
@@ -227,8 +257,7 @@ impl Wait {
 
     /// Also returns the request's number and its entity's id.
     pub(crate) fn read(mut payload: &[u8]) -> Result<(u64, &str, Wait), ProtocolError> {
-        let number = split_number(&mut payload)?;
-        let id = split_id(&mut payload)?;
+        let (number, id) = split_reference(&mut payload)?;
         let mut wait = Wait { mark: split_number(&mut payload)?, depth: split_byte(&mut payload)?, path: Vec::new() };
         for _ in 0..split_byte(&mut payload)? {
             wait.path.push(split_id(&mut payload)?.into());

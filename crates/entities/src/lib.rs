@@ -48,7 +48,7 @@
 //! | `FailureKind` | cause | did it run? |
 //! | --- | --- | --- |
 //! | `Unavailable` | The shard had no responding owner within the timeout, which is 5 s by default, or the entity cannot start. | no |
-//! | `Overloaded` | 10 000 requests or 64 MiB wait on this node, 1 GiB waits to be sent to the host, or the entity's queue has reached `Limits::mailbox_bytes`. | no |
+//! | `Overloaded` | 10 000 requests or 64 MiB wait on this node, 1 GiB waits to be sent to the host, the entity's queue has reached `Limits::mailbox_bytes`, or calls are missing their deadlines and this one cannot finish in time. | no |
 //! | `NotUnderstood` | The entity cannot decode the request. | no |
 //! | `InvalidRequest` | The entity waits for the calling entity, the id is longer than 1024 bytes, or the request exceeds `Limits::max_message` or cannot be encoded. | no |
 //! | `Timeout`, `NodeDown`, `Fault` | There was no reply in time, the connection was lost, or the method failed or panicked. | maybe |
@@ -119,7 +119,7 @@
 // 2. On the owner, `host/session` passes it to `host/table`, which queues it in the entity's `slot` and starts a
 //    process unless one runs. The slot outlives the process, so a stop or a crash loses no queued request.
 // 3. The process runs the node crate's `gen_server/hosted`, which takes work from the slot as well as messages from its
-//    mailbox. Its `Caller` writes the reply straight into the session's outbox.
+//    mailbox. `host/overload` can refuse a call at that point. Its `Caller` writes the reply straight into the session's outbox.
 //
 // A call from Elixir arrives at a host's service, which passes it to the routes (`host/exports`). If the entity is
 // running on that host, `client/shortcut` skips the link and the session. A lone call also needs no task

@@ -140,6 +140,7 @@ mod limited_read;
 mod listener;
 pub mod metrics;
 mod node;
+mod overload;
 pub mod probe;
 mod process;
 mod reason;

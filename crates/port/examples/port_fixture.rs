@@ -194,6 +194,11 @@ fn main() {
         })
         .function("wait_alone", wait)
         .limit(1, 0)
+        .function("sleep_in_turn", async |milliseconds: u64| {
+            tokio::time::sleep(Duration::from_millis(milliseconds)).await;
+            Ok(milliseconds)
+        })
+        .limit(1, 1000)
         .function("wait_again", wait)
         .idempotent()
         .function("open", open)

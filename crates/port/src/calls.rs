@@ -6,8 +6,9 @@ use std::time::Duration;
 use beamline_node::Raise;
 use beamline_node::dispatcher::Dispatcher;
 use beamline_node::internal::hosting::port_fingerprint;
-use beamline_service::internal::{Holder, Inbox, OUTDATED, RunningCalls, Unpacked, Unpacker};
+use beamline_service::internal::{CallTime, Holder, Inbox, OUTDATED, RunningCalls, Unpacked, Unpacker};
 use beamline_term::serde::from_bytes;
+use tokio::time::Instant;
 
 use crate::frame::{self, Frame};
 use crate::pipes::{self, BUFFER_SIZE, Input, Pipe};
@@ -20,6 +21,8 @@ struct Server<'a> {
     unpacker: Unpacker,
     /// The replies to one batch of requests, which go out in one write.
     replies: Vec<u8>,
+    /// When that batch arrived.
+    arrived: Option<Instant>,
 }
 
 /// How long a node can drain if the VM names no time. It kills the program after a second.
@@ -32,6 +35,7 @@ pub(crate) fn serve(input: &mut Input, modules: &[Dispatcher], holder: Option<Ho
         calls: RunningCalls::new(Arc::new(Pipe), holder),
         unpacker: Unpacker::default(),
         replies: Vec::new(),
+        arrived: None,
     };
     let mut inbox = Inbox::new(frame::MAX_TERM_SIZE);
     loop {
@@ -61,9 +65,11 @@ pub(crate) fn serve(input: &mut Input, modules: &[Dispatcher], holder: Option<Ho
 }
 
 impl Server<'_> {
-    fn handle(&mut self, Frame { kind, call: id, payload }: Frame) -> Result<(), BoxError> {
+    fn handle(&mut self, Frame { kind, call: id, mut payload }: Frame) -> Result<(), BoxError> {
         match kind {
             frame::CALL | frame::STREAM => {
+                let hint = frame::split_hint(&mut payload);
+                let time = CallTime { arrived: *self.arrived.get_or_insert_with(Instant::now), timeout: None, hint };
                 let (module, function, arguments) = frame::read_call(&payload)?;
                 let dispatcher = match module {
                     Some(name) => self.modules.iter().find(|dispatcher| dispatcher.module() == name),
@@ -81,7 +87,7 @@ impl Server<'_> {
                     return Ok(());
                 };
                 let call = dispatcher.dispatch(function.as_str(), arguments);
-                let mut job = self.calls.prepare(id, call, kind == frame::STREAM);
+                let mut job = self.calls.prepare(id, call, kind == frame::STREAM, time);
                 match job.try_inline() {
                     Some(outcome) => self.reply(id, form.apply(outcome)),
                     None => self
@@ -110,6 +116,7 @@ impl Server<'_> {
     fn flush(&mut self) {
         pipes::write(&self.replies);
         self.replies.clear();
+        self.arrived = None;
     }
 }
 

@@ -16,6 +16,8 @@
 //!
 //! In version 3, a callback from a method has `<<0, Call:64>>` after its version byte. A `LOG` frame has that call's id
 //! in its header.
+//!
+//! In version 4, a call can have its timeout before its term, in the form of a service's hint. The VM still cancels the call.
 
 use std::io::{self, Read};
 
@@ -25,8 +27,8 @@ use beamline_term::{Atom, DecodeError};
 use bytes::{Buf, Bytes};
 
 /// The version that both ends name in `START` and `READY`. Version 1 has no parts, resources, callbacks or second module.
-/// In version 2, a callback does not name its call.
-pub(crate) const PROTOCOL: u32 = 3;
+/// In version 2, a callback does not name its call. In version 3, a call has no timeout.
+pub(crate) const PROTOCOL: u32 = 4;
 
 /// Separates the frames from anything that the program printed earlier. The last byte is the oldest version that it speaks.
 pub(crate) const GREETING: &[u8] = b"\0beamline\0\x01";

@@ -1,5 +1,6 @@
 //! What a running function knows about its call, so that it can send items and messages to its caller.
 
+use std::any::Any;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use beamline_node::internal::hosting::{self, CALL_CONTEXT};
 use beamline_node::{Module, Raise};
 use beamline_term::{Pid, serde};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use crate::resource::Holder;
 use crate::{frame, lock};
@@ -54,13 +56,31 @@ pub(crate) struct CallContext {
     pub(crate) caller: Arc<Caller>,
     /// The number of items that the call may still send, if it is a stream.
     pub(crate) demand: Option<Semaphore>,
-    pub(crate) timeout: Option<Duration>,
+    pub(crate) time: CallTime,
+}
+
+/// How long the callers of a call wait.
+#[derive(Clone, Copy)]
+pub struct CallTime {
+    /// When the call arrived.
+    pub arrived: Instant,
+    /// How much longer its caller was going to wait then, if that is known.
+    pub timeout: Option<Duration>,
+    /// How soon its caller is cancelled, if that is earlier. It only tells an overloaded queue what to refuse.
+    pub hint: Option<Duration>,
+}
+
+impl hosting::CallContext for CallContext {
+    fn deadline(&self) -> Option<Instant> {
+        self.time.arrived.checked_add(self.time.hint.or(self.time.timeout)?)
+    }
 }
 
 impl CallContext {
     /// Returns the call that this task or blocking thread is running.
     pub(crate) fn current() -> Option<Arc<CallContext>> {
-        CALL_CONTEXT.try_with(Option::clone).ok()??.downcast().ok()
+        let context: Arc<dyn Any + Send + Sync> = CALL_CONTEXT.try_with(Option::clone).ok()??;
+        context.downcast().ok()
     }
 
     pub(crate) fn send(&self, kind: u8, value: &(impl ::serde::Serialize + ?Sized)) -> Result<(), Raise> {
@@ -76,7 +96,7 @@ pub fn call_id() -> Option<u64> {
 
 /// Returns how much longer the caller of the running service call was going to wait when the call arrived.
 pub fn call_timeout() -> Option<Duration> {
-    CallContext::current()?.timeout
+    CallContext::current()?.time.timeout
 }
 
 /// Makes a module's functions log their faults, and adds their names to their log lines.

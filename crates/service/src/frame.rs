@@ -7,7 +7,7 @@
 //!
 //! | kind | from | payload |
 //! | --- | --- | --- |
-//! | 2 `CALL`, 3 `STREAM` | client | `<<Milliseconds:32, Size:16, Trace:Size/binary, Term/binary>>`. The term is `{Function, Arguments}`, and 0 ms means no deadline. The trace is empty or an encoded carrier. A stream's last argument is `#{beamline_sink => Integer}`. |
+//! | 2 `CALL`, 3 `STREAM` | client | `<<Milliseconds:32, Size:16, Trace:Size/binary, Term/binary>>`. The term is `{Function, Arguments}`, and 0 ms means no deadline. The trace is empty or an encoded carrier. A stream's last argument is `#{beamline_sink => Integer}`. If `READY` has `hints => true`, a call can have a [hint](split_hint) before its term. |
 //! | 4 `DEMAND` | client | how many more items the stream may send, up to 255 |
 //! | 5 `CANCEL` | client | ignored. A cancelled or expired call gets no reply. |
 //! | 7 `READY` | replica | `#{idempotent => [{Function, Arity}]}`, where a stream's arity includes its last argument. It is sent again if the functions change. An Elixir replica adds `idempotent_without_sink`, with the functions' own arities, which takes precedence. |
@@ -39,6 +39,9 @@ pub const MAX_TERM_SIZE: usize = 512 << 20;
 const MAX_TRACE_SIZE: usize = 16 << 10;
 /// The byte that starts an encoded term.
 pub(crate) const TERM_VERSION: &[u8] = &[tag::VERSION];
+
+/// The byte that starts a hint. No term starts with it.
+const HINT: u8 = 0;
 
 /// The settings of a port.
 pub const START: u8 = 1;
@@ -204,6 +207,8 @@ pub(crate) fn encoded(term: &Term) -> Vec<u8> {
 pub struct CallHeader {
     /// How much longer the caller waits. No limit is sent as zero.
     pub timeout: Option<Duration>,
+    /// How soon the caller is cancelled, if that is before its timeout.
+    pub hint: Option<Duration>,
     /// The trace context, without its version byte.
     pub trace: Option<Bytes>,
 }
@@ -214,6 +219,9 @@ impl CallHeader {
         // Round up, so that the replica never gives up before the caller.
         let milliseconds = self.timeout.and_then(|timeout| u32::try_from(timeout.as_millis() + 1).ok());
         let [a, b, c, d] = milliseconds.unwrap_or(0).to_be_bytes();
+        let hint = self.hint.and_then(|hint| u32::try_from(hint.as_millis() + 1).ok()).map(u32::to_be_bytes);
+        let hint = hint.map(|[a, b, c, d]| [HINT, a, b, c, d]);
+        let hint = hint.as_ref().map_or(&[][..], |hint| hint);
         let [high, low] = (function.len() as u16).to_be_bytes();
         let long = [tag::VERSION, tag::SMALL_TUPLE, 2, tag::ATOM_UTF8, high, low];
         let short = [tag::VERSION, tag::SMALL_TUPLE, 2, tag::SMALL_ATOM_UTF8, low];
@@ -221,9 +229,9 @@ impl CallHeader {
         match self.trace.as_ref().filter(|trace| trace.len() < MAX_TRACE_SIZE) {
             Some(trace) => {
                 let [high, low] = (1 + trace.len() as u16).to_be_bytes();
-                push(&[&[a, b, c, d, high, low, tag::VERSION], trace, start, function.as_bytes()])
+                push(&[&[a, b, c, d, high, low, tag::VERSION], trace, hint, start, function.as_bytes()])
             }
-            None => push(&[&[a, b, c, d, 0, 0], start, function.as_bytes()]),
+            None => push(&[&[a, b, c, d, 0, 0], hint, start, function.as_bytes()]),
         }
     }
 
@@ -236,8 +244,15 @@ impl CallHeader {
         }
         let timeout = (milliseconds > 0).then(|| Duration::from_millis(milliseconds.into()));
         let trace = (size > 0).then(|| payload.split_to(size).slice(1..));
-        Some(CallHeader { timeout, trace })
+        Some(CallHeader { timeout, hint: split_hint(payload), trace })
     }
+}
+
+/// Removes `<<0, milliseconds::32>>` from before a call's term, if it is there. After that time, nobody waits for the reply.
+pub fn split_hint(payload: &mut Bytes) -> Option<Duration> {
+    let [HINT, a, b, c, d, ..] = payload[..] else { return None };
+    payload.advance(5);
+    Some(Duration::from_millis(u32::from_be_bytes([a, b, c, d]).into()))
 }
 
 #[cfg(test)]
@@ -257,14 +272,16 @@ mod tests {
         }
 
         #[test]
-        fn header_round_trips(milliseconds: Option<u16>, trace: Option<Vec<u8>>, length in 0..=255_usize) {
+        fn header_round_trips(milliseconds: Option<u16>, hint: Option<u16>, trace: Option<Vec<u8>>, length in 0..=255_usize) {
             let timeout = milliseconds.map(|milliseconds| Duration::from_millis(milliseconds.into()));
+            let hint = hint.map(|milliseconds| Duration::from_millis(milliseconds.into()));
             let trace = trace.map(Bytes::from);
             let function = "é".repeat(length);
-            let header = CallHeader { timeout, trace: trace.clone() };
+            let header = CallHeader { timeout, hint, trace: trace.clone() };
             let mut payload = Bytes::from(header.with_pieces(&function, |pieces| pieces.concat()));
             let timeout = timeout.map(|timeout| timeout + Duration::from_millis(1));
-            assert_eq!(CallHeader::split(&mut payload), Some(CallHeader { timeout, trace }));
+            let hint = hint.map(|hint| hint + Duration::from_millis(1));
+            assert_eq!(CallHeader::split(&mut payload), Some(CallHeader { timeout, hint, trace }));
             assert_eq!(read_request(payload).unwrap(), (Atom::new(&function).unwrap(), Bytes::new()));
         }
 
@@ -278,7 +295,8 @@ mod tests {
 
     #[test]
     fn endless_timeout_and_large_trace_are_left_out() {
-        let header = CallHeader { timeout: Some(Duration::MAX), trace: Some(vec![0; MAX_TRACE_SIZE].into()) };
+        let header =
+            CallHeader { timeout: Some(Duration::MAX), hint: None, trace: Some(vec![0; MAX_TRACE_SIZE].into()) };
         assert_eq!(header.with_pieces("f", |pieces| pieces[0].to_vec()), [0; 6]);
     }
 

@@ -12,7 +12,7 @@ use beamline_term::atom;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::Instant;
 
-use crate::context::{CallContext, Caller, Output};
+use crate::context::{CallContext, CallTime, Caller, Output};
 use crate::resource::Holder;
 use crate::{HashMap, frame, lock};
 
@@ -75,8 +75,8 @@ impl RunningCalls {
     }
 
     /// Gives a call its context. A stream starts without demand.
-    pub fn prepare(&self, id: u64, call: DispatchedCall, is_stream: bool) -> Job {
-        self.prepare_after(None, id, call, is_stream, None)
+    pub fn prepare(&self, id: u64, call: DispatchedCall, is_stream: bool, time: CallTime) -> Job {
+        self.prepare_after(None, id, call, is_stream, time)
     }
 
     /// Like [`Self::prepare`], but reuses the context of an earlier job, unless its function has kept that.
@@ -86,17 +86,17 @@ impl RunningCalls {
         id: u64,
         call: DispatchedCall,
         is_stream: bool,
-        timeout: Option<Duration>,
+        time: CallTime,
     ) -> Job {
         if let Some(FinishedJob(mut context)) = earlier.filter(|_| !is_stream)
             && let Some(unshared) = Arc::get_mut(&mut context)
         {
             unshared.id = id;
-            unshared.timeout = timeout;
+            unshared.time = time;
             return Job { call, context };
         }
         let demand = is_stream.then(|| Semaphore::new(0));
-        Job { call, context: Arc::new(CallContext { id, caller: Arc::clone(&self.caller), demand, timeout }) }
+        Job { call, context: Arc::new(CallContext { id, caller: Arc::clone(&self.caller), demand, time }) }
     }
 
     /// Runs a job in a task. `finish` receives its outcome, or `None` if it was cancelled or timed out.

@@ -22,6 +22,7 @@ use crate::host::jobs::{Executor, Function, Jobs, Threads};
 use crate::host::{Host, Kinds, Settings};
 use crate::job::JobMethod;
 use crate::protocol::SHARDS;
+use crate::protocol::wire::method_request;
 use crate::server::{ParkedReaders, Server, StoredServer, TASK_TIMEOUT};
 use crate::store::Store;
 
@@ -177,7 +178,8 @@ impl Setup {
             let inner = with_server_name(inner, server_name).shards(settings.shards).leases(store.leases.clone());
             let host = host.get_or_init(|| Host::new(&node, definition, store, settings, jobs));
             let fencer = settings.allows_evictions.then(|| Arc::clone(host) as _);
-            let storage = Storage { identity: kinds.identity(), fencer, placement: host.placement.clone() };
+            let placement = host.placement.clone();
+            let storage = Storage { identity: kinds.identity(), fencer, placement, method_request };
             host.start(stored_host(inner, storage).start().await.map_err(cannot_host)?, &kinds);
             kinds.add(host);
             admin::register(host);

@@ -10,7 +10,7 @@ use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_node::CallFailure;
 use beamline_node::internal::activity::{Count, MethodName, record_failed_call};
-use beamline_node::internal::{gate, hosting};
+use beamline_node::internal::{gate, hosting, overload};
 use beamline_service::internal::MAX_INLINE_SIZE;
 use beamline_term::codec::Decoder;
 use beamline_term::serde;
@@ -30,7 +30,7 @@ use crate::protocol::times::LONG_POLL_TIMEOUT;
 /// A future for the reply of an entity. The request is sent when the future is first polled.
 ///
 /// Dropping it withdraws a request that is still waiting for its shard. One that has been sent still runs, if it
-/// can start within its timeout.
+/// can start within its timeout, and its entity is not refusing calls for overload.
 #[must_use = "a call does nothing until it is awaited"]
 pub struct EntityCall<T> {
     router: Arc<Router>,
@@ -196,6 +196,9 @@ impl<T> Future for EntityCall<T> {
         let started = Instant::now();
         let mut request = Request::new(kind, hash(&self.id), body, started, self.timeout);
         request.margin_millis = self.margin_millis;
+        if kind == Kind::Call && !self.is_long_poll {
+            request.hint = overload::call_deadline().map(|time| time - started).filter(|hint| *hint < self.timeout);
+        }
         request.is_forwarded = self.is_forwarded;
         request.is_long_poll = self.is_long_poll;
         request.attempts = self.retry.map(Attempts::new).map(Box::new);

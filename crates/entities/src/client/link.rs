@@ -40,6 +40,7 @@ impl Link {
             announcement: None,
             takes_requests: false,
             takes_waits: false,
+            takes_hints: false,
             input: InputMeter::new(&router.node, listener.node()),
             silent_ticks: 0,
             is_silent: false,

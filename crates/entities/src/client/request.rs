@@ -13,7 +13,7 @@ use super::retries::{Attempts, Lane, Retry};
 use super::routes::{Host, Outcome, Owner};
 use super::waiter::Waiter;
 use crate::error::Failure;
-use crate::frame::{Headers, Kind, RequestHead, Wait};
+use crate::frame::{self, Headers, Kind, RequestHead, Wait};
 use crate::protocol::Shard;
 use crate::protocol::times::SHORT_POLL_TIMEOUT;
 
@@ -28,6 +28,8 @@ pub(super) struct Request {
     pub(super) timeout: Duration,
     /// The end of the timeout, during which the request no longer starts.
     pub(super) margin_millis: u16,
+    /// How soon after its start the method that makes the call is cancelled, if that is before the timeout.
+    pub(super) hint: Option<Duration>,
     /// Whether the host's service passes it on for a caller without a router.
     pub(super) is_forwarded: bool,
     pub(super) is_long_poll: bool,
@@ -64,6 +66,7 @@ impl Request {
             started,
             timeout,
             margin_millis: 0,
+            hint: None,
             is_forwarded: false,
             is_long_poll: false,
             progress: Progress::Waiting,
@@ -131,6 +134,7 @@ impl Request {
         let is_small_call = self.kind == Kind::Call && self.body.len() <= MAX_INLINE_SIZE;
         let headers = || Headers {
             start_within: Some(self.start_within()),
+            hint: self.hint,
             is_long_poll: self.is_long_poll,
             ..Headers::default()
         };
@@ -153,6 +157,8 @@ impl Request {
             let send = |head: &[u8]| Kind::Request.send(&host.outbox, shard.into(), head, &self.body);
             if self.is_long_poll {
                 send(&Headers::encode_long_poll(&head, left));
+            } else if let Some(hint) = self.hint.filter(|_| host.takes_hints) {
+                send(&Headers::encode_with_hint(&head, left, hint.saturating_sub(waited)));
             } else {
                 send(&Headers::encode(&head, self.kind, left));
             }
@@ -163,6 +169,14 @@ impl Request {
         if let Some(sender) = &mut self.sender {
             sender.reported_depth = None;
             self.report_waiter(host, shard, number);
+        }
+    }
+
+    /// Takes back the hint of a call that its method has dropped without running out of time. Such a call is meant to run.
+    pub(super) fn detach(&self, host: &Host, shard: Shard, number: u64) {
+        let is_early = |hint: Duration| self.started.elapsed() < hint - hint / 10;
+        if host.takes_hints && !self.is_forwarded && self.hint.is_some_and(is_early) {
+            Kind::Detach.send(&host.outbox, shard.into(), &[], &frame::encode_reference(number, &self.body));
         }
     }
 

@@ -22,7 +22,7 @@ use super::waiter::Waiter;
 use crate::error::{Failure, SetupError};
 use crate::frame::Kind;
 use crate::protocol::times::SILENCE_TIME;
-use crate::protocol::{Announcement, HostId, REQUESTS, Shard, States, Status, Token, WAITS, hash};
+use crate::protocol::{Announcement, HINTS, HostId, REQUESTS, Shard, States, Status, Token, WAITS, hash};
 use crate::status::Location;
 use crate::{SCOPE, frame, lock};
 
@@ -235,6 +235,7 @@ impl Router {
         self.tell_observer(|observer| observer.announced(announcement.clone()));
         host.takes_requests = announcement.capabilities.contains(REQUESTS);
         host.takes_waits = announcement.capabilities.contains(WAITS);
+        host.takes_hints = announcement.capabilities.contains(HINTS);
         host.announcement = Some(announcement);
         routes.update();
         Ok(())

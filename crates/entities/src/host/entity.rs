@@ -190,6 +190,10 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
         CALLER.scope(scope, code)
     }
 
+    fn leave(&self) {
+        self.slot.leave(self.table.clock);
+    }
+
     fn started(&mut self, result: Result<(), Term>) {
         self.end = match result {
             Ok(()) => {
@@ -201,7 +205,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
     }
 
     fn poll_work(&mut self, context: &Context<'_>) -> Poll<Work> {
-        let work = self.slot.poll(context, self.table.clock, &self.table.load, &mut self.stopping);
+        let work = self.slot.poll(context, &self.table, &mut self.stopping);
         if work.is_ready() {
             self.end = End::Working;
         }

@@ -80,7 +80,7 @@ impl Progress {
         self.deadline = Millis::NONE;
     }
 
-    /// Counts a request that has expired in the queue, or found that full.
+    /// Counts a request that has expired in the queue, or that the queue has refused.
     pub(super) fn time_out(&mut self, load: &Load) {
         self.timeouts = self.timeouts.wrapping_add(1);
         self.last_trouble = load.now();

@@ -9,6 +9,7 @@ mod exports;
 mod inputs;
 mod load;
 mod lru;
+mod overload;
 mod patience;
 mod reply;
 mod session;

@@ -10,8 +10,8 @@ use beamline_term::{Pid, Term};
 use bytes::Bytes;
 
 use crate::client::Shortcut;
-use crate::clock::Clock;
-use crate::frame::{Kind, Refusal, Refused};
+use crate::clock::{Clock, micros};
+use crate::frame::{Headers, Kind, Refusal, Refused};
 use crate::protocol::Shard;
 use crate::protocol::times::{LONG_POLL_TIME, REPLY_TIME};
 
@@ -45,6 +45,8 @@ pub(super) struct PendingReply {
     is_read: AtomicBool,
     /// When the caller gives up, in the host's microseconds.
     pub(super) deadline: Option<u64>,
+    /// When nobody waits for the reply any longer, if the router has sent a hint, and otherwise 0.
+    pub(super) hint: AtomicU64,
     /// The mark and the depth of the [`Wait`](crate::frame::Wait) that followed the request, or 0.
     pub(super) mark: AtomicU64,
     pub(super) depth: AtomicU8,
@@ -63,6 +65,7 @@ impl PendingReply {
             is_long_poll: false,
             is_read: AtomicBool::new(false),
             deadline: None,
+            hint: AtomicU64::new(0),
             mark: AtomicU64::new(0),
             depth: AtomicU8::new(0),
         }
@@ -70,6 +73,21 @@ impl PendingReply {
 
     pub(super) fn is(&self, client: &Arc<Client>, number: u64) -> bool {
         self.number == number && Arc::ptr_eq(&self.client, client)
+    }
+
+    /// Takes the times and the kind of a call from its headers.
+    pub(super) fn apply(&mut self, headers: &Headers, now: u64) {
+        self.is_long_poll = headers.is_long_poll;
+        self.deadline = headers.start_within.map(|time| now.saturating_add(micros(time)));
+        *self.hint.get_mut() = headers.hint.map_or(0, |time| now.saturating_add(micros(time)));
+    }
+
+    /// Returns the time after which a reply is useless. For a forwarded call, that is later than the deadline for its start.
+    pub(super) fn needed_by(&self) -> Option<u64> {
+        match self.hint.load(Relaxed) {
+            0 => self.deadline,
+            hint => Some(hint),
+        }
     }
 
     /// Refuses the request if its deadline has passed, and returns whether it did.

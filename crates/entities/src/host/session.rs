@@ -14,7 +14,6 @@ use super::Host;
 use super::reply::{Client, PendingReply};
 use super::slot::Request;
 use crate::client::{LocalSession, Shortcut};
-use crate::clock::micros;
 use crate::frame::{self, Body, Headers, Kind, Refusal, RequestHead, Wait};
 use crate::protocol::Shard;
 
@@ -50,8 +49,7 @@ impl Session {
         };
         let mut reply = PendingReply::new(&self.client, shard, number);
         reply.is_version_1 = kind != Kind::Request;
-        reply.is_long_poll = headers.is_long_poll;
-        reply.deadline = headers.start_within.map(|time| now + micros(time));
+        reply.apply(&headers, now);
         if headers.is_unsupported {
             reply.refuse(Refusal::NotUnderstood, "it needs a later release of Beamline on that node");
             return Ok(());
@@ -80,6 +78,14 @@ impl Session {
         }
         Ok(())
     }
+
+    fn take_detach(&self, shard: Shard, mut payload: &[u8]) -> Result<(), ProtocolError> {
+        let (number, id) = frame::split_reference(&mut payload)?;
+        if let Some(slot) = self.host.table.slot(shard, id) {
+            slot.drop_hint(|reply| reply.is(&self.client, number));
+        }
+        Ok(())
+    }
 }
 
 impl LocalSession for Session {
@@ -91,8 +97,7 @@ impl LocalSession for Session {
             let mut reply = PendingReply::new(&self.client, shard, head.number);
             reply.is_version_1 = false;
             reply.took_shortcut = true;
-            reply.is_long_poll = headers.is_long_poll;
-            reply.deadline = headers.start_within.map(|time| now.saturating_add(micros(time)));
+            reply.apply(&headers, now);
             Request { term, trace, is_cast: false, reply: Arc::new(reply), arrived: now }
         })
     }
@@ -117,6 +122,7 @@ impl Endpoint for Session {
                 }
                 Some(Kind::Fetch) => self.take_fetch(shard?, payload)?,
                 Some(Kind::Wait) => self.take_wait(shard?, &payload)?,
+                Some(Kind::Detach) => self.take_detach(shard?, &payload)?,
                 Some(kind @ (Kind::Flush | Kind::Probe)) => kind.send(outbox, lane, &[], &[]),
                 _ => Kind::Unknown.send(outbox, lane, &[code], &payload[..payload.len().min(8)]),
             }

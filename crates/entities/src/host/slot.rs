@@ -15,7 +15,9 @@ use beamline_term::{Pid, Term, atom};
 use bytes::Bytes;
 
 use super::load::{CROWDED, Load, Millis, Progress};
+use super::overload::{Overload, Verdict};
 use super::reply::PendingReply;
+use super::table::Table;
 use crate::client::{Caller, Waiter};
 use crate::clock::Clock;
 use crate::frame::{Refusal, Wait};
@@ -27,6 +29,9 @@ const REQUEST_OVERHEAD: usize = 128;
 
 /// A report looks at this many requests of a queue.
 const MAX_DESCRIBED: usize = 1000;
+
+/// A hint can be taken back from this many requests at the end of a queue.
+const MAX_SEARCHED: usize = 10_000;
 
 /// A token is an address, which a peer has no need to know.
 static DISGUISE: LazyLock<RandomState> = LazyLock::new(RandomState::new);
@@ -47,6 +52,8 @@ pub(crate) struct Slot {
     pub(super) is_waiting: AtomicBool,
     /// Whether it must not begin another.
     pub(super) is_halted: AtomicBool,
+    /// Whether the rule for overload needs to know when the running call ends.
+    is_timed: AtomicBool,
     /// The number of the method that has begun since the process last asked for work.
     method: AtomicU16,
     /// Two small allocations fit into the gaps between tokio's aligned tasks. A single one would not.
@@ -79,6 +86,7 @@ pub(super) struct SlotState {
     /// Their [depth](Wait::depth).
     depth: u8,
     pub(super) progress: Progress,
+    overload: Overload,
 }
 
 impl Request {
@@ -98,6 +106,7 @@ impl Slot {
             shard,
             is_waiting: AtomicBool::new(false),
             is_halted: AtomicBool::new(false),
+            is_timed: AtomicBool::new(false),
             method: AtomicU16::new(0),
             state: Box::default(),
         }
@@ -174,14 +183,9 @@ impl Slot {
     }
 
     /// Returns the process's next work. If that is a stop, it also stores the reason in `stopping`.
-    pub(super) fn poll(
-        &self,
-        context: &Context<'_>,
-        clock: Clock,
-        load: &Load,
-        stopping: &mut Option<StopReason>,
-    ) -> Poll<Work> {
-        let mut state = self.state();
+    pub(super) fn poll(&self, context: &Context<'_>, table: &Table, stopping: &mut Option<StopReason>) -> Poll<Work> {
+        let Table { clock, load, settings, .. } = table;
+        let state = &mut *self.state();
         state.stalled_since = None;
         state.waiter = None;
         state.running = Weak::new();
@@ -193,6 +197,17 @@ impl Slot {
             if !request.is_cast && request.reply.expire(now) {
                 state.progress.time_out(load);
                 continue;
+            }
+            // A stopping shard waits for everything that it has left in the queue.
+            let is_awaited = state.stop.is_some_and(|reason| reason != StopReason::Idle);
+            match if is_awaited { Verdict::Run } else { state.overload.judge(&request, &state.queue, now, settings) } {
+                Verdict::Run => {}
+                Verdict::RunTimed => self.is_timed.store(true, Relaxed),
+                Verdict::Refuse => {
+                    request.reply.refuse(Refusal::Overloaded, "");
+                    state.progress.time_out(load);
+                    continue;
+                }
             }
             state.progress.begin(load, now, request.reply.deadline.filter(|_| !request.is_cast));
             state.waited = (now.saturating_sub(request.arrived) / 1000).try_into().unwrap_or(u32::MAX);
@@ -216,6 +231,23 @@ impl Slot {
         state.waker = Some(context.waker().clone());
         self.is_waiting.store(true, Relaxed);
         Poll::Pending
+    }
+
+    /// Records that a callback has returned. The process may handle a message before it asks for work again.
+    #[inline]
+    pub(super) fn leave(&self, clock: Clock) {
+        if self.is_timed.load(Relaxed) {
+            self.is_timed.store(false, Relaxed);
+            self.state().overload.finish(clock.micros());
+        }
+    }
+
+    /// Lets a queued call's own deadline count again.
+    pub(super) fn drop_hint(&self, is_meant: impl Fn(&PendingReply) -> bool) {
+        let state = self.state();
+        if let Some(request) = state.queue.iter().rev().take(MAX_SEARCHED).find(|request| is_meant(&request.reply)) {
+            request.reply.hint.store(0, Relaxed);
+        }
     }
 
     /// Takes the last queued request, unless it must run here: a cast has been confirmed to its sender, and a stopping
@@ -276,6 +308,9 @@ impl Slot {
         while let Some(request) = state.queue.pop_front_if(|request| !request.is_cast && request.reply.expire(now)) {
             state.bytes -= request.size();
             state.progress.time_out(load);
+        }
+        if self.is_waiting.load(Relaxed) {
+            state.overload.rest(now);
         }
         let should_list = state.rank(self, load).is_some() && !state.progress.is_listed;
         let since = state.stalled_since.filter(|_| !state.has_own_limit);

@@ -27,6 +27,8 @@ pub struct Storage {
     pub fencer: Option<Arc<dyn Fencer>>,
     /// This leads to the host from before its first entity starts.
     pub placement: Placement,
+    /// Returns the part of an encoded request that calls a method. Any other request is never refused for overload.
+    pub method_request: fn(&[u8]) -> Option<&[u8]>,
 }
 
 /// A weak handle to a host of stored entities. That has no shards before it starts, or once its node is gone.

@@ -25,6 +25,8 @@ const DECOY_SHARDS: u16 = 4093;
 pub(crate) const REQUESTS: &str = "requests";
 /// The capability of a host that holds those requests while their shard stops, and takes `WAIT` frames.
 pub(crate) const WAITS: &str = "waits";
+/// The capability of a host that reads the hint in a request, and takes `DETACH` frames.
+pub(crate) const HINTS: &str = "hints";
 
 /// The whole public state of one host. Version 1 has none of the fields with a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -157,7 +159,7 @@ impl Announcement {
             claims: BTreeSet::new(),
             round: 0,
             seen: BTreeMap::new(),
-            capabilities: [REQUESTS, WAITS].map(str::to_owned).into(),
+            capabilities: [REQUESTS, WAITS, HINTS].map(str::to_owned).into(),
             absent: BTreeMap::new(),
             probation: BTreeMap::new(),
             unused: BTreeMap::new(),

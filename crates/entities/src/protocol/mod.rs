@@ -23,7 +23,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::announcement::{Announcement, Layout, REQUESTS, Stage, Status, WAITS};
+pub(crate) use self::announcement::{Announcement, HINTS, Layout, REQUESTS, Stage, Status, WAITS};
 pub(crate) use self::eviction::Evidence;
 pub(crate) use self::member::{Effect, Loss, Member, Notice, StopReason, Surroundings};
 pub(crate) use self::record::{Record, RecordError};

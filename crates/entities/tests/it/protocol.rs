@@ -57,7 +57,11 @@ async fn host_answers_old_new_and_unknown_frames() {
 async fn only_hosts_with_the_same_requirement_share_a_kind() {
     use beamline::entities::internal::{Placement, Storage, stored_host};
     let require = |builder, identity: &str| {
-        stored_host(builder, Storage { identity: identity.to_owned(), fencer: None, placement: Placement::default() })
+        let placement = Placement::default();
+        stored_host(
+            builder,
+            Storage { identity: identity.to_owned(), fencer: None, placement, method_request: |_| None },
+        )
     };
     let mut cluster = Cluster::new();
     let lists = cluster.add_with(1, |builder| require(builder, "one store")).await;

@@ -85,7 +85,7 @@ where
             let written = read_arguments(mfa, &arguments).and_then(|values| write_outcome(F::invoke(&self, values)));
             written.map_err(|raise| raise.with_frame(mfa, arguments))
         };
-        Box::pin(async { blocking_pool::run(work).await? })
+        Box::pin(async move { blocking_pool::run(mfa, work).await })
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::probation::Probation;
-use super::{CallFuture, Handler, InlineScore, Raise};
+use super::{CallFuture, Handler, InlineScore, Raise, Refusal};
 use crate::activity::{Count, Method, MethodId, MethodName, Place};
 use crate::process::Mfa;
 use crate::warning_limit::WarningLimit;
@@ -101,8 +101,10 @@ impl ExportedFunction {
     pub(crate) fn poll(&self, call: &mut CallFuture, context: &mut Context<'_>) -> Poll<Result<Vec<u8>, Raise>> {
         let Some(service) = self.service.get() else { return call.as_mut().poll(context) };
         let polled = service.method.poll(|| call.as_mut().poll(context));
-        if matches!(polled, Poll::Ready(Err(_))) && !(service.has_caller_left)() {
-            self.count(Count::Faults);
+        match &polled {
+            Poll::Ready(Err(raise)) if raise.refusal() == Some(Refusal::Overloaded) => self.count(Count::Overloaded),
+            Poll::Ready(Err(_)) if !(service.has_caller_left)() => self.count(Count::Faults),
+            _ => {}
         }
         polled
     }
@@ -173,6 +175,9 @@ impl ExportedFunction {
     #[cold]
     pub(crate) fn log_failure(&self, raise: &Raise) {
         let Mfa { module, function, arity } = self.mfa;
+        if raise.refusal() == Some(Refusal::Overloaded) {
+            return;
+        }
         if let Some(cause) = raise.cause() {
             if let Some(suppressed) = self.argument_warnings.admit(std::time::Instant::now()) {
                 warn!(module, function, arity, suppressed, "cannot decode the arguments of a call: {cause}");

@@ -31,7 +31,7 @@ use crate::process::{EntryPoint, Mfa};
 
 pub(crate) use apply::last_element;
 pub(crate) use blocking_pool::blocking_jobs;
-pub use blocking_pool::{CALL_CONTEXT, CallContext, THREAD_GUARD};
+pub use blocking_pool::{CALL_CONTEXT, CallContext, THREAD_GUARD, call_deadline};
 pub(crate) use cast_faults::CastFaults;
 pub use closure::{BlockingFunction, Function};
 use docs::Signature;

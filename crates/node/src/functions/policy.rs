@@ -4,10 +4,12 @@ use std::num::NonZero;
 use std::sync::{Arc, LazyLock};
 use std::thread::available_parallelism;
 
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::blocking_pool::PERMIT;
+use super::blocking_pool::{PERMIT, call_deadline};
 use super::{BlockingFunction, CallFuture, Module};
+use crate::overload::{TimedCall, WaitingCalls};
+use crate::process::Mfa;
 
 /// The number of CPU-bound calls that can wait for a core.
 const CPU_QUEUE: usize = 1024;
@@ -31,6 +33,14 @@ pub(super) struct ConcurrencyLimit {
     running: Arc<Semaphore>,
     /// Counts the calls that are running or queued.
     admitted: Arc<Semaphore>,
+    waiting: Arc<WaitingCalls>,
+}
+
+/// A call's place within its limit. A blocking call's thread holds it too.
+struct Permit {
+    /// This is dropped first, so that the rule knows how this call has ended when it decides about the next.
+    timed: Option<TimedCall>,
+    _places: [OwnedSemaphorePermit; 2],
 }
 
 impl ConcurrencyLimit {
@@ -39,16 +49,26 @@ impl ConcurrencyLimit {
         let max_queued = queued.min(Semaphore::MAX_PERMITS / 2);
         let running = Arc::new(Semaphore::new(max_running));
         let admitted = Arc::new(Semaphore::new(max_running + max_queued));
-        ConcurrencyLimit { max_running, max_queued, running, admitted }
+        ConcurrencyLimit { max_running, max_queued, running, admitted, waiting: WaitingCalls::new() }
     }
 
-    /// Returns a call that waits for its turn, or `None` if the queue is full.
-    pub(super) fn admit(&self, call: CallFuture) -> Option<CallFuture> {
+    /// Returns a call that waits for its turn, or `None` if the queue is full. The call can still be refused at its turn.
+    pub(super) fn admit(&self, mfa: Mfa, call: CallFuture) -> Option<CallFuture> {
         let admitted = Arc::clone(&self.admitted).try_acquire_owned().ok()?;
         let running = Arc::clone(&self.running);
+        let waiting = Arc::clone(&self.waiting);
+        let slots = self.max_running;
         Some(Box::pin(async move {
-            let running = running.acquire_owned().await;
-            PERMIT.scope(Arc::new((admitted, running)), call).await
+            let deadline = if running.available_permits() == 0 { call_deadline() } else { None };
+            let ticket = deadline.map(|deadline| waiting.join(mfa, deadline));
+            let running = running.acquire_owned().await.expect("the semaphore is never closed");
+            let timed = ticket.map(|ticket| ticket.start(|_| slots)).transpose()?.flatten();
+            let permit = Arc::new(Permit { timed, _places: [admitted, running] });
+            let outcome = PERMIT.scope(Arc::clone(&permit) as _, call).await;
+            if let Some(timed) = &permit.timed {
+                timed.finish();
+            }
+            outcome
         }))
     }
 
@@ -63,6 +83,7 @@ impl Module {
     /// turn. If the module has no functions yet, all its functions share this limit. A `running` of zero counts as one.
     ///
     /// Further calls raise `:overloaded` without running, so they are [safe to retry](crate::CallError::is_safe_to_retry).
+    /// So do waiting calls of a service or a port that cannot finish in time, once others have missed their deadlines.
     /// A [blocking](Module::blocking) call counts until its thread is done, even if it is cancelled.
     ///
     /// ```

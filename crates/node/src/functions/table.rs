@@ -186,7 +186,7 @@ impl FunctionTable {
         };
         let future = match &policy.limit {
             None => future,
-            Some(limit) => match limit.admit(future) {
+            Some(limit) => match limit.admit(function.mfa, future) {
                 Some(admitted) => admitted,
                 None => {
                     function.count(Count::Overloaded);

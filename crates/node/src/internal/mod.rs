@@ -71,6 +71,12 @@ pub fn count_for_peer(node: &Node, name: &'static str, peer: &NodeName) {
     node.context().metrics().peer_counter(name, peer, open).increment(1);
 }
 
+/// Decides which calls a queue with too much work refuses.
+pub mod overload {
+    pub use crate::functions::call_deadline;
+    pub use crate::overload::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
+}
+
 /// Histogram bucket bounds, in seconds. They reach from a local call to a job that takes a day.
 pub const DURATION_BUCKETS: [f64; 22] = [
     1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 300.0,

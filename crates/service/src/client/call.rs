@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use beamline_node::NodeName;
-use beamline_node::internal::{gate, hosting};
+use beamline_node::internal::{gate, hosting, overload};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
@@ -83,6 +83,7 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
         gate::opened().await;
         let mut request = request?;
         request.trace = hosting::current_trace();
+        request.needed_by = overload::call_deadline();
         let started = Instant::now();
         let links = timeout(request.timeout, wait_for_links(&request)).await.map_err(|_| request.no_replica())??;
         request.timeout = request.timeout.saturating_sub(started.elapsed());
@@ -163,6 +164,7 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
 
 fn start<T: DeserializeOwned + Send + 'static>(mut request: Request) -> State<T> {
     request.trace = hosting::current_trace();
+    request.needed_by = overload::call_deadline();
     let started = Instant::now();
     match request.start(started) {
         Some(attempt) if request.timeout >= MIN_LAZY_TIMEOUT => State::Sent(request, attempt, started),

@@ -18,7 +18,7 @@ pub struct ServiceError(Box<Failure>);
 pub enum ErrorKind {
     /// No replica took the call before its deadline. It did not run.
     NoReplica,
-    /// The replicas that were tried are at their limit. The call did not run.
+    /// The replicas that were tried are at their limit, or could not finish the call in time. The call did not run.
     Overloaded,
     /// No replica has the function or can decode its arguments. The call did not run.
     NotUnderstood,

@@ -52,6 +52,8 @@ pub(super) struct Request {
     pub(super) timeout: Duration,
     pub(super) target: Target,
     pub(super) trace: Option<Bytes>,
+    /// When the method that makes the call is cancelled.
+    pub(super) needed_by: Option<Instant>,
 }
 
 /// The replicas that a call has been sent to.
@@ -91,6 +93,7 @@ impl Request {
             timeout: hosting::limits(&pool.node).call_timeout,
             target: Target::Any,
             trace: None,
+            needed_by: None,
         })
     }
 
@@ -172,7 +175,9 @@ impl Request {
     fn try_start(&self, tried: &[Arc<Link>], remaining: Duration, now: Instant) -> Option<Attempt> {
         let link = self.choose(tried, now)?;
         // A stream's timeout applies to each item, so the replica has no deadline for it.
-        let header = CallHeader { timeout: (!self.is_stream).then_some(remaining), trace: self.trace.clone() };
+        let timeout = (!self.is_stream).then_some(remaining);
+        let hint = self.needed_by.map(|time| time - now).filter(|hint| *hint < remaining && link.takes_hints());
+        let header = CallHeader { timeout, hint, trace: self.trace.clone() };
         let kind = if self.is_stream { frame::STREAM } else { frame::CALL };
         let attempt = header.with_pieces(self.function, |head| link.start(kind, head, &self.arguments, now))?;
         if self.is_stream {

@@ -17,7 +17,7 @@ use super::lone_call::{LoneCall, MAX_INLINE_SIZE};
 use super::statistics::{Ending, FunctionStatistics};
 use super::{Exports, Replica, Work};
 use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
-use crate::context::Output;
+use crate::context::{CallTime, Output};
 use crate::frame::{self, CallHeader, Frame};
 use crate::lock;
 use crate::packing::{OUTDATED, Unpacked, Unpacker};
@@ -121,7 +121,8 @@ impl Session {
         }
         let is_stream = kind == frame::STREAM;
         let call = hosting::dispatch(node, self.client.node(), (module, key.0.as_str()), arguments, header.trace);
-        let mut job = self.calls.prepare_after(batch.finished.take(), id, call, is_stream, header.timeout);
+        let time = CallTime { arrived: started, timeout: header.timeout, hint: header.hint };
+        let mut job = self.calls.prepare_after(batch.finished.take(), id, call, is_stream, time);
         let can_stay = batch.exports.work == Work::Forwarding && size <= MAX_INLINE_SIZE;
         if !can_stay && let Some(outcome) = job.try_inline() {
             batch.finished = Some(job.finish());

@@ -66,6 +66,20 @@ impl Builtin {
     }
 }
 
+/// Returns the part of an encoded request that calls a method, or `None` for the requests that run alarms, messages, jobs and so on.
+pub(crate) fn method_request(request: &[u8]) -> Option<&[u8]> {
+    let mut decoder = Decoder::from_slice(request);
+    if !starts_tuple(&mut decoder, TAG) {
+        return Some(request);
+    }
+    let is_keyed = starts_tuple(&mut decoder, "keyed") && decoder.discard().is_ok();
+    is_keyed.then(|| &request[decoder.position()..])
+}
+
+fn starts_tuple(decoder: &mut Decoder<'_>, tag: &str) -> bool {
+    decoder.tuple_header().is_ok() && decoder.atom().is_ok_and(|first| first.as_str() == tag)
+}
+
 /// What an operator does with an alarm, a message or a job.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]

@@ -2,7 +2,7 @@ defmodule Beamline.Call do
   @moduledoc false
   # One call or stream to a program or a service, from its options to its result. It runs in the caller.
 
-  alias Beamline.{Failure, Frame, Options, Packing, Reply, Resource, Route, Stubs, Telemetry, TestMode}
+  alias Beamline.{Deadline, Failure, Frame, Options, Packing, Reply, Resource, Route, Stubs, Telemetry, TestMode}
   alias Beamline.Service.Request
 
   # A stream asks for this many items at a time, and stays at most two batches ahead of its consumer.
@@ -122,7 +122,9 @@ defmodule Beamline.Call do
     request = program_request(config, location, arguments, resource?)
     # A resource can be in another program than the one that `config` describes.
     term = Packing.request(request, codec, if(resource?, do: 0, else: config.packing))
-    frame = Frame.wrap(kind, id, term)
+    # A stream's timeout applies to each item, and a server on another node may be too old for a hint.
+    hint? = kind == :call and is_pid(server) and node(server) == node()
+    frame = if hint?, do: Frame.program_call(id, Deadline.limit(timeout), term), else: Frame.wrap(kind, id, term)
 
     case Reply.request(server, id, if(demand == [], do: frame, else: [frame, demand]), timeout) do
       {_handle, {:down, reason}} when resource? and (reason == :noproc or elem(reason, 0) == :program_down) ->

@@ -9,6 +9,8 @@ defmodule Beamline.Frame do
   @max_payload_size @max_term_size + 64 * 1024
   # A small frame is cheaper to send and to write as one binary.
   @max_copied_size 1024
+  @hint_size 5
+  @max_hint 0xFFFFFFFF
   @kinds ~w(start call stream demand cancel stop ready failed return raise item message log probe refused part
             resource close callback taken)a
 
@@ -74,6 +76,36 @@ defmodule Beamline.Frame do
     do: <<6 + byte_size(term)::32, code(kind), id::64, limit::32, 0::16, term::binary>>
 
   def call(kind, id, limit, carrier, term), do: wrap(kind, id, [<<limit::32, byte_size(carrier)::16>>, carrier, term])
+
+  @doc "Puts a hint before a call's term: the time after which nobody waits for the reply. A very long one is left out."
+  @spec hint(iodata(), timeout()) :: iodata()
+  def hint(term, time) when time < @max_hint, do: [<<0, time + 1::32>>, term]
+  def hint(term, _time), do: term
+
+  @doc "Returns the hint before a call's term, if there is one, and the term."
+  @spec split_hint(binary()) :: {non_neg_integer() | nil, binary()}
+  def split_hint(<<0, time::32, term::binary>>), do: {time, term}
+  def split_hint(term), do: {nil, term}
+
+  @doc "Returns a call to a program, with a hint."
+  @spec program_call(non_neg_integer(), timeout(), iodata()) :: iodata()
+  def program_call(id, time, term) when time < @max_hint and byte_size(term) <= @max_copied_size,
+    do: <<@hint_size + byte_size(term)::32, code(:call), id::64, 0, time + 1::32, term::binary>>
+
+  def program_call(id, time, term),
+    do: wrap(:call, id, if(IO.iodata_length(term) + @hint_size <= @max_term_size, do: hint(term, time), else: term))
+
+  @doc "Removes the hint from a `program_call/3`, for a program that cannot read it. Other frames stay as they are."
+  @spec drop_hint(iodata()) :: iodata()
+  def drop_hint(frames) do
+    call = code(:call)
+
+    case frames do
+      <<_size::32, ^call, id::64, 0, _time::32, term::binary>> -> wrap(:call, id, term)
+      [<<_size::32, ^call, id::64>>, [<<0, _time::32>>, term]] -> wrap(:call, id, term)
+      other -> other
+    end
+  end
 
   @doc "Returns the frames that `chunk` completes. Their terms stay encoded."
   @spec decode(buffer(), binary()) :: {[{atom(), non_neg_integer(), binary()}], buffer()}

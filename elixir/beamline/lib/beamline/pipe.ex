@@ -8,9 +8,9 @@ defmodule Beamline.Pipe do
   @window 3
   @surely_small 4096
 
-  # `parts?` says whether the program can read parts. `incoming` has `{kind, id, missing, parts}` for each of its transfers.
+  # `parts?` and `hints?` say what the program can read. `incoming` has `{kind, id, missing, parts}` for each of its transfers.
   defstruct [:port, buffer: Frame.empty_buffer(), parts?: false, batch: [], batched: 0] ++
-              [transfers: [], credit: @window, incoming: %{}]
+              [hints?: false, transfers: [], credit: @window, incoming: %{}]
 
   @type t :: %__MODULE__{}
 

@@ -37,7 +37,8 @@ defmodule Beamline.Replica do
     * `:idempotent` - those of the functions that are safe to repeat. If a replica fails or freezes during such a call,
       the client sends it to another one.
     * `:limits` - concurrency limits by function name, as `[place: [running: 8, queued: 100]]`. Further calls are refused
-      as overloaded, and so are a client's calls beyond 10 000.
+      as overloaded, and so are a client's calls beyond 10 000. Once calls miss their deadlines, so are the waiting calls
+      that cannot finish in time.
     * `:shutdown` - how long the supervisor lets running calls finish. Defaults to 5000 ms.
   """
   @spec start_link(keyword()) :: GenServer.on_start()
@@ -103,7 +104,7 @@ defmodule Beamline.Replica do
     # An older client counts the sink among a stream's arguments, so a name with both arities must be marked for both.
     streams = for {name, arity} <- idempotent, {name, arity + 1} not in functions, do: {name, arity + 1}
     certain = Enum.reject(idempotent ++ streams, fn {name, arity} -> {name, arity - 1} in (functions -- idempotent) end)
-    description = %{idempotent: certain, idempotent_without_sink: idempotent}
+    description = %{idempotent: certain, idempotent_without_sink: idempotent, hints: true}
 
     exports = %{module: module, functions: offered, description: description, undefined: Statistics.new()}
     exports = Map.merge(exports, %{config: Config.detect(), evidence: Rejection.evidence(module)})

@@ -77,7 +77,7 @@ defmodule Beamline.Server do
   end
 
   def handle_info({:request, id, caller, frames}, %{pending: pending, pipe: pipe} = state) do
-    pipe = Pipe.push(pipe, id, frames)
+    pipe = Pipe.push(pipe, id, if(pipe.hints?, do: frames, else: Frame.drop_hint(frames)))
     # A lone caller has nobody to share a write with.
     pipe = if map_size(pending) == 0 and alone?(), do: Pipe.flush(pipe), else: pipe
     %{state | pending: Map.put(pending, id, caller), pipe: pipe} |> schedule_sweep() |> continue()
@@ -158,7 +158,7 @@ defmodule Beamline.Server do
       modules = ready[:modules] || [options.module]
       publish(options, modules, Packing.version(ready))
       if options.name == options.module, do: Config.forget_modules(options.name, modules)
-      {:ok, put_load(%{state | pipe: %{state.pipe | parts?: ready != nil}})}
+      {:ok, put_load(%{state | pipe: %{state.pipe | parts?: ready != nil, hints?: (ready[:protocol] || 1) >= 4}})}
     catch
       {:stop, reason} ->
         Program.stop(port)

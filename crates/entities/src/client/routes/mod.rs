@@ -62,6 +62,7 @@ pub(super) struct Host {
     /// Its capabilities.
     pub(super) takes_requests: bool,
     pub(super) takes_waits: bool,
+    pub(super) takes_hints: bool,
     pub(super) input: InputMeter,
     pub(super) silent_ticks: u32,
     pub(super) is_silent: bool,
@@ -174,6 +175,12 @@ impl Routes {
     }
 
     pub(super) fn cancel(&mut self, number: u64) {
+        if let Some(request) = self.requests.get(&number)
+            && let Progress::Sent(owner) = request.progress
+            && let Some(host) = self.hosts.get(&owner.link)
+        {
+            request.detach(host, self.shard_of(request.hash), number);
+        }
         self.withdraw(number);
         self.dequeue(number);
         self.requests.remove(&number);

@@ -160,6 +160,10 @@ impl Table {
         None
     }
 
+    pub(super) fn slot(&self, shard: Shard, id: &str) -> Option<Arc<Slot>> {
+        lock(self.shards.get(usize::from(shard))?).slots.get(id).cloned()
+    }
+
     /// Returns the states of a closed shard after the first `skipped` ones.
     pub(super) fn page(&self, shard: Shard, skipped: u64) -> Option<Vec<u8>> {
         let table = self.shard(shard);

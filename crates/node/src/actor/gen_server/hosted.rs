@@ -55,6 +55,9 @@ pub trait Feed<S>: Send + 'static {
     /// Runs that code.
     fn within<T>(scope: Self::Scope, code: impl Future<Output = T> + Send) -> impl Future<Output = T> + Send;
 
+    /// Reports that the server has handled an event, and goes on.
+    fn leave(&self) {}
+
     /// Reports whether the server has started.
     fn started(&mut self, result: Result<(), Term>);
 
@@ -130,7 +133,7 @@ pub(crate) fn spawn<S: GenServer, F: Feed<S>>(
             let stopping = loop {
                 let event = server.wait().await;
                 match Box::pin(F::within(server.feed.enter(), server.handle(event))).await {
-                    Continue(()) => {}
+                    Continue(()) => server.feed.leave(),
                     Break(Some(stop)) => break Box::pin(F::within(server.feed.enter(), server.stop(stop))),
                     Break(None) => return,
                 }

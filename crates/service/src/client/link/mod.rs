@@ -118,6 +118,8 @@ struct Description {
     idempotent: Vec<(Atom, usize)>,
     /// The marked functions of an Elixir replica, whose arities have no sink. It takes precedence.
     idempotent_without_sink: Option<Vec<(Atom, usize)>>,
+    #[serde(default)]
+    hints: bool,
 }
 
 impl PendingCall {
@@ -315,6 +317,11 @@ impl Link {
             None => (&description.idempotent, arity),
         };
         marks.iter().any(|marked| marked.0 == function && marked.1 == arity)
+    }
+
+    /// Returns whether the replica reads a [hint](frame::split_hint) in a call.
+    pub(super) fn takes_hints(&self) -> bool {
+        lock(&self.state).description.hints
     }
 
     /// Sends a `CALL` or `STREAM` frame. Returns `None`, without sending, if the link is not ready.

@@ -4,12 +4,17 @@ defmodule Beamline.Replica.Limiter do
 
   use GenServer
 
-  @doc "Runs `work` once the function has room, or returns `:overloaded`. A process that is killed gives up its place."
-  @spec run(pid() | nil, atom(), (() -> result)) :: result | :overloaded when result: var
-  def run(nil, _function, work), do: work.()
+  alias Beamline.Replica.Overload
 
-  def run(limiter, function, work) do
-    with {:ok, ticket} <- GenServer.call(limiter, {:acquire, function}, :infinity) do
+  @doc """
+  Runs `work` once the function has room, or returns `:overloaded`. A process that is killed gives up its place.
+  The deadline is in monotonic milliseconds.
+  """
+  @spec run(pid() | nil, atom(), integer() | nil, (() -> result)) :: result | :overloaded when result: var
+  def run(nil, _function, _deadline, work), do: work.()
+
+  def run(limiter, function, deadline, work) do
+    with {:ok, ticket} <- GenServer.call(limiter, {:acquire, function, deadline}, :infinity) do
       try do
         work.()
       after
@@ -19,15 +24,20 @@ defmodule Beamline.Replica.Limiter do
     end
   end
 
-  # A ticket is the monitor of a call that runs or waits. `waiting` is ordered by arrival.
+  # A ticket is the monitor of a call that runs or waits. `waiting` is ordered by arrival, and `deadlines` has
+  # `{deadline, place}` for those of its calls that have one. `timed` has the running calls that had waited.
   @impl true
   def init(limits) do
-    new = fn {running, queued} -> %{free: running, max_queued: queued, waiting: :gb_trees.empty()} end
+    new = fn {running, queued} ->
+      queue = %{waiting: :gb_trees.empty(), deadlines: :gb_sets.empty(), timed: %{}, rule: %Overload{}}
+      Map.merge(queue, %{free: running, slots: running, max_queued: queued})
+    end
+
     {:ok, %{functions: Map.new(limits, fn {function, limit} -> {function, new.(limit)} end), tickets: %{}}}
   end
 
   @impl true
-  def handle_call({:acquire, function}, {pid, _tag} = from, state) do
+  def handle_call({:acquire, function, deadline}, {pid, _tag} = from, state) do
     limit = state.functions[function]
 
     if limit.free == 0 and :gb_trees.size(limit.waiting) >= limit.max_queued do
@@ -35,41 +45,91 @@ defmodule Beamline.Replica.Limiter do
     else
       ticket = Process.monitor(pid)
       place = System.unique_integer([:monotonic])
-      limit = admit(%{limit | waiting: :gb_trees.insert(place, {from, ticket}, limit.waiting)})
-
-      {:noreply,
-       %{functions: %{state.functions | function => limit}, tickets: Map.put(state.tickets, ticket, {function, place})}}
+      call = if limit.free == 0 and deadline != nil, do: %{arrived: now(), deadline: 1000 * deadline}
+      state = %{state | tickets: Map.put(state.tickets, ticket, {function, place})}
+      {:noreply, admit(state, function, enqueue(limit, place, {from, ticket, call}))}
     end
   end
 
   def handle_call({:release, ticket}, _from, state) do
     Process.demonitor(ticket, [:flush])
-    {:reply, :ok, release(ticket, state)}
+    {:reply, :ok, release(ticket, :finished, state)}
   end
 
   @impl true
-  def handle_info({:DOWN, ticket, _, _pid, _reason}, state), do: {:noreply, release(ticket, state)}
+  def handle_info({:DOWN, ticket, _, _pid, _reason}, state), do: {:noreply, release(ticket, :cancelled, state)}
 
-  defp release(ticket, state) do
+  defp release(ticket, ending, state) do
     {{function, place}, tickets} = Map.pop!(state.tickets, ticket)
     limit = state.functions[function]
 
     limit =
-      case :gb_trees.take_any(place, limit.waiting) do
-        {_waiter, waiting} -> %{limit | waiting: waiting}
-        :error -> admit(%{limit | free: limit.free + 1})
-      end
+      if :gb_trees.is_defined(place, limit.waiting),
+        do: dequeue(limit, place),
+        else: record(%{limit | free: limit.free + 1}, ticket, ending)
 
-    %{functions: %{state.functions | function => limit}, tickets: tickets}
+    admit(%{state | tickets: tickets}, function, limit)
   end
 
-  defp admit(limit) do
+  defp admit(state, function, limit) do
     if limit.free > 0 and not :gb_trees.is_empty(limit.waiting) do
-      {_place, {from, ticket}, waiting} = :gb_trees.take_smallest(limit.waiting)
-      GenServer.reply(from, {:ok, ticket})
-      %{limit | free: limit.free - 1, waiting: waiting}
+      {place, {from, ticket, call}} = :gb_trees.smallest(limit.waiting)
+
+      case judge(dequeue(limit, place), ticket, call) do
+        {:run, limit} ->
+          GenServer.reply(from, {:ok, ticket})
+          admit(state, function, %{limit | free: limit.free - 1})
+
+        {:refuse, limit} ->
+          Process.demonitor(ticket, [:flush])
+          GenServer.reply(from, :overloaded)
+          admit(%{state | tickets: Map.delete(state.tickets, ticket)}, function, limit)
+      end
     else
-      limit
+      %{state | functions: %{state.functions | function => limit}}
     end
   end
+
+  defp enqueue(limit, place, {_from, _ticket, call} = waiter) do
+    deadlines = if call, do: :gb_sets.insert({call.deadline, place}, limit.deadlines), else: limit.deadlines
+    %{limit | waiting: :gb_trees.insert(place, waiter, limit.waiting), deadlines: deadlines}
+  end
+
+  defp dequeue(limit, place) do
+    {{_from, _ticket, call}, waiting} = :gb_trees.take(place, limit.waiting)
+    deadlines = if call, do: :gb_sets.delete({call.deadline, place}, limit.deadlines), else: limit.deadlines
+    %{limit | waiting: waiting, deadlines: deadlines}
+  end
+
+  defp judge(limit, _ticket, nil), do: {:run, limit}
+
+  defp judge(limit, ticket, call) do
+    now = now()
+
+    if Overload.waited?(call, now) do
+      case Overload.judge(limit.rule, call, now, backlog(limit)) do
+        {:run, rule} -> {:run, %{limit | rule: rule, timed: Map.put(limit.timed, ticket, {call, now})}}
+        {:refuse, rule} -> {:refuse, %{limit | rule: rule}}
+      end
+    else
+      {:run, limit}
+    end
+  end
+
+  defp backlog(%{deadlines: deadlines, slots: slots}) do
+    latest = if not :gb_sets.is_empty(deadlines), do: elem(:gb_sets.largest(deadlines), 0)
+    %{latest_deadline: latest, calls: :gb_sets.size(deadlines), slots: slots}
+  end
+
+  defp record(limit, ticket, ending) do
+    case Map.pop(limit.timed, ticket) do
+      {nil, _timed} ->
+        limit
+
+      {{call, started}, timed} ->
+        %{limit | timed: timed, rule: Overload.record(limit.rule, call, started, now(), ending)}
+    end
+  end
+
+  defp now, do: System.monotonic_time(:microsecond)
 end

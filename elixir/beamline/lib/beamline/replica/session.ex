@@ -87,6 +87,8 @@ defmodule Beamline.Replica.Session do
 
   defp handle_frame({kind, id, payload}, state, now) when kind in [:call, :stream] do
     <<timeout::32, size::16, carrier::binary-size(size), term::binary>> = payload
+    deadline = if timeout > 0, do: now + timeout
+    {hint, term} = Frame.split_hint(term)
     {name, arity} = signature(term)
     arity = if kind == :stream, do: arity - 1, else: arity
 
@@ -108,12 +110,13 @@ defmodule Beamline.Replica.Session do
           name: function.name,
           evidence: state.exports.evidence,
           limiter: function.limiter,
+          deadline: if(hint, do: now + hint, else: deadline),
           telemetry?: state.exports.config.telemetry?,
           carrier: if(state.exports.config.traces?, do: carrier, else: ""),
           term: term
         }
 
-        start(state, call, function.statistics, if(timeout > 0, do: now + timeout))
+        start(state, call, function.statistics, deadline)
     end
   end
 

@@ -2,18 +2,19 @@ defmodule Beamline.Replica.Worker do
   @moduledoc false
   # The process of one call. It decodes the arguments and encodes the result, so that its session only moves bytes.
 
-  alias Beamline.{Frame, Reply, Telemetry}
+  alias Beamline.{Deadline, Frame, Reply, Telemetry}
   alias Beamline.Replica.{Limiter, Rejection}
 
   @doc "Runs the call, and sends its last frame to the session."
   @spec run(map()) :: no_return()
   def run(call) do
     Telemetry.continue_trace(call.carrier)
+    if call.deadline, do: Deadline.put(call.deadline)
     {_name, arguments} = :erlang.binary_to_term(call.term)
     arguments = if call.kind == :stream, do: Enum.drop(arguments, -1), else: arguments
 
     {ending, frame} =
-      with :overloaded <- Limiter.run(call.limiter, call.name, fn -> outcome(call, arguments) end) do
+      with :overloaded <- Limiter.run(call.limiter, call.name, call.deadline, fn -> outcome(call, arguments) end) do
         {:refused, refusal(call.id, :overloaded, :overloaded, [])}
       end
 

@@ -263,6 +263,7 @@ defmodule Beamline.Service.Link do
     send(state.pool, {:packing, self(), Packing.version(description)})
     send(state.pool, {:readiness, self(), Readiness.new(description)})
     send(state.pool, {:long_polls?, self(), LongPolls.offered?(description)})
+    send(state.pool, {:hints?, self(), description[:hints] == true})
     %{state | description: description}
   end
 

@@ -24,7 +24,8 @@ defmodule Beamline.Service.Pool do
           round_trip: non_neg_integer() | nil,
           packing: Beamline.Packing.version(),
           readiness: Readiness.t(),
-          long_polls?: boolean()
+          long_polls?: boolean(),
+          hints?: boolean()
         }
 
   @doc "Returns the links, sorted by node, with a number that grows when they change."
@@ -86,8 +87,9 @@ defmodule Beamline.Service.Pool do
   def handle_info({:status, pid, :retiring}, state), do: {:noreply, remove(state, pid)}
   def handle_info({:EXIT, pid, _reason}, state), do: {:noreply, remove(state, pid)}
 
-  def handle_info({key, pid, value}, state) when key in [:status, :packing, :readiness, :long_polls?, :round_trip],
-    do: {:noreply, update_link(state, pid, key, value)}
+  def handle_info({key, pid, value}, state)
+      when key in [:status, :packing, :readiness, :long_polls?, :hints?, :round_trip],
+      do: {:noreply, update_link(state, pid, key, value)}
 
   def handle_info(_other, state), do: {:noreply, state}
 
@@ -135,7 +137,8 @@ defmodule Beamline.Service.Pool do
       round_trip: nil,
       packing: 0,
       readiness: nil,
-      long_polls?: false
+      long_polls?: false,
+      hints?: false
     }
   end
 

@@ -3,7 +3,7 @@ defmodule Beamline.Service.Request do
   # One call on its way through the replicas. It runs in the caller, and has the same rules for retries as
   # `crates/service/src/client/request.rs`.
 
-  alias Beamline.{Frame, Packing, Reply}
+  alias Beamline.{Deadline, Frame, Packing, Reply}
   alias Beamline.Service.{Choice, Distance, Link, Pool, Watchdog}
 
   @max_milliseconds 0xFFFFFFFF
@@ -79,7 +79,10 @@ defmodule Beamline.Service.Request do
     timeout = remaining(request, now)
     # A stream's timeout applies to each item, so the replica has no deadline for it.
     limit = if request.kind == :call and timeout < @max_milliseconds, do: timeout + 1, else: 0
-    frame = Frame.call(request.kind, request.id, limit, request.carrier, encode(request.term, link))
+    term = encode(request.term, link)
+    hint = if request.kind == :call and link.hints?, do: Deadline.limit(timeout), else: timeout
+    term = if hint < timeout, do: Frame.hint(term, hint), else: term
+    frame = Frame.call(request.kind, request.id, limit, request.carrier, term)
     frames = if request.demand == [], do: frame, else: [frame, request.demand]
     ahead = Choice.add_call(link.load)
     phase = if request.kind == :call, do: {now, ahead}, else: :stream

@@ -1,0 +1,131 @@
+//! Applies the rule to a queue that Tokio keeps: the calls that wait for a concurrency limit or for the blocking pool.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::time::Instant;
+
+use super::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
+use crate::functions::Raise;
+use crate::process::Mfa;
+
+/// The calls with a deadline that wait in one queue.
+pub(crate) struct WaitingCalls {
+    origin: Instant,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    rule: OverloadRule,
+    /// The method of each call, by its deadline and number.
+    calls: BTreeMap<(u64, u64), u64>,
+    /// The number of calls of each method.
+    counts: BTreeMap<u64, usize>,
+    last_number: u64,
+}
+
+/// A call's entry among the waiting ones. Dropping it removes that.
+pub(crate) struct Ticket {
+    queue: Arc<WaitingCalls>,
+    mfa: Mfa,
+    call: QueuedCall,
+    number: u64,
+}
+
+/// A call that has waited and now runs. Dropping it reports its end to the rule.
+pub(crate) struct TimedCall {
+    queue: Arc<WaitingCalls>,
+    call: QueuedCall,
+    started: u64,
+    has_finished: AtomicBool,
+}
+
+impl WaitingCalls {
+    pub(crate) fn new() -> Arc<WaitingCalls> {
+        Arc::new(WaitingCalls { origin: Instant::now(), state: Mutex::default() })
+    }
+
+    /// Adds a call that has to wait.
+    pub(crate) fn join(self: &Arc<Self>, mfa: Mfa, deadline: Instant) -> Ticket {
+        let method = method_key((mfa.module, mfa.function, mfa.arity));
+        let call = QueuedCall { method, arrived: self.now(), deadline: self.micros(deadline) };
+        let mut state = self.state();
+        state.last_number += 1;
+        let number = state.last_number;
+        state.calls.insert((call.deadline, number), method);
+        *state.counts.entry(method).or_default() += 1;
+        Ticket { queue: Arc::clone(self), mfa, call, number }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now(&self) -> u64 {
+        self.micros(Instant::now())
+    }
+
+    fn micros(&self, time: Instant) -> u64 {
+        time.saturating_duration_since(self.origin).as_micros().try_into().unwrap_or(u64::MAX)
+    }
+}
+
+impl State {
+    fn remove(&mut self, ticket: &Ticket) {
+        if let Some(method) = self.calls.remove(&(ticket.call.deadline, ticket.number))
+            && let Entry::Occupied(mut count) = self.counts.entry(method)
+        {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+}
+
+impl Ticket {
+    /// Decides about the call once it is its turn. `slots` gets the number of waiting calls, and returns how many run at once.
+    pub(crate) fn start(&self, slots: impl FnOnce(usize) -> usize) -> Result<Option<TimedCall>, Raise> {
+        let now = self.queue.now();
+        let mut state = self.queue.state();
+        state.remove(self);
+        if !self.call.has_waited(now) {
+            return Ok(None);
+        }
+        let State { rule, calls, counts, .. } = &mut *state;
+        let backlog = || Backlog {
+            latest_deadline: calls.last_key_value().map_or(0, |((deadline, _), _)| *deadline),
+            same_method: counts.get(&self.call.method).copied().unwrap_or(0),
+            slots: slots(calls.len()),
+        };
+        if rule.refuses(self.call, now, backlog) {
+            return Err(Raise::overloaded(self.mfa, "more calls are waiting than can finish in time".to_owned()));
+        }
+        let queue = Arc::clone(&self.queue);
+        Ok(Some(TimedCall { queue, call: self.call, started: now, has_finished: AtomicBool::new(false) }))
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        self.queue.state().remove(self);
+    }
+}
+
+impl TimedCall {
+    /// Notes that the call was not cancelled.
+    pub(crate) fn finish(&self) {
+        self.has_finished.store(true, Relaxed);
+    }
+}
+
+impl Drop for TimedCall {
+    fn drop(&mut self) {
+        let ending = if *self.has_finished.get_mut() { Ending::Finished } else { Ending::Cancelled };
+        let now = self.queue.now();
+        self.queue.state().rule.record(self.call, self.started, now, ending);
+    }
+}
