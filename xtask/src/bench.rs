@@ -42,6 +42,7 @@ pub(crate) fn main(rest: &[&str]) -> ExitCode {
         [name @ ("terms" | "serde")] => terms(name),
         ["stored", parts @ ..] => standalone("stored", "stored", parts),
         ["gossip", sizes @ ..] => standalone("gossip", "stored", sizes),
+        ["overload"] => standalone("overload", "stored", &[]),
         ["failover", filters @ ..] => passes(failover(filters)),
         ["flapping"] => passes(flapping("600")),
         ["flapping", seconds] => passes(flapping(seconds)),
@@ -80,6 +81,7 @@ fn suites(feature: &str, arguments: &[&str]) -> bool {
         ("serde", terms("serde")),
         ("stored", standalone("stored", feature, &[])),
         ("gossip", standalone("gossip", feature, &[])),
+        ("overload", standalone("overload", feature, &[])),
         ("failover", passes(failover(&[]))),
         ("targets", passes(speed_targets(&[]))),
     ];

@@ -88,6 +88,7 @@ Usage: cargo xtask bench [SUITE] [--rounds N] [--callers N[,N]] [--quick]
   build     The time of a first build of the library, and of an edit of a stored entity
   stored    Stored entities, compared with plain SQL; add `transfers`, `costs`, `jobs`, `backlog` or `alarms` for one part
   gossip    Time to form a cluster by gossip, compared with libcluster; add the numbers of nodes [default: 30 100 200 300]
+  overload  How many callers still get a reply when a queue has too much work, compared with a plain GenServer
   failover  How long a client of stored entities waits when a host or the database is lost
   terms     Encoding and decoding, compared with OTP, eetf and erltf
   serde     serde, compared with plain terms and erltf_serde
