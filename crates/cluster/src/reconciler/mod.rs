@@ -54,7 +54,7 @@ use std::{
     time::Duration,
 };
 
-use beamline_node::ErrorChain;
+use beamline_node::{ErrorChain, internal::discovery::in_background};
 use beamline_proto::NodeName;
 use beamline_term::escape_controls;
 use tokio::{
@@ -408,14 +408,14 @@ impl<C: Connector> Reconciler<C> {
             Action::Dial(node, incarnation) => {
                 let connector = self.connector.clone();
                 let name = node.clone();
-                let dial = self.dials.spawn(async move {
+                let dial = self.dials.spawn(in_background(async move {
                     connector.wait_until_resolvable().await;
                     let result = match incarnation {
                         Incarnation::Any => connector.connect(&name).await,
                         Incarnation::Known(accepted) => connector.reconnect(&name, accepted).await,
                     };
                     (name, result)
-                });
+                }));
                 self.dial_targets.insert(dial.id(), node);
             }
             Action::Disconnect(node) => self.on_disconnect_due(node),

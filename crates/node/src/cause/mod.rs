@@ -114,7 +114,8 @@ pub enum Cause {
         /// The side that rejected the connection.
         side: Side,
     },
-    /// The cookies differ.
+    /// The cookies differ. A peer that dies just before the end of the handshake looks the same, so the text of a
+    /// [`ConnectError`] names both causes if the cookie has worked with that peer before.
     Cookie {
         /// The side that detected the mismatch.
         side: Side,
@@ -219,11 +220,15 @@ impl Cause {
 
     /// Formats the cause on one line, with its code and the command that diagnoses the connection to `peer`.
     pub(crate) fn with_hint(&self, peer: impl fmt::Display) -> String {
-        let peer = escape_controls(&peer.to_string()).into_owned();
-        // Quote the name: the peer chooses it, and a user may paste the command into a shell.
-        let command = with_way_in(&format!("beamline doctor {}", shell_word(&peer)));
-        format!("{self} ({}); run: {command}", self.code())
+        with_hint(self, self.code(), peer)
     }
+}
+
+fn with_hint(reason: impl fmt::Display, code: &str, peer: impl fmt::Display) -> String {
+    let peer = escape_controls(&peer.to_string()).into_owned();
+    // Quote the name: the peer chooses it, and a user may paste the command into a shell.
+    let command = with_way_in(&format!("beamline doctor {}", shell_word(&peer)));
+    format!("{reason} ({code}); run: {command}")
 }
 
 /// Returns whether a code belongs to [`Cause::TimedOut`].
@@ -343,17 +348,35 @@ impl fmt::Display for Cause {
 
 /// The error returned when a connection attempt fails.
 #[derive(Debug, Clone, thiserror::Error)]
-#[error("cannot connect to {peer}: {}", cause.with_hint(peer))]
+#[error("cannot connect to {peer}: {}", with_hint(self.reason(), cause.code(), peer))]
 pub struct ConnectError {
     /// The node that could not be reached.
     pub peer: NodeName,
     cause: Cause,
+    /// Whether the last connection to the peer was made with the same cookie.
+    cookie_has_worked: bool,
 }
 
 impl ConnectError {
     /// Creates an error, for use in custom connectors and tests.
     pub fn new(peer: NodeName, cause: Cause) -> ConnectError {
-        ConnectError { peer, cause }
+        ConnectError::after_dial(peer, cause, false)
+    }
+
+    pub(crate) fn after_dial(peer: NodeName, cause: Cause, cookie_has_worked: bool) -> ConnectError {
+        ConnectError { peer, cause, cookie_has_worked }
+    }
+
+    /// Describes the cause. A peer rejects a cookie by closing the connection, which also happens when it dies.
+    pub(crate) fn reason(&self) -> String {
+        match &self.cause {
+            Cause::Cookie { side: Side::Theirs } if self.cookie_has_worked => {
+                "the peer closed the connection during the handshake, although this cookie has worked with it before: \
+                 either it has stopped, or it now has another cookie"
+                    .to_owned()
+            }
+            cause => cause.to_string(),
+        }
     }
 
     /// Returns the reason why the attempt failed.

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{Instrument, Span, debug, error, field, info_span, warn};
 
 use super::Connections;
-use super::arbiter::{Admission, Arbiter, Completion};
+use super::arbiter::{Admission, Completion};
 use super::guests::GuestName;
 use super::start::NewConnection;
 use super::stream::{self, HandshakeStream};
@@ -95,19 +95,19 @@ async fn accept(connections: &Arc<Connections>, incoming: Incoming) -> Result<()
                 return Err(reject_missing_flags(&client, missing));
             }
             Ok(Progress::Done(peer, ack)) => {
-                let last = ack.map_or_else(Vec::new, |ack| stream.framed(&ack));
                 Span::current().record("peer", field::display(&peer.name));
-                wait_for_outgoing(connections, &peer, stream.age()).await;
+                // An admitted client's guard stays in `client` until the connection is up, so that waiting tasks see it.
+                let (admission, guest) = match client {
+                    Client::Admitted(IncomingGuard(_, _, admission)) => (admission, None),
+                    Client::Guest(assigned) => (Admission::default(), Some(assigned)),
+                    _ => return Err(Cause::NameClash),
+                };
+                let unsent = wait_for_outgoing(connections, &peer, admission, &mut stream, ack).await?;
+                let last = unsent.map_or_else(Vec::new, |ack| stream.framed(&ack));
                 // If the peer has given up, the connection would count as lost at once, and `global` would spread that loss.
                 if stream.is_closed().await {
                     return Err(closed());
                 }
-                // An admitted client's guard stays in `client` until the connection is up, so that waiting tasks see it.
-                let (admission, guest) = match client {
-                    Client::Admitted(_, admission) => (admission, None),
-                    Client::Guest(assigned) => (Admission::default(), Some(assigned)),
-                    _ => return Err(Cause::NameClash),
-                };
                 let completion = Completion::Authenticated(admission);
                 return NewConnection { peer, stream, last, completion, guest }.start(connections);
             }
@@ -126,14 +126,26 @@ async fn accept(connections: &Arc<Connections>, incoming: Incoming) -> Result<()
     }
 }
 
-/// Lets our own attempt finish first, if that takes precedence. Until then, the peer waits for our last packet.
-async fn wait_for_outgoing(connections: &Connections, peer: &Peer, round_trip: Duration) {
+/// Lets our own attempt finish first, if that takes precedence. The peer waits for `ack`, which is returned unless it had to be sent.
+async fn wait_for_outgoing(
+    connections: &Connections,
+    peer: &Peer,
+    admission: Admission,
+    stream: &mut HandshakeStream,
+    mut ack: Option<Vec<u8>>,
+) -> Result<Option<Vec<u8>>, Cause> {
     let table = &connections.table;
+    let finished = || table.wait_until(&peer.name, |arbiter| !arbiter.prefers_outgoing(admission, peer.creation));
     let setup_time = connections.context.limits().setup_time;
-    // That packet must still arrive in time.
-    let limit = (setup_time / 2).min((setup_time / 10 * 9).saturating_sub(round_trip));
-    let _ = timeout(limit, table.wait_until(&peer.name, |arbiter| !arbiter.prefers_outgoing(peer.creation))).await;
-    table.wait_until(&peer.name, |arbiter| !arbiter.insists_on_outgoing(peer.creation)).await;
+    // The acknowledgement must still arrive in time. The stream is about one round trip old.
+    let limit = (setup_time / 2).min((setup_time / 10 * 9).saturating_sub(stream.age()));
+    if timeout(limit, finished()).await.is_err() {
+        if let Some(ack) = ack.take_if(|_| table.decide(&peer.name, |arbiter| arbiter.acknowledge_early(admission))) {
+            stream.write(&[ack]).await?;
+        }
+        finished().await;
+    }
+    Ok(ack)
 }
 
 fn closed() -> Cause {
@@ -146,7 +158,7 @@ enum Client {
     /// The client lacks required flags.
     Incapable(Option<NodeName>, Flags),
     /// The client's name was accepted.
-    Admitted(IncomingGuard, Admission),
+    Admitted(IncomingGuard),
     /// The client requested a dynamic name.
     Guest(GuestName),
 }
@@ -156,7 +168,7 @@ impl Client {
         match self {
             Client::Unknown => None,
             Client::Incapable(name, _) => name.as_ref(),
-            Client::Admitted(IncomingGuard(_, name), _) => Some(name),
+            Client::Admitted(IncomingGuard(_, name, _)) => Some(name),
             Client::Guest(assigned) => Some(&assigned.name),
         }
     }
@@ -169,11 +181,11 @@ impl fmt::Display for Client {
 }
 
 /// A guard that counts an incoming handshake as in progress.
-struct IncomingGuard(Arc<Connections>, NodeName);
+struct IncomingGuard(Arc<Connections>, NodeName, Admission);
 
 impl Drop for IncomingGuard {
     fn drop(&mut self) {
-        self.0.table.decide(&self.1, Arbiter::end_incoming);
+        self.0.table.decide(&self.1, |arbiter| arbiter.end_incoming(self.2));
     }
 }
 
@@ -182,7 +194,7 @@ fn handle_hello(connections: &Arc<Connections>, hello: Hello, creation: Creation
         Hello::Named(name) if name == *connections.context.name() => (Status::Nok, Client::Unknown),
         Hello::Named(name) => match connections.table.decide(&name, |arbiter| arbiter.admit(creation)) {
             Some((status, admission)) => {
-                (status, Client::Admitted(IncomingGuard(Arc::clone(connections), name), admission))
+                (status, Client::Admitted(IncomingGuard(Arc::clone(connections), name, admission)))
             }
             None => (Status::Nok, Client::Unknown),
         },

@@ -10,13 +10,13 @@ use beamline_term::Atom;
 use tokio::sync::{OnceCell, broadcast};
 use tracing::{info, warn};
 
-use super::dial_gate::DialGate;
+use super::dial::DialGate;
 use super::guests::GuestNames;
 use super::hints::AddressHints;
 use super::quarantine::Quarantine;
 use super::table::ConnectionTable;
 use super::tick_time::TickState;
-use super::{ConnectIntent, Connection, ConnectionHandler, Cookies, dial, own_name};
+use super::{ConnectIntent, Connection, ConnectionHandler, Cookies, Priority, dial, own_name};
 use crate::cause::{Cause, ConnectError, Step};
 use crate::context::NodeContext;
 use crate::epmd::Directory;
@@ -177,9 +177,18 @@ impl Connections {
         members.map(|connection| connection.peer.name.clone()).collect()
     }
 
-    pub(crate) async fn connect(self: &Arc<Self>, peer: &NodeName, intent: ConnectIntent) -> Result<(), ConnectError> {
-        let failed = |cause| ConnectError::new(peer.clone(), cause);
-        dial::connect(self, peer, intent).await.map_err(failed)
+    pub(crate) async fn connect(
+        self: &Arc<Self>,
+        peer: &NodeName,
+        intent: ConnectIntent,
+        priority: Priority,
+    ) -> Result<(), ConnectError> {
+        dial::connect(self, peer, intent, priority).await.map_err(|cause| self.connect_error(peer, cause))
+    }
+
+    fn connect_error(&self, peer: &NodeName, cause: Cause) -> ConnectError {
+        let cookie_has_worked = self.table.has_accepted(peer, &self.cookies.get(peer));
+        ConnectError::after_dial(peer.clone(), cause, cookie_has_worked)
     }
 
     /// Returns the connection to a node, connecting first if necessary and if the auto-connect policy allows it.
@@ -192,10 +201,10 @@ impl Connections {
             Some(connection) => return Ok(connection),
             None => ConnectIntent::Automatic,
         };
-        let dialed = dial::connect(self, peer, intent).await;
+        let dialed = dial::connect(self, peer, intent, Priority::Needed).await;
         // The peer may have connected to us even if our attempt failed.
         let connection = self.table.get(peer.as_atom());
-        connection.ok_or_else(|| ConnectError::new(peer.clone(), dialed.err().unwrap_or(Cause::NameClash)))
+        connection.ok_or_else(|| self.connect_error(peer, dialed.err().unwrap_or(Cause::NameClash)))
     }
 
     /// Waits until a connection has closed and the peer can be dialed again.

@@ -50,8 +50,9 @@ impl NewConnection {
             }
             connections.notify_up(&*handler, &connection);
         };
+        let cookie = connections.cookies.get(&connection.peer.name);
         if let Some(earlier) =
-            connections.table.install(&connection, completion, notify).map_err(|()| Cause::NameClash)?
+            connections.table.install(&connection, completion, cookie, notify).map_err(|()| Cause::NameClash)?
         {
             earlier.close(DownReason::WaitPending);
             connections.record_closed(&earlier);

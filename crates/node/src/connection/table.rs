@@ -4,15 +4,15 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use beamline_proto::NodeName;
+use beamline_proto::{Cookie, NodeName};
 use beamline_term::{Atom, Creation};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::Connection;
 use super::arbiter::{Arbiter, Completion, Established};
 use super::blocklist::ReconnectBlocklist;
 use super::incarnations::Incarnations;
+use super::{Connection, Priority};
 use crate::auto_connect::AutoConnect;
 use crate::cause::{Cause, Step};
 
@@ -42,6 +42,8 @@ struct Dial {
     outcome: watch::Receiver<DialResult>,
     /// Notified when a connection to the peer is established.
     arrived: Arc<Notify>,
+    /// The highest priority among the callers so far.
+    priority: watch::Sender<Priority>,
     /// The current step.
     step: Step,
 }
@@ -68,7 +70,14 @@ pub(crate) enum DialDecision {
     /// The auto-connect policy forbids this attempt.
     Refused(Cause),
     /// The caller must dial and send the result, unless the peer connects first.
-    Dial { sender: watch::Sender<DialResult>, outcome: watch::Receiver<DialResult>, arrived: Arc<Notify> },
+    Dial(NewDial),
+}
+
+/// The channels of the task that runs a dial.
+pub(crate) struct NewDial {
+    pub(crate) outcome: watch::Sender<DialResult>,
+    pub(super) arrived: Arc<Notify>,
+    pub(super) priority: watch::Receiver<Priority>,
 }
 
 impl ConnectionTable {
@@ -146,13 +155,16 @@ impl ConnectionTable {
             .collect()
     }
 
-    pub(crate) fn begin_dial(&self, name: &NodeName, intent: ConnectIntent) -> DialDecision {
+    pub(crate) fn begin_dial(&self, name: &NodeName, intent: ConnectIntent, priority: Priority) -> DialDecision {
         let mut attempts = self.attempts();
         let Attempts { dials, blocklist, .. } = &mut *attempts;
         if self.get(name.as_atom()).is_some() {
             return DialDecision::Up;
         }
         if let Some(dial) = dials.get(name) {
+            if priority > *dial.priority.borrow() {
+                dial.priority.send_replace(priority);
+            }
             return DialDecision::Wait(dial.outcome.clone());
         }
         match (intent, self.auto_connect) {
@@ -163,11 +175,12 @@ impl ConnectionTable {
             (ConnectIntent::Automatic | ConnectIntent::Peek, _) => {}
         }
         let (sender, outcome) = watch::channel(None);
-        let arrived = Arc::new(Notify::new());
-        let dial = Dial { outcome: outcome.clone(), arrived: Arc::clone(&arrived), step: Step::Resolving };
+        let dial =
+            Dial { outcome, arrived: Arc::default(), priority: watch::Sender::new(priority), step: Step::Resolving };
+        let new = NewDial { outcome: sender, arrived: Arc::clone(&dial.arrived), priority: dial.priority.subscribe() };
         dials.insert(name.clone(), dial);
         self.decide_in(&mut attempts, name, |_| ());
-        DialDecision::Dial { sender, outcome, arrived }
+        DialDecision::Dial(new)
     }
 
     /// Returns whether a dial stops once it has learned that the peer has this creation.
@@ -182,6 +195,11 @@ impl ConnectionTable {
     /// Returns whether a peer with this creation has restarted since it was last connected.
     fn has_restarted(&self, name: &NodeName, creation: Creation) -> bool {
         self.attempts().incarnations.last(name).is_some_and(|last| last != creation)
+    }
+
+    /// Returns whether the last connection to a peer was made with this cookie.
+    pub(super) fn has_accepted(&self, name: &NodeName, cookie: &Cookie) -> bool {
+        self.attempts().incarnations.has_accepted(name, cookie)
     }
 
     /// Returns whether the connection to a peer was lost less than `age` ago.
@@ -220,6 +238,7 @@ impl ConnectionTable {
         &self,
         connection: &Arc<Connection>,
         completion: Completion,
+        cookie: Cookie,
         notify: impl FnOnce(Option<&Arc<Connection>>),
     ) -> Result<Option<Arc<Connection>>, ()> {
         let mut attempts = self.attempts();
@@ -233,7 +252,7 @@ impl ConnectionTable {
         if !connection.is_hidden() {
             attempts.last_arrival = Some(Instant::now());
         }
-        attempts.incarnations.connected(&connection.peer.name, connection.peer.creation);
+        attempts.incarnations.connected(&connection.peer.name, connection.peer.creation, cookie);
         if let Some(dial) = attempts.dials.get(&connection.peer.name) {
             dial.arrived.notify_one();
         }
@@ -289,11 +308,13 @@ mod tests {
     }
 
     fn install(table: &ConnectionTable, connection: &Arc<Connection>, notify: impl FnOnce()) {
-        table.install(connection, Completion::Authenticated(Admission::default()), |_| notify()).unwrap();
+        table
+            .install(connection, Completion::Authenticated(Admission::default()), "secret".into(), |_| notify())
+            .unwrap();
     }
 
-    fn admit(table: &ConnectionTable) {
-        table.decide(&name("b@h"), |arbiter| arbiter.admit(Creation::new(9))).expect("the client is admitted");
+    fn admit(table: &ConnectionTable) -> Admission {
+        table.decide(&name("b@h"), |arbiter| arbiter.admit(Creation::new(9))).expect("the client is admitted").1
     }
 
     /// Starts waiting for an incoming handshake, runs `action`, and returns the result of the wait.
@@ -310,8 +331,8 @@ mod tests {
         let table = ConnectionTable::new(name("a@h"), AutoConnect::default());
         let peer = name("b@h");
         assert!(!table.wait_for_incoming(&peer).await, "no handshake is in progress");
-        admit(&table);
-        assert!(!wait_during(&table, || table.decide(&peer, Arbiter::end_incoming)).await);
+        let admission = admit(&table);
+        assert!(!wait_during(&table, || table.decide(&peer, |arbiter| arbiter.end_incoming(admission))).await);
         assert!(table.attempts().arbiters.is_empty(), "a client that has left is forgotten");
         admit(&table);
         assert!(wait_during(&table, || install(&table, &connection(), || ())).await);
@@ -332,19 +353,19 @@ mod tests {
         let table = ConnectionTable::new(name("a@h"), AutoConnect::Once);
         let peer = name("b@h");
         let connection = connection();
-        let needed = || table.begin_dial(&peer, ConnectIntent::Automatic);
-        assert!(matches!(needed(), DialDecision::Dial { .. }));
+        let needed = || table.begin_dial(&peer, ConnectIntent::Automatic, Priority::Needed);
+        assert!(matches!(needed(), DialDecision::Dial(_)));
         table.end_dial(&peer);
-        assert!(matches!(needed(), DialDecision::Dial { .. }), "a peer that was never connected is not blocked");
+        assert!(matches!(needed(), DialDecision::Dial(_)), "a peer that was never connected is not blocked");
         install(&table, &connection, || ());
         table.end_dial(&peer);
         assert!(matches!(needed(), DialDecision::Up));
         assert!(table.remove(&connection, || ()));
         assert!(matches!(needed(), DialDecision::Refused(Cause::Barred)));
-        assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit), DialDecision::Dial { .. }));
+        assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit, Priority::Requested), DialDecision::Dial(_)));
         assert!(matches!(needed(), DialDecision::Wait(_)), "joins the explicit attempt");
         table.end_dial(&peer);
-        assert!(matches!(needed(), DialDecision::Dial { .. }), "a failed explicit attempt also unblocks the peer");
+        assert!(matches!(needed(), DialDecision::Dial(_)), "a failed explicit attempt also unblocks the peer");
         table.end_dial(&peer);
         install(&table, &connection, || ());
         assert!(table.remove(&connection, || ()));

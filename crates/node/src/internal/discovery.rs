@@ -1,8 +1,10 @@
 //! Tells the hosts of entities that discovery has not finished, so that they do not take themselves for the first.
+//! It also lets discovery mark its dials, so that the application's do not wait behind them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+pub use crate::connection::in_background;
 use crate::node::Node;
 
 /// Each guard holds a reference. The flag is set once a search has ended without a list.

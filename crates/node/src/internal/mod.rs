@@ -19,8 +19,9 @@ use beamline_proto::NodeName;
 use beamline_term::{Atom, Creation, atom};
 use tokio::task::JoinSet;
 
-use crate::cause::Cause;
+use crate::cause::{Cause, ConnectError};
 pub use crate::cause::{is_timeout_code, set_way_in, shell_word, with_way_in};
+use crate::connection::{ConnectIntent, Priority};
 pub use crate::environment::short_host;
 use crate::environment::{EnvironmentError, ErlFlags, cookie, process_variable, read_visibility};
 use crate::error::CallError;
@@ -108,11 +109,16 @@ pub fn peer_addresses(node: &Node) -> Vec<(NodeName, IpAddr)> {
     peers
 }
 
+/// Returns the text of a failed dial, without the peer's name, the code and the suggested command.
+pub fn connect_failure(error: &ConnectError) -> String {
+    error.reason()
+}
+
 /// Returns the creation of a peer that is not connected, or `None` if the peer does not reveal it.
 ///
 /// The handshake stops before the cookies are compared, unless the peer is dialing this node at the same time.
 pub async fn peek_creation(node: &Node, peer: &NodeName) -> Option<Creation> {
-    let error = node.connections().connect(peer, crate::connection::ConnectIntent::Peek).await.err()?;
+    let error = node.connections().connect(peer, ConnectIntent::Peek, Priority::Background).await.err()?;
     match error.cause() {
         Cause::Restarted { creation } => Some(*creation),
         _ => None,

@@ -422,8 +422,8 @@ impl NodeBuilder {
         let span =
             info_span!("connection", node = field::Empty, peer = %host, direction = "out", hidden = field::Empty);
         let failed = |cause| StartError::Guest(ConnectError::new(host.clone(), cause));
-        let attempt = || dial::as_guest(&self.settings, &host, self.guest_name.as_ref(), cookies.get(&host));
-        let handshake = dial::with_cookie(&self.settings, &cookies, &host, attempt).instrument(span.clone());
+        let handshake =
+            dial::as_guest(&self.settings, &cookies, &host, self.guest_name.as_ref()).instrument(span.clone());
         let (connection, (name, creation)) = handshake.await.map_err(failed)?;
         span.record("node", field::display(&name));
         let node = self.run(NodeIdentity { name, creation, host: Some(host.clone()), port: None }, cookies, None);

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::Node;
 use crate::call::Call;
 use crate::cause::ConnectError;
-use crate::connection::{ConnectIntent, NodeSet, TickTime, TickTimeChange};
+use crate::connection::{ConnectIntent, NodeSet, Priority, TickTime, TickTimeChange};
 use crate::error::CallError;
 use crate::events::{DownReason, Events};
 
@@ -28,7 +28,7 @@ impl Node {
     /// # Errors
     /// Fails if the connection cannot be established. The error contains the [`Cause`](crate::Cause).
     pub async fn connect(&self, peer: &NodeName) -> Result<(), ConnectError> {
-        self.connections().connect(peer, ConnectIntent::Explicit).await
+        self.connections().connect(peer, ConnectIntent::Explicit, Priority::of_request()).await
     }
 
     /// Like [`connect`](Node::connect), but fails if the peer has restarted since it was last connected.
@@ -41,7 +41,7 @@ impl Node {
     /// Fails if the connection cannot be established. After a restart, the cause is
     /// [`Cause::Restarted`](crate::Cause::Restarted).
     pub async fn reconnect(&self, peer: &NodeName, accepted: Option<Creation>) -> Result<(), ConnectError> {
-        self.connections().connect(peer, ConnectIntent::Reconnect(accepted)).await
+        self.connections().connect(peer, ConnectIntent::Reconnect(accepted), Priority::of_request()).await
     }
 
     /// Records the address at which a peer was discovered.

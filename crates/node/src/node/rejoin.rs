@@ -15,7 +15,7 @@ use tracing::{info, warn};
 
 use super::{Node, NodeBuilder};
 use crate::cause::Cause;
-use crate::connection::{ConnectIntent, Connections, Exclusion};
+use crate::connection::{ConnectIntent, Connections, Exclusion, Priority};
 use crate::service::global::NameRegistry;
 
 /// The pause between two dials, and between two polls.
@@ -46,7 +46,9 @@ pub(super) async fn run(connections: Arc<Connections>, global: Arc<NameRegistry>
         // Discovery has backed off, so do not wait for it.
         if let Some(member) = witness.leave().await {
             let rejoining = Arc::clone(&connections);
-            connections.context().spawn(async move { drop(rejoining.connect(&member, ConnectIntent::Explicit).await) });
+            connections.context().spawn(async move {
+                drop(rejoining.connect(&member, ConnectIntent::Explicit, Priority::Requested).await)
+            });
         }
     }
 }
@@ -54,7 +56,9 @@ pub(super) async fn run(connections: Arc<Connections>, global: Arc<NameRegistry>
 async fn dial_until_reached(connections: &Arc<Connections>, peer: &NodeName) {
     let mut is_logged = false;
     loop {
-        let Err(error) = connections.connect(peer, ConnectIntent::Reconnect(None)).await else { return };
+        let Err(error) = connections.connect(peer, ConnectIntent::Reconnect(None), Priority::Background).await else {
+            return;
+        };
         if matches!(error.cause(), Cause::Restarted { .. }) {
             return;
         }

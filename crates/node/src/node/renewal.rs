@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use crate::call::{Calls, ServerCall};
-use crate::connection::{ConnectIntent, Connection};
+use crate::connection::{ConnectIntent, Connection, Priority};
 use crate::error::CallError;
 use crate::events::DownReason;
 use crate::process::encoded;
@@ -49,7 +49,7 @@ pub(super) async fn renew(calls: Arc<Calls>, global: Arc<NameRegistry>, connecti
         () = close => connection.close(DownReason::Disconnect),
     }
     connections.wait_until_removed(&connection).await;
-    if let Err(error) = connections.connect(peer, ConnectIntent::Explicit).await {
+    if let Err(error) = connections.connect(peer, ConnectIntent::Explicit, Priority::Needed).await {
         warn!("{error}");
     }
 }

@@ -4,11 +4,11 @@ use std::future::pending;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use beamline_node::transport::{Framing, Memory, ReadHalf, Transport, WriteHalf};
+use beamline_node::transport::{Channel, Framing, Memory, ReadHalf, Transport, WriteHalf};
 use beamline_node::{Cause, Epmd, Listen, Node, NodeEvent, NodeName, Process, Route};
 use beamline_proto::Creation;
 use beamline_proto::flags::Flags;
-use beamline_proto::handshake::{Initiator, Local, Progress};
+use beamline_proto::handshake::{Acceptor, Initiator, Local, Progress, Status};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -309,25 +309,123 @@ async fn only_a_prompt_close_is_blamed_on_the_cookie_alone() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn peer_that_dies_in_the_handshake_is_not_blamed_on_a_cookie_that_has_worked() {
+    let [a, b] = slow_pair(Duration::from_millis(100), "secret").await;
+    a.connect(b.name()).await.unwrap();
+    a.disconnect(b.name());
+    sleep(Duration::from_secs(1)).await;
+    let peer = b.name().clone();
+
+    a.set_cookie(&peer, "untried");
+    let error = a.connect(&peer).await.unwrap_err();
+    assert!(error.to_string().contains("the cookies differ"), "{error}");
+
+    a.set_cookie(&peer, "secret");
+    // The peer has sent its challenge, and our reply is on its way.
+    let die = async {
+        sleep(Duration::from_millis(250)).await;
+        b.stop().await;
+    };
+    let error = tokio::join!(a.connect(&peer), die).0.unwrap_err();
+    assert!(matches!(error.cause(), Cause::Cookie { .. }), "{error}");
+    assert!(error.to_string().contains("either it has stopped, or it now has another cookie"), "{error}");
+}
+
+/// Plays the part of `local` in a handshake with the node at `port`. Returns the channel and the challenge reply, which is not sent yet.
+async fn begin_handshake(network: &Memory, local: &str, creation: u32, port: u16) -> (Channel, Vec<u8>) {
+    let local = Local { name: local.parse().unwrap(), flags: Flags::OFFERED, creation: Creation::new(creation) };
+    let peer: NodeName = format!("n{port}@memory").parse().unwrap();
+    let (mut initiator, first) = Initiator::new(&local, peer.clone(), "secret".into(), 1);
+    let mut channel = network.connect(&peer, ([127, 0, 0, 1], port).into()).await.unwrap();
+    write_packet(&mut channel, &first).await;
+    loop {
+        if let Progress::Send(reply) = initiator.packet(&read_packet(&mut channel).await).unwrap() {
+            return (channel, reply);
+        }
+    }
+}
+
+async fn write_packet(channel: &mut Channel, packet: &[u8]) {
+    channel.write.write_u16(packet.len() as u16).await.unwrap();
+    channel.write.write_all(packet).await.unwrap();
+}
+
+async fn read_packet(channel: &mut Channel) -> Vec<u8> {
+    let mut packet = vec![0; channel.read.read_u16().await.unwrap().into()];
+    channel.read.read_exact(&mut packet).await.unwrap();
+    packet
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_handshake_of_a_dead_node_does_not_replace_its_successor() {
+    for (own, other) in [(1, 2), (2, 1)] {
+        for successor_dials in [true, false] {
+            let network = Memory::new();
+            let a = node(&network, own).await;
+            let (mut late, reply) = begin_handshake(&network, &format!("n{other}@memory"), 9, own).await;
+            let successor = node(&network, other).await;
+            let (from, to) = if successor_dials { (&successor, &a) } else { (&a, &successor) };
+            // The dead node has proved nothing so far, so a call must get past it.
+            from.ping(to.name()).await.unwrap();
+            let mut events = a.events();
+            write_packet(&mut late, &reply).await;
+            let event = timeout(Duration::from_secs(15), events.next()).await;
+            assert!(event.is_err(), "{event:?}");
+        }
+    }
+}
+
+/// The test plays an OTP node `n1`, which drops its own attempt when the name of `n2` arrives. All delay is on its side.
+#[tokio::test(start_paused = true)]
+async fn slow_handshake_of_an_otp_node_gives_one_connection() {
+    for round_trip in [3000, 4000, 6000].map(Duration::from_millis) {
+        let network = Memory::new();
+        let mut listener = network.listen(([127, 0, 0, 1], 1).into()).await.unwrap();
+        let z = node(&network, 2).await;
+        let mut events = z.events();
+        let (mut own, reply) = begin_handshake(&network, "n1@memory", 9, 2).await;
+        let reply_due = Instant::now() + round_trip;
+        let otp = async {
+            let mut other = listener.accept().await.unwrap().open.await.unwrap();
+            let delayed_reply = async {
+                tokio::time::sleep_until(reply_due).await;
+                write_packet(&mut own, &reply).await;
+            };
+            let name = async { other.read.read_u16().await.ok().map(|length| (length, Instant::now())) };
+            let ((), Some((length, sent))) = tokio::join!(delayed_reply, name) else { return (own, true) };
+            tokio::time::sleep_until(sent + round_trip).await;
+            drop(own);
+            let mut name = vec![0; length.into()];
+            other.read.read_exact(&mut name).await.unwrap();
+            let local = Local { name: "n1@memory".parse().unwrap(), flags: Flags::OFFERED, creation: Creation::new(9) };
+            let mut acceptor = Acceptor::new(local, 1);
+            acceptor.packet(&name).unwrap();
+            for packet in acceptor.answer(&Status::OkSimultaneous, &"secret".into()) {
+                write_packet(&mut other, &packet).await;
+            }
+            let Ok(Progress::Done(_, Some(ack))) = acceptor.packet(&read_packet(&mut other).await) else {
+                panic!("expected a challenge reply")
+            };
+            write_packet(&mut other, &ack).await;
+            (other, false)
+        };
+        let peer = "n1@memory".parse().unwrap();
+        let (connected, (_open, has_kept_own)) = tokio::join!(z.connect(&peer), otp);
+        connected.unwrap();
+        assert_eq!(has_kept_own, round_trip.as_secs() == 3, "{round_trip:?}");
+        assert!(matches!(events.next().await, Some(NodeEvent::Up { .. })));
+        let next = timeout(Duration::from_secs(15), events.next()).await;
+        assert!(next.is_err(), "{next:?} with {round_trip:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn dialer_that_has_given_up_is_not_announced() {
     let network = Memory::new();
     let a = node(&network, 1).await;
     let mut events = a.events();
-    let local = Local { name: "n2@memory".parse().unwrap(), flags: Flags::OFFERED, creation: Creation::new(9) };
-    let (mut initiator, first) = Initiator::new(&local, a.name().clone(), "secret".into(), 1);
-    let mut channel = network.connect(a.name(), ([127, 0, 0, 1], 1).into()).await.unwrap();
-    let mut next = Some(first);
-    while let Some(packet) = next.take() {
-        channel.write.write_u16(packet.len() as u16).await.unwrap();
-        channel.write.write_all(&packet).await.unwrap();
-        while next.is_none() && !initiator.awaits_verdict() {
-            let mut packet = vec![0; channel.read.read_u16().await.unwrap().into()];
-            channel.read.read_exact(&mut packet).await.unwrap();
-            if let Progress::Send(reply) = initiator.packet(&packet).unwrap() {
-                next = Some(reply);
-            }
-        }
-    }
+    let (mut channel, reply) = begin_handshake(&network, "n2@memory", 9, 1).await;
+    write_packet(&mut channel, &reply).await;
     drop(channel);
     let event = timeout(Duration::from_secs(15), events.next()).await;
     assert!(event.is_err(), "{event:?}");

@@ -8,10 +8,14 @@
 //! - The lesser node refuses the peer's attempts while it is bound.
 //! - A node that accepts an attempt abandons its own in the same step, and so is never bound afterwards.
 //! - The greater node lets its own attempt finish first. It need not, since a lesser node that follows these rules has refused that attempt.
-//!   But OTP and older Beamline nodes prefer it. Until the node is bound, this wait has a limit, because the
-//!   attempt may never reach the peer.
+//!   But OTP drops its own attempt when our name arrives, and older Beamline nodes prefer ours too.
 //!
-//! A peer with another creation has restarted. Neither a connection with its predecessor nor a reply to that holds it up.
+//! On a slow link, that last rule needs two more. The greater node gives a handshake in progress a longer head start, because its name would
+//! make OTP drop it. And if the answer to its name takes so long that the peer would give up, it acknowledges the peer's attempt without
+//! accepting it yet. The answer then shows which of the two attempts the peer has kept.
+//!
+//! A peer with another creation has restarted. Creations have no order, so the incarnation whose handshake began later counts as the successor.
+//! Neither a connection with its predecessor nor a reply to that holds it up, and a delayed handshake of the predecessor never replaces it.
 
 #[cfg(test)]
 mod tests;
@@ -27,7 +31,15 @@ pub(super) struct Arbiter {
     outgoing: Outgoing,
     /// The number of admitted incoming handshakes. Any client can start one under the peer's name.
     incoming: usize,
+    /// The one among them that has got its acknowledgement early.
+    acknowledged: Option<Admission>,
     connection: Option<Established>,
+    /// The number of handshakes that have begun, in both directions. Each takes the next number as its turn.
+    turns: u64,
+    /// The turn of our own attempt.
+    outgoing_turn: u64,
+    /// The incarnation and the turn of the last handshake that has completed, even if that connection has closed.
+    latest: Option<(Creation, u64)>,
 }
 
 /// How far our own attempt has come.
@@ -54,6 +66,14 @@ pub(super) struct Established {
 pub(crate) struct Admission {
     /// The connection that existed then. The peer only goes on if it has lost that one.
     stale: Option<Established>,
+    /// When it began. A guest has no turn, because no other node has its name.
+    turn: Option<u64>,
+}
+
+impl Admission {
+    fn began_before(self, other: u64) -> bool {
+        self.turn.is_some_and(|turn| turn < other)
+    }
 }
 
 /// How a handshake has come to its end.
@@ -67,12 +87,21 @@ pub(crate) enum Completion {
 
 impl Arbiter {
     pub(super) fn new(is_greater: bool) -> Arbiter {
-        Arbiter { is_greater, outgoing: Outgoing::Unseen, incoming: 0, connection: None }
+        Arbiter {
+            is_greater,
+            outgoing: Outgoing::Unseen,
+            incoming: 0,
+            acknowledged: None,
+            connection: None,
+            turns: 0,
+            outgoing_turn: 0,
+            latest: None,
+        }
     }
 
     /// Returns whether there is nothing to remember about the peer.
     pub(super) fn is_idle(&self) -> bool {
-        *self == Arbiter::new(self.is_greater)
+        !self.is_dialing() && !self.has_incoming() && !self.is_connected()
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -84,17 +113,33 @@ impl Arbiter {
         self.incoming > 0
     }
 
+    /// Returns whether a peer like OTP would drop its handshake in progress when it reads our name.
+    pub(super) fn name_would_end_incoming(&self) -> bool {
+        self.is_greater && self.has_incoming()
+    }
+
     /// Starts our handshake. Returns `false` if the peer is connected.
     pub(super) fn send_name(&mut self) -> bool {
         if !self.is_connected() {
             self.outgoing = Outgoing::Named;
+            self.outgoing_turn = self.next_turn();
         }
         !self.is_connected()
     }
 
-    /// Returns whether our attempt is still wanted. If so, any connection that the peer still has with us is stale.
-    pub(super) fn is_dialing(&self) -> bool {
+    fn next_turn(&mut self) -> u64 {
+        self.turns += 1;
+        self.turns
+    }
+
+    /// Returns whether our attempt is still wanted.
+    fn is_dialing(&self) -> bool {
         self.outgoing != Outgoing::Unseen
+    }
+
+    /// Answers a peer that is already connected to our name. That connection is not stale if we have just acknowledged it.
+    pub(super) fn is_peers_connection_stale(&self) -> bool {
+        self.is_dialing() && self.acknowledged.is_none()
     }
 
     /// Binds us to our attempt. Returns `false` if it was abandoned, and the challenge must stay unanswered.
@@ -120,21 +165,30 @@ impl Arbiter {
             Outgoing::Named | Outgoing::Bound(_) => Status::OkSimultaneous,
         };
         self.incoming += 1;
-        Some((status, Admission { stale: self.connection }))
+        Some((status, Admission { stale: self.connection, turn: Some(self.next_turn()) }))
     }
 
-    pub(super) fn end_incoming(&mut self) {
+    pub(super) fn end_incoming(&mut self, admission: Admission) {
+        self.acknowledged.take_if(|acknowledged| *acknowledged == admission);
         self.incoming = self.incoming.saturating_sub(1);
     }
 
-    /// Returns whether a peer that has authenticated should wait for the end of our own attempt.
-    pub(super) fn prefers_outgoing(&self, creation: Creation) -> bool {
-        self.is_greater && [Outgoing::Named, Outgoing::Bound(creation)].contains(&self.outgoing)
+    /// Returns whether a peer that has authenticated must wait for the end of our own attempt.
+    pub(super) fn prefers_outgoing(&self, admission: Admission, creation: Creation) -> bool {
+        match self.outgoing {
+            Outgoing::Unseen => false,
+            Outgoing::Bound(bound) if bound != creation => admission.began_before(self.outgoing_turn),
+            Outgoing::Named | Outgoing::Bound(_) => self.is_greater,
+        }
     }
 
-    /// Returns whether that wait must go on beyond its limit, because the peer may have completed our attempt.
-    pub(super) fn insists_on_outgoing(&self, creation: Creation) -> bool {
-        self.is_greater && self.outgoing == Outgoing::Bound(creation)
+    /// Returns whether a waiting peer that is about to give up gets its acknowledgement now. It still waits for [`Arbiter::complete`].
+    pub(super) fn acknowledge_early(&mut self, admission: Admission) -> bool {
+        let is_due = self.is_greater && self.outgoing == Outgoing::Named && self.acknowledged.is_none();
+        if is_due {
+            self.acknowledged = Some(admission);
+        }
+        is_due
     }
 
     /// Returns whether a handshake becomes the connection. That replaces any other, and ends our own attempt.
@@ -142,16 +196,29 @@ impl Arbiter {
         let is_bound = self.outgoing == Outgoing::Bound(new.creation);
         let wins = match (completion, self.connection) {
             (Completion::Acknowledged, _) => is_bound,
-            (Completion::Authenticated(Admission { stale }), Some(current)) => {
-                current.creation != new.creation || stale == Some(current)
+            (Completion::Authenticated(admission), _) if self.has_successor(admission, new.creation) => false,
+            (Completion::Authenticated(admission), Some(current)) => {
+                current.creation != new.creation || admission.stale == Some(current)
             }
             (Completion::Authenticated(_), None) => self.is_greater || !is_bound,
         };
         if wins {
+            let turn = match completion {
+                Completion::Acknowledged => Some(self.outgoing_turn),
+                Completion::Authenticated(admission) => admission.turn,
+            };
+            self.latest = turn.map(|turn| (new.creation, turn));
             self.connection = Some(new);
             self.outgoing = Outgoing::Unseen;
         }
         wins
+    }
+
+    /// Returns whether another incarnation has completed a handshake that began later, or may have completed ours.
+    fn has_successor(&self, admission: Admission, creation: Creation) -> bool {
+        let is_successor = |other: Creation, turn: u64| other != creation && admission.began_before(turn);
+        self.latest.is_some_and(|(other, turn)| is_successor(other, turn))
+            || matches!(self.outgoing, Outgoing::Bound(other) if is_successor(other, self.outgoing_turn))
     }
 
     pub(super) fn disconnect(&mut self) {

@@ -9,6 +9,12 @@ const DIALS: usize = 2;
 
 const CREATION: Creation = Creation::new(7);
 
+/// The creation of a node's predecessor, which has died with its last handshake packet in transit.
+const PREDECESSOR: Creation = Creation::new(6);
+
+/// The socket of that handshake.
+const LATE: usize = 2 * DIALS;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Packet {
     Name,
@@ -30,6 +36,8 @@ enum End {
     Admitted(Admission),
     /// The client has authenticated, and waits for the end of our own attempt.
     Held(Admission),
+    /// The same, after it has got its acknowledgement early.
+    Acknowledged(Admission),
     Up,
     Closed,
 }
@@ -49,17 +57,19 @@ struct Rules {
     times_out: bool,
     /// Whether a client without the cookie uses each node's name, and never finishes.
     has_impostors: bool,
-    /// Whether the lesser node drops its attempt as soon as it reads the peer's name. The peer's waits then outlast all delays.
+    /// Whether the lesser node drops its attempt as soon as it reads the peer's name.
     lesser_is_otp: bool,
     /// Whether the lesser node accepts the peer's attempt even while it is bound, as Beamline did before 0.1.5.
     lesser_is_old: bool,
+    /// The side that has admitted a handshake of the other side's predecessor.
+    late_handshake_at: Option<usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct World {
     arbiters: [Arbiter; 2],
-    /// The sockets of the lesser node's dials, and then those of the greater's.
-    sockets: [Option<Socket>; 2 * DIALS],
+    /// The sockets of the lesser node's dials, then those of the greater's, and last the predecessor's.
+    sockets: [Option<Socket>; LATE + 1],
     has_replaced_live_connection: bool,
 }
 
@@ -69,7 +79,16 @@ impl World {
         for arbiter in arbiters.iter_mut().filter(|_| rules.has_impostors) {
             arbiter.admit(CREATION).expect("a node that does not dial admits anyone");
         }
-        World { arbiters, sockets: Default::default(), has_replaced_live_connection: false }
+        let mut world = World { arbiters, sockets: Default::default(), has_replaced_live_connection: false };
+        if let Some(side) = rules.late_handshake_at {
+            let (_, admission) =
+                world.arbiters[side].admit(PREDECESSOR).expect("a node that does not dial admits anyone");
+            let mut socket = Socket { ends: [End::Closed; 2], inboxes: Default::default(), has_completed: [false; 2] };
+            socket.ends[side] = End::Admitted(admission);
+            socket.inboxes[side].extend([Packet::Reply, Packet::Close]);
+            world.sockets[LATE] = Some(socket);
+        }
+        world
     }
 
     fn socket(&mut self, index: usize) -> &mut Socket {
@@ -91,7 +110,11 @@ impl World {
     fn set_end(&mut self, index: usize, side: usize, end: End) {
         match std::mem::replace(&mut self.socket(index).ends[side], end) {
             End::Dialing if end == End::Closed => self.arbiters[side].end_outgoing(),
-            End::Admitted(_) | End::Held(_) if !matches!(end, End::Held(_)) => self.arbiters[side].end_incoming(),
+            End::Admitted(admission) | End::Held(admission) | End::Acknowledged(admission)
+                if matches!(end, End::Up | End::Closed) =>
+            {
+                self.arbiters[side].end_incoming(admission)
+            }
             _ => {}
         }
     }
@@ -117,16 +140,18 @@ impl World {
     }
 
     fn complete(&mut self, index: usize, side: usize, completion: Completion) {
-        if !self.arbiters[side].complete(completion, Established { number: index as u64, creation: CREATION }) {
+        if !self.arbiters[side].complete(completion, Established { number: index as u64, creation: creation_on(index) })
+        {
             return self.close(index, side);
         }
         if let Some(earlier) = self.find(side, End::Up) {
             self.has_replaced_live_connection |= self.socket(earlier).ends[1 - side] != End::Closed;
             self.close(earlier, side);
         }
+        let owes_ack = matches!(self.socket(index).ends[side], End::Held(_));
         self.set_end(index, side, End::Up);
         self.socket(index).has_completed[side] = true;
-        if let Completion::Authenticated(_) = completion {
+        if owes_ack {
             self.send(index, side, Packet::Ack);
         }
     }
@@ -136,7 +161,9 @@ impl World {
         let end = self.socket(index).ends[side];
         match (end, packet) {
             (End::Accepted, Packet::Name) => self.answer_name(index, side, rules),
-            (End::Dialing, Packet::Alive) if self.arbiters[side].is_dialing() => self.send(index, side, Packet::Stale),
+            (End::Dialing, Packet::Alive) if self.arbiters[side].is_peers_connection_stale() => {
+                self.send(index, side, Packet::Stale)
+            }
             (End::Admitted(_), Packet::Stale) => self.send(index, side, Packet::Challenge),
             (End::Dialing, Packet::Challenge) if self.arbiters[side].send_reply(CREATION) => {
                 self.send(index, side, Packet::Reply);
@@ -159,6 +186,10 @@ impl World {
             self.close(own, side);
         }
         let claimed = if rules.lesser_is_old && side == 0 { Creation::new(0) } else { CREATION };
+        if rules.late_handshake_at.is_none() {
+            // Keep the admissions distinct, although `forget_order` resets the count.
+            self.arbiters[side].turns = index as u64;
+        }
         let Some((status, admission)) = self.arbiters[side].admit(claimed) else {
             self.send(index, side, Packet::Nok);
             return self.close(index, side);
@@ -184,9 +215,18 @@ impl World {
                         next.receive(index, side, packet, rules);
                     });
                 }
+                // The wait for our own attempt can reach its limit at any time.
                 if let End::Held(admission) = socket.ends[side]
-                    && !(rules.lesser_is_otp && self.arbiters[side].prefers_outgoing(CREATION))
-                    && !self.arbiters[side].insists_on_outgoing(CREATION)
+                    && self.arbiters[side].clone().acknowledge_early(admission)
+                {
+                    step(&|next| {
+                        next.arbiters[side].acknowledge_early(admission);
+                        next.set_end(index, side, End::Acknowledged(admission));
+                        next.send(index, side, Packet::Ack);
+                    });
+                }
+                if let End::Held(admission) | End::Acknowledged(admission) = socket.ends[side]
+                    && !self.arbiters[side].prefers_outgoing(admission, creation_on(index))
                 {
                     step(&|next| {
                         if rules.lesser_is_old && side == 0 {
@@ -203,9 +243,23 @@ impl World {
         successors
     }
 
+    /// With one incarnation, the order in which handshakes began decides nothing, and would only multiply the worlds.
+    fn forget_order(&mut self) {
+        for arbiter in &mut self.arbiters {
+            arbiter.turns = 0;
+            arbiter.outgoing_turn = 0;
+            arbiter.latest = None;
+        }
+    }
+
     fn completed_anywhere(&self) -> usize {
         self.sockets.iter().flatten().filter(|socket| socket.has_completed.contains(&true)).count()
     }
+}
+
+/// Returns the creation of the peer on a socket.
+fn creation_on(index: usize) -> Creation {
+    if index == LATE { PREDECESSOR } else { CREATION }
 }
 
 /// Calls `check` with every reachable world, and with whether nothing more can happen in it.
@@ -215,7 +269,10 @@ fn explore(rules: Rules, check: impl Fn(&World, bool)) {
     while let Some(world) = waiting.pop() {
         let successors = world.successors(rules);
         check(&world, successors.is_empty());
-        for next in successors {
+        for mut next in successors {
+            if rules.late_handshake_at.is_none() {
+                next.forget_order();
+            }
             if seen.insert(next.clone()) {
                 waiting.push(next);
             }
@@ -262,6 +319,36 @@ fn heavy_timeouts_never_replace_a_live_connection() {
 }
 
 #[test]
+fn late_handshake_of_a_predecessor_never_ends_a_connection_of_its_successor() {
+    for side in [0, 1] {
+        explore(Rules { late_handshake_at: Some(side), ..Rules::default() }, |world, _| {
+            assert!(!world.has_replaced_live_connection, "{world:#?}");
+            let dialed = &world.sockets[side * DIALS..(side + 1) * DIALS];
+            let is_abandoned = |socket: &Socket| socket.has_completed[1 - side] && socket.ends[side] == End::Closed;
+            assert!(!dialed.iter().flatten().any(is_abandoned), "{world:#?}");
+        });
+    }
+}
+
+#[test]
+fn late_handshake_is_refused_after_its_successor_has_disconnected() {
+    let mut arbiter = Arbiter::new(false);
+    let (_, late) = arbiter.admit(PREDECESSOR).expect("it is admitted");
+    let (_, admission) = arbiter.admit(CREATION).expect("it is admitted");
+    assert!(arbiter.complete(Completion::Authenticated(admission), Established { number: 1, creation: CREATION }));
+    arbiter.disconnect();
+    assert!(!arbiter.complete(Completion::Authenticated(late), Established { number: 2, creation: PREDECESSOR }));
+}
+
+#[test]
+fn impostor_that_begins_later_does_not_count_as_a_successor() {
+    let mut arbiter = Arbiter::new(false);
+    let (_, admission) = arbiter.admit(CREATION).expect("it is admitted");
+    arbiter.admit(Creation::new(8)).expect("it is admitted");
+    assert!(arbiter.complete(Completion::Authenticated(admission), Established { number: 1, creation: CREATION }));
+}
+
+#[test]
 fn restarted_peer_gets_in_at_once() {
     let restarted = Established { number: 2, creation: Creation::new(8) };
     for is_greater in [false, true] {
@@ -273,7 +360,7 @@ fn restarted_peer_gets_in_at_once() {
                 assert!(arbiter.complete(Completion::Acknowledged, Established { number: 1, creation: CREATION }));
             }
             let (_, admission) = arbiter.admit(restarted.creation).expect("it is admitted");
-            assert!(!arbiter.prefers_outgoing(restarted.creation));
+            assert!(!arbiter.prefers_outgoing(admission, restarted.creation));
             assert!(arbiter.complete(Completion::Authenticated(admission), restarted));
             assert!(!arbiter.is_dialing());
         }

@@ -22,7 +22,7 @@ use super::{NameRegistry, audit};
 use crate::actor::Process;
 use crate::call::{Call, Calls};
 use crate::cause::{Cause, ConnectError, Step};
-use crate::connection::{ConnectIntent, Connections, NodeSet, SignalBatch};
+use crate::connection::{ConnectIntent, Connections, NodeSet, Priority, SignalBatch};
 use crate::events::DownReason;
 use crate::function_name::FunctionName;
 use crate::process::{Holder, Mark, Message, encoded};
@@ -53,7 +53,7 @@ async fn connect_member(
     loop {
         // Read the address first. We may join an attempt that misses a late change.
         let address = connections.hints().get(peer);
-        let dialed = connections.connect(peer, intent).await;
+        let dialed = connections.connect(peer, intent, Priority::Background).await;
         let was_slow = dialed.as_ref().is_err_and(|error| is_only_slow(connections, peer, error.cause()));
         if was_slow && started.elapsed() < connections.context().settings().net_ticktime {
             sleep(RETRY_PAUSE).await;
@@ -386,11 +386,15 @@ impl NameServer {
                     let dialed = connect_member(registry.connections(), &peer, intent).await;
                     // The peer may have connected even if our attempt failed, or disconnected even if it succeeded.
                     match registry.connections().get(peer.as_atom()) {
-                        None => registry.notify(match dialed.as_ref().map_err(ConnectError::cause) {
+                        None => registry.notify(match dialed {
                             // The peer learns about us from the same member, and connects once its application is
                             // running.
-                            Err(Cause::Restarted { .. }) => Input::ConnectedHidden(peer),
-                            Err(cause) => Input::ConnectFailed(peer, format!("{cause} ({})", cause.code())),
+                            Err(error) if matches!(error.cause(), Cause::Restarted { .. }) => {
+                                Input::ConnectedHidden(peer)
+                            }
+                            Err(error) => {
+                                Input::ConnectFailed(peer, format!("{} ({})", error.reason(), error.cause().code()))
+                            }
                             Ok(()) => Input::ConnectFailed(peer, "the connection closed immediately".to_owned()),
                         }),
                         Some(connection) if connection.is_hidden() => registry.notify(Input::ConnectedHidden(peer)),

@@ -6,6 +6,7 @@ use beamline_proto::NodeName;
 use beamline_term::{Term, atom};
 use tokio::time::{sleep, timeout};
 
+use crate::connection::Priority;
 use crate::connection::table::{ConnectIntent, DialDecision};
 use crate::transport::Memory;
 use crate::{Epmd, Listen, Node, Route};
@@ -30,7 +31,9 @@ async fn drops_member_that_disconnects_before_dial_finishes() {
     // We are dialing the node when `b` reports it as a member. It connects to us, which completes the dial, and
     // disconnects immediately.
     let third = "n3@memory".parse::<NodeName>().unwrap();
-    let DialDecision::Dial { sender, .. } = a.connections().table().begin_dial(&third, ConnectIntent::Explicit) else {
+    let DialDecision::Dial(dial) =
+        a.connections().table().begin_dial(&third, ConnectIntent::Explicit, Priority::Requested)
+    else {
         panic!("expected a new attempt")
     };
     let report = (atom("new_nodes"), b.name(), Term::nil(), Term::nil(), vec![Term::from((&third, 8))], Term::nil());
@@ -39,7 +42,7 @@ async fn drops_member_that_disconnects_before_dial_finishes() {
     sleep(Duration::from_millis(10)).await;
     assert_eq!(known().await, 2);
     a.connections().table().end_dial(&third);
-    sender.send_replace(Some(Ok(())));
+    dial.outcome.send_replace(Some(Ok(())));
     let is_dropped = async {
         while known().await != 1 {
             sleep(Duration::from_millis(10)).await;

@@ -22,8 +22,9 @@ use tracing::{debug, warn};
 pub(crate) use self::survey::is_rust_only;
 use self::survey::{Listing, Survey};
 use super::global::STALE_REPORT_WINDOW;
+use crate::backoff::Backoff;
 use crate::call::Calls;
-use crate::connection::ConnectIntent;
+use crate::connection::{ConnectIntent, Priority};
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
 use crate::events::{Events, NodeEvent};
@@ -35,8 +36,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest time between two polls, which limits the polling while many peers connect.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The longest delay before a listed node is tried again.
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
+/// The delays before a listed node is tried again.
+const RETRY_DELAYS: Backoff = Backoff::new(INTERVAL, Duration::from_secs(30));
 
 /// The failure that is logged as a warning. Earlier ones are normal for a node that has just stopped.
 const WARN_AT_FAILURE: u32 = 3;
@@ -72,14 +73,21 @@ struct Mesh {
 #[derive(Clone, Copy)]
 enum Missing {
     Trying {
-        failures: u32,
+        failures: Failures,
     },
     Waiting {
-        failures: u32,
+        failures: Failures,
         until: Instant,
     },
     /// A hidden node that is not rust-only, such as a remote shell.
     Unrelated,
+}
+
+/// The failed attempts for one node, and the delay after the last one.
+#[derive(Clone, Copy, Default)]
+struct Failures {
+    count: u32,
+    delay: Duration,
 }
 
 enum Outcome {
@@ -92,7 +100,8 @@ impl Mesh {
         while !self.calls.context().is_draining() {
             let listed = self.survey.poll(&self.calls).await;
             self.connect_missing(listed);
-            let is_first_attempt = |state: &Missing| matches!(state, Missing::Trying { failures: 0 });
+            let is_first_attempt =
+                |state: &Missing| matches!(state, Missing::Trying { failures } if failures.count == 0);
             if self.survey.is_complete(&self.calls) && !self.missing.values().any(is_first_attempt) {
                 joined.send_replace(true);
             }
@@ -111,7 +120,7 @@ impl Mesh {
             let failures = match self.missing.get(&node) {
                 // The member may not have noticed the loss yet, and `global` may still be handling it.
                 _ if connections.lost_within(&node, STALE_REPORT_WINDOW) => continue,
-                None => 0,
+                None => Failures::default(),
                 Some(Missing::Waiting { failures, until }) if *until <= Instant::now() => *failures,
                 Some(_) => continue,
             };
@@ -152,15 +161,15 @@ impl Mesh {
             Ok(Outcome::Connected) => return,
             Ok(Outcome::Unrelated) => Missing::Unrelated,
             Err(error) => {
-                let delay = INTERVAL.saturating_mul(2_u32.saturating_pow(failures)).min(MAX_RETRY_DELAY);
-                let failures = failures.saturating_add(1);
+                let failures =
+                    Failures { count: failures.count.saturating_add(1), delay: RETRY_DELAYS.after(failures.delay) };
                 // A hidden peer that does not reply is usually a suspended shell.
-                if failures == WARN_AT_FAILURE && matches!(error, CallError::Connect(_)) {
+                if failures.count == WARN_AT_FAILURE && matches!(error, CallError::Connect(_)) {
                     warn!(%node, "a node of the cluster is unreachable: {}", ErrorChain(&error));
                 } else {
                     debug!(%node, "a node of the cluster is unreachable: {}", ErrorChain(&error));
                 }
-                Missing::Waiting { failures, until: Instant::now() + delay }
+                Missing::Waiting { failures, until: Instant::now() + failures.delay }
             }
         };
         self.missing.insert(node, state);
@@ -174,6 +183,10 @@ async fn attempt(calls: Arc<Calls>, node: NodeName, listing: Listing) -> Result<
         return Ok(Outcome::Unrelated);
     }
     // Like `global`, ignore the auto-connect policy.
-    calls.connections().connect(&node, ConnectIntent::Explicit).await.map_err(CallError::Connect)?;
+    calls
+        .connections()
+        .connect(&node, ConnectIntent::Explicit, Priority::Background)
+        .await
+        .map_err(CallError::Connect)?;
     Ok(Outcome::Connected)
 }
