@@ -49,7 +49,8 @@ LargeGroups = length(Select(ByFunction, [{{'$1', '_'}, [{'>', '$1', 20}], [true]
 PerFunction = min(300, max(20, 1000 div max(1, LargeGroups))),
 
 %% A process that has exited has an empty stack.
-StacksOf = fun(Pids) -> ets:match_spec_run(DeepInfos(Pids, current_stacktrace), AnyStack) end,
+OnlyStack = ets:match_spec_compile([{[{'_', '$1'}], [], ['$1']}, {'_', [], [[]]}]),
+StacksOf = fun(Pids) -> ets:match_spec_run(DeepInfos(Pids, [current_stacktrace]), OnlyStack) end,
 %% A deep stack takes tens of kilobytes, so only its hash is kept.
 HashesOf = fun(Pids) -> lists:map(fun erlang:phash2/1, StacksOf(Pids)) end,
 

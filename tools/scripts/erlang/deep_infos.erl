@@ -1,10 +1,10 @@
-%% Reads stacks at their full depth. It follows `room.erl` and `depth.erl`.
+%% Reads stacks at their full depth. It follows the shared definitions and `depth.erl`.
 
 %% Runs in a helper, because the pacer would suspend the script while the depth is raised. A hundred
 %% stacks take about a millisecond. The time limit is for a process that is slow to answer.
 ReadDeeply = fun(Pids, Items) ->
     {Holder, _} = HoldDepth(20),
-    Infos = With(Ask, Pids, Items),
+    Infos = AskSizes(Pids, Items),
     %% The next helper must not mistake this depth for the application's.
     Monitor = monitor(process, Holder),
     Holder ! release,
@@ -23,7 +23,7 @@ ReadInHelper = fun(Pids, Items) ->
     end
 end,
 
-%% Returns `process_info(Pid, Items)` for each process.
+%% Like `AskSizes`, for a list of items that includes `current_stacktrace`.
 DeepInfos = fun(Pids, Items) ->
     lists:append(With(ReadInHelper, Parts(ChunkSize div 5, Pids), Items))
 end,

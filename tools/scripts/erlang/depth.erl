@@ -7,8 +7,8 @@ FullDepth = 32,
 
 %% Starts a process with the initial call by which scans know the processes of tools.
 SpawnHelper = fun(Helper, Options) ->
-    Arguments = [{call, 0, {var, 0, 'Helper'}, []}, [{'Helper', Helper}], none],
-    spawn_opt(erl_eval, expr, Arguments, [{priority, high} | Options])
+    Run = {call, 0, {var, 0, 'Helper'}, []},
+    spawn_opt(erl_eval, expr, [Run, [{'Helper', Helper}], none], [{priority, high} | Options])
 end,
 
 %% A value that the application has set meanwhile stays.

@@ -104,7 +104,7 @@ pub fn scan() -> Source {
 
 /// Follows the waits of some processes, and looks at pools and at suspended senders.
 pub fn follow() -> Source {
-    Source([PROCESSES, source!("follow/chains"), source!("follow/pools"), source!("follow/reply")].concat())
+    Source([PROCESSES, DEEP_INFOS, source!("follow/chains"), source!("follow/pools"), source!("follow/reply")].concat())
 }
 
 /// Reads stacks with more frames than the node usually keeps. It follows [`PROCESSES`].

@@ -74,29 +74,30 @@ RelationsIfSmall = fun(Pid, Current) ->
 end,
 
 %% Returns a list with the description of a process, which is empty if that has exited.
-Describe = fun({Kind, Pid, _, Current, Name}) ->
+Describe = fun
+    ({Kind, Pid, _, Current, Name}, [{_, Status}, {_, Reductions}, {_, Queue}, {_, Heap}, {_, Words}, {_, Stack}]) ->
+        Related = RelationsIfSmall(Pid, Current),
+        [Related#{
+            identity => {Kind, Pid, 0, Current, Name},
+            reductions => Reductions,
+            queue => Queue,
+            status => Status,
+            heap => {proplists:get_value(heap_size, Heap), Words},
+            stack => ets:match_spec_run(Stack, AnyCall),
+            frames => ets:match_spec_run(Stack, OwnFrames)
+        }];
+    (_, undefined) ->
+        []
+end,
+DescribeAll = fun(Identities) ->
     Items = [status, reductions, message_queue_len, garbage_collection_info, total_heap_size, current_stacktrace],
-    case AskSizes([Pid], Items) of
-        [[{_, Status}, {_, Reductions}, {_, Queue}, {_, Heap}, {_, Words}, {_, Stack}]] ->
-            Related = RelationsIfSmall(Pid, Current),
-            [Related#{
-                identity => {Kind, Pid, 0, Current, Name},
-                reductions => Reductions,
-                queue => Queue,
-                status => Status,
-                heap => {proplists:get_value(heap_size, Heap), Words},
-                stack => ets:match_spec_run(Stack, AnyCall),
-                frames => ets:match_spec_run(Stack, OwnFrames)
-            }];
-        [undefined] ->
-            []
-    end
+    lists:append(lists:zipwith(Describe, Identities, DeepInfos(Column(2, Identities), Items)))
 end,
 Follow = fun
     Next([], _) ->
         [];
     Next(Pids, Earlier) ->
-        Found = lists:flatmap(Describe, Identify(Pids)),
+        Found = lists:flatmap(DescribeAll, Parts(ChunkSize div 5, Identify(Pids))),
         Seen = Pids ++ Earlier,
         New = Local(lists:append([Targets || #{targets := Targets} <- Found])) -- Seen,
         Found ++ Next(lists:sublist(New, max(0, MaxProcesses - length(Seen))), Seen)

@@ -17,11 +17,12 @@ end,
 %% Describes the processes that hold `Own`, the connections of one pool.
 Holders = fun(Own) ->
     Owners = lists:sublist([Owner || {_, Owner, _} <- Own, is_pid(Owner)], min(100, ChunkSize)),
+    Identities = Identify(Owners),
+    Infos = DeepInfos(Column(2, Identities), [reductions, current_stacktrace]),
     [
         {Holder, erlang:phash2(Table), Reductions, ets:match_spec_run(Stack, OwnFrames)}
-     || {_, Pid, _, _, _} = Holder <- Identify(Owners),
-        {_, _, Table} <- [lists:keyfind(Pid, 2, Own)],
-        [{_, Reductions}, {_, Stack}] <- [Ask(Pid, [reductions, current_stacktrace])]
+     || {{_, Pid, _, _, _} = Holder, [{_, Reductions}, {_, Stack}]} <- lists:zip(Identities, Infos),
+        {_, _, Table} <- [lists:keyfind(Pid, 2, Own)]
     ]
 end,
 

@@ -74,7 +74,9 @@ fn has_progressed(before: &Followed, now: &Followed, time: Duration) -> bool {
         .saturating_add(arrivals.saturating_mul(REDUCTIONS_PER_ARRIVAL))
         .saturating_add(now.monitors.abs_diff(before.monitors).saturating_mul(REDUCTIONS_PER_MONITOR))
         .saturating_add(collection);
+    // A stack has fewer frames if the node's depth fell back while it was read.
+    let is_same_place = now.frames.starts_with(&before.frames) || before.frames.starts_with(&now.frames);
     now.reductions.saturating_sub(before.reductions) > explained
-        || now.frames != before.frames
+        || !is_same_place
         || (arrivals == 0 && now.heap != before.heap)
 }
