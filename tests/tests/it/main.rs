@@ -28,6 +28,7 @@ mod everyday;
 mod failover;
 mod fencing;
 mod first_mistakes;
+mod footprint;
 mod foreign_nodes;
 mod funs;
 mod generated;

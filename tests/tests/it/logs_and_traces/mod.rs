@@ -2,6 +2,7 @@
 
 mod cleanup;
 mod copies;
+mod handler;
 mod logs;
 mod long_cost;
 mod redaction;
