@@ -1,6 +1,6 @@
 %% Formats one event and sends it to the relay; see job.erl. It runs in the process that logs, so that a large term is
-%% never copied.
-fun(#{level := Level, meta := Meta} = Event, Raw, Relay, Table) ->
+%% never copied. `NearLimit` is the text for a process that has no room for that.
+fun(#{level := Level, meta := Meta} = Event, Raw, NearLimit, Relay, Table) ->
     Time = logger:timestamp(),
     Source = case Meta of #{pid := Pid} when is_pid(Pid) -> Pid; _ -> self() end,
 
@@ -13,7 +13,7 @@ fun(#{level := Level, meta := Meta} = Event, Raw, Relay, Table) ->
     %% The interpreter needs room on the heap, and the VM kills a process that exceeds its limit.
     Text =
         case MaxWords > 0 andalso MaxWords < 4 * Words + 200000 of
-            true -> <<"(not formatted, because the process could exceed its max_heap_size)">>;
+            true -> NearLimit;
             false -> (ets:lookup_element(Table, format, 2))(Event, Raw, Table)
         end,
     Text =:= hidden orelse (Relay ! {event, {log, Time, Level, pid_to_list(Source), Text}}),

@@ -10,6 +10,8 @@ fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
     Levels = [debug, info, notice, warning, error, critical, alert, emergency],
     Slots = lists:seq(1, length(Levels)),
 
+    NearLimit = <<"(not formatted, because the process could exceed its max_heap_size)">>,
+
     %% Runs in the process that logs.
     Filter = fun
         (#{meta := #{pid := Pid}}, _) when node(Pid) =/= node() ->
@@ -17,8 +19,16 @@ fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
         (#{level := Level} = Event, {Relay, Worker, Counts, SlotOf, Table}) ->
             Count = atomics:add_get(Counts, map_get(Level, SlotOf), 1),
             Count =:= Rate + 100 andalso (Worker ! {flood, map_get(Level, SlotOf)}),
-            %% The table is gone if the relay has just exited.
-            Count =< Rate andalso (catch (ets:lookup_element(Table, event, 2))(Event, Raw, Relay, Table)),
+            case Count =< Rate andalso process_info(self(), max_heap_size) of
+                false ->
+                    dropped;
+                %% Even the closer look of event.erl would be too much for such a small limit.
+                {_, #{size := MaxWords}} when MaxWords > 0, MaxWords < 200000 ->
+                    Relay ! {event, {log, logger:timestamp(), Level, pid_to_list(self()), NearLimit}};
+                _ ->
+                    %% The table is gone if the relay has just exited.
+                    catch (ets:lookup_element(Table, event, 2))(Event, Raw, NearLimit, Relay, Table)
+            end,
             stop
     end,
 
