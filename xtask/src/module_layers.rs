@@ -21,7 +21,7 @@ const NODE: Layers = &[
         "trace",
     ],
     &["auto_connect", "visibility", "signal", "stopped", "events"],
-    &["backoff", "limited_read", "listener", "warning_limit"],
+    &["backoff", "limited_read", "listener", "overload", "warning_limit"],
     &["resolver", "dns", "host_resolver", "transport", "epmd", "erlang_text", "environment", "tool_name"],
     &["cause", "tls", "call_failure", "error", "config", "metrics", "context"],
     &["connection", "probe", "process", "activity", "functions", "call", "actor"],

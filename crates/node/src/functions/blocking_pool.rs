@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use tracing::Span;
 
 use super::Raise;
+use super::waiting_calls::WaitingCalls;
 use crate::activity::{Method, MethodName};
-use crate::overload::WaitingCalls;
 use crate::process::{CaughtPanic, Mfa};
 
 /// What a service or a port knows about a call. It follows the call to the thread that runs it.

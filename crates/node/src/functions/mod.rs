@@ -17,6 +17,7 @@ mod policy;
 mod probation;
 mod raise;
 mod table;
+mod waiting_calls;
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;

@@ -7,8 +7,8 @@ use std::thread::available_parallelism;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::blocking_pool::{PERMIT, call_deadline};
+use super::waiting_calls::{TimedCall, WaitingCalls};
 use super::{BlockingFunction, CallFuture, Module};
-use crate::overload::{TimedCall, WaitingCalls};
 use crate::process::Mfa;
 
 /// The number of CPU-bound calls that can wait for a core.

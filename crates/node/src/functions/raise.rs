@@ -136,7 +136,7 @@ impl Raise {
         Raise { stack: Stack::Explained(Box::new((name, arguments, cause))), ..Raise::function_clause() }
     }
 
-    pub(crate) fn overloaded(mfa: Mfa, cause: String) -> Raise {
+    pub(super) fn overloaded(mfa: Mfa, cause: String) -> Raise {
         Raise { stack: Stack::Overloaded(Box::new((mfa, cause))), ..Raise::error(Term::atom("overloaded")) }
     }
 

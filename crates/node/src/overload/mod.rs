@@ -1,13 +1,11 @@
 //! Keeps a queue answering when it gets more calls than it can serve.
 //!
 //! Such a queue would always start its oldest call, whose caller is about to give up. [`rule`] decides which calls to refuse
-//! instead. Entities apply it to their own queues, and functions apply it through [`waiting`].
+//! instead. Entities apply it to their own queues, and functions apply it in `functions/waiting_calls`.
 
 mod rule;
-mod waiting;
 
 pub use rule::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
-pub(crate) use waiting::{TimedCall, WaitingCalls};
 
 #[cfg(test)]
 mod tests;

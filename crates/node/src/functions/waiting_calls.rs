@@ -1,4 +1,4 @@
-//! Applies the rule to a queue that Tokio keeps: the calls that wait for a concurrency limit or for the blocking pool.
+//! Applies the rule for overload to the calls that wait for a concurrency limit or for the blocking pool.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
-use super::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
-use crate::functions::Raise;
+use super::Raise;
+use crate::overload::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
 use crate::process::Mfa;
 
 /// The calls with a deadline that wait in one queue.
-pub(crate) struct WaitingCalls {
+pub(super) struct WaitingCalls {
     origin: Instant,
     state: Mutex<State>,
 }
@@ -28,7 +28,7 @@ struct State {
 }
 
 /// A call's entry among the waiting ones. Dropping it removes that.
-pub(crate) struct Ticket {
+pub(super) struct Ticket {
     queue: Arc<WaitingCalls>,
     mfa: Mfa,
     call: QueuedCall,
@@ -36,7 +36,7 @@ pub(crate) struct Ticket {
 }
 
 /// A call that has waited and now runs. Dropping it reports its end to the rule.
-pub(crate) struct TimedCall {
+pub(super) struct TimedCall {
     queue: Arc<WaitingCalls>,
     call: QueuedCall,
     started: u64,
@@ -44,12 +44,12 @@ pub(crate) struct TimedCall {
 }
 
 impl WaitingCalls {
-    pub(crate) fn new() -> Arc<WaitingCalls> {
+    pub(super) fn new() -> Arc<WaitingCalls> {
         Arc::new(WaitingCalls { origin: Instant::now(), state: Mutex::default() })
     }
 
     /// Adds a call that has to wait.
-    pub(crate) fn join(self: &Arc<Self>, mfa: Mfa, deadline: Instant) -> Ticket {
+    pub(super) fn join(self: &Arc<Self>, mfa: Mfa, deadline: Instant) -> Ticket {
         let method = method_key((mfa.module, mfa.function, mfa.arity));
         let call = QueuedCall { method, arrived: self.now(), deadline: self.micros(deadline) };
         let mut state = self.state();
@@ -88,7 +88,7 @@ impl State {
 
 impl Ticket {
     /// Decides about the call once it is its turn. `slots` gets the number of waiting calls, and returns how many run at once.
-    pub(crate) fn start(&self, slots: impl FnOnce(usize) -> usize) -> Result<Option<TimedCall>, Raise> {
+    pub(super) fn start(&self, slots: impl FnOnce(usize) -> usize) -> Result<Option<TimedCall>, Raise> {
         let now = self.queue.now();
         let mut state = self.queue.state();
         state.remove(self);
@@ -117,7 +117,7 @@ impl Drop for Ticket {
 
 impl TimedCall {
     /// Notes that the call was not cancelled.
-    pub(crate) fn finish(&self) {
+    pub(super) fn finish(&self) {
         self.has_finished.store(true, Relaxed);
     }
 }
