@@ -10,6 +10,7 @@ mod error;
 #[cfg(feature = "postgres")]
 pub mod postgres;
 pub mod primaries;
+pub mod threads;
 #[cfg(feature = "tls")]
 pub mod tls;
 

@@ -54,7 +54,7 @@ pub fn server_name(options: &SslOptions) -> Option<&str> {
 /// Reads the files and builds the client's configuration.
 pub async fn load(options: &SslOptions) -> Result<ClientConfig, ServiceError> {
     let options = options.clone();
-    tokio::task::spawn_blocking(move || options.load_blocking()).await.map_err(invalid)?
+    crate::threads::spawn_blocking(move || options.load_blocking()).await.map_err(invalid)?
 }
 
 impl SslOptions {

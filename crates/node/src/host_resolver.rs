@@ -1,10 +1,10 @@
 //! The default resolver, which chooses between the system resolver and the built-in one.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
+use beamline_external::threads::spawn_blocking;
 use beamline_proto::NodeName;
-use tokio::net::lookup_host;
 
 use crate::resolver::{BoxFuture, Family, Resolver, Route, SystemResolver};
 
@@ -69,7 +69,10 @@ impl Resolver for HostResolver {
 pub fn lookup_service(host: String, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
     Box::pin(async move {
         match HostResolver::default() {
-            HostResolver::System(_) => Ok(lookup_host((host, port)).await?.collect()),
+            HostResolver::System(_) => match host.parse() {
+                Ok(address) => Ok(vec![SocketAddr::new(address, port)]),
+                Err(_) => Ok(spawn_blocking(move || (host, port).to_socket_addrs()).await??.collect()),
+            },
             #[cfg(feature = "dns")]
             HostResolver::Dns(dns) => {
                 let addresses = dns.addresses(&host).await?;

@@ -10,9 +10,9 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
 use std::pin::Pin;
 
+use beamline_external::threads::spawn_blocking;
 use beamline_proto::NodeName;
 use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 
 /// A boxed future, as returned by the methods of trait objects.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -143,7 +143,7 @@ impl SystemResolver {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
         }
-        // Limit concurrency. A system lookup cannot be cancelled, the blocking threads are shared with the program, and
+        // Limit concurrency. A system lookup cannot be cancelled, the blocking threads are shared with the stores, and
         // a peer can name thousands of hosts whose lookups hang.
         static PERMITS: Semaphore = Semaphore::const_new(64);
         let permit = PERMITS.acquire().await.map_err(io::Error::other)?;
@@ -192,6 +192,18 @@ mod tests {
         }
         let localhost = SystemResolver::default().resolve(&"a@localhost".parse().unwrap()).await.unwrap();
         assert!(localhost.addresses[0].is_loopback() && localhost.addresses[0].is_ipv4());
+    }
+
+    #[test]
+    fn lookups_do_not_wait_for_a_full_blocking_pool() {
+        let runtime = tokio::runtime::Builder::new_multi_thread().max_blocking_threads(1).enable_all().build().unwrap();
+        let (_release, released) = std::sync::mpsc::channel::<()>();
+        runtime.spawn_blocking(move || released.recv());
+        let lookups = async {
+            SystemResolver::default().addresses("localhost").await.unwrap();
+            crate::host_resolver::lookup_service("localhost".to_owned(), 5432).await.unwrap();
+        };
+        runtime.block_on(async { tokio::time::timeout(test_support::DEADLINE, lookups).await.unwrap() });
     }
 
     #[test]

@@ -131,6 +131,6 @@ fn write_last(kind: u8, id: u64, term: Vec<u8>) {
     if term.len() <= frame::MAX_SMALL_SIZE {
         pipes::write_frame(kind, id, &term);
     } else {
-        tokio::task::spawn_blocking(move || pipes::write_frame(kind, id, &term));
+        beamline_node::internal::spawn_blocking(move || pipes::write_frame(kind, id, &term));
     }
 }

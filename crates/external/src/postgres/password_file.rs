@@ -40,7 +40,7 @@ impl PasswordFile {
     /// Returns the password in the first line that matches.
     pub(super) async fn find(&self, config: &Config, host: &str, port: u16) -> Option<Vec<u8>> {
         let file = self.clone();
-        match tokio::task::spawn_blocking(move || file.read()).await.ok()? {
+        match crate::threads::spawn_blocking(move || file.read()).await.ok()? {
             Ok(content) => Self::find_in(&content, config, host, port),
             Err(advice) => {
                 Ignored::new("the password file (`passfile`, PGPASSFILE or ~/.pgpass)", advice).warn();

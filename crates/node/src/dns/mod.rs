@@ -29,7 +29,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::{task::spawn_blocking, time::timeout};
+use beamline_external::threads::spawn_blocking;
+use tokio::time::timeout;
 
 pub use error::{DnsError, DnsReason};
 pub use resolver::DnsResolver;

@@ -15,6 +15,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+pub use beamline_external::threads::spawn_blocking;
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Creation, atom};
 use tokio::task::JoinSet;

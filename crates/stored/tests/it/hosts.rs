@@ -122,6 +122,31 @@ async fn default_file_is_only_for_loopback() -> Outcome {
     Ok(())
 }
 
+#[cfg(feature = "sqlite")]
+#[test]
+fn sqlite_does_not_wait_for_a_full_blocking_pool() -> Outcome {
+    let runtime = tokio::runtime::Builder::new_multi_thread().max_blocking_threads(1).enable_all().build()?;
+    let (_release, released) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || released.recv());
+    runtime.block_on(async {
+        let node = testing::node().await?;
+        let host = node.host::<Flag>().store(Store::from_url("sqlite::memory:")?).start();
+        tokio::time::timeout(DEADLINE, host).await??.get(0).set().timeout(DEADLINE).await?;
+        Ok(())
+    })
+}
+
+#[cfg(feature = "sqlite")]
+#[tokio::test(start_paused = true)]
+async fn paused_clock_waits_for_sqlite() -> Outcome {
+    let node = testing::node().await?;
+    let flags = node.host::<Flag>().store(Store::from_url("sqlite::memory:")?).start().await?;
+    flags.get(0).set().await?;
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    flags.get(1).set().timeout(Duration::from_millis(100)).await?;
+    Ok(())
+}
+
 #[test]
 fn invalid_url_is_not_shown() {
     for url in ["mysql://a:hunter2@b/c", "postgres://a:hunter2@b:port/c", "hunter2"] {

@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use beamline_external::threads::{run_apart, spawn_blocking};
 use rusqlite::{Connection, ErrorCode, Transaction, TransactionBehavior};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tracing::warn;
 
 use super::gap::WriteLoad;
@@ -87,7 +88,7 @@ impl File {
         Ok(File { path: Some(Arc::new(std::path::absolute(name)?)), writer: Lazy::default(), reader: Lazy::default() })
     }
 
-    /// Runs one transaction on the blocking pool.
+    /// Runs one transaction on Beamline's own blocking pool.
     pub(super) async fn transaction<T: Send + 'static>(
         &self,
         access: Access,
@@ -97,9 +98,9 @@ impl File {
             Access::Read => (&self.reader, TransactionBehavior::Deferred),
             Access::Write | Access::Create => (&self.writer, TransactionBehavior::Immediate),
         };
-        let mut slot = Arc::clone(lazy).lock_owned().await;
+        let lazy = Arc::clone(lazy);
         let path = self.path.clone();
-        let task = tokio::task::spawn_blocking(move || {
+        let run_with = move |mut slot: OwnedMutexGuard<Option<Opened>>| {
             let path = path.as_deref().map(PathBuf::as_path);
             // SQLite would go on writing to a file that was deleted.
             let inode = path.and_then(inode_of);
@@ -121,8 +122,19 @@ impl File {
                 result
             };
             run().map_err(|error| describe(&error, path))
-        });
-        task.await.map_err(StoreError::unavailable)?
+        };
+        let result = match Arc::clone(&lazy).try_lock_owned() {
+            Ok(slot) => spawn_blocking(move || run_with(slot)).await,
+            // On a busy runtime, a task that is handed the lock would keep it while it waits for its turn, and hold up the leases.
+            Err(_) => {
+                let wait_and_run = async move {
+                    let slot = lazy.lock_owned().await;
+                    spawn_blocking(move || run_with(slot)).await
+                };
+                run_apart(wait_and_run).await
+            }
+        };
+        result.map_err(StoreError::unavailable)?
     }
 }
 
