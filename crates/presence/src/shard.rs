@@ -10,7 +10,7 @@ use beamline_node::{Node, Process};
 use beamline_pubsub::{Broadcast, PubSub, Subscription, internal};
 use beamline_term::{Atom, Map, Pid, Term, atom};
 use tokio::sync::oneshot;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::error::PresenceError;
 use crate::protocol::wire::{self, Message, Replica, Tag};
@@ -178,9 +178,10 @@ impl Shard {
         }
     }
 
-    fn tick(&self) {
+    fn tick(&self, missed: u64) {
         let peers: BTreeSet<Pid> = internal::workers(&self.pubsub, &self.channel).into_iter().collect();
         let ignored = self.change(|state| {
+            state.tracker.miss_ticks(missed);
             state.tracker.tick();
             for worker in peers.difference(&state.peers) {
                 state.tracker.greet(worker.node().clone());
@@ -269,6 +270,8 @@ impl Task {
     async fn run(mut self, period: Duration, draining: impl Future<Output = ()>) {
         let mut ticks = interval(period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let started = Instant::now();
+        let mut last_period = 0;
         let mut draining = pin!(draining);
         let mut is_draining = false;
         loop {
@@ -278,7 +281,11 @@ impl Task {
                     is_draining = true;
                     self.with_shard(Shard::close);
                 }
-                _ = ticks.tick() => self.with_shard(Shard::tick),
+                _ = ticks.tick() => {
+                    let this_period = started.elapsed().div_duration_f64(period) as u64;
+                    self.with_shard(|shard| shard.tick(this_period.saturating_sub(last_period + 1)));
+                    last_period = this_period;
+                }
                 broadcast = self.messages.next() => {
                     let Some(broadcast) = broadcast else { return };
                     self.with_shard(|shard| shard.receive(&broadcast));

@@ -158,6 +158,11 @@ impl Tracker {
         self.outputs.push(Output::Send(node, Message::TransferRequest { reference: Term::atom("nil"), known }));
     }
 
+    /// Records that ticks were left out, because the node was busy or paused. They only count towards its own next heartbeat.
+    pub(crate) fn miss_ticks(&mut self, count: u64) {
+        self.ticks_until_heartbeat = self.ticks_until_heartbeat.saturating_sub(count);
+    }
+
     /// Call this once per broadcast period.
     pub(crate) fn tick(&mut self) {
         self.answered.clear();

@@ -211,6 +211,30 @@ fn entries_beyond_the_limit_are_ignored() {
 }
 
 #[test]
+fn busy_replica_keeps_up_its_heartbeats_and_suspects_nobody() {
+    let mut cluster = Cluster::new();
+    cluster.join(0, None);
+    cluster.join(1, None);
+    cluster.run(2);
+    // The first replica only gets every fifth tick, and later misses more than the others' timeout at once.
+    for period in 1..=5 * TIMEOUTS.down {
+        if period % 5 == 0 {
+            cluster.act(0, |tracker| tracker.miss_ticks(4));
+            cluster.act(0, Tracker::tick);
+        }
+        cluster.act(1, Tracker::tick);
+        cluster.act(2, Tracker::tick);
+        for message in std::mem::take(&mut cluster.in_flight) {
+            cluster.deliver(message);
+        }
+        assert_eq!(cluster.counts(), [2, 2, 2], "in period {period}");
+    }
+    cluster.act(0, |tracker| tracker.miss_ticks(2 * TIMEOUTS.down));
+    cluster.act(0, Tracker::tick);
+    assert_eq!(cluster.counts(), [2, 2, 2]);
+}
+
+#[test]
 fn repeated_requests_get_one_reply_per_tick() {
     let mut cluster = Cluster::new();
     for _ in 0..3 {
