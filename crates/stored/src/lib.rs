@@ -60,6 +60,8 @@
 //!   `spawn_blocking`. After each eviction that a host survives, the others wait a second longer for it, up to five
 //!   more and for ten minutes. An alarm or a message that blocks for less than `lease_time` still finishes, but can get
 //!   two hosts evicted first.
+//! - A host whose runtime is saturated keeps its entities while all hosts are busy. If it is too slow for their calls and another
+//!   host has time to spare, that one evicts it. It returns once it has caught up.
 //! - While commits take over half a second, a late answer from the database can let an evicted host act for another
 //!   100 ms. It still commits nothing.
 //!

@@ -8,7 +8,7 @@ use beamline_node::internal::hosting::Participant;
 
 use super::Host;
 use crate::client::Observer;
-use crate::lease::Tenant;
+use crate::lease::{Failure, Tenant};
 use crate::lock;
 use crate::protocol::{Announcement, HostId, Loss, Member, Needs, Outcome};
 
@@ -61,7 +61,8 @@ impl Observer for Host {
 impl Tenant for Host {
     fn needs(&self) -> Needs {
         let patience_asked_at = self.patience.borrow().asked_at();
-        Needs { patience_asked_at, ..lock(&self.member).needs() }
+        let member = lock(&self.member);
+        Needs { patience_asked_at, working: member.working_hosts(), ..member.needs() }
     }
 
     fn attempt(&self, outcome: &Outcome) {
@@ -79,8 +80,8 @@ impl Tenant for Host {
         self.patience.send_modify(|requests| requests.recorded = needs.patience_asked_at);
     }
 
-    fn set_error(&self, error: Option<&str>) {
-        lock(&self.trouble).lease_error = error.map(str::to_owned);
+    fn set_error(&self, error: Option<&Failure>) {
+        lock(&self.trouble).lease_error = error.cloned();
         self.changed.notify_one();
     }
 }

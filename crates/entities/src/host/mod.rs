@@ -173,8 +173,7 @@ impl Host {
             if let Some(Storage { fencer: Some(fencer), .. }) = &self.table.settings.storage {
                 keeper = keeper.with_evictions(Arc::clone(fencer), &self.node);
             }
-            let host = Arc::clone(&self);
-            keepers.spawn(async move { keeper.run(&*host, host.needs.subscribe()).await });
+            keepers.spawn(keeper.run(Arc::clone(&self), self.needs.subscribe()));
         }
         let mut fetches = JoinSet::new();
         let mut sweeps = interval(SWEEP_INTERVAL);

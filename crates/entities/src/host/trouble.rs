@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use beamline_node::internal::activity::recent_stall;
+use beamline_node::internal::activity::recent_hold_up;
 use metrics::gauge;
 
+use crate::lease::Failure;
 use crate::protocol::{Layout, Notice};
 
 /// The first cause that applies explains the others, so only that is shown.
@@ -38,8 +39,8 @@ pub(super) struct Trouble {
     pub(super) commit: Option<String>,
     /// Why they never will again.
     pub(super) given_up: Option<&'static str>,
-    /// Why the last request to the lease store has failed.
-    pub(super) lease_error: Option<String>,
+    /// Why the last renewal of the lease has failed.
+    pub(super) lease_error: Option<Failure>,
     current: BTreeMap<Cause, String>,
 }
 
@@ -58,11 +59,7 @@ impl Trouble {
         current.extend(self.given_up.map(|reason| (Cause::Commit, reason.to_owned())));
         // A single failed request is no trouble while the lease lasts.
         if let Some(error) = self.lease_error.as_ref().filter(|_| !is_member) {
-            let message = match recent_stall() {
-                Some(code) => format!("has not renewed its lease while {code} held up its threads: {error}"),
-                None => format!("cannot use the lease store: {error}"),
-            };
-            current.insert(Cause::Lease, message);
+            current.insert(Cause::Lease, error.to_string());
         }
         for cause in current.keys().chain(self.current.keys()) {
             if current.contains_key(cause) != self.current.contains_key(cause) {
@@ -98,7 +95,10 @@ pub(super) fn describe(notice: &Notice, own: Layout) -> Option<(Cause, String)> 
         ),
         Notice::LeaseLapsed => (
             Cause::Lease,
-            "stopping all entities, because the lease was not renewed in time, or another host has ended it".to_owned(),
+            format!(
+                "stopping all entities, because the lease was not renewed in time, or another host has ended it{}",
+                recent_hold_up().map(|cause| format!(", while {cause}")).unwrap_or_default()
+            ),
         ),
         Notice::Strangers(node) => (
             Cause::Strangers,

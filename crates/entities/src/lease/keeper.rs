@@ -5,19 +5,26 @@
 //! - In PostgreSQL, a write releases the record's lock without waiting for the disk or a standby. A second statement
 //!   finds the host's new `renewed`, and waits for both. Only then does the write count.
 //! - A node renews all of its leases at the same moment, so that PostgreSQL gets one statement for them.
+//! - The loop runs on the application's runtime. With one of Beamline's stores, each exchange runs on Beamline's own thread, so that its
+//!   steps do not wait behind a busy application's tasks. The [`probe`](super::probe) then decides whether to start one.
 
+use std::fmt;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use beamline_external::threads::run_apart;
+use beamline_node::internal::activity::recent_hold_up;
 use beamline_node::internal::{hosting, is_loopback_host, short_host};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::escape_controls;
 use metrics::{Counter, counter};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use tracing::{error, info, warn};
+use tracing::instrument::WithSubscriber;
+use tracing::{Instrument, error, info, warn};
 
+use super::probe::Probe;
 use super::{Fencer, Leases, StoreError, StoreFuture};
 use crate::clock::Clock;
 use crate::protocol::{HostId, Needs, Outcome, Record, Renewal, Tenancy, hash};
@@ -26,15 +33,37 @@ use crate::protocol::{HostId, Needs, Outcome, Record, Renewal, Tenancy, hash};
 const COLLISION_DELAY: Duration = Duration::from_millis(20);
 
 /// The host or singleton that a keeper works for.
-pub(crate) trait Tenant: Sync {
+pub(crate) trait Tenant: Send + Sync + 'static {
     fn needs(&self) -> Needs;
     /// Reports what a write will bring, before it is sent.
     fn attempt(&self, _outcome: &Outcome) {}
     fn apply(&self, outcome: Outcome);
     /// Reports that the whole plan for these needs has been carried out.
     fn recorded(&self, _needs: &Needs) {}
-    /// Reports why the store is failing, or that it works again.
-    fn set_error(&self, _error: Option<&str>) {}
+    /// Reports why the lease is not renewed, or that it is again.
+    fn set_error(&self, _error: Option<&Failure>) {}
+}
+
+/// Why a lease was not renewed.
+#[derive(Clone, PartialEq)]
+pub(crate) enum Failure {
+    Store(String),
+    /// A request on the application's runtime has timed out, and this clause says what has held that runtime up.
+    HeldUp(String),
+    /// The keeper has not tried, because the node is too slow for its calls.
+    Saturated,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Failure::Store(error) => write!(f, "cannot use the lease store: {error}"),
+            Failure::HeldUp(cause) => write!(f, "the lease was not renewed in time, while {cause}"),
+            Failure::Saturated => {
+                f.write_str("not renewing the lease, because this node is too saturated to answer calls in time")
+            }
+        }
+    }
 }
 
 /// The times at which a node renews all of its leases, so that a store can send those requests together.
@@ -57,6 +86,10 @@ enum Exchanged {
     WholePlan {
         next_read: Duration,
     },
+    /// The tenant is slow, and leaves its work to other hosts.
+    Relieved {
+        next_read: Duration,
+    },
     /// The tenant is done.
     Last,
 }
@@ -66,6 +99,7 @@ pub(crate) struct Keeper {
     name: String,
     clock: Clock,
     tenancy: Tenancy,
+    probe: Probe,
     fencer: Option<Arc<dyn Fencer>>,
     errors: Counter,
     evictions: Counter,
@@ -73,8 +107,8 @@ pub(crate) struct Keeper {
     has_collided: bool,
     /// How long its last successful write has taken.
     write_time: Duration,
-    /// The error that was logged last, while the store is failing.
-    last_error: Option<String>,
+    /// The failure that was logged last, until a renewal succeeds.
+    last_error: Option<Failure>,
 }
 
 impl Keeper {
@@ -86,6 +120,7 @@ impl Keeper {
             leases: leases.clone(),
             clock,
             tenancy: Tenancy::new(id, node.clone(), clock.started, shards, leases.times.whole).with_phase(phase),
+            probe: Probe::new(clock, leases.times),
             fencer: None,
             errors: counter!("beamline_lease_errors_total", "node" => node, "name" => name.clone()),
             evictions: Counter::noop(),
@@ -104,26 +139,28 @@ impl Keeper {
     }
 
     /// Runs until the tenant is done. `changes` fires when its needs may have changed.
-    pub(crate) async fn run<T>(&mut self, tenant: &impl Tenant, mut changes: watch::Receiver<T>) {
+    pub(crate) async fn run<T>(mut self, tenant: Arc<impl Tenant>, mut changes: watch::Receiver<T>) {
         loop {
             changes.mark_unchanged();
             let is_done = tenant.needs().is_done;
-            let limit = self.leases.times.request_limit;
+            if self.probe.is_too_slow() && !is_done {
+                self.log(&*tenant, Some(Failure::Saturated));
+                self.probe.measure().await;
+                continue;
+            }
             let started = self.clock.now();
-            let result = timeout(limit, self.exchange(tenant)).await;
-            let result = result.unwrap_or_else(|_| Err(format!("no response within {limit:.1?}").into()));
+            let result;
+            (self, result) = self.exchange_in_time(Arc::clone(&tenant)).await;
             let was_working = self.last_error.is_none();
-            self.log(tenant, result.as_ref().err());
+            self.errors.increment(result.is_err().into());
+            let is_relieved = matches!(result, Ok(Exchanged::Relieved { .. }));
+            self.log(&*tenant, if is_relieved { Some(Failure::Saturated) } else { result.as_ref().err().cloned() });
             match result {
                 Ok(Exchanged::Last) => return,
                 Ok(Exchanged::Renewal) => {}
-                Ok(Exchanged::WholePlan { next_read }) => {
+                Ok(Exchanged::WholePlan { next_read } | Exchanged::Relieved { next_read }) => {
                     let next_read = next_read.min(self.continue_evictions(started).await);
-                    tokio::select! {
-                        biased;
-                        Ok(()) = changes.changed() => {}
-                        () = self.clock.sleep_until(next_read) => {}
-                    }
+                    self.rest(next_read, &mut changes).await;
                 }
                 // If the entry could not be removed, it expires.
                 Err(_) if is_done => return,
@@ -132,6 +169,40 @@ impl Keeper {
                 Err(_) => self.clock.sleep_until(started + self.leases.times.retry_delay).await,
             }
         }
+    }
+
+    /// Waits until the next exchange is due, and measures the runtime's delay in that time.
+    async fn rest<T>(&mut self, next_read: Duration, changes: &mut watch::Receiver<T>) {
+        if self.leases.is_built_in {
+            self.probe.measure().await;
+        }
+        let due = next_read.max(self.clock.now());
+        tokio::select! {
+            biased;
+            Ok(()) = changes.changed() => {}
+            () = self.clock.sleep_until(due) => {}
+        }
+        if self.leases.is_built_in {
+            self.probe.woke_late(self.clock.now().saturating_sub(due)).await;
+        }
+    }
+
+    /// Runs one exchange within its time limit, on the thread that the store allows. The keeper moves there and back.
+    async fn exchange_in_time(mut self, tenant: Arc<impl Tenant>) -> (Keeper, Result<Exchanged, Failure>) {
+        let is_built_in = self.leases.is_built_in;
+        let limit = self.leases.times.request_limit;
+        self.tenancy.pace = self.probe.pace;
+        let exchange = async move {
+            let result = match timeout(limit, self.exchange(&*tenant)).await {
+                Ok(result) => result.map_err(|error| Failure::Store(ErrorChain(&*error).to_string())),
+                Err(_) => match recent_hold_up() {
+                    Some(cause) if !is_built_in => Err(Failure::HeldUp(cause)),
+                    _ => Err(Failure::Store(format!("no response within {limit:.1?}"))),
+                },
+            };
+            (self, result)
+        };
+        if is_built_in { run_apart(exchange.in_current_span().with_current_subscriber()).await } else { exchange.await }
     }
 
     /// Reads the record and writes it back if necessary.
@@ -187,9 +258,12 @@ impl Keeper {
             }
             for node in &plan.evicted {
                 self.evictions.increment(1);
-                warn!(name = self.name, peer = %escape_controls(node), "evicting a host that is gone or does not respond");
+                warn!(name = self.name, peer = %escape_controls(node), "evicting a host that is gone, does not respond or is saturated");
             }
             tenant.apply(plan.outcome);
+            if plan.is_relieved && !plan.is_done {
+                return Ok(Exchanged::Relieved { next_read: plan.next_read });
+            }
             tenant.recorded(&needs);
             return Ok(if plan.is_done { Exchanged::Last } else { Exchanged::WholePlan { next_read: plan.next_read } });
         }
@@ -217,16 +291,15 @@ impl Keeper {
     }
 
     /// Logs each new cause of failure once, and the recovery.
-    fn log(&mut self, tenant: &impl Tenant, error: Option<&StoreError>) {
-        let text = error.map(|error| ErrorChain(&**error).to_string());
-        self.errors.increment(text.is_some().into());
-        match &text {
-            _ if text == self.last_error => return,
-            Some(text) => error!(name = self.name, "cannot use the lease store: {}", escape_controls(text)),
-            None => info!(name = self.name, "the lease store works again"),
+    fn log(&mut self, tenant: &impl Tenant, error: Option<Failure>) {
+        match (&error, &self.last_error) {
+            _ if error == self.last_error => return,
+            (Some(error), _) => error!(name = self.name, "{}", escape_controls(&error.to_string())),
+            (None, Some(Failure::Store(_))) => info!(name = self.name, "the lease store works again"),
+            (None, _) => info!(name = self.name, "this node renews its lease again"),
         }
-        tenant.set_error(text.as_deref());
-        self.last_error = text;
+        tenant.set_error(error.as_ref());
+        self.last_error = error;
     }
 }
 

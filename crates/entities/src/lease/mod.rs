@@ -11,6 +11,7 @@ mod known_lists;
 mod kubernetes;
 #[cfg(feature = "postgres")]
 mod postgres;
+mod probe;
 mod renewer;
 mod singleton;
 
@@ -24,7 +25,7 @@ use beamline_external::primaries::Primaries;
 use beamline_node::{ChildSpec, GlobalName, Node};
 
 pub use self::fencer::{Fenced, Fencer};
-pub(crate) use self::keeper::{Keeper, Tenant};
+pub(crate) use self::keeper::{Failure, Keeper, Tenant};
 #[cfg(feature = "postgres")]
 pub use self::postgres::{LeaseTable, postgres_leases};
 pub use self::renewer::{Renewed, Renewer};
@@ -38,6 +39,8 @@ type StoreFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + S
 /// Each kind of entity and each singleton has one text of up to about 100 KB. The store needs no clock and no expiry, but
 /// must not lose a write that it has confirmed. A request without a response is sent again after a tenth of the lease
 /// time, and dropped after a third.
+///
+/// The requests run on the node's runtime. If that is saturated, each of their steps waits for its turn, and counts towards those times.
 ///
 /// ```
 /// use std::collections::HashMap;
@@ -102,6 +105,8 @@ impl<S: LeaseStore> DynStore for S {
 pub struct Leases {
     store: Arc<dyn DynStore>,
     renewer: Option<Arc<dyn Renewer>>,
+    /// Whether the store is one of Beamline's, whose requests can run on any thread. A user's may depend on the user's runtime.
+    is_built_in: bool,
     pub(crate) times: LeaseTimes,
     /// What a store with standbys knows about its servers. Hosts tell each other when one is superseded.
     pub(crate) primaries: Option<Arc<Mutex<Primaries>>>,
@@ -112,9 +117,9 @@ pub fn with_primaries(leases: Leases, primaries: Arc<Mutex<Primaries>>) -> Lease
     Leases { primaries: Some(primaries), ..leases }
 }
 
-/// Returns the leases in a store whose renewals do not collide.
+/// Returns the leases in one of Beamline's stores whose renewals do not collide.
 pub fn renewing_leases(store: impl LeaseStore + Renewer + Clone) -> Leases {
-    Leases { renewer: Some(Arc::new(store.clone())), ..Leases::new(store) }
+    Leases { renewer: Some(Arc::new(store.clone())), is_built_in: true, ..Leases::new(store) }
 }
 
 /// Returns leases with the connections of `first`, and the lease time of `own`.
@@ -126,7 +131,7 @@ impl Leases {
     /// Uses your own store.
     pub fn new(store: impl LeaseStore) -> Leases {
         let times = LeaseTimes::new(Duration::from_secs(10));
-        Leases { store: Arc::new(store), renewer: None, times, primaries: None }
+        Leases { store: Arc::new(store), renewer: None, is_built_in: false, times, primaries: None }
     }
 
     /// **Feature `postgres`:** Uses the table `beamline_leases_v1`, and creates it if it is missing.
@@ -146,14 +151,15 @@ impl Leases {
     /// kubeconfig. The account must be allowed to `get`, `create` and `patch` `leases` in `coordination.k8s.io`.
     #[cfg(feature = "kubernetes")]
     pub fn kubernetes() -> Leases {
-        Leases::new(kubernetes::KubernetesStore::default())
+        Leases { is_built_in: true, ..Leases::new(kubernetes::KubernetesStore::default()) }
     }
 
     /// Sets how long the work of a node that has crashed or frozen stays unavailable. The default is 10 s, and it is kept
     /// between 1 s and one hour.
     ///
     /// A node renews its lease five times in this time. If it cannot, it asks its processes to stop after 60 % of it, and
-    /// kills them after 90 %.
+    /// kills them after 90 %. A node that is merely busy keeps renewing, until a call would wait a third of this time for
+    /// its runtime.
     ///
     /// In Kubernetes, only one of several overlapping renewals succeeds. Raise this time if a read and a write together
     /// take longer than about half of it, divided by the number of hosts.

@@ -8,6 +8,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use beamline_external::threads::run_apart;
 use beamline_node::internal::hosting::{self, Descendants};
 use beamline_node::{ChildSpec, GlobalName, Node, Process, Resolve};
 use beamline_term::{Pid, Term, atom};
@@ -58,20 +59,20 @@ pub(super) fn spec(leases: &Leases, node: &Node, name: GlobalName, child: Child)
 impl Singleton {
     async fn manage(self: Arc<Self>, mut me: Process) {
         me.trap_exit(true);
-        let candidate = Candidate { clock: Clock::start(), role: watch::Sender::new(Role::Standby) };
+        let candidate = Arc::new(Candidate { clock: Clock::start(), role: watch::Sender::new(Role::Standby) });
         let name = format!("singleton/{}", self.name);
-        let mut keeper = Keeper::new(&self.leases, &self.node, name, new_host_id(), 1, candidate.clock);
+        let keeper = Keeper::new(&self.leases, &self.node, name, new_host_id(), 1, candidate.clock);
         let work = async {
             let reason = self.run_terms(&mut me, &candidate).await;
             candidate.role.send_replace(Role::Done);
             reason
         };
-        let (reason, ()) = tokio::join!(work, keeper.run(&candidate, candidate.role.subscribe()));
+        let (reason, ()) = tokio::join!(work, keeper.run(Arc::clone(&candidate), candidate.role.subscribe()));
         me.exit(reason).await;
     }
 
     /// Runs the child whenever this node has the lease. Returns the exit reason of the child or of the supervisor.
-    async fn run_terms(&self, me: &mut Process, candidate: &Candidate) -> Term {
+    async fn run_terms(&self, me: &mut Process, candidate: &Arc<Candidate>) -> Term {
         loop {
             let token = tokio::select! {
                 biased;
@@ -88,8 +89,32 @@ impl Singleton {
     }
 
     /// Runs the child until it or the supervisor exits, and returns that reason. Returns `None` if the lease is lost.
-    async fn run_child(&self, me: &mut Process, candidate: &Candidate, spec: &ChildSpec) -> Option<Term> {
+    async fn run_child(&self, me: &mut Process, candidate: &Arc<Candidate>, spec: &ChildSpec) -> Option<Term> {
+        // Dropping this kills whatever is left.
         let descendants = Descendants::of(me);
+        let kill = descendants.killer();
+        let lease = Arc::clone(candidate);
+        // On a runtime that is saturated or blocked, the child could get its next turn before this process does.
+        let enforce = run_apart(async move {
+            lease.wait_until(|validity| validity.kill_at).await;
+            kill();
+            pending().await
+        });
+        tokio::select! {
+            biased;
+            reason = self.supervise(me, candidate, spec, &descendants) => reason,
+            never = enforce => never,
+        }
+    }
+
+    /// Starts the child, and stops it and its descendants in time.
+    async fn supervise(
+        &self,
+        me: &mut Process,
+        candidate: &Candidate,
+        spec: &ChildSpec,
+        descendants: &Descendants,
+    ) -> Option<Term> {
         let mut lapsed = pin!(candidate.wait_until(|validity| validity.stop_at));
         let started = tokio::select! {
             biased;
@@ -123,8 +148,6 @@ impl Singleton {
             () = candidate.wait_until(|validity| validity.kill_at) => {}
             () = stop => {}
         }
-        // This kills whatever is left.
-        drop(descendants);
         exit.map(|(_, reason)| reason)
     }
 }

@@ -27,7 +27,7 @@ pub(crate) use self::announcement::{Announcement, HINTS, Layout, REQUESTS, Stage
 pub(crate) use self::eviction::Evidence;
 pub(crate) use self::member::{Effect, Loss, Member, Notice, StopReason, Surroundings};
 pub(crate) use self::record::{Record, RecordError};
-pub(crate) use self::tenancy::{Needs, Outcome, Renewal, Tenancy, Validity};
+pub(crate) use self::tenancy::{Needs, Outcome, Pace, Renewal, Tenancy, Validity};
 pub(crate) use self::token::Token;
 
 /// The number of a shard, below the kind's number of shards.

@@ -46,6 +46,9 @@ pub(super) struct Entry {
     /// The hash of its machine's name, if its node has a name on loopback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) machine: Option<u64>,
+    /// Whether its runtime is so saturated that a quick host should evict it. Older releases keep this, and ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) slow: bool,
     #[serde(flatten)]
     pub(super) unknown: UnknownFields,
 }

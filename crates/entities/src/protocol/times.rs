@@ -30,6 +30,10 @@ pub(super) const EVICTION_INTERVAL: Duration = Duration::from_millis(50);
 /// After a longer time without a read, the store may have been down for the suspect too.
 pub(super) const MAX_READ_GAP: Duration = POLL_INTERVAL.saturating_mul(4);
 
+/// From this delay on its runtime, a host is slow. A call to a stored entity takes about four times as long, and so misses its
+/// default timeout.
+const MIN_SLOW_DELAY: Duration = Duration::from_millis(1500);
+
 /// The time that a host reserves for reporting to the caller of its service that a call did not run. It is at most a
 /// tenth of the timeout.
 pub(crate) const MAX_MARGIN: Duration = Duration::from_millis(250);
@@ -60,8 +64,10 @@ pub(crate) struct LeaseTimes {
     pub(super) kill_after: Duration,
     /// How long a renewal can be held up by a slow request, by new fences or by a busy host's rest.
     pub(crate) slack: Duration,
-    /// When an exchange with the store is dropped.
+    /// When an exchange with the store is dropped. A host whose runtime has such a delay starts none.
     pub(crate) request_limit: Duration,
+    /// The delay from which a host is slow.
+    pub(crate) slow_delay: Duration,
     /// The time from one exchange to the next, if it fails.
     pub(crate) retry_delay: Duration,
     /// A host that could not read the record for this long gives the others as long to renew.
@@ -81,6 +87,7 @@ impl LeaseTimes {
             kill_after: whole * 9 / 10,
             slack: whole / 10,
             request_limit: whole / 3,
+            slow_delay: MIN_SLOW_DELAY.max(whole * 3 / 20),
             retry_delay: Duration::from_millis(500).min(whole / 20),
             outage: whole / 2,
             cut_off_delay: whole / 3,

@@ -70,6 +70,25 @@ async fn node_that_cannot_reach_the_store_stops_its_entities_in_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn lost_lease_logs_no_line_for_each_entity() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add_leased(1).await;
+    fill(&lists).await;
+    for id in ids() {
+        tokio::spawn(lists.get(&id).call_server::<Vec<u64>>(Command::Sleep(1_000_000)).timeout(60 * SECOND));
+        sleep(SECOND / 100).await;
+        lists.get(&id).cast(2).await.unwrap();
+    }
+    cluster.store.state().unreachable_from.insert(1);
+    sleep(2 * LEASE_TIME).await;
+    let log = cluster.log();
+    assert_eq!(log.matches("stopping all entities").count(), 1);
+    assert!(log.contains("lost 60 states of entities that were killed"));
+    assert!(log.contains("lost 60 casts"));
+    assert!(!log.contains(" id="));
+}
+
+#[tokio::test(start_paused = true)]
 async fn short_outage_of_the_store_stops_nothing() {
     let mut cluster = Cluster::new();
     let [lists, ..] = three_hosts(&mut cluster).await;

@@ -15,6 +15,7 @@ mod nested;
 mod overload;
 mod protocol;
 mod reads;
+mod saturation;
 mod silence;
 mod singleton;
 mod wires;

@@ -1,13 +1,14 @@
 //! What the methods of a program are doing, for `beamline health` and the lists of services.
 //!
 //! A [`MethodName`] marks each poll of a method on its thread's [`beacon`], and [counts](methods) how its calls end. The thread in
-//! [`stalls`] reads the beacons. Those three belong to the program, and a node's [`Report`] has what concerns its own modules.
+//! [`stalls`] reads the beacons, and notices [`saturation`]. These belong to the program, and a node's [`Report`] has what concerns its own modules.
 //! Nothing here keeps an argument, a state or the message of a fault.
 
 mod beacon;
 mod method_name;
 mod methods;
 mod report;
+mod saturation;
 mod stalls;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,9 +19,10 @@ pub use self::method_name::{MethodId, MethodName, Scoped, record_failed_call};
 pub use self::methods::Count;
 pub(crate) use self::report::Reporters;
 pub use self::report::{
-    CallRow, EntityRow, HeldThread, KindRow, MAX_ROWS, MethodRow, Report, Reporter, ThreadState, display_name,
+    CallRow, EntityRow, HeldThread, KindRow, MAX_ROWS, MethodRow, Report, Reporter, Saturation, ThreadState,
+    display_name,
 };
-pub use self::stalls::recent_stall;
+pub use self::stalls::recent_hold_up;
 pub(crate) use self::stalls::watch_threads;
 
 /// No user code runs under these locks, so a poisoned one is still consistent.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::beacon::{self, Place};
 use super::methods::{self, Count, Record};
-use super::{lock, stalls};
+use super::{lock, saturation, stalls};
 
 /// A report has this many calls, and this many entities.
 pub const MAX_ROWS: usize = 20;
@@ -46,6 +46,19 @@ pub struct Report {
     pub kinds: Vec<KindRow>,
     /// The methods that have held a worker within the last minute.
     pub stalls: Vec<HeldThread>,
+    /// Set while the runtime is saturated. Release 0.1.5 neither sends nor reads it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub saturation: Option<Saturation>,
+}
+
+/// A time in which so many tasks are ready that each waits long for a worker.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Saturation {
+    /// How long a task has last waited for its turn.
+    pub wait_ms: u64,
+    /// How long this has gone on.
+    pub lasted_ms: u64,
 }
 
 /// One method. [`Count`] describes the counts.
@@ -233,7 +246,7 @@ impl Reporters {
     /// Returns the report, without the figures of the runtime. `access` says whether the caller may call a module's function, if
     /// the node has that module.
     pub(crate) fn report(&self, access: impl Fn(&str, &str) -> Option<bool>, pool_jobs: u64) -> Report {
-        let mut report = Report { version: VERSION, ..Report::default() };
+        let mut report = Report { version: VERSION, saturation: saturation::current(), ..Report::default() };
         for reporter in alive(&self.list) {
             reporter.add_to(&mut report);
         }

@@ -16,6 +16,7 @@ use super::beacon::{self, Beacon, Mark, Place};
 use super::lock;
 use super::methods::{self, Count};
 use super::report::{self, HeldThread, ThreadState, display_name};
+use super::saturation::{self, Probes};
 use crate::warning_limit::WarningLimit;
 
 const TICK: Duration = Duration::from_millis(250);
@@ -48,7 +49,7 @@ pub(crate) fn watch_threads(owner: Weak<()>) {
     if IS_WATCHING.swap(true, Relaxed) {
         return;
     }
-    let mut watcher = Watcher { runtime: Handle::current(), workers: Vec::new(), polls: BTreeMap::new() };
+    let mut watcher = Watcher::new(Handle::current());
     let run = move || {
         while owner.strong_count() > 0 {
             let since = Instant::now();
@@ -76,10 +77,18 @@ pub(super) fn recent() -> Vec<HeldThread> {
     stalls
 }
 
-/// Names the code that holds a worker, or has just done so.
-pub fn recent_stall() -> Option<String> {
-    let stall = recent().into_iter().find(|stall| stall.ended_ms_ago < Some(AFTERMATH.as_millis() as u64))?;
-    Some(if stall.owner.is_empty() { "a task".to_owned() } else { display_name(&stall.owner, &stall.method) })
+/// Returns a clause that explains why the program's tasks are late, if a stall or saturation does.
+pub fn recent_hold_up() -> Option<String> {
+    let stall = recent().into_iter().find(|stall| stall.ended_ms_ago < Some(AFTERMATH.as_millis() as u64));
+    match stall {
+        Some(stall) if !stall.owner.is_empty() => {
+            Some(format!("{} held up this node's threads", display_name(&stall.owner, &stall.method)))
+        }
+        // A worker that runs many slow tasks reports as rarely as one that is stuck in a single task.
+        _ if saturation::current().is_some() => Some("this node was saturated".to_owned()),
+        Some(_) => Some("a task held up this node's threads".to_owned()),
+        None => None,
+    }
 }
 
 struct Watcher {
@@ -88,6 +97,7 @@ struct Watcher {
     workers: Vec<((u64, Duration), Duration)>,
     /// The polls that the last look has found, by the address of their beacon.
     polls: BTreeMap<usize, Poll>,
+    probes: Probes,
 }
 
 struct Poll {
@@ -98,8 +108,13 @@ struct Poll {
 }
 
 impl Watcher {
+    fn new(runtime: Handle) -> Watcher {
+        Watcher { runtime, workers: Vec::new(), polls: BTreeMap::new(), probes: Probes::default() }
+    }
+
     fn look(&mut self) {
         let (awake, stuck) = self.look_at_workers();
+        self.probes.look(&self.runtime, TICK, awake < self.workers.len());
         if !stuck.is_empty() {
             // The other workers sleep without polling the sockets until a task wakes one of them.
             self.runtime.spawn(async {});
@@ -224,7 +239,7 @@ mod tests {
 
     fn start() -> (Runtime, Watcher) {
         let runtime = Builder::new_multi_thread().worker_threads(2).build().unwrap();
-        let watcher = Watcher { runtime: runtime.handle().clone(), workers: Vec::new(), polls: BTreeMap::new() };
+        let watcher = Watcher::new(runtime.handle().clone());
         (runtime, watcher)
     }
 
@@ -264,6 +279,40 @@ mod tests {
         assert!(log.contains("Stalls.split has held a thread for 1 s, and computes"), "{log}");
         assert!(log.contains("Stalls.evict has held a thread for 1 s, and waits"), "{log}");
         assert!(log.lines().count() < 15, "{log}");
+    }
+
+    #[test]
+    fn many_ready_tasks_are_logged_once_as_saturation() {
+        if test_support::passed_in_own_process() {
+            return;
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let _log = test_support::subscribe(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+        let (runtime, mut watcher) = start();
+        let mut tasks = tokio::task::JoinSet::new();
+        for _ in 0..200 {
+            let work = async {
+                loop {
+                    thread::sleep(Duration::from_millis(10));
+                    tokio::task::yield_now().await;
+                }
+            };
+            tasks.spawn_on(work, runtime.handle());
+        }
+        let mut wait_for = |what, is_saturated: bool| {
+            wait_until(what, DEADLINE, || {
+                thread::sleep(TICK);
+                watcher.look();
+                Some(recent_hold_up()).filter(|cause| cause.is_some() != is_saturated).map_or(Ok(()), Err)
+            });
+        };
+        wait_for("the runtime is saturated", true);
+        assert_eq!(recent_hold_up().unwrap(), "this node was saturated");
+        tasks.abort_all();
+        wait_for("the runtime has recovered", false);
+        let log = fs::read_to_string(&file).unwrap();
+        assert_eq!(log.matches("this node is saturated: each task waits").count(), 1, "{log}");
+        assert_eq!(log.matches("no longer saturated").count(), 1, "{log}");
     }
 
     #[test]

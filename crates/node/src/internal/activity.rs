@@ -7,7 +7,7 @@ use beamline_proto::NodeName;
 
 pub use crate::activity::{
     CallRow, Count, EntityRow, HeldThread, KindRow, MAX_ROWS, MethodId, MethodName, MethodRow, Report, Reporter,
-    Scoped, ThreadState, display_name, recent_stall, record_failed_call,
+    Saturation, Scoped, ThreadState, display_name, recent_hold_up, record_failed_call,
 };
 use crate::error::CallError;
 use crate::functions::dispatcher::DispatchedCall;

@@ -24,6 +24,12 @@ impl Descendants {
     pub fn is_any_alive(&self) -> bool {
         self.family.is_alive()
     }
+
+    /// Returns a function that kills them from any thread. None of them is polled again, even if its runtime is behind.
+    pub fn killer(&self) -> impl FnOnce() + Send + use<> {
+        let family = Arc::clone(&self.family);
+        move || family.kill()
+    }
 }
 
 impl Drop for Descendants {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::activity::threads::busiest_method;
+use super::activity::threads::{self, busiest_method};
 use super::cause::Cause;
 use super::finding::{Finding, list};
 use super::rule::{Rule, Verdict};
@@ -155,6 +155,8 @@ fn findings(journal: &Journal) -> Vec<Finding> {
                 false,
             )
         }
+        // That finding also says how long the node's tasks wait.
+        (_, Some(_), _) if threads::saturation(journal).is_some() => return Vec::new(),
         (_, Some(_), _) if journal.schedulers == 1 => ("the only scheduler is saturated".to_owned(), false),
         (_, Some(_), _) => (format!("all {} schedulers are saturated", journal.schedulers), false),
         (_, _, Some(_)) => ("all dirty CPU schedulers are saturated".to_owned(), true),

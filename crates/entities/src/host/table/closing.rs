@@ -162,8 +162,10 @@ impl Table {
         let elapsed = now.saturating_sub(closing.since);
         let limit = self.deadline(closing).saturating_sub(closing.since);
         if elapsed >= limit {
-            if let count @ 1.. = table.slots.len() {
-                error!(kind = self.kind, shard, "killing {count} entities that did not stop within {limit:.0?}");
+            // A lost lease has its own line.
+            if let Some(id) = table.slots.keys().min().filter(|_| closing.reason != StopReason::LeaseLost) {
+                let count = table.slots.len();
+                error!(kind = self.kind, shard, ?id, "killing {count} entities that did not stop within {limit:.0?}");
             }
             return self.kill_all(table);
         }

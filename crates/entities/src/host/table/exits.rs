@@ -57,7 +57,7 @@ impl Table {
                 self.start_failed(&mut table, &slot, &"it exited before its first request".into());
             }
             End::NotStarted => self.metrics.record_stop("crashed"),
-            End::Started | End::Working => self.crashed(&slot, was_killed),
+            End::Started | End::Working => self.crashed(&slot, was_killed, may_run),
         }
         if !may_run {
             self.refuse_queue(&slot, Refusal::Moved, "");
@@ -72,10 +72,14 @@ impl Table {
         self.finish_closing(&mut table).then_some(slot.shard)
     }
 
-    fn crashed(&self, slot: &Slot, was_killed: bool) {
+    fn crashed(&self, slot: &Slot, was_killed: bool, may_run: bool) {
         self.metrics.record_stop("crashed");
         if !self.settings.is_stored() {
             self.metrics.record_loss(if was_killed { Loss::Killed } else { Loss::Crashed }, 1);
+        }
+        // It was killed with its shard or its lease, and the log has one line for all of those entities.
+        if was_killed && !may_run {
+            return;
         }
         if let Some(pid) = slot.state().pid.as_ref() {
             error!(kind = self.kind, id = ?slot.id, ?pid, "an entity {}", if was_killed { "was killed" } else { "has crashed" });
@@ -108,7 +112,10 @@ impl Table {
     pub(super) fn refuse_queue(&self, slot: &Slot, refusal: Refusal, text: &str) {
         let casts = slot.refuse_all(refusal, text);
         if casts > 0 && !self.settings.is_stored() {
-            warn!(kind = self.kind, id = ?slot.id, "dropping {casts} casts, because their entity cannot run");
+            // If a whole shard stops, the line about its losses is enough.
+            if !matches!(refusal, Refusal::Moved) {
+                warn!(kind = self.kind, id = ?slot.id, "dropping {casts} casts, because their entity cannot run");
+            }
             self.metrics.record_loss(Loss::Casts, casts);
         }
     }

@@ -18,6 +18,10 @@
 //! without a read. A host raises its `patience` whenever it survives an eviction. A host without an entry that hears
 //! nobody only evicts a lone host, and only a new host evicts one of its own name. No host evicts one with a longer
 //! lease than its own.
+//!
+//! A saturated host keeps renewing its lease, and so is no suspect. If it is too slow for its entities' calls, it marks its entry as
+//! `slow`. A host that works and is quick then evicts it at once, and it stays out for as long as it is slow and another host is not.
+//! If all hosts are busy, each keeps its shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -87,6 +91,8 @@ pub(super) struct Judge<'a> {
     pub(super) is_new: bool,
     /// Whether it has no entry, and hears none of the hosts in the record.
     pub(super) is_stranger: bool,
+    /// Whether it runs entities, and has room for the work of a slow host.
+    pub(super) is_quick: bool,
 }
 
 impl Evictor {
@@ -144,6 +150,10 @@ impl Evictor {
             // If this host dies, its own lease must outlast that of the evicted one.
             let is_evictable =
                 entry.patience.is_some() && Duration::from_millis(entry.milliseconds) <= judge.lease_time;
+            if is_evictable && entry.slow && judge.is_quick {
+                condemned.push(*id);
+                continue;
+            }
             if !is_evictable || evidence.living.contains(id) {
                 continue;
             }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Evidence;
-use crate::protocol::{HostId, Needs, Outcome, Record, Tenancy};
+use crate::protocol::{HostId, Needs, Outcome, Pace, Record, Tenancy};
 
 const LEASE_TIME: Duration = Duration::from_secs(10);
 
@@ -63,6 +63,55 @@ fn disconnected_from(id: u64) -> Needs {
     let mut needs = hearing(&[]);
     needs.evidence.disconnected.insert(HostId(id));
     needs
+}
+
+fn working(peer: u64) -> Needs {
+    Needs { working: [HostId(1), HostId(2)].into(), ..hearing(&[peer]) }
+}
+
+const SLOW: Pace = Pace { delay: Duration::from_secs(2), is_slow: true };
+
+#[test]
+fn only_a_quick_host_that_works_evicts_a_slow_one() {
+    let busy = Pace { delay: Duration::from_millis(500), is_slow: false };
+    let patient = Needs { patience_asked_at: Some(Duration::ZERO), ..working(2) };
+    for (slow_needs, pace, needs, is_evicted) in [
+        (working(2), Pace::default(), working(1), true),
+        (working(2), busy, working(1), false),
+        (working(2), SLOW, working(1), false),
+        (working(2), Pace::default(), hearing(&[1]), false),
+        (patient, Pace::default(), working(1), false),
+    ] {
+        let mut first = host(1, "n1");
+        let mut second = host(2, "n2");
+        let mut store = Store::with_two_hosts(&mut first, &mut second);
+        first.pace = SLOW;
+        second.pace = pace;
+        store.exchange(&mut first, &slow_needs, 100);
+        assert_eq!(store.exchange(&mut second, &needs, 200).entries.contains(&HostId(1)), !is_evicted);
+    }
+}
+
+#[test]
+fn slow_host_stays_out_until_it_has_recovered_or_is_needed() {
+    for (own, other, needs) in [
+        (Pace::default(), Pace::default(), working(2)),
+        (SLOW, SLOW, working(2)),
+        (SLOW, Pace::default(), hearing(&[2])),
+    ] {
+        let mut first = host(1, "n1");
+        let mut second = host(2, "n2");
+        let mut store = Store::with_two_hosts(&mut first, &mut second);
+        first.pace = SLOW;
+        store.exchange(&mut first, &working(2), 100);
+        store.exchange(&mut second, &working(1), 200);
+        assert!(!store.exchange(&mut first, &working(2), 300).entries.contains(&HostId(1)));
+
+        first.pace = own;
+        second.pace = other;
+        store.exchange(&mut second, &working(1), 400);
+        assert!(store.exchange(&mut first, &needs, 500).entries.contains(&HostId(1)));
+    }
 }
 
 #[test]

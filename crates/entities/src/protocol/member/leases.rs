@@ -49,6 +49,12 @@ impl Member {
         needs
     }
 
+    /// Returns the hosts that are up and can commit. A change here is no reason to read the record, so [`Member::needs`] leaves it out.
+    pub(crate) fn working_hosts(&self) -> BTreeSet<HostId> {
+        let hosts = self.responding().chain([&self.own]);
+        hosts.filter(|host| host.status == Status::Up && !host.cannot_commit).map(|host| host.id).collect()
+    }
+
     fn evidence(&self) -> Evidence {
         let mut evidence = Evidence::default();
         if self.own.layout.requirement.is_none() {

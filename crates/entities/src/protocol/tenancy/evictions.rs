@@ -8,7 +8,21 @@ use crate::protocol::eviction::Judge;
 use crate::protocol::record::Entry;
 use crate::protocol::{Record, Shard, Token};
 
+/// A host is quick while its delay is below this part of a slow one's. The gap keeps hosts under the same load from evicting each other.
+const QUICK_FRACTION: u32 = 10;
+
 impl Tenancy {
+    /// Returns whether this host asks to be evicted. One that has asked for patience expects to be held up.
+    pub(super) fn asks_for_relief(&self, needs: &Needs) -> bool {
+        self.pace.is_slow && self.evictor.is_some() && needs.patience_asked_at.is_none()
+    }
+
+    /// Returns whether this host, which has lost its entry, is still slow, while another one works and is not.
+    pub(super) fn is_relieved(&self, others: &Record, needs: &Needs) -> bool {
+        let has_successor = others.hosts.iter().any(|(id, entry)| !entry.slow && needs.working.contains(id));
+        self.pace.is_slow && self.evictor.is_some() && self.renewed_at.is_some() && has_successor
+    }
+
     pub(super) fn notice_own_eviction(&mut self, now: Duration) -> bool {
         let renewed_at = self.renewed_at.filter(|renewed_at| now < *renewed_at + self.times.whole);
         let (Some(evictor), Some(renewed_at)) = (&mut self.evictor, renewed_at) else { return false };
@@ -31,6 +45,9 @@ impl Tenancy {
             lease_time: self.times.whole,
             is_new: self.renewed_at.is_none(),
             is_stranger: own.is_none() && stranger(others, needs, &self.node).is_some(),
+            is_quick: own.is_some()
+                && needs.working.contains(&self.id)
+                && self.pace.delay < self.times.slow_delay / QUICK_FRACTION,
         };
         let condemned = evictor.judge(&judge, others, &needs.evidence, now);
         let mut seized = evictor.free_rested(own, others, now);

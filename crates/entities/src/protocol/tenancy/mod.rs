@@ -44,6 +44,15 @@ pub(crate) struct Tenancy {
     cut_off: BTreeMap<HostId, Duration>,
     /// Set if this host evicts others, and can be evicted.
     pub(crate) evictor: Option<Evictor>,
+    pub(crate) pace: Pace,
+}
+
+/// How far the host's runtime is behind, as its keeper has last measured.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Pace {
+    /// About how long a call waits for the runtime's workers.
+    pub(crate) delay: Duration,
+    pub(crate) is_slow: bool,
 }
 
 /// What a host's entry should become.
@@ -60,6 +69,8 @@ pub(crate) struct Needs {
     /// The hosts that wait for this one to find their entries. A new one is a reason to read the record.
     pub(crate) newcomers: BTreeSet<HostId>,
     pub(crate) evidence: Evidence,
+    /// The hosts that are up and can commit, which may include this one.
+    pub(crate) working: BTreeSet<HostId>,
     /// Set while the host may block. It then asks to be waited for during a whole lease, which starts no earlier than this.
     pub(crate) patience_asked_at: Option<Duration>,
     /// Whether to remove the entry, once it has no seized shards.
@@ -87,6 +98,8 @@ pub(crate) struct Plan {
     pub(crate) evicted: Vec<String>,
     /// Whether this host has just found its own entry gone, although its lease had not expired.
     pub(crate) was_evicted: bool,
+    /// Whether this host leaves its work to quicker ones, and so does not add its entry again.
+    pub(crate) is_relieved: bool,
     /// Whether this host has no entry afterwards, and needs none.
     pub(crate) is_done: bool,
 }
@@ -141,6 +154,7 @@ impl Tenancy {
             renewing: BTreeSet::new(),
             cut_off: BTreeMap::new(),
             evictor: None,
+            pace: Pace::default(),
         }
     }
 
@@ -165,6 +179,13 @@ impl Tenancy {
         self.remove_expired(&mut record, now);
         self.check_shards(&mut record)?;
         let was_evicted = old_entry.is_none() && self.notice_own_eviction(now);
+        if old_entry.is_none() && self.is_relieved(&record, needs) {
+            let entries = BTreeSet::from_iter(record.hosts.keys().copied());
+            let outcome = Outcome { active: entries.clone(), entries, times: self.times, ..Outcome::default() };
+            let next_read = now + self.times.renewal_interval;
+            let is_done = needs.is_done;
+            return Ok(Plan { outcome, next_read, was_evicted, is_relieved: true, is_done, ..Plan::default() });
+        }
         let (seized, evicted) = self.evict(&mut record, old_entry.as_ref(), needs, now);
         if old_entry.is_none()
             && evicted.is_empty()
@@ -207,8 +228,9 @@ impl Tenancy {
         if let Some(entry) = record.hosts.get_mut(&self.id) {
             entry.renewed = record.revision;
         }
-        let validity =
-            Validity { stop_at: renewed_at + self.times.stop_after, kill_at: renewed_at + self.times.kill_after };
+        // On a runtime that is behind, the kill comes late too.
+        let kill_after = self.times.kill_after - self.pace.delay.min(2 * self.times.slack);
+        let validity = Validity { stop_at: renewed_at + self.times.stop_after, kill_at: renewed_at + kill_after };
         let outcome = Outcome {
             stranger: None,
             validity,
@@ -221,7 +243,8 @@ impl Tenancy {
         };
         let renewal =
             if is_due && !is_done { self.renewal(&read, record.revision, !has_changes, &outcome) } else { None };
-        Ok(Plan { write: must_write.then_some(record), outcome, renewal, next_read, evicted, was_evicted, is_done })
+        let write = must_write.then_some(record);
+        Ok(Plan { write, outcome, renewal, next_read, evicted, was_evicted, is_relieved: false, is_done })
     }
 
     /// Records that the store has accepted the record that was planned at this time.
@@ -305,6 +328,7 @@ impl Tenancy {
             patience: self.evictor.as_ref().map(|evictor| patience(evictor).as_millis() as u64),
             seized: BTreeSet::new(),
             machine: self.evictor.as_ref().and_then(|evictor| evictor.machine),
+            slow: self.asks_for_relief(needs),
             unknown: old.map(|old| old.unknown).unwrap_or_default(),
         }
     }

@@ -24,6 +24,7 @@ use std::time::Duration;
 use beamline_entities::internal::{LeaseTable, postgres_leases};
 use beamline_external::ServiceError;
 use beamline_external::postgres::{Database, Failure, Limits, Pool, Statement, may_be_starting};
+use beamline_node::internal::activity::recent_hold_up;
 use beamline_node::internal::lookup_service;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -95,8 +96,24 @@ impl From<Failure> for StoreError {
             Failure::NoServer(error) if !may_be_starting(error) => Cause::Settings,
             Failure::NoServer(_) | Failure::Unreplicated | Failure::ServerChanged => Cause::Outage,
         };
-        StoreError::with_cause(cause, failure)
+        let has_timed_out = matches!(
+            failure,
+            Failure::NoAnswer(ServiceError::TimedOut { .. }) | Failure::NoServer(ServiceError::TimedOut { .. })
+        );
+        match recent_hold_up().filter(|_| has_timed_out) {
+            Some(hold_up) => StoreError::with_cause(cause, HeldUp { hold_up, failure }),
+            None => StoreError::with_cause(cause, failure),
+        }
     }
+}
+
+/// A timeout that says little about the database, because the node was late with its own steps.
+#[derive(Debug, thiserror::Error)]
+#[error("a request has timed out while {hold_up}")]
+struct HeldUp {
+    hold_up: String,
+    #[source]
+    failure: Failure,
 }
 
 impl Backend for Postgres {

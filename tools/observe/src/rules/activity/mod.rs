@@ -91,11 +91,12 @@ fn entity_title(kind: &str, id: Option<&String>) -> String {
     }
 }
 
-/// Returns when a verdict on a node is due, if one of its methods or entities has begun to fail or a thread is held.
+/// Returns when a verdict on a node is due, if one of its methods or entities has begun to fail, or its workers are held up.
 pub(super) fn undecided_since(journal: &Journal) -> Option<Duration> {
     let span = Span::whole(journal)?;
-    let has_begun =
-        failed_calls(journal) >= Some(MIN_GAIN) || span.to.report.stalls.iter().any(|it| it.ended_ms_ago.is_none());
+    let has_begun = failed_calls(journal) >= Some(MIN_GAIN)
+        || threads::is_saturated(journal)
+        || span.to.report.stalls.iter().any(|it| it.ended_ms_ago.is_none());
     has_begun.then_some(journal.started)
 }
 

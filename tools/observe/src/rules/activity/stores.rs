@@ -51,7 +51,7 @@ fn slow_commits(journal: &Journal, now: &Status) -> Option<Finding> {
         now.commit_seconds >= SLOW_COMMIT_SECONDS.max(0.8 * before.commit_seconds) && now.commits > before.commits;
     let cannot_commit =
         journal.concerns.iter().any(|it| matches!(it, Concern::Trouble { kinds, .. } if kinds.contains(kind)));
-    if !is_slow || cannot_commit || threads::is_held(journal) {
+    if !is_slow || cannot_commit || threads::is_held(journal) || threads::is_saturated(journal) {
         return None;
     }
     let what = format!(

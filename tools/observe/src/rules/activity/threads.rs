@@ -1,4 +1,4 @@
-//! Which methods hold the workers of a Rust node, or fill its blocking pool?
+//! Which methods hold the workers of a Rust node, or fill its blocking pool? Do too many tasks wait for those workers?
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::unit;
 pub(in crate::rules) const RULE: Rule = Rule {
     name: "Held thread",
     about: "An error if Rust code has held a worker for 5 s, or if calls have waited for the blocking pool for 10 s. A warning if \
-            a method blocks a fifth of the workers' time, or computes for seconds in half of it. Shorter stalls are a note. Only \
-            an App and a node that drains on a signal watch their workers.",
+            a method blocks a fifth of the workers' time, or computes for seconds in half of it, or if the node has been \
+            saturated for 5 s. Shorter stalls are a note. Only an App and a node that drains on a signal watch their workers.",
     judge,
 };
 
@@ -45,6 +45,11 @@ pub(in crate::rules) fn is_held(journal: &Journal) -> bool {
     !held_workers(journal).is_empty()
 }
 
+/// Returns whether so many of a node's tasks are ready that each step of a commit waits for its turn.
+pub(super) fn is_saturated(journal: &Journal) -> bool {
+    latest(journal).is_some_and(|report| report.saturation.is_some())
+}
+
 /// Returns the method that has most of a node's workers' time, with its share.
 pub(in crate::rules) fn busiest_method(journal: &Journal) -> Option<(&str, f64)> {
     let span = Span::last(journal, HELD_UP)?;
@@ -64,6 +69,7 @@ fn judge(journals: &Journals) -> Verdict {
         if let Some(stall) = latest(journal).and_then(|report| report.stalls.first()).filter(|_| findings.is_empty()) {
             verdict.notes.push(Note::Notable(format!("Within the last minute, on {node}, {}.", describe(stall))));
         }
+        verdict.findings.extend(saturation(journal));
         verdict.findings.extend(findings);
         verdict.findings.extend(full_pool(journal));
     }
@@ -120,6 +126,27 @@ fn held_workers(journal: &Journal) -> Vec<Finding> {
         findings.push(finding(row.name.clone(), what));
     }
     findings
+}
+
+/// Returns the finding that a node is saturated, unless a method that holds its workers explains that.
+pub(in crate::rules) fn saturation(journal: &Journal) -> Option<Finding> {
+    let saturation = latest(journal)?.saturation?;
+    let time = Duration::from_millis(saturation.lasted_ms);
+    if time < LONG_STALL || is_held(journal) {
+        return None;
+    }
+    let mut what = format!(
+        "the node has been saturated for {}: each task waits {:.1} s for a worker, which slows all its calls and commits",
+        seconds(time),
+        saturation.wait_ms as f64 / 1000.0
+    );
+    if let Some((name, share)) = busiest_method(journal).filter(|(_, share)| *share >= BUSY_SHARE) {
+        what += &format!(". {name} takes {} of the workers' time", unit::percent(share));
+    }
+    let advice = "give it less work or more cores, or move long computations into spawn_blocking";
+    let [workers, _] = aliases(&journal.node);
+    let finding = Finding::warning(&journal.node, Cause::Resource("workers"), what, advice);
+    Some(finding.known_as([workers]).about("the saturated runtime"))
 }
 
 fn full_pool(journal: &Journal) -> Option<Finding> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_node::internal::activity::{CallRow, HeldThread, KindRow, MethodRow, Report, ThreadState};
+use beamline_node::internal::activity::{CallRow, HeldThread, KindRow, MethodRow, Report, Saturation, ThreadState};
 use beamline_stored::internal::{Concern, Status};
 
 use super::super::{Counters, Journals, Observation, judge};
@@ -70,6 +70,26 @@ fn blocking_method_takes_the_blame_from_the_store_and_from_its_victims() {
         &[&["cart.checkout blocks the runtime's workers for 75 %", "Pricing.quote has timed out"]],
     );
     assert_finds(with(100), trouble, &[&["lease store"], &["Pricing.quote has timed out"]]);
+}
+
+#[test]
+fn saturation_takes_the_blame_for_slow_commits_but_hides_no_outage() {
+    let with = |saturation: Option<Saturation>| {
+        move |second: u64| {
+            let mut activity =
+                with_store(Vec::new(), Status { commits: second, commit_seconds: 2.0, ..Status::default() });
+            activity.report.saturation = saturation;
+            activity
+        }
+    };
+    let saturated = Some(Saturation { wait_ms: 900, lasted_ms: 20_000 });
+    assert_finds(with(None), alone, &[&["the commits of order take 2.0 s"]]);
+    assert_finds(with(saturated), alone, &[&["saturated for 20 s: each task waits 0.9 s"]]);
+    let outage = |_| {
+        let concern = Concern::Trouble { kinds: vec!["order".to_owned()], cause: "connection refused".to_owned() };
+        vec![("rust", Observation::Concerns(vec![concern]))]
+    };
+    assert_finds(with(saturated), outage, &[&["connection refused"], &["saturated for 20 s"]]);
 }
 
 #[test]
