@@ -103,7 +103,7 @@
 //!
 //! | when | faults |
 //! | --- | --- |
-//! | at any time | A host is cut off from its peers while its lease writes are delayed. Connections are reset, hosts pause for 0.1 to 12 s, are killed or lose power and restart under their names, and the database is slow. |
+//! | at any time | A host is cut off from its peers while its lease writes are delayed. Connections are reset, hosts pause for 0.1 to 12 s, are killed or lose power and restart under their names, and the database is slow. One host or all are starved, and wait up to 3 s between their turns. |
 //! | during a takeover | The evicted host hears nothing from the database. The evictor is cut off, paused or killed, a host drains, or the standby is promoted. |
 //!
 //! | check | how |
@@ -115,7 +115,7 @@
 //!
 //! The scripts in `entities/stored/evictions/regressions.rs` check that a reset connection, a slow database and a
 //! partition between the hosts evict nobody, and how soon the entities are back after a kill, a freeze and the restart
-//! of a lone host. No shard moves while requests to the database take up to 1.4 s.
+//! of a lone host. No shard moves while requests to the database take up to 1.4 s, or while all hosts are busy.
 //!
 //! ## Planted defects
 //!

@@ -46,13 +46,14 @@ impl Nemesis {
     pub(super) fn strike(&mut self, world: &mut World) {
         let owner = world.app(any_host(world)).and_then(|app| tallies(app).owner(rand::random_range(0..IDS)));
         let host = world.hosts().find(|host| Some(host.node_name()) == owner).unwrap_or_else(|| any_host(world));
-        match rand::random_range(0..16) {
+        match rand::random_range(0..19) {
             0..7 => self.isolate(world, host),
             7..10 => self.pause(world, host),
             10 | 11 => self.kill(world, host),
             12 => self.faults.inject(world, Fault::PowerLoss(host), random_millis(100..=4000)),
             13 => self.reset(world, host),
             14 => self.slow_down(rand::random::<bool>().then_some(host)),
+            15..18 => self.starve(world, host),
             _ => {
                 // The host suspects the others, and its lease writes arrive.
                 self.faults.inject(
@@ -117,6 +118,16 @@ impl Nemesis {
         // Its peers then suspect it sooner, so that a short pause is enough.
         if rand::random_ratio(1, 3) {
             self.reset(world, host);
+        }
+    }
+
+    /// Saturates one host or all of them, so that they are merely busy, slow enough to be relieved, or too slow for a lease.
+    fn starve(&mut self, world: &mut World, host: Host) {
+        let longest_wait = random_millis(50..=3000);
+        let duration = random_millis(1000..=12_000);
+        let is_shared = rand::random_ratio(1, 3);
+        for starved in world.hosts().filter(|other| is_shared || *other == host) {
+            self.faults.inject(world, Fault::Starve(starved, longest_wait), duration);
         }
     }
 

@@ -151,6 +151,32 @@ fn slow_database_moves_no_shard() -> Result<(), Violation> {
 }
 
 #[test]
+fn busy_hosts_move_no_shard() -> Result<(), Violation> {
+    let mut cluster = Cluster::start(3, BTreeSet::new())?;
+    let tokens = cluster.tokens();
+    for host in cluster.world.hosts() {
+        cluster.inject(Fault::Starve(host, SECOND / 3));
+    }
+    cluster.serve(20 * SECOND)?;
+    assert_eq!(cluster.tokens(), tokens);
+    cluster.finish(0)
+}
+
+#[test]
+fn starved_host_leaves_its_shards_to_the_others() -> Result<(), Violation> {
+    let mut cluster = Cluster::start(3, BTreeSet::new())?;
+    let (owner, other) = cluster.owner_and_other();
+    cluster.inject(Fault::Starve(owner, 3 * SECOND));
+    cluster.serve(20 * SECOND)?;
+    cluster.time_to_write(other)?;
+    let evictions = cluster.shared.database.lease_watch.evictions();
+    assert!(!evictions.is_empty());
+    assert!(evictions.iter().all(|eviction| eviction.victim == owner), "{evictions:?}");
+    cluster.heal();
+    finish(cluster.world, &cluster.shared)
+}
+
+#[test]
 fn crash_next_to_a_slow_database_moves_shards_once() -> Result<(), Violation> {
     let mut cluster = Cluster::start(4, BTreeSet::new())?;
     let (owner, other) = cluster.owner_and_other();
