@@ -77,7 +77,7 @@ defmodule Beamline.RulesTest do
   defp link_after(history, name), do: play(history, name, -play(history, name, 0).now)
 
   defp play(history, name, start) do
-    link = %{name: name, round_trip: nil, load: Choice.new_load(), headroom: Headroom.new_shared()}
+    link = %{name: name, round_trip: nil, load: Headroom.new_load()}
     link = Map.merge(link, %{now: start, duration: 1000, samples: {0, 0, 0}, recorded: %Headroom{}})
     Enum.reduce(history, link, &event/2)
   end
@@ -86,11 +86,11 @@ defmodule Beamline.RulesTest do
   defp event({:takes, time}, link), do: %{link | duration: 1000 * time}
   defp event({:wait, time}, link), do: %{link | now: link.now + 1000 * time}
   defp event({:busy, calls}, link), do: tap(link, &Choice.put_calls(&1.load, calls))
-  defp event({:refused, ahead}, link), do: tap(link, &Headroom.record_refusal(&1.headroom, ahead, &1.now))
+  defp event({:refused, ahead}, link), do: tap(link, &Headroom.record_refusal(&1.load, ahead, &1.now))
   defp event({what, count}, link), do: Enum.reduce(0..(count - 1), link, &call(what, &1, &2))
 
   defp call(:fail, _index, link),
-    do: %{link | recorded: Headroom.record_outcome(link.recorded, link.headroom, true, link.now)}
+    do: %{link | recorded: Headroom.record_outcome(link.recorded, link.load, true, link.now)}
 
   defp call(what, index, link) do
     now = if index == 0 or what != :together, do: link.now + link.duration, else: link.now
@@ -99,8 +99,8 @@ defmodule Beamline.RulesTest do
     recorded =
       link.recorded
       |> Headroom.record_reply(taken, if(what == :ok, do: 0, else: index), now)
-      |> Headroom.publish(link.headroom)
-      |> Headroom.record_outcome(link.headroom, false, now)
+      |> Headroom.publish(link.load)
+      |> Headroom.record_outcome(link.load, false, now)
 
     %{link | now: now, recorded: recorded, samples: Choice.record(link.load, link.samples, taken, now)}
   end

@@ -14,7 +14,6 @@ defmodule Beamline.Service.Distance do
 
   @type link :: %{
           :load => Choice.load(),
-          :headroom => Headroom.shared(),
           :round_trip => non_neg_integer() | nil,
           optional(atom()) => term()
         }
@@ -30,11 +29,13 @@ defmodule Beamline.Service.Distance do
   @doc "Returns whether `link` is much farther away than `near`, and has room for a call."
   @spec can_spill?(link(), link(), integer()) :: boolean()
   def can_spill?(near, link, now),
-    do: farther?(link.round_trip, near.round_trip) and not Headroom.full?(link.headroom, Choice.calls(link.load), now)
+    do: farther?(link.round_trip, near.round_trip) and not Headroom.full?(link.load, Choice.calls(link.load), now)
 
-  defp any_far?([%{round_trip: time} | _links]) when is_integer(time) and time >= @tolerance, do: true
-  defp any_far?([_link | links]), do: any_far?(links)
-  defp any_far?([]), do: false
+  @doc "Returns whether any link is long enough to be farther than another."
+  @spec any_far?([link()]) :: boolean()
+  def any_far?([%{round_trip: time} | _links]) when is_integer(time) and time >= @tolerance, do: true
+  def any_far?([_link | links]), do: any_far?(links)
+  def any_far?([]), do: false
 
   defp farther?(one, other), do: one != nil and other != nil and one >= other + @tolerance
 
@@ -57,7 +58,7 @@ defmodule Beamline.Service.Distance do
 
   defp outlook(link, now) do
     calls = Choice.calls(link.load)
-    headroom = Headroom.read(link.headroom, calls, now)
+    headroom = Headroom.read(link.load, calls, now)
 
     %{
       calls: calls,

@@ -4,28 +4,28 @@ defmodule Beamline.Service.Headroom do
   # the same rules, and explains the fields. A link keeps this struct, and publishes it for the callers. Times are in
   # microseconds.
 
-  alias Beamline.Service.Failures
+  alias Beamline.Service.{Choice, Failures}
 
   @limit_memory 500_000
   @queue_tolerance 1000
   @assumed_pace 5000
 
-  # The slots of `t:shared/0`.
-  @concurrency 1
-  @pace 2
-  @lasting_duration 3
-  @longest 4
-  @limit 5
-  @limit_expiry 6
-  @errors 7
-  @errors_expiry 8
+  # These slots follow those of `Choice` in a load. A second array would slow down every call, which copies the links.
+  @concurrency 6
+  @pace 7
+  @lasting_duration 8
+  @longest 9
+  @limit 10
+  @limit_expiry 11
+  @errors 12
+  @errors_expiry 13
+  @wanted 14
 
   # `durations` has those of the last three calls.
   defstruct [:lone_duration, :successive_end, concurrency: 0, successive: {0, 0}, durations: {0, 0, 0}] ++
               [errors: %Failures{}]
 
   @type t :: %__MODULE__{}
-  @type shared :: :atomics.atomics_ref()
   @type summary :: %{
           full?: boolean(),
           errors: integer(),
@@ -36,14 +36,21 @@ defmodule Beamline.Service.Headroom do
           longest: integer()
         }
 
-  @spec new_shared() :: shared()
-  def new_shared do
-    shared = :atomics.new(8, [])
+  @spec new_load() :: Choice.load()
+  def new_load do
+    load = :atomics.new(@wanted, [])
     # The monotonic clock can have any value, and no limit applies yet.
-    :atomics.put(shared, @limit_expiry, :atomics.info(shared).min)
-    publish(%__MODULE__{}, shared)
-    shared
+    :atomics.put(load, @limit_expiry, :atomics.info(load).min)
+    publish(%__MODULE__{}, load)
+    load
   end
+
+  @doc "Sets whether the link should record durations. They only matter while the service has a far replica."
+  @spec put_wanted(Choice.load(), boolean()) :: :ok
+  def put_wanted(load, wanted?), do: :atomics.put(load, @wanted, if(wanted?, do: 1, else: 0))
+
+  @spec wanted?(Choice.load()) :: boolean()
+  def wanted?(load), do: :atomics.get(load, @wanted) == 1
 
   @doc "Records a call that has returned. `ahead` is the number of calls that the replica had when it was sent."
   @spec record_reply(t(), integer(), integer(), integer()) :: t()
@@ -65,50 +72,50 @@ defmodule Beamline.Service.Headroom do
   end
 
   @doc "Publishes what the recorded durations show."
-  @spec publish(t(), shared()) :: t()
-  def publish(%{successive: {one, other}, durations: {first, second, third}} = headroom, shared) do
+  @spec publish(t(), Choice.load()) :: t()
+  def publish(%{successive: {one, other}, durations: {first, second, third}} = headroom, load) do
     pace = if headroom.lone_duration, do: div(headroom.lone_duration, max(headroom.concurrency, 1)), else: @assumed_pace
-    :atomics.put(shared, @concurrency, headroom.concurrency)
-    :atomics.put(shared, @pace, pace)
-    :atomics.put(shared, @lasting_duration, min(one, other))
-    :atomics.put(shared, @longest, first |> max(second) |> max(third))
+    :atomics.put(load, @concurrency, headroom.concurrency)
+    :atomics.put(load, @pace, pace)
+    :atomics.put(load, @lasting_duration, min(one, other))
+    :atomics.put(load, @longest, first |> max(second) |> max(third))
     headroom
   end
 
   @doc "Records and publishes whether a call that has run has failed."
-  @spec record_outcome(t(), shared(), boolean(), integer()) :: t()
-  def record_outcome(headroom, shared, failed?, now) do
+  @spec record_outcome(t(), Choice.load(), boolean(), integer()) :: t()
+  def record_outcome(headroom, load, failed?, now) do
     errors = Failures.record(headroom.errors, failed?, now)
-    :atomics.put(shared, @errors_expiry, errors.expires_at)
-    :atomics.put(shared, @errors, errors.count)
+    :atomics.put(load, @errors_expiry, errors.expires_at)
+    :atomics.put(load, @errors, errors.count)
     %{headroom | errors: errors}
   end
 
   @doc "Publishes that a call was refused for overload."
-  @spec record_refusal(shared(), integer(), integer()) :: :ok
-  def record_refusal(shared, ahead, now) do
-    if not full?(shared, ahead, now) do
-      :atomics.put(shared, @limit, ahead)
-      :atomics.put(shared, @limit_expiry, now + @limit_memory)
+  @spec record_refusal(Choice.load(), integer(), integer()) :: :ok
+  def record_refusal(load, ahead, now) do
+    if not full?(load, ahead, now) do
+      :atomics.put(load, @limit, ahead)
+      :atomics.put(load, @limit_expiry, now + @limit_memory)
     end
 
     :ok
   end
 
   @doc "Returns whether a replica with this many calls would probably refuse the next one."
-  @spec full?(shared(), integer(), integer()) :: boolean()
-  def full?(shared, calls, now), do: now < :atomics.get(shared, @limit_expiry) and calls >= :atomics.get(shared, @limit)
+  @spec full?(Choice.load(), integer(), integer()) :: boolean()
+  def full?(load, calls, now), do: now < :atomics.get(load, @limit_expiry) and calls >= :atomics.get(load, @limit)
 
-  @spec read(shared(), integer(), integer()) :: summary()
-  def read(shared, calls, now) do
+  @spec read(Choice.load(), integer(), integer()) :: summary()
+  def read(load, calls, now) do
     %{
-      full?: full?(shared, calls, now),
-      errors: :atomics.get(shared, @errors),
-      errors_expiry: :atomics.get(shared, @errors_expiry),
-      concurrency: :atomics.get(shared, @concurrency),
-      pace: :atomics.get(shared, @pace),
-      lasting_duration: :atomics.get(shared, @lasting_duration),
-      longest: :atomics.get(shared, @longest)
+      full?: full?(load, calls, now),
+      errors: :atomics.get(load, @errors),
+      errors_expiry: :atomics.get(load, @errors_expiry),
+      concurrency: :atomics.get(load, @concurrency),
+      pace: :atomics.get(load, @pace),
+      lasting_duration: :atomics.get(load, @lasting_duration),
+      longest: :atomics.get(load, @longest)
     }
   end
 end

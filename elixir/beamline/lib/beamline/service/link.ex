@@ -30,7 +30,6 @@ defmodule Beamline.Service.Link do
                 samples: {0, 0, 0},
                 failures: %Failures{},
                 headroom: %Headroom{},
-                shared_headroom: nil,
                 round_trip: %RoundTrip{},
                 callers: %{},
                 full?: false
@@ -41,10 +40,11 @@ defmodule Beamline.Service.Link do
   def retire(link), do: send(link, :retire)
 
   @impl true
-  def init({pool, replica, load, headroom, options}) do
+  def init({pool, replica, load, options}) do
     Process.monitor(pool)
-    state = %__MODULE__{pool: pool, replica: replica, load: load, shared_headroom: headroom, options: options}
-    {:ok, %{state | channel: %Channel{}}, {:continue, :open}}
+
+    {:ok, %__MODULE__{pool: pool, replica: replica, load: load, options: options, channel: %Channel{}},
+     {:continue, :open}}
   end
 
   # A busy connection suspends both signals, which must not hold up the pool.
@@ -73,7 +73,7 @@ defmodule Beamline.Service.Link do
 
   def handle_info({:request, _id, {_caller, ref}, _request}, %{status: :ready, full?: true} = state) do
     Choice.add_calls(state.load, -1)
-    Headroom.record_refusal(state.shared_headroom, map_size(state.pending), System.monotonic_time(:microsecond))
+    Headroom.record_refusal(state.load, map_size(state.pending), System.monotonic_time(:microsecond))
     send(ref, {ref, :refused, :erlang.term_to_binary({:overloaded, nil})})
     Channel.continue(state)
   end
@@ -174,8 +174,8 @@ defmodule Beamline.Service.Link do
     case :maps.take(id, pending) do
       {{_caller, ref, phase}, pending} ->
         failed? = Failures.failure?(kind, term)
-        if failed? and kind == :refused, do: Headroom.record_refusal(state.shared_headroom, ahead(phase, pending), now)
-        state = state |> record_outcome(failed?, now) |> record_error(kind, failed?, now)
+        if failed? and kind == :refused, do: Headroom.record_refusal(state.load, ahead(phase, pending), now)
+        state = record_outcome(state, kind, failed?, now)
         # A quick failure must not make the replica look fast.
         phase = if failed?, do: :failed, else: phase
         term = if kind == :raise, do: {node(state.replica), term}, else: term
@@ -189,8 +189,8 @@ defmodule Beamline.Service.Link do
 
   defp handle_frames(frames, state, pending, [_ | _] = ended, now) do
     Choice.add_calls(state.load, -length(ended))
-    {samples, headroom} = record_latest(ended, tuple_size(state.samples), state, now)
-    Headroom.publish(headroom, state.shared_headroom)
+    samples = record_latest(ended, tuple_size(state.samples), state, now)
+    headroom = if Headroom.wanted?(state.load), do: record_replies(ended, state, now), else: state.headroom
     for {_phase, reply} <- :lists.reverse(ended), do: send(elem(reply, 0), reply)
     handle_frames(frames, %{state | pending: pending, samples: samples, headroom: headroom}, pending, [], now)
   end
@@ -209,32 +209,38 @@ defmodule Beamline.Service.Link do
 
   defp handle_frames([], state, _pending, [], _now), do: state
 
-  defp record_outcome(%{failures: %{count: 0}} = state, false, _now), do: state
+  defp record_outcome(%{failures: %{count: 0}, headroom: %{errors: %{count: 0}}} = state, _kind, false, _now), do: state
 
-  defp record_outcome(state, failed?, now) do
+  defp record_outcome(state, kind, failed?, now) do
     failures = Failures.record(state.failures, failed?, now)
     Choice.put_failures(state.load, failures)
-    %{state | failures: failures}
+    record_error(%{state | failures: failures}, kind, failed?, now)
   end
 
-  defp record_error(%{headroom: %{errors: %{count: 0}}} = state, _kind, false, _now), do: state
   defp record_error(state, :refused, _failed?, _now), do: state
 
   defp record_error(state, _kind, failed?, now),
-    do: %{state | headroom: Headroom.record_outcome(state.headroom, state.shared_headroom, failed?, now)}
+    do: %{state | headroom: Headroom.record_outcome(state.headroom, state.load, failed?, now)}
 
   defp ahead({_started, ahead}, _pending), do: ahead
   defp ahead(_stream, pending), do: map_size(pending)
 
   # Earlier durations would drop out of the samples at once.
-  defp record_latest([{{started, ahead}, {_ref, kind, _term}} | ended], left, state, now)
-       when left > 0 and kind != :refused do
-    {samples, headroom} = record_latest(ended, left - 1, state, now)
-    {Choice.record(state.load, samples, now - started, now), Headroom.record_reply(headroom, now - started, ahead, now)}
-  end
+  defp record_latest([{{started, _ahead}, {_ref, kind, _term}} | ended], left, state, now)
+       when left > 0 and kind != :refused,
+       do: Choice.record(state.load, record_latest(ended, left - 1, state, now), now - started, now)
 
   defp record_latest([_unmeasured | ended], left, state, now) when left > 0, do: record_latest(ended, left, state, now)
-  defp record_latest(_ended, _left, state, _now), do: {state.samples, state.headroom}
+  defp record_latest(_ended, _left, state, _now), do: state.samples
+
+  defp record_replies(ended, state, now) do
+    headroom =
+      for {{started, ahead}, {_ref, :return, _term}} <- :lists.reverse(ended), reduce: state.headroom do
+        headroom -> Headroom.record_reply(headroom, now - started, ahead, now)
+      end
+
+    Headroom.publish(headroom, state.load)
+  end
 
   defp handle_frame({:item, id, term}, state) do
     case state.pending do
@@ -295,8 +301,7 @@ defmodule Beamline.Service.Link do
     now = System.monotonic_time(:microsecond)
 
     if now - started > Choice.estimate(state.load, now) do
-      headroom =
-        state.headroom |> Headroom.record_duration(now - started, now) |> Headroom.publish(state.shared_headroom)
+      headroom = state.headroom |> Headroom.record_duration(now - started, now) |> Headroom.publish(state.load)
 
       %{state | samples: Choice.record(state.load, state.samples, now - started, now), headroom: headroom}
     else

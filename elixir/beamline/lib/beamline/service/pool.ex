@@ -6,7 +6,7 @@ defmodule Beamline.Service.Pool do
   use GenServer
 
   alias Beamline.{Config, Scope}
-  alias Beamline.Service.{Choice, Headroom, Link, Readiness}
+  alias Beamline.Service.{Choice, Distance, Headroom, Link, Readiness}
 
   @compile {:no_warn_undefined, {:pg, :monitor, 2}}
 
@@ -20,7 +20,6 @@ defmodule Beamline.Service.Pool do
           node: node(),
           status: :opening | :ready | :frozen,
           load: Choice.load(),
-          headroom: Headroom.shared(),
           round_trip: non_neg_integer() | nil,
           packing: Beamline.Packing.version(),
           readiness: Readiness.t(),
@@ -124,16 +123,14 @@ defmodule Beamline.Service.Pool do
   defp connected?(node), do: node == node() or node in Node.list(:connected)
 
   defp open(member, options) do
-    load = Choice.new_load()
-    headroom = Headroom.new_shared()
-    {:ok, pid} = GenServer.start_link(Link, {self(), member, load, headroom, options})
+    load = Headroom.new_load()
+    {:ok, pid} = GenServer.start_link(Link, {self(), member, load, options})
 
     %{
       pid: pid,
       node: node(member),
       status: :opening,
       load: load,
-      headroom: headroom,
       round_trip: nil,
       packing: 0,
       readiness: nil,
@@ -153,7 +150,10 @@ defmodule Beamline.Service.Pool do
   defp put_links(state, links), do: publish(%{state | links: links, version: state.version + 1})
 
   defp publish(state) do
-    :ets.insert(state.table, {:links, {state.version, Enum.sort_by(Map.values(state.links), & &1.node)}})
+    links = Enum.sort_by(Map.values(state.links), & &1.node)
+    any_far? = Distance.any_far?(links)
+    for link <- links, do: Headroom.put_wanted(link.load, any_far?)
+    :ets.insert(state.table, {:links, {state.version, links}})
     wake_callers(state)
   end
 
