@@ -54,7 +54,10 @@ impl Member {
         node.ping(&"shop@m".parse()?).await?;
         node.global().sync().await;
         node.serve(Module::new(SERVICE).function("echo", async |term: Term| Ok(term))).await?;
-        node.host::<Cart>().start().await?;
+        // Moving shards costs far more than the rest, so only every twentieth pod is a host.
+        if port(name) < 3 || ["00@m", "20@m", "40@m", "60@m", "80@m"].iter().any(|end| name.ends_with(end)) {
+            node.host::<Cart>().start().await?;
+        }
         let presence = Presence::new(&PubSub::new(&node, "Shop.PubSub").await?, "Shop.Presence")?;
         Ok(Member { node, presence })
     }
@@ -154,7 +157,8 @@ impl Recorder for WithoutPods {
 #[ignore = "long"]
 async fn long_heap_and_metrics_do_not_grow_with_departed_peers() -> beamline::Result<()> {
     /// Some tables fill up first: the last 1024 lost peers, and an hour of `global`'s reports.
-    const WARM_UP: usize = 1300;
+    const WARM_UP: usize = 1500;
+    const READINGS: usize = 250;
     const PODS: usize = 1300;
     if passed_in_own_process() {
         return Ok(());
@@ -167,10 +171,17 @@ async fn long_heap_and_metrics_do_not_grow_with_departed_peers() -> beamline::Re
     let _other = Member::start(&network, "other@m").await?;
     let mut sizes = Vec::new();
     for numbers in [0..10, 10..WARM_UP, WARM_UP..WARM_UP + PODS] {
-        churn(&network, &shop.node, numbers).await?;
+        // Some memory is freed late, so single readings vary by 100 kB. The lowest of the last ones counts.
+        let mut heap = usize::MAX;
+        for number in numbers.clone() {
+            churn(&network, &shop.node, number..number + 1).await?;
+            recorder.0.handle().run_upkeep();
+            if number + READINGS >= numbers.end {
+                heap = heap.min(HEAP.allocated());
+            }
+        }
         sleep(2 * MINUTE).await;
-        let series = recorder.lines();
-        sizes.push((series, HEAP.allocated()));
+        sizes.push((recorder.lines(), heap));
     }
     println!("lines of /metrics and bytes of heap: {sizes:?}");
     assert!(sizes[2].0 < sizes[0].0 + 20, "{sizes:?}");
