@@ -159,7 +159,10 @@ Uninstall = fun(Name, Table, Gates) ->
     OpenGates(Gates, 0)
 end,
 
-MakeRemove = fun(Name) -> term_to_binary(fun() -> catch Detach(Name, CopyLimit) end) end,
+%% It is compressed, because it appears wherever the application prints its logger's configuration.
+MakeRemove = fun(Name) ->
+    term_to_binary(fun() -> catch Detach(Name, CopyLimit) end, [compressed])
+end,
 
 MakeState = fun(Name, Relay, Worker) ->
     Gates = atomics:new(4, []),

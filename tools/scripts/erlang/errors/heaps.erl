@@ -16,16 +16,27 @@ IdleWords = fun(Pid) ->
     end
 end,
 
-%% Collecting this many words takes about a millisecond.
-MaxCollected = 250000,
+%% From 131 072 words in use, a collection waits for a dirty scheduler, and its process with it.
+MaxCollected = 100000,
+
+%% A collection counts the old and the new heap, so it can kill a process that has a limit.
+CanCollect = fun(Pid) ->
+    case process_info(Pid, [max_heap_size, garbage_collection_info]) of
+        [{_, #{size := 0}}, {_, Sizes}] ->
+            Areas = [heap_size, old_heap_size, mbuf_size, stack_size],
+            lists:sum([proplists:get_value(Area, Sizes) || Area <- Areas]) =< MaxCollected;
+        _ ->
+            false
+    end
+end,
 
 %% Returns the words that a process still has of those that it gained during the description.
 Shrink = fun({{heap, Pid}, Before, {_, After}}) ->
     case IdleWords(Pid) of
         Words when Words =< Before ->
             0;
-        Words ->
-            Words =< MaxCollected andalso garbage_collect(Pid),
+        _ ->
+            CanCollect(Pid) andalso garbage_collect(Pid),
             max(0, min(After, IdleWords(Pid)) - Before)
     end
 end,

@@ -56,6 +56,22 @@ defmodule Counting do
     end
   end
 
+  # It logs while it is small, and then loads so much that a full collection would exceed its limit.
+  def start_limited do
+    caller = self()
+
+    spawn(fn ->
+      Process.register(self(), :limited)
+      Process.flag(:max_heap_size, %{size: 200_000, kill: true, error_logger: false})
+      Logger.error("no cache")
+      items = :lists.seq(1, 40_000)
+      send(caller, :loaded)
+      receive do: ({:items, from} -> send(from, items))
+    end)
+
+    receive do: (:loaded -> :ok)
+  end
+
   def words(pids), do: Enum.sum(for pid <- pids, do: elem(Process.info(pid, :total_heap_size), 1))
 
   # The large value is small in its process, because its parts are shared. A copy would take 256 MiB.

@@ -89,7 +89,7 @@ fn heavy_filter_follows_the_handlers_and_drops_nothing(otp: Otp) {
         shop.eval("before = Shop.Tally.count(:open); Counting.log(:error, 200); Shop.Tally.count(:open) - before");
     assert_eq!(count, "200");
     shop.eval_until(FILTERS, "[]");
-    assert_eq!(shop.eval(":logger.get_handler_ids()"), "[:closed, :null, :open]");
+    assert_eq!(shop.eval("Enum.sort(:logger.get_handler_ids())"), "[:closed, :null, :open]");
 }
 
 fn heavy_node_without_a_handler_is_counted_only_if_that_is_safe(otp: Otp) {
@@ -145,6 +145,8 @@ fn heavy_process_that_logs_copies_and_keeps_little(otp: Otp) {
     assert!(words.parse::<u64>().expect("a number") < 50_000, "{words}");
     report_until(&observer, "1 in Shop.Catalog.title/1, with badmatch (too_large) in a call to Shop.Rates");
 
+    // The agent has dealt with this process by the time that it has shrunk the sessions.
+    shop.eval("Counting.start_limited()");
     let before = shop.eval("Counting.words(:persistent_term.get(:sessions))");
     shop.eval("Enum.each(:persistent_term.get(:sessions), &send(&1, :fail))");
     report_until(&observer, "8 in Counting.start_sessions/0");
@@ -154,6 +156,7 @@ fn heavy_process_that_logs_copies_and_keeps_little(otp: Otp) {
         &format!("Counting.words(:persistent_term.get(:sessions)) <= {before}"),
         "true",
     );
+    assert_eq!(shop.eval("is_pid(Process.whereis(:limited))"), "true");
 }
 
 for_each_otp!(
