@@ -40,6 +40,8 @@ pub struct Decoder<'a> {
     pub(crate) expects_atom: bool,
     /// Whether serde is reading a field that is declared as a charlist.
     pub(crate) expects_charlist: bool,
+    /// Whether serde is reading a field in which the atom `null` is a missing value.
+    pub(crate) expects_null: bool,
     /// Whether serde is reading a decimal that may be rounded.
     pub(crate) allows_rounding: bool,
 }
@@ -87,6 +89,7 @@ impl<'a> Decoder<'a> {
             tail_check: TailCheck::ShortLists,
             expects_atom: false,
             expects_charlist: false,
+            expects_null: false,
             allows_rounding: false,
         }
     }

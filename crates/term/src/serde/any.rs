@@ -11,6 +11,11 @@ use super::result::FAILURE_TAGS;
 use crate::codec::Decoder;
 use crate::{Atom, Term};
 
+/// Returns the atoms that serde's buffer can hold in the form of a unit variant.
+fn disguised_atoms() -> impl Iterator<Item = &'static str> {
+    FAILURE_TAGS.iter().copied().chain(["null"])
+}
+
 /// A visitor that converts any value to a term.
 pub(super) struct AnyVisitor;
 
@@ -55,10 +60,10 @@ impl<'de> Visitor<'de> for AnyVisitor {
     }
 
     fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Term, E> {
-        if let Some(tag) = FAILURE_TAGS.iter().find(|tag| tag.as_bytes() == bytes)
+        if let Some(tag) = disguised_atoms().find(|tag| tag.as_bytes() == bytes)
             && is_native_format::<E>()
         {
-            // This is the key of a buffered failure's tag. No real key is a tuple, because buffering makes it a list.
+            // This is the key of a disguised atom. No real key is a tuple, because buffering makes it a list.
             return Ok(Term::tuple([Term::atom(tag)]));
         }
         // These bytes are an encoded term. Binary formats store terms this way, as do we when serde has no matching
@@ -105,7 +110,7 @@ impl<'de> Visitor<'de> for AnyVisitor {
         }
         if let [(Term::Tuple(key), _)] = &all[..]
             && let [tag] = &key[..]
-            && FAILURE_TAGS.iter().any(|name| tag.is_atom(name))
+            && disguised_atoms().any(|name| tag.is_atom(name))
             && is_native_format::<A::Error>()
         {
             return Ok(tag.clone());

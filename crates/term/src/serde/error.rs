@@ -10,6 +10,12 @@ use crate::{Atom, DecodeError, Term, inspect};
 /// The start of the message for a name that an enum lacks.
 pub(super) const UNKNOWN_VARIANT: &str = "unknown variant";
 
+/// How a mismatch describes the atom `null`.
+pub(super) const FOUND_NULL: &str = "the atom :null";
+
+const NULL_ADVICE: &str = "send nil or undefined for a missing value, or give the Rust field \
+                           #[serde(with = \"beamline::term::serde::null\")]";
+
 /// A shorter input is too likely to occur in a message by chance.
 const MIN_SECRET_BYTES: usize = 4;
 
@@ -150,8 +156,12 @@ impl Display for Error {
         self.0.kind.fmt(f)?;
         match (&self.0.kind, self.0.at) {
             // A `DecodeError` already includes its offset.
-            (ErrorKind::Decode(_), _) | (_, None) => Ok(()),
-            (_, Some(at)) => write!(f, " at byte {at}"),
+            (ErrorKind::Decode(_), _) | (_, None) => {}
+            (_, Some(at)) => write!(f, " at byte {at}")?,
+        }
+        match &self.0.kind {
+            ErrorKind::Mismatch { found, .. } if found == FOUND_NULL => write!(f, "; {NULL_ADVICE}"),
+            _ => Ok(()),
         }
     }
 }

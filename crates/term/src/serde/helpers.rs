@@ -120,7 +120,9 @@ helper! {
     /// Serializes a string as an atom.
     |value: T| value,
     /// Deserializes a string from an atom.
-    |deserializer| deserializer.deserialize_newtype_struct(marker::ANY_ATOM, NewtypeVisitor::new())
+    |deserializer| deserializer
+        .deserialize_newtype_struct(marker::ANY_ATOM, NewtypeVisitor::new())
+        .inspect_err(|_| crate::serde::buffer::note_wants_name())
 }
 
 helper! {

@@ -13,6 +13,8 @@ pub(super) const ANY_ATOM: &str = "$beamline::atoms";
 pub(super) const CHARLIST: &str = "$beamline::charlist";
 /// A value in which `None` is written as `undefined`.
 pub(super) const UNDEFINED: &str = "$beamline::undefined";
+/// A value in which the atom `null` stands for `None` and for JSON's null.
+pub(super) const NULL: &str = "$beamline::null";
 /// A struct, map or list of pairs that is written as a keyword list.
 pub(super) const KEYWORD: &str = "$beamline::keyword";
 /// A keyword list in which a bare atom is read as `true`.

@@ -28,7 +28,7 @@
 //! | `char` | integer (`?a`) | a binary of one character |
 //! | `f32`, `f64` (infinity and NaN are errors) | float | an integer that keeps its value |
 //! | `bool` | `true`, `false` | |
-//! | `String`, `&str` | binary | atom, printable charlist or iodata (not into `&str`); `nil`, `undefined`, `true` and `false` only as map keys |
+//! | `String`, `&str` | binary | atom, printable charlist or iodata (not into `&str`); `nil`, `undefined`, `null`, `true` and `false` only as map keys |
 //! | `Option` | `nil` for `None`, `:ok` for `Some(())`, otherwise the inner value | `undefined` |
 //! | `Some(None)`, and `Some` of anything else that is written as `nil` or `undefined` | that atom, which is **read back as `None`**; use an enum instead | |
 //! | `()`, unit structs | `nil` | `undefined`, `:ok`, `[]`, `{}` |
@@ -61,6 +61,7 @@
 //! | [`keyword`](mod@keyword) | struct, map, `Vec<(Atom, V)>` | keyword list |
 //! | [`proplist`](mod@proplist) | same as `keyword`; a bare atom is read as `true` | property list |
 //! | [`undefined`](mod@undefined) | `Option` | `undefined` for `None` |
+//! | [`null`] | anything with an `Option` or a `serde_json::Value` | `null` for `None` and for JSON's null, as in OTP's `json` module |
 //! | [`bigint`](mod@bigint) | [`BigInt`](crate::BigInt) | integer |
 //!
 //! [`Options::undefined`] writes every `None` as `undefined`.
@@ -77,7 +78,8 @@
 //! - [`native`] cuts a time to the microsecond, as Elixir has no nanoseconds.
 //! - With its feature `serde-float`, `rust_decimal` writes a `Decimal` as the nearest float. `native` writes every
 //!   digit.
-//! - JSON has no atoms and no tuples, so a `serde_json::Value` gets strings and lists.
+//! - JSON has no atoms and no tuples, so a `serde_json::Value` gets strings and lists. `nil`, `undefined` and `null` all
+//!   become its null, which is written as `nil` unless the field has the helper [`null`].
 //!
 //! The feature `arbitrary_precision` of `serde_json` does not change how a number is written, unless it has more digits
 //! than a float or a 128-bit integer. Such a number is written as a map with its text, which a Rust node with that
@@ -265,6 +267,8 @@
 //! - serde cannot read a `Result`, an `i128`, `Some(())`, or a `char` from an integer. It only reads a variant with values
 //!   (`{:circle, 2.5}`) if that is the whole input of an untagged enum. Use the helpers and `Term`, or use `$rest` instead of
 //!   `flatten`.
+//! - The atom `null` only fits an enum with that variant, an `Atom`, a `Term`, or a field with the helper `null` or `atom`. Even a
+//!   `serde_json::Value` needs the helper. If it is the value of a `tag` or has the helper `atom`, the input can have it 64 times.
 //! - Sixteen bytes fit a `Uuid` before they fit a `String` if they have a UUID's version and variant, or are not printable.
 //! - A [failure](#failures) is only recognised if it is the whole input, and it then also fits a `Vec<Atom>` or
 //!   `Vec<Term>`.
@@ -325,6 +329,7 @@ mod json;
 pub(crate) mod marker;
 mod module;
 pub mod native;
+pub mod null;
 pub(crate) mod passthrough;
 mod readable;
 mod result;

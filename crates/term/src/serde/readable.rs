@@ -31,7 +31,7 @@ impl Serialize for Readable<'_> {
             Term::Atom(atom) => match atom.as_str() {
                 "true" => serializer.serialize_bool(true),
                 "false" => serializer.serialize_bool(false),
-                "nil" | "undefined" => serializer.serialize_unit(),
+                "nil" | "undefined" | "null" => serializer.serialize_unit(),
                 text => serializer.serialize_str(text),
             },
             Term::Binary(bytes) => match std::str::from_utf8(bytes) {

@@ -107,7 +107,7 @@ defmodule Beamline.Scalar do
 
   defp uuid?(text), do: text =~ ~r/\A[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\z/
 
-  defp text(value) when value in [nil, :undefined, true, false], do: nil
+  defp text(value) when value in [nil, :undefined, :null, true, false], do: nil
   defp text(atom) when is_atom(atom), do: Atom.to_string(atom)
 
   defp text(value) do

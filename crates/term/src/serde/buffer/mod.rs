@@ -4,6 +4,7 @@
 //! deserializer takes no part in that. So it leaves [`Notes`] while it fills the buffer. A `Term` finds its original through
 //! them, and [`second_look()`] reads the input again, with another [`View`], if they cast doubt on the result.
 
+mod nulls;
 mod originals;
 mod second_look;
 
@@ -13,6 +14,8 @@ use std::ops::Range;
 
 use serde::de::{Expected, Unexpected};
 
+use self::nulls::Nulls;
+pub(super) use self::nulls::{note_null, note_wants_name};
 use self::originals::Originals;
 pub(super) use self::second_look::second_look;
 use super::error::ErrorKind;
@@ -64,6 +67,7 @@ pub(super) struct Notes {
     pub(super) replaces_long_numbers: bool,
     /// Whether a decimal has refused such a replacement.
     has_long_decimal: bool,
+    nulls: Nulls,
     /// Whether a `Term` is being built from the buffer.
     is_rebuilding: bool,
     /// The containers that were offered to untagged enums, in order.
@@ -140,6 +144,7 @@ impl Notes {
 /// Notes an error. If the read goes on, an untagged enum has discarded it.
 pub(super) fn note_error(kind: &ErrorKind) {
     if_buffering(|notes| {
+        notes.nulls.add_error(kind);
         if let Some(offer) = notes.offers.last_mut().filter(|offer| offer.refusals < MAX_ERRORS) {
             offer.refusals += 1;
             notes.errors.push(kind.clone());

@@ -16,12 +16,12 @@ const MAX_STRUCTS: usize = 16;
 const EXPECTED_OF_ENUM: &str = "string or map";
 
 /// Reads the input with a view, and returns whether it fits. `true` asks it to keep the value as the result.
-type Read<'a> = &'a mut dyn FnMut(bool) -> bool;
+pub(super) type Read<'a> = &'a mut dyn FnMut(bool) -> bool;
 
 /// Checks the result of a read, and can replace it through `read`. `input` is at the start of the term.
 ///
 /// # Errors
-/// Fails if an untagged enum has taken one struct for another, or if a decimal was rounded.
+/// Fails if an untagged enum has taken one struct for another, if a decimal was rounded, or if `null` became text.
 #[cold]
 pub(in crate::serde) fn second_look(
     input: &Decoder<'_>,
@@ -29,10 +29,11 @@ pub(in crate::serde) fn second_look(
     is_ok: bool,
     read: Read<'_>,
 ) -> Result<(), Error> {
-    match choose_view(input, notes, is_ok, read)? {
-        Some(view) if notes.has_long_number => check_decimals(view, read),
-        _ => Ok(()),
+    let Some(view) = choose_view(input, notes, is_ok, read)? else { return Ok(()) };
+    if notes.has_long_number {
+        check_decimals(view, read)?;
     }
+    notes.nulls.check(view, read)
 }
 
 /// Returns the view that the result comes from, if the input fits.

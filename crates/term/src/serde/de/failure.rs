@@ -100,7 +100,7 @@ impl<'de> Deserializer<'_, 'de> {
     }
 }
 
-/// Passes a failure's tag to serde's buffer in the form of a unit variant, which no string accepts.
+/// Passes an atom, such as a failure's tag, to serde's buffer in the form of a unit variant, which no string accepts.
 pub(super) fn visit_buffered_tag<'de, V: Visitor<'de>>(text: &str, visitor: V) -> Result<V::Value, Error> {
     let variant = (BytesDeserializer::<Error>::new(text.as_bytes()), ());
     visitor.visit_map(MapDeserializer::new([variant].into_iter()))

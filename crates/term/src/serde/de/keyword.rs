@@ -10,7 +10,7 @@ use super::access::{charge, check_exhausted, nested, not_a_pair};
 use super::container::end_of_list;
 use super::mismatch::type_mismatch;
 use super::rest::RestDeserializer;
-use super::text::{atom_text, consume_atom_if, is_nil, is_text, with_atoms};
+use super::text::{atom_text, consume_none, is_text, with_atoms};
 use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, Segment};
 use crate::serde::{marker, passthrough};
@@ -378,7 +378,7 @@ impl<'de> de::Deserializer<'de> for KeywordDeserializer<'_, 'de> {
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let is_none = match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
-                consume_atom_if(self.decoder, is_nil)?
+                consume_none(self.decoder)?
             }
             _ => false,
         };

@@ -12,6 +12,7 @@ mod iodata;
 mod keyword;
 mod map_set;
 mod mismatch;
+mod null;
 mod opaque;
 mod rest;
 mod short_text;
@@ -38,7 +39,7 @@ use integer::small_integer;
 use keyword::KeywordDeserializer;
 use mismatch::{Expecting, type_mismatch};
 use opaque::opaque;
-use text::{atom_text, consume_atom_if, is_nil, is_text, with_atoms, with_charlists};
+use text::{atom_text, consume_atom_if, consume_none, is_text, with_atoms, with_charlists, with_nulls};
 use variant::{StructVariant, Variant};
 
 /// A deserializer for the next term in a decoder.
@@ -108,6 +109,7 @@ impl<'d, 'de> Deserializer<'d, 'de> {
             }
             marker::BYTES => de::Deserializer::deserialize_bytes(self, visitor),
             marker::CHARLIST => with_charlists(self, |inner| visitor.visit_newtype_struct(inner)),
+            marker::NULL => with_nulls(self, |inner| visitor.visit_newtype_struct(inner)),
             marker::ANY_ATOM => with_atoms(self.decoder, |inner| visitor.visit_newtype_struct(inner)),
             _ => visitor.visit_newtype_struct(self),
         }
@@ -150,12 +152,14 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             tag::NEW_FLOAT | tag::FLOAT if is_buffer => visitor.visit_f64(buffered::float(self.decoder.float()?)),
             tag::NEW_FLOAT | tag::FLOAT => visitor.visit_f64(self.decoder.float()?),
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
+                let start = self.decoder.position();
                 let text = atom_text(self.decoder)?;
                 match &*text {
                     "true" => visitor.visit_bool(true),
                     "false" => visitor.visit_bool(false),
                     "nil" => visitor.visit_unit(),
                     "undefined" => visitor.visit_none(),
+                    "null" => self.null(start, visitor),
                     text if self.place == Place::Tag && is_buffer && super::result::FAILURE_TAGS.contains(&text) => {
                         failure::visit_buffered_tag(text, visitor)
                     }
@@ -314,7 +318,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 if self.decoder.take_atom("nil") => visitor.visit_none(),
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
-                if consume_atom_if(self.decoder, is_nil)? { visitor.visit_none() } else { visitor.visit_some(self) }
+                if consume_none(self.decoder)? { visitor.visit_none() } else { visitor.visit_some(self) }
             }
             _ => visitor.visit_some(self),
         }
@@ -324,7 +328,7 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         let is_unit = match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
                 // Functions with no meaningful result return one of these atoms.
-                consume_atom_if(self.decoder, |atom| is_nil(atom) || atom == "ok")?
+                consume_none(self.decoder)? || consume_atom_if(self.decoder, |atom| atom == "ok")?
             }
             tag::NIL => self.decoder.u8().is_ok(),
             tag::SMALL_TUPLE | tag::LARGE_TUPLE => {

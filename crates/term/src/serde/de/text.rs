@@ -92,7 +92,7 @@ pub(super) fn with_charlists<'de, T>(input: Deserializer<'_, 'de>, read: impl Fn
 
 /// Returns `true` for atoms that represent a value instead of a name. A missing string must not become `"nil"`.
 fn is_nil_or_boolean(atom: &str) -> bool {
-    is_nil(atom) || matches!(atom, "true" | "false")
+    is_nil(atom) || matches!(atom, "null" | "true" | "false")
 }
 
 /// Calls `read` where an atom is expected, such as for a key. There, every atom can be deserialized as a string.
@@ -104,7 +104,22 @@ pub(super) fn with_atoms<'de, T>(decoder: &mut Decoder<'de>, read: impl FnOnce(D
     value
 }
 
-pub(super) fn is_nil(atom: &str) -> bool {
+/// Calls `read` where the atom `null` is a missing value.
+pub(super) fn with_nulls<'de, T>(input: Deserializer<'_, 'de>, read: impl FnOnce(Deserializer<'_, 'de>) -> T) -> T {
+    let outer = std::mem::replace(&mut input.decoder.expects_null, true);
+    let value = read(Deserializer::at(input.decoder, input.place));
+    input.decoder.expects_null = outer;
+    value
+}
+
+/// Consumes the next atom if it stands for a missing value.
+#[inline]
+pub(super) fn consume_none(decoder: &mut Decoder<'_>) -> Result<bool, DecodeError> {
+    let expects_null = decoder.expects_null;
+    consume_atom_if(decoder, |atom| is_nil(atom) || (expects_null && atom == "null"))
+}
+
+fn is_nil(atom: &str) -> bool {
     matches!(atom, "nil" | "undefined")
 }
 

@@ -34,12 +34,20 @@ pub(super) struct Serializer<'a> {
 /// The settings for values that have more than one representation.
 #[derive(Clone, Copy)]
 pub(super) struct Style {
-    /// Whether `None` is written as `undefined` instead of `nil`.
-    pub(super) undefined: bool,
+    none: NoneStyle,
     /// Whether a field that serde skips is written, with the atom [`marker::SKIPPED`] as its value.
     shows_skipped: bool,
     /// The representation of strings.
     pub(super) text: StringStyle,
+}
+
+/// The atom that `None` is written as.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NoneStyle {
+    Nil,
+    Undefined,
+    /// This also applies to the unit, which is JSON's null.
+    Null,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -55,7 +63,8 @@ pub(super) enum StringStyle {
 
 impl Style {
     pub(super) fn new(undefined: bool) -> Style {
-        Style { undefined, shows_skipped: false, text: StringStyle::Binary }
+        let none = if undefined { NoneStyle::Undefined } else { NoneStyle::Nil };
+        Style { none, shows_skipped: false, text: StringStyle::Binary }
     }
 
     fn with_strings(self, text: StringStyle) -> Style {
@@ -66,6 +75,10 @@ impl Style {
 impl<'a> Serializer<'a> {
     pub(super) fn new(out: &'a mut Vec<u8>, style: Style) -> Serializer<'a> {
         Serializer { out, style, is_in_some: false, is_some_unit: false }
+    }
+
+    fn with_none(self, none: NoneStyle) -> Serializer<'a> {
+        Serializer { style: Style { none, ..self.style }, ..self }
     }
 
     fn charlist(self, text: &str) -> Result<(), Error> {
@@ -226,7 +239,11 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_none(self) -> Result<(), Error> {
-        encode::atom_str(self.out, if self.style.undefined { "undefined" } else { "nil" });
+        match self.style.none {
+            NoneStyle::Nil => encode::atom_str(self.out, "nil"),
+            NoneStyle::Undefined => encode::atom_str(self.out, "undefined"),
+            NoneStyle::Null => encode::atom_str(self.out, "null"),
+        }
         Ok(())
     }
 
@@ -237,7 +254,11 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_unit(self) -> Result<(), Error> {
-        encode::atom_str(self.out, if self.is_some_unit { "ok" } else { "nil" });
+        match self.style.none {
+            _ if self.is_some_unit => encode::atom_str(self.out, "ok"),
+            NoneStyle::Null => encode::atom_str(self.out, "null"),
+            NoneStyle::Nil | NoneStyle::Undefined => encode::atom_str(self.out, "nil"),
+        }
         Ok(())
     }
 
@@ -269,7 +290,8 @@ impl<'a> ser::Serializer for Serializer<'a> {
             marker::CHARLIST => {
                 value.serialize(Serializer { style: self.style.with_strings(StringStyle::Charlist), ..self })
             }
-            marker::UNDEFINED => value.serialize(Serializer { style: Style { undefined: true, ..self.style }, ..self }),
+            marker::UNDEFINED => value.serialize(self.with_none(NoneStyle::Undefined)),
+            marker::NULL => value.serialize(self.with_none(NoneStyle::Null)),
             marker::SKIPPED => {
                 value.serialize(Serializer { style: Style { shows_skipped: true, ..self.style }, ..self })
             }

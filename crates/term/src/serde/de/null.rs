@@ -1,0 +1,25 @@
+//! Deserializes the atom `null` for a type that accepts any value. It must never become the text `"null"`.
+
+use serde::de::Visitor;
+
+use super::mismatch::{Expecting, type_mismatch};
+use super::{Deserializer, failure};
+use crate::serde::buffer::note_null;
+use crate::serde::error::Error;
+
+impl<'de> Deserializer<'_, 'de> {
+    /// Visits the atom, which has been read from the offset `start`.
+    #[cold]
+    pub(super) fn null<V: Visitor<'de>>(self, start: usize, visitor: V) -> Result<V::Value, Error> {
+        if self.decoder.expects_atom && !failure::is_json::<V::Value>() {
+            return visitor.visit_str("null");
+        }
+        if failure::is_buffer::<V::Value>() && !self.decoder.expects_null {
+            // An enum needs the name. The second look finds out whether a string has taken it instead.
+            let is_disguised = note_null(start);
+            return if is_disguised { failure::visit_buffered_tag("null", visitor) } else { visitor.visit_str("null") };
+        }
+        let expected = Expecting(&visitor).to_string();
+        visitor.visit_unit().map_err(|_: Error| type_mismatch(&self.decoder.fork_at(start), expected))
+    }
+}
