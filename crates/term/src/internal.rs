@@ -11,6 +11,7 @@ pub use crate::serde::marker::SKIPPED;
 pub use crate::serde::passthrough::is_native_format;
 use crate::serde::shape::Shape;
 pub use crate::serde::shape::everyday::{EITHER_FORM, IP_ADDRESS};
+pub use crate::serde::shape::record::{record_field, record_shape};
 pub use crate::serde::shape::rule::{FieldRule, Rule, VariantRule};
 
 /// Deserializes the reply to a call.
@@ -19,6 +20,11 @@ pub use crate::serde::shape::rule::{FieldRule, Rule, VariantRule};
 /// Fails like [`read`](crate::serde::read), and if a bare `:error` would become a string.
 pub fn read_reply<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, Error> {
     crate::serde::read_reply(decoder)
+}
+
+/// Lets each string that this decoder reads be a charlist with any characters.
+pub fn expect_charlists(decoder: &mut Decoder<'_>) {
+    decoder.expects_charlist = true;
 }
 
 /// Describes the terms that a function's argument can be read from.

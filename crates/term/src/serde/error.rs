@@ -180,6 +180,12 @@ impl Display for ErrorKind {
     }
 }
 
+impl Segment {
+    pub(super) fn field(name: &str) -> Segment {
+        Segment::Key(Atom::new(name).map_or_else(|_| name.into(), Term::Atom))
+    }
+}
+
 impl Display for Segment {
     /// Formats the segment in Rust-like syntax: `.name`, `["any key"]`, `[3]` or `.0`. A variant is `:name`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -40,6 +40,7 @@
 //! | maps | map | |
 //! | structs | map with atom keys | map with binary keys, keyword list, tuple of the fields in order |
 //! | structs named `%MyApp.User` | Elixir struct | map without `__struct__` |
+//! | structs named `#user{}` | [record](#records): a tuple of that tag and the fields | map, keyword list |
 //! | unit variants | atom | binary, `{atom}` |
 //! | variants with values | tuple tagged with the variant's atom | |
 //! | variants named `%MyApp.User` | Elixir struct | |
@@ -233,6 +234,35 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
+//! # Records
+//!
+//! A struct with named fields whose serde name is written like `#user{}` maps to that Erlang record. Declare the fields in the
+//! record's order. A tuple with another tag or size is an error that names both records.
+//!
+//! ```
+//! # use beamline::term::serde::{from_term, to_term};
+//! # use serde::{Deserialize, Serialize};
+//! use beamline::term::term;
+//!
+//! #[derive(Serialize, Deserialize, Debug)]
+//! #[serde(rename = "#user{}")]
+//! struct User {
+//!     name: String,
+//!     age: Option<u8>,
+//! }
+//!
+//! assert_eq!(to_term(&User { name: "Ada".into(), age: None })?, term!({:user, "Ada", :undefined}));
+//! let error = from_term::<User>(&term!({:admin, "Ada"})).unwrap_err().to_string();
+//! assert!(error.starts_with("expected the record #user{} of size 3, found the tuple {:admin, _} of size 2"), "{error}");
+//! # Ok::<(), beamline::term::serde::Error>(())
+//! ```
+//!
+//! - A field that is `None`, or that `skip_serializing_if` leaves out, is written as `undefined`, like a field that Erlang has not
+//!   set. A field with `#[serde(skip)]` is not part of the record.
+//! - A map or a keyword list with the fields is accepted too, so callers keep working when you add the attribute.
+//! - The name of a variant is always its atom. For one of several records, use an enum with positional variants.
+//! - A record cannot have a `$rest` or `flatten` field, and cannot be read inside `flatten`, `untagged` or `tag`.
+//!
 //! # Arbitrary terms and extra fields
 //!
 //! A [`Term`] field accepts any value. A field renamed to `$rest` collects all entries that match no other field, and
@@ -332,6 +362,7 @@ pub mod native;
 pub mod null;
 pub(crate) mod passthrough;
 mod readable;
+mod record;
 mod result;
 mod ser;
 pub mod shape;

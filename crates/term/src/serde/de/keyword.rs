@@ -377,9 +377,7 @@ impl<'de> de::Deserializer<'de> for KeywordDeserializer<'_, 'de> {
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let is_none = match self.decoder.peek_tag()? {
-            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
-                consume_none(self.decoder)?
-            }
+            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => consume_none(self.decoder)?,
             _ => false,
         };
         if is_none { visitor.visit_none() } else { visitor.visit_some(self) }

@@ -14,6 +14,7 @@ mod map_set;
 mod mismatch;
 mod null;
 mod opaque;
+mod record;
 mod rest;
 mod short_text;
 mod text;
@@ -318,7 +319,11 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 if self.decoder.take_atom("nil") => visitor.visit_none(),
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
-                if consume_none(self.decoder)? { visitor.visit_none() } else { visitor.visit_some(self) }
+                if consume_none(self.decoder)? {
+                    visitor.visit_none()
+                } else {
+                    visitor.visit_some(self)
+                }
             }
             _ => visitor.visit_some(self),
         }
@@ -403,7 +408,10 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.fields(name, fields, visitor)
+        match super::record::tag(name) {
+            Some(tag) => self.record(name, tag, fields, visitor),
+            None => self.fields(name, fields, visitor),
+        }
     }
 
     fn deserialize_enum<V: Visitor<'de>>(

@@ -2,10 +2,10 @@
 
 use serde::de::Visitor;
 
-use super::mismatch::{Expecting, type_mismatch};
+use super::mismatch::type_mismatch;
 use super::{Deserializer, failure};
 use crate::serde::buffer::note_null;
-use crate::serde::error::Error;
+use crate::serde::error::{Error, ErrorKind};
 
 impl<'de> Deserializer<'_, 'de> {
     /// Visits the atom, which has been read from the offset `start`.
@@ -19,7 +19,10 @@ impl<'de> Deserializer<'_, 'de> {
             let is_disguised = note_null(start);
             return if is_disguised { failure::visit_buffered_tag("null", visitor) } else { visitor.visit_str("null") };
         }
-        let expected = Expecting(&visitor).to_string();
-        visitor.visit_unit().map_err(|_: Error| type_mismatch(&self.decoder.fork_at(start), expected))
+        // serde's error would call the atom `nil`.
+        visitor.visit_unit().map_err(|error: Error| match error.kind() {
+            ErrorKind::Mismatch { expected, .. } => type_mismatch(&self.decoder.fork_at(start), expected),
+            _ => error,
+        })
     }
 }

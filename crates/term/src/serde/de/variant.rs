@@ -15,7 +15,7 @@ use crate::Term;
 use crate::codec::{Decoder, tag};
 use crate::serde::error::{Error, Segment};
 use crate::serde::module::{STRUCT, StructModule};
-use crate::serde::{marker, passthrough, result};
+use crate::serde::{marker, passthrough, record, result};
 
 /// The name of a variant.
 pub(super) struct VariantName<'de> {
@@ -245,9 +245,23 @@ impl<'de> de::Deserializer<'de> for ResultValues<'_, 'de> {
         passthrough::read(Term::tuple(terms), visitor)
     }
 
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        match record::tag(name) {
+            Some(_) => {
+                Err(Error::mismatch(format_args!("the record {name}"), format_args!("{} values", self.remaining)))
+            }
+            None => self.deserialize_any(visitor),
+        }
+    }
+
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option unit unit_struct
-        seq tuple tuple_struct map struct enum identifier ignored_any
+        seq tuple tuple_struct map enum identifier ignored_any
     }
 }
 

@@ -38,6 +38,8 @@ enum CompoundKind {
     List,
     Tuple,
     Map,
+    /// A tuple of a tag and a struct's fields. Its size is only known at the end, because serde does not count skipped fields.
+    Record,
     /// Entries that are appended to an enclosing collection, without a header.
     Inline,
 }
@@ -70,6 +72,18 @@ impl<'a> Compound<'a> {
         let start = out.len();
         encode::map_header(out, length);
         Compound::new(out, style.with_strings(StringStyle::Binary), CompoundKind::Map, start, length)
+    }
+
+    /// Starts a record. Its header has the long form, whose size can be patched like that of a map.
+    pub(super) fn record(out: &'a mut Vec<u8>, style: Style, tag: &str, fields: usize) -> Result<Compound<'a>, Error> {
+        let start = out.len();
+        let size = fields + 1;
+        check_size(size)?;
+        out.push(tag::LARGE_TUPLE);
+        out.extend_from_slice(&(size as u32).to_be_bytes());
+        atom(out, tag)?;
+        let style = style.with_strings(StringStyle::Binary);
+        Ok(Compound { written: 1, ..Compound::new(out, style, CompoundKind::Record, start, size) })
     }
 
     pub(super) fn inline(out: &'a mut Vec<u8>, style: Style) -> Compound<'a> {
@@ -135,6 +149,9 @@ impl<'a> Compound<'a> {
 
     #[inline]
     fn field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Error> {
+        if self.kind == CompoundKind::Record {
+            return self.record_field(key, value);
+        }
         if key == REST {
             self.written += value.serialize(RestSerializer::new(self.out, self.style))?;
             self.has_rest = true;
@@ -156,6 +173,15 @@ impl<'a> Compound<'a> {
         self.put(value, self.style.with_strings(text))
     }
 
+    fn record_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Error> {
+        if key == REST {
+            return Err(Error::message("a record cannot have a $rest field"));
+        }
+        self.written += 1;
+        let serializer = Serializer { is_in_record: true, ..Serializer::new(self.out, self.style) };
+        value.serialize(serializer).map_err(|error| error.with_segment(Segment::field(key)))
+    }
+
     /// Guesses a list's size from its first element. The buffer would otherwise be copied each time that it doubles.
     fn reserve_for_list(&mut self) {
         let first_size = self.out.len().saturating_sub(self.start + LIST_HEADER_SIZE);
@@ -166,7 +192,7 @@ impl<'a> Compound<'a> {
     fn add_path(&self, error: Error) -> Error {
         let error = error.with_segment(match self.kind {
             CompoundKind::List => Segment::Index(self.written),
-            CompoundKind::Tuple => Segment::Element(self.written),
+            CompoundKind::Tuple | CompoundKind::Record => Segment::Element(self.written),
             CompoundKind::Map | CompoundKind::Inline => Segment::Key(self.read_key()),
         });
         match self.variant {
@@ -326,6 +352,9 @@ macro_rules! structs {
 
             #[inline]
             fn skip_field(&mut self, key: &'static str) -> Result<(), Error> {
+                if self.kind == CompoundKind::Record {
+                    return self.record_field(key, &None::<()>);
+                }
                 if self.style.shows_skipped && key != REST { self.field(key, &Term::atom(SKIPPED)) } else { Ok(()) }
             }
 

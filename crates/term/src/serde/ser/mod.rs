@@ -13,7 +13,7 @@ use super::error::{Error, Segment};
 use super::marker;
 use super::module::StructModule;
 use super::passthrough;
-use super::result;
+use super::{record, result};
 use crate::codec::{encode, tag};
 
 pub(super) use compact_time::CompactTime;
@@ -29,6 +29,8 @@ pub(super) struct Serializer<'a> {
     is_in_some: bool,
     /// Whether it is also `()` itself. A type such as `serde_json::Value` uses the unit for its null, which must stay `nil`.
     is_some_unit: bool,
+    /// Whether the value is a field of a record, where `None` is `undefined`.
+    is_in_record: bool,
 }
 
 /// The settings for values that have more than one representation.
@@ -74,7 +76,7 @@ impl Style {
 
 impl<'a> Serializer<'a> {
     pub(super) fn new(out: &'a mut Vec<u8>, style: Style) -> Serializer<'a> {
-        Serializer { out, style, is_in_some: false, is_some_unit: false }
+        Serializer { out, style, is_in_some: false, is_some_unit: false, is_in_record: false }
     }
 
     fn with_none(self, none: NoneStyle) -> Serializer<'a> {
@@ -126,6 +128,17 @@ fn atom(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
 #[cold]
 fn long_atom(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
     crate::Atom::new(text).map(|atom| encode::atom(out, &atom)).map_err(ser::Error::custom)
+}
+
+/// Fails for a record's name on a struct without field names, which would be written without its tag.
+#[inline]
+fn refuse_record(name: &str) -> Result<(), Error> {
+    match record::tag(name) {
+        Some(_) => {
+            Err(Error::message(format_args!("cannot serialize the record {name}: use a struct with named fields")))
+        }
+        None => Ok(()),
+    }
 }
 
 fn check_size(size: usize) -> Result<(), Error> {
@@ -240,8 +253,8 @@ impl<'a> ser::Serializer for Serializer<'a> {
 
     fn serialize_none(self) -> Result<(), Error> {
         match self.style.none {
-            NoneStyle::Nil => encode::atom_str(self.out, "nil"),
-            NoneStyle::Undefined => encode::atom_str(self.out, "undefined"),
+            NoneStyle::Nil if !self.is_in_record => encode::atom_str(self.out, "nil"),
+            NoneStyle::Nil | NoneStyle::Undefined => encode::atom_str(self.out, "undefined"),
             NoneStyle::Null => encode::atom_str(self.out, "null"),
         }
         Ok(())
@@ -263,6 +276,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_unit_struct(self, name: &'static str) -> Result<(), Error> {
+        refuse_record(name)?;
         match StructModule::from_type_name(name) {
             Some(module) => self.fields(Some(module), 0)?.finish(),
             None => Serializer { is_some_unit: self.is_in_some, ..self }.serialize_unit(),
@@ -279,6 +293,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     #[inline]
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Error> {
         if !name.starts_with(marker::PREFIX) {
+            refuse_record(name)?;
             return value.serialize(self);
         }
         match name {
@@ -336,7 +351,8 @@ impl<'a> ser::Serializer for Serializer<'a> {
         Ok(Compound::tuple(self.out, self.style, length, None))
     }
 
-    fn serialize_tuple_struct(self, _: &'static str, length: usize) -> Result<Compound<'a>, Error> {
+    fn serialize_tuple_struct(self, name: &'static str, length: usize) -> Result<Compound<'a>, Error> {
+        refuse_record(name)?;
         self.serialize_tuple(length)
     }
 
@@ -364,7 +380,10 @@ impl<'a> ser::Serializer for Serializer<'a> {
 
     #[inline]
     fn serialize_struct(self, name: &'static str, length: usize) -> Result<Compound<'a>, Error> {
-        self.fields(StructModule::from_type_name(name), length)
+        match record::tag(name) {
+            Some(tag) => Compound::record(self.out, self.style, tag, length),
+            None => self.fields(StructModule::from_type_name(name), length),
+        }
     }
 
     fn serialize_struct_variant(

@@ -2,6 +2,7 @@
 
 pub(crate) mod everyday;
 mod probe;
+pub(crate) mod record;
 pub(crate) mod rule;
 mod type_name;
 
@@ -268,6 +269,9 @@ impl Explorer {
     }
 
     fn structure(&mut self, name: &'static str, fields: &[&'static str]) -> Shape {
+        if let Some(tag) = super::record::tag(name) {
+            return self.record(tag, fields).unwrap_or(Shape::Any);
+        }
         if fields.contains(&marker::REST) {
             return Shape::Map(Shape::Any.into(), Shape::Any.into());
         }

@@ -13,7 +13,7 @@ use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, IntoDeserialize
 
 use super::{MAX_DEPTH, Shape, everyday};
 use crate::serde::everyday::{Everyday, is_system_time};
-use crate::serde::marker;
+use crate::serde::{marker, record};
 
 type Names = &'static [&'static str];
 
@@ -349,6 +349,8 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
     }
 
     fn struct_variant<V: Visitor<'de>>(self, fields: Names, visitor: V) -> Result<V::Value, Finding> {
-        self.1.deserialize_struct(self.0, fields, visitor)
+        // Only the name of a type can make it a record.
+        let name = if record::tag(self.0).is_some() { "" } else { self.0 };
+        self.1.deserialize_struct(name, fields, visitor)
     }
 }

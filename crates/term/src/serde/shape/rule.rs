@@ -9,7 +9,7 @@ use super::probe::{Finding, Request, Step};
 use super::{Explorer, Form, MAX_DEPTH, Shape};
 use crate::serde::everyday::Everyday;
 use crate::serde::module::StructModule;
-use crate::serde::{marker, result};
+use crate::serde::{marker, record, result};
 use crate::{Atom, atom};
 
 /// What a type asks the decoder for.
@@ -158,7 +158,7 @@ impl Explorer {
         self.at(Step::Child(index), Explorer::rule)
     }
 
-    fn rule(&mut self) -> Rule {
+    pub(super) fn rule(&mut self) -> Rule {
         if self.budget == 0 || self.path.len() > MAX_DEPTH {
             return Rule::Any;
         }
@@ -228,6 +228,9 @@ impl Explorer {
     }
 
     fn struct_rule(&mut self, name: &'static str, keys: &[&'static str]) -> Option<Rule> {
+        if let Some(tag) = record::tag(name) {
+            return self.record_rule(tag, keys);
+        }
         if keys.contains(&marker::REST) || keys.first().is_some_and(|key| self.is_tag(key)) {
             return None;
         }
@@ -254,7 +257,7 @@ impl Explorer {
     }
 
     /// Returns the keys of each field.
-    fn group_aliases(&mut self, keys: &[&'static str]) -> Option<Vec<Vec<&'static str>>> {
+    pub(super) fn group_aliases(&mut self, keys: &[&'static str]) -> Option<Vec<Vec<&'static str>>> {
         let mut groups: Vec<(u64, Vec<&'static str>)> = Vec::new();
         for key in keys {
             let Finding::Key(field) = self.ask(Step::Key(key)) else { return None };
