@@ -31,6 +31,7 @@ static void reply(int fd, const char *message, const char *seen) {
     erlang_ref reference;
     if (!strcmp(atom, "pid")) ei_x_encode_pid(&out, ei_self(&node));
     else if (!strcmp(atom, "ref") && !ei_make_ref(&node, &reference)) ei_x_encode_ref(&out, &reference);
+    else if (!strcmp(atom, "tag")) ei_x_encode_atom(&out, ei_decode_ref(message, &tag, &reference) ? "other" : "reference");
     else if (!strcmp(atom, "seen")) ei_x_encode_binary(&out, seen, strlen(seen));
     else ei_x_encode_atom(&out, "yes");
     ei_send(fd, &from, out.buff, out.index);

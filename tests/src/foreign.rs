@@ -2,7 +2,8 @@
 //!
 //! Both reply to pings and to `gen_server` calls to the name `server`. The request `pid` returns the server's pid,
 //! `ref` returns a new reference, and others return `yes`. On the C node, `seen` returns the operation codes of the
-//! control messages that the connection has received. Both log `accepted NAME` and `closed` for each connection.
+//! control messages that the connection has received, and `tag` returns whether its own tag is a `reference`.
+//! Both log `accepted NAME` and `closed` for each connection.
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -1,5 +1,6 @@
 //! The `gen_server` request format, which Erlang and Elixir processes use for calls.
 
+use beamline_proto::flags::Flags;
 use beamline_term::codec::{encode, tag};
 use beamline_term::{Pid, Reference, Term};
 
@@ -43,13 +44,32 @@ const ALIAS_TAG: &[u8] = &[tag::LIST, 0, 0, 0, 1, tag::SMALL_ATOM_UTF8, 5, b'a',
 /// About the size that a call or a reply adds to its contents.
 pub(crate) const CALL_OVERHEAD: usize = 128;
 
-/// Appends `{'$gen_call', {From, [alias | Reference]}, Request}`.
-pub(crate) fn write_call(out: &mut Vec<u8>, from: &Pid, reference: &Reference, request: &[u8]) {
+/// The form of a call's tag.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TagForm {
+    /// `[alias | Reference]`.
+    Alias,
+    /// The reference alone. C nodes that were written before aliases decode nothing else.
+    Reference,
+}
+
+impl TagForm {
+    /// Returns the form for a connection with these flags.
+    #[inline]
+    pub(crate) fn of(flags: Flags) -> TagForm {
+        if flags.supports_aliases() { TagForm::Alias } else { TagForm::Reference }
+    }
+}
+
+/// Appends `{'$gen_call', {From, Tag}, Request}`.
+pub(crate) fn write_call(out: &mut Vec<u8>, from: &Pid, form: TagForm, reference: &Reference, request: &[u8]) {
     encode::tuple_header(out, 3);
     encode::atom_str(out, "$gen_call");
     encode::tuple_header(out, 2);
     encode::pid(out, from);
-    out.extend_from_slice(ALIAS_TAG);
+    if form == TagForm::Alias {
+        out.extend_from_slice(ALIAS_TAG);
+    }
     encode::reference(out, reference);
     out.extend_from_slice(request);
 }

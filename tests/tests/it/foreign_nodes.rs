@@ -101,3 +101,21 @@ fn draining_node_sends_nothing_to_a_c_node() {
         if foreign.log().contains("closed after []") { Ok(()) } else { Err(foreign.log()) }
     });
 }
+
+#[test]
+fn c_node_gets_a_plain_reference_as_the_tag() {
+    let runtime = Runtime::new().expect("a runtime");
+    let epmd = Epmd::beamline();
+    let name = unique("foreign");
+    let Some(_foreign) = Foreign::C.start(&name, epmd.port(), "c") else { return };
+    let node = start_node(&runtime, &epmd);
+    let peer: NodeName = name.parse().expect("a name");
+    // The first call connects, and the second takes the fast path.
+    for _ in 0..2 {
+        let tag: Atom = runtime.block_on(node.call_server(("server", &peer), atom("tag"))).expect("a reply");
+        assert_eq!(tag, "reference");
+    }
+    run_in_process(&runtime, &node, |me| async move {
+        assert_eq!(me.call_server::<Atom>(("server", &peer), atom("tag")).await.expect("a reply"), "reference");
+    });
+}

@@ -22,7 +22,7 @@ use crate::destination::Destination;
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
 use crate::process::{Outcome, PendingCall, Processes};
-use crate::request::{CALL_OVERHEAD, write_call};
+use crate::request::{CALL_OVERHEAD, TagForm, write_call};
 
 /// A server call whose request has been queued. Later signals from the same sender arrive after it.
 pub(crate) struct ServerCall {
@@ -49,7 +49,7 @@ impl ServerCall {
         let monitor = Control::Monitor { from: from.clone(), to: server.clone(), reference: reference.clone() };
         let message = Envelope { from: &from, to: server.into() }.to_control();
         let mut payload = Vec::with_capacity(request.len() + CALL_OVERHEAD);
-        write_call(&mut payload, &from, &reference, request);
+        write_call(&mut payload, &from, TagForm::of(connection.peer.flags), &reference, request);
         let batch = SignalBatch::new(&*connection);
         let sent = connection.send(&monitor, |_| {}).and_then(|()| connection.send_bytes(&message, &payload.into()));
         drop(batch);
@@ -82,7 +82,8 @@ impl ServerCall {
 /// Queues the monitor and the request of a call, if that is possible without waiting.
 pub(super) fn try_send(connection: &Connection, monitor: &MonitorChange<'_>, request: &[u8]) -> Option<()> {
     let envelope = Envelope { from: monitor.from, to: monitor.to.into() };
-    let write = |out: &mut Vec<u8>| write_call(out, monitor.from, monitor.reference, request);
+    let form = TagForm::of(connection.peer.flags);
+    let write = |out: &mut Vec<u8>| write_call(out, monitor.from, form, monitor.reference, request);
     connection.try_deliver_after(Some(monitor), &envelope, request.len() + CALL_OVERHEAD, write)
 }
 
@@ -136,7 +137,7 @@ impl LocalServerCall<'_> {
         }
         let guard = LocalMonitorGuard { processes, server, reference: &reference };
         let mut message = Vec::with_capacity(request.len() + CALL_OVERHEAD);
-        write_call(&mut message, from, &reference, request);
+        write_call(&mut message, from, TagForm::Alias, &reference, request);
         processes.deliver_local(&to, message.into());
         let outcome = (&mut pending).await;
         if matches!(outcome, Outcome::Down(_)) {

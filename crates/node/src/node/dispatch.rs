@@ -18,7 +18,7 @@ use crate::erpc::InlineValue;
 use crate::error_chain::ErrorChain;
 use crate::events::DownReason;
 use crate::process::{self, Completer, Outcome};
-use crate::request::strip_reply_tag;
+use crate::request::{TagForm, strip_reply_tag};
 
 /// Handles the buffered frames and returns their number. Stops at a message whose receiver has no room, and leaves it
 /// in `held` for the next call to deliver.
@@ -145,8 +145,8 @@ fn handle_message(
         }
         Control::Send { to, .. } => {
             if processes.may_be_reply(connection, &to)
-                && let Some(alias) = tag_alias(&payload)
-                && processes.pending_calls().complete(calls.context().ids(), &alias, Outcome::Reply(payload.clone()))
+                && let Some(tag) = reply_tag(&payload, TagForm::of(connection.peer.flags))
+                && processes.pending_calls().complete(calls.context().ids(), &tag, Outcome::Reply(payload.clone()))
             {
                 return Ok(());
             }
@@ -265,9 +265,11 @@ fn handle_server_reply(
     number.and_then(|number| completer.complete(number, outcome)).map(|waker| wakers.extend(waker)).is_some()
 }
 
-/// Returns the alias from a `{[alias | Ref], Reply}` that was sent to a pid, which `net_kernel` does in OTP 25.
-fn tag_alias(payload: &Bytes) -> Option<Reference> {
+/// Returns the reference in a `{Tag, Reply}` that was sent to a pid. Peers without aliases do that, and so does
+/// `net_kernel` in OTP 25.
+fn reply_tag(payload: &Bytes, form: TagForm) -> Option<Reference> {
     let mut decoder = Decoder::new(payload);
-    let is_reply = decoder.tuple_header() == Ok(2) && decoder.list_header() == Ok(1) && decoder.atom().ok()? == "alias";
+    let is_reply = decoder.tuple_header() == Ok(2)
+        && (form == TagForm::Reference || (decoder.list_header() == Ok(1) && decoder.atom().ok()? == "alias"));
     if is_reply { decoder.reference().ok() } else { None }
 }
