@@ -6,7 +6,7 @@ use std::time::Duration;
 use beamline_proto::{Cookie, NodeName};
 
 use crate::auto_connect::AutoConnect;
-use crate::epmd::Epmd;
+use crate::epmd::{Epmd, EpmdError};
 use crate::resolver::{Family, Resolver};
 use crate::tls::Tls;
 use crate::transport::{BoxFuture, Transport};
@@ -123,6 +123,7 @@ pub(crate) struct Settings {
     pub(crate) visibility: Visibility,
     pub(crate) epmd: Epmd,
     pub(crate) peer_port: Option<u16>,
+    pub(crate) ignores_epmd_module: bool,
     /// The tick time at startup. `Connections::tick_time` returns the current one.
     pub(crate) net_ticktime: Duration,
     pub(crate) net_tickintensity: u32,
@@ -135,6 +136,22 @@ pub(crate) struct Settings {
     pub(crate) cookie_lookup: Option<Arc<dyn CookieLookup>>,
     pub(crate) tls: Option<Tls>,
     pub(crate) limits: Limits,
+}
+
+impl Settings {
+    /// Adds to the error for an unreachable epmd that the user expected a module to replace it, if that is so.
+    pub(crate) fn explain_epmd(&self, error: EpmdError) -> EpmdError {
+        match error {
+            // An error with contents, such as a tunnel's, has its own explanation.
+            EpmdError::Unreachable { address, source } if self.ignores_epmd_module && source.get_ref().is_none() => {
+                let advice =
+                    "this node ignores -epmd_module, and only skips epmd with -erl_epmd_port PORT or a resolver";
+                let source = std::io::Error::new(source.kind(), format!("{source}; {advice}"));
+                EpmdError::Unreachable { address, source: Arc::new(source) }
+            }
+            other => other,
+        }
+    }
 }
 
 /// Chooses the cookie of a peer each time that it is dialled.

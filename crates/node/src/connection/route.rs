@@ -53,8 +53,8 @@ pub(super) async fn locate(
                 epmds.push(localhost);
             }
             before_epmd();
-            let (port, freshness) =
-                directory.look_up(&epmds, &Name::from(peer), limit, needed).await.map_err(lookup_failure)?;
+            let found = directory.look_up(&epmds, &Name::from(peer), limit, needed).await;
+            let (port, freshness) = found.map_err(|error| lookup_failure(settings.explain_epmd(error)))?;
             Ok((with_port(port), freshness))
         }
         (None, None) => Err(Cause::NotRegistered { registered: Vec::new() }),

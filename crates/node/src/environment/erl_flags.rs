@@ -67,6 +67,8 @@ pub struct ErlFlags {
     interface: Option<Interface>,
     /// `-env ERL_EPMD_ADDRESS LIST`.
     pub(crate) epmd_addresses: Option<String>,
+    /// Whether the environment has `-epmd_module`, which names Erlang code and so has no effect.
+    pub(crate) has_epmd_module: bool,
     /// The flags that contain `${`, which the node warns about once logging is set up.
     pub(crate) unexpanded: Vec<String>,
 }
@@ -181,6 +183,7 @@ impl ErlFlags {
                 .or(other.prevent_overlapping_partitions),
             interface: None,
             epmd_addresses: self.epmd_addresses.or(other.epmd_addresses),
+            has_epmd_module: self.has_epmd_module || other.has_epmd_module,
             unexpanded: [self.unexpanded, other.unexpanded].concat(),
         }
     }
@@ -402,6 +405,7 @@ mod tests {
                 prevent_overlapping_partitions: Some(false),
                 interface: None,
                 epmd_addresses: None,
+                has_epmd_module: false,
                 unexpanded: Vec::new(),
             }
         );

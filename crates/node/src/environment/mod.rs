@@ -223,6 +223,7 @@ impl Environment {
     }
 
     fn apply(&mut self, flag: Flag) -> Result<(), EnvironmentError> {
+        self.flags.has_epmd_module |= matches!(flag.name.as_str(), "-epmd_module" | "-kernel epmd_module");
         let is_unexpanded = flag.values.iter().any(|value| value.contains("${"));
         let applied = match (flag.name.as_str(), flag.values.as_slice()) {
             ("-name" | "-sname", [name]) => {

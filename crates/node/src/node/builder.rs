@@ -78,6 +78,7 @@ impl NodeBuilder {
             visibility: Visibility::default(),
             epmd: Epmd::default(),
             peer_port: None,
+            ignores_epmd_module: false,
             net_ticktime: TICK_TIME,
             net_tickintensity: TICK_INTENSITY,
             connect_all: true,
@@ -308,6 +309,7 @@ impl NodeBuilder {
         }
         let settings = &mut self.settings;
         settings.limits.setup_time = flags.net_setuptime.unwrap_or(settings.limits.setup_time);
+        settings.ignores_epmd_module |= flags.has_epmd_module;
         settings.connect_all = flags.connect_all.unwrap_or(settings.connect_all);
         settings.auto_connect = flags.auto_connect.unwrap_or(settings.auto_connect);
         settings.prevent_overlapping_partitions =
@@ -403,7 +405,8 @@ impl NodeBuilder {
                 registrant.family = self.settings.family;
                 registrant.deadline = self.settings.limits.setup_time;
                 let transport = Arc::clone(&self.settings.transport);
-                Some(epmd::registration::register_over(transport, &self.settings.epmd, &registrant).await?)
+                let registration = epmd::registration::register_over(transport, &self.settings.epmd, &registrant).await;
+                Some(registration.map_err(|error| self.settings.explain_epmd(error))?)
             }
             None => None,
         };

@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use crate::common::free_port;
-use beamline_node::Node;
+use beamline_node::{Environment, Epmd, ErrorChain, Node};
 
 /// Marks the child process that runs the node. The variables cannot be set in this process while other tests are
 /// running.
@@ -34,4 +34,19 @@ async fn starts_from_environment_variables() {
     let output = command.output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
     assert!(text.contains(&format!("shop@host {port} [true, false]")), "{text}");
+}
+
+#[tokio::test]
+async fn error_for_unreachable_epmd_names_the_ignored_module() {
+    let missing = Epmd::on_port(free_port());
+    for (flags, is_named) in [("-epmd_module ports", true), ("-kernel epmd_module ports", true), ("", false)] {
+        let variables = |name: &str| (name == "ERL_FLAGS").then(|| format!("-start_epmd false {flags}"));
+        let environment = Environment::from_variables(variables).unwrap();
+        for builder in [Node::builder("shop@127.0.0.1"), Node::guest(&"shop@127.0.0.1".parse().unwrap())] {
+            let builder = builder.cookie("secret").epmd(missing.clone()).erl_flags(environment.flags().clone());
+            let error = ErrorChain(&builder.start().await.unwrap_err()).to_string();
+            assert!(error.contains("cannot reach epmd"), "{error}");
+            assert_eq!(error.contains("this node ignores -epmd_module"), is_named, "{error}");
+        }
+    }
 }
