@@ -49,6 +49,12 @@ pub enum StartError {
     /// The TLS settings are unusable.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The start was not polled inside a Tokio runtime.
+    #[error(
+        "cannot start a node outside a Tokio runtime; use `#[tokio::main]`, or keep a `tokio::runtime::Runtime` and pass \
+         the start and each call to its `block_on` or `spawn`"
+    )]
+    NoRuntime,
 }
 
 /// The error returned when a call fails.

@@ -351,7 +351,7 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// Fails if the name, cookie or TLS settings are invalid, or the node cannot listen, register or connect to its
-    /// host. Nothing is left running.
+    /// host. Also fails outside a Tokio runtime. Nothing is left running.
     pub async fn start(self) -> Result<Node, StartError> {
         self.start_boxed().await
     }
@@ -362,6 +362,7 @@ impl NodeBuilder {
     }
 
     async fn start_node(mut self) -> Result<Node, StartError> {
+        tokio::runtime::Handle::try_current().map_err(|_| StartError::NoRuntime)?;
         let cookie = self.cookie.take().filter(|cookie| !cookie.is_empty()).ok_or(StartError::NoCookie)?;
         let host = match &self.identity {
             Identity::Named(name) => name.parse::<NodeName>()?,

@@ -29,6 +29,7 @@ mod races;
 mod registration;
 mod rejections;
 mod replies;
+mod runtimes;
 mod services;
 mod singleton;
 mod spans;
