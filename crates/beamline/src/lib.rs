@@ -67,6 +67,7 @@
 //! | `dns` | DNS discovery, and a host name resolver for static binaries |
 //! | `kubernetes`, `consul`, `ec2`, `ecs`, `postgres` | discovery through that service, and the [lease stores](entities::Leases) for Kubernetes and PostgreSQL |
 //! | `tls` | [encrypted connections](node::Tls) |
+//! | `anyhow` | `?` on an `anyhow::Error` in an exported closure |
 //! | `opentelemetry` | traces that continue across calls |
 //! | `chrono`, `time`, `jiff`, `rust_decimal`, `uuid` | sending that crate's types in [Elixir's form](term::serde::native) |
 //! | `flags` | the module `flags`: `--name`, `--cookie` and other `iex` flags for your program |

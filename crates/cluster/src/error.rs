@@ -26,3 +26,5 @@ pub enum ClusterError {
     #[error(transparent)]
     Config(#[from] ConfigError),
 }
+
+beamline_node::impl_from_error! { ClusterError }

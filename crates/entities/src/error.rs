@@ -186,3 +186,5 @@ pub enum SetupError {
     #[error("cannot set up the lease store")]
     Store(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
+
+beamline_node::impl_from_error! { SetupError }

@@ -104,3 +104,10 @@ impl IntoOutcome for Outcome {
         self
     }
 }
+
+/// In an exported closure, `?` raises a `RuntimeError`.
+impl<R: fmt::Debug> From<Failure<R>> for beamline_node::Raise {
+    fn from(failure: Failure<R>) -> Self {
+        Self::runtime_error(failure.to_string())
+    }
+}

@@ -69,3 +69,10 @@ pub trait CallFailure: Error {
         matches!(self.failure_kind(), FailureKind::Unavailable | FailureKind::Overloaded | FailureKind::NotUnderstood)
     }
 }
+
+/// Lets the error in `ClientError::Failed` convert like any other, for example to `anyhow::Error`.
+impl Error for Box<dyn CallFailure + Send + Sync> {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        (**self).source()
+    }
+}

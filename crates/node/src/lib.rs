@@ -107,6 +107,19 @@
 
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+/// Lets `?` turn these errors into a `RuntimeError`. It is not part of the API.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! impl_from_error {
+    ($($error:ty)*) => {
+        $(impl From<$error> for $crate::Raise {
+            fn from(error: $error) -> Self {
+                Self::from_error(error)
+            }
+        })*
+    };
+}
+
 mod activity;
 mod actor;
 mod auto_connect;

@@ -55,3 +55,5 @@ pub enum PresenceError {
     #[error("cannot track the entry: the node is draining or has stopped")]
     Stopped,
 }
+
+beamline_node::impl_from_error! { PresenceError }

@@ -156,6 +156,8 @@ pub enum PubSubError {
     },
 }
 
+beamline_node::impl_from_error! { PubSubError }
+
 /// A builder for a [`PubSub`].
 #[derive(Debug)]
 pub struct PubSubBuilder {

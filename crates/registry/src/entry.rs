@@ -154,6 +154,8 @@ pub enum RegistryError {
     },
 }
 
+beamline_node::impl_from_error! { RegistryError }
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -164,6 +164,8 @@ pub enum RemoteError {
     Arguments(beamline_term::serde::Error),
 }
 
+beamline_node::impl_from_error! { RemoteError }
+
 impl CallFailure for RemoteError {
     fn failure_kind(&self) -> FailureKind {
         match self {

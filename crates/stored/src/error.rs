@@ -9,6 +9,8 @@ use crate::protocol::ValueError;
 #[error(transparent)]
 pub struct StoreError(Problem);
 
+beamline_node::impl_from_error! { StoreError }
+
 #[derive(Debug, thiserror::Error)]
 #[cfg_attr(not(feature = "postgres"), allow(dead_code, reason = "only PostgreSQL has all of these problems"))]
 pub(crate) enum Problem {

@@ -40,4 +40,8 @@ fn async_but_blocking() -> Module {
     module().blocking("f", || async {})
 }
 
+fn async_closure_with_state(prices: std::sync::Arc<Vec<u64>>) -> Module {
+    module().function("f", async move |index: usize| Ok(prices[index]))
+}
+
 fn main() {}

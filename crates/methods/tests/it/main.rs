@@ -1,6 +1,7 @@
 //! Tests `#[service]` and `#[entity]` as a user would write them.
 
 mod bindings;
+mod conversions;
 mod entities;
 mod names;
 mod services;

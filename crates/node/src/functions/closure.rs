@@ -16,8 +16,9 @@ use crate::process::Mfa;
 /// where `T` is serializable.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be exported with `Module::function`",
-    note = "it must be async, take at most 8 owned, deserializable arguments, and return `Result<T, Raise>`",
-    note = "for example: `|a: i64, b: i64| async move {{ Ok(a + b) }}`"
+    note = "an `async move |..|` closure cannot keep state such as a pool; use a plain closure that clones it for each call: \
+            `move |id: u64| {{ let pool = pool.clone(); async move {{ Ok(pool.load(id).await?) }} }}`",
+    note = "it must also take at most 8 owned, deserializable arguments, and return a future of `Result<T, Raise>`"
 )]
 pub trait Function<Arguments>: Send + Sync + 'static {
     /// The number of arguments.

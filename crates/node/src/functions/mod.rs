@@ -223,6 +223,9 @@ impl Module {
 
     /// Adds a function, with the arity and argument types of the closure.
     ///
+    /// Each call's future must own what it uses. So if the function has state, such as a pool, write a plain closure that clones
+    /// the state and returns an `async move` block. [`Raise`] has an example.
+    ///
     /// The function must never block its thread, not even occasionally. If its recent calls finished within about 20
     /// µs, it runs in the connection's reader task, where blocking delays all traffic from that peer, including ticks.
     /// Avoid `std::thread::sleep`, synchronous file or database access, contended locks and long computations, and use

@@ -38,8 +38,9 @@ impl Kind {
 /// The error type of exported functions. The caller sees it as an Erlang exception.
 ///
 /// The `?` operator converts common errors. An exception from a nested call is passed on unchanged. Other call
-/// errors become an Elixir `RuntimeError` with the error's message. So do send, I/O and parse errors, Tokio's
-/// `JoinError` and `Elapsed`, and `Box<dyn Error>`. For any other error, use [`Raise::from_error`] or implement `From`.
+/// errors become an Elixir `RuntimeError` with the error's message. So do the errors of Beamline's other operations,
+/// I/O and parse errors, Tokio's `JoinError` and `Elapsed`, `Box<dyn Error>`, and with the feature `anyhow`, `anyhow::Error`.
+/// For any other error, use [`Raise::from_error`] or implement `From`.
 ///
 /// ```
 /// # use beamline::node::{Module, Node, NodeName};
@@ -286,16 +287,6 @@ impl From<CallError> for Raise {
     }
 }
 
-macro_rules! impl_from_error {
-    ($($error:ty)*) => {
-        $(impl From<$error> for Raise {
-            fn from(error: $error) -> Raise {
-                Raise::from_error(error)
-            }
-        })*
-    };
-}
-
 // A blanket implementation for every `Error` would conflict with the `From` implementations of programs.
 impl_from_error! {
     beamline_term::serde::Error SendError std::io::Error Box<dyn Error>
@@ -303,6 +294,9 @@ impl_from_error! {
     std::num::ParseIntError std::num::ParseFloatError std::num::TryFromIntError std::str::ParseBoolError
     std::str::Utf8Error std::string::FromUtf8Error std::net::AddrParseError std::time::SystemTimeError
 }
+
+#[cfg(feature = "anyhow")]
+impl_from_error! { anyhow::Error }
 
 impl From<Box<dyn Error + Send + Sync>> for Raise {
     fn from(error: Box<dyn Error + Send + Sync>) -> Raise {

@@ -1,6 +1,7 @@
 //! Items for Beamline's other crates. They are not part of the API, and can change in any release.
 
 pub mod activity;
+mod conversions;
 mod descendants;
 pub mod discovery;
 pub mod hosting;

@@ -131,6 +131,8 @@ impl IntoFuture for EraseRequest {
 #[error(transparent)]
 pub struct EraseError(Problem);
 
+beamline_node::impl_from_error! { EraseError }
+
 /// The category of an [`EraseError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -108,6 +108,8 @@ pub enum EventError {
     Unavailable(#[source] EntityError),
 }
 
+beamline_node::impl_from_error! { EventError }
+
 /// An entity's events, in order and without a gap. It waits for new ones, and only ends after an error.
 ///
 /// A reader that has waited for a second only asks every two minutes, or twice in the entity's `idle_timeout`, and so keeps it in
