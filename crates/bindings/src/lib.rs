@@ -2,6 +2,7 @@
 //!
 //! `beamline bindings`, `Bindings` and `beamline::port` share this crate. It is not part of Beamline's public API.
 
+pub mod charlists;
 pub mod declaration;
 pub mod docs;
 pub mod elixir;

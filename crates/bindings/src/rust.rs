@@ -1,5 +1,6 @@
 //! Writes a Rust client for a module.
 
+use crate::charlists::has_charlist;
 use crate::names::{Namespace, is_invisible};
 use crate::rust_types::{MAX_TUPLE, Types, identifier, tuple};
 use crate::{Function, Interface};
@@ -99,15 +100,17 @@ fn method(function: &Function, name: &str, types: &mut Types, callee: Callee) ->
     let mut arguments = Vec::new();
     for (parameter, shape) in &function.parameters[..function.parameters.len() - usize::from(is_stream)] {
         let parameter = names.claim(&identifier(parameter));
-        parameters += &format!(", {parameter}: {}", borrowed(&types.of(shape, &format!("{name}_{parameter}"))));
-        arguments.push(parameter);
+        let (value, needs_helper) = types.of_sent(shape, &format!("{name}_{parameter}"));
+        parameters += &format!(", {parameter}: {}", borrowed(&value));
+        arguments.push(if needs_helper { format!("{}({parameter})", types.charlist_wrapper()) } else { parameter });
     }
     let remote = function.name.as_str();
-    let result = types.of(&function.result, &format!("{name}_reply"));
+    let result = types.of_reply(&function.result, &format!("{name}_reply"));
     let about = comment(&format!("Calls `{remote}/{}`.", arguments.len()), function.doc.as_deref());
     let arguments = tuple(&arguments);
+    let option = if has_charlist(&function.result) { ".expect_charlists()" } else { "" };
     let body = match callee {
-        Callee::Node => format!("self.node.call(&self.peer, (MODULE, {remote:?}), {arguments})"),
+        Callee::Node => format!("self.node.call(&self.peer, (MODULE, {remote:?}), {arguments}){option}"),
         Callee::Service if is_stream => format!("self.service.stream({remote:?}, {arguments})"),
         Callee::Service => format!("self.service.call({remote:?}, {arguments})"),
     };

@@ -3,10 +3,11 @@
 use std::collections::{BTreeSet, HashMap};
 
 use beamline_term::Atom;
-use beamline_term::internal::{EITHER_FORM, IP_ADDRESS};
+use beamline_term::internal::{EITHER_FORM, IP_ADDRESS, record_field};
 use beamline_term::serde::shape::{Field, Shape};
 
-use crate::names::{Namespace, camel_case, snake_case};
+use crate::charlists::{fits_helper, is_charlist};
+use crate::names::{Namespace, camel_case, is_plain, snake_case};
 
 const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final \
     fn for gen if impl in let loop macro match mod move mut override priv pub ref return self static struct super trait \
@@ -16,6 +17,8 @@ const RESERVED_TYPES: &str = "Atom BTreeMap Binary Call Client Deserialize Node 
     Send Serialize String Term Vec";
 /// The longest tuple for which the standard library implements `Debug` and `PartialEq`.
 pub(crate) const MAX_TUPLE: usize = 12;
+
+const CHARLIST_HELPER: &str = "with = \"beamline::term::serde::charlist\"";
 
 /// Returns the identifier for a function, parameter or field.
 pub(crate) fn identifier(name: &str) -> String {
@@ -46,11 +49,21 @@ pub(crate) struct Types {
     /// The name of each definition, by its preferred name and its code.
     defined: HashMap<String, String>,
     pub(crate) definitions: String,
+    /// Whether each charlist in the current value gets the wrapper as its type, instead of `String`.
+    wraps_charlists: bool,
+    /// The name of that wrapper, once it is defined.
+    charlist_wrapper: Option<String>,
 }
 
 impl Types {
     pub(crate) fn new() -> Types {
-        Types { names: Namespace::reserving(RESERVED_TYPES), defined: HashMap::new(), definitions: String::new() }
+        Types {
+            names: Namespace::reserving(RESERVED_TYPES),
+            defined: HashMap::new(),
+            definitions: String::new(),
+            wraps_charlists: false,
+            charlist_wrapper: None,
+        }
     }
 
     /// Keeps generated types from having this name.
@@ -82,9 +95,50 @@ impl Types {
         }
     }
 
+    /// Returns the type for a value that is sent, and whether it needs the helper `charlist`.
+    pub(crate) fn of_sent(&mut self, shape: &Shape, place: &str) -> (String, bool) {
+        let is_uniform = fits_helper(shape);
+        let outer = std::mem::replace(&mut self.wraps_charlists, !is_uniform);
+        let value = self.of(shape, place);
+        self.wraps_charlists = outer;
+        let has_string = value.split(|character: char| !character.is_alphanumeric()).any(|word| word == "String");
+        (value, is_uniform && has_string)
+    }
+
+    /// Returns the type for a function's result. That is only read, so `None` can stand for `undefined`.
+    pub(crate) fn of_reply(&mut self, shape: &Shape, place: &str) -> String {
+        match without_undefined(shape).as_deref() {
+            Some([only]) if is_charlist(only) || as_record(only.unnamed()).is_some() => {
+                format!("Option<{}>", self.of(only, place))
+            }
+            _ => self.of(shape, place),
+        }
+    }
+
+    /// Returns the name of the struct that gives its value the helper `charlist`.
+    pub(crate) fn charlist_wrapper(&mut self) -> String {
+        let name = self.charlist_wrapper.get_or_insert_with(|| {
+            let name = self.names.claim("Charlist");
+            self.definitions += &format!(
+                "
+/// Text that travels as a charlist.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(bound(serialize = \"T: Serialize\", deserialize = \"T: Deserialize<'de>\"))]
+pub struct {name}<T = String>(#[serde({CHARLIST_HELPER})] pub T);
+"
+            );
+            name
+        });
+        name.clone()
+    }
+
     /// Returns the type for a shape. An anonymous struct or enum is named after `place`.
     pub(crate) fn of(&mut self, shape: &Shape, place: &str) -> String {
         match shape {
+            _ if is_charlist(shape) && self.wraps_charlists => self.charlist_wrapper(),
+            _ if is_charlist(shape) => "String".into(),
+            _ if let Some((tag, fields)) = as_record(shape) => self.record(tag, &fields),
+            _ if let Some((name, value)) = record_field(shape) => self.of(value, name),
             Shape::Named(name, _) if name == IP_ADDRESS => {
                 "beamline::term::serde::native::Native<std::net::IpAddr>".into()
             }
@@ -106,7 +160,7 @@ impl Types {
             Shape::Tuple(elements) if (1..=MAX_TUPLE).contains(&elements.len()) => tuple(&self.all(elements, place)),
             Shape::Map(key, value) => {
                 let is_ordered = matches!(key.unnamed(), Shape::Text | Shape::Atom | Shape::Integer | Shape::Unsigned);
-                if is_ordered {
+                if is_ordered || is_charlist(key) {
                     format!("BTreeMap<{}, {}>", self.of(key, place), self.of(value, place))
                 } else {
                     "Term".into()
@@ -134,9 +188,14 @@ impl Types {
         let mut body = String::new();
         for Field { name: key, shape, is_required } in fields {
             let name = names.claim(&identifier(key.as_str()));
-            let mut value = self.of(shape, key.as_str());
+            let (mut value, needs_helper) = self.of_sent(shape, key.as_str());
             if name != key.as_str() {
                 body += &format!("    {}", rename(key.as_str()));
+            }
+            if needs_helper {
+                // With a helper, serde no longer takes a missing `Option` for `None`.
+                let default = if is_optional(shape) { "default, " } else { "" };
+                body += &format!("    #[serde({default}{CHARLIST_HELPER})]\n");
             }
             if !is_required {
                 // The receiver's default for a missing key can be any value, so a `None` that means `nil` must be sent.
@@ -156,9 +215,41 @@ impl Types {
         self.define(&(attribute.unwrap_or_default() + "pub struct"), alias.unwrap_or(place), &body)
     }
 
+    fn record(&mut self, tag: &Atom, fields: &[(&str, &Shape)]) -> String {
+        let mut names = Namespace::reserving("");
+        let mut body = String::new();
+        for (key, shape) in fields {
+            let (value, needs_helper) = self.record_field(shape, key);
+            if needs_helper {
+                body += &format!("    #[serde({CHARLIST_HELPER})]\n");
+            }
+            body += &format!("    pub {}: {value},\n", names.claim(&identifier(key)));
+        }
+        let tag = tag.as_str();
+        let name = if is_plain(tag) { format!("#{tag}{{}}") } else { format!("#'{tag}'{{}}") };
+        self.define(&(rename(&name) + "pub struct"), tag, &body)
+    }
+
+    /// In a record, `None` is written as `undefined`, and cannot stand for `nil`.
+    fn record_field(&mut self, shape: &Shape, place: &str) -> (String, bool) {
+        if is_optional(shape) {
+            return ("Term".into(), false);
+        }
+        let Some(members) = without_undefined(shape) else { return self.of_sent(shape, place) };
+        let name = if let Shape::Named(name, _) = shape { name } else { place };
+        match self.of_sent(&Shape::Union(members), name) {
+            (value, _) if value == "Term" => (value, false),
+            (value, needs_helper) => (format!("Option<{value}>"), needs_helper),
+        }
+    }
+
     fn union(&mut self, written: &[Shape], place: &str) -> String {
         let mut members = Vec::new();
         flatten(written, &mut members);
+        if members.iter().any(is_charlist) {
+            // `[]` is the empty string.
+            members.retain(|shape| list_element(shape) != Some(Shape::Union(Vec::new())));
+        }
         let all = |test: fn(&Shape) -> bool| members.iter().all(|member| test(member.unnamed()));
         let any = |shape: Shape| members.iter().any(|member| *member.unnamed() == shape);
         match members.as_slice() {
@@ -193,11 +284,18 @@ impl Types {
         let mut names = Namespace::reserving("Self");
         let mut body = String::new();
         for (tag, values) in variants {
-            let values =
-                if values.is_empty() { String::new() } else { format!("({})", self.all(values, tag).join(", ")) };
+            let values: Vec<String> = values.iter().map(|value| self.variant_value(value, tag)).collect();
+            let values = if values.is_empty() { String::new() } else { format!("({})", values.join(", ")) };
             body += &format!("    {}    {}{values},\n", rename(tag), names.claim(&camel_case(tag)));
         }
         self.define("pub enum", place, &body)
+    }
+
+    fn variant_value(&mut self, shape: &Shape, tag: &str) -> String {
+        match self.of_sent(shape, tag) {
+            (value, true) => format!("#[serde({CHARLIST_HELPER})] {value}"),
+            (value, false) => value,
+        }
     }
 
     fn define(&mut self, head: &str, name: &str, body: &str) -> String {
@@ -237,6 +335,22 @@ fn is_optional(shape: &Shape) -> bool {
     fits_option(&members)
 }
 
+/// Returns the other members of a union that has `undefined`, unless an `Option` would take one of them for `None` too.
+fn without_undefined(shape: &Shape) -> Option<Vec<Shape>> {
+    let mut members = Vec::new();
+    flatten(std::slice::from_ref(shape), &mut members);
+    members.remove(members.iter().position(|member| is(member, "undefined"))?);
+    (!members.iter().any(accepts_nil)).then_some(members)
+}
+
+/// Returns the tag and the fields of a record.
+fn as_record(shape: &Shape) -> Option<(&Atom, Vec<(&str, &Shape)>)> {
+    let Shape::Tuple(elements) = shape else { return None };
+    let [Shape::Literal(tag), fields @ ..] = &elements[..] else { return None };
+    let fields: Vec<_> = fields.iter().map(record_field).collect::<Option<_>>()?;
+    (!fields.is_empty()).then_some((tag, fields))
+}
+
 fn list_element(shape: &Shape) -> Option<Shape> {
     if let Shape::List(element) = shape.unnamed() { Some(Shape::clone(element)) } else { None }
 }
@@ -256,10 +370,14 @@ fn flatten(shapes: &[Shape], members: &mut Vec<Shape>) {
         match shape.unnamed() {
             _ if matches!(shape, Shape::Named(name, _) if name == IP_ADDRESS) => members.push(shape.clone()),
             Shape::Union(nested) => flatten(nested, members),
-            unnamed if members.iter().any(|member| member.unnamed() == unnamed) => {}
+            _ if members.iter().any(|member| is_same_type(member, shape)) => {}
             _ => members.push(shape.clone()),
         }
     }
+}
+
+fn is_same_type(one: &Shape, other: &Shape) -> bool {
+    one.unnamed() == other.unnamed() && is_charlist(one) == is_charlist(other)
 }
 
 /// Groups atoms and tagged tuples by tag. Returns `None` for other members, or if a tag is used with two sizes.

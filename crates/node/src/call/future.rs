@@ -132,6 +132,13 @@ impl<T> Call<T> {
         self.with(|request| request.options().kills_on_drop = true)
     }
 
+    /// Reads each `String` in the reply like the serde helper `charlist`, which also accepts control characters.
+    ///
+    /// By default, only a list of printable characters fits a `String`, because any other is more likely a list of numbers.
+    pub fn expect_charlists(self) -> Call<T> {
+        self.with(|request| request.options().expects_charlists = true)
+    }
+
     /// Sends the current span's trace context with the call, so that the callee continues the trace.
     ///
     /// Every Rust node accepts such a call. An Elixir node needs the `Beamline.Trace` module from `docs/guide/tracing.md`.

@@ -11,7 +11,7 @@ use ::serde::de::DeserializeOwned;
 use beamline_proto::NodeName;
 use beamline_proto::control::{Caller, MonitorChange, Signal, Target};
 use beamline_term::codec::Decoder;
-use beamline_term::internal::read_reply;
+use beamline_term::internal::{expect_charlists, read_reply};
 use beamline_term::serde::Error;
 use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
@@ -89,6 +89,8 @@ pub(super) struct CallOptions {
     pub(super) trace: Option<Carrier>,
     /// Whether a remote function stops when the caller stops waiting for it.
     pub(super) kills_on_drop: bool,
+    /// Whether the reply's strings can be charlists with any characters.
+    pub(super) expects_charlists: bool,
 }
 
 /// The node that a call goes to. Holding the connection is as cheap as holding the name, and saves a lookup.
@@ -268,7 +270,7 @@ impl Request {
     fn has_plain_options(&self) -> bool {
         match (self.options.as_deref(), &self.target) {
             (None, _) => true,
-            (Some(CallOptions { trace: None, .. }), CallTarget::Server(_)) => {
+            (Some(CallOptions { trace: None, expects_charlists: false, .. }), CallTarget::Server(_)) => {
                 self.calls.processes.get(self.from()).is_none_or(|process| !process.has_pending_signals())
             }
             _ => false,
@@ -288,7 +290,13 @@ impl Request {
                 .unwrap_or_else(|| Err(deadline.timeout_error(&self.calls.connections, self.peer.name())))
         };
         self.calls.context.metrics().made.record(reply.is_ok(), deadline.since());
-        let value = reply.and_then(|reply| self.target.read(&reply, Decoder::new(&reply), self.peer.name()));
+        let value = reply.and_then(|reply| {
+            let mut decoder = Decoder::new(&reply);
+            if self.options.as_ref().is_some_and(|options| options.expects_charlists) {
+                expect_charlists(&mut decoder);
+            }
+            self.target.read(&reply, decoder, self.peer.name())
+        });
         value.map_err(|error| error.with_callee(self.target.describe(arity)))
     }
 

@@ -1,7 +1,9 @@
 //! Tests `beamline bindings`: its output must match the files in this directory, compile, and make real calls.
 //!
-//! Run the tests with `BEAMLINE_OVERWRITE=1` to update `stock.rs`, `pricing.ex` and `../replicas/pricing.rs`.
+//! Run the tests with `BEAMLINE_OVERWRITE=1` to update `stock.rs`, `people.rs`, `pricing.ex` and `../replicas/pricing.rs`.
 
+#[rustfmt::skip]
+mod people;
 #[rustfmt::skip]
 mod stock;
 
@@ -15,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, Epmd, Otp, Program, for_each_otp, unique};
 
-for_each_otp!(; long: rust_bindings_call_elixir, elixir_bindings_call_rust);
+for_each_otp!(; long: rust_bindings_call_elixir, rust_bindings_call_erlang, elixir_bindings_call_rust);
 
 fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
@@ -49,6 +51,51 @@ pub(crate) fn compile(beam: &mut Beam, source: &str) {
         File.write!(dir <> "/source.ex", Base.decode16!("{hex}"));
         {{:ok, _, []}} = Kernel.ParallelCompiler.compile_to_path([dir <> "/source.ex"], dir)"##
     ));
+}
+
+/// Like [`compile`], for the Erlang module with this name.
+pub(crate) fn compile_erlang(beam: &mut Beam, module: &str, source: &str) {
+    let hex: String = source.bytes().map(|byte| format!("{byte:02X}")).collect();
+    beam.eval(&format!(
+        r##"dir = Path.join(System.tmp_dir!(), "bindings-#{{node()}}"); File.mkdir_p!(dir); Code.prepend_path(dir);
+        File.write!(dir <> "/{module}.erl", Base.decode16!("{hex}"));
+        options = [:debug_info, :return, outdir: to_charlist(dir)];
+        {{:ok, _, []}} = :compile.file(to_charlist(dir <> "/{module}.erl"), options);
+        Code.ensure_loaded!(:{module})"##
+    ));
+}
+
+fn rust_bindings_call_erlang(otp: Otp) {
+    use people::{Charlist, HomeAddress, MoveArg1, User};
+
+    let (runtime, epmd, node, mut beam) = start(otp);
+    let peer: NodeName = beam.name().parse().expect("a name");
+    compile_erlang(&mut beam, "people", include_str!("people.erl"));
+    assert_matches_file(&bindings(&epmd, "rust", peer.as_str(), ":people").expect("bindings").0, "people.rs");
+    beam.eval("File.rm_rf!(dir)");
+
+    let client = people::Client::on(&node, &peer);
+    let calls = runtime.block_on(async {
+        assert_eq!(client.greet("Zoë 日\u{1}").await?, "hello Zoë 日\u{1}");
+        assert_eq!(client.find("").await?, None);
+        let ada = client.find("ada").await?.expect("a user");
+        assert_eq!(ada.homes, [HomeAddress { street: "high".into(), floor: 0 }]);
+        let eve = User { name: "eve".into(), nick: Some("ada".into()), ..ada.clone() };
+        assert_eq!(client.rename(&ada, &["eve".into()]).await?, Ok(eve.clone()));
+        assert_eq!(client.rename(&eve, &[]).await?, Err("known as ada".into()));
+        let headers = [(Charlist("host".into()), Charlist("a".into()))].into();
+        assert_eq!(client.headers(&headers).await?, [("via".into(), "a!".into())].into());
+        assert!(client.pair(&(Charlist("a".into()), "a".into())).await?);
+        assert_eq!(client.move_(&MoveArg1::HomeAddress("low".into(), 1)).await?, "low street");
+        assert_eq!(client.move_(&MoveArg1::Hotel("grand".into())).await?, "grand hotel");
+        for (path, expected) in [(None, None), (Some("a".into()), Some("a/"))] {
+            assert_eq!(client.options(&people::OptionsArg1 { path }).await?.path.as_deref(), expected);
+        }
+        assert_eq!(client.grow(&people::Tree { value: 1, left: Term::atom("undefined") }).await?.value, 2);
+        assert!(client.has_nil(&people::Row { id: Term::atom("nil") }).await?);
+        Ok::<_, CallError>(())
+    });
+    calls.expect("the calls succeed");
 }
 
 fn rust_bindings_call_elixir(otp: Otp) {

@@ -33,10 +33,11 @@ const DETAILS: &str = "\
 Types in a Rust client:
   integer(), non_neg_integer(), ranges   i64, u64
   float(), boolean(), String.t()         f64, bool, String
+  string(), charlist()                   String, sent as a charlist
   binary(), atom(), pid(), reference()   Binary, Atom, Pid, Reference
   Lists, and tuples of up to 12          Vec, tuples
   Maps by string, atom or integer        BTreeMap
-  Structs, and maps with fixed keys      A generated struct
+  Structs, records, maps with fixed keys A generated struct
   Date, Time, (Naive)DateTime, Range     The types in beamline::term::elixir
   t | nil                                Option
   {:ok, t} | {:error, e}                 Result
@@ -46,6 +47,10 @@ Types in a Rust client:
   includes opaque types, the recursive part of a type, and functions without a
   spec. An integer in a reply that does not fit is an error. None is sent as
   nil, also under an optional key.
+
+  In a record's field, t | undefined is an Option. In a union, a record is a
+  variant with its fields in order. A string() that is sent in a map, or next to
+  a String.t(), has the generated type Charlist.
 
   The command follows types into at most 64 other modules. It expands a spec to
   at most 32 levels and 5000 types.

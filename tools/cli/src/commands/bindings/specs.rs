@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use beamline_bindings::charlists;
+use beamline_term::internal::record_shape;
 use beamline_term::serde::from_term;
 use beamline_term::serde::shape::{Field, Shape};
 use beamline_term::{Atom, List, Term};
@@ -12,13 +14,18 @@ const MAX_DEPTH: usize = 32;
 /// The number of types that one spec can expand to.
 const MAX_TYPES: usize = 5000;
 
-/// The specs and types of a module, by name and arity. Opaque types are left out.
+/// What counts as the arity of a record while it is expanded, because a type can have the same name.
+const RECORD_ARITY: usize = usize::MAX;
+
+/// The specs, types and records of a module, by name and arity. Opaque types are left out.
 #[derive(Default)]
 pub(super) struct Declarations {
     /// The clauses of each spec.
     specs: BTreeMap<(Atom, usize), Vec<Term>>,
     /// The parameters and the definition of each type.
     types: BTreeMap<(Atom, usize), (Vec<Term>, Term)>,
+    /// The fields of each record.
+    records: BTreeMap<Atom, Vec<Term>>,
 }
 
 impl Declarations {
@@ -32,6 +39,8 @@ impl Declarations {
             let Some(("attribute", [kind, value])) = split(&form) else { continue };
             if kind.is_atom("spec") {
                 declarations.specs.extend(from_term::<((Atom, usize), Vec<Term>)>(value));
+            } else if kind.is_atom("record") {
+                declarations.records.extend(from_term::<(Atom, Vec<Term>)>(value));
             } else if (kind.is_atom("type") || kind.is_atom("nominal"))
                 && let Ok((name, definition, parameters)) = from_term::<(Atom, Term, Vec<Term>)>(value)
             {
@@ -146,11 +155,13 @@ impl Resolver {
             ("pid", _) => Shape::Pid,
             ("reference", _) => Shape::Reference,
             ("none" | "no_return", _) => Shape::Union(Vec::new()),
-            ("string" | "nonempty_string", _) => Shape::List(Shape::Unsigned.into()),
+            ("string" | "nonempty_string", _) => charlists::shape(),
+            ("list" | "nonempty_list", [item]) if is_char(item) => charlists::shape(),
             ("list" | "nonempty_list", []) => Shape::List(Shape::Any.into()),
             ("list" | "nonempty_list" | "nil", _) => Shape::List(union(self.shapes(operands, scope)).into()),
             ("tuple", _) => Shape::Tuple(self.shapes(operands, scope)),
             ("union", _) => union(self.shapes(operands, scope)),
+            ("record", [tag, narrowed @ ..]) => self.record(name_of(tag)?, narrowed, scope)?,
             ("map", _) => self.map(operands, scope)?,
             _ => return None,
         })
@@ -171,6 +182,26 @@ impl Resolver {
         // The order differs between releases.
         fields.sort_by(|one, other| one.name.cmp(&other.name));
         Some(Shape::Struct(module, fields))
+    }
+
+    /// Expands `#tag{field :: Type}`. Returns `None` where the record contains itself.
+    fn record(&mut self, tag: &Atom, narrowed: &[Term], scope: &Scope<'_>) -> Option<Shape> {
+        let declarations = Rc::clone(self.modules.get(scope.module)?);
+        let declared: Vec<_> = declarations.records.get(tag)?.iter().map(record_field).collect::<Option<_>>()?;
+        let key = (scope.module.clone(), tag.clone(), RECORD_ARITY);
+        if self.expanding.contains(&key) {
+            return None;
+        }
+        self.budget = self.budget.checked_sub(declared.len())?;
+        self.expanding.push(key);
+        let mut fields = Vec::new();
+        for (name, form) in declared {
+            let narrower = narrowed.iter().map(operands).find(|parts| parts.first().and_then(name_of) == Some(name));
+            let form = narrower.as_ref().and_then(|parts| parts.get(1)).or(form);
+            fields.push((name.as_str(), form.map_or(Shape::Any, |form| self.shape(form, scope))));
+        }
+        self.expanding.pop();
+        Some(record_shape(tag.clone(), fields))
     }
 
     fn declared(&mut self, module: &Atom, name: &Atom, arguments: &Term, scope: &Scope<'_>) -> Option<Shape> {
@@ -214,6 +245,19 @@ fn size(shape: &Shape) -> usize {
         Shape::Struct(_, fields) => fields.iter().map(|field| size(&field.shape)).sum(),
         _ => 0,
     }
+}
+
+fn is_char(form: &Term) -> bool {
+    matches!(split(form), Some(("type", [name, _])) if name.is_atom("char"))
+}
+
+/// Returns the name of a field in a record's declaration, and its type if it has one.
+fn record_field(form: &Term) -> Option<(&Atom, Option<&Term>)> {
+    let (field, declared) = match form.as_tuple()? {
+        [kind, field, declared] if kind.is_atom("typed_record_field") => (field, Some(declared)),
+        _ => (form, None),
+    };
+    Some((name_of(element(field, 2)?)?, declared))
 }
 
 /// Parses `Variable :: Type`.
