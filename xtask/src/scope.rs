@@ -39,8 +39,17 @@ pub(crate) const WITH_POSTGRES: [&str; 12] = [
 ];
 
 /// The examples that tests of the first tier start.
-const FIXTURES: [&str; 8] =
-    ["app_fixture", "discovery", "failover_bank", "next_bank", "node_registry", "nodes", "port_fixture", "prices"];
+const FIXTURES: [&str; 9] = [
+    "app_fixture",
+    "client",
+    "discovery",
+    "failover_bank",
+    "next_bank",
+    "node_registry",
+    "nodes",
+    "port_fixture",
+    "prices",
+];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {

@@ -59,6 +59,7 @@ pub mod node_registry {}
 
 /// [access]: crate::guide::calls#access-rules
 /// [overload]: crate::guide::overload
+/// [erlang]: crate::guide::erlang
 /// [telemetry]: crate::guide#the-mix-package
 /// [mix]: crate::guide#the-mix-package
 /// [bindings]: crate::guide#tools
@@ -76,6 +77,7 @@ pub mod services {}
 /// [semantics]: crate::CallError
 /// [bindings]: crate::guide#tools
 /// [built-ins]: crate::guide#deploying
+/// [client]: crate::guide::client
 /// [terms]: crate::guide::terms
 ///
 #[doc = include_str!("../docs/guide/calls.md")]
@@ -83,6 +85,24 @@ pub mod calls {}
 
 #[doc = include_str!("../docs/guide/terms.md")]
 pub mod terms {}
+
+/// [calls]: crate::guide::calls#calling-rust-from-elixir
+/// [entities]: crate::guide::entities
+/// [keys]: crate::guide::stored_entities#idempotency-keys
+/// [null]: crate::term::serde::null
+/// [records]: crate::guide::terms#records
+/// [services]: crate::guide::services
+/// [terms]: crate::guide::terms
+///
+#[doc = include_str!("../docs/guide/erlang.md")]
+pub mod erlang {}
+
+/// [bindings]: crate::guide#tools
+/// [terms]: crate::guide::terms
+/// [tls]: crate::node::Tls
+///
+#[doc = include_str!("../docs/guide/client.md")]
+pub mod client {}
 
 /// [names]: crate::guide::names_and_groups
 /// [semantics]: crate::guide::semantics

@@ -18,6 +18,7 @@ const REFUSAL: &str = "beamline_refusal";
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Builtin {
     /// Runs a request under an idempotency key. The reply is a [`KeyedReply`].
+    /// Both forms are public, because `docs/guide/erlang.md` has callers write them by hand.
     Keyed(String, Term),
     /// Asks for the events after a cursor. The reply is a [`Page`], which is empty if none comes for a while.
     Events(String, EventForm),
