@@ -25,20 +25,29 @@ const MAX_AVERAGE_KEY: u64 = 1 << 10;
 /// The time between two checks while the handler is installed.
 const INTERVAL: Duration = Duration::from_secs(3);
 
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
 /// A question about the persistent terms cannot be stopped, so a node that hangs gets another one only rarely.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Returns the reason why a BEAM node cannot afford to add the handler, and later to remove it.
 pub async fn log_handler_refusal(node: &Node, peer: &NodeName, timeout: Duration) -> Option<String> {
     let reader = ResourceReader::new(node, peer, Kind::Erlang, Instant::now());
-    let room = reader.room().await;
+    let mut room = reader.room().await;
     if room == Room::Unlimited {
         return None;
     }
-    match NodeClient::new(node, peer).with_timeout(timeout).persistent_terms().await {
-        Ok(terms) => refusal(terms, room),
-        Err(error) => Some(format!("the memory that a log handler would take is unknown: {error}")),
+    let terms = match NodeClient::new(node, peer).with_timeout(timeout).persistent_terms().await {
+        Ok(terms) => terms,
+        Err(error) => return Some(format!("the memory that a log handler would take is unknown: {error}")),
+    };
+    // A node whose I/O threads are busy reads its limits late, and may have plenty of room.
+    let started = Instant::now();
+    while room == Room::Unknown && cost(terms) > room.budget() && started.elapsed() < timeout {
+        sleep(RETRY_PAUSE).await;
+        room = reader.room().await;
     }
+    refusal(terms, room)
 }
 
 /// Returns once the node is running out of the memory to remove the handler.

@@ -1,5 +1,6 @@
 %% The definitions that the scan, the probe, `stacks.erl` and `crowds.erl` start with, after `sizes.erl`. Variable:
 %% `MaxTranslated`, the size of the largest process whose dictionary may be copied.
+%% `HasPlenty` is true if the node has the room for a copy of unknown size.
 %%
 %% Interpreted loops are slow, so library functions and match specifications do all the work for each process.
 Each = fun(Value, List) -> lists:duplicate(length(List), Value) end,
@@ -43,11 +44,15 @@ Replace = fun(Rows, Calls) ->
     lists:zipwith3(fun erlang:setelement/3, Each(1, Rows), Rows, ets:match_spec_run(Calls, AnyCall))
 end,
 Classify = fun(Rows) ->
-    %% Before OTP 26.2, this copies dictionaries, one at a time.
-    Hidden = ets:match_spec_run(Rows, Untranslated),
+    %% Before OTP 26.2, this copies dictionaries, one at a time. A process with a long queue can have any size.
+    Started = ets:match_spec_run(Rows, Untranslated),
+    Doubtful = if HasPlenty -> []; true -> Started end,
+    Queues = lists:zip(Doubtful, With(Ask, Column(2, Doubtful), message_queue_len)),
+    Unmeasured = Select(Queues, [{{'$1', {'_', '$2'}}, [{'>', '$2', MaxWalked}], ['$1']}]),
+    Hidden = Started -- Unmeasured,
     Known =
         Replace(Hidden, lists:map(fun proc_lib:translate_initial_call/1, Column(2, Hidden))) ++
-            ets:match_spec_run(Rows, Translated),
+            Unmeasured ++ ets:match_spec_run(Rows, Translated),
     Unknown = ets:match_spec_run(Known, Generic),
     Stacks = ets:match_spec_run(With(Ask, Column(2, Unknown), current_stacktrace), AnyStack),
     Current = lists:zipwith(fun lists:duplicate/2, Each(1, Unknown), Column(4, Unknown)),

@@ -54,14 +54,15 @@ Read = fun(Supervisor) ->
 end,
 Reductions = fun(Pid) -> case process_info(Pid, reductions) of {_, Count} -> Count; undefined -> 0 end end,
 Try = fun(Pid) ->
-    case hd(AskSizes([Pid], [reductions, total_heap_size, garbage_collection])) of
+    case hd(AskSizes([Pid], [reductions, total_heap_size, garbage_collection, message_queue_len])) of
         undefined ->
             {[], []};
         [{_, Count} | _] when Count < map_get(Pid, Seen) + ActiveReductions ->
             unchanged;
-        [_, {_, Words}, {_, Settings}] ->
-            %% The funs need some room on its heap.
+        [_, {_, Words}, {_, Settings}, {_, Queued}] ->
+            %% The funs need some room on its heap, whose size is unknown next to a long queue.
             case proplists:get_value(max_heap_size, Settings) of
+                #{size := MaxWords} when MaxWords > 0, Queued > MaxWalked -> busy;
                 #{size := MaxWords} when MaxWords > 0, MaxWords < 8 * Words + 200000 -> unrecognised;
                 _ -> try Read(Pid) catch exit:{timeout, _} -> busy; exit:_ -> {[], []}; _:_ -> unrecognised end
             end

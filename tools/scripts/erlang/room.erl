@@ -75,7 +75,10 @@ end,
 %% Like `InParts`, for a function that reads the links or monitors of processes. Each row has a pid and its memory in
 %% the second and third place. `Omitted` returns the processes that have had too many so far.
 WithRelations = fun(Function, Rows) ->
-    case lists:sum(Column(3, Rows)) =< Spare div 4 of
+    Sizes = Column(3, Rows),
+    %% The estimate for a long queue is at least this large, and leaves the links and monitors out.
+    AreMeasured = lists:max([0 | Sizes]) < 10 * Word * MaxWalked,
+    case AreMeasured andalso lists:sum(Sizes) =< Spare div 4 of
         true ->
             Function(Rows);
         false ->

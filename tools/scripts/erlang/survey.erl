@@ -57,7 +57,8 @@ fun(Tool, Names, Timeout) ->
 
     %% Another kind of process could crash on a supervisor's request, and a large state costs the node a copy.
     Supervisor = fun(Pid) ->
-        [[{memory, Bytes}]] = AskSizes([Pid], [memory]),
+        [[{_, Bytes}, {_, Queued}]] = AskSizes([Pid], [memory, message_queue_len]),
+        Queued =< MaxWalked orelse throw(busy),
         Bytes =< MaxSupervisorBytes orelse throw(too_large),
         {supervisor, Module, _} = proc_lib:translate_initial_call(Pid),
         Module

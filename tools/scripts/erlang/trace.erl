@@ -17,11 +17,13 @@ fun(Options, Trace, Inspect) ->
 
     %% A match specification cannot measure a term, so the size of the caller's heap stands in for it.
     FindLarge = fun() ->
-        Limit = [{total_heap_size, MaxBytes div lists:min([Max, Rate, 8]) div erlang:system_info(wordsize)}],
+        MaxWords = MaxBytes div lists:min([Max, Rate, 8]) div erlang:system_info(wordsize),
         Pids = processes(),
-        Sizes = AskSizes(Pids, [total_heap_size]),
-        Sorted = case lists:max(Sizes) > Limit of true -> lists:keysort(2, lists:zip(Pids, Sizes)); false -> [] end,
-        maps:from_list(lists:takewhile(fun({_, Size}) -> Size > Limit end, lists:reverse(Sorted)))
+        Sizes = lists:zip(Pids, AskSizes(Pids, [total_heap_size, message_queue_len])),
+        %% The size of a process with a long queue is unknown.
+        IsLarge = {'orelse', {'>', '$2', MaxWords}, {'>', '$3', MaxWalked}},
+        Large = ets:match_spec_compile([{{'$1', [{'_', '$2'}, {'_', '$3'}]}, [IsLarge], [{{'$1', true}}]}]),
+        maps:from_list(ets:match_spec_run(Sizes, Large))
     end,
     MatchSpec = fun(Large) ->
         MayHaveCredit = {'>', {get_tcw}, 0},

@@ -4,7 +4,7 @@ use whole_clusters::{Otp, for_each_otp};
 
 use super::Shop;
 
-for_each_otp!(copies_one_call_at_a_time; long: agents_stay_small);
+for_each_otp!(copies_one_call_at_a_time; long: agents_stay_small, takes_a_process_with_a_long_queue_to_be_large);
 
 /// The interpreter's funs can grow exponentially when they are copied, and each log event copies the handler.
 fn agents_stay_small(otp: Otp) {
@@ -24,6 +24,20 @@ fn agents_stay_small(otp: Otp) {
         let size: u64 = shop.beam.eval(bytes).replace('_', "").parse().expect("a number");
         assert!(size < limit, "{bytes}: {size}");
     }
+}
+
+/// Its old heap cannot be measured without a walk of the queue.
+fn takes_a_process_with_a_long_queue_to_be_large(otp: Otp) {
+    let mut shop = Shop::start(otp);
+    shop.beam.eval(
+        r#"behind = :erlang.spawn_opt(fn -> receive do: (:go -> :logger.error("behind"); Shop.order("tea", 1)) end, max_heap_size: 50_000_000);
+        :lists.zipwith(&:erlang.send/2, List.duplicate(behind, 20_000), List.duplicate(:job, 20_000)); :ok"#,
+    );
+    let logs = shop.logs("");
+    let trace = shop.trace("Shop.price", "");
+    shop.beam.eval("send(behind, :go)");
+    logs.expect("could exceed its max_heap_size");
+    trace.expect("Shop.price(_, _)");
 }
 
 fn copies_one_call_at_a_time(otp: Otp) {

@@ -36,7 +36,7 @@ pub(crate) async fn describe(client: &NodeClient<'_>, pids: Vec<String>) -> Hash
     );
     let mut small = Vec::new();
     for (pid, info) in parsed.iter().zip(&infos) {
-        if has_room_for_label(info, max_labelled) {
+        if sizes::allows_copy(info, client.room()) && has_room_for_label(info, max_labelled) {
             small.push(pid.clone());
         }
     }
@@ -44,7 +44,11 @@ pub(crate) async fn describe(client: &NodeClient<'_>, pids: Vec<String>) -> Hash
     let labels: HashMap<Term, Term> = small.into_iter().zip(labels).collect();
     let mut unnamed = Vec::new();
     for (pid, info) in parsed.iter().zip(&infos) {
-        if info.text("registered_name").is_none() && should_translate(info, !labels.is_empty(), max_translated) {
+        let may_copy = sizes::allows_copy(info, client.room());
+        if info.text("registered_name").is_none()
+            && may_copy
+            && should_translate(info, !labels.is_empty(), max_translated)
+        {
             unnamed.push(pid.clone());
         }
     }

@@ -146,7 +146,8 @@ pub async fn detail(client: &NodeClient<'_>, pid: &Pid) -> Result<Option<Detail>
         tokio::join!(info(client, pid, sizes::is_long(&status)), label, client.max_translated());
     let Some(props) = info? else { return Ok(None) };
     let label = optional(label)?;
-    let initial = if should_translate(&props, has_room && label.is_some(), max_translated) {
+    let may_copy = sizes::allows_copy(&props, client.room());
+    let initial = if may_copy && should_translate(&props, has_room && label.is_some(), max_translated) {
         optional(client.call("proc_lib", "translate_initial_call", (pid,)).await)?
     } else {
         None

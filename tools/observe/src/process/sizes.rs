@@ -8,6 +8,7 @@ use beamline_term::{Term, atom};
 
 use crate::client::NodeClient;
 use crate::error::QueryError;
+use crate::room::Room;
 use crate::terms::Props;
 
 /// The longest queue that is measured, which takes the node less than a millisecond.
@@ -23,6 +24,11 @@ pub(super) const BASIS: [&str; 2] = ["message_queue_len", "heap_size"];
 
 pub(super) fn is_long(info: &Props) -> bool {
     info.number("message_queue_len").is_some_and(|length| length > MAX_WALKED)
+}
+
+/// An estimate can be far too low, so it allows a copy only on a node with plenty of room.
+pub(super) fn allows_copy(info: &Props, room: Room) -> bool {
+    room.is_plenty() || !is_long(info)
 }
 
 pub(super) fn walks_queue(item: &str) -> bool {

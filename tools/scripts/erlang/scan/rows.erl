@@ -66,12 +66,11 @@ ShortLabels = fun(Pids) ->
 end,
 Names = fun(Rows) ->
     Pids = Column(PidAt, Rows),
-    Infos = lists:zip(Pids, AskSizes(Pids, [registered_name, memory])),
-    Registered = Select(Infos, [{{'$1', [{'_', '$2'}, '_']}, [{is_atom, '$2'}], [{{'$1', '$2'}}]}]),
+    Infos = lists:zip(Pids, AskSizes(Pids, [registered_name, memory, message_queue_len])),
+    Registered = Select(Infos, [{{'$1', [{'_', '$2'}, '_', '_']}, [{is_atom, '$2'}], [{{'$1', '$2'}}]}]),
     HasLabels = LabelItem =/= registered_name,
-    Unnamed = Select(Infos, [
-        {{'$1', [{'_', []}, {'_', '$2'}]}, [HasLabels, {'=<', '$2', MaxLabelled}], [{{'$1', '$2'}}]}
-    ]),
+    MayCopy = [HasLabels, {'=<', '$2', MaxLabelled}, {'orelse', HasPlenty, {'=<', '$3', MaxWalked}}],
+    Unnamed = Select(Infos, [{{'$1', [{'_', []}, {'_', '$2'}, {'_', '$3'}]}, MayCopy, [{{'$1', '$2'}}]}]),
     Known = maps:from_list(Registered ++ element(1, InParts(ShortLabels, Unnamed))),
     lists:zip(Rows, lists:zipwith3(fun maps:get/3, Pids, Each(Known, Pids), Each([], Pids)))
 end,

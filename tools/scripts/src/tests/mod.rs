@@ -16,7 +16,7 @@ use crate::erlang::{self, Source};
 const MAX_COLUMNS: usize = 120;
 
 /// What the pacer and `evidence/source.rs` give to every script that starts with the shared definitions.
-const PACED: &str = "Frugality MaxCopy MaxHeap MaxTranslated";
+const PACED: &str = "Frugality HasPlenty MaxCopy MaxHeap MaxTranslated";
 
 /// These run the user's code, or run in a VM of the tool's own, so their calls are not listed.
 const UNLISTED: [&str; 4] = ["expressions", "module", "relay", "compile"];
@@ -34,7 +34,7 @@ fn scripts() -> Vec<Assembled> {
         script("survey", erlang::survey(time), "Names Tool"),
         script("links", erlang::links(), "Budget Max Min Pids"),
         script("restarts", erlang::restarts(), "ActiveReductions Pids Seen"),
-        paced("scan", erlang::scan(), "CountsFiles Followed HasBinaries HasPlenty MaxLabelled Rest TimeLimit"),
+        paced("scan", erlang::scan(), "CountsFiles Followed HasBinaries MaxLabelled Rest TimeLimit"),
         paced("follow", erlang::follow(), "Callers HasPools Senders Suspects Wanted"),
         paced("stacks", erlang::stacks(), "Count Pids Rest"),
         paced("crowds", erlang::crowds(), "Listeners"),
