@@ -18,6 +18,9 @@ use crate::resolver::Route;
 /// How long to try an address from discovery before using the resolver. A correct hint is on a nearby network.
 const HINT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// The longest time for which our open socket stays silent. It must not grow with our setup time, which calls and the peer do not share.
+const MAX_HEAD_START: Duration = Duration::from_millis(2300);
+
 /// Addresses that have failed, but may have been wrong.
 struct FailedGuess {
     addresses: Vec<SocketAddr>,
@@ -104,7 +107,7 @@ impl Dial {
     /// Returns how long our name waits for an incoming handshake. Any client can start one, so a call must be able to outlast this.
     fn head_start(&self) -> Duration {
         if self.connections.table.holds(&self.peer, Arbiter::name_would_end_incoming) {
-            INCOMING_TIMEOUT.max(self.setup_time() / 3)
+            (self.setup_time() / 3).clamp(INCOMING_TIMEOUT, MAX_HEAD_START)
         } else {
             INCOMING_TIMEOUT
         }
