@@ -1,12 +1,19 @@
 //! Scripted versions of the faults that random runs have found. Unlike a seed, a script survives changes to the code.
 
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use beamline_cluster::strategy::gossip::GossipSocket;
+use beamline_cluster::{Gossip, Reports, Running, StartFailure, Strategy, Topology};
 use beamline_node::{Limits, Visibility};
 use beamline_term::{Term, atom, term};
 use tokio::sync::oneshot;
+use tokio::time::sleep;
 
-use crate::app::GlobalMode::{Beamline, Otp};
+use crate::app::GlobalMode::{Beamline, Off, Otp};
 use crate::app::{AppConfig, Discovery, GlobalMode};
 use crate::network::{Conditions, Host};
 use crate::world::World;
@@ -269,5 +276,87 @@ fn node_that_stepped_aside_returns_when_the_other_end_crashes() -> Result<(), Vi
     world.set_running(member, false);
     world.run_for(10 * SECOND)?;
     assert_eq!(world.app(Host(1)).map(|app| app.node.list()), Some(vec![outsider.node_name()]));
+    Ok(())
+}
+
+#[test]
+fn silent_peers_in_discovery_hold_up_no_call() -> Result<(), Violation> {
+    const SILENT: usize = 40;
+    let unlisted = Host(SILENT as u16 + 1);
+    let caller = Host(SILENT as u16 + 2);
+    let mut configs = vec![config(Off, Visibility::Visible, 0); SILENT + 2];
+    // With one place, discovery is busy for over a minute.
+    let mut limits = Limits::default();
+    limits.concurrent_dials = 1;
+    configs.push(AppConfig { limits, ..config(Off, Visibility::Visible, SILENT + 1) });
+    let mut world = World::start(configs);
+    world.set_running(caller, false);
+    world.run_for(SECOND)?;
+    // The healthy peer that discovery lists answers last, so that its dial is at the end of the queue.
+    let listed = Host(SILENT as u16);
+    for host in (0..SILENT as u16).map(Host) {
+        world.set_paused(host, true);
+    }
+    world.network.set_conditions(Conditions { blocked: [(listed, caller)].into(), ..Conditions::default() });
+    world.set_running(caller, true);
+    world.run_for(SECOND / 2)?;
+    world.network.set_conditions(Conditions::default());
+    world.run_for(SECOND)?;
+    let node = world.app(caller).ok_or("the caller has not started")?.node.clone();
+    assert_eq!(node.list(), []);
+
+    let (sender, mut answers) = oneshot::channel();
+    world.spawn(caller, |app| async move {
+        let called = app.node.ping(&listed.node_name()).await.is_ok();
+        let connected = app.node.connect(&unlisted.node_name()).await.is_ok();
+        let _ = sender.send([called, connected]);
+    });
+    world.run_for(SECOND / 5)?;
+    assert_eq!(answers.try_recv(), Ok([true, true]));
+    Ok(())
+}
+
+/// Gossip with a heartbeat of a node that does not exist after each pause. It counts the heartbeats that it sends.
+#[derive(Clone, Debug)]
+struct UnreachableCrowd {
+    pause: Duration,
+    sent: Arc<AtomicUsize>,
+}
+
+impl Strategy for UnreachableCrowd {
+    fn name(&self) -> &str {
+        "crowd"
+    }
+
+    fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
+        Ok(Gossip::default().run_on(self.clone(), reports))
+    }
+}
+
+impl GossipSocket for UnreachableCrowd {
+    async fn send(&mut self, _: &[u8]) -> io::Result<()> {
+        self.sent.fetch_add(1, Relaxed);
+        Ok(())
+    }
+
+    async fn receive(&mut self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        sleep(self.pause).await;
+        let name = format!("gone{}@10.0.0.0", rand::random::<u8>()).parse().expect("the name is valid");
+        let packet = beamline_proto::gossip::encode(&name);
+        buffer[..packet.len()].copy_from_slice(&packet);
+        Ok((packet.len(), ([10, 0, 0, 0], 1).into()))
+    }
+}
+
+#[test]
+fn failed_dials_only_cause_early_heartbeats_in_a_small_cluster() -> Result<(), Violation> {
+    for (pause, expected) in [(SECOND / 10, 17..=30), (SECOND / 100, 4..=13)] {
+        let crowd = UnreachableCrowd { pause, sent: Arc::default() };
+        let discovery = Discovery::Custom(Topology::new("crowd", crowd.clone()));
+        let mut world = World::start(vec![AppConfig { discovery, ..config(Off, Visibility::Visible, 0) }]);
+        world.run_for(21 * SECOND)?;
+        let sent = crowd.sent.load(Relaxed);
+        assert!(expected.contains(&sent), "{sent} heartbeats with a pause of {pause:?}");
+    }
     Ok(())
 }

@@ -29,7 +29,7 @@
 //! The first heartbeat is sent immediately, the second after 1 s, and later ones at intervals of up to 5 s. A node that receives a
 //! heartbeat from an unconnected node dials it, first at the heartbeat's source address and then by name. Every node
 //! listens before it sends, so in any pair, one node receives the other's first heartbeat. This strategy never
-//! disconnects a node.
+//! disconnects a node. Among more than about 100 nodes, most intervals are at least 4 s, because every node reads every heartbeat.
 //!
 //! Datagrams are easy to forge, and can be replayed even with a `secret`. Only the cookie keeps an intruder out, and
 //! the [`reconciler`](crate::reconciler) limits the work that datagrams can cause. Malformed datagrams are discarded.
@@ -61,6 +61,13 @@ const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000);
 
 /// The minimum time between the previous heartbeat and an early one triggered by a failed dial.
 const EARLY_HEARTBEAT_GAP: Duration = Duration::from_secs(1);
+
+/// A node that has received more datagrams than this since its last heartbeat waits for at least [`CROWDED_HEARTBEAT_GAP`].
+///
+/// Every node reads every heartbeat. Among hundreds of nodes that are short of CPU, dials time out, and the early heartbeats that answer those
+/// failures would take the CPU that the next dials need.
+const CROWD: usize = 64;
+const CROWDED_HEARTBEAT_GAP: Duration = Duration::from_secs(4);
 
 const SEND_ADVICE: &str = if cfg!(target_os = "macos") {
     "give this program or its terminal the Local Network permission, and check `multicast_if`"
@@ -385,10 +392,16 @@ async fn run(config: Gossip, mut socket: impl GossipSocket, reports: Reports) {
     let mut packet = [0; gossip::MAX_PACKET + 1];
     let mut next = Instant::now();
     let mut last: Option<Instant> = None;
+    let mut heard = 0_usize;
     let mut send_failure_reported = false;
     loop {
         tokio::select! {
             () = sleep_until(next) => {
+                if let Some(last) = last.filter(|last| heard > CROWD && last.elapsed() < CROWDED_HEARTBEAT_GAP) {
+                    next = last + rand::random_range(CROWDED_HEARTBEAT_GAP..=MAX_HEARTBEAT_INTERVAL);
+                    continue;
+                }
+                heard = 0;
                 trace!("[libcluster:{topology}] heartbeat");
                 if let Err(error) = socket.send(&config.packet(reports.own_name())).await {
                     if std::mem::replace(&mut send_failure_reported, true) {
@@ -403,7 +416,10 @@ async fn run(config: Gossip, mut socket: impl GossipSocket, reports: Reports) {
                 next = now + if last.replace(now).is_none() { EARLY_HEARTBEAT_GAP } else { pause };
             }
             received = socket.receive(&mut packet) => match received {
-                Ok((length, from)) => listener.handle(&packet[..length], from).await,
+                Ok((length, from)) => {
+                    heard = heard.saturating_add(1);
+                    listener.handle(&packet[..length], from).await;
+                }
                 Err(error) => {
                     // An undeliverable earlier send shows up as a receive error. Sleep so that a persistent error
                     // cannot cause a busy loop.

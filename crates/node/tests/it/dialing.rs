@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use beamline_node::transport::{Channel, Framing, Memory, ReadHalf, Transport, WriteHalf};
-use beamline_node::{Cause, Epmd, Listen, Node, NodeEvent, NodeName, Process, Route};
+use beamline_node::{Cause, Epmd, Limits, Listen, Node, NodeEvent, NodeName, Process, Route};
 use beamline_proto::Creation;
 use beamline_proto::flags::Flags;
 use beamline_proto::handshake::{Acceptor, Initiator, Local, Progress, Status};
@@ -69,6 +69,38 @@ async fn simultaneous_connects_form_a_full_mesh() {
     .await
     .unwrap();
     assert!(nodes.iter().all(|node| node.list().len() == usize::from(SIZE) - 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_dial_breaks_up_no_cluster_that_is_still_growing() {
+    let network = Memory::new();
+    let lookups_work = Instant::now() + Duration::from_secs(25);
+    let start = async |number: u16| {
+        // `n1` and `n2` cannot find each other for more than twice the tick time.
+        let slow_route = move |peer: NodeName| async move {
+            if number <= 2 && ["n1", "n2"].contains(&peer.alive()) {
+                tokio::time::sleep_until(lookups_work).await;
+            }
+            route(peer).await
+        };
+        let builder = Node::builder(format!("n{number}@memory")).cookie("secret").epmd(Epmd::None);
+        let builder = builder.transport(network.clone()).resolver(slow_route).net_ticktime(Duration::from_secs(10));
+        builder.listen(Listen::Ports(number, number)).start().await.unwrap()
+    };
+    let mut nodes = vec![start(1).await, start(2).await];
+    let mut events = nodes[0].events();
+    for number in 3..=16 {
+        let new = start(number).await;
+        for node in &nodes {
+            new.connect(node.name()).await.unwrap();
+        }
+        nodes.push(new);
+        sleep(Duration::from_secs(2)).await;
+    }
+    while let Ok(event) = timeout(Duration::from_secs(15), events.next()).await {
+        assert!(matches!(event, Some(NodeEvent::Up { .. })), "{event:?}");
+    }
+    assert!(nodes[0].is_connected(nodes[1].name()));
 }
 
 /// Builds the first handshake packet, with the given flags and name.
@@ -373,6 +405,18 @@ async fn late_handshake_of_a_dead_node_does_not_replace_its_successor() {
             assert!(event.is_err(), "{event:?}");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn silent_client_fails_no_call_however_long_the_setup_time_is() {
+    let network = Memory::new();
+    let mut limits = Limits::default();
+    limits.setup_time = Duration::from_secs(60);
+    let builder = Node::builder("n2@memory").cookie("secret").epmd(Epmd::None).limits(limits);
+    let z = builder.transport(network.clone()).resolver(route).listen(Listen::Ports(2, 2)).start().await.unwrap();
+    let a = node(&network, 1).await;
+    let _silent = begin_handshake(&network, "n1@memory", 9, 2).await;
+    z.ping(a.name()).await.unwrap();
 }
 
 /// The test plays an OTP node `n1`, which drops its own attempt when the name of `n2` arrives. All delay is on its side.

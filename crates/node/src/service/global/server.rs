@@ -42,22 +42,31 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 ///
 /// DNS may still have a restarted pod's old address, or none. If the attempt fails and discovery is running, this tries
 /// each address that it finds in time, because the whole cluster disconnects from a member that is reported as
-/// unreachable. For the same reason, it repeats an attempt that was only slow, for up to the tick time.
+/// unreachable. For the same reason, it repeats an attempt that was only slow, until the cluster has not grown for the tick time.
 async fn connect_member(
     connections: &Arc<Connections>,
     peer: &NodeName,
     intent: ConnectIntent,
 ) -> Result<(), ConnectError> {
-    let started = Instant::now();
+    // Peers that come and go set no new record, so they cannot keep this loop running.
+    let mut most_peers = 0;
+    let mut last_growth = Instant::now();
     let mut deadline = None;
     loop {
         // Read the address first. We may join an attempt that misses a late change.
         let address = connections.hints().get(peer);
         let dialed = connections.connect(peer, intent, Priority::Background).await;
         let was_slow = dialed.as_ref().is_err_and(|error| is_only_slow(connections, peer, error.cause()));
-        if was_slow && started.elapsed() < connections.context().settings().net_ticktime {
-            sleep(RETRY_PAUSE).await;
-            continue;
+        if was_slow {
+            let peers = connections.nodes(NodeSet::Visible).len();
+            if peers > most_peers {
+                most_peers = peers;
+                last_growth = Instant::now();
+            }
+            if last_growth.elapsed() < connections.context().settings().net_ticktime {
+                sleep(RETRY_PAUSE).await;
+                continue;
+            }
         }
         let is_final = matches!(
             dialed.as_ref().map_err(ConnectError::cause),
