@@ -146,7 +146,7 @@ defmodule Beamline.OverloadTest do
     latest = waiting |> Enum.map(& &1.deadline) |> Enum.max(fn -> nil end)
     backlog = %{latest_deadline: latest, calls: length(waiting), slots: queue.slots}
 
-    case Overload.waited?(call, now) && Overload.judge(queue.rule, call, now, backlog) do
+    case Overload.watches?(queue.rule, call, now) && Overload.judge(queue.rule, call, now, backlog) do
       false -> start(queue, call, nil)
       {:run, rule} -> start(%{queue | rule: rule}, call, now)
       {:refuse, rule} -> answer(%{queue | rule: rule}, call, :refused)

@@ -20,14 +20,15 @@ const IDLE_TIME: u64 = 1_000_000;
 #[derive(Default)]
 pub(super) struct Overload(Option<Box<State>>);
 
+const _: () = assert!(size_of::<Overload>() == size_of::<usize>(), "every idle entity has one");
+
 #[derive(Default)]
 struct State {
     rule: OverloadRule,
-    /// The running call if it has waited, and its start.
+    /// The running call if the rule watches it, and its start.
     running: Option<(QueuedCall, u64)>,
 }
 
-#[derive(PartialEq)]
 pub(super) enum Verdict {
     Run,
     /// Report the call's end with [`Overload::finish`].
@@ -46,8 +47,12 @@ impl Overload {
         settings: &Settings,
     ) -> Verdict {
         let call = deadline_of(head).map(|deadline| QueuedCall { method: 0, arrived: head.arrived, deadline });
+        let is_watched = |call: QueuedCall| match &self.0 {
+            Some(state) => state.rule.watches(call, now),
+            None => call.has_waited(now),
+        };
         // A stopping shard waits for a call with a depth.
-        let Some(call) = call.filter(|call| call.has_waited(now) && head.depth() == 0) else { return Verdict::Run };
+        let Some(call) = call.filter(|call| is_watched(*call) && head.depth() == 0) else { return Verdict::Run };
         let Some(method) = method_of(head, settings) else { return Verdict::Run };
         let call = QueuedCall { method, ..call };
         let state = self.0.get_or_insert_default();
@@ -63,6 +68,13 @@ impl Overload {
             && let Some((call, started)) = state.running.take()
         {
             state.rule.record(call, started, now, Ending::Finished);
+        }
+    }
+
+    /// Stops watching the running call.
+    pub(super) fn ignore_running(&mut self) {
+        if let Some(state) = &mut self.0 {
+            state.running = None;
         }
     }
 

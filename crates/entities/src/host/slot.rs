@@ -200,7 +200,9 @@ impl Slot {
             }
             // A stopping shard waits for everything that it has left in the queue.
             let is_awaited = state.stop.is_some_and(|reason| reason != StopReason::Idle);
-            match if is_awaited { Verdict::Run } else { state.overload.judge(&request, &state.queue, now, settings) } {
+            let verdict =
+                if is_awaited { Verdict::Run } else { state.overload.judge(&request, &state.queue, now, settings) };
+            match verdict {
                 Verdict::Run => {}
                 Verdict::RunTimed => self.is_timed.store(true, Relaxed),
                 Verdict::Refuse => {
@@ -242,9 +244,12 @@ impl Slot {
         }
     }
 
-    /// Lets a queued call's own deadline count again.
+    /// Lets a call's own deadline count again.
     pub(super) fn drop_hint(&self, is_meant: impl Fn(&PendingReply) -> bool) {
-        let state = self.state();
+        let mut state = self.state();
+        if state.running.upgrade().is_some_and(|call| is_meant(&call)) {
+            return state.overload.ignore_running();
+        }
         if let Some(request) = state.queue.iter().rev().take(MAX_SEARCHED).find(|request| is_meant(&request.reply)) {
             request.reply.hint.store(0, Relaxed);
         }

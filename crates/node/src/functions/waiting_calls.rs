@@ -35,7 +35,7 @@ pub(super) struct Ticket {
     number: u64,
 }
 
-/// A call that has waited and now runs. Dropping it reports its end to the rule.
+/// A running call that the rule watches. Dropping it reports its end to the rule.
 pub(super) struct TimedCall {
     queue: Arc<WaitingCalls>,
     call: QueuedCall,
@@ -92,7 +92,7 @@ impl Ticket {
         let now = self.queue.now();
         let mut state = self.queue.state();
         state.remove(self);
-        if !self.call.has_waited(now) {
+        if !state.rule.watches(self.call, now) {
             return Ok(None);
         }
         let State { rule, calls, counts, .. } = &mut *state;

@@ -4,10 +4,12 @@
 //! 2. After that, the head is refused if a call with a later deadline waits behind it and can still finish, and if
 //!    - the head has less time left than the longest recent call of its method took, plus a reserve for the reply, or
 //!    - it has used a quarter of its time, and the waiting calls of its method cannot all finish by the latest deadline.
-//! 3. The strikes are forgotten once the queue has been empty for a moment, or has had no trouble for a while.
+//! 3. The strikes are forgotten once the queue has been empty for a moment, or its backlog has been short for a while.
 //!
-//! The second reason keeps the queue short, so replies arrive well before their deadlines. Neither reason depends on earlier
-//! refusals. A rule that did would never stop refusing callers who send again at once.
+//! The second reason keeps the queue short, so replies arrive well before their deadlines.
+//!
+//! Callers who send again at once keep a healthy queue long, and a wrong estimate could refuse them for ever. So the rule measures
+//! every call while it refuses some, and even a long backlog only keeps the strikes for a limited time.
 //!
 //! `Beamline.Replica.Overload` is the same rule in Elixir.
 
@@ -21,19 +23,23 @@ const WAIT_SHARE: u64 = 16;
 /// One part in this many of a call's time is reserved for its reply, which can wait for a commit and the network.
 const REPLY_SHARE: u64 = 16;
 
-/// The strikes are forgotten after this many of their timeouts without another strike or a refusal.
+/// The strikes are forgotten after this many of their timeouts without another strike or a backlog of three quarters of a timeout.
 const MEMORY: u64 = 4;
+
+/// They are forgotten after this many without a strike in any case. An overload that lasts then costs three more late calls.
+const MAX_MEMORY: u64 = 100;
 
 /// The durations of this many methods are kept. Peers choose the methods' names.
 const MAX_METHODS: usize = 32;
 
-/// The state of one queue. It only needs to see the calls that [have waited](QueuedCall::has_waited).
+/// The state of one queue. It only needs to see the calls that it [watches](Self::watches).
 #[derive(Default)]
 pub struct OverloadRule {
     strikes: u8,
     /// The longest timeout among the strikes.
     timeout: u64,
-    /// When the last strike or refusal was.
+    last_strike: u64,
+    /// When the last strike was, or the last refusal with such a long backlog.
     last_trouble: u64,
     /// When a call that had waited last left the queue or ended.
     last_busy: u64,
@@ -77,6 +83,8 @@ pub enum Ending {
 struct Durations {
     method: u64,
     mean: u64,
+    /// The mean over a longer time, which one slow call hardly moves.
+    average: u64,
     /// This sinks towards the mean with each call.
     longest: u64,
 }
@@ -99,13 +107,21 @@ impl QueuedCall {
 }
 
 impl OverloadRule {
-    /// Returns whether to refuse a call that has waited, and whose turn it is.
+    /// Returns whether to ask the rule about a call whose turn it is, and to record its end.
+    pub fn watches(&self, call: QueuedCall, now: u64) -> bool {
+        call.has_waited(now) || (self.strikes >= STRIKES && !self.has_forgotten(now))
+    }
+
+    /// Returns whether to refuse a call whose turn it is.
     pub fn refuses(&mut self, call: QueuedCall, now: u64, backlog: impl FnOnce() -> Backlog) -> bool {
-        let Durations { mean, longest, .. } = self.durations(call.method).unwrap_or_default();
+        if !call.has_waited(now) {
+            return false;
+        }
+        let Durations { mean, average, longest, .. } = self.durations(call.method).unwrap_or_default();
         // Even an overloaded queue runs empty now and then, but not for as long as a call can take.
         let rest = self.methods.last().map_or(0, |last| last.longest).min(self.timeout / 2);
         let has_rested = call.arrived.saturating_sub(self.last_busy) > rest;
-        if has_rested || now.saturating_sub(self.last_trouble) > self.timeout.saturating_mul(MEMORY) {
+        if has_rested || self.has_forgotten(now) {
             self.strikes = 0;
             self.timeout = 0;
         }
@@ -120,23 +136,27 @@ impl OverloadRule {
         }
         let is_at_risk = call.deadline.saturating_sub(now) <= longest.saturating_add(call.timeout() / REPLY_SHARE);
         let is_old = now.saturating_sub(call.arrived) > call.timeout() / 4;
-        let work = mean.saturating_add(mean.saturating_mul(same_method as u64) / slots.max(1) as u64);
-        let is_refused = is_at_risk || (is_old && work > time_for_all);
-        if is_refused {
+        let work = |each: u64| each.saturating_add(each.saturating_mul(same_method as u64) / slots.max(1) as u64);
+        let is_refused = is_at_risk || (is_old && work(mean) > time_for_all);
+        if is_refused && work(mean.min(average)) > call.timeout() / 4 * 3 {
             self.last_trouble = now;
         }
         is_refused
     }
 
-    /// Records the end of a call that had waited.
+    /// Records the end of a call.
     pub fn record(&mut self, call: QueuedCall, started: u64, now: u64, ending: Ending) {
-        self.last_busy = now;
+        let has_waited = call.has_waited(started);
+        if has_waited {
+            self.last_busy = now;
+        }
         // The caller's timer can cancel a call a moment before its deadline on this clock.
         let tolerance = if ending == Ending::Cancelled { call.timeout() / 20 } else { 0 };
         let is_late = now.saturating_add(tolerance) > call.deadline;
-        if is_late {
+        if is_late && has_waited {
             self.strikes = self.strikes.saturating_add(1);
             self.timeout = self.timeout.max(call.timeout());
+            self.last_strike = now;
             self.last_trouble = now;
         }
         if is_late || ending == Ending::Finished {
@@ -149,23 +169,29 @@ impl OverloadRule {
         self.last_busy
     }
 
+    fn has_forgotten(&self, now: u64) -> bool {
+        let is_over = |since: u64, timeouts| now.saturating_sub(since) > self.timeout.saturating_mul(timeouts);
+        is_over(self.last_trouble, MEMORY) || is_over(self.last_strike, MAX_MEMORY)
+    }
+
     fn durations(&self, method: u64) -> Option<Durations> {
         self.methods.iter().rfind(|known| known.method == method).copied()
     }
 
     fn measure(&mut self, method: u64, ran: u64, ending: Ending) {
-        let Durations { mean, longest, .. } =
-            self.durations(method).unwrap_or(Durations { method, mean: ran, longest: ran });
+        let Durations { mean, average, longest, .. } =
+            self.durations(method).unwrap_or(Durations { method, mean: ran, average: ran, longest: ran });
         let (sample, peak) = match ending {
             Ending::Finished => (ran, ran),
             Ending::Cancelled => (ran.max(mean), ran.saturating_mul(2)),
         };
         let mean = mean - mean / 8 + sample / 8;
+        let average = average - average / 64 + sample / 64;
         let longest = peak.max(longest - longest.saturating_sub(mean) / 16);
         self.methods.retain(|known| known.method != method);
         if self.methods.len() == MAX_METHODS {
             self.methods.remove(0);
         }
-        self.methods.push(Durations { method, mean, longest });
+        self.methods.push(Durations { method, mean, average, longest });
     }
 }

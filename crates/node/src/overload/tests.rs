@@ -24,7 +24,7 @@ struct Call {
 
 enum Event {
     Arrival(Call),
-    /// A call that has waited has its start.
+    /// A call that the rule watches has its start.
     End(Call, Option<u64>, Ending),
 }
 
@@ -98,7 +98,7 @@ impl Queue {
             same_method: self.waiting.iter().filter(|call| call.queued.method == method).count(),
             slots: self.slots,
         };
-        let started = call.queued.has_waited(now).then_some(now);
+        let started = self.rule.watches(call.queued, now).then_some(now);
         if started.is_some() && self.rule.refuses(call.queued, now, backlog) {
             self.refused += u64::from(call.load == self.load);
             return self.answer(call, now, false);

@@ -25,7 +25,7 @@ defmodule Beamline.Replica.Limiter do
   end
 
   # A ticket is the monitor of a call that runs or waits. `waiting` is ordered by arrival, and `deadlines` has
-  # `{deadline, place}` for those of its calls that have one. `timed` has the running calls that had waited.
+  # `{deadline, place}` for those of its calls that have one. `timed` has the running calls that the rule watches.
   @impl true
   def init(limits) do
     new = fn {running, queued} ->
@@ -106,7 +106,7 @@ defmodule Beamline.Replica.Limiter do
   defp judge(limit, ticket, call) do
     now = now()
 
-    if Overload.waited?(call, now) do
+    if Overload.watches?(limit.rule, call, now) do
       case Overload.judge(limit.rule, call, now, backlog(limit)) do
         {:run, rule} -> {:run, %{limit | rule: rule, timed: Map.put(limit.timed, ticket, {call, now})}}
         {:refuse, rule} -> {:refuse, %{limit | rule: rule}}
