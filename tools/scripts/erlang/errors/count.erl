@@ -131,6 +131,10 @@ Work = fun Loop(#{table := Table, relay := Relay} = State) ->
             Loop(OpenSecond(State, false));
         tick ->
             Loop(Tick(State));
+        {passed, Level} ->
+            %% An event without a message is counted, but not described.
+            (ets:lookup_element(Table, pass, 2))(#{level => Level}, Table),
+            Loop(State);
         {flood, Cause} ->
             Loop(Close(State, Cause));
         {count, Functions} ->
@@ -169,7 +173,8 @@ MakeState = fun(Name, Relay, Worker) ->
     Table = ets:new(beamline_errors, [public, {heir, Worker, nil}]),
     Depth = ReadDepth(32),
     Pass = MakePass(Gates, Worker, MaxDescribed, MaxCounted),
-    ets:insert(Table, [{pass, Pass}, {depth, Depth, Depth} | DescribeRows]),
+    ets:insert(Table, [{pass, Pass}, {hand_over, MakeHandOver(Worker)}, {depth, Depth, Depth}]),
+    ets:insert(Table, DescribeRows),
     Arguments = {Gates, GateOfLevel, MakeEntry(Table, Gates, MakeRemove(Name))},
     #{
         relay => Relay, table => Table, gates => Gates, entry => {Name, {Filter, Arguments}},

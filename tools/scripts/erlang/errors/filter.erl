@@ -31,7 +31,9 @@ end,
 %% configuration. It then removes itself with `Remove`, which is another fun in a binary.
 MakeEntry = fun(Table, Gates, Remove) ->
     term_to_binary(fun(Event) ->
-        try ets:lookup_element(Table, pass, 2) of
+        Limit = map_get(size, element(2, process_info(self(), max_heap_size))),
+        Step = case Limit > 0 andalso Limit < 100000 of true -> hand_over; false -> pass end,
+        try ets:lookup_element(Table, Step, 2) of
             Pass -> Pass(Event, Table)
         catch
             error:badarg ->
@@ -41,6 +43,9 @@ MakeEntry = fun(Table, Gates, Remove) ->
         end
     end)
 end,
+
+%% Even counting could kill a process with a small `max_heap_size`, so the worker does that for it.
+MakeHandOver = fun(Worker) -> fun(Event, _) -> Worker ! {passed, map_get(level, Event)} end end,
 
 %% Makes the fun for a line that has passed its gate.
 MakePass = fun(Gates, Worker, Described, Counted) ->

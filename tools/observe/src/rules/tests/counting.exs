@@ -49,7 +49,7 @@ defmodule Counting do
         items = Enum.to_list(1..20_000)
         :erlang.garbage_collect()
         {:garbage_collection_info, info} = Process.info(self(), :garbage_collection_info)
-        :erlang.make_tuple(max(0, info[:heap_block_size] - info[:heap_size] - 4000), 0)
+        apply(:lists, :seq, [1, div(max(0, info[:heap_block_size] - info[:heap_size] - 4000), 2)])
         receive do: (:fail -> Logger.error("cannot refresh"))
         receive do: ({:items, from} -> send(from, items))
       end)
@@ -62,14 +62,44 @@ defmodule Counting do
 
     spawn(fn ->
       Process.register(self(), :limited)
-      Process.flag(:max_heap_size, %{size: 200_000, kill: true, error_logger: false})
       Logger.error("no cache")
       items = :lists.seq(1, 40_000)
+      :erlang.garbage_collect()
+      Process.flag(:max_heap_size, %{size: 100_000, kill: true, error_logger: false})
       send(caller, :loaded)
       receive do: ({:items, from} -> send(from, items))
     end)
 
     receive do: (:loaded -> :ok)
+  end
+
+  # A full collection of its 132 000 words would wait for a dirty scheduler.
+  def start_large do
+    caller = self()
+
+    spawn(fn ->
+      Process.register(self(), :large)
+      Logger.error("no index")
+      items = :lists.seq(1, 66_000)
+      :erlang.garbage_collect()
+      apply(:lists, :seq, [1, 500])
+      send(caller, :loaded)
+      receive do: ({:items, from} -> send(from, items))
+    end)
+
+    receive do: (:loaded -> words_in_use(:large))
+  end
+
+  # A full collection removes the garbage from this number.
+  def words_in_use(name) do
+    elem(Process.info(Process.whereis(name), :garbage_collection_info), 1)[:heap_size]
+  end
+
+  # Returns the exit reason of a process that logs an error under this limit.
+  def log_within(words) do
+    limit = %{size: words, kill: true, error_logger: false}
+    {_, monitor} = :erlang.spawn_opt(:logger, :error, ["no room"], [:monitor, max_heap_size: limit])
+    receive do: ({:DOWN, ^monitor, _, _, reason} -> reason)
   end
 
   def words(pids), do: Enum.sum(for pid <- pids, do: elem(Process.info(pid, :total_heap_size), 1))

@@ -145,8 +145,14 @@ fn heavy_process_that_logs_copies_and_keeps_little(otp: Otp) {
     assert!(words.parse::<u64>().expect("a number") < 50_000, "{words}");
     report_until(&observer, "1 in Shop.Catalog.title/1, with badmatch (too_large) in a call to Shop.Rates");
 
-    // The agent has dealt with this process by the time that it has shrunk the sessions.
+    assert_eq!(shop.eval("Counting.log_within(5000)"), ":normal");
+    report_until(&observer, "1 in a process without a name");
+    let printed = shop.eval(":erlang.iolist_size(:io_lib.format(~c\"~p\", [:logger.get_handler_config(:null)]))");
+    assert!(printed.parse::<u64>().expect("a number") < 25_000, "{printed}");
+
+    // The agent has dealt with these two by the time that it has shrunk the sessions.
     shop.eval("Counting.start_limited()");
+    let in_use = shop.eval("Counting.start_large()");
     let before = shop.eval("Counting.words(:persistent_term.get(:sessions))");
     shop.eval("Enum.each(:persistent_term.get(:sessions), &send(&1, :fail))");
     report_until(&observer, "8 in Counting.start_sessions/0");
@@ -157,6 +163,7 @@ fn heavy_process_that_logs_copies_and_keeps_little(otp: Otp) {
         "true",
     );
     assert_eq!(shop.eval("is_pid(Process.whereis(:limited))"), "true");
+    assert_eq!(shop.eval("Counting.words_in_use(:large)"), in_use);
 }
 
 for_each_otp!(
