@@ -106,6 +106,7 @@ impl App {
     /// An `async fn` would be compiled as a part of the application, in each of its builds.
     fn launch(flags: AppFlags, configure: Configure<'_>) -> BoxFuture<'_, Result<App, Problem>> {
         Box::pin(async move {
+            tokio::runtime::Handle::try_current().map_err(|_| beamline_node::StartError::NoRuntime)?;
             crate::init_logging();
             open_files::raise_limit();
             let reach = Reach::of(&flags.node)?;
