@@ -51,13 +51,14 @@
 //!
 //! With `--entities`, every node hosts one kind with a lease store and one without. Nodes also drain during the faults,
 //! and the store has outages, lost responses and writes that arrive late. A rolling restart follows, and in half of the
-//! runs one broken link.
+//! runs one broken link. At the end, one entity gets two to four times what it can serve, in half of the runs while a host drains.
 //!
 //! | when | check |
 //! | --- | --- |
 //! | always | No token of a leased entity has two owners. A request runs at most once, in order, and never if its error is safe to retry. Unless a clock has jumped, no leased entity runs a request after its successor has, or inherits an outdated state. |
 //! | after the faults | All nodes agree on the owners, and each entity runs at most once. |
 //! | in the rolling restart | No request fails, no entity runs twice, and no state is lost. |
+//! | in the flood | Every cast runs, a refused call never does, and the order is kept. The replies amount to three quarters of the capacity, or to half with a drain. |
 //!
 //! With `--operations`, slow entities of both kinds call each other, while drains, joins, pauses, resets, slow links,
 //! slow discovery and outages of the store overlap.
@@ -82,6 +83,7 @@
 //! | `copy` | One host restarts on a dump, a snapshot or a physical backup. The original can be down at that time. Then hosts restart, drain, lose their database or are cut off. | Every acknowledged write is in the original. The cluster recovers once the host has the right URL. |
 //! | `culprits` | Up to three tasks kill or freeze their host, or make a change that the store rejects, never finishes or disconnects on. They run among quick and slow alarms, messages and calls. | A guilty task is parked, after at most 8 deaths or 45 failed commits. No innocent task is parked, and no call fails with another entity's error. All other tasks take effect once and in order. |
 //! | `jobs` | Jobs fail, time out, snooze, refuse and are cancelled, their handlers fail, and transactions commit up to 20 s late. A quarter of the seeds have a standby. Then comes one drill: slow starts, an interruption, a fatal job, or a cancellation on a host that drains or is cut off. | A job runs after its commit, under one id and within its limits. It has one result, which is true about its starts, and a name has one job. Messages arrive once and in the promised order. A series neither ends, drifts nor runs twice in a period. In the drills, a snooze uses no attempt, no more jobs are marked as running before they begin than there are slots, an interrupted job keeps its place, a fatal one costs at most five hosts, and a cancelled one stops within 10 s. |
+//! | `overload` | Entities get about three times the calls that they can serve, with and without keys. Each call sets an alarm and sends a message. | A call that is reported as not run has no effect. Any other has all its effects once, or none if it has no reply. After the faults, the replies amount to three quarters of the capacity. |
 //!
 //! Three cases are left out, because the hosts promise nothing there:
 //!

@@ -24,7 +24,7 @@ The trace of a failure is saved in target/traces.
   --lists         Change the discovery lists of running nodes, some of which never prune
   --operations    Check that entities keep their state through overlapping operations
   --stored        Run stored entities, on a store that applies writes late, twice or without answering
-  --trouble KIND  Add trouble to that store: standby, old-primary, copy, culprits, evictions, lists or jobs
+  --trouble KIND  Add trouble to that store: standby, old-primary, copy, culprits, evictions, lists, jobs or overload
   --plant DEFECT  Give that store a defect, to see that the checks find it
   --hours H       Repeat rounds of faults for this many simulated hours [default: one round]
   --scale SHAPE   Measure a cluster instead of injecting faults: mesh, plain-mesh or sparse

@@ -1,8 +1,9 @@
 //! A run that checks the promises of docs/guide/entities.md. Every node hosts one kind with leases and one without.
 //!
-//! It has three parts: random faults together with drains and outages of the store, a rolling restart, and one broken link.
+//! It has four parts: random faults together with drains and outages of the store, a rolling restart, one broken link, and a flood.
 
 mod counter;
+mod flood;
 pub mod operations;
 mod store;
 pub mod stored;
@@ -65,7 +66,7 @@ pub(crate) async fn start(node: &Node, host: Host, shared: &Shared, ledger: &Led
     kinds
 }
 
-/// Runs the three parts, and returns a summary.
+/// Runs the four parts, and returns a summary.
 pub fn run(nodes: Option<u16>) -> Result<String, Violation> {
     let shared = Shared::default();
     let nodes = nodes.unwrap_or(rand::random_range(3..=5));
@@ -81,6 +82,8 @@ pub fn run(nodes: Option<u16>) -> Result<String, Violation> {
         break_link(&mut world)?;
         settle(&mut world, &shared.history)?;
     }
+    flood::run(&mut world)?;
+    settle(&mut world, &shared.history)?;
 
     world.shut_down()?;
     let requests = lock(&shared.history.0).runs.len();
@@ -162,8 +165,8 @@ async fn send_burst(app: Arc<App>) {
 }
 
 fn check_error(app: &App, number: u64, error: &EntityError, is_calm: bool) {
-    use ErrorKind::{Exited, OwnerDown, Timeout, Unavailable};
-    if is_calm || !matches!(error.kind(), Unavailable | Timeout | OwnerDown | Exited) {
+    use ErrorKind::{Exited, Overloaded, OwnerDown, Timeout, Unavailable};
+    if is_calm || !matches!(error.kind(), Unavailable | Overloaded | Timeout | OwnerDown | Exited) {
         app.ledger.fail(format!("on {}, {error}", app.host));
     }
     if error.is_safe_to_retry() {

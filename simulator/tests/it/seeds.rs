@@ -104,6 +104,13 @@ fn simulate_trouble(trouble: &str, seeds: RangeInclusive<u32>) -> Result<Vec<Str
 }
 
 #[test]
+fn heavy_overloaded_entities_keep_exact_books() -> Result<(), String> {
+    let summaries = simulate_trouble("overload", 1..=4)?;
+    assert!(summaries.iter().all(|summary| !summary.contains(" 0 refused")), "{summaries:?}");
+    Ok(())
+}
+
+#[test]
 fn heavy_promoted_standby_has_all_that_was_shown() -> Result<(), String> {
     let summaries = simulate_trouble("standby", 1..=4)?;
     assert!(summaries.iter().any(|summary| !summary.contains(" 0 promotions")), "{summaries:?}");

@@ -6,6 +6,7 @@
 //! | `second_server`, `register` | an old primary that returns, or a copy of the database |
 //! | `culprits`, `worker` | tasks that kill their host, and changes that the store cannot take |
 //! | `jobs` | jobs, repeating alarms, and messages from transactions |
+//! | `overload` | more calls than the entities can serve |
 //! | `evictions` | hosts that lose their shards while they are alive, or leave the discovery lists |
 //! | `database`, `server`, `connection`, `delays`, `lease_watch`, `poison`, `defect` | the simulated store |
 
@@ -19,6 +20,7 @@ mod evictions;
 mod jobs;
 mod lease_watch;
 mod log;
+mod overload;
 mod poison;
 mod register;
 mod second_server;
@@ -59,6 +61,8 @@ pub enum Trouble {
     Lists,
     /// Jobs fail, hang and are cancelled, and transactions commit their messages late
     Jobs,
+    /// Entities get more calls than they can serve
+    Overload,
 }
 
 /// What each node hosts.
@@ -69,6 +73,7 @@ pub(crate) enum Program {
     Culprits(culprits::Shared),
     Evictions(evictions::Shared),
     Jobs(jobs::Shared),
+    Overload(overload::Shared),
 }
 
 impl Program {
@@ -78,6 +83,7 @@ impl Program {
             Program::SecondServer(shared) => second_server::start(node, host, shared).await,
             Program::Culprits(shared) => culprits::start(node, host, shared).await,
             Program::Jobs(shared) => jobs::start(node, host, shared, ledger).await,
+            Program::Overload(shared) => overload::start(node, host, shared).await,
             Program::Evictions(shared) => evictions::start(node, host, shared, ledger).await,
         }
     }
@@ -89,7 +95,7 @@ pub fn run(nodes: Option<u16>, trouble: Option<Trouble>, defect: Option<Defect>)
         Some(Trouble::Standby | Trouble::OldPrimary) => true,
         Some(Trouble::Jobs) if defect == Some(Defect::CancelledWait) => true,
         Some(Trouble::Evictions | Trouble::Jobs) => rand::random_ratio(1, 4),
-        None | Some(Trouble::Copy | Trouble::Culprits | Trouble::Lists) => false,
+        None | Some(Trouble::Copy | Trouble::Culprits | Trouble::Lists | Trouble::Overload) => false,
     };
     let database = Database::new(has_standby, defect);
     let nodes = nodes.unwrap_or(rand::random_range(2..=4));
@@ -99,6 +105,7 @@ pub fn run(nodes: Option<u16>, trouble: Option<Trouble>, defect: Option<Defect>)
         Some(Trouble::Copy) => second_server::run_with_copy(nodes, database),
         Some(Trouble::Culprits) => culprits::run(nodes, database),
         Some(Trouble::Jobs) => jobs::run(nodes, database),
+        Some(Trouble::Overload) => overload::run(nodes, database),
         Some(Trouble::Evictions) => evictions::run(nodes, database),
         Some(Trouble::Lists) => evictions::lists::run(nodes, database),
     }
