@@ -100,6 +100,7 @@ fn commands_need_no_node_and_no_cookie() {
         ("shell --no-history", 0, "in pod shop-0"),
         ("notebook run a.livemd -o livemd", 0, "\"shop@shop-0.invalid\""),
         ("doctor shop -v", 0, "the cookies match"),
+        ("doctor shop --only mtu", 0, "a tunnel cannot show whether large packets get through"),
         ("doctor", 1, "BL603"),
     ];
     for (line, code, expected) in cases {

@@ -28,6 +28,11 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
     if !context.supports_calls {
         return Outcome::empty();
     }
+    // A tunnel ends on the node's own machine, so its packets never cross the cluster's network.
+    if context.options.tunnels.is_some() {
+        let advice = "to check that, run the doctor on another machine or pod of the cluster";
+        return Outcome::empty().fact(format!("a tunnel cannot show whether large packets get through; {advice}"));
+    }
     // The mesh check reports why a second connection fails.
     let Ok(Some(guest)) = context.connect().await else { return not_checked("the second connection failed") };
     let limit = context.options.step_timeout();
