@@ -87,6 +87,8 @@ defmodule Beamline.RulesTest do
   defp event({:wait, time}, link), do: %{link | now: link.now + 1000 * time}
   defp event({:busy, calls}, link), do: tap(link, &Choice.put_calls(&1.load, calls))
   defp event({:refused, ahead}, link), do: tap(link, &Headroom.record_refusal(&1.load, ahead, &1.now))
+  defp event({:streams, count}, link), do: tap(link, &Headroom.put_streams(&1.load, count))
+  defp event({:start, count}, link), do: tap(link, &for(_ <- 1..count, do: Headroom.record_start(&1.load, &1.now)))
   defp event({what, count}, link), do: Enum.reduce(0..(count - 1), link, &call(what, &1, &2))
 
   defp call(:fail, _index, link),
@@ -95,6 +97,8 @@ defmodule Beamline.RulesTest do
   defp call(what, index, link) do
     now = if index == 0 or what != :together, do: link.now + link.duration, else: link.now
     taken = if what == :queued, do: link.duration * (index + 1), else: link.duration
+
+    Headroom.record_progress(link.load)
 
     recorded =
       link.recorded
@@ -143,6 +147,18 @@ defmodule Beamline.RulesTest do
     test "calls leave a replica that fails" do
       name = start_regions(fn -> "raise" end)
       assert for(_ <- 1..6, do: result("call", name)) == ~w(raised raised raised raised raised ok)
+    end
+
+    test "calls leave a replica whose functions hang" do
+      name = start_regions(fn -> "frozen" end, freeze_time: 600_000)
+
+      wait_until(fn ->
+        start_supervised!({Task, fn -> Beamline.call(name, :f, [], timeout: :infinity) end}, id: make_ref())
+        receive do: (:far_call -> true), after: (100 -> false)
+      end)
+
+      {_version, links} = Service.Pool.links(Beamline.Config.get(name).service, nil)
+      assert Choice.calls(Enum.min_by(links, & &1.round_trip).load) < 16
     end
 
     test "calls leave a replica that has become slow" do

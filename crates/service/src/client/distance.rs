@@ -35,6 +35,7 @@ pub(super) trait Candidate: Copy {
 /// What a call can expect of a replica.
 #[derive(Clone, Copy)]
 pub(super) struct Outlook {
+    /// The calls that wait for their first reply.
     calls: usize,
     pub(super) is_full: bool,
     /// The errors that count now, and those that have only just been set aside too.
@@ -51,13 +52,16 @@ pub(super) struct Outlook {
 
 impl Outlook {
     pub(super) fn new(calls: usize, latency: &Latency, headroom: &Headroom, now: Instant) -> Outlook {
+        let is_full = headroom.is_full(calls, now);
+        let calls = calls.saturating_sub(headroom.streams);
+        let stalled_for = if calls > 0 { headroom.stalled_for(now) } else { Duration::ZERO };
         Outlook {
             calls,
-            is_full: headroom.is_full(calls, now),
+            is_full,
             errors: headroom.errors.count(now),
             past_errors: headroom.errors.past_count(now),
             is_tried: calls > 0 || headroom.concurrency > 0 || !headroom.errors.is_empty(),
-            shortest: latency.estimate(now).min(headroom.lasting_duration()),
+            shortest: latency.estimate(now).min(headroom.lasting_duration()).max(stalled_for),
             longest: latency.longest(),
             concurrency: headroom.concurrency,
             pace: headroom.pace(),
@@ -169,6 +173,12 @@ mod tests {
                 "takes" => duration = time,
                 "busy" => calls = count,
                 "wait" => now += time,
+                "streams" => headroom.streams = count,
+                "start" => {
+                    for _ in 0..count {
+                        headroom.record_start(now);
+                    }
+                }
                 "refused" => headroom.record_refusal(count, now),
                 "fail" => {
                     for _ in 0..count {
@@ -183,6 +193,7 @@ mod tests {
                         let ahead = if what == "ok" { 0 } else { index };
                         let taken = if what == "queued" { duration * (index as u32 + 1) } else { duration };
                         latency.record(taken, now);
+                        headroom.record_progress();
                         headroom.record_reply(taken, ahead, now);
                         headroom.errors.record(false, now);
                     }

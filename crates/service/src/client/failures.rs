@@ -18,7 +18,7 @@ const MAX_MEMORY: Duration = Duration::from_secs(30);
 
 /// How much longer they count in a comparison between a near and a far replica. The far one gets few calls, and would
 /// otherwise seem free of the errors that bad input causes everywhere.
-const PAST_MEMORY: Duration = Duration::from_secs(10);
+const PAST_MEMORY: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct Failures {

@@ -17,6 +17,12 @@ const QUEUE_TOLERANCE: Duration = Duration::from_millis(1);
 /// The time that a replica is assumed to need for each call, until one has returned.
 const ASSUMED_PACE: Duration = Duration::from_millis(5);
 
+/// A replica may hang once this many calls have started since its last reply. Fewer may only be long ones.
+const MIN_UNANSWERED: u32 = 3;
+
+/// A replica that may hang gets another call after this time, even if the earlier ones never end.
+const STALL_MEMORY: Duration = Duration::from_secs(10);
+
 #[derive(Default)]
 pub(super) struct Headroom {
     /// The duration of the latest call with none ahead of it, or of a later one that was quicker.
@@ -28,13 +34,42 @@ pub(super) struct Headroom {
     successive_end: Option<Instant>,
     /// The calls ahead of one that was refused, and when that is forgotten.
     limit: Option<(usize, Instant)>,
+    /// The calls that have started since the last reply, even if they were cancelled.
+    unanswered: u32,
+    /// When the third of those started, and when the latest did.
+    stall: Option<(Instant, Instant)>,
+    /// The streams that had sent an item at the link's latest tick. They are open, but wait for nothing.
+    pub(super) streams: usize,
     /// The failures other than refusals.
     pub(super) errors: Failures,
 }
 
 impl Headroom {
+    /// Records that a call which is not a stream was sent.
+    pub(super) fn record_start(&mut self, now: Instant) {
+        self.unanswered = self.unanswered.saturating_add(1);
+        if self.unanswered >= MIN_UNANSWERED {
+            self.stall = Some((self.stall.map_or(now, |(since, _)| since), now));
+        }
+    }
+
+    /// Records that a function has ended, with or without an error.
+    pub(super) fn record_progress(&mut self) {
+        self.unanswered = 0;
+        self.stall = None;
+    }
+
+    /// Returns how long several calls have gone without any reply. Calls that hang have no duration yet.
+    pub(super) fn stalled_for(&self, now: Instant) -> Duration {
+        match self.stall {
+            Some((since, latest)) if now < latest + STALL_MEMORY => now - since,
+            _ => Duration::ZERO,
+        }
+    }
+
     /// Records a call that has returned.
     pub(super) fn record_reply(&mut self, duration: Duration, ahead: usize, now: Instant) {
+        let ahead = ahead.saturating_sub(self.streams);
         let lone = self.lone_duration.filter(|_| ahead > 0).map_or(duration, |lone| lone.min(duration));
         self.lone_duration = Some(lone);
         if ahead >= self.concurrency && duration <= lone + lone / 2 + QUEUE_TOLERANCE {

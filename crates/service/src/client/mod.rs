@@ -60,8 +60,9 @@ pub use self::stream::CallStream;
 /// - It fails much more often than the far one.
 /// - It is slow: its last three calls all took a quarter longer than each of the far one's last three. To find that out,
 ///   the far replicas get their first call, and then one in a hundred, while calls take longer than the extra round trip.
-/// - It has a burst: at least 16 calls, and four times as many as it has ever run at once for this client. The call goes
-///   farther if queueing that burst would take longer than the extra round trip.
+/// - It hangs: three calls have gone without any reply for that long. It then gets one call at a time, or one in 10 s.
+/// - It has a burst: at least 16 calls that wait for their first reply, and four times as many as it has ever run at
+///   once for this client. The call goes farther if queueing that burst would take longer than the extra round trip.
 ///
 /// A call with a key, and [`Call::all`], ignore the distance.
 ///

@@ -176,3 +176,35 @@ async fn bad_input_stays_near() {
     shares(&cluster.client, "work", 1, &inputs).await;
     assert!(far_calls.load(Ordering::SeqCst) < 100, "{far_calls:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn steady_calls_leave_a_replica_that_hangs_before_any_times_out() {
+    let work = |number: u8, module: Module| {
+        module.function("work", move |_: u64| async move {
+            sleep(if number == 1 { 3600 * SECOND } else { SECOND / 1000 }).await;
+            Ok(number)
+        })
+    };
+    let (cluster, _replicas) = regions(work).await;
+    let mut calls = JoinSet::new();
+    for _ in 0..400 {
+        calls.spawn(cluster.client.call::<u8>("work", 0));
+        sleep(SECOND / 20).await;
+    }
+    let failures = calls.join_all().await.iter().filter(|result| result.is_err()).count();
+    assert!(failures < 20, "{failures} of 400 calls");
+}
+
+#[tokio::test(start_paused = true)]
+async fn open_streams_stay_near() -> beamline::Result<()> {
+    let (cluster, replicas) = regions(|_, module| module).await;
+    let mut streams = Vec::new();
+    for _ in 0..100 {
+        let mut stream = cluster.client.stream::<u64>("count", (1000,));
+        stream.next().await.expect("an item")?;
+        streams.push(stream);
+        sleep(SECOND / 50).await;
+    }
+    assert_eq!(get(&replicas[0].counts.started), 100);
+    Ok(())
+}

@@ -36,10 +36,12 @@ impl Link {
         let Some(pending) = state.calls.get_mut(&call) else { return Ok(None) };
         if kind == frame::ITEM {
             pending.demand = pending.demand.checked_sub(1).ok_or(ProtocolError("an item without demand"))?;
+            pending.has_item = true;
         } else {
             pending.has_failed = has_failed;
             state.failures.record(has_failed, state.heard_at);
             if kind != frame::REFUSED {
+                state.headroom.record_progress();
                 state.headroom.errors.record(has_failed, state.heard_at);
             } else if has_failed {
                 state.headroom.record_refusal(pending.ahead, state.heard_at);

@@ -107,6 +107,7 @@ struct PendingCall {
     /// The number of calls that the link had when this one started.
     ahead: usize,
     is_stream: bool,
+    has_item: bool,
     has_ended: bool,
     /// A quick failure must not make the replica look fast.
     has_failed: bool,
@@ -243,6 +244,7 @@ impl Link {
             return false;
         }
         state.wake_overdue();
+        state.headroom.streams = state.calls.values().filter(|call| call.has_item).count();
         let options = self.options.load();
         state.is_full = self.outbox.size() > options.max_queued_bytes;
         if state.silent_ticks == 0 {
@@ -349,6 +351,9 @@ impl Link {
         state.calls.insert(id, PendingCall { ahead, is_stream: kind == frame::STREAM, ..PendingCall::default() });
         let measured_from = (kind == frame::CALL).then_some(now);
         state.called_at = measured_from.or(state.called_at);
+        if kind == frame::CALL {
+            state.headroom.record_start(now);
+        }
         drop(state);
         self.outbox.push_with(kind, id, head, arguments, Arguments::share);
         Some(Attempt::new(self, id, measured_from))

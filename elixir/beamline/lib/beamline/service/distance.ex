@@ -10,7 +10,7 @@ defmodule Beamline.Service.Distance do
   @burst_factor 4
   @slow_factor 4
   @trial_interval 100
-  @past_memory 10_000_000
+  @past_memory 30_000_000
 
   @type link :: %{
           :load => Choice.load(),
@@ -59,6 +59,8 @@ defmodule Beamline.Service.Distance do
   defp outlook(link, now) do
     calls = Choice.calls(link.load)
     headroom = Headroom.read(link.load, calls, now)
+    calls = Headroom.without_streams(link.load, calls)
+    stalled_for = if calls > 0, do: Headroom.stalled_for(link.load, now), else: 0
 
     %{
       calls: calls,
@@ -66,7 +68,7 @@ defmodule Beamline.Service.Distance do
       errors: if(now < headroom.errors_expiry, do: headroom.errors, else: 0),
       past_errors: if(now < headroom.errors_expiry + @past_memory, do: headroom.errors, else: 0),
       tried?: calls > 0 or headroom.concurrency > 0 or headroom.errors > 0,
-      shortest: min(Choice.estimate(link.load, now), headroom.lasting_duration),
+      shortest: Choice.estimate(link.load, now) |> min(headroom.lasting_duration) |> max(stalled_for),
       longest: headroom.longest,
       concurrency: headroom.concurrency,
       pace: headroom.pace

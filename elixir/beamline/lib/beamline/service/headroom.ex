@@ -9,6 +9,8 @@ defmodule Beamline.Service.Headroom do
   @limit_memory 500_000
   @queue_tolerance 1000
   @assumed_pace 5000
+  @min_unanswered 3
+  @stall_memory 10_000_000
 
   # These slots follow those of `Choice` in a load. A second array would slow down every call, which copies the links.
   @concurrency 6
@@ -19,7 +21,11 @@ defmodule Beamline.Service.Headroom do
   @limit_expiry 11
   @errors 12
   @errors_expiry 13
-  @wanted 14
+  @unanswered 14
+  @stalled_since 15
+  @started_at 16
+  @streams 17
+  @wanted 18
 
   # `durations` has those of the last three calls.
   defstruct [:lone_duration, :successive_end, concurrency: 0, successive: {0, 0}, durations: {0, 0, 0}] ++
@@ -51,6 +57,33 @@ defmodule Beamline.Service.Headroom do
 
   @spec wanted?(Choice.load()) :: boolean()
   def wanted?(load), do: :atomics.get(load, @wanted) == 1
+
+  @doc "Publishes that a call which is not a stream is being sent. Its caller does this."
+  @spec record_start(Choice.load(), integer()) :: :ok
+  def record_start(load, now) do
+    if :atomics.add_get(load, @unanswered, 1) <= @min_unanswered, do: :atomics.put(load, @stalled_since, now)
+    :atomics.put(load, @started_at, now)
+  end
+
+  @doc "Publishes that a function has ended, with or without an error."
+  @spec record_progress(Choice.load()) :: :ok
+  def record_progress(load), do: :atomics.put(load, @unanswered, 0)
+
+  @doc "Returns how long several calls have gone without any reply."
+  @spec stalled_for(Choice.load(), integer()) :: integer()
+  def stalled_for(load, now) do
+    if :atomics.get(load, @unanswered) >= @min_unanswered and now < :atomics.get(load, @started_at) + @stall_memory,
+      do: now - :atomics.get(load, @stalled_since),
+      else: 0
+  end
+
+  @doc "Publishes the number of streams that have sent an item."
+  @spec put_streams(Choice.load(), non_neg_integer()) :: :ok
+  def put_streams(load, count), do: :atomics.put(load, @streams, count)
+
+  @doc "Returns how many of a link's calls wait for their first reply."
+  @spec without_streams(Choice.load(), integer()) :: non_neg_integer()
+  def without_streams(load, calls), do: max(calls - :atomics.get(load, @streams), 0)
 
   @doc "Records a call that has returned. `ahead` is the number of calls that the replica had when it was sent."
   @spec record_reply(t(), integer(), integer(), integer()) :: t()

@@ -139,6 +139,7 @@ defmodule Beamline.Service.Link do
     state = abandoned |> Enum.reduce(state, &cancel/2) |> count_silence()
     # This corrects the count if a caller was killed just after it had chosen this link.
     Choice.put_calls(state.load, map_size(state.pending))
+    Headroom.put_streams(state.load, Enum.count(state.pending, &match?({_id, {_caller, _ref, :streaming}}, &1)))
     Channel.continue(%{state | channel: Channel.flush(state.channel)})
   end
 
@@ -234,9 +235,12 @@ defmodule Beamline.Service.Link do
   defp record_latest(_ended, _left, state, _now), do: state.samples
 
   defp record_replies(ended, state, now) do
+    if Enum.any?(ended, fn {_phase, {_ref, kind, _term}} -> kind != :refused end),
+      do: Headroom.record_progress(state.load)
+
     headroom =
       for {{started, ahead}, {_ref, :return, _term}} <- :lists.reverse(ended), reduce: state.headroom do
-        headroom -> Headroom.record_reply(headroom, now - started, ahead, now)
+        headroom -> Headroom.record_reply(headroom, now - started, Headroom.without_streams(state.load, ahead), now)
       end
 
     Headroom.publish(headroom, state.load)

@@ -4,7 +4,7 @@ defmodule Beamline.Service.Request do
   # `crates/service/src/client/request.rs`.
 
   alias Beamline.{Deadline, Frame, Packing, Reply}
-  alias Beamline.Service.{Choice, Distance, Link, Pool, Watchdog}
+  alias Beamline.Service.{Choice, Distance, Headroom, Link, Pool, Watchdog}
 
   @max_milliseconds 0xFFFFFFFF
 
@@ -85,6 +85,7 @@ defmodule Beamline.Service.Request do
     frame = Frame.call(request.kind, request.id, limit, request.carrier, term)
     frames = if request.demand == [], do: frame, else: [frame, request.demand]
     ahead = Choice.add_call(link.load)
+    if request.kind == :call and Headroom.wanted?(link.load), do: Headroom.record_start(link.load, now)
     phase = if request.kind == :call, do: {now, ahead}, else: :stream
     {handle, event} = exchange(request, link, {phase, frames}, timeout)
     handle_event(event, handle, request, version)
