@@ -4,5 +4,6 @@ mod bindings;
 mod conversions;
 mod entities;
 mod names;
+mod overload;
 mod services;
 mod versions;
