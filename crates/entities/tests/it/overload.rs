@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::common::SECOND;
+use crate::common::{Cluster, Command, SECOND, call, id_on, settled};
 
 /// The bytes per second in each direction.
 const CAPACITY: u32 = 4_000_000;
@@ -131,4 +131,37 @@ async fn full_queue_refuses_calls_until_its_callers_give_up() {
     drop(burst);
     sleep(SECOND).await;
     call(0).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn overloaded_entity_runs_the_calls_that_a_stopping_shard_waits_for() {
+    for is_draining in [false, true] {
+        let mut cluster = Cluster::new();
+        let lists = cluster.add(1).await;
+        cluster.add(2).await;
+        settled(&lists, &[1, 2]).await;
+        let hot = id_on(&lists, 1, "hot");
+        let mut calls = JoinSet::new();
+        let entity = lists.get(&hot);
+        calls.spawn(async move {
+            loop {
+                tokio::spawn(entity.call_server::<Term>(Command::Relay(200, Vec::new())));
+                sleep(SECOND / 25).await;
+            }
+        });
+        sleep(10 * SECOND).await;
+        for number in 0..6 {
+            let lists = lists.clone();
+            let id = id_on(&lists, 2, &format!("caller{number}-"));
+            let relay = Command::Relay(200, vec![hot.clone()]);
+            calls.spawn(async move { drop(call(&lists, &id, relay).await) });
+        }
+        sleep(SECOND / 2).await;
+        if is_draining {
+            cluster.drain(2).await;
+        }
+        sleep(5 * SECOND).await;
+        let log = cluster.log();
+        assert_eq!(log.contains("relay failed with Overloaded"), !is_draining, "{log}");
+    }
 }
