@@ -66,10 +66,12 @@ impl Tenant for Host {
     }
 
     fn attempt(&self, outcome: &Outcome) {
+        self.expects_eviction.fetch_or(outcome.expects_eviction, Relaxed);
         lock(&self.member).attempt(outcome);
     }
 
     fn apply(&self, outcome: Outcome) {
+        self.expects_eviction.store(outcome.expects_eviction, Relaxed);
         for (shard, grant) in outcome.grants.iter().filter(|(_, grant)| grant.was_abandoned) {
             lock(&self.abandoned).insert(*shard, (grant.token, self.clock.now()));
         }

@@ -100,6 +100,8 @@ struct Host {
     audience: Mutex<Audience>,
     /// The shards that it has taken from dead hosts, each with its token and the time.
     abandoned: Mutex<BTreeMap<Shard, (Token, Duration)>>,
+    /// Set by the keeper, before it writes an entry that lets another host evict this one for being slow.
+    expects_eviction: AtomicBool,
     trouble: Mutex<Trouble>,
     /// Whether a drain has nothing more to wait for.
     has_left: AtomicBool,
@@ -141,6 +143,7 @@ impl Host {
             patience: watch::Sender::default(),
             audience: Mutex::new(Audience { clients: Vec::new(), announcement: member.announcement().clone() }),
             abandoned: Mutex::default(),
+            expects_eviction: AtomicBool::new(false),
             trouble: Mutex::default(),
             has_left: AtomicBool::new(false),
             member: Mutex::new(member),

@@ -61,6 +61,11 @@ impl Placement {
         self.host().is_some_and(|host| host.table.has_lease())
     }
 
+    /// Returns whether the host is so slow that another one may take its shards at any moment.
+    pub fn expects_eviction(&self) -> bool {
+        self.host().is_some_and(|host| host.expects_eviction.load(Relaxed))
+    }
+
     /// Returns how long ago the host last took a shard from one that had died. With a token, only a takeover under that counts.
     pub fn taken_from_dead_host(&self, shard: Shard, token: Option<u64>) -> Option<Duration> {
         let host = self.host()?;

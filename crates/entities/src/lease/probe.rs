@@ -25,9 +25,6 @@ use crate::protocol::times::LeaseTimes;
 /// The shortest sleep that makes a task wait for its turn.
 const MOMENT: Duration = Duration::from_millis(1);
 
-/// If a timer is less late than this, no backlog is left, and a long wait before it was a stall or a pause.
-const CAUGHT_UP: Duration = Duration::from_millis(50);
-
 pub(super) struct Probe {
     clock: Clock,
     times: LeaseTimes,
@@ -45,14 +42,7 @@ impl Probe {
 
     /// Measures the delay. On an idle runtime, this takes a few milliseconds.
     pub(super) async fn measure(&mut self) {
-        let clock = self.clock;
-        let woken_at = run_apart(async move {
-            sleep(MOMENT).await;
-            clock.now()
-        })
-        .await;
-        let shared_wait = clock.now().saturating_sub(woken_at);
-        let delay = self.timer_lateness().await + 2 * shared_wait;
+        let delay = self.sample().await;
         self.record(delay).await;
     }
 
@@ -63,20 +53,48 @@ impl Probe {
         }
     }
 
+    /// A burst of tasks, a stall or a pause is over once a sample has waited for it. So a change for the worse needs a second sample.
     async fn record(&mut self, mut delay: Duration) {
         let slow_delay = self.times.slow_delay;
         let is_worse =
             (delay >= slow_delay && !self.pace.is_slow) || (delay >= self.times.request_limit && !self.is_too_slow());
-        if is_worse && self.timer_lateness().await < CAUGHT_UP {
-            delay = Duration::ZERO;
+        if is_worse {
+            delay = delay.min(self.sample().await);
         }
         let is_slow = delay >= if self.pace.is_slow { slow_delay / 2 } else { slow_delay };
         self.pace = Pace { delay, is_slow };
+    }
+
+    async fn sample(&self) -> Duration {
+        let clock = self.clock;
+        let woken_at = run_apart(async move {
+            sleep(MOMENT).await;
+            clock.now()
+        })
+        .await;
+        let shared_wait = clock.now().saturating_sub(woken_at);
+        self.timer_lateness().await + 2 * shared_wait
     }
 
     async fn timer_lateness(&self) -> Duration {
         let due = self.clock.now() + MOMENT;
         sleep(MOMENT).await;
         self.clock.now().saturating_sub(due)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::thread;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn burst_that_has_ended_does_not_make_a_host_slow() {
+        let mut probe = Probe::new(Clock::start(), LeaseTimes::new(Duration::from_secs(100)));
+        // The end of the burst still delays the next timer.
+        tokio::spawn(async { thread::sleep(Duration::from_millis(100)) });
+        probe.record(Duration::from_secs(20)).await;
+        assert!(!probe.pace.is_slow, "{:?}", probe.pace);
     }
 }

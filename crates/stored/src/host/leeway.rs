@@ -8,7 +8,7 @@
 //!
 //! The query can be too slow as well. So an entity that has waited for two slow commits itself gets the same leeway
 //! without one, in [`Host::confirmed`]. That rule ensures progress, but cannot replace the query: it misses an eviction
-//! while the last commit's answer is on its way. Replies rely on neither.
+//! while the last commit's answer is on its way. So a saturated host that expects its eviction does not use it. Replies rely on neither.
 
 use std::sync::Arc;
 use std::time::Duration;

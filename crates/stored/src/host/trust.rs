@@ -63,7 +63,8 @@ impl Host {
             if progress == Progress::Lost || (attempt > 0 && !self.placement.has_lease()) {
                 break;
             }
-            if attempt == 2 && now >= trusted_until {
+            // On a slow host, the last answer may have waited for longer than an eviction takes.
+            if attempt >= 2 && now >= trusted_until && !self.placement.expects_eviction() {
                 *lock(leeway_until) = now + LEEWAY;
             }
             let until = trusted_until.max(*lock(leeway_until));

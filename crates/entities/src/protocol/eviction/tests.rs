@@ -6,6 +6,7 @@ use super::Evidence;
 use crate::protocol::{HostId, Needs, Outcome, Pace, Record, Tenancy};
 
 const LEASE_TIME: Duration = Duration::from_secs(10);
+const SETTLED: u64 = 15_000;
 
 struct Store(Option<Record>);
 
@@ -16,6 +17,20 @@ impl Store {
         store.exchange(first, &Needs { wanted: [0].into(), ..hearing(&[2]) }, 0);
         store.exchange(second, &hearing(&[1]), 0);
         store
+    }
+
+    /// The same, after both have been well for long enough to relieve each other. The time is then [`SETTLED`].
+    fn with_settled_hosts(first: &mut Tenancy, second: &mut Tenancy) -> Store {
+        let mut store = Store::with_two_hosts(first, second);
+        store.keep_renewing(first, second, 0, SETTLED);
+        store
+    }
+
+    fn keep_renewing(&mut self, first: &mut Tenancy, second: &mut Tenancy, from: u64, to: u64) {
+        for millis in (from..=to).step_by(1000) {
+            self.exchange(first, &working(2), millis);
+            self.exchange(second, &working(1), millis);
+        }
     }
 
     fn exchange(&mut self, tenancy: &mut Tenancy, needs: &Needs, millis: u64) -> Outcome {
@@ -84,11 +99,11 @@ fn only_a_quick_host_that_works_evicts_a_slow_one() {
     ] {
         let mut first = host(1, "n1");
         let mut second = host(2, "n2");
-        let mut store = Store::with_two_hosts(&mut first, &mut second);
+        let mut store = Store::with_settled_hosts(&mut first, &mut second);
         first.pace = SLOW;
         second.pace = pace;
-        store.exchange(&mut first, &slow_needs, 100);
-        assert_eq!(store.exchange(&mut second, &needs, 200).entries.contains(&HostId(1)), !is_evicted);
+        store.exchange(&mut first, &slow_needs, SETTLED + 100);
+        assert_eq!(store.exchange(&mut second, &needs, SETTLED + 200).entries.contains(&HostId(1)), !is_evicted);
     }
 }
 
@@ -101,17 +116,62 @@ fn slow_host_stays_out_until_it_has_recovered_or_is_needed() {
     ] {
         let mut first = host(1, "n1");
         let mut second = host(2, "n2");
-        let mut store = Store::with_two_hosts(&mut first, &mut second);
+        let mut store = Store::with_settled_hosts(&mut first, &mut second);
         first.pace = SLOW;
-        store.exchange(&mut first, &working(2), 100);
-        store.exchange(&mut second, &working(1), 200);
-        assert!(!store.exchange(&mut first, &working(2), 300).entries.contains(&HostId(1)));
+        store.exchange(&mut first, &working(2), SETTLED + 100);
+        store.exchange(&mut second, &working(1), SETTLED + 200);
+        assert!(!store.exchange(&mut first, &working(2), SETTLED + 300).entries.contains(&HostId(1)));
 
         first.pace = own;
         second.pace = other;
-        store.exchange(&mut second, &working(1), 400);
-        assert!(store.exchange(&mut first, &needs, 500).entries.contains(&HostId(1)));
+        store.exchange(&mut second, &working(1), SETTLED + 400);
+        assert!(store.exchange(&mut first, &needs, SETTLED + 500).entries.contains(&HostId(1)));
     }
+}
+
+#[test]
+fn host_that_was_relieved_does_not_evict_the_one_that_took_its_work() {
+    let mut first = host(1, "n1");
+    let mut second = host(2, "n2");
+    let mut store = Store::with_settled_hosts(&mut first, &mut second);
+    first.pace = SLOW;
+    store.exchange(&mut first, &working(2), SETTLED + 100);
+    assert!(!store.exchange(&mut second, &working(1), SETTLED + 200).entries.contains(&HostId(1)));
+
+    // The load has moved with the entities.
+    first.pace = Pace::default();
+    second.pace = SLOW;
+    for millis in (SETTLED + 1000..4 * SETTLED).step_by(1000) {
+        store.exchange(&mut second, &working(1), millis);
+        assert!(store.exchange(&mut first, &working(2), millis).entries.contains(&HostId(2)), "at {millis} ms");
+    }
+}
+
+#[test]
+fn slow_host_expects_its_eviction_before_that_can_happen() {
+    let mut first = host(1, "n1");
+    let mut second = host(2, "n2");
+    let mut store = Store::with_settled_hosts(&mut first, &mut second);
+    assert!(!store.exchange(&mut first, &working(2), SETTLED).expects_eviction);
+    first.pace = SLOW;
+    second.pace = SLOW;
+    store.keep_renewing(&mut first, &mut second, SETTLED, 2 * SETTLED);
+    assert!(!store.exchange(&mut first, &working(2), 2 * SETTLED).expects_eviction);
+
+    second.pace = Pace::default();
+    let mut is_expected = false;
+    for millis in (2 * SETTLED..4 * SETTLED).step_by(100) {
+        if !store.exchange(&mut second, &working(1), millis).entries.contains(&HostId(1)) {
+            assert!(is_expected);
+            assert!(store.exchange(&mut first, &working(2), millis).expects_eviction);
+            return;
+        }
+        // The slow host only just keeps its lease.
+        if millis % 9000 == 0 {
+            is_expected = store.exchange(&mut first, &working(2), millis).expects_eviction;
+        }
+    }
+    panic!("the slow host was not evicted");
 }
 
 #[test]

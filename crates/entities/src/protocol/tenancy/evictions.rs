@@ -23,6 +23,19 @@ impl Tenancy {
         self.pace.is_slow && self.evictor.is_some() && self.renewed_at.is_some() && has_successor
     }
 
+    /// Returns whether this host has room for the work of a slow one.
+    ///
+    /// It must have been well for longer than a lease, so that the slow host has seen that and expects its eviction. After an eviction
+    /// of its own it relieves nobody for a while, because the load may have moved with its entities, and would move back.
+    fn is_quick(&self, needs: &Needs, now: Duration) -> bool {
+        let notice = self.times.whole + self.times.request_limit;
+        let was_evicted = self.evictor.as_ref().is_some_and(|evictor| !evictor.extra_patience(now).is_zero());
+        self.well_since.is_some_and(|since| now >= since + notice)
+            && !was_evicted
+            && needs.working.contains(&self.id)
+            && self.pace.delay < self.times.slow_delay / QUICK_FRACTION
+    }
+
     pub(super) fn notice_own_eviction(&mut self, now: Duration) -> bool {
         let renewed_at = self.renewed_at.filter(|renewed_at| now < *renewed_at + self.times.whole);
         let (Some(evictor), Some(renewed_at)) = (&mut self.evictor, renewed_at) else { return false };
@@ -38,6 +51,7 @@ impl Tenancy {
         now: Duration,
     ) -> (BTreeSet<Shard>, Vec<String>) {
         let clock = self.clock(now);
+        let is_quick = self.is_quick(needs, now);
         let Some(evictor) = &mut self.evictor else { return Default::default() };
         let judge = Judge {
             id: self.id,
@@ -45,9 +59,7 @@ impl Tenancy {
             lease_time: self.times.whole,
             is_new: self.renewed_at.is_none(),
             is_stranger: own.is_none() && stranger(others, needs, &self.node).is_some(),
-            is_quick: own.is_some()
-                && needs.working.contains(&self.id)
-                && self.pace.delay < self.times.slow_delay / QUICK_FRACTION,
+            is_quick,
         };
         let condemned = evictor.judge(&judge, others, &needs.evidence, now);
         let mut seized = evictor.free_rested(own, others, now);

@@ -45,6 +45,8 @@ pub(crate) struct Tenancy {
     /// Set if this host evicts others, and can be evicted.
     pub(crate) evictor: Option<Evictor>,
     pub(crate) pace: Pace,
+    /// Since when the record has had this host's entry, without the mark `slow`.
+    well_since: Option<Duration>,
 }
 
 /// How far the host's runtime is behind, as its keeper has last measured.
@@ -119,6 +121,8 @@ pub(crate) struct Outcome {
     pub(crate) entries: BTreeSet<HostId>,
     /// The other hosts that have been seen to write to this store.
     pub(crate) renewing: BTreeSet<HostId>,
+    /// Whether this host is slow, and another one may evict it for that at any moment.
+    pub(crate) expects_eviction: bool,
     pub(crate) times: LeaseTimes,
 }
 
@@ -155,6 +159,7 @@ impl Tenancy {
             cut_off: BTreeMap::new(),
             evictor: None,
             pace: Pace::default(),
+            well_since: None,
         }
     }
 
@@ -179,9 +184,13 @@ impl Tenancy {
         self.remove_expired(&mut record, now);
         self.check_shards(&mut record)?;
         let was_evicted = old_entry.is_none() && self.notice_own_eviction(now);
+        let is_well = old_entry.as_ref().is_some_and(|entry| !entry.slow);
+        self.well_since = is_well.then(|| self.well_since.unwrap_or(now));
+        let expects_eviction = self.asks_for_relief(needs) && record.hosts.values().any(|entry| !entry.slow);
         if old_entry.is_none() && self.is_relieved(&record, needs) {
             let entries = BTreeSet::from_iter(record.hosts.keys().copied());
-            let outcome = Outcome { active: entries.clone(), entries, times: self.times, ..Outcome::default() };
+            let active = entries.clone();
+            let outcome = Outcome { active, entries, expects_eviction, times: self.times, ..Outcome::default() };
             let next_read = now + self.times.renewal_interval;
             let is_done = needs.is_done;
             return Ok(Plan { outcome, next_read, was_evicted, is_relieved: true, is_done, ..Plan::default() });
@@ -239,6 +248,7 @@ impl Tenancy {
             active,
             entries: record.hosts.keys().copied().collect(),
             renewing: self.renewing.clone(),
+            expects_eviction,
             times: self.times,
         };
         let renewal =

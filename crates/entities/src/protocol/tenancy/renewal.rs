@@ -48,6 +48,7 @@ impl Tenancy {
             active,
             entries: read.hosts.keys().copied().collect(),
             renewing: planned.renewing.clone(),
+            expects_eviction: planned.expects_eviction,
             times: planned.times,
         };
         let old = entry.heading(self.id, entry.renewed);

@@ -165,6 +165,8 @@ fn busy_hosts_move_no_shard() -> Result<(), Violation> {
 #[test]
 fn starved_host_leaves_its_shards_to_the_others() -> Result<(), Violation> {
     let mut cluster = Cluster::start(3, BTreeSet::new())?;
+    // A host only relieves another once it has been well for longer than a lease.
+    cluster.serve(15 * SECOND)?;
     let (owner, other) = cluster.owner_and_other();
     cluster.inject(Fault::Starve(owner, 3 * SECOND));
     cluster.serve(20 * SECOND)?;
