@@ -303,7 +303,8 @@ mod tests {
             wait_until(what, DEADLINE, || {
                 thread::sleep(TICK);
                 watcher.look();
-                Some(recent_hold_up()).filter(|cause| cause.is_some() != is_saturated).map_or(Ok(()), Err)
+                let cause = recent_hold_up();
+                if cause.is_some() == is_saturated { Ok(()) } else { Err(format!("{cause:?}")) }
             });
         };
         wait_for("the runtime is saturated", true);
