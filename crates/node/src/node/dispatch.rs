@@ -6,7 +6,7 @@ use std::task::Waker;
 use beamline_proto::control::{Control, Execute, Inbound, Message, Target};
 use beamline_proto::frame::{AliasMessage, Frame, FrameError, MAX_UNFRAGMENTED, Reply};
 use beamline_term::Reference;
-use beamline_term::codec::Decoder;
+use beamline_term::codec::{Decoder, tag};
 use bytes::Bytes;
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::erpc::InlineValue;
 use crate::error_chain::ErrorChain;
 use crate::events::DownReason;
 use crate::process::{self, Completer, Outcome};
-use crate::request::{TagForm, strip_reply_tag};
+use crate::request::strip_reply_tag;
 
 /// Handles the buffered frames and returns their number. Stops at a message whose receiver has no room, and leaves it
 /// in `held` for the next call to deliver.
@@ -145,8 +145,12 @@ fn handle_message(
         }
         Control::Send { to, .. } => {
             if processes.may_be_reply(connection, &to)
-                && let Some(tag) = reply_tag(&payload, TagForm::of(connection.peer.flags))
-                && processes.pending_calls().complete(calls.context().ids(), &tag, Outcome::Reply(payload.clone()))
+                && let Some(reference) = reply_tag(&payload)
+                && processes.pending_calls().complete(
+                    calls.context().ids(),
+                    &reference,
+                    Outcome::Reply(payload.clone()),
+                )
             {
                 return Ok(());
             }
@@ -266,10 +270,10 @@ fn handle_server_reply(
 }
 
 /// Returns the reference in a `{Tag, Reply}` that was sent to a pid. Peers without aliases do that, and so does
-/// `net_kernel` in OTP 25.
-fn reply_tag(payload: &Bytes, form: TagForm) -> Option<Reference> {
+/// `net_kernel` in OTP 25. The tag can have either form, because a server can leave its reply to another node.
+fn reply_tag(payload: &Bytes) -> Option<Reference> {
     let mut decoder = Decoder::new(payload);
     let is_reply = decoder.tuple_header() == Ok(2)
-        && (form == TagForm::Reference || (decoder.list_header() == Ok(1) && decoder.atom().ok()? == "alias"));
+        && (decoder.peek_tag() != Ok(tag::LIST) || (decoder.list_header() == Ok(1) && decoder.atom().ok()? == "alias"));
     if is_reply { decoder.reference().ok() } else { None }
 }
