@@ -298,7 +298,8 @@
 //!   (`{:circle, 2.5}`) if that is the whole input of an untagged enum. Use the helpers and `Term`, or use `$rest` instead of
 //!   `flatten`.
 //! - The atom `null` only fits an enum with that variant, an `Atom`, a `Term`, or a field with the helper `null` or `atom`. Even a
-//!   `serde_json::Value` needs the helper. If it is the value of a `tag` or has the helper `atom`, the input can have it 64 times.
+//!   `serde_json::Value` needs the helper. If it is the value of a `tag`, has the helper `atom`, or passes an untagged enum's map or
+//!   struct, the input can have it 64 times, or as often as the input's size fits into 16 MiB.
 //! - Sixteen bytes fit a `Uuid` before they fit a `String` if they have a UUID's version and variant, or are not printable.
 //! - A [failure](#failures) is only recognised if it is the whole input, and it then also fits a `Vec<Atom>` or
 //!   `Vec<Term>`.

@@ -2,16 +2,30 @@
 //!
 //! The buffer holds an atom as its name, which an enum needs, but a string accepts too. So the input is read again with `null`
 //! disguised as a unit variant, which no string accepts. If that read fails, or if an untagged enum chooses differently, then a
-//! string had taken the name.
+//! string may have taken the name. An untagged enum's map or struct can take that disguise too, so a second one decides.
 
 use std::ops::Range;
 
 use super::second_look::Read;
 use super::{Scope, View, if_buffering, note};
+use crate::codec::Decoder;
 use crate::serde::error::{Error, ErrorKind, FOUND_NULL};
 
-/// The number of atoms that are checked one by one. Each check reads the input.
-const MAX_NULLS: usize = 64;
+/// The number of atoms that are checked one by one in an input of any size. Each check reads the input.
+const MIN_CHECKS: usize = 64;
+
+/// More atoms are checked if their number times the input's size is within this.
+const MAX_CHECKED_BYTES: usize = 16 << 20;
+
+/// What a read puts into the buffer in place of the atom.
+#[derive(Clone, Copy, Default)]
+pub(in crate::serde) enum Disguise {
+    /// A unit variant, which has the form of a map. No string accepts it.
+    #[default]
+    Variant,
+    /// Text that is too long for an atom. A string accepts it, but no map, enum, `Atom` or `Term`.
+    LongText,
+}
 
 /// What serde expects of the value of a `tag`.
 const EXPECTED_OF_TAG: &str = "variant identifier";
@@ -19,10 +33,11 @@ const EXPECTED_OF_TAG: &str = "variant identifier";
 /// What one read has noted about the atom `null`.
 #[derive(Default)]
 pub(super) struct Nulls {
-    /// The offsets of the first ones that were buffered, up to one more than [`MAX_NULLS`].
+    /// The offsets of those that were buffered.
     offsets: Vec<usize>,
     /// The offsets at which this read disguises it.
     disguised: Range<usize>,
+    disguise: Disguise,
     /// The number of errors, including those that untagged enums have discarded.
     errors: usize,
     /// Whether the disguise was refused by a value that is meant to take an atom's name.
@@ -36,22 +51,29 @@ impl Nulls {
     }
 
     /// Fails if one of the atoms went to a string. `view` is that of a read which has succeeded.
-    pub(super) fn check(&self, view: View, read: Read<'_>) -> Result<(), Error> {
+    pub(super) fn check(&self, input: &Decoder<'_>, view: View, read: Read<'_>) -> Result<(), Error> {
         let Some(&first) = self.offsets.first() else { return Ok(()) };
         let refusal = |offset| Error::mismatch("a string or another plain value", FOUND_NULL).at_offset(offset);
-        let (_, usual) = read_disguised(view, 0..0, read);
-        let (fits, all) = read_disguised(view, 0..usize::MAX, read);
-        if !all.wants_name {
-            return if fits && all.errors == usual.errors { Ok(()) } else { Err(refusal(first)) };
+        let (_, usual) = read_disguised(view, 0..0, Disguise::Variant, read);
+        let (fits, all) = read_disguised(view, 0..usize::MAX, Disguise::Variant, read);
+        if fits && all.errors == usual.errors {
+            return Ok(());
         }
-        // That read ended early, and says nothing about the other atoms.
-        if self.offsets.len() > MAX_NULLS {
+        let count = self.offsets.len();
+        let is_too_costly = count > MIN_CHECKS && count.saturating_mul(input.rest().len()) > MAX_CHECKED_BYTES;
+        if is_too_costly || !(fits || all.wants_name) {
             return Err(refusal(first));
         }
         for &offset in &self.offsets {
-            let (fits, one) = read_disguised(view, offset..offset + 1, read);
-            let is_unchanged = fits && one.errors == usual.errors;
-            if !is_unchanged && !one.wants_name {
+            let (fits, one) = read_disguised(view, offset..offset + 1, Disguise::Variant, read);
+            if one.wants_name || (fits && one.errors == usual.errors) {
+                continue;
+            }
+            if !fits {
+                return Err(refusal(offset));
+            }
+            let (fits, text) = read_disguised(view, offset..offset + 1, Disguise::LongText, read);
+            if fits && text.errors == usual.errors {
                 return Err(refusal(offset));
             }
         }
@@ -59,22 +81,21 @@ impl Nulls {
     }
 }
 
-fn read_disguised(view: View, offsets: Range<usize>, read: Read<'_>) -> (bool, Nulls) {
+fn read_disguised(view: View, offsets: Range<usize>, disguise: Disguise, read: Read<'_>) -> (bool, Nulls) {
     let _scope = Scope::enter();
     note(|notes| {
         notes.view = view;
         notes.nulls.disguised = offsets;
+        notes.nulls.disguise = disguise;
     });
     (read(false), note(|notes| std::mem::take(&mut notes.nulls)))
 }
 
-/// Notes that the atom at this offset is being buffered, and returns whether this read disguises it.
-pub(in crate::serde) fn note_null(offset: usize) -> bool {
+/// Notes that the atom at this offset is being buffered, and returns its disguise in this read.
+pub(in crate::serde) fn note_null(offset: usize) -> Option<Disguise> {
     note(|notes| {
-        if notes.nulls.offsets.len() <= MAX_NULLS {
-            notes.nulls.offsets.push(offset);
-        }
-        notes.nulls.disguised.contains(&offset)
+        notes.nulls.offsets.push(offset);
+        notes.nulls.disguised.contains(&offset).then_some(notes.nulls.disguise)
     })
 }
 

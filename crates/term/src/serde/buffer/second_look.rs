@@ -33,7 +33,7 @@ pub(in crate::serde) fn second_look(
     if notes.has_long_number {
         check_decimals(view, read)?;
     }
-    notes.nulls.check(view, read)
+    notes.nulls.check(input, view, read)
 }
 
 /// Returns the view that the result comes from, if the input fits.

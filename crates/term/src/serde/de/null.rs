@@ -4,7 +4,7 @@ use serde::de::Visitor;
 
 use super::mismatch::type_mismatch;
 use super::{Deserializer, failure};
-use crate::serde::buffer::note_null;
+use crate::serde::buffer::{Disguise, note_null};
 use crate::serde::error::{Error, ErrorKind};
 
 impl<'de> Deserializer<'_, 'de> {
@@ -16,8 +16,11 @@ impl<'de> Deserializer<'_, 'de> {
         }
         if failure::is_buffer::<V::Value>() && !self.decoder.expects_null {
             // An enum needs the name. The second look finds out whether a string has taken it instead.
-            let is_disguised = note_null(start);
-            return if is_disguised { failure::visit_buffered_tag("null", visitor) } else { visitor.visit_str("null") };
+            return match note_null(start) {
+                None => visitor.visit_str("null"),
+                Some(Disguise::Variant) => failure::visit_buffered_tag("null", visitor),
+                Some(Disguise::LongText) => visitor.visit_string("null".repeat(64)),
+            };
         }
         // serde's error would call the atom `nil`.
         visitor.visit_unit().map_err(|error: Error| match error.kind() {

@@ -93,6 +93,22 @@ fn untagged_enum_takes_it_neither_for_text_nor_for_a_map() {
 }
 
 #[test]
+fn untagged_enum_keeps_it_after_a_variant_that_takes_any_map() {
+    #[derive(Deserialize, PartialEq, Debug)]
+    #[serde(untagged)]
+    enum Column<T> {
+        Options { size: Option<u8> },
+        Short(T),
+    }
+    assert_eq!(read(term!(:null)), Ok(Column::Short(Kind::Null)));
+    assert_eq!(read(term!(:null)), Ok(Column::Short(atom("null"))));
+    assert_eq!(read(term!(:null)), Ok(Column::Short(term!(:null))));
+    assert_refused::<Column<String>>(term!(:null));
+    assert_refused::<Column<Value>>(term!(:null));
+    assert!(read::<Vec<Column<Kind>>>(Term::list(vec![term!(:null); 100])).is_ok());
+}
+
+#[test]
 fn enums_atoms_terms_keys_and_binaries_keep_their_meaning() {
     assert_reads(term!(:null), Kind::Null);
     assert_reads(term!(:null), Some(Kind::Null));
