@@ -27,4 +27,4 @@ pub enum ClusterError {
     Config(#[from] ConfigError),
 }
 
-beamline_node::impl_from_error! { ClusterError }
+beamline_node::__raise_from! { ClusterError }

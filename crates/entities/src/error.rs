@@ -187,4 +187,4 @@ pub enum SetupError {
     Store(#[source] Box<dyn std::error::Error + Send + Sync>),
 }
 
-beamline_node::impl_from_error! { SetupError }
+beamline_node::__raise_from! { SetupError }

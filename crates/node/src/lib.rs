@@ -110,7 +110,7 @@
 /// Lets `?` turn these errors into a `RuntimeError`. It is not part of the API.
 #[doc(hidden)]
 #[macro_export]
-macro_rules! impl_from_error {
+macro_rules! __raise_from {
     ($($error:ty)*) => {
         $(impl From<$error> for $crate::Raise {
             fn from(error: $error) -> Self {

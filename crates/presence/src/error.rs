@@ -56,4 +56,4 @@ pub enum PresenceError {
     Stopped,
 }
 
-beamline_node::impl_from_error! { PresenceError }
+beamline_node::__raise_from! { PresenceError }

@@ -156,7 +156,7 @@ pub enum PubSubError {
     },
 }
 
-beamline_node::impl_from_error! { PubSubError }
+beamline_node::__raise_from! { PubSubError }
 
 /// A builder for a [`PubSub`].
 #[derive(Debug)]

@@ -154,7 +154,7 @@ pub enum RegistryError {
     },
 }
 
-beamline_node::impl_from_error! { RegistryError }
+beamline_node::__raise_from! { RegistryError }
 
 #[cfg(test)]
 mod tests {

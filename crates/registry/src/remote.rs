@@ -164,7 +164,7 @@ pub enum RemoteError {
     Arguments(beamline_term::serde::Error),
 }
 
-beamline_node::impl_from_error! { RemoteError }
+beamline_node::__raise_from! { RemoteError }
 
 impl CallFailure for RemoteError {
     fn failure_kind(&self) -> FailureKind {

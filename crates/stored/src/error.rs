@@ -9,7 +9,7 @@ use crate::protocol::ValueError;
 #[error(transparent)]
 pub struct StoreError(Problem);
 
-beamline_node::impl_from_error! { StoreError }
+beamline_node::__raise_from! { StoreError }
 
 #[derive(Debug, thiserror::Error)]
 #[cfg_attr(not(feature = "postgres"), allow(dead_code, reason = "only PostgreSQL has all of these problems"))]

@@ -288,7 +288,7 @@ impl From<CallError> for Raise {
 }
 
 // A blanket implementation for every `Error` would conflict with the `From` implementations of programs.
-impl_from_error! {
+__raise_from! {
     beamline_term::serde::Error SendError std::io::Error Box<dyn Error>
     tokio::task::JoinError tokio::time::error::Elapsed tokio::sync::oneshot::error::RecvError
     std::num::ParseIntError std::num::ParseFloatError std::num::TryFromIntError std::str::ParseBoolError
@@ -296,7 +296,7 @@ impl_from_error! {
 }
 
 #[cfg(feature = "anyhow")]
-impl_from_error! { anyhow::Error }
+__raise_from! { anyhow::Error }
 
 impl From<Box<dyn Error + Send + Sync>> for Raise {
     fn from(error: Box<dyn Error + Send + Sync>) -> Raise {

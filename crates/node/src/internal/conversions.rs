@@ -13,7 +13,7 @@ use crate::service::global::{GlobalSendError, LockError, RegisterError};
 use crate::service::pg::PgError;
 use crate::supervisor::SupervisorError;
 
-impl_from_error! {
+__raise_from! {
     AtomError DecodeError IdentifierError InvalidValue NameError
     Box<dyn CallFailure + Send + Sync> ConnectError StartError
     GlobalSendError LocalRegisterError LockError PgError RegisterError StartServerError SupervisorError

@@ -131,7 +131,7 @@ impl IntoFuture for EraseRequest {
 #[error(transparent)]
 pub struct EraseError(Problem);
 
-beamline_node::impl_from_error! { EraseError }
+beamline_node::__raise_from! { EraseError }
 
 /// The category of an [`EraseError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -108,7 +108,7 @@ pub enum EventError {
     Unavailable(#[source] EntityError),
 }
 
-beamline_node::impl_from_error! { EventError }
+beamline_node::__raise_from! { EventError }
 
 /// An entity's events, in order and without a gap. It waits for new ones, and only ends after an error.
 ///
