@@ -64,7 +64,7 @@ const OBSERVE: Layers = &[
         "resources",
         "observed_node",
     ],
-    &["application", "port", "distribution", "module", "name", "service", "system", "table"],
+    &["application", "port", "distribution", "module", "name", "service", "system", "table", "log_handler"],
     &["evidence", "rules", "top", "checks", "recording", "columns", "internal", "deprecated"],
 ];
 

@@ -67,6 +67,7 @@ struct Shared {
     /// What the modules above keep for all viewers, by type.
     attachments: Mutex<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>,
     doctor: Option<DoctorRunner>,
+    counts_errors: Mutex<Option<bool>>,
 }
 
 /// A snapshot of the cluster.
@@ -125,11 +126,27 @@ impl Sampler {
             reduction_history: ReductionHistory::default(),
             attachments: Mutex::default(),
             doctor: doctor.map(DoctorRunner::new),
+            counts_errors: Mutex::default(),
         };
         let shared = Arc::new(shared);
         let sampler = Sampler { _stop_guard: Some(Arc::new(StopGuard(Arc::clone(&shared)))), shared };
         sampler.start();
         sampler
+    }
+
+    /// Sets whether the checks count the errors that BEAM nodes log, for this sampler and all of its clones.
+    ///
+    /// Counting finds the functions that fail. While it runs, each BEAM node has one more log filter, and call counters on those
+    /// functions. By default, only a one-off report counts, so a dashboard or a recorder leaves the nodes' loggers alone. Rust
+    /// nodes report their failures in either case.
+    pub fn count_errors(self, counts: bool) -> Sampler {
+        *lock(&self.shared.counts_errors) = Some(counts);
+        self
+    }
+
+    /// Returns what the program has passed to [`count_errors`](Self::count_errors).
+    pub(crate) fn counts_errors(&self) -> Option<bool> {
+        *lock(&self.shared.counts_errors)
     }
 
     fn start(&self) {

@@ -59,18 +59,6 @@ pub struct Report {
     is_starting: bool,
 }
 
-impl Sampler {
-    /// Sets whether the checks count the errors that BEAM nodes log, for this sampler and all of its clones.
-    ///
-    /// Counting finds the functions that fail. While it runs, each BEAM node has one more log filter, and call counters on those
-    /// functions. By default, only a one-off report counts, so a dashboard or a recorder leaves the nodes' loggers alone. Rust
-    /// nodes report their failures in either case.
-    pub fn count_errors(self, counts: bool) -> Sampler {
-        Sources::of(&self).set_counts_errors(counts);
-        self
-    }
-}
-
 impl Report {
     /// Returns what the checks have found so far. They run until 35 s after the last call.
     pub async fn current(sampler: &Sampler) -> Report {
@@ -124,7 +112,7 @@ impl Report {
         let is_complete = gaps.is_complete()
             && !journals.residents().any(|it| it.is_listed && it.is_unreachable() && !journals.has_drained(&it.name));
         let mut summary = gaps.summary(findings.len(), &rules::observed(&journals));
-        if let Some(clause) = rules::uncounted(&journals, Sources::of(sampler).counts_errors()) {
+        if let Some(clause) = rules::uncounted(&journals, Sources::counts_errors(sampler)) {
             summary = format!("{summary}; {clause}");
         }
         let mut notes = Vec::new();

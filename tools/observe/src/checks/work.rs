@@ -28,7 +28,7 @@ impl Check for Errors {
         if subject.is_rust() {
             return Ok(Outcome::new(Coverage::Inherent("the log of a Rust node is not counted")));
         }
-        if !Sources::of(subject.sampler).counts_errors() {
+        if !Sources::counts_errors(subject.sampler) {
             self.counter.stop();
             subject.record(Observation::FailedErrors);
             return Ok(Outcome::new(Coverage::Inherent("they are only counted with --count-errors")));

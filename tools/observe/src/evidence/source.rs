@@ -30,8 +30,6 @@ const ONE_OFF_TIME: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct Sources {
     one_off_until: Arc<Mutex<Option<Instant>>>,
-    /// Whether to count logged errors, if the program has said so.
-    counts_errors: Mutex<Option<bool>>,
     nodes: Mutex<HashMap<NodeName, Arc<Source>>>,
     /// These end with the sampler.
     tasks: Mutex<JoinSet<()>>,
@@ -103,13 +101,9 @@ impl Sources {
         result
     }
 
-    pub(crate) fn set_counts_errors(&self, counts: bool) {
-        *lock(&self.counts_errors) = Some(counts);
-    }
-
     /// Returns whether the checks count logged errors now. By default, only a one-off report does.
-    pub(crate) fn counts_errors(&self) -> bool {
-        lock(&self.counts_errors).unwrap_or_else(|| is_one_off(&self.one_off_until))
+    pub(crate) fn counts_errors(sampler: &Sampler) -> bool {
+        sampler.counts_errors().unwrap_or_else(|| is_one_off(&Sources::of(sampler).one_off_until))
     }
 
     /// Grants the budget of a one-off report for a while.
