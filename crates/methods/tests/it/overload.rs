@@ -95,6 +95,26 @@ impl Front {
         Ok(FrontClient::new(&self.node).work(number).await?)
     }
 
+    /// Leaves time for its own work after the call.
+    pub async fn via_room_then_work(&self, number: u32) -> Outcome {
+        self.rooms.get(0).work(number).timeout(Duration::from_millis(450)).await?;
+        sleep(SECOND / 2).await;
+        Ok(())
+    }
+
+    #[limit(running = 3, queued = 1000)]
+    pub async fn limited_room_then_work(&self, number: u32) -> Outcome {
+        self.rooms.get(0).work(number).await?;
+        sleep(SECOND / 2).await;
+        Ok(())
+    }
+
+    #[limit(running = 1, queued = 1000)]
+    pub async fn limited_room_twice(&self, number: u32) -> Outcome {
+        self.rooms.get(0).work(number).await?;
+        Ok(self.rooms.get(0).work(number).await?)
+    }
+
     /// Sends a call, and does not wait for its reply.
     pub async fn hand_off(&self, number: u32) {
         let _ = timeout(WORK / 20, self.rooms.get(0).work(number).timeout(60 * SECOND)).await;
@@ -204,6 +224,29 @@ async fn chain_to_an_entity_keeps_answering() -> Outcome {
 async fn chain_to_a_limited_method_keeps_answering() -> Outcome {
     let Fixture { node: _node, front, log, .. } = start().await?;
     assert_answered(&flood(|number| front.via_service(number).timeout(SECOND)).await, 135, &log);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn chain_with_work_left_keeps_answering_if_its_call_has_a_short_timeout() -> Outcome {
+    let Fixture { node: _node, front, log, .. } = start().await?;
+    assert_answered(&flood(|number| front.via_room_then_work(number).timeout(SECOND)).await, 135, &log);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn chain_with_work_left_keeps_answering_behind_a_limit() -> Outcome {
+    let Fixture { node: _node, front, log, .. } = start().await?;
+    // Three slots serve 128 calls of 700 ms in 30 s.
+    assert_answered(&flood(|number| front.limited_room_then_work(number).timeout(SECOND)).await, 110, &log);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn chain_that_calls_one_entity_twice_keeps_answering_behind_a_limit() -> Outcome {
+    let Fixture { node: _node, front, log, .. } = start().await?;
+    // The entity serves 75 pairs of calls in 30 s.
+    assert_answered(&flood(|number| front.limited_room_twice(number).timeout(SECOND)).await, 65, &log);
     Ok(())
 }
 
