@@ -5,7 +5,7 @@ defmodule Beamline.RulesTest do
   import Beamline.TestHelper
 
   alias Beamline.{Frame, Service}
-  alias Beamline.Service.{Choice, Distance, Failures, Headroom, RoundTrip}
+  alias Beamline.Service.{Choice, Distance, Failures, Headroom, RoundTrip, Survey}
 
   defp rows(name) do
     for line <- String.split(File.read!("#{__DIR__}/rules/#{name}.txt"), "\n", trim: true),
@@ -78,8 +78,10 @@ defmodule Beamline.RulesTest do
 
   defp play(history, name, start) do
     link = %{name: name, round_trip: nil, load: Headroom.new_load()}
-    link = Map.merge(link, %{now: start, duration: 1000, samples: {0, 0, 0}, recorded: %Headroom{}})
-    Enum.reduce(history, link, &event/2)
+    link = Map.merge(link, %{now: start, duration: 1000, samples: {0, 0, 0}, recorded: %Headroom{}, survey: %Survey{}})
+    link = Enum.reduce(history, link, &event/2)
+    Headroom.put_survey(link.load, Survey.tick(link.survey, link.now), link.now)
+    link
   end
 
   defp event({:away, time}, link), do: %{link | round_trip: 1000 * time}
@@ -90,6 +92,18 @@ defmodule Beamline.RulesTest do
   defp event({:streams, count}, link), do: tap(link, &Headroom.put_streams(&1.load, count))
   defp event({:start, count}, link), do: tap(link, &for(_ <- 1..count, do: Headroom.record_start(&1.load, &1.now)))
   defp event({what, count}, link), do: Enum.reduce(0..(count - 1), link, &call(what, &1, &2))
+
+  defp call(:batch, _index, link),
+    do: %{link | survey: Survey.record_start(link.survey, System.unique_integer(), link.now)}
+
+  defp call(:hung, index, link), do: call(:batch, index, %{link | now: link.now + 150_000})
+
+  defp call(:sampled, _index, link) do
+    id = System.unique_integer()
+    started = link.now + 150_000
+    now = started + link.duration
+    %{link | now: now, survey: link.survey |> Survey.record_start(id, started) |> Survey.record_end(id, now)}
+  end
 
   defp call(:fail, _index, link),
     do: %{link | recorded: Headroom.record_outcome(link.recorded, link.load, true, link.now)}
@@ -161,6 +175,17 @@ defmodule Beamline.RulesTest do
       assert Choice.calls(Enum.min_by(links, & &1.round_trip).load) < 16
     end
 
+    test "calls leave a replica on which only some hang" do
+      count = :atomics.new(1, [])
+      name = start_regions(fn -> if rem(:atomics.add_get(count, 1, 1), 3) == 0, do: "hangs", else: "ok" end)
+
+      # Within 10 s, the near replica would have 33 calls that hang.
+      assert Enum.any?(1..100, fn _ ->
+               start_supervised!({Task, fn -> Beamline.call(name, :f, [], timeout: :infinity) end}, id: make_ref())
+               receive do: (:far_call -> true), after: (100 -> false)
+             end)
+    end
+
     test "calls leave a replica that has become slow" do
       slow? = :atomics.new(1, [])
       name = start_regions(fn -> with :ok <- Process.sleep(400 * :atomics.get(slow?, 1)), do: "ok" end)
@@ -220,8 +245,9 @@ defmodule Beamline.RulesTest do
   defp serve(client, next, delay) do
     {frames, _buffer} = receive do: ({7, batch} -> Frame.decode(Frame.empty_buffer(), batch))
 
-    for {kind, id, _payload} <- frames, kind in [:call, :stream, :probe] do
-      {kind, term} = if kind == :probe, do: {:probe, nil}, else: answer(next.())
+    for {kind, id, _payload} <- frames,
+        kind in [:call, :stream, :probe],
+        {kind, term} <- [if(kind == :probe, do: {:probe, nil}, else: answer(next.()))] do
       reply = {7, Frame.encode(kind, id, term)}
       if delay == 0, do: send(client, reply), else: Process.send_after(client, reply, delay)
     end
@@ -232,6 +258,7 @@ defmodule Beamline.RulesTest do
   defp answer("ok"), do: {:return, :ok}
   defp answer("error"), do: {:return, {:error, :broken}}
   defp answer("raise"), do: {:raise, {:error, {:error, :broken}, []}}
+  defp answer("hangs"), do: :no_reply
   defp answer("lost"), do: exit(:normal)
   defp answer("frozen"), do: Process.sleep(:infinity)
   defp answer(why), do: {:refused, {String.to_atom(why), {:error, :undef, []}}}

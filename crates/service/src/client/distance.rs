@@ -21,6 +21,9 @@ const MIN_BURST: usize = 16;
 /// A burst is this many times the calls that a replica has run at once.
 const BURST_FACTOR: usize = 4;
 
+/// A replica lags if its calls take this many times as long as another's, not counting the way there.
+const LAG_FACTOR: u32 = 3;
+
 /// One in this many calls goes to a far replica while the near one takes long enough that it might be quicker.
 pub(super) const TRIAL_INTERVAL: u32 = 100;
 
@@ -46,6 +49,9 @@ pub(super) struct Outlook {
     /// The duration that all recent calls have reached, and the duration of the longest.
     shortest: Duration,
     longest: Duration,
+    /// See [`Survey`](super::survey::Survey).
+    mean: Duration,
+    lag: Duration,
     concurrency: usize,
     pace: Duration,
 }
@@ -63,6 +69,8 @@ impl Outlook {
             is_tried: calls > 0 || headroom.concurrency > 0 || !headroom.errors.is_empty(),
             shortest: latency.estimate(now).min(headroom.lasting_duration()).max(stalled_for),
             longest: latency.longest(),
+            mean: headroom.survey.mean,
+            lag: headroom.survey.lag,
             concurrency: headroom.concurrency,
             pace: headroom.pace(),
         }
@@ -78,7 +86,15 @@ impl Outlook {
         if far.is_full || is_worse(far.past_errors, self.past_errors) {
             return false;
         }
-        self.is_full || self.has_burst(far, detour) || self.is_slower(far, detour, is_trial)
+        self.is_full || self.has_burst(far, detour) || self.lags(far, detour) || self.is_slower(far, detour, is_trial)
+    }
+
+    /// Compares the means, which finds a replica on which only some calls hang or are slow. If those are slow everywhere,
+    /// the first few that go far raise the mean there, and the rest stay near.
+    fn lags(self, far: Outlook, detour: Duration) -> bool {
+        // The far replica starts with one call, and gets more as it answers them.
+        let has_room = far.calls < 2 * far.concurrency || (far.calls == 0 && far.past_errors == 0);
+        has_room && self.lag > detour + LAG_FACTOR * far.mean.saturating_sub(detour)
     }
 
     /// A burst arrives before any reply can show a queue, so this assumes that the replica queues it.
@@ -164,6 +180,7 @@ mod tests {
         let mut latency = Latency::default();
         let mut headroom = Headroom::default();
         let mut duration = Duration::from_millis(1);
+        let mut id = 0;
         for step in history.split_whitespace() {
             let (what, count) = step.split_once('=').unwrap();
             let count: usize = count.parse().unwrap();
@@ -177,6 +194,23 @@ mod tests {
                 "start" => {
                     for _ in 0..count {
                         headroom.record_start(now);
+                    }
+                }
+                "sampled" | "hung" => {
+                    for _ in 0..count {
+                        id += 1;
+                        now += Duration::from_millis(150);
+                        headroom.survey.record_start(id, now);
+                        if what == "sampled" {
+                            now += duration;
+                            headroom.survey.record_end(id, now);
+                        }
+                    }
+                }
+                "batch" => {
+                    for _ in 0..count {
+                        id += 1;
+                        headroom.survey.record_start(id, now);
                     }
                 }
                 "refused" => headroom.record_refusal(count, now),
@@ -200,6 +234,7 @@ mod tests {
                 }
             }
         }
+        headroom.survey.tick(now);
         Replica { round_trip, outlook: Outlook::new(calls, &latency, &headroom, now) }
     }
 

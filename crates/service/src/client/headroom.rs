@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::failures::Failures;
+use super::survey::Survey;
 
 /// How long a refusal limits the calls that a replica gets. Other clients share its room, so that limit soon changes.
 const LIMIT_MEMORY: Duration = Duration::from_millis(500);
@@ -42,6 +43,7 @@ pub(super) struct Headroom {
     pub(super) streams: usize,
     /// The failures other than refusals.
     pub(super) errors: Failures,
+    pub(super) survey: Survey,
 }
 
 impl Headroom {

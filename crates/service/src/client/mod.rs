@@ -16,6 +16,7 @@ mod pool;
 mod request;
 mod round_trip;
 mod stream;
+mod survey;
 mod telemetry;
 
 use std::fmt;

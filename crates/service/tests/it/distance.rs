@@ -208,3 +208,42 @@ async fn open_streams_stay_near() -> beamline::Result<()> {
     assert_eq!(get(&replicas[0].counts.started), 100);
     Ok(())
 }
+
+/// Makes 900 calls, 15 a second, of which `percent` take `long` on the replicas up to `last_affected`.
+/// Returns how many took that long or timed out, and how many went far.
+async fn partly_slow(percent: u64, long: Duration, last_affected: u8) -> (usize, usize) {
+    let work = |number: u8, module: Module| {
+        module.function("work", move |index: u64| async move {
+            let is_long = number <= last_affected && (index.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) % 100 < percent;
+            sleep(if is_long { long } else { SECOND / 1000 }).await;
+            Ok((number, is_long))
+        })
+    };
+    let (cluster, _replicas) = regions(work).await;
+    let mut calls = JoinSet::new();
+    for index in 0..900 {
+        calls.spawn(cluster.client.call::<(u8, bool)>("work", index));
+        sleep(SECOND / 15).await;
+    }
+    let results = calls.join_all().await;
+    let slow = results.iter().filter(|result| !matches!(result, Ok((_, false)))).count();
+    let far = results.iter().filter(|result| matches!(result, Ok((2.., _)))).count();
+    println!("{percent} % take {long:?} up to replica {last_affected}: {slow} slow, {far} far");
+    (slow, far)
+}
+
+#[tokio::test(start_paused = true)]
+async fn calls_leave_a_replica_on_which_only_some_hang_or_are_slow() {
+    for (percent, long) in [(20, 3600 * SECOND), (50, 3600 * SECOND), (50, 2 * SECOND)] {
+        let (slow, _) = partly_slow(percent, long, 1).await;
+        assert!(slow < 60, "{slow} of 900 calls, if {percent} % take {long:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn steady_calls_stay_near_if_some_are_slow_everywhere() {
+    for (percent, long) in [(20, SECOND / 2), (50, 2 * SECOND), (100, 2 * SECOND)] {
+        let (_, far) = partly_slow(percent, long, 3).await;
+        assert!(far <= 45, "{far} of 900 calls, if {percent} % take {long:?}");
+    }
+}

@@ -99,6 +99,7 @@ impl Drop for Attempt {
             } else {
                 state.latency.record_at_least(now - started, now);
                 state.headroom.record_duration(now - started, now);
+                state.headroom.survey.record_end(self.id, now);
             }
         }
         drop(state);

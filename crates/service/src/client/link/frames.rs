@@ -39,6 +39,7 @@ impl Link {
             pending.has_item = true;
         } else {
             pending.has_failed = has_failed;
+            state.headroom.survey.record_end(call, state.heard_at);
             state.failures.record(has_failed, state.heard_at);
             if kind != frame::REFUSED {
                 state.headroom.record_progress();

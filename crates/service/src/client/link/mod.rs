@@ -244,6 +244,7 @@ impl Link {
             return false;
         }
         state.wake_overdue();
+        state.headroom.survey.tick(Instant::now());
         state.headroom.streams = state.calls.values().filter(|call| call.has_item).count();
         let options = self.options.load();
         state.is_full = self.outbox.size() > options.max_queued_bytes;
@@ -353,6 +354,7 @@ impl Link {
         state.called_at = measured_from.or(state.called_at);
         if kind == frame::CALL {
             state.headroom.record_start(now);
+            state.headroom.survey.record_start(id, now);
         }
         drop(state);
         self.outbox.push_with(kind, id, head, arguments, Arguments::share);

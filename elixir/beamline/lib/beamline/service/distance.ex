@@ -9,6 +9,7 @@ defmodule Beamline.Service.Distance do
   @min_burst 16
   @burst_factor 4
   @slow_factor 4
+  @lag_factor 3
   @trial_interval 100
   @past_memory 30_000_000
 
@@ -70,6 +71,8 @@ defmodule Beamline.Service.Distance do
       tried?: calls > 0 or headroom.concurrency > 0 or headroom.errors > 0,
       shortest: Choice.estimate(link.load, now) |> min(headroom.lasting_duration) |> max(stalled_for),
       longest: headroom.longest,
+      mean: headroom.mean,
+      lag: headroom.lag,
       concurrency: headroom.concurrency,
       pace: headroom.pace
     }
@@ -82,13 +85,18 @@ defmodule Beamline.Service.Distance do
     cond do
       Failures.worse?(errors, far.past_errors) -> true
       far.full? or Failures.worse?(far.past_errors, near.past_errors) -> false
-      true -> near.full? or burst?(near, far, detour) or slower?(near, far, detour, trial?)
+      true -> near.full? or burst?(near, far, detour) or lags?(near, far, detour) or slower?(near, far, detour, trial?)
     end
   end
 
   defp burst?(near, far, detour),
     do:
       near.calls >= max(@min_burst, @burst_factor * near.concurrency) and near.pace * (near.calls - far.calls) > detour
+
+  defp lags?(near, far, detour) do
+    room? = far.calls < 2 * far.concurrency or (far.calls == 0 and far.past_errors == 0)
+    room? and near.lag > detour + @lag_factor * max(far.mean - detour, 0)
+  end
 
   defp slower?(near, far, detour, trial?) do
     cond do

@@ -4,7 +4,7 @@ defmodule Beamline.Service.Headroom do
   # the same rules, and explains the fields. A link keeps this struct, and publishes it for the callers. Times are in
   # microseconds.
 
-  alias Beamline.Service.{Choice, Failures}
+  alias Beamline.Service.{Choice, Failures, Survey}
 
   @limit_memory 500_000
   @queue_tolerance 1000
@@ -25,7 +25,9 @@ defmodule Beamline.Service.Headroom do
   @stalled_since 15
   @started_at 16
   @streams 17
-  @wanted 18
+  @mean 18
+  @lag 19
+  @wanted 20
 
   # `durations` has those of the last three calls.
   defstruct [:lone_duration, :successive_end, concurrency: 0, successive: {0, 0}, durations: {0, 0, 0}] ++
@@ -39,7 +41,9 @@ defmodule Beamline.Service.Headroom do
           concurrency: integer(),
           pace: integer(),
           lasting_duration: integer(),
-          longest: integer()
+          longest: integer(),
+          mean: integer(),
+          lag: integer()
         }
 
   @spec new_load() :: Choice.load()
@@ -80,6 +84,14 @@ defmodule Beamline.Service.Headroom do
   @doc "Publishes the number of streams that have sent an item."
   @spec put_streams(Choice.load(), non_neg_integer()) :: :ok
   def put_streams(load, count), do: :atomics.put(load, @streams, count)
+
+  @doc "Publishes what a survey shows."
+  @spec put_survey(Choice.load(), Survey.t(), integer()) :: :ok
+  def put_survey(load, survey, now) do
+    {mean, lag} = Survey.means(survey, now)
+    :atomics.put(load, @mean, mean)
+    :atomics.put(load, @lag, lag)
+  end
 
   @doc "Returns how many of a link's calls wait for their first reply."
   @spec without_streams(Choice.load(), integer()) :: non_neg_integer()
@@ -148,7 +160,9 @@ defmodule Beamline.Service.Headroom do
       concurrency: :atomics.get(load, @concurrency),
       pace: :atomics.get(load, @pace),
       lasting_duration: :atomics.get(load, @lasting_duration),
-      longest: :atomics.get(load, @longest)
+      longest: :atomics.get(load, @longest),
+      mean: :atomics.get(load, @mean),
+      lag: :atomics.get(load, @lag)
     }
   end
 end

@@ -11,7 +11,7 @@ defmodule Beamline.Service.Link do
   require Logger
 
   alias Beamline.{Callers, Channel, Frame, Owners, Packing}
-  alias Beamline.Service.{Choice, Failures, Headroom, LongPolls, Readiness, RoundTrip}
+  alias Beamline.Service.{Choice, Failures, Headroom, LongPolls, Readiness, RoundTrip, Survey}
 
   @tick 100
   # The silence that ends long polls, whatever `:freeze_time` is. An ordinary request for events times out about then.
@@ -30,6 +30,7 @@ defmodule Beamline.Service.Link do
                 samples: {0, 0, 0},
                 failures: %Failures{},
                 headroom: %Headroom{},
+                survey: %Survey{},
                 round_trip: %RoundTrip{},
                 callers: %{},
                 full?: false
@@ -81,7 +82,7 @@ defmodule Beamline.Service.Link do
   def handle_info({:request, id, {caller, ref}, {phase, frames}}, %{status: :ready} = state) do
     pending = Map.put(state.pending, id, {caller, ref, phase})
     {pending, channel} = take_requests(pending, Channel.push(state.channel, id, frames), @max_requests)
-    Channel.continue(%{state | pending: pending, channel: channel})
+    Channel.continue(%{state | pending: pending, channel: channel, survey: sample(state, id, phase)})
   end
 
   def handle_info({:request, _id, {_caller, ref}, _request}, state) do
@@ -136,7 +137,7 @@ defmodule Beamline.Service.Link do
     calls = for {id, {caller, _ref, _phase}} <- state.pending, do: {id, caller}
     {abandoned, callers} = Callers.abandoned(state.callers, calls)
     state = %{state | callers: callers, full?: Channel.queued(state.channel) > state.options.max_queued_bytes}
-    state = abandoned |> Enum.reduce(state, &cancel/2) |> count_silence()
+    state = abandoned |> Enum.reduce(state, &cancel/2) |> count_silence() |> update_survey()
     # This corrects the count if a caller was killed just after it had chosen this link.
     Choice.put_calls(state.load, map_size(state.pending))
     Headroom.put_streams(state.load, Enum.count(state.pending, &match?({_id, {_caller, _ref, :streaming}}, &1)))
@@ -176,7 +177,7 @@ defmodule Beamline.Service.Link do
       {{_caller, ref, phase}, pending} ->
         failed? = Failures.failure?(kind, term)
         if failed? and kind == :refused, do: Headroom.record_refusal(state.load, ahead(phase, pending), now)
-        state = record_outcome(state, kind, failed?, now)
+        state = state |> record_outcome(kind, failed?, now) |> end_sample(id, now)
         # A quick failure must not make the replica look fast.
         phase = if failed?, do: :failed, else: phase
         term = if kind == :raise, do: {node(state.replica), term}, else: term
@@ -222,6 +223,23 @@ defmodule Beamline.Service.Link do
 
   defp record_error(state, _kind, failed?, now),
     do: %{state | headroom: Headroom.record_outcome(state.headroom, state.load, failed?, now)}
+
+  defp sample(state, id, {started, _ahead}),
+    do: if(Headroom.wanted?(state.load), do: Survey.record_start(state.survey, id, started), else: state.survey)
+
+  defp sample(state, _id, _stream), do: state.survey
+
+  defp end_sample(%{survey: %{running: running}} = state, id, now) when is_map_key(running, id),
+    do: %{state | survey: Survey.record_end(state.survey, id, now)}
+
+  defp end_sample(state, _id, _now), do: state
+
+  defp update_survey(state) do
+    now = System.monotonic_time(:microsecond)
+    survey = Survey.tick(state.survey, now)
+    Headroom.put_survey(state.load, survey, now)
+    %{state | survey: survey}
+  end
 
   defp ahead({_started, ahead}, _pending), do: ahead
   defp ahead(_stream, pending), do: map_size(pending)
@@ -296,6 +314,7 @@ defmodule Beamline.Service.Link do
       {{_caller, _ref, phase}, pending} ->
         Choice.add_calls(state.load, -1)
         state = %{state | pending: pending, channel: Channel.withdraw(state.channel, id)}
+        state = end_sample(state, id, System.monotonic_time(:microsecond))
         state |> record_at_least(phase) |> push(id, Frame.encode(:cancel, id, nil))
     end
   end
