@@ -2,17 +2,22 @@
 //!
 //! To add or remove a handler, OTP's `logger` calls `persistent_term:get/0`, which copies the keys of all persistent
 //! terms into that process. This module estimates the copy from the number and the size of the terms, and never makes it.
+//!
+//! The copy must fit both the node's free memory and the logger's `max_heap_size`. The node halts if that process is killed.
 
 use std::time::Duration;
 
 use beamline_agents::Shortage;
 use beamline_node::{Node, NodeName};
+use beamline_term::atom;
 use tokio::time::{Instant, sleep};
 
 use crate::client::{NodeClient, PersistentTerms};
+use crate::error::QueryError;
 use crate::identity::Kind;
 use crate::resources::ResourceReader;
 use crate::room::Room;
+use crate::terms::Props;
 use crate::unit;
 
 /// A heap that grows to hold the keys takes up to this many times their size. OTP 25 and 28 took 2.3 to 4.3.
@@ -34,13 +39,25 @@ const WATCH_TIMEOUT: Duration = Duration::from_secs(600);
 pub async fn log_handler_refusal(node: &Node, peer: &NodeName, timeout: Duration) -> Option<String> {
     let reader = ResourceReader::new(node, peer, Kind::Erlang, Instant::now());
     let mut room = reader.room().await;
-    if room == Room::Unlimited {
+    let client = NodeClient::new(node, peer).with_timeout(timeout);
+    let unknown = |error| Some(format!("the memory that a log handler would take is unknown: {error}"));
+    let heap_limit = match logger_heap_limit(&client).await {
+        Ok(limit) => limit,
+        Err(error) => return unknown(error),
+    };
+    if room == Room::Unlimited && heap_limit.is_none() {
         return None;
     }
-    let terms = match NodeClient::new(node, peer).with_timeout(timeout).persistent_terms().await {
+    let terms = match client.persistent_terms().await {
         Ok(terms) => terms,
-        Err(error) => return Some(format!("the memory that a log handler would take is unknown: {error}")),
+        Err(error) => return unknown(error),
     };
+    if let Some(limit) = heap_limit.filter(|limit| cost(terms) > limit / 3) {
+        let (copy, limit) = (describe_copy(terms), unit::bytes(limit));
+        return Some(format!(
+            "{copy}, and its logger has a max_heap_size of {limit}, of which a tool takes at most a third"
+        ));
+    }
     // A node whose I/O threads are busy reads its limits late, and may have plenty of room.
     let started = Instant::now();
     while room == Room::Unknown && cost(terms) > room.budget() && started.elapsed() < timeout {
@@ -56,12 +73,36 @@ pub async fn log_handler_shortage(node: &Node, peer: &NodeName) -> Shortage {
     let client = NodeClient::new(node, peer).with_timeout(WATCH_TIMEOUT);
     loop {
         sleep(INTERVAL).await;
-        let Room::Limited(limit) = reader.room().await else { continue };
+        let free = match reader.room().await {
+            Room::Limited(limit) => Some(limit.free),
+            Room::Unlimited | Room::Unknown => None,
+        };
+        let heap_limit = logger_heap_limit(&client).await.ok().flatten();
+        let Some(free) = free.into_iter().chain(heap_limit).min() else { continue };
         let Ok(terms) = client.persistent_terms().await else { continue };
-        if let Some(shortage) = shortage(terms, limit.free) {
+        if let Some(shortage) = shortage(terms, free) {
             return shortage;
         }
     }
+}
+
+/// Returns the `max_heap_size` of the `logger` process in bytes, if it has one.
+async fn logger_heap_limit(client: &NodeClient<'_>) -> Result<Option<u64>, QueryError> {
+    let logger = client.call("erlang", "whereis", (atom("logger"),)).await?;
+    let reply = client.call("erlang", "process_info", (logger, vec![atom("max_heap_size")])).await?;
+    let words = Props::parse(&reply).and_then(|info| Props::parse(info.get("max_heap_size")?)?.number("size"));
+    match words.ok_or_else(|| client.unexpected_reply("erlang:process_info"))? {
+        0 => Ok(None),
+        words => Ok(Some(words.saturating_mul(client.system_info("wordsize").await?.as_u64().unwrap_or(8)))),
+    }
+}
+
+fn describe_copy(terms: PersistentTerms) -> String {
+    let cost = unit::bytes(cost(terms));
+    format!(
+        "a log handler makes OTP copy the keys of the node's {} persistent terms, which could take {cost}",
+        terms.count
+    )
 }
 
 fn cost(terms: PersistentTerms) -> u64 {
@@ -69,15 +110,7 @@ fn cost(terms: PersistentTerms) -> u64 {
 }
 
 fn refusal(terms: PersistentTerms, room: Room) -> Option<String> {
-    let cost = cost(terms);
-    (cost > room.budget()).then(|| {
-        format!(
-            "a log handler makes OTP copy the keys of the node's {} persistent terms, which could take {}, and {}",
-            terms.count,
-            unit::bytes(cost),
-            room.shortage()
-        )
-    })
+    (cost(terms) > room.budget()).then(|| format!("{}, and {}", describe_copy(terms), room.shortage()))
 }
 
 /// The handler is added with a third of what is free, and removed at a half, so that small changes do not end it.

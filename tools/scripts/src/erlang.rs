@@ -30,6 +30,9 @@ macro_rules! source {
 /// Formats values with the node's `inspect`, so that redacted fields stay hidden.
 const INSPECT: &str = source!("inspect");
 
+/// Collects the idle processes that a log filter has enlarged.
+const LOGGERS: &str = source!("loggers");
+
 /// Defines how a script reads the sizes of processes without walking a long queue.
 const SIZES: &str = source!("sizes");
 
@@ -44,7 +47,14 @@ pub fn logs(lease: Duration, is_raw: bool) -> Source {
         source!("logs/format"),
         source!("logs/elixir")
     );
-    agent(lease, &format!("({})(Job, {is_raw}, {funs}, {})", source!("logs/job"), source!("logs/handler")))
+    agent(
+        lease,
+        &format!(
+            "({})(Job, {is_raw}, {funs}, {}, (fun() -> {LOGGERS} end)())",
+            source!("logs/job"),
+            source!("logs/handler")
+        ),
+    )
 }
 
 /// The agent of `beamline trace`, which sets trace patterns and flags. Variables: `Tool`, `Job`.
@@ -65,7 +75,7 @@ pub fn errors(lease: Duration) -> Source {
         source!("errors/calls"),
         source!("errors/count"),
     ];
-    agent(lease, &format!("begin\n{}end", parts.concat()))
+    agent(lease, &format!("begin\nCollectLoggers = (fun() -> {LOGGERS} end)(),\n{}end", parts.concat()))
 }
 
 /// Wraps a job in the loop that cleans up once the tool exits or has been silent for `lease`.

@@ -20,7 +20,6 @@ fn tools_hide_what_the_node_hides(otp: Otp) {
 fn check_logs(shop: &mut Shop) {
     // `logs` ignores a handler's level. Elixir 1.14 calls its console handler `Logger`.
     shop.beam.eval("console = Enum.find([:default, Logger], &(&1 in :logger.get_handler_ids()))");
-    shop.beam.eval(":logger.add_handler_filter(console, :secrets, {&Secrets.filter/2, []})");
     let logs = shop.logs("");
     let raw = shop.logs("--raw");
 
@@ -35,8 +34,10 @@ fn check_logs(shop: &mut Shop) {
     logs.expect("metadata");
     logs.expect("(cannot format this event)");
 
+    shop.beam.eval(":logger.add_handler_filter(console, :secrets, {&Secrets.filter/2, []})");
     shop.beam.eval(r#":logger.info("opensesame", %{private: true}); :logger.info(%{pin: "opensesame"})"#);
-    logs.expect("[pin: :filtered]");
+    logs.expect_times(2, "has a filter that may redact it");
+    shop.beam.eval(":logger.remove_handler_filter(console, :secrets)");
 
     shop.beam.eval("{:ok, agent} = Agent.start(fn -> %Account{} end); Agent.cast(agent, :erlang, :error, [])");
     logs.expect("State: #Account<");

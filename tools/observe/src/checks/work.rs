@@ -57,11 +57,13 @@ impl Check for Errors {
 fn coverage_with(gap: Gap) -> Coverage {
     let reason = match gap {
         Gap::Muted => "the level of its logger is above error",
-        Gap::NoHandler => "no log handler admits errors, and its persistent terms are too many to add a primary filter",
+        Gap::NoHandler => {
+            "no log handler admits errors, and its persistent terms are too large or too many to add a primary filter"
+        }
         Gap::Displaced => "the application has changed its log handlers, so some errors may be missing",
         Gap::Sampled => "it logs so many lines that only a part of each second was counted",
         Gap::Memory => {
-            return Coverage::Skipped("describing its errors has taken too much of the free memory".to_owned());
+            return Coverage::Skipped("counting its errors has taken too much of the free memory".to_owned());
         }
     };
     Coverage::Partial(reason.to_owned())

@@ -83,6 +83,9 @@ pub(crate) struct Leaks {
     counters: BTreeMap<Resource, (Series, Option<Verdict>)>,
     processes: BTreeMap<String, History>,
     code: Series,
+    /// The bytes that counting errors has added to the node's processes so far, and their history.
+    own_bytes: u64,
+    own: Series,
 }
 
 #[derive(Clone, Default)]
@@ -100,6 +103,7 @@ impl Leaks {
         let known = [counters.heaps, counters.binaries, counters.ets, counters.code].into_iter().flatten();
         let system = counters.total.filter(|_| !is_rust).map(|total| known.fold(total, u64::saturating_sub));
         self.code.add(counters.at, counters.code.unwrap_or_default(), u64::MAX);
+        self.own.add(counters.at, self.own_bytes, u64::MAX);
         for (resource, value, least) in [
             (Resource::Ets, counters.ets, 0),
             (Resource::Binaries, counters.binaries, 0),
@@ -130,6 +134,10 @@ impl Leaks {
                 self.add(resource, resources.at, value, least);
             }
         }
+    }
+
+    pub(super) fn add_own(&mut self, bytes: u64) {
+        self.own_bytes = self.own_bytes.saturating_add(bytes);
     }
 
     pub(super) fn add_tasks(&mut self, at: Duration, tasks: u64) {
@@ -246,6 +254,10 @@ fn growths(journal: &Journal) -> Vec<(Finding, bool)> {
     );
 
     let rising = journal.leaks.counters.iter().filter_map(|(resource, (series, verdict))| match verdict {
+        Some(Verdict::Rising(rate)) if *resource == Resource::Heaps => {
+            let rate = rate.saturating_sub(journal.leaks.own.rate());
+            (rate >= resource.limit()).then_some((*resource, rate, series))
+        }
         Some(Verdict::Rising(rate)) => Some((*resource, *rate, series)),
         _ => None,
     });

@@ -205,6 +205,7 @@ impl Journal {
                 self.calling_since.clear();
             }
             Observation::Errors(counts) => {
+                self.leaks.add_own(counts.retained);
                 push(&mut self.errors, counts, |it| it.at, failures::WINDOW, 1);
                 self.deep_stacks.complete(&mut self.errors);
             }

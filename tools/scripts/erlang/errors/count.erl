@@ -1,5 +1,6 @@
-%% The job that counts a node's errors for the checks; see agent.erl. It follows depth.erl and the
-%% other files of this folder. `evidence/errors/mod.rs` describes `Job` and the events.
+%% The job that counts a node's errors for the checks; see agent.erl. It follows depth.erl, the
+%% other files of this folder, and loggers.erl as `CollectLoggers`.
+%% `evidence/errors/mod.rs` describes `Job` and the events.
 %%
 %% It makes three changes, and undoes each. It adds a filter to one log handler, counts the calls of
 %% the functions that the tool names, and raises `backtrace_depth` for a second when the tool asks.
@@ -13,7 +14,8 @@
 %% - `retained` is the bytes that heaps.erl has reported.
 #{
     described := MaxDescribed, counted := MaxCounted, max_lines := LinesPerSecond,
-    max_calls := CallsPerSecond, max_terms := TermLimit, max_copy := CopyLimit
+    max_calls := CallsPerSecond, max_terms := TermLimit, max_copy := CopyLimit,
+    max_loggers := FirstLoggers, max_visits := VisitsPerSecond, logger_bytes := LoggerBytes
 } = Job,
 Milliseconds = fun() -> erlang:monotonic_time(millisecond) end,
 
@@ -115,9 +117,15 @@ OpenSecond = fun(#{gates := Gates, entry := Entry} = State, IsInPlace) ->
     }
 end,
 
+ShrinkLoggers = fun(Table) ->
+    [{_, Loggers, Seen}] = ets:lookup(Table, loggers),
+    CollectLoggers(Loggers, VisitsPerSecond, ChargeLoggers(self(), Seen, LoggerBytes))
+end,
+
 Tick = fun(#{table := Table, entry := Entry} = State) ->
     RepairDepth(Table),
     ShrinkHeaps(Table),
+    ShrinkLoggers(Table),
     IsInPlace = IsAttached(Entry),
     Read = AddRates(State),
     SendSecond(Read, IsInPlace),
@@ -143,6 +151,9 @@ Work = fun Loop(#{table := Table, relay := Relay} = State) ->
             Loop(State#{readings := SwitchCounters(Table, map_get(readings, State), Functions)});
         read ->
             Loop(AddRates(State));
+        {max_loggers, Count} ->
+            LimitLoggers(map_get(gates, State), LinesPerSecond, Count),
+            Loop(State);
         deepen ->
             Loop(State#{wants_depth := true});
         {retained, Bytes} ->
@@ -157,6 +168,7 @@ Uninstall = fun(Name, Table, Gates) ->
     ets:insert(Table, {pass, fun(_, _) -> ok end}),
     RepairDepth(Table),
     ShrinkHeaps(Table),
+    ShrinkLoggers(Table),
     [StopCounter(Table, Function) || [Function] <- ets:match(Table, {{counter, '$1'}, '_'})],
     Detach(Name, CopyLimit),
     %% If the application writes the filter back, its first line removes it again.
@@ -169,13 +181,16 @@ MakeRemove = fun(Name) ->
 end,
 
 MakeState = fun(Name, Relay, Worker) ->
-    Gates = atomics:new(4, []),
+    Gates = atomics:new(5, []),
+    LimitLoggers(Gates, LinesPerSecond, FirstLoggers),
     Table = ets:new(beamline_errors, [public, {heir, Worker, nil}]),
+    Loggers = ets:new(beamline_loggers, [public, {heir, Worker, nil}]),
+    ets:insert(Table, {loggers, Loggers, atomics:new(SeenSlots, [])}),
     Depth = ReadDepth(32),
     Pass = MakePass(Gates, Worker, MaxDescribed, MaxCounted),
     ets:insert(Table, [{pass, Pass}, {hand_over, MakeHandOver(Worker)}, {depth, Depth, Depth}]),
     ets:insert(Table, DescribeRows),
-    Arguments = {Gates, GateOfLevel, MakeEntry(Table, Gates, MakeRemove(Name))},
+    Arguments = {Gates, GateOfLevel, Loggers, MakeEntry(Table, Gates, MakeRemove(Name))},
     #{
         relay => Relay, table => Table, gates => Gates, entry => {Name, {Filter, Arguments}},
         opened => 0, status => displaced, closed => open, readings => [], rates => [],

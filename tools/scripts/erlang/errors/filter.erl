@@ -1,18 +1,22 @@
 %% The log filter that counts errors. Everything here runs in the process that logs.
 %%
 %% The logger copies a filter into that process for every line, and the interpreter is slow. So the
-%% filter itself only adds one to a *gate*, and goes on if the sum is positive:
+%% filter itself only notes the process for loggers.erl and adds to a *gate*. It goes on if the sum
+%% is positive:
 %%
 %% - The gate of the errors starts each second at 0, so errors pass until there are too many.
-%% - The gate of the other lines starts below 0, so they only pass once there are too many.
+%% - The gate of the other lines starts below 0, so they only pass once there are too many. A
+%%   process's first line in a second can enlarge its heap, so it weighs more if memory is short.
 %%
 %% With too many of either kind, the gate is shut, and the worker takes the filter off for the rest
-%% of the second. `Gates` has four atomics: the two gates, and the lines that have passed each.
+%% of the second. `Gates` has five atomics: the two gates, the lines that have passed each, and
+%% that weight.
 %%
 %% The funs here and in describe.erl avoid guards and map patterns, which the interpreter lints
 %% each time that it tries one.
 LineGate = 1,
 ErrorGate = 2,
+WeightSlot = 5,
 GateOfLevel = #{
     debug => LineGate, info => LineGate, notice => LineGate, warning => LineGate,
     error => ErrorGate, critical => ErrorGate, alert => ErrorGate, emergency => ErrorGate
@@ -21,9 +25,14 @@ Shut = -(1 bsl 40),
 
 %% `ignore` leaves the event to the other filters, whatever happens. `Entry` is a fun in a binary,
 %% because the logger does not copy a binary.
-Filter = fun(Event, {Gates, GateOf, Entry}) ->
-    atomics:add_get(Gates, map_get(map_get(level, Event), GateOf), 1) > 0 andalso
-        (catch (binary_to_term(Entry))(Event)),
+Filter = fun(Event, {Gates, GateOf, Loggers, Entry}) ->
+    Gate = map_get(map_get(level, Event), GateOf),
+    Weight =
+        case Gate =:= LineGate andalso (catch ets:insert_new(Loggers, {self()})) of
+            true -> atomics:get(Gates, WeightSlot);
+            _ -> 1
+        end,
+    atomics:add_get(Gates, Gate, Weight) > 0 andalso (catch (binary_to_term(Entry))(Event)),
     ignore
 end,
 
@@ -67,13 +76,18 @@ MakePass = fun(Gates, Worker, Described, Counted) ->
     end
 end,
 
-%% The worker calls the next two. This one returns the number of errors in this second.
+%% The worker calls the rest. This one returns the number of errors in this second.
 ErrorsSoFar = fun(Gates) ->
     Passed = atomics:get(Gates, ErrorGate + 2),
     case atomics:get(Gates, ErrorGate) of
         Sum when Sum < 0 -> Passed + Sum - Shut;
         _ -> Passed
     end
+end,
+
+%% Makes the line gate admit at most `MaxLoggers` different processes in a second.
+LimitLoggers = fun(Gates, MaxLines, MaxLoggers) ->
+    atomics:put(Gates, WeightSlot, MaxLines div max(1, MaxLoggers) + 1)
 end,
 
 OpenGates = fun(Gates, MaxLines) ->

@@ -52,3 +52,19 @@ ShrinkHeaps = fun(Table) ->
     end,
     Rows =/= [] andalso SpawnHelper(Helper, [])
 end,
+
+%% The same for the processes that have logged other lines. Their earlier size is unknown, so each
+%% that is not collected counts as `Bytes`, and only once. `Seen` is an array of recent pids' hashes.
+SeenSlots = 16384,
+ChargeLoggers = fun(Worker, Seen, Bytes) ->
+    IsNew = fun(Pid) ->
+        Hash = erlang:phash2(Pid) + 1,
+        atomics:exchange(Seen, Hash rem SeenSlots + 1, Hash) =/= Hash
+    end,
+    fun(Visited, Unvisited) ->
+        New = [Outcome || {Pid, Outcome} <- Visited, Outcome =/= small, IsNew(Pid)],
+        %% Those that were not visited are taken to be like the others.
+        Count = length([kept || kept <- New]) + Unvisited * length(New) div length(Visited),
+        Worker ! {retained, Count * Bytes}
+    end
+end,

@@ -13,7 +13,7 @@ fun(#{level := Level, meta := Meta} = Event, Raw, NearLimit, Relay, Table) ->
     Text =
         case MaxWords > 0 andalso (HasBacklog orelse MaxWords < 4 * Words + 200000) of
             true -> NearLimit;
-            false -> (ets:lookup_element(Table, format, 2))(Event, Raw, Table)
+            false -> (ets:lookup_element(Table, format, 2))(Event, Raw, MaxWords > 0 andalso NearLimit, Table)
         end,
     Text =:= hidden orelse (Relay ! {event, {log, Time, Level, pid_to_list(Source), Text}}),
 

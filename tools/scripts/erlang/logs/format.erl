@@ -4,7 +4,11 @@
 %% An application can redact an event in a handler's filters, in its formatter, or with `Inspect`. Unless `Raw` is set,
 %% the event therefore takes the same steps as in the first of the node's own handlers that would write it. Only the
 %% handler's level is ignored. If a step fails, the fun must never fall back to the raw event.
-fun(Original, Raw, Table) ->
+%%
+%% `NearLimit` is false, unless the process has a `max_heap_size`. It is then the text for an event that the application
+%% would not format itself, because nothing shows that its text fits.
+fun(Original, Raw, NearLimit, Table) ->
+    Unfiltered = <<"(not shown, because the node's log handler has a filter that may redact it; see --raw)">>,
     MaxChars = 8192,
     Limits = #{depth => 100, chars_limit => MaxChars, max_size => MaxChars},
     Layout = #{template => [msg], single_line => false},
@@ -75,7 +79,10 @@ fun(Original, Raw, Table) ->
         Next([{_, {Filter, _}} | Rest], Event, Default) when Filter =:= RemoteFilter ->
             Next(Rest, Event, Default);
         Next([{_, {Filter, Argument}} | Rest], Event, Default) ->
-            case Filter(Event, Argument) of
+            %% Only OTP's filters are known to have no state. A second run of one that suppresses repeats or limits a
+            %% rate would make it stop the application's own event.
+            case erlang:fun_info(Filter, module) =:= {module, logger_filters} andalso Filter(Event, Argument) of
+                false -> unfiltered;
                 stop -> hidden;
                 ignore -> Next(Rest, Event, Default);
                 Changed -> Next(Rest, Changed, log)
@@ -87,9 +94,22 @@ fun(Original, Raw, Table) ->
         Formatter =/= {logger_formatter, #{}} orelse
             lists:member(Module, [logger_std_h, logger_disk_log_h, 'Elixir.Logger.Handler'])
     end,
+    Fits = fun(#{level := Lowest}) ->
+        Level = map_get(level, Original),
+        Levels = [all, debug, info, notice, warning, error, critical, alert, emergency],
+        NearLimit =:= false orelse lists:member(Lowest, [Level | lists:takewhile(fun(It) -> It =/= Level end, Levels)])
+    end,
+    RawFits = fun() ->
+        NearLimit =:= false orelse lists:any(Fits, [
+            Found
+         || Name <- logger:get_handler_ids(), {ok, Found} <- [logger:get_handler_config(Name)], WritesLog(Found)
+        ])
+    end,
     FirstHandler = fun
         Next([], _, rejected) ->
             hidden;
+        Next([], _, no_handler) when NearLimit =/= false ->
+            NearLimit;
         Next([], Event, no_handler) ->
             case erlang:module_loaded(elixir) of
                 true -> ElixirText(Event, [], MaxChars);
@@ -104,7 +124,8 @@ fun(Original, Raw, Table) ->
                 %% `ssl` adds this handler for its own events only.
                 hidden when Id =:= ssl_handler -> Next(Rest, Event, SoFar);
                 hidden -> Next(Rest, Event, rejected);
-                Filtered -> HandlerText(Filtered, Handler)
+                unfiltered -> Unfiltered;
+                Filtered -> case Fits(Handler) of true -> HandlerText(Filtered, Handler); false -> NearLimit end
             end
     end,
 
@@ -112,7 +133,7 @@ fun(Original, Raw, Table) ->
     try
         Result =
             case Raw of
-                true -> ErlangText(Original, #{});
+                true -> case RawFits() of true -> ErlangText(Original, #{}); false -> NearLimit end;
                 false -> FirstHandler(Consoles ++ (logger:get_handler_ids() -- Consoles), Original, no_handler)
             end,
         if Result =:= hidden -> hidden; true -> <<_/binary>> = unicode:characters_to_binary(Result) end

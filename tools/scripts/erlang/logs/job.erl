@@ -4,8 +4,8 @@
 %% primary filter, it runs after the filters with which the application drops, redacts or translates events.
 %%
 %% The logger copies the filter into each process that logs, so the large `Funs` of event.erl, format.erl and
-%% elixir.erl stay in a table. The last argument comes from handler.erl.
-fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
+%% elixir.erl stay in a table. The last two arguments come from handler.erl and loggers.erl.
+fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}, CollectLoggers) ->
     %% Each level has a counter for the events of this second. Its slot is the level's position here.
     Levels = [debug, info, notice, warning, error, critical, alert, emergency],
     Slots = lists:seq(1, length(Levels)),
@@ -16,7 +16,8 @@ fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
     Filter = fun
         (#{meta := #{pid := Pid}}, _) when node(Pid) =/= node() ->
             stop;
-        (#{level := Level} = Event, {Relay, Worker, Counts, SlotOf, Table}) ->
+        (#{level := Level} = Event, {Relay, Worker, Counts, SlotOf, Table, Loggers}) ->
+            catch ets:insert(Loggers, {self()}),
             Count = atomics:add_get(Counts, map_get(Level, SlotOf), 1),
             Count =:= Rate + 100 andalso (Worker ! {flood, map_get(Level, SlotOf)}),
             case Count =< Rate andalso process_info(self(), max_heap_size) of
@@ -39,11 +40,14 @@ fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
             Dropped > 0 andalso (Relay ! {event, {dropped, Dropped}})
         end,
 
+        Loggers = ets:new(beamline_loggers, [public, {heir, Worker, nil}]),
+        ShrinkLoggers = fun() -> CollectLoggers(Loggers, length(Levels) * (Rate + 100), fun(_, _) -> ok end) end,
+
         Install = fun() ->
             Table = ets:new(beamline_logs, [{read_concurrency, true}]),
             ets:insert(Table, Funs),
             SlotOf = maps:from_list(lists:zip(Levels, Slots)),
-            Filters = [{Name, {Filter, {Relay, Worker, Counts, SlotOf, Table}}}],
+            Filters = [{Name, {Filter, {Relay, Worker, Counts, SlotOf, Table, Loggers}}}],
             ok = AddHandler(Name, Relay, #{level => Threshold, filter_default => stop, filters => Filters}),
             erlang:send_after(1000, Worker, tick),
             #{level := Primary} = logger:get_primary_config(),
@@ -59,6 +63,7 @@ fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
                     Loop(max(Slot, Muted));
                 tick ->
                     erlang:send_after(1000, self(), tick),
+                    ShrinkLoggers(),
                     %% While the tool is behind, the budget is not renewed. That bounds the relay's queue.
                     case process_info(Relay, message_queue_len) of
                         {_, Queued} when Queued < 100 ->
@@ -77,6 +82,7 @@ fun({Threshold, Rate}, Raw, Funs, {AddHandler, RemoveHandler}) ->
             %% The tool sends this before `stop` if the node no longer has the memory for a removal.
             HasRoom = receive no_room -> false after 0 -> true end,
             RemoveHandler(Name, Relay, HasRoom),
+            ShrinkLoggers(),
             ResetCounts()
         end,
         {Install, fun() -> Work(0) end, Uninstall}

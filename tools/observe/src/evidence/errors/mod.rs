@@ -52,6 +52,9 @@ pub(crate) struct ErrorCounts {
     pub(crate) calls: Vec<Calls>,
     /// Why errors of this second may be missing.
     pub(crate) gap: Option<Gap>,
+    /// The bytes that the counting has added to the application's processes in this second.
+    #[serde(default)]
+    pub(crate) retained: u64,
 }
 
 /// A reason why the agent has not seen all errors of a second.
@@ -62,7 +65,7 @@ pub(crate) enum Gap {
     Muted,
     /// No handler admits errors, and the node has too many persistent terms for a primary filter.
     NoHandler,
-    /// The application's processes have kept too much memory from describing errors.
+    /// The application's processes have kept too much memory from running the filter.
     Memory,
     /// The application has changed its handlers, so that the filter was missing for a part of the second.
     Displaced,
@@ -134,6 +137,11 @@ struct Counting {
     counted: u64,
     /// The filter runs for this many lines below `error` in a second.
     max_lines: u64,
+    /// It runs in this many different processes in a second, until the tool sends another number.
+    max_loggers: u64,
+    /// The agent shrinks this many of them in a second. Each that it does not shrink counts as that many bytes.
+    max_visits: u64,
+    logger_bytes: u64,
     max_calls: u64,
     max_terms: u64,
     /// The bytes that the logger may use to list the persistent terms.
@@ -144,7 +152,7 @@ struct Counting {
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Event {
-    /// This process takes `{count, Functions}`, and `deepen` for one second of deep stacks.
+    /// This process takes `{count, Functions}`, `{max_loggers, Count}`, and `deepen` for one second of deep stacks.
     Worker(Pid),
     Second(Box<Second>),
 }
@@ -167,7 +175,7 @@ struct Second {
     /// The application's own `backtrace_depth`, and whether the agent had raised it.
     depth: usize,
     was_deep: bool,
-    /// The bytes by which describing errors has enlarged processes that are now idle.
+    /// The bytes by which the filter has enlarged processes that are now idle.
     retained: u64,
 }
 
@@ -223,17 +231,19 @@ impl ErrorCounter {
         let running = self.agent.take();
         let room = source.resources.room().await;
         room.check(SMALLEST_BUDGET, QUESTION)?;
-        if self.allowance.retained(source.now()) > budget::for_errors(room) {
+        let Some(bytes_left) = budget::for_errors(room).checked_sub(self.allowance.retained(source.now())) else {
             drop(running);
             let second = Duration::from_secs(1);
             sleep(second).await;
             let gap = Some(Gap::Memory);
             return Ok(vec![ErrorCounts { at: source.now(), open: second, gap, ..ErrorCounts::default() }]);
-        }
+        };
+        let max_loggers = bytes_left / budget::LOGGER_BYTES;
         let code = source.code().await;
         let budget = source.budget();
         let running = running.filter(|agent| agent.max_lines == budget.log_lines());
-        let mut agent = running.unwrap_or_else(|| Agent::start(source, budget.log_lines(), room));
+        let mut agent = running.unwrap_or_else(|| Agent::start(source, budget.log_lines(), max_loggers, room));
+        agent.send(source, (atom("max_loggers"), max_loggers).into()).await;
         agent.count(source, questions.functions).await;
         if self.allowance.deepens(source.now(), questions.needs_deep_stacks, budget.is_one_off) {
             agent.send(source, atom("deepen").into()).await;
@@ -277,7 +287,7 @@ impl Calls {
 }
 
 impl Agent {
-    fn start(source: &Source, max_lines: u64, room: Room) -> Agent {
+    fn start(source: &Source, max_lines: u64, max_loggers: u64, room: Room) -> Agent {
         let (stop, stopped) = watch::channel(false);
         let (sender, updates) = mpsc::channel(4);
         let client = AgentClient {
@@ -286,6 +296,9 @@ impl Agent {
                 described: DESCRIBED,
                 counted: COUNTED,
                 max_lines,
+                max_loggers,
+                max_visits: (max_lines / budget::LINES_PER_VISIT).max(1),
+                logger_bytes: budget::LOGGER_BYTES,
                 max_calls: MAX_CALLS,
                 max_terms: MAX_PERSISTENT_TERMS,
                 max_copy: budget::for_errors(room),
@@ -330,6 +343,7 @@ impl Second {
             open: Duration::from_millis(self.open.max(1)),
             errors,
             gap: self.gap(),
+            retained: self.retained,
             calls: self.calls.into_iter().filter_map(Calls::parse).collect(),
         }
     }

@@ -102,6 +102,41 @@ defmodule Counting do
     receive do: ({:DOWN, ^monitor, _, _, reason} -> reason)
   end
 
+  # Returns sessions that have each logged one line, and are now idle.
+  def connect(count, options \\ []) do
+    for _ <- 1..count do
+      pid = :erlang.spawn_opt(__MODULE__, :session, [self()], options)
+      receive do: (^pid -> pid)
+    end
+  end
+
+  def session(caller) do
+    :logger.warning("connected")
+    send(caller, self())
+    receive do: (:stop -> :ok)
+  end
+
+  # A handler's filter that suppresses repeats.
+  def once(%{msg: message}, seen), do: if(:ets.insert_new(seen, {message}), do: :ignore, else: :stop)
+
+  # A formatter without any bound.
+  def format(%{msg: message}, _), do: :io_lib.format(~c"~w", [message])
+
+  # Returns the exit reason of a process with a generous limit, whose line has a large argument.
+  def log_large(level) do
+    limit = %{size: 1_000_000, kill: true, error_logger: false}
+    line = [level, ~c"~s", [:binary.copy("a", 2_000_000)]]
+    {_, monitor} = :erlang.spawn_opt(:logger, :log, line, [:monitor, max_heap_size: limit])
+    receive do: ({:DOWN, ^monitor, _, _, reason} -> reason)
+  end
+
+  def limit_logger(words) do
+    :sys.replace_state(:logger, fn state -> Process.flag(:max_heap_size, words) && state end)
+    :ok
+  end
+
+  def add_texts(count), do: Enum.each(1..count, &:persistent_term.put({&1, :lists.seq(1, 64)}, &1))
+
   def words(pids), do: Enum.sum(for pid <- pids, do: elem(Process.info(pid, :total_heap_size), 1))
 
   # The large value is small in its process, because its parts are shared. A copy would take 256 MiB.

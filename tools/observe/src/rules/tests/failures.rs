@@ -77,12 +77,18 @@ fn calls(name: &str, count: u64, time: Duration, was_open: bool) -> Calls {
 fn storm(at: Duration, open: u64, (first, all): (u64, u64)) -> Observation {
     let open = Duration::from_millis(open);
     let calls = vec![calls("title", first, open, true), calls("title", all - first, SECOND - open, false)];
-    Observation::Errors(Arc::new(ErrorCounts { at, open, errors: vec![crash("title", 24.0)], calls, gap: None }))
+    Observation::Errors(Arc::new(ErrorCounts {
+        at,
+        open,
+        errors: vec![crash("title", 24.0)],
+        calls,
+        ..ErrorCounts::default()
+    }))
 }
 
 fn errors(at: Duration, errors: Vec<LoggedError>, counts: &[(&str, u64)]) -> Observation {
     let calls = counts.iter().map(|(name, count)| calls(name, *count, SECOND, true)).collect();
-    Observation::Errors(Arc::new(ErrorCounts { at, open: SECOND, errors, calls, gap: None }))
+    Observation::Errors(Arc::new(ErrorCounts { at, open: SECOND, errors, calls, ..ErrorCounts::default() }))
 }
 
 #[track_caller]
@@ -144,7 +150,7 @@ fn other_errors_do_not_make_a_function_that_only_reports_errors_an_outage() {
         {
             readings.extend([calls(name, first, open, true), calls(name, rest, SECOND - open, false)]);
         }
-        Observation::Errors(Arc::new(ErrorCounts { at, open, errors, calls: readings, gap: None }))
+        Observation::Errors(Arc::new(ErrorCounts { at, open, errors, calls: readings, ..ErrorCounts::default() }))
     };
     // By chance, it describes a third of the function's errors.
     let unlucky = ever_found(|at| second(at, 2, if at.as_secs() % 3 == 0 { 0.0 } else { 1.0 }));
@@ -178,7 +184,7 @@ fn one_crash_in_several_forms_counts_once_and_a_storm_is_scaled() {
     let forms = ["proc_lib", "behaviour"].map(|form| LoggedError { form: form.to_owned(), ..crash("title", 24.0) });
     let open = Duration::from_micros(2400);
     let calls = vec![calls("title", 10_000, SECOND, false)];
-    let second = |at| ErrorCounts { at, open, errors: forms.to_vec(), calls: calls.clone(), gap: None };
+    let second = |at| ErrorCounts { at, open, errors: forms.to_vec(), calls: calls.clone(), ..ErrorCounts::default() };
     let judgement = watch(28, |at| vec![Observation::Errors(Arc::new(second(at)))]);
     assert_eq!(
         judgement.findings[0].what,

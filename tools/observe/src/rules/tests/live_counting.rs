@@ -12,7 +12,7 @@ const COUNTER: &str = "is_integer(elem(:erlang.trace_info({Shop.Catalog, :title,
 
 /// Keeps the checks running until an expression has this value.
 #[track_caller]
-fn watch_until(shop: &mut Beam, observers: &[&TestSampler], expression: &str, value: &str) {
+pub(super) fn watch_until(shop: &mut Beam, observers: &[&TestSampler], expression: &str, value: &str) {
     wait_until(&format!("{expression} is {value}"), DEADLINE, || {
         for observer in observers {
             report(observer);
@@ -23,7 +23,7 @@ fn watch_until(shop: &mut Beam, observers: &[&TestSampler], expression: &str, va
 }
 
 #[track_caller]
-fn report_until(observer: &TestSampler, words: &str) -> Report {
+pub(super) fn report_until(observer: &TestSampler, words: &str) -> Report {
     wait_until(words, 2 * DEADLINE, || {
         let text = format!("{:?}", report(observer));
         if text.contains(words) { Ok(()) } else { Err(text) }

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::super::{Counters, Journals, Observation, holders, judge};
 use super::record;
+use crate::evidence::errors::ErrorCounts;
 use crate::evidence::scan::{Scan, TableSum};
 use crate::resources::Resources;
 use crate::room::LimitKind::{Container, High, Machine, Parent};
@@ -93,4 +95,21 @@ fn table_whose_binaries_are_unknown_may_hold_what_nothing_else_does() {
     };
     assert_eq!(largest(None), "the table images (9 rows) may hold up to 100 MiB; its binaries could not be counted");
     assert_eq!(largest(Some(0)), "the table sessions (9 rows) holds 5.0 MiB");
+}
+
+#[test]
+fn growth_that_counting_errors_has_caused_is_no_leak() {
+    let findings = |growth: u64, retained: u64| {
+        let mut journals = Journals::of(BTreeMap::new());
+        for second in 0..30 {
+            let at = Duration::from_secs(second);
+            let counts = ErrorCounts { at, retained, ..ErrorCounts::default() };
+            record(&mut journals, "shop", Observation::Errors(Arc::new(counts)));
+            let counters = Counters { at, heaps: Some(second * growth), ..Counters::default() };
+            record(&mut journals, "shop", Observation::Counters(counters));
+        }
+        judge(&journals).findings.into_iter().map(|it| it.what).collect::<String>()
+    };
+    assert_eq!(findings(5 * MIB, 5 * MIB), "");
+    assert!(findings(7 * MIB, 5 * MIB).starts_with("process memory grows by 120 MiB per minute"));
 }

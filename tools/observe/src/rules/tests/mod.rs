@@ -8,6 +8,7 @@ mod failures;
 mod live;
 mod live_counting;
 mod live_failures;
+mod live_logging;
 mod members;
 mod memory;
 mod threads;
