@@ -61,20 +61,20 @@ pub(crate) fn start_with_package(otp: Otp, epmd: &Epmd, cookie: &str) -> Beam {
         }
     }
     // A struct must be compiled before the modules that use it.
-    files.sort_by_key(|file| {
-        ![
-            "channel.ex",
-            "error.ex",
-            "event.ex",
-            "failures.ex",
-            "owners.ex",
-            "recent_events.ex",
-            "request.ex",
-            "resource.ex",
-        ]
-        .iter()
-        .any(|name| file.ends_with(name))
-    });
+    let structs = [
+        "channel.ex",
+        "error.ex",
+        "event.ex",
+        "failures.ex",
+        "headroom.ex",
+        "overload.ex",
+        "owners.ex",
+        "recent_events.ex",
+        "request.ex",
+        "resource.ex",
+        "round_trip.ex",
+    ];
+    files.sort_by_key(|file| structs.iter().position(|name| file.ends_with(name)).unwrap_or(usize::MAX));
     let sources: Vec<_> = files.iter().map(|file| std::fs::read_to_string(file).expect("a source file")).collect();
     // A file's modules depend on the structs of the others, so any change must compile all of them again.
     let version = BuildHasherDefault::<DefaultHasher>::new().hash_one(&sources);
