@@ -78,7 +78,8 @@ fn is_unharmed(otp: Otp, workload: &str) {
 
     let mut table =
         format!("{workload} on OTP {}: CPU ms (allowed), slowest request, peak and kept MiB", otp.release());
-    write!(table, "\n{:22} {:6.0} {:8} {:>9.1?}", "no tool", alone.cpu_ms, "", alone.slowest).unwrap();
+    write!(table, "\n{:22} {:6.0} {:8} {:>9.1?}", "no tool", alone.cpu_ms, "", alone.slowest)
+        .expect("a string takes any text");
     let mut faults = Vec::new();
     let mut delays = Vec::new();
     for Tool { name, run, budget } in TOOLS {
@@ -92,7 +93,8 @@ fn is_unharmed(otp: Otp, workload: &str) {
         let allowed_ms = CPU_NOISE * expected_ms + budget * with.duration_ms + START_CPU_MS;
         let peak = with.peak_mib - alone.peak_mib;
         let Reading { cpu_ms, slowest, .. } = with;
-        write!(table, "\n{name:22} {cpu_ms:6.0} ({allowed_ms:6.0}) {slowest:>9.1?} {peak:6.1} {kept:6.1}").unwrap();
+        write!(table, "\n{name:22} {cpu_ms:6.0} ({allowed_ms:6.0}) {slowest:>9.1?} {peak:6.1} {kept:6.1}")
+            .expect("a string takes any text");
         let limits = [
             ("CPU time", cpu_ms, allowed_ms),
             ("peak of memory", peak, MAX_PEAK_MIB),
