@@ -29,13 +29,13 @@ AskSizes = (fun() ->
     end,
 
     fun(Pids, Items) ->
-        Count = length(Pids),
-        Queues = lists:zipwith(fun erlang:process_info/2, Pids, lists:duplicate(Count, message_queue_len)),
+        Length = length(Pids),
+        Queues = lists:zipwith(fun erlang:process_info/2, Pids, lists:duplicate(Length, message_queue_len)),
         Longest = {message_queue_len, MaxWalked},
         %% The reply for a process that has exited is an atom, which is less than any tuple.
         case lists:max([Longest | Queues]) of
             Longest ->
-                lists:zipwith(fun erlang:process_info/2, Pids, lists:duplicate(Count, Items));
+                lists:zipwith(fun erlang:process_info/2, Pids, lists:duplicate(Length, Items));
             _ ->
                 [
                     if Queue > Longest -> Estimate(Pid, Items, element(2, Queue)); true -> process_info(Pid, Items) end

@@ -57,7 +57,8 @@ check(Script, Text, Files) ->
                 {Line, Message}
              || {Line, Why, Message} <- lint(Forms), not is_harmless(Why, Place(Line)), not lists:member(Why, Shadows)
             ],
-            [report(problem, Script, Place(Line), Message) || {Line, Message} <- Problems ++ timeouts(Nodes)],
+            All = Problems ++ timeouts(Nodes) ++ rebindings_in_body(Body, names(Inputs)),
+            [report(problem, Script, Place(Line), Message) || {Line, Message} <- All],
             [report(call, Script, Place(Line), Call) || {Line, Call} <- calls(Nodes, Place)];
         {error, {Line, Module, Why}} ->
             report(problem, Script, Place(Line), Module:format_error(Why))
@@ -110,6 +111,29 @@ timeouts(Nodes) ->
 
 is_zero({integer, _, 0}) -> true;
 is_zero(_) -> false.
+
+%% Scripts are assembled from several files, so a variable of one can have a name that another has bound. Its
+%% assignment is then a comparison, which fails at run time.
+rebindings_in_body([], _) ->
+    [];
+rebindings_in_body([{match, _, Pattern, Value} | Rest], Bound) ->
+    Own = [
+        {Line, io_lib:format("~s is already bound, so this compares it", [Name])}
+     || {var, Line, Name} <- [Pattern], lists:member(Name, Bound)
+    ],
+    Own ++ rebindings(Value, Bound) ++ rebindings_in_body(Rest, names(Pattern) ++ Bound);
+rebindings_in_body([Other | Rest], Bound) ->
+    rebindings(Other, Bound) ++ rebindings_in_body(Rest, Bound).
+
+rebindings({clause, _, Patterns, _, Body}, Bound) -> rebindings_in_body(Body, names(Patterns) ++ Bound);
+rebindings({block, _, Body}, Bound) -> rebindings_in_body(Body, Bound);
+rebindings({'try', _, Body, Clauses, Handlers, After}, Bound) ->
+    rebindings_in_body(Body, Bound) ++ rebindings(Clauses ++ Handlers, Bound) ++ rebindings_in_body(After, Bound);
+rebindings(Node, Bound) when is_tuple(Node) -> rebindings(tuple_to_list(Node), Bound);
+rebindings(Nodes, Bound) when is_list(Nodes) -> lists:flatmap(fun(Node) -> rebindings(Node, Bound) end, Nodes);
+rebindings(_, _) -> [].
+
+names(Pattern) -> [Name || {var, _, Name} <- subtrees(Pattern), Name =/= '_'].
 
 subtrees(Node) when is_tuple(Node) -> [Node | subtrees(tuple_to_list(Node))];
 subtrees(Nodes) when is_list(Nodes) -> lists:flatmap(fun subtrees/1, Nodes);
