@@ -93,9 +93,9 @@ fn heavy_tools_that_stay_open_count_errors_only_with_the_flag() {
         let screen = Terminal::beamline(epmd.port(), &["observer", &name, "--cookie", "c", "--view", "checks"]);
         wait_until("the verdict says what is left out", DEADLINE, || {
             let summary = site.json("/").1["checks"]["summary"].to_string();
-            if summary.contains("; logged errors are not counted") { Ok(()) } else { Err(summary) }
+            if summary.contains("; logged failures are not counted") { Ok(()) } else { Err(summary) }
         });
-        screen.wait_for("logged errors are not counted");
+        screen.wait_for("logged failures are not counted");
         assert_eq!(shop.eval(agents), "0");
 
         let site = Site::start(epmd.port(), &["dashboard", &name, "--cookie", "c", "--count-errors"]);
@@ -116,7 +116,7 @@ fn long_health_counts_errors_unless_it_is_told_not_to() {
         assert!(text.contains("no errors logged"), "{text}");
         let (code, text) = health(&epmd, &[shop.name(), "--cookie", "c", "--count-errors=false"]);
         assert_eq!(code, Some(0), "{text}");
-        assert!(text.contains("; logged errors are not counted"), "{text}");
+        assert!(text.contains("; logged failures are not counted"), "{text}");
     });
 }
 

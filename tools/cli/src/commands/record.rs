@@ -74,7 +74,9 @@ pub(super) async fn run(arguments: RecordArguments) -> Result<Exit, CliError> {
     let (node, targets) = arguments.cluster.connect("record").await?;
     let sampler = Sampler::new(&node, targets, None).count_errors(arguments.counting.count_errors);
     if !arguments.counting.count_errors {
-        eprintln!("logged errors are not counted; add --count-errors to record the functions that fail on BEAM nodes");
+        eprintln!(
+            "logged failures are not counted; add --count-errors to record the functions that fail on BEAM nodes"
+        );
     }
     let exit = tokio::select! {
         () = arguments.options.record(recorder, &sampler) => Exit::Failure,

@@ -110,10 +110,10 @@ fn is_uncounted(journal: &Journal) -> bool {
 pub(crate) fn uncounted(journals: &Journals, counts_errors: bool) -> Option<String> {
     let beams = Vec::from_iter(journals.nodes.values().filter(|journal| !journal.is_rust));
     if !counts_errors {
-        return (!beams.is_empty()).then(|| "logged errors are not counted".to_owned());
+        return (!beams.is_empty()).then(|| "logged failures are not counted".to_owned());
     }
     let nodes = Vec::from_iter(beams.iter().filter(|journal| is_uncounted(journal)).map(|journal| &journal.node));
-    (!nodes.is_empty()).then(|| format!("logged errors could not be counted on {}", list(nodes)))
+    (!nodes.is_empty()).then(|| format!("logged failures could not be counted on {}", list(nodes)))
 }
 
 /// Says what the checks have seen of the nodes' work, such as `no errors logged and nothing waiting in 30 s`.

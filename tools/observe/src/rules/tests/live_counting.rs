@@ -43,7 +43,7 @@ fn heavy_tool_that_stays_open_counts_only_when_asked(otp: Otp) {
         if report.is_complete { Ok(()) } else { Err(format!("{report:#?}")) }
     });
     let summary = current().summary;
-    assert!(summary.ends_with("; logged errors are not counted"), "{summary}");
+    assert!(summary.ends_with("; logged failures are not counted"), "{summary}");
     assert!(!summary.contains("errors logged"), "{summary}");
 
     let sampler = observer.sampler.clone().count_errors(true);
@@ -105,7 +105,7 @@ fn heavy_node_without_a_handler_is_counted_only_if_that_is_safe(otp: Otp) {
     shop.eval("Enum.each(1..6000, &:persistent_term.put({:text, &1}, &1))");
     let observer = TestSampler::of(&[shop.name()], &epmd);
     let summary = report_until(&observer, "no log handler admits errors").summary;
-    assert!(summary.contains("logged errors could not be counted on "), "{summary}");
+    assert!(summary.contains("logged failures could not be counted on "), "{summary}");
     assert!(!summary.contains("errors logged"), "{summary}");
     assert_eq!(shop.eval(FILTERS), "[]");
     shop.eval(":ok = :logger.set_handler_config(:null, :level, :all)");
