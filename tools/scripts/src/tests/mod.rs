@@ -98,6 +98,7 @@ fn finds_each_kind_of_fault() {
         ("Pid ! Missing.", "variable 'Missing' is unbound"),
         ("1.", "variable 'Pid' is unused"),
         ("Pid ! (.", "syntax error"),
+        ("fun() -> Pid = self(), Pid end.", "Pid is already bound"),
         ("receive Pid -> ok after 2 * 100 -> ok end.", "a receive with a timeout"),
         ("{Pid, persistent_term:get()}.", "persistent_term:get/0 is not listed"),
         ("lists:map(fun code:which/1, Pid).", "code:which/1 is not listed"),
