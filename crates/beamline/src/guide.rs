@@ -123,6 +123,7 @@ pub mod names_and_groups {}
 /// [metrics]: crate::guide::metrics
 /// [methods]: crate::guide::methods
 /// [stored]: crate::guide::stored_entities
+/// [saturated]: crate::guide::overload#a-saturated-node
 /// [shutdown]: crate::guide::shutdown#how-long-a-shutdown-takes
 /// [ticks]: crate::guide::nodes#watching-nodes
 ///
@@ -187,6 +188,7 @@ pub mod methods {}
 
 /// [entities]: crate::guide::entities
 /// [failures]: crate::guide#the-mix-package
+/// [limits]: crate::guide::services#limits-and-cpu-bound-work
 /// [performance]: crate::guide#deploying
 /// [services]: crate::guide::services
 ///
