@@ -53,7 +53,8 @@ pub async fn log_handler_refusal(node: &Node, peer: &NodeName, timeout: Duration
         Err(error) => return unknown(error),
     };
     if let Some(limit) = heap_limit.filter(|limit| cost(terms) > limit / 3) {
-        let (copy, limit) = (describe_copy(terms), unit::bytes(limit));
+        let copy = describe_copy(terms);
+        let limit = unit::bytes(limit);
         return Some(format!(
             "{copy}, and its logger has a max_heap_size of {limit}, of which a tool takes at most a third"
         ));
@@ -124,7 +125,8 @@ fn shortage(terms: PersistentTerms, free: u64) -> Option<Shortage> {
         true => "was removed while that was still possible",
         false => "was only switched off; the next `beamline logs` that has room removes it",
     };
-    let (cost, free) = (unit::bytes(cost), unit::bytes(free));
+    let cost = unit::bytes(cost);
+    let free = unit::bytes(free);
     let reason =
         format!("removing the log handler could take {cost}, and the node has only {free} left, so it {action}");
     Some(Shortage { reason, can_clean_up })
@@ -138,7 +140,8 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     fn free(mib: u64) -> Room {
-        let (limit, free) = (2048 * MIB, mib * MIB);
+        let limit = 2048 * MIB;
+        let free = mib * MIB;
         Room::Limited(MemoryLimit {
             kind: LimitKind::Container,
             limit,

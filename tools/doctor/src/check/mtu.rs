@@ -68,7 +68,7 @@ pub(crate) async fn run(context: &mut Context<'_>) -> Outcome {
 /// The proof that large messages are stuck while small ones get through.
 struct Stuck;
 
-/// Repeats a ping that is overdue on a new connection, and meanwhile watches the node through another.
+/// Repeats an overdue ping on a new connection, while another connection watches the node.
 async fn investigate(context: &Context<'_>, passed: usize, size: usize, started: Instant) -> Option<Stuck> {
     let target = context.target;
     let limit = context.options.step_timeout();
