@@ -76,9 +76,7 @@ fn feature_alone(report: &mut Report, feature: &str) {
 /// Builds the documentation of the programs. The API comparison builds that of the libraries.
 pub(crate) fn program_documentation(report: &mut Report) {
     report.stage("documentation");
-    let mut arguments = [Packages::All.arguments().as_slice(), &["--bins", packages::WITH_TEST_FEATURES]].concat();
-    // The old programs must not be edited.
-    arguments.push("--exclude=compat");
+    let arguments = [Packages::All.arguments().as_slice(), &["--bins", packages::WITH_TEST_FEATURES]].concat();
     report.check("documentation (cargo doc --bins)", rustdoc(&arguments));
 }
 
