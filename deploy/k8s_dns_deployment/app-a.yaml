@@ -1,4 +1,5 @@
 # The DNS strategy: the headless service lists each pod's address, and all nodes share one base name.
+# First create the Secrets `beam-cookie` and `notebook-password`, as docs/start/walkthrough.md shows.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,5 @@
 # The gossip strategy, with nodes named after their pod's IP address.
+# First create the Secrets `beam-cookie` and `notebook-password`, as docs/start/walkthrough.md shows.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

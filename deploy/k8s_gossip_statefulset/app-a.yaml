@@ -1,4 +1,5 @@
 # The gossip strategy, with stable node names that you can reach from your machine through `kubectl port-forward`.
+# First create the Secrets `beam-cookie` and `notebook-password`, as docs/start/walkthrough.md shows.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

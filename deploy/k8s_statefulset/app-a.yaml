@@ -1,4 +1,5 @@
 # The Kubernetes strategy: the API lists the pods. All nodes share the base name that the strategy expects.
+# First create the Secrets `beam-cookie` and `notebook-password`, as docs/start/walkthrough.md shows.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

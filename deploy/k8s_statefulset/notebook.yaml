@@ -64,14 +64,6 @@ spec:
         - name: notebooks
           emptyDir: {}
 ---
-# Change this password (at least 12 characters). Anyone who knows it can run code on the nodes.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: notebook-password
-stringData:
-  password: securesecret
----
 apiVersion: v1
 kind: Service
 metadata:

@@ -33,9 +33,22 @@ fn long_rolling_restarts_with_cached_names_lose_nothing() {
     restart_all_folders("long_rolling_restarts_with_cached_names_lose_nothing", Some(30));
 }
 
+/// Gives a cluster the images and the Secrets that all folders need.
+pub(crate) fn prepare(cluster: &Kubernetes) {
+    cluster.import_images(&["app-a", "app-b", "notebook"]);
+    cluster.kubectl(&["create", "secret", "generic", "beam-cookie", "--from-literal=cookie=only-for-this-test"]);
+    cluster.kubectl(&[
+        "create",
+        "secret",
+        "generic",
+        "notebook-password",
+        "--from-literal=password=only-for-this-test",
+    ]);
+}
+
 fn restart_all_folders(test: &str, dns_cache: Option<u32>) {
     let Some(cluster) = Kubernetes::start(test, dns_cache) else { return };
-    cluster.import_images(&["app-a", "app-b", "notebook"]);
+    prepare(&cluster);
     for (folder, kind) in FOLDERS {
         let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(folder);
         let manifests = manifests.to_str().expect("a UTF-8 path");

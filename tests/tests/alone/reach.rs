@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use whole_clusters::{Kubernetes, Program, path, wait_until};
 
-use crate::pods::{FOLDERS, wait_until_connected};
+use crate::pods::{FOLDERS, prepare, wait_until_connected};
 
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -15,7 +15,7 @@ fn long_tools_reach_each_folder_and_follow_a_rolling_restart() {
     let Some(cluster) = Kubernetes::start("long_tools_reach_each_folder_and_follow_a_rolling_restart", None) else {
         return;
     };
-    cluster.import_images(&["app-a", "app-b", "notebook"]);
+    prepare(&cluster);
     for (folder, kind) in FOLDERS {
         let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(folder);
         let manifests = manifests.to_str().expect("a UTF-8 path");

@@ -68,6 +68,23 @@ fn check_accepts_valid_manifests_and_reports_errors() {
     assert_eq!(check(&[Path::new("/nowhere")]).0, 78);
 }
 
+#[test]
+fn no_file_gives_a_printed_secret_to_a_node_on_a_network() {
+    let read = |file: PathBuf| fs::read_to_string(file).expect("a file");
+    for file in FOLDERS.into_iter().chain(["k8s_tls"]).flat_map(files) {
+        assert!(!read(file.clone()).lines().any(|line| line == "kind: Secret"), "{}", file.display());
+    }
+    let template = read(folder("bank/systemd/beam.env"));
+    for variable in ["RELEASE_COOKIE=", "DATABASE_URL="] {
+        assert!(template.lines().any(|line| line == variable), "{template}");
+    }
+    // The Compose file has the article's cookie and password, so only its two pages may leave this machine.
+    let compose = read(folder("compose.yaml"));
+    let published = compose.lines().filter_map(|line| line.trim().strip_prefix("- \""));
+    let public = Vec::from_iter(published.filter(|ports| !ports.starts_with("127.0.0.1:")));
+    assert_eq!(public, ["4001:4001\"", "5001:5001\""]);
+}
+
 /// `beamline env` reads each platform's settings like the bank, but contacts none of the hosts that they name.
 #[test]
 fn platform_files_configure_a_rust_only_node() {
