@@ -143,6 +143,28 @@ defmodule Beamline.TestingTest do
     assert catch_error(Orders.first([Map.delete(invalid, :__meta__)])) == catch_error(Orders.first([invalid]))
   end
 
+  test "a program only gets a DATABASE_URL from its options" do
+    folder = Path.join(System.tmp_dir!(), "beamline-inherit-#{System.pid()}")
+    File.mkdir_p!(folder)
+    on_exit(fn -> File.rm_rf(folder) end)
+    before = System.get_env("DATABASE_URL")
+    on_exit(fn -> if before, do: System.put_env("DATABASE_URL", before), else: System.delete_env("DATABASE_URL") end)
+    System.put_env("DATABASE_URL", "sqlite:real.db")
+    program = Path.join(folder, "program")
+    seen = Path.join(folder, "seen")
+    File.write!(program, ~s(#!/bin/sh\necho "${DATABASE_URL-unset}" > "$SEEN"\nexit 3\n))
+    File.chmod!(program, 0o755)
+
+    for {env, expected} <- [{[], "unset\n"}, {[DATABASE_URL: "chosen"], "chosen\n"}] do
+      error =
+        assert_raise RuntimeError, fn -> Test.start_program!(Fixture, program: program, env: [{"SEEN", seen} | env]) end
+
+      assert File.read!(seen) == expected
+      assert String.contains?(error.message, ~s(env: [{"DATABASE_URL")) == (env == [])
+      refute error.message =~ "chosen"
+    end
+  end
+
   @tag :cluster
   test "each real node has its own entities, and stops with its test" do
     on_exit(fn ->

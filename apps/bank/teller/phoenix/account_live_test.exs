@@ -6,8 +6,7 @@ defmodule TellerWeb.AccountLiveTest do
   @moduletag rust: true, timeout: :infinity
 
   test "a deposit shows on the page", %{conn: conn} do
-    own_store = [{"DATABASE_URL", "sqlite::memory:"}]
-    Beamline.Test.start_node!(Bank.Account, crate: "..", env: own_store)
+    Beamline.Test.start_node!(Bank.Account, crate: "..")
     {:ok, view, _html} = live(conn, "/accounts/ada")
     view |> element("button") |> render_click()
     assert eventually(fn -> render(view) =~ "500 cents" end)

@@ -4,8 +4,7 @@ defmodule BankTest do
   @moduletag rust: true, timeout: :infinity
 
   test "a repeated deposit counts once" do
-    own_store = [{"DATABASE_URL", "sqlite::memory:"}]
-    Beamline.Test.start_node!([Bank.Interest, Bank.Account], crate: "..", env: own_store)
+    Beamline.Test.start_node!([Bank.Interest, Bank.Account], crate: "..")
 
     assert Teller.deposit("ada", 1000, "gift") == {:ok, 1000}
     assert Teller.deposit("ada", 1000, "gift") == {:ok, 1000}

@@ -124,7 +124,8 @@ impl Builder {
                 members.push(Member::new(name, number, endpoint, group.launcher.clone()));
             }
         }
-        let cluster = LocalCluster::new(members, network, client, cookie, self.discovery, self.timeout);
+        let folder = tempfile::Builder::new().prefix("beamline-test-").tempdir().map_err(Error::Folder)?;
+        let cluster = LocalCluster::new(members, network, client, cookie, self.discovery, self.timeout, folder);
         cluster.start_all().await?;
         Ok(cluster)
     }

@@ -10,9 +10,10 @@ use beamline_node::{FunctionName, Node, NodeBuilder};
 use beamline_proto::NodeName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tempfile::TempDir;
 
 use super::builder::Builder;
-use super::error::Error;
+use super::error::{Error, database_advice};
 use super::lifecycle::FLUSH_TIMEOUT;
 use super::member::{Member, Runtime};
 use super::network::{CLIENT, Mode, Network};
@@ -29,6 +30,8 @@ pub struct LocalCluster {
     pub(super) cookie: String,
     pub(super) discovery: bool,
     pub(super) timeout: Duration,
+    /// The folder of the programs' default store.
+    pub(super) folder: TempDir,
     /// Whether any method has returned an error.
     had_error: AtomicBool,
 }
@@ -47,8 +50,9 @@ impl LocalCluster {
         cookie: String,
         discovery: bool,
         timeout: Duration,
+        folder: TempDir,
     ) -> LocalCluster {
-        LocalCluster { members, client, network, cookie, discovery, timeout, had_error: AtomicBool::new(false) }
+        LocalCluster { members, client, network, cookie, discovery, timeout, folder, had_error: AtomicBool::new(false) }
     }
 
     /// Starts `count` in-process nodes that discover each other, named `BASE1@127.0.0.1` and so on.
@@ -245,7 +249,7 @@ impl Drop for LocalCluster {
             }
             let output = member.output.text();
             if show && (is_program || !output.is_empty()) {
-                eprintln!("---- output of {}:\n{output}", member.name);
+                eprintln!("---- output of {}:\n{output}{}", member.name, database_advice());
             }
         }
     }

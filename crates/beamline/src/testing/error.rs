@@ -49,6 +49,9 @@ pub enum Error {
     /// A port for the cluster could not be bound.
     #[error("cannot listen on 127.0.0.1")]
     Listen(#[source] io::Error),
+    /// The cluster's temporary folder could not be created.
+    #[error("cannot create a temporary folder for the cluster")]
+    Folder(#[source] io::Error),
     /// The hidden client node failed to start.
     #[error("cannot start the test's client node")]
     Outside(#[source] StartError),
@@ -75,7 +78,7 @@ pub enum Error {
         source: io::Error,
     },
     /// The program exited unexpectedly, or exited with an error when it was stopped.
-    #[error("{node} exited ({status}) with this output:\n{output}")]
+    #[error("{node} exited ({status}) with this output:\n{output}{}", database_advice())]
     Ended {
         /// The node's name.
         node: NodeName,
@@ -119,4 +122,12 @@ pub enum Error {
 
 fn names(nodes: &[NodeName]) -> String {
     nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the line that follows a program's output if the test has a `DATABASE_URL`, which the program may have missed.
+pub(super) fn database_advice() -> &'static str {
+    if std::env::var_os("DATABASE_URL").is_none_or(|url| url.is_empty()) {
+        return "";
+    }
+    "A test's programs do not inherit DATABASE_URL. If this one needs it, add `.env(\"DATABASE_URL\", url)` to its `Program`.\n"
 }

@@ -210,6 +210,7 @@ impl LocalCluster {
             cookie: self.cookie.clone(),
             epmd_port: self.network.epmd_port(member.endpoint),
             discovery: self.discovery,
+            sqlite_file: self.folder.path().join("beamline.db"),
             output: member.output.clone(),
         }
     }

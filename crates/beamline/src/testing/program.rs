@@ -22,10 +22,11 @@ const OUTPUT_LIMIT: usize = 256 << 10;
 const MAX_LINE_LENGTH: u64 = 64 << 10;
 
 /// Variables that would leak the developer's settings into a test program.
-const NOT_INHERITED: [&str; 22] = [
+const NOT_INHERITED: [&str; 23] = [
     "BEAMLINE_CONFIG",
     "BEAMLINE_COOKIE",
     "BEAMLINE_NODE",
+    "DATABASE_URL",
     "DNS_CLUSTER_QUERY",
     "ELIXIR_ERL_OPTIONS",
     "ERL_AFLAGS",
@@ -57,6 +58,9 @@ const NOT_INHERITED: [&str; 22] = [
 ///
 /// The program inherits the test's environment, except for variables that configure Beamline programs. It also gets
 /// `ERL_EPMD_PORT` and, unless [discovery](super::Builder::discovery) is off, `LIBCLUSTER_STRATEGY=local_epmd`.
+///
+/// It does not inherit `DATABASE_URL`. Unless you set that with [`env`](Program::env), the programs of a cluster keep
+/// their stored entities in one SQLite file, which is removed with the cluster.
 ///
 /// ```
 /// use beamline::testing::Program;
@@ -109,6 +113,8 @@ impl Program {
             command.env_remove(variable);
         }
         command.env("ERL_EPMD_PORT", launch_options.epmd_port.to_string());
+        // Setting `DATABASE_URL` would also reach a program that has a database of its own.
+        command.env("BEAMLINE_SQLITE_FILE", &launch_options.sqlite_file);
         if launch_options.discovery {
             command.env("LIBCLUSTER_STRATEGY", "local_epmd");
         }
@@ -139,6 +145,7 @@ pub(super) struct LaunchOptions {
     pub(super) cookie: String,
     pub(super) epmd_port: u16,
     pub(super) discovery: bool,
+    pub(super) sqlite_file: PathBuf,
     pub(super) output: Output,
 }
 

@@ -155,6 +155,28 @@ async fn early_exit_reports_status_and_output() {
 }
 
 #[tokio::test]
+async fn programs_get_a_temporary_store_instead_of_the_inherited_one() -> std::io::Result<()> {
+    if std::env::var_os("DATABASE_URL").is_none_or(|url| url != "sqlite:real.db") {
+        let mut again = std::process::Command::new(std::env::current_exe()?);
+        again.args(["--exact", "testing::programs_get_a_temporary_store_instead_of_the_inherited_one"]);
+        let output = again.env("DATABASE_URL", "sqlite:real.db").output()?;
+        assert!(String::from_utf8_lossy(&output.stdout).contains(" 1 passed"), "{output:?}");
+        return Ok(());
+    }
+    let script = r#"touch "$BEAMLINE_SQLITE_FILE" && echo "${DATABASE_URL-unset} $BEAMLINE_SQLITE_FILE"; exit 3"#;
+    let plain = Program::new("/bin/sh").args(["-c", script]);
+    for (program, expected) in [(plain.clone(), "unset"), (plain.env("DATABASE_URL", "chosen"), "chosen")] {
+        let error = LocalCluster::builder().programs("p", 1, program).start().await.expect_err("the program exits");
+        let Error::Ended { output, .. } = &error else { panic!("{error}") };
+        let (url, file) = output.trim_end().split_once(' ').expect("two values");
+        assert_eq!(url, expected);
+        assert!(!std::path::Path::new(file).exists(), "{file} outlives its cluster");
+        assert!(error.to_string().contains("do not inherit DATABASE_URL"), "{error}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
 async fn drain_finishes_running_calls_and_runs_terminate() -> Result<(), Error> {
     struct Worker(Arc<Notify>, Arc<AtomicBool>);
 

@@ -119,6 +119,7 @@ defmodule Beamline.Test do
 
   @doc """
   Runs a program for this test, with the options of `Beamline.start_link/1`. It gets the calls that have no stub.
+  Like a node, it does not inherit `DATABASE_URL`.
 
       Beamline.Test.start_program!(Pricing, crate: "native/pricing")
   """
@@ -126,7 +127,7 @@ defmodule Beamline.Test do
   def start_program!(module, options) do
     name = unique_name()
     options = Keyword.merge(with_own_store(options), name: name, module: module)
-    supervise!(%{Beamline.child_spec(options) | start: {Beamline, :start_program, [options]}})
+    supervise!(%{Beamline.child_spec(options) | start: {Beamline, :start_program, [options]}}, options)
     Enum.each(Config.get(name).modules, &Instances.assign(self(), &1, name))
   end
 
@@ -134,26 +135,27 @@ defmodule Beamline.Test do
   Runs a Rust node for this test, and waits until it serves these services and entities. Name each by its generated
   module, or an entity by its kind.
 
-      Beamline.Test.start_node!([Pricing, Shop.Cart], crate: "../pricing", env: [{"DATABASE_URL", "sqlite::memory:"}])
+      Beamline.Test.start_node!([Pricing, Shop.Cart], crate: "../pricing")
 
   The program must use `beamline::App` or `Node::from_env`. It runs as a hidden node on loopback, with a cookie of its
   own. If this VM is not a node yet, this first calls `start_distribution!/0`.
 
-  Without a `DATABASE_URL`, its stored entities are in a SQLite file that is removed after the test. If it
-  inherits that variable, it writes to that database, and the suite prints a warning.
+  It does not inherit `DATABASE_URL`. Unless you pass one in `:env`, its stored entities are in a SQLite file that is
+  removed after the test.
 
   ## Options
 
     * `:crate` - the directory of a crate. This builds the program that `cargo run` would start.
     * `:program` - the path of an executable, instead of `:crate`.
-    * `:env` - environment variables, as pairs of strings. Others are inherited.
+    * `:env` - environment variables, as pairs of strings. Others are inherited, except `DATABASE_URL`.
     * `:start_timeout` - the time that the node has to become ready. Defaults to 30 000 ms.
     * `:timeout` - the default timeout of a call. Defaults to 5000 ms.
   """
   @spec start_node!(atom() | [atom()], keyword()) :: :ok
   def start_node!(services, options) do
     clients = for name <- List.wrap(services), do: {Generated.target(name), unique_name()}
-    supervise!(%{TestNode.child_spec({clients, TestNode.prepare!(with_own_store(options))}) | id: unique_name()})
+    options = with_own_store(options)
+    supervise!(%{TestNode.child_spec({clients, TestNode.prepare!(options)}) | id: unique_name()}, options)
     Enum.each(clients, fn {service, name} -> Instances.assign(self(), service, name) end)
   end
 
@@ -168,32 +170,34 @@ defmodule Beamline.Test do
   @spec start_distribution!() :: :ok
   defdelegate start_distribution!(), to: TestNode
 
-  # Setting `DATABASE_URL` would also reach a program that has a database of its own.
+  # An empty value removes `DATABASE_URL`. Setting it would also reach a program that has a database of its own.
   defp with_own_store(options) do
     Options.check!({:env, Keyword.get(options, :env, [])})
-    warn_if_inherited(Keyword.get(options, :env, []))
     folder = Path.join(System.tmp_dir!(), "beamline-test-#{System.pid()}-#{Enum.random(1..(2 ** 48))}")
     File.mkdir!(folder)
     apply(ExUnit.Callbacks, :on_exit, [fn -> File.rm_rf(folder) end])
-    own = [{"BEAMLINE_SQLITE_FILE", Path.join(folder, "beamline.db")}]
-    Keyword.update(options, :env, own, &Enum.concat(own, &1))
-  end
-
-  defp warn_if_inherited(env) do
-    chosen? = Enum.any?(env, fn {name, _value} -> to_string(name) == "DATABASE_URL" end)
-
-    if not chosen? and String.trim(System.get_env("DATABASE_URL", "")) != "" do
-      TestMode.warn_once(
-        "a Rust program of this suite inherits DATABASE_URL, so tests can write to that database. " <>
-          ~s(Pass env: [{"DATABASE_URL", "sqlite::memory:"}] to give each test an empty store, or pass the URL there to keep it)
-      )
-    end
+    own = [{"DATABASE_URL", ""}, {"BEAMLINE_SQLITE_FILE", Path.join(folder, "beamline.db")}]
+    given = Enum.map(Keyword.get(options, :env, []), fn {name, value} -> {to_string(name), value} end)
+    Keyword.put(options, :env, Enum.uniq_by(Enum.reverse(own ++ given), &elem(&1, 0)))
   end
 
   # The package does not depend on ExUnit, which releases lack.
-  defp supervise!(child) do
+  defp supervise!(%{start: {module, function, arguments}} = child, options) do
     TestMode.activate()
-    apply(ExUnit.Callbacks, :start_supervised!, [child])
+    # ExUnit prints the specification of a child that fails to start, and `:env` can have a password.
+    start = {Kernel, :apply, [fn -> apply(module, function, arguments) end, []]}
+    apply(ExUnit.Callbacks, :start_supervised!, [%{child | start: start}])
+  rescue
+    error in RuntimeError -> reraise error.message <> database_advice(options[:env]), __STACKTRACE__
+  end
+
+  defp database_advice(env) do
+    if {"DATABASE_URL", ""} in env and System.get_env("DATABASE_URL", "") != "" do
+      "\nA test's program does not inherit DATABASE_URL. If this one needs it, pass " <>
+        ~s|env: [{"DATABASE_URL", System.fetch_env!("DATABASE_URL")}]|
+    else
+      ""
+    end
   end
 
   defp unique_name, do: :"beamline_test_#{System.unique_integer([:positive])}"

@@ -55,14 +55,13 @@ fn heavy_real_bank_runs_next_to_stubs_on_its_own_store() {
 }
 
 #[test]
-fn heavy_real_bank_breaks_no_other_file_and_names_an_inherited_store() {
-    Otp::Host.run("heavy_real_bank_breaks_no_other_file_and_names_an_inherited_store", |otp| {
+fn heavy_real_bank_breaks_no_other_file_and_inherits_no_store() {
+    Otp::Host.run("heavy_real_bank_breaks_no_other_file_and_inherits_no_store", |otp| {
         let application = Database::sqlite();
         let files = ["inheriting_test.exs", "slow_test.exs"]
             .map(|file| format!("{}/tests/it/bank/{file}", env!("CARGO_MANIFEST_DIR")));
         let output = mix_test_on(otp, Some(application.url()), &[&files[0], &files[1]], true, 2);
-        assert!(output.contains("inherits DATABASE_URL") && !output.contains(&application.url()), "{output}");
-        assert!(application.file().exists());
+        assert!(!application.file().exists(), "{output}");
     });
 }
 
