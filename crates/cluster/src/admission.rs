@@ -1,4 +1,4 @@
-//! Decides `/readyz?joined`: whether a new node can take the place of an old one, as far as discovery can tell.
+//! Decides `/readyz` and `/readyz?joined`: whether a new node can take the place of an old one, as far as discovery can tell.
 //!
 //! It stops a rollout with the wrong cookie. It must never fail a node that has joined, or one that is merely the first.
 
@@ -9,11 +9,17 @@ use std::{
 
 use beamline_node::{Node, internal::hosting::extension};
 use beamline_proto::NodeName;
+use tokio::time::{Instant, sleep};
 
 use crate::join::JoinProgress;
 
 /// How long the first search and its dials can keep a node unready.
 const FIRST_SEARCH_LIMIT: Duration = Duration::from_secs(15);
+
+/// How long after its start a node holds back a plain probe's answer for its first search. Kubernetes waits a second by default.
+const FIRST_ANSWER_LIMIT: Duration = Duration::from_millis(900);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -32,7 +38,10 @@ enum Stage {
 pub(crate) struct Admission {
     own: NodeName,
     progress: JoinProgress,
+    started: Instant,
     stage: Mutex<Stage>,
+    /// Whether the last plain probe has failed.
+    was_shut_out: Mutex<bool>,
 }
 
 /// The checks of a node's running clusters.
@@ -41,14 +50,40 @@ struct Admissions(Mutex<Vec<Weak<Admission>>>);
 
 /// Returns whether the node's discovery has finished its first search, and has not found the node shut out.
 pub fn is_admitted(node: &Node) -> bool {
+    running(node).iter().all(|admission| admission.probe())
+}
+
+/// Returns whether the node has never joined, and a listed peer with its own base name rejects its cookie.
+///
+/// Unlike [`is_admitted`], this ignores other applications' nodes, and a search that takes long.
+pub async fn is_shut_out(node: &Node) -> bool {
+    for admission in running(node) {
+        // A probe that comes right after the start would otherwise pass before the first dial has failed.
+        while *lock(&admission.stage) == Stage::Searching && admission.started.elapsed() < FIRST_ANSWER_LIMIT {
+            sleep(POLL_INTERVAL).await;
+        }
+        if admission.is_shut_out() {
+            return true;
+        }
+    }
+    false
+}
+
+fn running(node: &Node) -> Vec<Arc<Admission>> {
     let admissions = extension::<Admissions>(node);
-    lock(&admissions.0).iter().filter_map(Weak::upgrade).all(|admission| admission.probe())
+    lock(&admissions.0).iter().filter_map(Weak::upgrade).collect()
 }
 
 impl Admission {
     /// Adds a check to the node. It counts until the returned future is dropped.
     pub(crate) fn start(node: &Node, progress: JoinProgress) -> impl Future<Output = ()> + use<> {
-        let admission = Arc::new(Admission { own: node.name().clone(), progress, stage: Mutex::new(Stage::Searching) });
+        let admission = Arc::new(Admission {
+            own: node.name().clone(),
+            progress,
+            started: Instant::now(),
+            stage: Mutex::new(Stage::Searching),
+            was_shut_out: Mutex::new(false),
+        });
         let admissions = extension::<Admissions>(node);
         let mut admissions = lock(&admissions.0);
         admissions.retain(|earlier| earlier.strong_count() > 0);
@@ -58,6 +93,15 @@ impl Admission {
             *lock(&admission.stage) = Stage::Searched;
             std::future::pending().await
         }
+    }
+
+    fn is_shut_out(&self) -> bool {
+        let mut was_shut_out = lock(&self.was_shut_out);
+        let is_rejected = self.progress.strangers().iter().any(|peer| peer.alive() == self.own.alive());
+        // The replica that rejected us may have been replaced by one that has yet to do so.
+        let is_in_doubt = *was_shut_out && self.progress.has_untried_peer();
+        *was_shut_out = !self.probe() && !self.progress.has_ever_joined() && (is_rejected || is_in_doubt);
+        *was_shut_out
     }
 
     fn probe(&self) -> bool {

@@ -88,7 +88,7 @@ use reconciler::{Reconciler, TopologyState};
 /// Items for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admission::is_admitted;
+    pub use crate::admission::{is_admitted, is_shut_out};
     pub use crate::status_report::{
         AnnouncementReport, AnswerReport, ErrorReport, PeerReport, ReportedState, SkipKind, Skipped, TopologyReport,
     };

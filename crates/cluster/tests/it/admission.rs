@@ -1,9 +1,10 @@
-//! Tests with real nodes for what `/readyz?joined` asks.
+//! Tests with real nodes for what `/readyz` and `/readyz?joined` ask.
 
 use std::time::Duration;
 
 use beamline_cluster::{
-    Cluster, Reports, Running, StartFailure, Strategy, Topologies, Topology, internal::is_admitted,
+    Cluster, Reports, Running, StartFailure, Strategy, Topologies, Topology,
+    internal::{is_admitted, is_shut_out},
 };
 use beamline_node::{
     Listen, Node, NodeName, Visibility,
@@ -79,7 +80,10 @@ async fn silent_directory_holds_a_node_back_for_15_seconds() {
     let node = Node::builder("web@127.0.0.1").cookie("c").epmd(Epmd::None).listen(Listen::Off).start().await.unwrap();
     assert!(is_admitted(&node), "a node without discovery is the first");
     let _cluster = Script::default().run_on(&node).await;
-    sleep(Duration::from_millis(14_900)).await;
+    let started = tokio::time::Instant::now();
+    assert!(!is_shut_out(&node).await);
+    assert!(started.elapsed() < Duration::from_secs(1), "a plain probe would time out");
+    tokio::time::sleep_until(started + Duration::from_millis(14_900)).await;
     assert!(!is_admitted(&node));
     sleep(Duration::from_millis(200)).await;
     assert!(is_admitted(&node));
@@ -154,6 +158,7 @@ async fn lone_replica_outlasts_a_newer_one_with_another_cookie() {
     script.list(&["web@localhost."]);
     wait_for_rejection(&cluster, &new).await;
     assert!(is_admitted(&old));
+    assert!(!is_shut_out(&old).await);
     script.list(&["web@localhost.", "web@127.0.0.1"]);
     wait_for_rejection(&cluster, &third).await;
     assert!(!is_admitted(&old));
@@ -193,4 +198,45 @@ async fn replica_that_was_rejected_never_counts_as_the_older_one() {
         script.list(&[]);
         until("the node is alone", || is_admitted(&node)).await;
     }
+}
+
+/// Starts `web@127.0.0.1`, which finds `peer` under any name.
+async fn replica_next_to(peer: &Node, cookie: &str) -> Node {
+    let route = beamline_node::Route::port([127, 0, 0, 1].into(), peer.port().unwrap());
+    let resolver = move |_: NodeName| std::future::ready(Ok(route.clone()));
+    let node = Node::builder("web@127.0.0.1").cookie(cookie).epmd(Epmd::None).listen(Listen::Off).resolver(resolver);
+    node.start().await.unwrap()
+}
+
+#[tokio::test]
+async fn only_a_peer_with_the_same_base_name_shuts_a_node_out() {
+    for (name, expected) in [("web@localhost.", true), ("shop@localhost.", false)] {
+        let epmd = epmd().await;
+        let peer = visible(name, "right", &epmd).await;
+        let node = replica_next_to(&peer, "wrong").await;
+        let script = Script::default();
+        script.list(&[name]);
+        let cluster = script.run_on(&node).await;
+        wait_for_rejection(&cluster, &peer).await;
+        assert_eq!(is_shut_out(&node).await, expected, "{name}");
+        script.list(&[]);
+        until("the node is alone", || is_admitted(&node)).await;
+        assert!(!is_shut_out(&node).await, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn lone_replica_that_only_had_plain_probes_outlasts_a_newer_one() {
+    let epmd = epmd().await;
+    let new = visible("web@localhost.", "wrong", &epmd).await;
+    let old = replica_next_to(&new, "right").await;
+    let script = Script::default();
+    script.list(&[]);
+    let cluster = script.run_on(&old).await;
+    for _ in 0..3 {
+        assert!(!is_shut_out(&old).await);
+    }
+    script.list(&["web@localhost."]);
+    wait_for_rejection(&cluster, &new).await;
+    assert!(!is_shut_out(&old).await);
 }
