@@ -14,7 +14,7 @@ use beamline::{App, prelude::*, stored::Store};
 #[derive(clap::Parser)]
 #[command(version, after_help = "Withdrawals need the address of a payment provider in PAYOUT_URL.")]
 struct Arguments {
-    /// Keep the accounts at postgres://.. or sqlite:PATH [default: beamline.db, for a node on loopback]
+    /// Keep the accounts at postgres://.. or sqlite:PATH [default: beamline.db, in development]
     #[arg(long, env = "DATABASE_URL", hide_env_values = true)]
     database_url: Option<String>,
     /// The longest time for which a node that has failed keeps its accounts

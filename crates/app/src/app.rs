@@ -15,8 +15,9 @@ use crate::command_line::{AppFlags, parse};
 use crate::error::{AppError, Problem};
 #[cfg(feature = "axum")]
 use crate::http::Http;
-use crate::launch::{self, Configure, Reach};
+use crate::launch::{self, Configure};
 use crate::open_files;
+use crate::profile::{Profile, Reach};
 
 /// Runs a Beamline node
 #[derive(Parser)]
@@ -44,8 +45,12 @@ impl App {
     ///
     /// Nothing listens beyond loopback unless you have set both a name and a cookie. The cookie that an `App` has
     /// generated does not count. Another address, or a strategy other than `local_epmd` or `epmd`, is then an error.
-    /// Any other `~/.erlang.cookie` counts, as it does for `erl`. With that cookie and a loopback name, HTTP still
-    /// defaults to loopback. A program that is not confined to loopback logs where its cookie comes from.
+    /// Any other `~/.erlang.cookie` counts for the node's port, as it does for `erl`. With that cookie alone, HTTP stays on
+    /// loopback until you set its address. If the name is not on loopback, `PORT` or discovery opens it too. A program
+    /// that is not confined to loopback logs where its cookie comes from.
+    ///
+    /// A program is in development if it has a loopback name or none, and no flag or variable gives it a cookie. Only then
+    /// does a host of stored entities create `beamline.db` unasked, or replace tables that have vanished.
     ///
     /// An empty variable counts as unset, also for the program's own flags.
     ///
@@ -112,10 +117,11 @@ impl App {
                 setting.log();
             }
             open_files::raise_limit();
-            let reach = Reach::of(&flags.node)?;
-            #[cfg(feature = "axum")]
-            let http = Http::new(flags.http, reach)?;
+            let profile = Profile::of(&flags.node)?;
+            let reach = profile.reach;
             let mut topologies = flags.topologies.read(&flags.node)?;
+            #[cfg(feature = "axum")]
+            let mut http = Http::new(flags.http, reach, &topologies)?;
             let watchdog = Watchdog::start(flags.drain_time);
             let mut configure = |node: NodeBuilder| {
                 // A loopback name is not enough, because epmd and HTTP can then listen on all addresses.
@@ -126,6 +132,7 @@ impl App {
                 }
             };
             let node = launch::start(&flags.node, &mut topologies, reach, &mut configure).await?;
+            beamline_entities::internal::set_app_mode(&node, profile.mode());
             flags.tools.serve_remsh(&node);
             // Its peers can read its log, which names the entities that fail.
             beamline_node::internal::activity::show_ids(&node);
@@ -143,7 +150,6 @@ impl App {
                 }
             };
             drain_on_early_signal(&node, watchdog.clone());
-            beamline_entities::internal::wait_for_store(&node);
             Ok(App {
                 node,
                 cluster,
@@ -160,7 +166,9 @@ impl App {
         &self.cluster
     }
 
-    /// **Feature `axum`:** Serves these routes once the application runs, together with `/readyz` and `/metrics`.
+    /// **Feature `axum`:** Serves these routes once the application runs, together with `/readyz`.
+    ///
+    /// Their port also has `/metrics` if it is on loopback and there is no `--metrics-port`, or if that flag names it.
     #[cfg(feature = "axum")]
     pub fn http(mut self, routes: axum::Router) -> App {
         self.http.add(routes);
@@ -186,7 +194,8 @@ impl App {
     /// # Errors
     /// Fails if the HTTP port is not available, or the node stops by itself. If a host of stored entities panics, the node
     /// drains, and then this fails.
-    pub async fn run_until(self, event: impl Future) -> Result<(), AppError> {
+    #[cfg_attr(not(feature = "axum"), allow(unused_mut, reason = "only HTTP changes"))]
+    pub async fn run_until(mut self, event: impl Future) -> Result<(), AppError> {
         // The program's set-up may have replaced the hook.
         beamline_node::internal::activity::install_panic_hook();
         #[cfg(feature = "axum")]

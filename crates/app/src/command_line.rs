@@ -12,7 +12,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, Id, Parser};
 
 #[cfg(feature = "axum")]
-use crate::http::HttpFlags;
+use crate::http_ports::HttpFlags;
 use crate::tools::ToolFlags;
 
 #[derive(Args)]

@@ -7,6 +7,7 @@ use std::path::Path;
 use beamline_flags::NodeFlags;
 use beamline_flags::cookie::find_all;
 use beamline_node::Cookie;
+use beamline_node::internal::has_cookie_variable;
 
 /// Marks a cookie that the user has not chosen, also for later runs.
 const PREFIX: &str = "LOOPBACK";
@@ -27,21 +28,31 @@ pub(crate) fn create(file: &Path) -> io::Result<()> {
 }
 
 /// Where a cookie comes from.
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Origin {
     Generated,
     /// The user may have written the file, but more often `erl` has.
     HomeFile,
+    /// A flag or a variable has it, and so does `~/.erlang.cookie`.
+    GivenAndInHomeFile,
     Given,
 }
 
-pub(crate) fn origin(cookie: &Cookie) -> Origin {
+pub(crate) fn origin(flags: &NodeFlags, cookie: &Cookie) -> Origin {
     let home = std::env::var_os("HOME").filter(|home| !home.is_empty()).unwrap_or("/".into());
-    match fs::read_to_string(Path::new(&home).join(".erlang.cookie")) {
-        Ok(text) if Cookie::from(text.trim_end_matches(['\r', '\n'])) != *cookie => Origin::Given,
-        Ok(text) if text.starts_with(PREFIX) => Origin::Generated,
-        Ok(_) => Origin::HomeFile,
-        Err(_) => Origin::Given,
+    let text = fs::read_to_string(Path::new(&home).join(".erlang.cookie")).ok();
+    match text.filter(|text| Cookie::from(text.trim_end_matches(['\r', '\n'])) == *cookie) {
+        Some(text) if text.starts_with(PREFIX) => Origin::Generated,
+        // This includes the same file under `XDG_CONFIG_HOME`.
+        _ if !is_given(flags) => Origin::HomeFile,
+        Some(_) => Origin::GivenAndInHomeFile,
+        None => Origin::Given,
     }
+}
+
+fn is_given(flags: &NodeFlags) -> bool {
+    let is_in_erl = flags.erl.as_ref().is_some_and(|erl| erl.cookie.is_some());
+    flags.cookie.is_some() || flags.cookie_file.is_some() || is_in_erl || has_cookie_variable()
 }
 
 /// Names the flag, variable or file that supplies the node's cookie, for the log.

@@ -8,13 +8,14 @@ use beamline_flags::internal::{log_overridden, unlogged_builder};
 use beamline_flags::{CookieError, FlagError, NodeFlags};
 use beamline_node::epmd::{Auto, Client, DEFAULT_PORT, Daemon, EpmdError};
 use beamline_node::internal::is_loopback_host;
-use beamline_node::{Environment, Epmd, ErlFlags, Family, Node, NodeBuilder, NodeName, StartError};
+use beamline_node::{Environment, Epmd, ErlFlags, Family, Node, NodeBuilder, StartError};
 use tracing::info;
 
 use crate::checkout::Checkout;
 use crate::cookie::{self, Origin};
 use crate::copies::{Copies, dev_stem, program_name};
 use crate::error::Problem;
+use crate::profile::{Reach, chosen_name};
 
 /// How many copies of a program can run on one machine without a configuration.
 pub(crate) const MAX_COPIES: u16 = 100;
@@ -28,31 +29,6 @@ const LOCAL_STRATEGIES: [&str; 2] = ["Cluster.Strategy.LocalEpmd", "Cluster.Stra
 /// The program's changes to its node.
 pub(crate) type Configure<'a> = &'a mut (dyn FnMut(NodeBuilder) -> NodeBuilder + Send);
 
-/// Where a program may listen.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
-    Loopback,
-    /// HTTP stays on loopback unless the user names an address.
-    OnRequest,
-    Network,
-}
-
-impl Reach {
-    pub(crate) fn of(flags: &NodeFlags) -> Result<Reach, Problem> {
-        let origin = match flags.find_cookie() {
-            Ok(cookie) => cookie::origin(&cookie),
-            Err(FlagError::Cookie(CookieError::Nowhere(_))) => Origin::Generated,
-            Err(error) => return Err(error.into()),
-        };
-        Ok(match (origin, name(flags)?) {
-            (Origin::Generated, _) | (_, None) => Reach::Loopback,
-            (_, Some(name)) if name.host() == "127.0.0.1" && dev_stem(name.alive()).is_some() => Reach::Loopback,
-            (Origin::HomeFile, Some(name)) if is_loopback_host(name.host()) => Reach::OnRequest,
-            _ => Reach::Network,
-        })
-    }
-}
-
 pub(crate) async fn start(
     flags: &NodeFlags,
     topologies: &mut Topologies,
@@ -62,8 +38,10 @@ pub(crate) async fn start(
     log_overridden(flags)?;
     let program = program_name();
     let checkout = Checkout::find(flags.epmd_port());
-    let node = match (reach, name(flags)?) {
-        (Reach::Network | Reach::OnRequest, _) => configure(unlogged_builder(flags)?).start().await?,
+    let node = match (reach, chosen_name(flags)?) {
+        (Reach::Network | Reach::IfDeployed | Reach::OnRequest, _) => {
+            configure(unlogged_builder(flags)?).start().await?
+        }
         (Reach::Loopback, Some(_)) => {
             prepare_for_loopback(flags, topologies)?;
             start_on_loopback(flags, configure).await?
@@ -73,7 +51,7 @@ pub(crate) async fn start(
             start_with_free_name(flags.clone(), &program, checkout.as_ref(), configure).await?
         }
     };
-    let has_name_from_user = name(flags)?.is_some_and(|name| dev_stem(name.alive()).is_none());
+    let has_name_from_user = chosen_name(flags)?.is_some_and(|name| dev_stem(name.alive()).is_none());
     if let Some(copies) = Copies::announce(&node, &program, checkout)
         && !has_name_from_user
         && topologies.is_empty()
@@ -106,9 +84,9 @@ fn log_iex_command(node: &Node, flags: &NodeFlags) -> Result<(), Problem> {
         port => format!("ERL_EPMD_PORT={port} "),
     };
     let flag = if name.is_long() { "--name" } else { "--sname" };
-    let advice = match cookie::origin(&flags.find_cookie()?) {
+    let advice = match cookie::origin(flags, &flags.find_cookie()?) {
         Origin::Given => ", run this with your --cookie",
-        Origin::Generated | Origin::HomeFile => "",
+        Origin::Generated | Origin::HomeFile | Origin::GivenAndInHomeFile => "",
     };
     let shell = if name.alive() == "dev" { "shell" } else { "dev" };
     info!("to connect from Elixir{advice}: {epmd}iex {flag} {shell}@{host} -e 'Node.connect(:\"{name}\")'");
@@ -119,20 +97,13 @@ fn loopback_address(host: &str, erl: &ErlFlags) -> IpAddr {
     host.parse().unwrap_or(erl.family.unwrap_or(Family::V4).loopback())
 }
 
-fn name(flags: &NodeFlags) -> Result<Option<NodeName>, FlagError> {
-    match flags.node_name() {
-        Err(FlagError::NoName) => Ok(None),
-        result => result.map(Some),
-    }
-}
-
 fn erl_flags(flags: &NodeFlags) -> Result<ErlFlags, Problem> {
     Ok(flags.erl.clone().unwrap_or_default().or(Environment::read()?.flags().clone()))
 }
 
 /// Rejects settings that would use the network, and creates a cookie if there is none.
 fn prepare_for_loopback(flags: &NodeFlags, topologies: &Topologies) -> Result<(), Problem> {
-    if let Some(name) = name(flags)?.filter(|name| !is_loopback_host(name.host())) {
+    if let Some(name) = chosen_name(flags)?.filter(|name| !is_loopback_host(name.host())) {
         return Err(Problem::BeyondLoopback(format!("the host {}", name.host())));
     }
     if let Some(address) = erl_flags(flags)?.listen_address.filter(|address| !address.is_loopback()) {

@@ -30,6 +30,8 @@ mod error;
 mod front;
 #[cfg(feature = "axum")]
 mod http;
+#[cfg(feature = "axum")]
+mod http_ports;
 mod launch;
 #[cfg(feature = "axum")]
 mod metrics;
@@ -38,6 +40,9 @@ mod open_files;
 mod probe;
 #[cfg(feature = "axum")]
 mod process_metrics;
+mod profile;
+#[cfg(feature = "axum")]
+mod readiness;
 #[cfg(feature = "axum")]
 mod request_body;
 #[cfg(feature = "axum")]
@@ -56,9 +61,9 @@ use beamline_logs::internal::{StderrLog, directives};
 use beamline_node::Node;
 pub use error::AppError;
 #[cfg(feature = "axum")]
-pub use http::readiness_route;
-#[cfg(feature = "axum")]
 pub use metrics::metrics_route;
+#[cfg(feature = "axum")]
+pub use readiness::readiness_route;
 #[cfg(feature = "axum")]
 pub use server::serve_http;
 

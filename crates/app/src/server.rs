@@ -79,9 +79,9 @@ pub(crate) fn serve_with_probes(node: &Node, listener: TcpListener, probes: Rout
     }
 }
 
-/// Serves until the node stops. A drain ignores this server.
-pub(crate) fn serve_probes(node: &Node, listener: TcpListener, probes: Router) {
-    spawn(node, listener, probes, Router::new(), Traffic::Probes);
+/// Serves until the node stops, or until the caller stops the returned server. A drain ignores it.
+pub(crate) fn serve_probes(node: &Node, listener: TcpListener, probes: Router, others: Router) -> Arc<dyn Participant> {
+    spawn(node, listener, probes, others, Traffic::Probes)
 }
 
 /// What a port or a router is for. Only the requests for the program's routes are counted by route.
@@ -173,7 +173,10 @@ struct Client {
 
 impl Connected<IncomingStream<'_, Sockets>> for Client {
     fn connect_info(stream: IncomingStream<'_, Sockets>) -> Client {
-        Client { address: *stream.remote_addr(), requests: stream.io().requests() }
+        let mut address = *stream.remote_addr();
+        // A port that serves both families reports an IPv4 client as `::ffff:a.b.c.d`.
+        address.set_ip(address.ip().to_canonical());
+        Client { address, requests: stream.io().requests() }
     }
 }
 

@@ -133,6 +133,7 @@
 // An entity checks the end of the lease before each callback, so one that wakes from a pause does nothing more.
 // `docs/internals/entity-protocol.md` has the protocol.
 
+mod app_mode;
 mod client;
 mod clock;
 mod error;
@@ -160,6 +161,7 @@ pub use lease::{LeaseStore, Leases};
 pub mod internal {
     pub use beamline_external::primaries;
 
+    pub use crate::app_mode::{AppMode, app_mode, set_app_mode};
     pub use crate::client::{
         Retry, as_long_poll, cast_as, in_method, missing_shard, node_of, pass_call_to_next_owner, queued_requests,
         record_fault, time_in_queue, with_retry,

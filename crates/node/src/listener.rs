@@ -4,7 +4,8 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use socket2::SockRef;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
@@ -14,10 +15,26 @@ const CONNECT_TIME: Duration = Duration::from_millis(250);
 /// The pause after an error that usually means that the program has run out of files.
 const RETRY_TIME: Duration = Duration::from_millis(50);
 
+/// How many connections can wait to be accepted.
+const BACKLOG: u32 = 1024;
+
 /// Binds a port, unless another program listens there.
 pub async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     check_free(address).await?;
     TcpListener::bind(address).await
+}
+
+/// Like [`bind`], for all IPv6 and IPv4 addresses. Whether `::` alone includes IPv4 depends on the system.
+pub async fn bind_both_families(port: u16) -> io::Result<TcpListener> {
+    let address = SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
+    check_free((Ipv4Addr::UNSPECIFIED, port).into()).await?;
+    check_free(address).await?;
+    let socket = TcpSocket::new_v6()?;
+    SockRef::from(&socket).set_only_v6(false)?;
+    // On Windows, this would let another program take the port.
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 /// Fails if a port already answers. macOS lets one program listen on 127.0.0.1 and another on 0.0.0.0.

@@ -11,7 +11,6 @@ use beamline_entities::{EntitiesBuilder, EntityContext, SetupError, Sharding};
 use beamline_methods::internal::{Environment, into_environment};
 use beamline_methods::{EntityClient, EntitySet, HostBuilder, Hosting};
 use beamline_node::Node;
-use beamline_node::internal::is_loopback_host;
 use futures_util::future::BoxFuture;
 
 use crate::admin;
@@ -24,7 +23,7 @@ use crate::job::JobMethod;
 use crate::protocol::SHARDS;
 use crate::protocol::wire::method_request;
 use crate::server::{ParkedReaders, Server, StoredServer, TASK_TIMEOUT};
-use crate::store::Store;
+use crate::store::{Store, default_file};
 
 /// A program can start its `Cluster` right after its hosts. A host that has already joined by then would not wait for it, and
 /// would acknowledge writes on a copy of the database.
@@ -168,8 +167,8 @@ impl Setup {
     fn start(self, server_name: &'static str) -> BoxFuture<'static, Result<Node, StoreError>> {
         let Setup { node, definition, kind, inner, host, mut store, mut settings, jobs } = self;
         Box::pin(async move {
-            if store.is_default && !is_loopback_host(node.name().host()) {
-                return Err(StoreError::new(Problem::NotLocal(node.name().to_string())));
+            if store.is_default {
+                default_file::check(&node)?;
             }
             if let Some(file_override) = store.file_override {
                 file_override.log();

@@ -24,6 +24,11 @@ pub(crate) enum Problem {
     )]
     NotLocal(String),
     #[error(
+        "cannot create beamline.db by default, because a program that was given a cookie is not in development; \
+         set DATABASE_URL, for example to sqlite:beamline.db"
+    )]
+    NotDevelopment,
+    #[error(
         "cannot use a second store on this node, because messages travel through the store; give all kinds the same one"
     )]
     SecondStore,

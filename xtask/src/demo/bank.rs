@@ -10,9 +10,15 @@ const RESTART_DELAY: Duration = Duration::from_secs(5);
 /// Starts the payment provider, and returns nodes that use it.
 pub(super) fn nodes() -> Result<Vec<Node>, String> {
     let url = provider::start().map_err(|error| format!("cannot start the payment provider: {error}"))?;
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let has_store = is_set("DATABASE_URL") || is_set("BEAMLINE_SQLITE_FILE");
     let mut nodes = three_nodes("bank");
     for node in &mut nodes {
         node.variables.push(("PAYOUT_URL", url.clone()));
+        // The nodes are given a cookie, so they create no file unasked.
+        if !has_store {
+            node.variables.push(("BEAMLINE_SQLITE_FILE", "beamline.db".to_owned()));
+        }
     }
     Ok(nodes)
 }

@@ -10,6 +10,9 @@ use test_support::{DEADLINE, wait_until};
 /// A variable that leaves out `--name`. The program then looks for its copies, so also set `ERL_EPMD_PORT`.
 pub(crate) const UNNAMED: (&str, &str) = ("UNNAMED", "1");
 
+/// A variable with the value for `--http-port`.
+pub(crate) const FIXED_PORT: &str = "FIXED_PORT";
+
 pub(crate) struct Fixture {
     child: Child,
     lines: Receiver<String>,
@@ -31,7 +34,9 @@ impl Fixture {
         if !variables.contains(&UNNAMED) {
             command.args(["--name", "fixture@127.0.0.1"]);
         }
-        command.args(["--cookie", "c", "--http-address", "127.0.0.1", "--http-port", "0"]);
+        command.args(["--cookie", "c", "--http-address", "127.0.0.1"]);
+        let port = variables.iter().find(|(name, _)| *name == FIXED_PORT);
+        command.args(["--http-port", port.map_or("0", |(_, port)| port)]);
         command.args(["--erl", "-dist_listen false -start_epmd false"]);
         command.env_clear().env("BEAMLINE_DRAIN_TIME", "1h").envs(variables.iter().copied());
         let mut child = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().expect("the examples are built");

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use beamline::node::{Epmd, Listen, Node};
 use test_support::{DEADLINE, wait_until};
 
-use crate::fixture::{Fixture, read_all};
+use crate::fixture::{FIXED_PORT, Fixture, read_all};
 
 pub(crate) fn request(app: &mut Fixture, port: &str, path: &str) -> io::Result<TcpStream> {
     let mut stream = TcpStream::connect(app.wait_for(&format!("serving {port} on http://")).trim_end_matches('/'))?;
@@ -21,6 +21,34 @@ fn metrics_port_answers_during_the_set_up() -> io::Result<()> {
     app.wait_for("set up");
     assert!(read_all(request(&mut app, "metrics", "/metrics")?).starts_with("HTTP/1.1 200"));
     assert!(read_all(request(&mut app, "metrics", "/readyz")?).starts_with("HTTP/1.1 503"));
+    Ok(())
+}
+
+#[test]
+fn metrics_port_can_be_the_port_of_the_routes() -> io::Result<()> {
+    let port = test_support::free_port().to_string();
+    let mut app = Fixture::start(&[(FIXED_PORT, &port), ("BEAMLINE_METRICS_PORT", &port)]);
+    assert_eq!(app.wait_for("serving HTTP on http://"), format!("127.0.0.1:{port}/"));
+    assert!(read_all(request(&mut app, "HTTP", "/metrics")?).contains("import_seconds"));
+    assert!(read_all(request(&mut app, "HTTP", "/readyz")?).starts_with("HTTP/1.1 200"));
+    for _ in 0..20 {
+        assert!(read_all(request(&mut app, "HTTP", "/client")?).starts_with("HTTP/1.1 200"));
+    }
+    app.signal("TERM");
+    assert!(app.wait_for_exit().success(), "{}", app.log);
+    Ok(())
+}
+
+#[test]
+fn shared_port_only_serves_metrics_during_the_set_up() -> io::Result<()> {
+    let port = test_support::free_port().to_string();
+    let mut app =
+        Fixture::start(&[("SCENARIO", "endless-set-up"), (FIXED_PORT, &port), ("BEAMLINE_METRICS_PORT", &port)]);
+    app.wait_for("set up");
+    for (path, status) in [("/metrics", 200), ("/readyz", 503), ("/client", 503)] {
+        let response = read_all(request(&mut app, "metrics", path)?);
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
+    }
     Ok(())
 }
 
@@ -85,27 +113,40 @@ fn histograms_cover_long_times() -> io::Result<()> {
     Ok(())
 }
 
-#[test]
-fn only_the_joined_probe_fails_with_the_wrong_cookie() -> beamline::Result<()> {
+/// Lists a peer with another cookie, and checks each probe's status. They all pass once that peer has gone.
+fn assert_probes_next_to(peer: &str, expected: &[(&str, u16)]) -> beamline::Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     let port = test_support::free_port();
-    let peer = Node::builder("old@127.0.0.1").cookie("other").epmd(Epmd::None).listen(Listen::Ports(port, port));
-    let peer = runtime.block_on(peer.start())?;
     let mut config = tempfile::NamedTempFile::new()?;
-    writeln!(config, "topologies.app = {{ strategy = 'epmd', config.hosts = ['old@127.0.0.1'] }}")?;
+    writeln!(config, "topologies.app = {{ strategy = 'epmd', config.hosts = ['{peer}'] }}")?;
+    let peer = Node::builder(peer).cookie("other").epmd(Epmd::None).listen(Listen::Ports(port, port));
+    let peer = runtime.block_on(peer.start())?;
     let flags = format!("-erl_epmd_port {port}");
     let mut app = Fixture::start(&[("BEAMLINE_CONFIG", &config.path().to_string_lossy()), ("ERL_AFLAGS", &flags)]);
     app.wait_for("BL501");
-    for (path, status) in [("/readyz", 200), ("/readyz?joined", 503), ("/readyz?verbose&joined=1", 503)] {
+    for (path, status) in expected {
         let response = read_all(request(&mut app, "HTTP", path)?);
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{path}: {response}");
     }
     runtime.block_on(peer.stop());
-    wait_until("the node is the first", DEADLINE, || {
-        let response = read_all(request(&mut app, "HTTP", "/readyz?joined").map_err(|error| error.to_string())?);
-        if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(response) }
-    });
+    for (path, _) in expected {
+        wait_until("the node is the first", DEADLINE, || {
+            let response = read_all(request(&mut app, "HTTP", path).map_err(|error| error.to_string())?);
+            if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(response) }
+        });
+    }
     Ok(())
+}
+
+#[test]
+fn only_the_joined_probe_fails_if_another_application_rejects_the_cookie() -> beamline::Result<()> {
+    let expected = [("/readyz", 200), ("/readyz?joined", 503), ("/readyz?verbose&joined=1", 503)];
+    assert_probes_next_to("old@127.0.0.1", &expected)
+}
+
+#[test]
+fn plain_probe_fails_if_a_replica_rejects_the_cookie() -> beamline::Result<()> {
+    assert_probes_next_to("fixture@localhost.", &[("/readyz", 503), ("/readyz?joined", 503), ("/readyz?alone", 200)])
 }
 
 fn start_upload(app: &mut Fixture) -> io::Result<TcpStream> {

@@ -1,7 +1,7 @@
 //! Where the layer of stored entities meets a host: it brings a [`Storage`], and keeps a [`Placement`].
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -97,19 +97,6 @@ impl Placement {
             host.input(|member| member.set_requirement(hash(identity)));
         }
     }
-}
-
-#[derive(Default)]
-struct WaitsForStore(AtomicBool);
-
-/// Makes the stored kinds of a node wait for a database that is not up yet, instead of failing to start.
-pub fn wait_for_store(node: &Node) {
-    hosting::extension::<WaitsForStore>(node).0.store(true, Relaxed);
-}
-
-/// Returns whether [`wait_for_store`] was called.
-pub fn waits_for_store(node: &Node) -> bool {
-    hosting::extension::<WaitsForStore>(node).0.load(Relaxed)
 }
 
 /// Returns the connected nodes that host a kind.

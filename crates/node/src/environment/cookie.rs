@@ -105,6 +105,11 @@ pub fn survey(
     find_all(given, file, variable)
 }
 
+/// Returns whether a variable has a cookie, so that [`find`] reads no default file.
+pub(crate) fn is_in_variable(variable: impl Fn(&str) -> Option<String>) -> bool {
+    variable("BEAMLINE_COOKIE").is_some_and(|value| !value.is_empty()) || command_line_cookie(variable).is_some()
+}
+
 /// Returns the cookie on `erl`'s command line and the variable that sets it. Invalid flags are ignored here, and
 /// reported when the program reads the [`Environment`](super::Environment).
 fn command_line_cookie(variable: impl Fn(&str) -> Option<String>) -> Option<(String, Cookie)> {

@@ -40,6 +40,11 @@ pub fn extension<T: Default + Send + Sync + 'static>(node: &Node) -> Arc<T> {
     node.extensions().get()
 }
 
+/// Returns the address family that the node listens on.
+pub fn family(node: &Node) -> crate::resolver::Family {
+    node.context().settings().family
+}
+
 /// Returns the node's limits.
 pub fn limits(node: &Node) -> &Limits {
     node.context().limits()

@@ -65,7 +65,7 @@ pub mod limited_read {
 
 /// Binds TCP ports and accepts their connections.
 pub mod listener {
-    pub use crate::listener::{accept, bind};
+    pub use crate::listener::{accept, bind, bind_both_families};
 }
 
 /// The series that are dropped once their subject is gone.
@@ -91,6 +91,11 @@ pub const DURATION_BUCKETS: [f64; 22] = [
     1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 300.0,
     900.0, 3600.0, 14_400.0, 86_400.0,
 ];
+
+/// Returns whether one of the process's variables has a cookie.
+pub fn has_cookie_variable() -> bool {
+    cookie::is_in_variable(|name| std::env::var(name).ok())
+}
 
 /// Returns whether a host is `localhost` or a loopback address, without resolving it.
 pub fn is_loopback_host(host: &str) -> bool {

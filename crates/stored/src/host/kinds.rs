@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_entities::internal::{share_connections, waits_for_store};
+use beamline_entities::internal::{app_mode, share_connections};
 use beamline_node::internal::{hosting, is_loopback_host};
 use beamline_node::{ErrorChain, Node};
 use beamline_term::escape_controls;
@@ -42,7 +42,9 @@ impl Kinds {
         let stores = hosting::extension::<NodeStores>(node);
         let find = |all: &[Arc<Kinds>], store: &Store| all.iter().find(|kinds| kinds.uses(store)).cloned();
         let known = find(&lock(&stores.0), store);
-        let identity = open(node, known.as_ref().map_or(&*store, |kinds| &kinds.store)).await?;
+        // A kind that starts later must not replace the store that the others have lost.
+        let may_create = known.is_none() || app_mode(node).is_none_or(|mode| mode.is_development);
+        let identity = open(node, known.as_ref().map_or(&*store, |kinds| &kinds.store), may_create).await?;
         let mut all = lock(&stores.0);
         let kinds = match find(&all, store) {
             Some(kinds) => kinds,
@@ -61,10 +63,14 @@ impl Kinds {
     }
 
     fn start(node: &Node, store: Store, identity: String) -> Arc<Kinds> {
+        let is_development = match app_mode(node) {
+            Some(mode) => mode.is_development,
+            None => is_loopback_host(node.name().host()),
+        };
         let kinds = Arc::new(Kinds {
             node: node.weak(),
             store,
-            recovery: Mutex::new(Recovery::new(identity, is_loopback_host(node.name().host()))),
+            recovery: Mutex::new(Recovery::new(identity, is_development)),
             hosts: Mutex::new(Some(Vec::new())),
             has_sweeps: Notify::new(),
         });
@@ -122,17 +128,19 @@ impl Kinds {
     }
 }
 
-async fn open(node: &Node, store: &Store) -> Result<String, StoreError> {
+async fn open(node: &Node, store: &Store, may_create: bool) -> Result<String, StoreError> {
     let started = Instant::now();
     let mut next_log = started;
     let mut backoff = Pauses::default();
     loop {
-        let error = match store.backend.open(IfMissing::Create(format!("{:032x}", rand::random::<u128>()))).await {
+        let if_missing =
+            if may_create { IfMissing::Create(format!("{:032x}", rand::random::<u128>())) } else { IfMissing::Fail };
+        let error = match store.backend.open(if_missing).await {
             Ok(identity) => return Ok(identity),
             Err(error) => error,
         };
         let may_pass = matches!(error.cause(), Cause::Outage | Cause::Interrupted);
-        if !may_pass || !waits_for_store(node) || started.elapsed() >= START_PATIENCE {
+        if !may_pass || app_mode(node).is_none() || started.elapsed() >= START_PATIENCE {
             return Err(error);
         }
         if Instant::now() >= next_log {

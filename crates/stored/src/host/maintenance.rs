@@ -90,7 +90,7 @@ impl Maintenance {
         let polls_fail = kinds.hosts().iter().any(|host| host.health.is_failing(Activity::Polling));
         let verdict = lock(&kinds.recovery).answered(result.as_deref(), polls_fail, now);
         if creates && result.is_ok() {
-            warn!("the store's tables were gone, so this node has created them again, as only a node on loopback does");
+            warn!("the store's tables were gone, so this node has created them again, as it only does in development");
         }
         match (verdict, result) {
             (Verdict::Unusable, Err(error)) => kinds.record(Activity::Polling, started, Some(&error)),

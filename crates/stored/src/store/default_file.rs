@@ -1,16 +1,39 @@
-//! The SQLite file of a store without a URL, and the report that a URL takes precedence over the variable that names it.
+//! The SQLite file of a store without a URL: which nodes may use it, and the report that a URL takes precedence over it.
 
-use std::path::absolute;
+use std::path::{Path, absolute};
 use std::sync::Once;
 
+use beamline_entities::internal::app_mode;
 use beamline_external::variable;
+use beamline_node::Node;
+use beamline_node::internal::is_loopback_host;
 use beamline_node::internal::overridden::IgnoredSetting;
+use tracing::info;
+
+use crate::error::{Problem, StoreError};
 
 const FILE_VARIABLE: &str = "BEAMLINE_SQLITE_FILE";
+const DEFAULT_FILE: &str = "beamline.db";
 
 /// Returns the URL that an empty one stands for.
 pub(super) fn url() -> String {
-    format!("sqlite:{}", variable(FILE_VARIABLE).as_deref().unwrap_or("beamline.db"))
+    format!("sqlite:{}", variable(FILE_VARIABLE).as_deref().unwrap_or(DEFAULT_FILE))
+}
+
+/// Fails if a node must not host on that URL. In production, a forgotten `DATABASE_URL` would put its data on a temporary disk.
+pub(crate) fn check(node: &Node) -> Result<(), StoreError> {
+    static LOGGED: Once = Once::new();
+    if !is_loopback_host(node.name().host()) {
+        return Err(StoreError::new(Problem::NotLocal(node.name().to_string())));
+    }
+    if app_mode(node).is_none_or(|mode| mode.is_development) || variable(FILE_VARIABLE).is_some() {
+        return Ok(());
+    }
+    if !Path::new(DEFAULT_FILE).exists() {
+        return Err(StoreError::new(Problem::NotDevelopment));
+    }
+    LOGGED.call_once(|| info!("keeping the stored entities in ./{DEFAULT_FILE}, because DATABASE_URL is not set"));
+    Ok(())
 }
 
 /// The source of a URL that leads somewhere else than `BEAMLINE_SQLITE_FILE`.

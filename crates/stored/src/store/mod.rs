@@ -1,6 +1,6 @@
 //! The stores. Each keeps the rows of `protocol::rows` and the leases, and knows nothing of entities.
 
-mod default_file;
+pub(crate) mod default_file;
 mod memory;
 #[cfg(feature = "postgres")]
 mod postgres;
@@ -238,9 +238,9 @@ pub trait Backend: Send + Sync {
 /// a read can still show a lost write. An event reader that has seen a lost event gets an error. The backup also has
 /// the leases of its time, so hosts can wait for one lease time before they take the shards.
 ///
-/// If the tables disappear under a running host, it logs that, is not ready, and waits for a restore. Only a node whose
-/// name is on loopback creates them again, after 5 s. So in development, you can drop the database or delete the SQLite
-/// file while the node runs.
+/// If the tables disappear under a running host, it logs that, is not ready, and waits for a restore. Only in development
+/// does it create them again, after 5 s, so there you can drop the database or delete the SQLite file while the node runs.
+/// An `App` is in development if it has a loopback name and was given no cookie. For any other node, the name is enough.
 ///
 /// ## Moving to a logical replica
 ///
@@ -305,7 +305,8 @@ pub fn backend(store: &Store) -> &dyn Backend {
 
 impl Store {
     /// Uses the database in `DATABASE_URL`. Without that, a node on loopback uses the SQLite file `beamline.db` in the
-    /// current directory or the one in `BEAMLINE_SQLITE_FILE`, and any other node cannot host.
+    /// current directory or the one in `BEAMLINE_SQLITE_FILE`, and any other node cannot host. An `App` that was given a
+    /// cookie only uses `beamline.db` if that file exists.
     ///
     /// # Errors
     /// Fails like [`from_url`](Store::from_url).

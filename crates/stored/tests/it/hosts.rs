@@ -21,6 +21,18 @@ impl Flag {
     }
 }
 
+#[cfg(feature = "sqlite")]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
+struct Lamp(bool);
+
+#[cfg(feature = "sqlite")]
+#[beamline::entity(kind = "lamp", id = u8, stored)]
+impl Lamp {
+    pub async fn is_on(&self) -> bool {
+        self.0
+    }
+}
+
 #[tokio::test]
 async fn hosts_with_different_stores_do_not_share_a_kind() -> Outcome {
     let cluster = LocalCluster::start("a", 2).await?;
@@ -119,6 +131,26 @@ async fn default_file_is_only_for_loopback() -> Outcome {
     let node = Node::builder("a@192.0.2.1").cookie("c").listen(beamline::node::Listen::Off).start().await?;
     let error = node.host::<Flag>().store(Store::from_url("")?).start().await.expect_err("not on loopback");
     assert!(error.to_string().contains("set DATABASE_URL"), "{error}");
+    Ok(())
+}
+
+#[cfg(feature = "sqlite")]
+#[tokio::test]
+async fn later_kind_only_replaces_a_lost_store_in_development() -> Outcome {
+    use beamline::entities::internal::{AppMode, set_app_mode};
+
+    for is_development in [false, true] {
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("store.db");
+        let store = Store::from_url(&format!("sqlite:{}", file.display()))?;
+        let node = testing::node().await?;
+        set_app_mode(&node, AppMode { is_development, is_confined: false });
+        node.host::<Flag>().store(store.clone()).start().await?.get(0).set().timeout(DEADLINE).await?;
+        std::fs::remove_file(&file)?;
+        let result = node.host::<Lamp>().store(store).start().await;
+        assert_eq!(result.is_ok(), is_development, "{:?}", result.err());
+        assert_eq!(file.exists(), is_development);
+    }
     Ok(())
 }
 

@@ -1,6 +1,7 @@
 //! Runs `apps/bank`: its API, its page, and exact balances after faults.
 
 mod arm;
+mod defaults;
 mod faults;
 pub(crate) mod load;
 mod old_modules;
@@ -20,7 +21,8 @@ use crate::common::Database;
 fn start(epmd: &Epmd, database: &Database, name: &str, port: u16) -> Program {
     let variables =
         [("LIBCLUSTER_STRATEGY", "local_epmd"), ("PORT", &port.to_string()), ("DATABASE_URL", &database.url())];
-    Program::start("bank", epmd.port(), &["--name", name, "--cookie", "c", "--lease-time", "3s"], &variables)
+    let arguments = ["--name", name, "--cookie", "c", "--http-address", HOST, "--lease-time", "3s"];
+    Program::start("bank", epmd.port(), &arguments, &variables)
 }
 
 #[test]

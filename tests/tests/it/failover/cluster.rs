@@ -93,7 +93,7 @@ pub(super) fn start_on(network: &Network, machine: usize, url: &str, flags: &[&s
     let ip = network.address(machine);
     let name = format!("bank@{ip}");
     let arguments = [&["--name", &name, "--cookie", "c"], flags].concat();
-    let variables = [("LIBCLUSTER_STRATEGY", "gossip"), ("DATABASE_URL", url)];
+    let variables = [("LIBCLUSTER_STRATEGY", "gossip"), ("DATABASE_URL", url), ("BEAMLINE_METRICS_PORT", "4000")];
     BankHost { program: Program::start_on((network, machine), &locate(BANK), &arguments, &variables), ip, port: 4000 }
 }
 

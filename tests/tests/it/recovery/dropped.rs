@@ -1,13 +1,29 @@
 //! A store that disappears under running hosts. Only a node in development starts a new one.
 
+use std::path::Path;
+use std::process::Command;
+
 use whole_clusters::bank::{BankHost, try_deposit};
-use whole_clusters::{Epmd, Postgres, free_port};
+use whole_clusters::{Epmd, Postgres, Program, free_port, path, unique};
 
 use super::backups::{Backup, first_text};
 use super::servers::{self, balances, url};
 
-/// The name is not on loopback. Nothing connects to that address, and the node listens for no peers.
-const PRODUCTION: [&str; 4] = ["--name", "bank@192.0.2.1", "--erl", "-dist_listen false"];
+/// Starts a node that was given no cookie, unlike those of `BankHost::start`.
+fn start_in_development(epmd: &Epmd, url: &str, home: &Path) -> BankHost {
+    let port = free_port();
+    let mut command = Command::new(path("bank"));
+    command.args(["--name", &unique("bank"), "--http-port", &port.to_string()]);
+    command.env_clear().env("HOME", home).env("ERL_EPMD_PORT", epmd.port().to_string()).env("DATABASE_URL", url);
+    let host = BankHost::local(Program::spawn(command), port);
+    host.wait_until_ready();
+    host
+}
+
+/// Starts a node with a loopback name, a cookie and no discovery.
+fn start_in_production(epmd: &Epmd, url: &str) -> BankHost {
+    BankHost::spawn_with(epmd, url, free_port(), &["--name", &unique("bank")], &[])
+}
 
 fn drop_and_create(server: &Postgres, database: &str) {
     server.execute(&[&format!("DROP DATABASE {database} WITH (FORCE)")]);
@@ -20,8 +36,9 @@ fn heavy_dropped_database_is_only_filled_again_in_development() {
     servers::create_database(&server, "development");
     servers::create_database(&server, "production");
     let epmd = Epmd::beamline();
-    let production = BankHost::spawn_with(&epmd, &url(&[server.port()], "production"), free_port(), &PRODUCTION, &[]);
-    let development = BankHost::start(&epmd, &url(&[server.port()], "development"));
+    let production = start_in_production(&epmd, &url(&[server.port()], "production"));
+    let home = tempfile::tempdir().expect("a folder");
+    let development = start_in_development(&epmd, &url(&[server.port()], "development"), home.path());
     assert_eq!(production.deposit("ada", "1", 1), 1);
     assert_eq!(development.deposit("ada", "1", 1), 1);
     let backup = Backup::of(&server, "production");
@@ -57,8 +74,8 @@ fn heavy_deleted_file_is_only_created_again_in_development() {
         }
     };
     let epmd = Epmd::beamline();
-    let production = BankHost::spawn_with(&epmd, &url("production.db"), free_port(), &PRODUCTION, &[]);
-    let development = BankHost::start(&epmd, &url("development.db"));
+    let production = start_in_production(&epmd, &url("production.db"));
+    let development = start_in_development(&epmd, &url("development.db"), folder.path());
     assert_eq!(production.deposit("ada", "1", 1), 1);
     assert_eq!(development.deposit("ada", "1", 1), 1);
 

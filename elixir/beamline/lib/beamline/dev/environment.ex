@@ -17,6 +17,7 @@ defmodule Beamline.Dev.Environment do
         BEAMLINE_COOKIE: Node.get_cookie(),
         BEAMLINE_VISIBILITY: "rust-only",
         BEAMLINE_DEV_MODULES_V1: GeneratedFiles.variable(),
+        BEAMLINE_DEV_NODE_V1: "true",
         CARGO_MANIFEST_DIR: crate
       ]
 
