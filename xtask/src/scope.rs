@@ -39,7 +39,7 @@ pub(crate) const WITH_POSTGRES: [&str; 12] = [
 ];
 
 /// The examples that tests of the first tier start.
-const FIXTURES: [&str; 9] = [
+const FIXTURES: [&str; 11] = [
     "app_fixture",
     "client",
     "discovery",
@@ -49,6 +49,8 @@ const FIXTURES: [&str; 9] = [
     "nodes",
     "port_fixture",
     "prices",
+    "recorded_bank",
+    "recorded_printer",
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]

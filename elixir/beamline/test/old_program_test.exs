@@ -1,5 +1,5 @@
 defmodule Beamline.OldProgramTest do
-  # `BEAMLINE_OLD_FIXTURE` is the fixture as it was built at commit 621c334.
+  # `BEAMLINE_OLD_FIXTURE` is the fixture of the last release.
   use ExUnit.Case
 
   import Beamline.TestHelper

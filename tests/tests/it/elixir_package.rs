@@ -84,13 +84,13 @@ fn example_with_tantivy_runs_in_a_release(otp: Otp) {
 
 #[test]
 #[ignore = "long"]
-fn long_program_built_at_621c334_works() {
-    Otp::Host.run("long_program_built_at_621c334_works", program_built_at_621c334_works);
+fn long_program_of_the_last_release_works() {
+    Otp::Host.run("long_program_of_the_last_release_works", program_of_the_last_release_works);
 }
 
-fn program_built_at_621c334_works(otp: Otp) {
+fn program_of_the_last_release_works(otp: Otp) {
     let program =
-        crate::common::build_at("621c334", "--package beamline-port --example port_fixture", "examples/port_fixture");
+        crate::common::build_released("--package beamline-port --example port_fixture", "examples/port_fixture");
     run_tests_with(otp, &["--only=old_program"], &[("BEAMLINE_OLD_FIXTURE", &program)]);
 }
 

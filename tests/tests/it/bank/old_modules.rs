@@ -1,50 +1,23 @@
-//! Calls the banks in `tests/compat` through the Elixir modules that their commits generated, with today's Mix package.
+//! Calls today's bank through the Elixir modules that the last release generated, with today's Mix package.
 
 use whole_clusters::{Beam, Epmd, HOST, Otp, Program, for_each_otp, free_port, unique};
 
 use crate::common::Database;
 use crate::replicas::{compile, start_with_package};
 
-for_each_otp!(; long:
-    modules_of_d994f9c7_still_call_their_bank,
-    modules_of_6bcbdaee_still_call_their_bank,
-    modules_of_e65ff472_still_call_their_bank,
-    modules_of_2d1a66b1_still_call_their_bank,
-);
+for_each_otp!(; long: modules_of_the_last_release_still_call_the_bank);
 
-fn modules_of_d994f9c7_still_call_their_bank(otp: Otp) {
-    let epmd = Epmd::beamline();
-    let name = unique("bank");
-    let _bank = Program::node(epmd.port(), "bank_d994f9c7", &name);
-    let mut beam = start_with_package(otp, &epmd, "c");
-    compile(&mut beam, include_str!("../../../compat/src/bin/bank_d994f9c7/account.ex"));
-    compile(&mut beam, include_str!("../../../compat/src/bin/bank_d994f9c7/interest.ex"));
-    call_bank(&mut beam, &name);
-}
-
-fn modules_of_6bcbdaee_still_call_their_bank(otp: Otp) {
-    call_bank_with_jobs(otp, include_str!("../../../compat/src/bin/bank_6bcbdaee/account.ex"));
-}
-
-fn modules_of_e65ff472_still_call_their_bank(otp: Otp) {
-    call_bank_with_jobs(otp, include_str!("../../../compat/src/bin/printer_e65ff472/account.ex"));
-}
-
-fn modules_of_2d1a66b1_still_call_their_bank(otp: Otp) {
-    call_bank_with_jobs(otp, include_str!("../../../compat/src/bin/rooms_2d1a66b1/account.ex"));
-}
-
-fn call_bank_with_jobs(otp: Otp, account_module: &str) {
+fn modules_of_the_last_release_still_call_the_bank(otp: Otp) {
     let epmd = Epmd::beamline();
     let name = unique("bank");
     let port = free_port();
     let database = Database::sqlite();
     let arguments = ["--name", &name, "--cookie", "c", "--http-address", HOST, "--http-port", &port.to_string()];
-    let _bank = Program::start("bank_6bcbdaee", epmd.port(), &arguments, &[("DATABASE_URL", &database.url())]);
+    let _bank = Program::start("examples/recorded_bank", epmd.port(), &arguments, &[("DATABASE_URL", &database.url())]);
     Program::wait_until_ready(HOST, port);
     let mut beam = start_with_package(otp, &epmd, "c");
-    compile(&mut beam, account_module);
-    compile(&mut beam, include_str!("../../../compat/src/bin/bank_6bcbdaee/interest.ex"));
+    compile(&mut beam, include_str!("7551fb2e/account.ex"));
+    compile(&mut beam, include_str!("7551fb2e/interest.ex"));
     call_bank(&mut beam, &name);
 
     assert_eq!(beam.eval(r#"Bank.Account.snapshot("bob") == %{balance: 200, last_event: 1}"#), "true");

@@ -75,9 +75,9 @@ fn heavy_pages_outlast_a_freeze_a_kill_and_a_drain(otp: Otp) {
 
 #[test]
 #[ignore = "long"]
-fn long_pages_work_with_a_bank_of_e65ff472() {
-    Otp::Host.run("long_pages_work_with_a_bank_of_e65ff472", |otp| {
-        let old = old_bank("e65ff472");
+fn long_pages_work_with_a_bank_of_the_last_release() {
+    Otp::Host.run("long_pages_work_with_a_bank_of_the_last_release", |otp| {
+        let old = old_bank();
         let epmd = Epmd::beamline();
         let database = Database::sqlite();
         let mut beam = start_application(otp, &epmd);
@@ -87,11 +87,10 @@ fn long_pages_work_with_a_bank_of_e65ff472() {
         );
         assert_eq!(beam.eval("Pages.results(Pages.each(&Bank.Account.balance/1))"), "[0]");
         assert_eq!(beam.eval("Pages.deposit(1)"), "[1]");
-        assert_eq!(beam.eval("Pages.idle()"), "0");
 
-        // The new host passes long polls on to the old one, which answers them within a second.
         let _new = start_bank("bank", &epmd, &database);
-        beam.eval_until("Pages.idle() > 30", "true");
+        beam.eval_until("length(Beamline.Service.replicas(:account))", "2");
+        beam.eval_until("Pages.idle()", "40");
         assert_eq!(beam.eval("Pages.deposit(2)"), "[2]");
     });
 }

@@ -1,4 +1,4 @@
-//! Runs the banks of earlier commits next to today's.
+//! Runs the bank of the last release next to today's.
 
 use std::time::SystemTime;
 
@@ -14,96 +14,23 @@ const SHARDS: u64 = 256;
 
 #[test]
 #[ignore = "long"]
-fn long_upgrade_from_d994f9c7_and_back_with_postgres() {
-    let Some(database) = Database::postgres("long_upgrade_from_d994f9c7_and_back_with_postgres") else { return };
-    upgrade_and_roll_back("d994f9c7", &database);
+fn long_upgrade_from_the_last_release_and_back_with_postgres() {
+    let test = "long_upgrade_from_the_last_release_and_back_with_postgres";
+    let Some(database) = Database::postgres(test) else { return };
+    upgrade_and_roll_back(&database);
 }
 
 #[test]
 #[ignore = "long"]
-fn long_upgrade_from_d994f9c7_and_back_with_sqlite() {
-    upgrade_and_roll_back("d994f9c7", &Database::sqlite());
+fn long_upgrade_from_the_last_release_and_back_with_sqlite() {
+    upgrade_and_roll_back(&Database::sqlite());
 }
 
 #[test]
 #[ignore = "long"]
-fn long_upgrade_from_6bcbdaee_and_back_with_postgres() {
-    let Some(database) = Database::postgres("long_upgrade_from_6bcbdaee_and_back_with_postgres") else { return };
-    upgrade_and_roll_back("6bcbdaee", &database);
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_6bcbdaee_and_back_with_sqlite() {
-    upgrade_and_roll_back("6bcbdaee", &Database::sqlite());
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_e65ff472_and_back_with_postgres() {
-    let Some(database) = Database::postgres("long_upgrade_from_e65ff472_and_back_with_postgres") else { return };
-    upgrade_and_roll_back("e65ff472", &database);
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_e65ff472_and_back_with_sqlite() {
-    upgrade_and_roll_back("e65ff472", &Database::sqlite());
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_2d1a66b1_and_back_with_postgres() {
-    let Some(database) = Database::postgres("long_upgrade_from_2d1a66b1_and_back_with_postgres") else { return };
-    upgrade_and_roll_back("2d1a66b1", &database);
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_2d1a66b1_and_back_with_sqlite() {
-    upgrade_and_roll_back("2d1a66b1", &Database::sqlite());
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_32ea49bd_and_back_with_postgres() {
-    let Some(database) = Database::postgres("long_upgrade_from_32ea49bd_and_back_with_postgres") else { return };
-    upgrade_and_roll_back("32ea49bd", &database);
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_32ea49bd_and_back_with_sqlite() {
-    upgrade_and_roll_back("32ea49bd", &Database::sqlite());
-}
-
-#[test]
-#[ignore = "long"]
-fn long_host_on_a_copy_forwards_to_d994f9c7_with_postgres() {
-    forwards_with_postgres("d994f9c7");
-}
-
-#[test]
-#[ignore = "long"]
-fn long_host_on_a_copy_forwards_to_d994f9c7_with_sqlite() {
-    forwards_with_sqlite("d994f9c7");
-}
-
-#[test]
-#[ignore = "long"]
-fn long_host_on_a_copy_forwards_to_6bcbdaee_with_postgres() {
-    forwards_with_postgres("6bcbdaee");
-}
-
-#[test]
-#[ignore = "long"]
-fn long_host_on_a_copy_forwards_to_6bcbdaee_with_sqlite() {
-    forwards_with_sqlite("6bcbdaee");
-}
-
-fn forwards_with_postgres(commit: &str) {
-    let test = format!("long_host_on_a_copy_forwards_to_{commit}_with_postgres");
-    let Some(database) = Database::postgres(&test) else { return };
+fn long_host_on_a_copy_forwards_to_the_last_release_with_postgres() {
+    let test = "long_host_on_a_copy_forwards_to_the_last_release_with_postgres";
+    let Some(database) = Database::postgres(test) else { return };
     let server = database.server();
     let copy = || {
         // A template must have no other sessions.
@@ -115,15 +42,17 @@ fn forwards_with_postgres(commit: &str) {
         ]);
         format!("postgres://app:hunter2@{HOST}:{}/copy", server.port())
     };
-    host_on_a_copy_only_forwards(commit, &database, copy);
+    host_on_a_copy_only_forwards(&database, copy);
     let states = server.execute(&[r"\set QUIET on", r"\connect copy", "SELECT count(*) FROM beamline_states"]);
     assert_eq!(states.trim(), "0");
 }
 
-fn forwards_with_sqlite(commit: &str) {
+#[test]
+#[ignore = "long"]
+fn long_host_on_a_copy_forwards_to_the_last_release_with_sqlite() {
     let database = Database::sqlite();
     let copy = Database::sqlite();
-    host_on_a_copy_only_forwards(commit, &database, || {
+    host_on_a_copy_only_forwards(&database, || {
         database.sql(&format!("VACUUM INTO '{}'", copy.file().display()));
         copy.url()
     });
@@ -188,8 +117,8 @@ impl Slot<'_> {
     }
 }
 
-fn upgrade_and_roll_back(commit: &str, database: &Database) {
-    let old = old_bank(commit);
+fn upgrade_and_roll_back(database: &Database) {
+    let old = old_bank();
     let epmd = Epmd::beamline();
     let slots = [(); 3].map(|()| Slot::new(&epmd));
     let mut programs = slots.each_ref().map(|slot| slot.start(&old, &database.url()));
@@ -273,10 +202,10 @@ impl<'a> PendingWork<'a> {
     }
 }
 
-fn host_on_a_copy_only_forwards(commit: &str, database: &Database, copy: impl FnOnce() -> String) {
+fn host_on_a_copy_only_forwards(database: &Database, copy: impl FnOnce() -> String) {
     let epmd = Epmd::beamline();
     let original = Slot::new(&epmd);
-    let _old = original.start(&old_bank(commit), &database.url());
+    let _old = original.start(&old_bank(), &database.url());
     original.wait_for_even_shares(1);
 
     // The copy has the store's identity, and the old host's lease.

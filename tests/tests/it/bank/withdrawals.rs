@@ -168,37 +168,10 @@ fn long_books_are_exact_after_kills_and_a_deployment() -> beamline::Result<()> {
 
 #[test]
 #[ignore = "long"]
-fn long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7() -> beamline::Result<()> {
-    let test = "long_jobs_wait_unchanged_through_a_rollback_to_d994f9c7";
+fn long_upgrade_from_the_last_release_and_back_keeps_jobs() -> beamline::Result<()> {
+    let test = "long_upgrade_from_the_last_release_and_back_keeps_jobs";
     let Some(database) = Database::postgres(test) else { return Ok(()) };
-    let old_release = old_bank("d994f9c7");
-    let mut bank = Bank::new(database)?;
-    let port = free_port();
-    let mut first = bank.start("bank", port);
-    bank.withdraw(port);
-    wait_until("a job waits for its retry", DEADLINE, || {
-        bank.sql("SELECT 1 FROM beamline_tasks_v1 WHERE attempts > 1").pop().map(drop).ok_or("none")
-    });
-    bank.withdraw(port);
-    first.kill();
-    let mut old = bank.start(&old_release, port);
-    let jobs = "SELECT job::text FROM beamline_tasks_v1 job WHERE kind <> 'account' ORDER BY delivery_id";
-    let before = bank.sql(jobs);
-    assert!(!before.is_empty());
-    for account in 0..ACCOUNTS {
-        change(port, &format!("{account}/deposits"), 0);
-    }
-    stop(&mut old);
-    assert_eq!(bank.sql(jobs), before);
-    let _new = bank.start("bank", port);
-    bank.finish(port)
-}
-
-#[test]
-#[ignore = "long"]
-fn long_upgrade_from_6bcbdaee_and_back_keeps_jobs() -> beamline::Result<()> {
-    let Some(database) = Database::postgres("long_upgrade_from_6bcbdaee_and_back_keeps_jobs") else { return Ok(()) };
-    let old_release = old_bank("6bcbdaee");
+    let old_release = old_bank();
     let mut bank = Bank::new(database)?;
     let ports = [(); 2].map(|()| free_port());
     let mut nodes = ports.map(|port| bank.start(&old_release, port));

@@ -1,4 +1,4 @@
-//! Replaces the nodes of commit 3f16e63 with today's under load, and back.
+//! Replaces the nodes of the last release with today's under load, and back.
 
 use whole_clusters::{DEADLINE, Epmd, HOST, Postgres, Program, free_port, unique, wait_until};
 
@@ -7,11 +7,11 @@ use super::wait_for_shares;
 
 #[test]
 #[ignore = "long"]
-fn long_upgrade_from_3f16e63_and_back_loses_nothing() {
-    let old = crate::common::build_at("3f16e63", "--package chat", "chat");
+fn long_upgrade_from_the_last_release_and_back_loses_nothing() {
+    let old = crate::common::build_released("--package chat", "chat");
     let old = old.to_str().unwrap();
     roll(old, "");
-    let Some(server) = Postgres::start("long_upgrade_from_3f16e63_and_back_loses_nothing") else { return };
+    let Some(server) = Postgres::start("long_upgrade_from_the_last_release_and_back_loses_nothing") else { return };
     super::postgres::create_account(&server);
     roll(old, &super::postgres::url(&[server.port()]));
 }

@@ -158,7 +158,7 @@ impl Database {
 
 pub(crate) fn connect(file: &Path) -> Connection {
     let connection = Connection::open(file).expect("the file should open");
-    // Hosts of d994f9c7 leave no gaps, so under load they can keep the lock among them for more than the default 5 s.
+    // On a busy machine, hosts under load can keep the lock among them for more than the default 5 s.
     connection.busy_timeout(DEADLINE).expect("a valid timeout");
     connection
 }

@@ -41,25 +41,28 @@ pub(crate) fn remote_pid(beam: &mut Beam, variable: &str, runtime: &Runtime, nod
     runtime.block_on(node.call(&peer, ("persistent_term", "get"), (atom("pid"),))).expect("a pid")
 }
 
-/// Builds a program of an earlier commit, unless that was done before. `program` is its path in the profile's folder.
+/// The last release, whose programs must work next to today's.
+const RELEASE: &str = "7551fb2e";
+
+/// Builds a program of the last release, unless that was done before. `program` is its path in the profile's folder.
 ///
 /// `cargo xtask` sets `BEAMLINE_OLD_PROGRAMS`, which keeps the result for other checkouts.
-pub(crate) fn build_at(commit: &str, cargo_arguments: &str, program: &str) -> PathBuf {
+pub(crate) fn build_released(cargo_arguments: &str, program: &str) -> PathBuf {
     let scratch = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let cache = std::env::var_os("BEAMLINE_OLD_PROGRAMS").map_or_else(|| scratch.join("programs"), PathBuf::from);
-    let cached = cache.join(commit).join(program);
+    let cached = cache.join(RELEASE).join(program);
     fs::create_dir_all(cached.parent().expect("a folder")).expect("a folder");
     // A second test would unpack the sources again while the first compiles them.
-    let lock = fs::File::create(cache.join(commit).with_extension("lock")).expect("a lock file");
+    let lock = fs::File::create(cache.join(RELEASE).with_extension("lock")).expect("a lock file");
     lock.lock().expect("the lock");
     if cached.is_file() {
         return cached;
     }
-    let folder = scratch.join(commit);
+    let folder = scratch.join(RELEASE);
     fs::create_dir_all(&folder).expect("a folder");
     let script = r#"git -C .. archive $1 | tar -x -C "$0" && cd "$0" && cargo build --target-dir target $2"#;
     let mut build = std::process::Command::new("sh");
-    build.args(["-c", script]).arg(&folder).args([commit, cargo_arguments]).current_dir(env!("CARGO_MANIFEST_DIR"));
+    build.args(["-c", script]).arg(&folder).args([RELEASE, cargo_arguments]).current_dir(env!("CARGO_MANIFEST_DIR"));
     build.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
     assert!(build.status().expect("sh should run").success(), "the old program should build");
     let partial = cached.with_extension("partial");
@@ -68,10 +71,9 @@ pub(crate) fn build_at(commit: &str, cargo_arguments: &str, program: &str) -> Pa
     cached
 }
 
-/// Returns the bank of an earlier commit. A variable such as `BEAMLINE_BANK_6BCBDAEE` can name it, which saves building it.
-pub(crate) fn old_bank(commit: &str) -> String {
-    std::env::var(format!("BEAMLINE_BANK_{}", commit.to_uppercase()))
-        .unwrap_or_else(|_| build_at(commit, "--package bank", "bank").display().to_string())
+/// Returns the bank of the last release.
+pub(crate) fn old_bank() -> String {
+    build_released("--package bank", "bank").display().to_string()
 }
 
 /// Returns whether the `PATH` has OpenSSL 3 or later, and otherwise records a skip. LibreSSL has other options.

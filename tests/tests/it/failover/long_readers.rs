@@ -119,7 +119,7 @@ fn starved_hosts_recover_next_to_readers_in_elixir() {
     let Some(server) = start_postgres(test).filter(|_| Otp::Host.is_installed(test)) else { return };
     let cluster = start_pair(&local_url(&server));
     let mut beam = start_with_package(Otp::Host, &cluster.epmd, "c");
-    compile(&mut beam, include_str!("../../../compat/src/bin/rooms_2d1a66b1/account.ex"));
+    compile(&mut beam, include_str!("../../../../apps/bank/teller/lib/bank/account.ex"));
     for name in &cluster.names {
         beam.eval(&format!(r#"true = Node.connect(:"{name}")"#));
     }

@@ -1,4 +1,4 @@
-//! Some hosts are never evicted: the others wait for their leases to expire.
+//! A host with `whole_lease` is never evicted: the others wait for its lease to expire.
 
 use std::time::Duration;
 
@@ -10,10 +10,12 @@ const LEASE: [&str; 2] = ["--lease-time", "6s"];
 /// A host may work for nine tenths of its lease after a renewal, and its last one was at most a fifth of it ago.
 const LEAST_WAIT: Duration = Duration::from_millis(4200);
 
-fn keeps_whole_lease(test: &str, program: &str, flags: &[&str]) {
+#[test]
+fn heavy_host_with_the_option_is_not_evicted() {
+    let test = "failover::whole_leases::heavy_host_with_the_option_is_not_evicted";
     let Some(server) = start_postgres(test) else { return };
     let mut cluster = Cluster::new(&local_url(&server), &LEASE);
-    cluster.add(program, flags);
+    cluster.add(FIXTURE, &["--whole-lease"]);
     cluster.hosts[0].wait_until_ready();
     cluster.add(BANK, &[]);
     wait_for_even_shares(&cluster.hosts, 1);
@@ -25,16 +27,4 @@ fn keeps_whole_lease(test: &str, program: &str, flags: &[&str]) {
     let wait = clients.now() - since;
     assert!(wait >= LEAST_WAIT, "its accounts were back after {wait:?}");
     clients.finish();
-}
-
-#[test]
-fn heavy_host_with_the_option_is_not_evicted() {
-    keeps_whole_lease("failover::whole_leases::heavy_host_with_the_option_is_not_evicted", FIXTURE, &["--whole-lease"]);
-}
-
-#[test]
-#[ignore = "long"]
-fn long_host_of_d994f9c7_is_not_evicted() {
-    let old = crate::common::old_bank("d994f9c7");
-    keeps_whole_lease("failover::whole_leases::long_host_of_d994f9c7_is_not_evicted", &old, &[]);
 }

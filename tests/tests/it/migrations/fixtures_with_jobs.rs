@@ -9,7 +9,7 @@ use super::bank::{Bank, balance};
 use super::database::{Engine, open};
 use crate::common::Database;
 
-const PROGRAM: &str = "bank_6bcbdaee";
+const PROGRAM: &str = "examples/recorded_bank";
 
 /// The period of the repeating alarms, in milliseconds.
 const YEAR: u64 = 365 * 24 * 3_600_000;
@@ -104,8 +104,7 @@ fn todays_bank_has_the_keys_cursors_and_outbox_of_6bcbdaee(engine: &Engine) {
     database.set_age(Duration::ZERO);
     open(&database.url()).expect("the store should open");
     // A message from after the upgrade must line up behind the old ones. This is another deposit of 30.
-    let statements = String::from_utf8(Program::run(PROGRAM, 1, &["statements"]).stdout).expect("text");
-    database.run(statements.lines().nth(1).expect("a statement"));
+    database.run(&String::from_utf8(Program::run(PROGRAM, 1, &["statement"]).stdout).expect("text"));
 
     let bank = Bank::start(&database.url());
 

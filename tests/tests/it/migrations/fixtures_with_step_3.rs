@@ -41,7 +41,7 @@ fn work_goes_on_where_e65ff472_was_killed(engine: &Engine) {
     let database = fixture(engine);
     database.set_age(Duration::from_secs(2 * 3600));
 
-    let host = Bank::spawn_program("printer_e65ff472", &std::env::temp_dir(), &database.url()).ready();
+    let host = Bank::spawn_program("examples/recorded_printer", &std::env::temp_dir(), &database.url()).ready();
 
     wait_for_rows(&database, "SELECT id FROM beamline_tasks_v1", &[]);
     assert_eq!(

@@ -1,17 +1,14 @@
-//! A printer, with a job that computes and an alarm. During an outage, its id decides where they get stuck.
+//! A printer, with the job and the alarm that wait in the store of commit e65ff472.
 
-use beamline::stored::{Job, JobError, NamedEvent};
-use beamline::{Context, Outcome, prelude::*};
+use axum::Router;
+use axum::extract::{Path, State};
+use axum::routing::get;
+use beamline::stored::{Cursor, EventStream, Job, JobError, NamedEvent, Store};
+use beamline::{App, Context, EntitySet, Outcome, prelude::*};
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Power {
-    On,
-    Off,
-}
-
 #[derive(Default, Deserialize, Serialize)]
-pub(crate) struct Printer {
+struct Printer {
     orders: u64,
 }
 
@@ -24,7 +21,7 @@ impl NamedEvent for Note {
     const NAME: &str = "noted";
 }
 
-#[beamline::entity(kind = "printer", shared = Power, stored, events(Note))]
+#[beamline::entity(kind = "printer", stored, events(Note))]
 impl Printer {
     /// Returns the number of orders, including those that found the printer busy.
     pub async fn order(&mut self, cx: &mut Context<Self>, pages: u64) -> u64 {
@@ -38,14 +35,6 @@ impl Printer {
     #[job(timeout = "5m", attempts = 8)]
     #[blocking]
     fn print(job: Job<Self>, pages: u64) -> Outcome<String> {
-        if *job.shared() == Power::Off {
-            if job.entity_id() == "snoozed" {
-                return Err(job.snooze(Duration::from_secs(3600)));
-            }
-            while !job.is_cancelled() {
-                std::thread::sleep(Duration::from_millis(10));
-            }
-        }
         Ok(format!("printed {pages} in attempt {}", job.attempt()))
     }
 
@@ -59,11 +48,24 @@ impl Printer {
     }
 
     #[alarm]
-    async fn clean(&mut self, cx: &mut Context<Self>) -> Outcome {
-        if *cx.shared() == Power::Off {
-            return Err("no power".into());
-        }
+    async fn clean(&mut self, cx: &mut Context<Self>) {
         cx.emit_named(Note { text: "cleaned".to_owned() });
-        Ok(())
     }
+}
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let app = App::start().await?;
+    let printers = app.host::<Printer>().store(Store::from_env()?).start().await?;
+    // The store has these keys, so the calls must only return their stored replies.
+    assert_eq!(printers.get("snoozed").order(3).idempotency_key(1).await?, 1);
+    assert_eq!(printers.get("snoozed").order(4).idempotency_key(2).await?, 2);
+    assert_eq!(printers.get("crashed").order(5).idempotency_key(1).await?, 1);
+    printers.get("failing").clean_soon().idempotency_key(1).await?;
+    let routes = Router::new().route("/accounts/{id}/events", get(events)).with_state(printers);
+    Ok(app.http(routes).run().await?)
+}
+
+async fn events(printers: State<EntitySet<PrinterClient>>, Path(id): Path<String>, last: Cursor) -> EventStream {
+    printers.events(id, last).named()
 }
