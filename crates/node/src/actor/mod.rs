@@ -5,7 +5,7 @@
 pub(crate) mod gen_server;
 mod io;
 mod spawn;
-mod timer;
+pub(crate) mod timer;
 pub(crate) mod typed_request;
 
 use std::future::{Future, poll_fn};

@@ -24,8 +24,35 @@ use crate::process::{ProcessState, Processes};
 pub struct Timer {
     due: Instant,
     task: Option<AbortHandle>,
+    flags: Arc<Flags>,
+}
+
+#[derive(Debug, Default)]
+struct Flags {
     /// Set by the task before it sends, and by `cancel`. The first to set it wins.
-    is_claimed: Arc<AtomicBool>,
+    is_claimed: AtomicBool,
+    is_cancelled: AtomicBool,
+    is_dropped: AtomicBool,
+}
+
+/// Shows what has become of a [`Timer`], without being a handle to it.
+pub struct TimerWatch(Arc<Flags>);
+
+impl TimerWatch {
+    /// Starts to watch a timer.
+    pub fn new(timer: &Timer) -> TimerWatch {
+        TimerWatch(Arc::clone(&timer.flags))
+    }
+
+    /// Returns whether the timer was cancelled in time.
+    pub fn is_cancelled(&self) -> bool {
+        self.0.is_cancelled.load(Ordering::Relaxed)
+    }
+
+    /// Returns whether its handle still exists.
+    pub fn is_held(&self) -> bool {
+        !self.0.is_dropped.load(Ordering::Relaxed)
+    }
 }
 
 impl Timer {
@@ -37,12 +64,12 @@ impl Timer {
         message: &(impl Serialize + ?Sized),
     ) -> Timer {
         let due = Instant::now() + time.min(MAX_DURATION);
-        let is_claimed = Arc::new(AtomicBool::new(false));
+        let flags = Arc::new(Flags::default());
         let message = match connection::payload(message) {
             Ok(message) => message,
             Err(error) => {
                 tracing::error!(error = %ErrorChain(&error), "dropping a timer's message, which cannot be encoded");
-                return Timer { due, task: None, is_claimed };
+                return Timer { due, task: None, flags };
             }
         };
         // The process whose exit cancels the timer: the sender for a remote recipient, because an exited process must
@@ -53,12 +80,12 @@ impl Timer {
             }
             Destination::Pid(pid) => match processes.get(pid) {
                 Some(process) => Some(process),
-                None => return Timer { due, task: None, is_claimed },
+                None => return Timer { due, task: None, flags },
             },
             _ => None,
         };
         let sender = Arc::clone(processes);
-        let is_cancelled = Arc::clone(&is_claimed);
+        let shared = Arc::clone(&flags);
         let task = processes.context().spawn(async move {
             let exited = async {
                 match &owner {
@@ -71,12 +98,12 @@ impl Timer {
                 () = exited => return,
                 () = sleep_until(due) => {}
             }
-            if !is_cancelled.swap(true, Ordering::Relaxed) {
+            if !shared.is_claimed.swap(true, Ordering::Relaxed) {
                 // A message to an unreachable node is dropped.
                 let _ = sender.send_from(&from, to, message).await;
             }
         });
-        Timer { due, task: Some(task), is_claimed }
+        Timer { due, task: Some(task), flags }
     }
 
     /// Returns the time until the message is sent, or `None` if it was sent or cancelled, or its recipient has exited.
@@ -89,10 +116,17 @@ impl Timer {
     /// recipient has exited.
     pub fn cancel(self) -> Option<Duration> {
         let left = self.remaining()?;
-        if self.is_claimed.swap(true, Ordering::Relaxed) {
+        if self.flags.is_claimed.swap(true, Ordering::Relaxed) {
             return None;
         }
-        self.task?.abort();
+        self.flags.is_cancelled.store(true, Ordering::Relaxed);
+        self.task.as_ref()?.abort();
         Some(left)
+    }
+}
+
+impl Drop for Timer {
+    fn drop(&mut self) {
+        self.flags.is_dropped.store(true, Ordering::Relaxed);
     }
 }

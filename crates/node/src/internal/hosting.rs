@@ -15,6 +15,7 @@ pub use crate::activity::MethodName;
 pub use crate::actor::gen_server::ReplyTo;
 pub use crate::actor::gen_server::hosted::{Feed, Work};
 use crate::actor::gen_server::{Caller, GenServer, hosted};
+pub use crate::actor::timer::TimerWatch;
 use crate::actor::{Process, spawn_process};
 use crate::call::{CallPermit, InFlightCall};
 pub use crate::call::{argument_list, arity};

@@ -28,7 +28,7 @@ impl Feed<Idle> for LateRenewal {
 
     fn started(&mut self, _: Result<(), Term>) {}
 
-    fn poll_work(&mut self, _: &Context<'_>) -> Poll<Work> {
+    fn poll_work(&mut self, _: &Context<'_>, _: &Idle) -> Poll<Work> {
         Poll::Pending
     }
 

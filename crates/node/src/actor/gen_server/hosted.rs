@@ -61,8 +61,8 @@ pub trait Feed<S>: Send + 'static {
     /// Reports whether the server has started.
     fn started(&mut self, result: Result<(), Term>);
 
-    /// Returns the next work, or arranges for a wake-up.
-    fn poll_work(&mut self, context: &Context<'_>) -> Poll<Work>;
+    /// Returns the next work, or arranges for a wake-up. Whether the server may stop can depend on its state.
+    fn poll_work(&mut self, context: &Context<'_>, state: &S) -> Poll<Work>;
 
     /// Returns `false` if the process must exit at once, without running another callback.
     fn may_run(&self) -> bool;
@@ -187,7 +187,7 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
     }
 
     async fn wait(&mut self) -> Event {
-        let Hosted { me, system, next, prefers_mailbox, feed, .. } = self;
+        let Hosted { state, me, system, next, prefers_mailbox, feed, .. } = self;
         let mut timer = match next {
             Next::Continue(what) if feed.may_run() => return Event::Continue(what.clone()),
             Next::Timeout(after) if !system.is_suspended() => Some(Box::pin(sleep(*after))),
@@ -204,7 +204,7 @@ impl<S: GenServer, F: Feed<S>> Hosted<S, F> {
             for is_mailbox in [*prefers_mailbox, !*prefers_mailbox] {
                 let event = match is_mailbox {
                     true => receive.as_mut().poll(context).map(|message| message.map_or(Event::Halt, Event::Message)),
-                    false if takes_work => feed.poll_work(context).map(Event::Work),
+                    false if takes_work => feed.poll_work(context, state).map(Event::Work),
                     false => Poll::Pending,
                 };
                 if event.is_ready() {
