@@ -126,6 +126,7 @@ pub mod names_and_groups {}
 /// [saturated]: crate::guide::overload#a-saturated-node
 /// [shutdown]: crate::guide::shutdown#how-long-a-shutdown-takes
 /// [ticks]: crate::guide::nodes#watching-nodes
+/// [upgrades]: crate::guide::upgrades
 ///
 #[doc = include_str!("../docs/guide/entities.md")]
 #[cfg(any(not(doctest), feature = "app"))]
@@ -159,6 +160,7 @@ pub mod discovery {}
 pub mod shutdown {}
 
 /// [methods]: crate::guide::methods
+/// [entity-state]: crate::guide::entities#changing-the-state
 /// [state]: crate::guide::stored_entities#changing-the-state
 /// [storage]: crate::guide::storage#upgrades
 /// [stored]: crate::guide::stored_entities
