@@ -27,10 +27,10 @@ async fn main() -> beamline::Result<()> {
     let second = cluster.node("node2")?;
 
     // The first host has no other to wait for.
-    let carts = first.host::<Cart>().hand_over().join_timeout(Duration::ZERO).start().await?;
+    let carts = first.host::<Cart>().join_timeout(Duration::ZERO).start().await?;
     carts.get("ada").add("tea".into()).await?;
 
-    let carts = second.host::<Cart>().hand_over().start().await?;
+    let carts = second.host::<Cart>().start().await?;
     cluster.drain("node1").await?; // as SIGTERM does
     println!("{:?}", carts.get("ada").add("jam".into()).await?);
     Ok(())

@@ -35,8 +35,8 @@ async fn main() -> beamline::Result<()> {
 
     let mut rooms = app.host_with::<Room>(Shared { database, pubsub: pubsub.clone() });
     if url.is_none() {
-        // A room in memory must keep running, or its messages would be gone.
-        rooms = rooms.hand_over().idle_timeout(Duration::MAX);
+        // Even with leases from Kubernetes, a room has nowhere to load its messages from.
+        rooms = rooms.hand_over();
     }
     let rooms = rooms.leases(leases.map(|leases| leases.lease_time(lease_time))).start().await?;
     let routes = web::routes(web::Chat { node: app.weak(), rooms, pubsub, presence });

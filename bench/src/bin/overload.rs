@@ -45,7 +45,7 @@ const ROWS: [(Queue, &str); 6] = [
     (Queue::Server, "a plain `GenServer`"),
 ];
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Room;
 
 #[beamline::entity(kind = "room")]

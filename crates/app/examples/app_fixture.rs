@@ -59,7 +59,7 @@ enum Scenario {
 #[derive(Default)]
 struct Counter(u64);
 
-#[beamline::entity(kind = "counter")]
+#[beamline::entity(kind = "counter", ephemeral)]
 impl Counter {
     pub async fn bump(&mut self) -> u64 {
         debug!("counting");

@@ -3,7 +3,7 @@
 //! ```no_run
 //! use beamline::prelude::*;
 //!
-//! # #[derive(Default)]
+//! # #[derive(Default, serde::Serialize, serde::Deserialize)]
 //! # struct Cart;
 //! # #[beamline::entity(kind = "cart")]
 //! # impl Cart { pub async fn count(&self) -> usize { 0 } }

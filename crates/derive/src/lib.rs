@@ -52,9 +52,10 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
 /// | `id = Uuid` | the type of an id, which converts from and to text; defaults to `String` |
 /// | `shared = Pool` | the type of the value that `host_with` passes to all entities |
 /// | `stored` | keeps the entities in a database; needs the feature `stored`, `postgres` or `sqlite` |
+/// | `ephemeral` | lets the entity forget its state and its timers when it moves or is idle, so that the state needs no `Serialize` and `Deserialize` |
 /// | `immutable_reads` | declares that no `&self` method of a stored entity changes its state, so a read does not encode it |
 /// | `events(Sent, Received)` | the types of a stored entity's events, which Elixir then gets in the same form as replies |
-/// | `version = 2, migrate = upgrade` | the version of a stored state, and the function that converts earlier ones |
+/// | `version = 2, migrate = upgrade` | the version of the state, and the function that converts earlier ones |
 ///
 /// | attribute | on | meaning |
 /// | --- | --- | --- |

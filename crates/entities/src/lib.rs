@@ -38,6 +38,7 @@
 //! **During a network partition, each side runs its own copy of an entity**, unless the hosts use [`Leases`]. The guide in
 //! `beamline::guide::entities` introduces entities, and shows how to save one with SQL. The sections below have the
 //! exact rules, which also apply to `#[beamline::entity]` without `stored`. Its hooks run in `init` and `terminate`.
+//! Unless it is `ephemeral`, such an entity keeps its state when it stops for idleness, and keeps running for its timers.
 //!
 //! # Requests
 //!
@@ -167,8 +168,9 @@ pub mod internal {
         record_fault, time_in_queue, with_retry,
     };
     pub use crate::clock::Clock;
+    pub use crate::host::saver::*;
     pub use crate::host::storage::*;
-    pub use crate::host::{PatienceGuard, stored_host, unready_kinds, with_server_name};
+    pub use crate::host::{PatienceGuard, stored_host, unready_kinds, with_saver, with_server_name, with_version};
     pub use crate::lease::{Fenced, Fencer, Renewed, Renewer, renewing_leases, share_connections, with_primaries};
     #[cfg(feature = "postgres")]
     pub use crate::lease::{LeaseTable, postgres_leases};

@@ -21,7 +21,7 @@ mod value;
 
 pub use bindings::{Bindings, BindingsError, GeneratedClient};
 pub use client_error::ClientError;
-pub use entity::{Context, EntityClient, EntityRequest, EntitySet, EntityType, HasId, HostBuilder, Hosting};
+pub use entity::{Context, EntityClient, EntityRequest, EntitySet, EntityType, HasId, HostBuilder, Hosting, Json};
 pub use failure::{Failure, Outcome};
 pub use refusal::{NoRefusal, Refusal};
 pub use service::{ItemSink, ServiceCall, ServiceStream};
@@ -36,8 +36,9 @@ pub mod internal {
     pub use serde;
 
     pub use crate::entity::{
-        Address, Environment, Handled, Incoming, Named, Scheduler, address, finish_request, into_environment,
-        must_stop, named, new_context, positional, storage, storage_mut,
+        Address, Codec, Environment, Handled, Incoming, KeepsState, Named, Scheduler, address, codec,
+        codec_with_migration, finish_request, into_environment, must_stop, named, new_context, positional, storage,
+        storage_mut,
     };
     pub use crate::failure::IntoOutcome;
     pub use crate::refusal::Reply;

@@ -150,7 +150,7 @@ impl Orders {
 #[derive(Default)]
 struct Total(i64);
 
-#[beamline::entity(kind = "total")]
+#[beamline::entity(kind = "total", ephemeral)]
 impl Total {
     pub async fn add_share(&mut self, parts: i64) -> i64 {
         self.0 += 12 / parts;

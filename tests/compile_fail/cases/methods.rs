@@ -4,7 +4,7 @@ use beamline::prelude::*;
 
 struct NoDefault;
 
-#[beamline::entity(kind = "a", id = u64, shared = String)]
+#[beamline::entity(kind = "a", id = u64, shared = String, ephemeral)]
 impl NoDefault {
     pub async fn add(&mut self, number: u64) {}
 }

@@ -2,7 +2,7 @@
 
 use beamline::{Context, prelude::*};
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Cart;
 
 #[beamline::entity(kind = "cart")]

@@ -68,7 +68,7 @@ impl Rows {
     }
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Room;
 
 #[beamline::entity(kind = "room", id = u64)]

@@ -16,7 +16,7 @@ impl Service {
     }
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Entity;
 
 #[beamline::entity(kind = "entity_a", id = u64)]

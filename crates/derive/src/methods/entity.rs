@@ -23,6 +23,8 @@ struct Options {
     shared: Type,
     /// Set for a stored entity.
     stored: Option<Versions>,
+    /// Set for an entity that is neither stored nor ephemeral.
+    kept: Option<Versions>,
     has_immutable_reads: bool,
     events: Vec<Type>,
 }
@@ -33,6 +35,7 @@ impl Options {
         let mut id = parse_quote!(::std::string::String);
         let mut shared = parse_quote!(());
         let mut is_stored = false;
+        let mut is_ephemeral = false;
         let mut has_immutable_reads = false;
         let mut events = Vec::new();
         let mut version = None;
@@ -43,6 +46,7 @@ impl Options {
                 "id" => id = option.value()?.parse()?,
                 "shared" => shared = option.value()?.parse()?,
                 "stored" => is_stored = true,
+                "ephemeral" => is_ephemeral = true,
                 "immutable_reads" => has_immutable_reads = true,
                 "events" => {
                     let list;
@@ -53,7 +57,7 @@ impl Options {
                 "migrate" => migrate = Some(option.value()?.parse()?),
                 _ => {
                     return Err(
-                        option.error("unknown option; use `kind`, `id`, `shared`, `stored`, `immutable_reads`, `events`, `version` or `migrate`")
+                        option.error("unknown option; use `kind`, `id`, `shared`, `stored`, `ephemeral`, `immutable_reads`, `events`, `version` or `migrate`")
                     );
                 }
             }
@@ -69,8 +73,14 @@ impl Options {
         if !events.is_empty() && !is_stored {
             return Err(Error::new(Span::call_site(), "`events` needs `stored`"));
         }
-        let stored = Versions::new(is_stored, version, migrate)?;
-        Ok(Options { kind, id, shared, stored, has_immutable_reads, events })
+        if is_ephemeral && (is_stored || version.is_some() || migrate.is_some()) {
+            let rule = "an `ephemeral` entity keeps no state, so it cannot have `stored`, `version` or `migrate`";
+            return Err(Error::new(Span::call_site(), rule));
+        }
+        let versions = Versions::new(version, migrate)?;
+        let (stored, kept) =
+            if is_stored { (Some(versions), None) } else { (None, (!is_ephemeral).then_some(versions)) };
+        Ok(Options { kind, id, shared, stored, kept, has_immutable_reads, events })
     }
 }
 
@@ -198,7 +208,8 @@ fn client_method(method: &Method) -> TokenStream {
     }
 }
 
-fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, .. }: &Options) -> Result<TokenStream> {
+fn entity_impl(block: &Block, implementor: &Type, options: &Options) -> Result<TokenStream> {
+    let Options { id, shared, stored, kept, .. } = options;
     let client = block.client();
     let variants = requests(block).map(|method| &method.ident);
     let structs = requests(block).map(arguments_struct);
@@ -216,7 +227,11 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, 
     let hooks = HOOKS.into_iter().map(|names| hook(block, names)).collect::<Result<Vec<_>>>()?;
     let storage = if stored.is_some() { quote!(::beamline::stored::internal::Effects) } else { quote!(()) };
     let new = quote_spanned!(implementor.span()=> <#implementor as ::core::default::Default>::default());
+    let codec = kept.iter().map(|versions| codec(implementor, versions));
+    let marker = kept.as_ref().map(|_| quote!(impl __support::KeepsState for #implementor {}));
     Ok(quote! {
+        #marker
+
         #[derive(__serde::Serialize)]
         #[serde(crate = "__serde")]
         pub enum __Request { #(#variants(#structs)),* }
@@ -242,6 +257,7 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, 
             const METHODS: &[&str] = &[#(#exported),*];
             const IDEMPOTENT: &[&str] = &[#(#reads),*];
             const TIMERS: &[&str] = &[#(#timer_names),*];
+            #(const CODEC: ::core::option::Option<__support::Codec<Self>> = ::core::option::Option::Some(#codec);)*
 
             fn beamline_new() -> Self { #new }
 
@@ -265,11 +281,19 @@ fn entity_impl(block: &Block, implementor: &Type, Options { id, shared, stored, 
     })
 }
 
+fn codec(implementor: &Type, Versions { current, migrate }: &Versions) -> TokenStream {
+    match migrate {
+        Some(migrate) => quote!(__support::codec_with_migration::<#implementor>(#current, #migrate)),
+        None => quote!(__support::codec::<#implementor>()),
+    }
+}
+
 fn timer_method(method: &Method) -> TokenStream {
+    let name = method.names.last();
     let ident = &method.ident;
     let inputs = method.inputs();
     let request = request(method);
-    quote!(pub fn #ident(self, #inputs) -> ::beamline::node::Timer { self.0.start(#request) })
+    quote!(pub fn #ident(self, #inputs) -> ::beamline::node::Timer { self.0.start(#name, #request) })
 }
 
 fn decoder(method: &Method) -> TokenStream {

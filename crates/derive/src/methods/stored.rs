@@ -11,21 +11,17 @@ use super::{background, client};
 
 /// The version of a state, and the function that converts the earlier ones.
 pub(super) struct Versions {
-    current: u16,
-    migrate: Option<Path>,
+    pub(super) current: u16,
+    pub(super) migrate: Option<Path>,
 }
 
 impl Versions {
-    pub(super) fn new(is_stored: bool, version: Option<LitInt>, migrate: Option<Path>) -> Result<Option<Versions>> {
+    pub(super) fn new(version: Option<LitInt>, migrate: Option<Path>) -> Result<Versions> {
         let current = version.as_ref().map_or(Ok(1), LitInt::base10_parse)?;
-        let rule = match (is_stored, current, &migrate) {
-            (false, _, None) if version.is_none() => return Ok(None),
-            (false, ..) => "`version` and `migrate` need `stored`",
-            (true, 1, None) | (true, 2.., Some(_)) => return Ok(Some(Versions { current, migrate })),
-            (true, ..) => {
-                "versions start at 1, and each later one needs both options, as in `version = 2, migrate = upgrade`"
-            }
-        };
+        if let (1, None) | (2.., Some(_)) = (current, &migrate) {
+            return Ok(Versions { current, migrate });
+        }
+        let rule = "versions start at 1, and each later one needs both options, as in `version = 2, migrate = upgrade`";
         Err(Error::new(Span::call_site(), rule))
     }
 }

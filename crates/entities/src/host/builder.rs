@@ -13,6 +13,7 @@ use beamline_term::serde::write;
 use serde::Serialize;
 
 use super::entity::{Behaviour, EntityContext, IntoEntity, Launcher, loader};
+use super::saver::Saver;
 use super::storage::Storage;
 use super::{Host, Settings, exports};
 use crate::client::{Entities, Router, scope};
@@ -43,13 +44,15 @@ impl<S: GenServer> EntitiesBuilder<S> {
         let settings = Settings {
             shards: 256,
             idle_timeout: Duration::from_secs(300),
+            has_expiry: false,
             max_entities: 1_000_000,
             stop_timeout: Duration::from_secs(5),
             join_timeout: Duration::from_secs(3),
             leases: None,
             storage: None,
+            version: None,
         };
-        let behaviour = Behaviour { server_name: type_name::<S>(), load: loader(start), save: None };
+        let behaviour = Behaviour { server_name: type_name::<S>(), load: loader(start), save: None, saver: None };
         EntitiesBuilder { node: node.weak(), kind, behaviour, settings }
     }
 
@@ -111,11 +114,13 @@ impl<S: GenServer> EntitiesBuilder<S> {
     /// `Duration::MAX` for entities whose state is only in memory.
     pub fn idle_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
         self.settings.idle_timeout = timeout;
+        self.settings.has_expiry = true;
         self
     }
 
     /// Sets how many entities of this kind run on this node. Each further one stops the entity that has been idle for
-    /// longest. The default is a million.
+    /// longest. The default is a million. With [`hand_over`](EntitiesBuilder::hand_over) or without an idle timeout,
+    /// the host reports that as a lost state.
     pub fn max_entities(mut self, count: usize) -> EntitiesBuilder<S> {
         self.settings.max_entities = count;
         self
@@ -178,6 +183,18 @@ fn start_host(
 /// Makes the builder's host one of stored entities.
 pub fn stored_host<S>(mut builder: EntitiesBuilder<S>, storage: Storage) -> EntitiesBuilder<S> {
     builder.settings.storage = Some(storage);
+    builder
+}
+
+/// Makes the builder's host keep what its entities leave behind, when they move and when they are idle.
+pub fn with_saver<S>(mut builder: EntitiesBuilder<S>, saver: Arc<dyn Saver<S>>) -> EntitiesBuilder<S> {
+    builder.behaviour.saver = Some(saver);
+    builder
+}
+
+/// Sets the version of the states that the builder's host writes.
+pub fn with_version<S>(mut builder: EntitiesBuilder<S>, version: u16) -> EntitiesBuilder<S> {
+    builder.settings.version = Some(version);
     builder
 }
 

@@ -5,7 +5,7 @@ use std::fmt::{self, Display};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use ::serde::de::DeserializeOwned;
@@ -13,10 +13,10 @@ use beamline_node::internal::hosting::{self, Feed, Work};
 use beamline_node::{ErrorChain, GenServer};
 use beamline_term::codec::Decoder;
 use beamline_term::{Pid, Term, escape_controls, serde};
-use bytes::Bytes;
 use tracing::error;
 
-use super::slot::Slot;
+use super::saver::{Format, Inherited, Losses, Occasion, Saved, Saver, StateFuture};
+use super::slot::{Idleness, Slot};
 use super::table::Table;
 use crate::client::{CALLER, Caller};
 use crate::protocol::{Loss, StopReason, Token};
@@ -24,7 +24,9 @@ use crate::protocol::{Loss, StopReason, Token};
 /// What a starting entity learns from its host.
 pub struct EntityContext {
     token: Token,
-    state: Option<Bytes>,
+    pub(super) inherited: Option<Inherited>,
+    /// Set if the kind has a [`Saver`], and the entity has inherited something.
+    pub(super) losses: Option<Losses>,
 }
 
 impl EntityContext {
@@ -43,7 +45,8 @@ impl EntityContext {
     /// Fails if the state is not a `T`, for example because an older release saved it. It is kept for the next attempt
     /// until the entity has started.
     pub fn inherited<T: DeserializeOwned>(&self) -> Result<Option<T>, serde::Error> {
-        self.state.as_ref().map(|state| serde::read(&mut Decoder::new(state))).transpose()
+        let Some(Inherited::Encoded(state)) = &self.inherited else { return Ok(None) };
+        serde::read(&mut Decoder::new(state)).map(Some)
     }
 }
 
@@ -124,26 +127,48 @@ where
 /// A kind's server type, hidden from the table.
 pub(crate) trait Launcher: Send + Sync {
     /// Spawns the process for a slot. When it is gone, the table receives an [`Exit`].
-    fn launch(self: Arc<Self>, table: Arc<Table>, slot: Arc<Slot>, token: Token, state: Option<Bytes>) -> Pid;
+    fn launch(self: Arc<Self>, table: Arc<Table>, slot: Arc<Slot>, token: Token, inherited: Option<Inherited>) -> Pid;
 
     fn hands_over(&self) -> bool;
+
+    fn format(&self) -> Option<Arc<dyn Format>>;
 }
 
 pub(crate) struct Behaviour<S> {
     pub(crate) server_name: &'static str,
     pub(crate) load: Box<Load<S>>,
     pub(crate) save: Option<Box<Save<S>>>,
+    pub(crate) saver: Option<Arc<dyn Saver<S>>>,
 }
 
 impl<S: GenServer> Launcher for Behaviour<S> {
-    fn launch(self: Arc<Self>, table: Arc<Table>, slot: Arc<Slot>, token: Token, state: Option<Bytes>) -> Pid {
-        let loading = (self.load)(Arc::clone(&slot.id), EntityContext { token, state });
-        let feed = SlotFeed { behaviour: self, table: Arc::clone(&table), slot, stopping: None, end: End::NotStarted };
+    fn launch(self: Arc<Self>, table: Arc<Table>, slot: Arc<Slot>, token: Token, inherited: Option<Inherited>) -> Pid {
+        let origin = match inherited.as_ref().filter(|_| self.saver.is_some()) {
+            None => Origin::New,
+            Some(Inherited::Encoded(_)) => Origin::Encoded,
+            Some(Inherited::Live(_)) => Origin::Live,
+        };
+        let losses = (origin != Origin::New).then(|| Losses { table: Arc::clone(&table), id: Arc::clone(&slot.id) });
+        let loading = (self.load)(Arc::clone(&slot.id), EntityContext { token, inherited, losses });
+        let feed = SlotFeed {
+            behaviour: self,
+            table: Arc::clone(&table),
+            slot,
+            stopping: None,
+            idleness: Idleness::Expired,
+            origin,
+            end: End::NotStarted,
+            saving: None,
+        };
         hosting::spawn_hosted(&table.node, loading, feed)
     }
 
     fn hands_over(&self) -> bool {
-        self.save.is_some()
+        self.save.is_some() || self.saver.as_ref().is_some_and(|saver| saver.has_state())
+    }
+
+    fn format(&self) -> Option<Arc<dyn Format>> {
+        self.saver.clone().map(|saver| saver as _)
     }
 }
 
@@ -163,7 +188,7 @@ pub(super) enum End {
     Started,
     Working,
     /// It has run `terminate`, and may have left a state for its successor.
-    Stopped(Option<Box<Bytes>>),
+    Stopped(Option<Box<Saved>>),
 }
 
 struct SlotFeed<S> {
@@ -171,7 +196,21 @@ struct SlotFeed<S> {
     table: Arc<Table>,
     slot: Arc<Slot>,
     stopping: Option<StopReason>,
+    /// What an idle stop means for the state.
+    idleness: Idleness,
+    origin: Origin,
     end: End,
+    /// Set while a large state is being saved. Its entity counts as running until then.
+    saving: Option<StateFuture<Option<Saved>>>,
+}
+
+/// Where the state of an entity with a [`Saver`] has come from.
+#[derive(Clone, Copy, PartialEq)]
+enum Origin {
+    New,
+    Encoded,
+    /// It could not be saved, and the entity has taken no request since.
+    Live,
 }
 
 impl<S: GenServer> Feed<S> for SlotFeed<S> {
@@ -198,16 +237,26 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
         self.end = match result {
             Ok(()) => {
                 self.table.started(&self.slot);
-                End::Started
+                // It may have started for a timer, and so can stop without ever taking a request.
+                if self.origin == Origin::New { End::Started } else { End::Working }
             }
             Err(reason) => End::StartFailed(Box::new(reason)),
         };
     }
 
-    fn poll_work(&mut self, context: &Context<'_>) -> Poll<Work> {
-        let work = self.slot.poll(context, &self.table, &mut self.stopping);
+    fn poll_work(&mut self, context: &Context<'_>, server: &S) -> Poll<Work> {
+        let mut stays = false;
+        let work = self.slot.poll(context, &self.table, &mut self.stopping, &mut |idleness| {
+            self.idleness = idleness;
+            let saver = self.behaviour.saver.as_ref().filter(|_| idleness == Idleness::Rest);
+            stays = saver.is_some_and(|saver| self.origin == Origin::Live || saver.must_stay(server));
+            stays
+        });
         if work.is_ready() {
             self.end = End::Working;
+            self.origin = Origin::New;
+        } else if stays {
+            self.table.postpone(&self.slot);
         }
         work
     }
@@ -237,7 +286,7 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
         if was_waiting {
             self.stopping = Some(StopReason::LeaseLost);
         }
-        if self.behaviour.save.is_none() && !self.table.settings.is_stored() {
+        if !self.behaviour.hands_over() && !self.table.settings.is_stored() {
             // It has not run `terminate`, where it may have wanted to store something.
             self.table.metrics.record_loss(Loss::Killed, 1);
         }
@@ -245,27 +294,60 @@ impl<S: GenServer> Feed<S> for SlotFeed<S> {
     }
 }
 
-impl<S> SlotFeed<S> {
-    /// Keeps the state if the entity has stopped with its shard.
+impl<S: GenServer> SlotFeed<S> {
+    /// Keeps the state, unless the entity has stopped itself or has been idle for too long.
     fn save(&mut self, server: S) {
-        let save = self.behaviour.save.as_ref().filter(|_| !matches!(self.stopping, None | Some(StopReason::Idle)));
-        let problem = match save.map(|save| save(server)) {
-            None => return self.end = End::Stopped(None),
-            Some(Ok(state)) if state.len() <= crate::max_term_size(&self.table.node) => {
-                return self.end = End::Stopped(Some(Box::new(state.into())));
+        let saved = self.occasion().and_then(|occasion| self.encode(server, occasion));
+        self.end = End::Stopped(saved.map(Box::new));
+        if self.stopping == Some(StopReason::Idle) && self.idleness == Idleness::Evicted {
+            self.table.record_eviction();
+        }
+    }
+
+    fn occasion(&self) -> Option<Occasion> {
+        match self.stopping? {
+            StopReason::Idle => (self.idleness == Idleness::Rest).then_some(Occasion::Rest),
+            StopReason::Moved => Some(Occasion::Move),
+            StopReason::LeaseLost if self.behaviour.hands_over() => Some(Occasion::Move),
+            StopReason::LeaseLost | StopReason::Conflict | StopReason::Shutdown => Some(Occasion::End),
+        }
+    }
+
+    fn encode(&mut self, server: S, occasion: Occasion) -> Option<Saved> {
+        let limit = crate::max_term_size(&self.table.node);
+        if let Some(saver) = &self.behaviour.saver {
+            let mut saving = Arc::clone(saver).save(server, occasion, limit);
+            if let Poll::Ready(saved) = saving.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+                return saved;
             }
-            Some(Ok(_)) => "it is larger than `Limits::max_message`".to_owned(),
-            Some(Err(error)) => ErrorChain(&error).to_string(),
-        };
-        error!(kind = self.table.kind, id = ?self.slot.id, "an entity moves without its state: {problem}");
-        self.table.metrics.record_loss(Loss::Encoding, 1);
-        self.end = End::Stopped(None);
+            self.saving = Some(saving);
+            return None;
+        }
+        Some(match self.behaviour.save.as_ref()?(server) {
+            Ok(state) if state.len() <= limit => Saved::Encoded(state.into()),
+            Ok(_) => Saved::Failed("it is larger than `Limits::max_message`".to_owned()),
+            Err(error) => Saved::Failed(ErrorChain(&error).to_string()),
+        })
     }
 }
 
 impl<S> Drop for SlotFeed<S> {
     fn drop(&mut self) {
         let end = std::mem::replace(&mut self.end, End::NotStarted);
-        self.table.report(Exit { slot: Arc::clone(&self.slot), end, reason: self.stopping });
+        if self.origin == Origin::Live && matches!(end, End::NotStarted | End::StartFailed(_)) {
+            self.table.metrics.record_loss(Loss::Encoding, 1);
+        }
+        let exit = Exit { slot: Arc::clone(&self.slot), end, reason: self.stopping };
+        match self.saving.take() {
+            Some(saving) => report_when_saved(Arc::clone(&self.table), exit, saving),
+            None => self.table.report(exit),
+        }
     }
+}
+
+fn report_when_saved(table: Arc<Table>, exit: Exit, saving: StateFuture<Option<Saved>>) {
+    hosting::spawn_task(&table.node.weak(), async move {
+        let end = End::Stopped(saving.await.map(Box::new));
+        table.report(Exit { end, ..exit });
+    });
 }

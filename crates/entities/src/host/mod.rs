@@ -12,6 +12,7 @@ mod lru;
 mod overload;
 mod patience;
 mod reply;
+pub(crate) mod saver;
 mod session;
 mod slot;
 pub(crate) mod storage;
@@ -34,7 +35,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 use tracing::debug;
 
-pub use self::builder::{EntitiesBuilder, stored_host, with_server_name};
+pub use self::builder::{EntitiesBuilder, stored_host, with_saver, with_server_name, with_version};
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
 pub use self::exports::unready_kinds;
@@ -71,11 +72,15 @@ const EXIT_BATCH: usize = 1024;
 struct Settings {
     shards: u16,
     idle_timeout: Duration,
+    /// Whether the user has chosen the idle timeout, so that states and timers end with it.
+    has_expiry: bool,
     max_entities: usize,
     stop_timeout: Duration,
     join_timeout: Duration,
     leases: Option<Leases>,
     storage: Option<Storage>,
+    /// The version of the states that this release writes, if they have one.
+    version: Option<u16>,
 }
 
 impl Settings {

@@ -71,6 +71,11 @@ pub(super) struct SlotState {
     pub(super) pid: Option<Pid>,
     /// Why the process must stop once the queue is empty.
     stop: Option<StopReason>,
+    /// What that means for the state, if the reason is `Idle`.
+    idleness: Idleness,
+    /// Whether the entity was asked to rest and keeps running, and whether it is in the list of those.
+    pub(super) is_postponed: bool,
+    pub(super) is_listed_as_postponed: bool,
     /// Whether the process has not run out of work since its shard began to close.
     pub(super) is_behind: bool,
     /// Whether the process is starting or in `terminate`, which have their own limits.
@@ -87,6 +92,18 @@ pub(super) struct SlotState {
     depth: u8,
     pub(super) progress: Progress,
     overload: Overload,
+}
+
+/// What becomes of the state of an entity that stops because it is idle.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum Idleness {
+    /// It is dropped, as the user has chosen.
+    #[default]
+    Expired,
+    /// It is dropped to make room.
+    Evicted,
+    /// It is saved. An entity that waits for a timer keeps running until then.
+    Rest,
 }
 
 impl Request {
@@ -168,12 +185,13 @@ impl Slot {
     }
 
     /// Asks the process to stop after the queued requests. Returns `false` if it had been asked already.
-    pub(super) fn stop(&self, reason: StopReason) -> bool {
+    pub(super) fn stop(&self, reason: StopReason, idleness: Idleness) -> bool {
         let mut state = self.state();
         let is_new = state.stop.is_none();
         // An entity whose shard closes must not lose its state just because it is also idle.
         if is_new || reason != StopReason::Idle {
             state.stop = Some(reason);
+            state.idleness = idleness;
             state.urge((reason != StopReason::Idle).into());
         }
         if let Some(waker) = state.waker.take() {
@@ -182,8 +200,15 @@ impl Slot {
         is_new
     }
 
-    /// Returns the process's next work. If that is a stop, it also stores the reason in `stopping`.
-    pub(super) fn poll(&self, context: &Context<'_>, table: &Table, stopping: &mut Option<StopReason>) -> Poll<Work> {
+    /// Returns the process's next work. If that is a stop, it also stores the reason in `stopping`. An idle stop waits for as
+    /// long as `must_stay` says so.
+    pub(super) fn poll(
+        &self,
+        context: &Context<'_>,
+        table: &Table,
+        stopping: &mut Option<StopReason>,
+        must_stay: &mut dyn FnMut(Idleness) -> bool,
+    ) -> Poll<Work> {
         let Table { clock, load, settings, .. } = table;
         let state = &mut *self.state();
         state.stalled_since = None;
@@ -222,7 +247,7 @@ impl Slot {
             state.running = Arc::downgrade(&reply);
             return Poll::Ready(Work::Call { request: term, trace, reply_to: reply });
         }
-        if let Some(reason) = state.stop {
+        if let Some(reason) = state.stop.filter(|reason| *reason != StopReason::Idle || !must_stay(state.idleness)) {
             *stopping = Some(reason);
             state.is_behind = false;
             state.has_own_limit = true;
@@ -307,7 +332,7 @@ impl Slot {
     /// that has no caller who still waits. It lists a slow or crowded entity.
     pub(super) fn sweep(self: &Arc<Self>, now: u64, limit: u64, load: &Load) -> bool {
         let mut state = self.state();
-        if state.has_requests() || state.stop.is_some() {
+        if state.has_requests() || (state.stop.is_some() && !(state.is_postponed && self.is_waiting.load(Relaxed))) {
             state.stalled_since.get_or_insert(now.div_ceil(1_000_000) as u32);
         }
         while let Some(request) = state.queue.pop_front_if(|request| !request.is_cast && request.reply.expire(now)) {
@@ -333,6 +358,19 @@ impl Slot {
 impl SlotState {
     pub(super) fn has_requests(&self) -> bool {
         !self.queue.is_empty()
+    }
+
+    /// Returns whether the entity has been asked to rest, and has not begun to stop.
+    pub(super) fn should_rest(&self) -> bool {
+        self.stop == Some(StopReason::Idle) && self.idleness == Idleness::Rest && !self.has_own_limit
+    }
+
+    /// Makes an entity that should rest stop at once, and drop its state.
+    pub(super) fn insist(&mut self, idleness: Idleness) {
+        self.idleness = idleness;
+        if let Some(waker) = self.waker.take() {
+            waker.wake();
+        }
     }
 
     fn rank(&mut self, slot: &Slot, load: &Load) -> Option<impl Ord + use<>> {

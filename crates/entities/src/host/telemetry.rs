@@ -67,6 +67,14 @@ impl HostMetrics {
         }
     }
 
+    /// Like [`record_loss`](HostMetrics::record_loss), and logs the first entity of those that share a line.
+    pub(super) fn explain_loss(&self, loss: Loss, count: usize, id: &str, cause: &str) {
+        if count > 0 && !lock(&self.unlogged).contains_key(&loss) {
+            error!(kind = self.kind, ?id, "{}", escape_controls(cause));
+        }
+        self.record_loss(loss, count);
+    }
+
     pub(super) fn log_losses(&self) {
         let losses = std::mem::take(&mut *lock(&self.unlogged));
         for (loss, count) in losses {
@@ -124,6 +132,13 @@ fn describe(loss: Loss) -> (&'static str, &'static str) {
         Loss::Crashed => ("crashed", "states of entities that crashed"),
         Loss::Encoding => ("encoding", "states of entities, because they cannot be encoded"),
         Loss::StartFailed => ("start_failed", "states of entities that could not start within their idle timeout"),
+        Loss::Unreadable => ("unreadable", "states of entities, because this release cannot read them"),
+        Loss::Evicted => (
+            "evicted",
+            "states of entities that were idle for longest, because this host has reached `max_entities` or its budget \
+             for idle states; add hosts, or set `idle_timeout` to let states expire",
+        ),
+        Loss::Timers => ("timers", "timers of entities"),
         Loss::Casts => ("casts", "casts that had been confirmed"),
     }
 }

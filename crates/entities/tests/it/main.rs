@@ -7,6 +7,7 @@ mod common;
 mod drains;
 mod forwarding;
 mod idle_readers;
+mod kept;
 mod leases;
 mod life_cycle;
 mod metrics;

@@ -4,15 +4,14 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use beamline_entities::internal::{inheritance, with_saver, with_version};
 use beamline_entities::{EntitiesBuilder, EntityContext, Leases, SetupError, Sharding};
 use beamline_node::Node;
-use beamline_term::serde::Error;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::context::Environment;
+use super::keeper::Keeper;
 use super::server::EntityServer;
-use super::{EntityClient, EntitySet, EntityType, InMemory, new_context};
+use super::{EntityClient, EntitySet, EntityType, InMemory, KeepsState, new_context};
 
 /// The methods of a [`Node`] for the types with `#[beamline::entity]`. It is part of the prelude.
 pub trait Hosting: Sharding {
@@ -39,22 +38,26 @@ pub trait NothingShared: Default {}
 
 impl NothingShared for () {}
 
-/// Reads the state that a predecessor has handed over.
-type Inherit<E> = fn(&EntityContext) -> Result<Option<E>, Error>;
-
 impl Hosting for Node {
     fn host_with<E: EntityType>(&self, shared: E::Shared) -> HostBuilder<E> {
         E::Client::beamline_warn_if_stale();
-        let environment = Arc::new(Environment::<E> { node: self.weak(), shared });
-        let inherit = Arc::new(OnceLock::<Inherit<E>>::new());
+        let environment = Arc::new(Environment::<E> { node: self.weak(), shared, keeper: OnceLock::new() });
         let for_entities = Arc::clone(&environment);
-        let chosen = Arc::clone(&inherit);
         let start = move |id: E::Id, context: EntityContext| {
             let cx = new_context(Arc::clone(&for_entities), id, context.token());
-            let inherited = chosen.get().map_or(Ok(None), |inherit| inherit(&context));
-            async { inherited.map(|state| EntityServer { state: state.unwrap_or_else(E::beamline_new), cx }) }
+            let inherited = for_entities.keeper.get().zip(inheritance(context));
+            // Most entities are new, and so need no room for that future.
+            let restoring =
+                inherited.map(|(keeper, (from, losses))| Box::pin(Arc::clone(keeper).restore(from, losses)));
+            async {
+                let (state, arrival) = match restoring {
+                    Some(restoring) => restoring.await,
+                    None => (E::beamline_new(), None),
+                };
+                EntityServer { state, cx, arrival }
+            }
         };
-        HostBuilder { environment, inner: self.entities(E::Client::KIND, start), inherit }
+        HostBuilder { environment, inner: self.entities(E::Client::KIND, start), has_leases: false, hands_over: false }
     }
 }
 
@@ -63,7 +66,8 @@ impl Hosting for Node {
 pub struct HostBuilder<E: EntityType> {
     environment: Arc<Environment<E>>,
     inner: EntitiesBuilder<EntityServer<E>>,
-    inherit: Arc<OnceLock<Inherit<E>>>,
+    has_leases: bool,
+    hands_over: bool,
 }
 
 /// Returns what a stored kind needs of the builder.
@@ -72,21 +76,24 @@ pub fn into_environment<E: EntityType>(builder: HostBuilder<E>) -> Arc<Environme
 }
 
 impl<E: EntityType<Storage: InMemory>> HostBuilder<E> {
-    /// Passes each entity's state to its successor when its shard moves, after `#[on_stop]` and before `#[on_start]`.
+    /// Makes a kind with [`leases`](HostBuilder::leases) keep its states when its entities move or are idle, as a kind
+    /// without leases always does. A state is saved after `#[on_stop]`, and is back before `#[on_start]`.
     ///
-    /// The successor can run another release, so change the type only in ways that can read the other form.
-    /// See [`EntitiesBuilder::hand_over`] for how long a state waits for its successor.
+    /// See [`EntitiesBuilder::hand_over`] for how long a draining host waits for a successor.
     pub fn hand_over(mut self) -> HostBuilder<E>
     where
-        E: Serialize + DeserializeOwned,
+        E: KeepsState,
     {
-        self.inherit.get_or_init(|| EntityContext::inherited);
-        self.inner = self.inner.hand_over(|server| server.state);
+        self.hands_over = true;
         self
     }
 
     /// Runs each entity on at most one node, even during a partition. See [`EntitiesBuilder::leases`].
+    ///
+    /// The entities then load their own states in `#[on_start]`, unless you call [`hand_over`](HostBuilder::hand_over).
     pub fn leases(mut self, leases: impl Into<Option<Leases>>) -> HostBuilder<E> {
+        let leases = leases.into();
+        self.has_leases = leases.is_some();
         self.inner = self.inner.leases(leases);
         self
     }
@@ -97,13 +104,18 @@ impl<E: EntityType<Storage: InMemory>> HostBuilder<E> {
         self
     }
 
-    /// Sets how long an unused entity runs, 5 minutes by default. See [`EntitiesBuilder::idle_timeout`].
+    /// Makes an entity expire after this long without a request, like a session. Its state and its timers are then gone.
+    ///
+    /// By default, an idle entity only stops its process, after 5 minutes, and its host keeps the encoded state. Such states
+    /// can take 512 MiB for each kind and host. Beyond that, those that have been idle for longest are lost. A kind with an
+    /// idle timeout has no such budget. An `ephemeral` entity expires after 5 minutes by default.
     pub fn idle_timeout(mut self, timeout: Duration) -> HostBuilder<E> {
         self.inner = self.inner.idle_timeout(timeout);
         self
     }
 
-    /// Sets how many entities run on this node, a million by default. See [`EntitiesBuilder::max_entities`].
+    /// Sets how many entities this node keeps, a million by default. Beyond that, those that have been idle for longest lose
+    /// their states. Idle entities that keep running for a timer have a limit of their own, of the same size.
     pub fn max_entities(mut self, count: usize) -> HostBuilder<E> {
         self.inner = self.inner.max_entities(count);
         self
@@ -131,7 +143,17 @@ impl<E: EntityType> HostBuilder<E> {
     where
         E::Storage: InMemory,
     {
-        self.inner.start().await?;
+        let mut inner = self.inner;
+        if let Some(codec) = E::CODEC {
+            let has_state = self.hands_over || !self.has_leases;
+            if has_state {
+                inner = with_version(inner, codec.version);
+            }
+            let keeper = Arc::new(Keeper::new(&self.environment.node, codec, has_state));
+            self.environment.keeper.get_or_init(|| Arc::clone(&keeper));
+            inner = with_saver(inner, keeper);
+        }
+        inner.start().await?;
         self.environment.node.entity_set()
     }
 }

@@ -1,13 +1,14 @@
 //! What an entity's methods can use besides its state.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use beamline_node::{Node, Timer};
+use beamline_node::Node;
 use beamline_term::Pid;
-use serde::Serialize;
 
+use super::keeper::Keeper;
+use super::timers::{Callback, Scheduler, Timers};
 use super::{EntityType, InMemory};
 
 /// What all entities of a kind share on one node.
@@ -15,22 +16,35 @@ pub struct Environment<E: EntityType> {
     /// A weak handle.
     pub node: Node,
     pub(super) shared: E::Shared,
+    /// Set when the host starts, unless the kind is stored or ephemeral.
+    pub(super) keeper: OnceLock<Arc<Keeper<E>>>,
 }
 
 /// An entity's surroundings. A method gets them if its first parameter after `self` is `cx: &mut Context<Self>`.
 pub struct Context<E: EntityType> {
-    environment: Arc<Environment<E>>,
+    pub(super) environment: Arc<Environment<E>>,
     id: E::Id,
     token: u64,
     /// Set before any method runs, unless the entity is stored.
     pub(super) pid: Option<Pid>,
     pub(super) must_stop: bool,
+    pub(super) callback: Callback,
+    pub(super) timers: Timers,
     storage: E::Storage,
 }
 
 /// Creates the context of an entity that is starting.
 pub fn new_context<E: EntityType>(environment: Arc<Environment<E>>, id: E::Id, token: u64) -> Context<E> {
-    Context { environment, id, token, pid: None, must_stop: false, storage: E::Storage::default() }
+    Context {
+        environment,
+        id,
+        token,
+        pid: None,
+        must_stop: false,
+        callback: Callback::Request,
+        timers: Timers::default(),
+        storage: E::Storage::default(),
+    }
 }
 
 /// Returns what a stored entity keeps in its context.
@@ -69,19 +83,32 @@ impl<E: EntityType> Context<E> {
         self.token
     }
 
-    /// Runs a `#[timer]` method later, as in `cx.after(delay).expire(item)`. That returns a [`Timer`], which can cancel it.
+    /// Runs a `#[timer]` method later, as in `cx.after(delay).expire(item)`. That returns a
+    /// [`Timer`](beamline_node::Timer), which can cancel it.
     ///
-    /// The timer is dropped when the entity stops or moves, so set it again in `#[on_start]`.
+    /// The timer moves with its entity, and fires once. It keeps an idle entity running, unless the kind has an
+    /// [`idle_timeout`](crate::HostBuilder::idle_timeout), or the timer follows from one that only `#[on_start]` has set.
+    ///
+    /// | in a move, if | the timer |
+    /// | --- | --- |
+    /// | `#[on_start]` sets the same method again, or the loop that it is a part of | gives way to the new one |
+    /// | otherwise, the entity still has its `Timer` | is lost, because nothing could cancel it any more |
+    ///
+    /// Timers end with [`stop`](Context::stop) and with a crash. Those of an `ephemeral` entity end whenever it stops.
     #[must_use = "call a `#[timer]` method on this"]
     pub fn after(&self, delay: Duration) -> E::Timers<'_>
     where
         E::Storage: InMemory,
     {
-        let pid = self.pid.as_ref().expect("methods only run in a process");
-        Scheduler { node: self.node(), pid, delay }.into()
+        self.scheduler(delay).into()
     }
 
-    /// Stops the entity after this method, and drops its state from memory. The next request starts it again.
+    pub(super) fn scheduler(&self, delay: Duration) -> Scheduler<'_> {
+        let pid = self.pid.as_ref().expect("methods only run in a process");
+        Scheduler { node: self.node(), pid, timers: &self.timers, callback: self.callback, delay }
+    }
+
+    /// Stops the entity after this method, and drops its state and its timers from memory. The next request starts it again.
     pub fn stop(&mut self) {
         self.must_stop = true;
     }
@@ -90,19 +117,5 @@ impl<E: EntityType> Context<E> {
 impl<E: EntityType> fmt::Debug for Context<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Context").field("id", &self.id.to_string()).finish_non_exhaustive()
-    }
-}
-
-/// Sends a request to an entity's process after a delay.
-pub struct Scheduler<'a> {
-    node: &'a Node,
-    pid: &'a Pid,
-    delay: Duration,
-}
-
-impl Scheduler<'_> {
-    /// Starts the timer.
-    pub fn start(self, request: impl Serialize) -> Timer {
-        self.node.send_after(self.delay, self.pid, &request)
     }
 }

@@ -2,9 +2,14 @@
 
 mod builder;
 mod client;
+mod codec;
 mod context;
+mod keeper;
+mod migration;
 mod request;
 mod server;
+mod timers;
+mod weight;
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -13,8 +18,11 @@ use serde::de::SeqAccess;
 
 pub use self::builder::{HostBuilder, Hosting, into_environment};
 pub use self::client::{Address, EntityClient, EntityRequest, EntitySet, HasId, address};
-pub use self::context::{Context, Environment, Scheduler, must_stop, new_context, storage, storage_mut};
+pub use self::codec::{Codec, codec, codec_with_migration};
+pub use self::context::{Context, Environment, must_stop, new_context, storage, storage_mut};
+pub use self::migration::Json;
 pub use self::request::{Handled, Incoming, Named, finish_request, named, positional};
+pub use self::timers::Scheduler;
 use crate::failure::Outcome;
 
 /// A type whose `impl` block has `#[beamline::entity]`. Only that macro can implement this trait.
@@ -52,6 +60,10 @@ pub trait EntityType: Sized + Send + 'static {
     #[doc(hidden)]
     const IDEMPOTENT: &[&str] = &[];
 
+    /// How its host saves its state, unless it is stored or ephemeral.
+    #[doc(hidden)]
+    const CODEC: Option<Codec<Self>> = None;
+
     #[doc(hidden)]
     fn beamline_new() -> Self;
 
@@ -88,3 +100,10 @@ pub trait EntityType: Sized + Send + 'static {
 pub trait InMemory {}
 
 impl InMemory for () {}
+
+/// An entity type whose host can keep its state.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` has no state that its host could hand over",
+    note = "an entity needs `hand_over()` only if it has leases, and is neither `ephemeral` nor `stored`"
+)]
+pub trait KeepsState {}

@@ -8,14 +8,30 @@ use beamline_node::internal::activity::MethodName;
 use beamline_node::internal::hosting;
 use beamline_node::{Answer, Caller, GenServer, Next, Process};
 use beamline_term::{Term, escape_controls};
+use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
 
+use super::keeper::Arrival;
 use super::request::{Handled, Incoming};
+use super::timers::{self, Callback};
 use super::{Context, EntityClient, EntityType};
 
 pub(super) struct EntityServer<E: EntityType> {
     pub(super) state: E,
     pub(super) cx: Context<E>,
+    /// What is left to do with the inherited state, once `#[on_start]` has run.
+    pub(super) arrival: Option<Box<Arrival>>,
+}
+
+/// What an entity's process gets in its mailbox.
+#[derive(Deserialize, Serialize)]
+pub(super) enum Signal {
+    /// The timer with this number is due.
+    #[serde(rename = "$beamline_timer")]
+    Timer(u64),
+    /// The host wants a copy of the state.
+    #[serde(rename = "$beamline_copy")]
+    Copy,
 }
 
 impl<E: EntityType> EntityServer<E> {
@@ -47,18 +63,40 @@ impl<E: EntityType> EntityServer<E> {
         }
         self.next()
     }
+
+    async fn run_timer(&mut self, number: u64) -> Next {
+        let Some(request) = self.cx.timers.fire(number) else { return Next::Wait };
+        let (method, request) = match timers::decode::<E>(&request) {
+            Ok(timer) => (timer.method, timer.request),
+            Err(cause) => {
+                error!(kind = E::Client::KIND, id = ?self.cx.id().to_string(), "dropping a timer: {}", escape_controls(&cause));
+                return Next::Wait;
+            }
+        };
+        self.cx.callback = Callback::Timer;
+        let next = self.run_unattended(method, request).await;
+        self.cx.callback = Callback::Request;
+        next
+    }
 }
 
 impl<E: EntityType> GenServer for EntityServer<E> {
     type Call = Incoming<E, false>;
     type Reply = Result<(), &'static str>;
     type Cast = Incoming<E, false>;
-    type Info = Incoming<E, true>;
+    type Info = Signal;
 
     async fn init(&mut self, me: &mut Process) -> Next {
         self.cx.pid = Some(me.pid().clone());
+        self.cx.callback = Callback::Start;
         match in_method(Self::name("on_start"), self.state.beamline_start(&mut self.cx)).await {
-            Ok(()) => self.next(),
+            Ok(()) => {
+                self.cx.callback = Callback::Request;
+                if let Some(arrival) = self.arrival.take() {
+                    arrival.finish(&self.cx);
+                }
+                self.next()
+            }
             Err(fault) => {
                 record_fault(Self::name("on_start"));
                 Next::Stop(Term::from(fault.to_string()).into())
@@ -93,11 +131,20 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         self.run_unattended(cast.method, cast.request).await
     }
 
-    async fn info(&mut self, timer: Self::Info, _: &mut Process) -> Next {
-        self.run_unattended(timer.method, timer.request).await
+    async fn info(&mut self, signal: Signal, me: &mut Process) -> Next {
+        match signal {
+            Signal::Timer(number) => return self.run_timer(number).await,
+            Signal::Copy => {
+                if let Some(keeper) = self.cx.environment.keeper.get() {
+                    keeper.send_copy(me.pid(), &mut self.state).await;
+                }
+            }
+        }
+        Next::Wait
     }
 
     async fn terminate(&mut self, _: &Term, _: &mut Process) {
+        self.cx.callback = Callback::Stop;
         if let Err(fault) = in_method(Self::name("on_stop"), self.state.beamline_stop(&mut self.cx)).await {
             self.log_fault("on_stop", &fault.to_string());
         }

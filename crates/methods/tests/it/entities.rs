@@ -20,7 +20,7 @@ type Archive = Arc<Mutex<Vec<String>>>;
 #[derive(Default)]
 struct Cart(Vec<String>);
 
-#[beamline::entity(kind = "cart", id = Uuid, shared = Archive)]
+#[beamline::entity(kind = "cart", id = Uuid, shared = Archive, ephemeral)]
 impl Cart {
     #[on_start]
     async fn check_id(&self, cx: &Context<Self>) -> Outcome {
@@ -179,7 +179,7 @@ async fn cycle_is_readable_after_each_entity_has_passed_it_on() -> Outcome {
     Ok(())
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Guest;
 
 #[beamline::entity(kind = "guest")]

@@ -19,7 +19,7 @@ impl Desk {
     pub async fn greet(&self) {}
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Door;
 
 #[beamline::entity(kind = "door", id = u8)]

@@ -28,7 +28,7 @@ macro_rules! with_names {
                 }
             }
 
-            #[derive(Default)]
+            #[derive(Default, serde::Deserialize, serde::Serialize)]
             pub(super) struct Entity;
 
             #[beamline::entity(kind = "in_memory")]

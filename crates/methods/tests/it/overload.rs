@@ -28,7 +28,7 @@ impl Log {
     }
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Room;
 
 #[beamline::entity(kind = "room", id = u8, shared = Log)]

@@ -31,13 +31,13 @@ impl New {
 
 async fn start_old(builder: NodeBuilder) -> beamline::Result<Node> {
     let node = builder.start().await?;
-    node.host::<Old>().hand_over().shards(4).start().await?;
+    node.host::<Old>().shards(4).start().await?;
     Ok(node)
 }
 
 async fn start_new(builder: NodeBuilder) -> beamline::Result<Node> {
     let node = builder.start().await?;
-    node.host::<New>().hand_over().shards(4).start().await?;
+    node.host::<New>().shards(4).start().await?;
     Ok(node)
 }
 

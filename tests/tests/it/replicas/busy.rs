@@ -19,7 +19,7 @@ const LONG: Duration = Duration::from_secs(3600);
 #[derive(Default)]
 struct Till;
 
-#[beamline::entity(kind = "till")]
+#[beamline::entity(kind = "till", ephemeral)]
 impl Till {
     pub async fn close(&mut self) {
         pending().await

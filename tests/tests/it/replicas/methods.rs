@@ -23,7 +23,7 @@ struct Full;
 #[derive(Default)]
 struct Cart(Vec<String>);
 
-#[beamline::entity(kind = "cart", id = u64)]
+#[beamline::entity(kind = "cart", id = u64, ephemeral)]
 impl Cart {
     /// Adds an "item", and not #{code}.
     #[alias = "put"]

@@ -12,6 +12,7 @@ use super::{Phase, ShardTable, Table};
 use crate::clock::micros;
 use crate::frame::Refusal;
 use crate::host::entity::{End, Exit};
+use crate::host::saver::{Inherited, LiveState, Saved};
 use crate::host::slot::Slot;
 use crate::protocol::{Loss, Shard, StopReason};
 
@@ -44,11 +45,13 @@ impl Table {
     pub(in crate::host) fn exited(self: &Arc<Self>, Exit { slot, end, reason }: Exit) -> Option<Shard> {
         let mut table = self.shard(slot.shard);
         let may_run = !matches!(table.phase, Phase::Killed) && self.has_lease();
+        self.end_postponement(&slot);
         let was_killed = slot.is_halted.swap(false, Relaxed);
+        let mut live = None;
         match end {
-            End::Stopped(state) => {
+            End::Stopped(saved) => {
                 self.metrics.record_stop(reason.map_or("stopped", StopReason::name));
-                table.states.extend(state.map(|state| (Arc::clone(&slot.id), *state)));
+                live = saved.and_then(|saved| self.saved(&mut table, &slot, *saved, may_run));
             }
             End::StartFailed(reason) => self.start_failed(&mut table, &slot, &reason),
             End::NotStarted | End::Started if may_run => {
@@ -61,8 +64,8 @@ impl Table {
         }
         if !may_run {
             self.refuse_queue(&slot, Refusal::Moved, "");
-        } else if slot.state().has_requests() {
-            self.launch(&table, &slot);
+        } else if live.is_some() || slot.state().has_requests() {
+            self.launch(&table, &slot, live.map(Inherited::Live));
             return None;
         }
         // This keeps the count of slots in use right, whether or not the entity was chosen to stop.
@@ -70,6 +73,28 @@ impl Table {
         table.slots.remove(&slot.id);
         self.slots.fetch_sub(1, Relaxed);
         self.finish_closing(&mut table).then_some(slot.shard)
+    }
+
+    /// Keeps what an entity has left. Returns its state if the entity must start again with that.
+    fn saved(&self, table: &mut ShardTable, slot: &Slot, saved: Saved, may_run: bool) -> Option<LiveState> {
+        match saved {
+            Saved::Encoded(state) => {
+                let last_used = slot.state().last_used;
+                self.keep(table, Arc::clone(&slot.id), state, last_used);
+            }
+            Saved::Live(state, problem) if may_run => {
+                if !self.postponed.has_warned.swap(true, Relaxed) {
+                    let problem = escape_controls(&problem);
+                    warn!(kind = self.kind, id = ?slot.id, "an idle entity keeps running, and would lose its state in a move: {problem}");
+                }
+                return Some(state);
+            }
+            Saved::Live(_, problem) | Saved::Failed(problem) => {
+                let text = format!("an entity moves without its state: {problem}");
+                self.metrics.explain_loss(Loss::Encoding, 1, &slot.id, &text);
+            }
+        }
+        None
     }
 
     fn crashed(&self, slot: &Slot, was_killed: bool, may_run: bool) {
@@ -98,15 +123,24 @@ impl Table {
         table.failures.insert(Arc::clone(&slot.id), StartFailure { reason, delay, retry_at: self.clock.now() + delay });
     }
 
-    /// Forgets old failures, and the inherited states that have waited for the idle timeout. An entity that has tried to start
-    /// was not idle, so its state counts as lost.
+    /// Forgets old failures, and the saved states that are not needed after the idle timeout. An entity that has tried to
+    /// start was not idle, so its state counts as lost.
     pub(super) fn expire(&self, table: &mut ShardTable, now: Duration) {
-        if matches!(table.phase, Phase::Open) && now.saturating_sub(table.opened) >= self.settings.idle_timeout {
-            let expired = table.states.extract_if(.., |id, _| !table.slots.contains_key(id));
-            let lost = expired.filter(|(id, _)| table.failures.contains_key(id)).count();
-            self.metrics.record_loss(Loss::StartFailed, lost);
+        let ShardTable { phase, states, slots, failures, opened, is_pruned, .. } = table;
+        let since = now.checked_sub(self.settings.idle_timeout).filter(|since| *since >= *opened);
+        if let (Phase::Open, Some(since)) = (phase, since) {
+            if !self.keeps_idle_states() {
+                let expired = states.remove_unused_since(micros(since), |id| !slots.contains_key(id));
+                let lost = expired.iter().filter(|id| failures.contains_key(*id)).count();
+                self.metrics.record_loss(Loss::StartFailed, lost);
+            } else if !std::mem::replace(is_pruned, true)
+                && states.len() > 0
+                && let Some(default) = self.format.as_ref().and_then(|format| format.default_state())
+            {
+                states.remove_equal(&default);
+            }
         }
-        table.failures.retain(|id, failure| failure.is_recent(now) || table.states.contains_key(id));
+        failures.retain(|id, failure| failure.is_recent(now) || states.get(id).is_some());
     }
 
     pub(super) fn refuse_queue(&self, slot: &Slot, refusal: Refusal, text: &str) {

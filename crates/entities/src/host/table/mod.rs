@@ -1,10 +1,13 @@
 //! The entities on this node, by shard. Sessions deliver requests here, and the host opens and closes the shards.
 //!
-//! The locks are taken in this order: the router's routes, a shard, the list of last uses or of busy entities, a slot.
+//! The locks are taken in this order: the router's routes, a shard, a list of last uses or of busy entities, a slot.
 
 mod closing;
 mod exits;
+mod idle;
 mod reporter;
+mod sample;
+mod saved;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -14,15 +17,19 @@ use std::time::Duration;
 
 use beamline_node::Node;
 use beamline_node::internal::hosting;
+use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use self::closing::Closing;
 use self::exits::StartFailure;
+use self::idle::Postponed;
+use self::saved::SavedStates;
 use super::Settings;
 use super::entity::{Exit, Launcher};
 use super::load::Load;
 use super::lru::Lru;
-use super::slot::{Request, Slot};
+use super::saver::{Format, Inherited};
+use super::slot::{Idleness, Request, Slot};
 use super::telemetry::HostMetrics;
 use crate::clock::{Clock, micros};
 use crate::frame::{self, Refusal};
@@ -43,8 +50,11 @@ pub(crate) struct Table {
     pub(super) clock: Clock,
     pub(super) load: Load,
     launcher: Arc<dyn Launcher>,
+    /// Set if the kind keeps timers, and usually states, through moves and idle times.
+    format: Option<Arc<dyn Format>>,
     shards: Vec<Mutex<ShardTable>>,
     lru: Mutex<Lru>,
+    postponed: Postponed,
     /// The number of slots, and of those that were not chosen to stop.
     slots: AtomicUsize,
     in_use: AtomicUsize,
@@ -68,9 +78,12 @@ struct ShardTable {
     /// The token that its entities start with.
     latest_token: Option<Token>,
     slots: HashMap<Arc<str>, Arc<Slot>>,
-    states: States,
+    /// The states of the entities that do not run, or are starting.
+    states: SavedStates,
     /// When the shard opened. The states that it inherited are as idle as an entity that was last used then.
     opened: Duration,
+    /// Whether it has since forgotten the inherited states that equal the default.
+    is_pruned: bool,
     failures: HashMap<Arc<str>, StartFailure>,
 }
 
@@ -141,6 +154,7 @@ impl Table {
                 self.load.list(slot);
             }
             if pushed.was_evicted {
+                self.end_postponement(slot);
                 self.track(slot, now);
             }
             return pushed.waker;
@@ -152,10 +166,7 @@ impl Table {
         } else {
             let slot = Arc::new(Slot::new(id.into(), shard));
             slot.push(request, now, usize::MAX, &self.load);
-            table.slots.insert(Arc::clone(&slot.id), Arc::clone(&slot));
-            self.slots.fetch_add(1, Relaxed);
-            self.track(&slot, now);
-            self.launch(table, &slot);
+            self.add(table, &slot, now);
         }
         None
     }
@@ -222,9 +233,11 @@ impl Table {
             metrics: HostMetrics::new(node, kind),
             clock,
             load: Load::default(),
+            format: launcher.format(),
             launcher,
             shards: (0..settings.shards).map(|_| Mutex::default()).collect(),
             lru: Mutex::default(),
+            postponed: Postponed::default(),
             slots: AtomicUsize::new(0),
             in_use: AtomicUsize::new(0),
             lease_end: AtomicU64::new(if settings.leases.is_some() { 0 } else { u64::MAX }),
@@ -259,12 +272,15 @@ impl Table {
         self.lease_end.store(micros(end), Relaxed);
     }
 
-    pub(super) fn open(&self, shard: Shard, token: Token) {
+    pub(super) fn open(self: &Arc<Self>, shard: Shard, token: Token) {
         let mut table = self.shard(shard);
         table.phase = Phase::Open;
         table.token = Some(token);
         table.latest_token = Some(token);
-        table.opened = self.clock.now();
+        let now = self.clock.now();
+        table.opened = now;
+        table.is_pruned = false;
+        self.start_for_timers(&mut table, shard, micros(now));
     }
 
     pub(super) fn suspend(&self, shard: Shard) {
@@ -273,7 +289,12 @@ impl Table {
 
     /// Replaces the states of a closed shard.
     pub(super) fn set_states(&self, shard: Shard, states: States) {
-        *self.shard(shard) = ShardTable { states, ..ShardTable::default() };
+        let mut table = ShardTable::default();
+        let now = self.clock.micros();
+        for (id, state) in states {
+            self.keep(&mut table, id, state, now);
+        }
+        *self.shard(shard) = table;
     }
 
     pub(super) fn discard(&self, shard: Shard, loss: Loss) {
@@ -285,8 +306,8 @@ impl Table {
     /// that have now stopped.
     pub(super) fn sweep(self: &Arc<Self>) -> Vec<Shard> {
         let now = self.clock.now();
-        let Settings { idle_timeout, shards, .. } = self.settings;
-        while now.checked_sub(idle_timeout).is_some_and(|since| self.evict_unused_since(micros(since))) {}
+        let shards = self.settings.shards;
+        self.stop_idle(now);
         self.load.review(micros(now));
         let mut stopped = Vec::new();
         let mut swept = 0;
@@ -294,6 +315,7 @@ impl Table {
         for shard in (first..shards).chain(0..first) {
             let mut table = self.shard(shard);
             self.expire(&mut table, now);
+            self.start_for_timers(&mut table, shard, micros(now));
             if swept < SWEEP_SIZE {
                 swept += table.slots.len();
                 self.next_to_sweep.store(usize::from(shard) + 1, Relaxed);
@@ -312,37 +334,52 @@ impl Table {
         lock(&self.shards[usize::from(shard)])
     }
 
-    fn launch(self: &Arc<Self>, table: &ShardTable, slot: &Arc<Slot>) {
+    /// Saves the state of an entity that does not run.
+    fn keep(&self, table: &mut ShardTable, id: Arc<str>, state: Bytes, last_used: u64) {
+        let must_start = self.format.as_ref().is_some_and(|format| format.must_start(&state));
+        table.states.insert(id, state, last_used, must_start);
+    }
+
+    /// Starts the entities that have stopped with pending timers, and repeats that if it fails.
+    fn start_for_timers(self: &Arc<Self>, table: &mut ShardTable, shard: Shard, now: u64) {
+        let is_open = matches!(table.phase, Phase::Open) && table.token.is_some();
+        if table.states.with_timers().next().is_none() || !is_open || !self.has_lease() {
+            return;
+        }
+        let may_start = |id: &&Arc<str>| {
+            !table.slots.contains_key(*id) && table.failures.get(*id).is_none_or(|last| last.reason_at(now).is_none())
+        };
+        for id in Vec::from_iter(table.states.with_timers().filter(may_start).cloned()) {
+            let slot = Arc::new(Slot::new(id, shard));
+            slot.state().last_used = now;
+            self.add(table, &slot, now);
+        }
+    }
+
+    /// Starts the entity of a new slot.
+    fn add(self: &Arc<Self>, table: &mut ShardTable, slot: &Arc<Slot>, now: u64) {
+        table.slots.insert(Arc::clone(&slot.id), Arc::clone(slot));
+        self.slots.fetch_add(1, Relaxed);
+        self.track(slot, now);
+        self.launch(table, slot, None);
+    }
+
+    /// Spawns a slot's process, with this state or else the saved one.
+    fn launch(self: &Arc<Self>, table: &ShardTable, slot: &Arc<Slot>, state: Option<Inherited>) {
         let token = table.latest_token.expect("a shard only has entities once it has opened");
         slot.state().has_own_limit = true;
-        let state = table.states.get(&slot.id).cloned();
+        let state = state.or_else(|| table.states.get(&slot.id).cloned().map(Inherited::Encoded));
         let pid = Arc::clone(&self.launcher).launch(Arc::clone(self), Arc::clone(slot), token, state);
         slot.state().pid = Some(pid);
     }
 
-    /// Counts a slot as in use, and makes room for it.
-    fn track(&self, slot: &Arc<Slot>, now: u64) {
-        let in_use = self.in_use.fetch_add(1, Relaxed) + 1;
-        if in_use > self.settings.max_entities {
-            self.evict_unused_since(u64::MAX);
-        }
-        lock(&self.lru).insert(slot, now, self.count());
-    }
-
-    /// Stops the entity that has been unused for longest. Returns `false` if all were used after `time`.
-    fn evict_unused_since(&self, time: u64) -> bool {
-        let mut lru = lock(&self.lru);
-        while let Some(slot) = lru.pop_unused_since(time) {
-            if self.stop(&slot, StopReason::Idle) {
-                return true;
-            }
-        }
-        false
-    }
-
     /// Asks an entity to stop, and returns whether it was in use.
     fn stop(&self, slot: &Slot, reason: StopReason) -> bool {
-        let was_in_use = slot.stop(reason);
+        self.stop_as(slot, reason, Idleness::Expired)
+    }
+
+    fn stop_as(&self, slot: &Slot, reason: StopReason, idleness: Idleness) -> bool {
+        let was_in_use = slot.stop(reason, idleness);
         if was_in_use {
             self.in_use.fetch_sub(1, Relaxed);
         }

@@ -85,7 +85,7 @@ pub(crate) enum Notice {
     Recovered,
 }
 
-/// Why the states of entities, or their confirmed casts, are gone.
+/// Why the states of entities, their timers or their confirmed casts, are gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Loss {
     /// Another host has run the shard in the meantime.
@@ -97,11 +97,16 @@ pub(crate) enum Loss {
     Crashed,
     Encoding,
     StartFailed,
+    /// This release cannot read the state, or it has a higher version.
+    Unreadable,
+    /// The host has reached `max_entities`, or its budget for idle states.
+    Evicted,
+    Timers,
     Casts,
 }
 
 impl Loss {
-    pub(crate) const ALL: [Loss; 8] = [
+    pub(crate) const ALL: [Loss; 11] = [
         Loss::Conflict,
         Loss::NoHost,
         Loss::Limit,
@@ -109,6 +114,9 @@ impl Loss {
         Loss::Crashed,
         Loss::Encoding,
         Loss::StartFailed,
+        Loss::Unreadable,
+        Loss::Evicted,
+        Loss::Timers,
         Loss::Casts,
     ];
 }

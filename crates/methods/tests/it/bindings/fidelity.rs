@@ -69,7 +69,7 @@ impl Archive {
     }
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Shelf;
 
 #[beamline::entity(kind = "shelf")]

@@ -1,0 +1,222 @@
+//! Saves the entities of a kind when they move or rest, and restores them. Large states never hold a worker of the runtime.
+
+use std::future::pending;
+use std::panic::resume_unwind;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use beamline_entities::internal::{Format, Inherited, Losses, Occasion, Saved, Saver, StateFuture};
+use beamline_node::Node;
+use beamline_service::internal::lock;
+use beamline_term::Pid;
+use bytes::Bytes;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::task::spawn_blocking;
+
+use super::codec::{self, Codec, Contents, NO_STATE};
+use super::server::{EntityServer, Signal};
+use super::timers::{self, SavedTimer, Stay};
+use super::{Context, EntityType};
+
+/// A state with more bytes is encoded and decoded on another thread.
+const LARGE: usize = 64 << 10;
+
+/// How many of those are in work at once. Each is in memory twice during that time.
+const THREADS: usize = 2;
+
+/// An entity with a larger state is not held up for a copy.
+const MAX_COPY: usize = 64 << 20;
+
+pub(super) struct Keeper<E> {
+    node: Node,
+    codec: Codec<E>,
+    /// Whether it saves the states, and not only the timers.
+    has_state: bool,
+    threads: Arc<Semaphore>,
+    /// Who waits for a copy of which entity's state.
+    copies: Mutex<Vec<(Pid, oneshot::Sender<Bytes>)>>,
+}
+
+/// What an entity has inherited besides its state. It only counts once the entity has started, because a failed start is repeated.
+pub(super) struct Arrival {
+    /// The timers, or why they cannot be read. The outer error is that of the state.
+    timers: Result<Result<Vec<SavedTimer>, String>, String>,
+    losses: Losses,
+}
+
+impl Arrival {
+    pub(super) fn finish<E: EntityType>(self, cx: &Context<E>) {
+        match self.timers {
+            Ok(Ok(saved)) => timers::restore(cx, saved, &self.losses),
+            Ok(Err(cause)) => self.losses.timer(&format!("this release cannot read it: {cause}")),
+            Err(cause) => self.losses.unreadable(&cause),
+        }
+    }
+}
+
+impl<E: EntityType> Keeper<E> {
+    pub(super) fn new(node: &Node, codec: Codec<E>, has_state: bool) -> Keeper<E> {
+        let threads = Arc::new(Semaphore::new(THREADS));
+        Keeper { node: node.weak(), codec, has_state, threads, copies: Mutex::default() }
+    }
+
+    /// Returns the state that an entity starts with.
+    pub(super) async fn restore(self: Arc<Self>, inherited: Inherited, losses: Losses) -> (E, Option<Box<Arrival>>) {
+        let saved = match inherited {
+            Inherited::Encoded(saved) => saved,
+            Inherited::Live(state) => {
+                let state = state.downcast::<Mutex<E>>().expect("the host returns what this keeper has saved");
+                return (state.into_inner().unwrap_or_else(PoisonError::into_inner), None);
+            }
+        };
+        let contents = self.run(saved.len() > LARGE, move |keeper| keeper.codec.decode(&saved, keeper.has_state)).await;
+        let (state, timers) = match contents {
+            Ok(Contents { state, timers }) => (state, Ok(timers)),
+            Err(cause) => (None, Err(cause)),
+        };
+        (state.unwrap_or_else(E::beamline_new), Some(Box::new(Arrival { timers, losses })))
+    }
+
+    /// Answers those who wait for a copy of a running entity's state.
+    pub(super) async fn send_copy(self: &Arc<Self>, pid: &Pid, state: &mut E) {
+        let waiting = Vec::from_iter(lock(&self.copies).extract_if(.., |(other, _)| other == pid));
+        if waiting.iter().all(|(_, sender)| sender.is_closed()) {
+            return;
+        }
+        let copy = if self.codec.exceeds(state, LARGE) {
+            let lent = std::mem::replace(state, E::beamline_new());
+            let encode = move |keeper: &Self| {
+                let copy = (!keeper.codec.exceeds(&lent, MAX_COPY)).then(|| keeper.codec.encode(&lent).ok());
+                (lent, copy.flatten())
+            };
+            let (returned, copy) = self.run(true, encode).await;
+            *state = returned;
+            copy
+        } else {
+            self.codec.encode(state).ok()
+        };
+        let Some(copy) = copy.map(Bytes::from) else { return };
+        for (_, sender) in waiting {
+            // The host may have given up.
+            let _ = sender.send(copy.clone());
+        }
+    }
+
+    async fn run<T: Send + 'static>(
+        self: &Arc<Self>,
+        is_large: bool,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> T {
+        if !is_large {
+            return work(self);
+        }
+        let keeper = Arc::clone(self);
+        let permit = Arc::clone(&self.threads).acquire_owned().await;
+        let finished = spawn_blocking(move || {
+            let _permit = permit;
+            work(&keeper)
+        });
+        match finished.await {
+            Ok(result) => result,
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            // The runtime is shutting down.
+            Err(_) => pending().await,
+        }
+    }
+
+    fn encode_default(&self) -> Option<Vec<u8>> {
+        codec::catch(|| self.codec.encode(&E::beamline_new())).ok()
+    }
+
+    fn is_default(&self, saved: &[u8]) -> bool {
+        self.encode_default().is_some_and(|default| codec::is_same(saved, &default))
+    }
+
+    /// Returns an entity's saved form, unless starting afresh is just as good.
+    fn encode(
+        &self,
+        state: &E,
+        timers: &[SavedTimer],
+        occasion: Occasion,
+        limit: usize,
+    ) -> Result<Option<Bytes>, String> {
+        let mut saved = if self.has_state { self.codec.encode(state)? } else { codec::header(NO_STATE) };
+        // The next release may have another default, so a state that is in use moves in any case.
+        let is_needed = match occasion {
+            Occasion::Move => self.has_state || !timers.is_empty(),
+            Occasion::Rest | Occasion::End => {
+                timers.iter().any(|timer| timer.stay == Stay::Always) || (self.has_state && !self.is_default(&saved))
+            }
+        };
+        if !is_needed {
+            return Ok(None);
+        }
+        codec::append_timers(&mut saved, timers, occasion != Occasion::Rest)?;
+        if saved.len() > limit {
+            return Err("it is larger than `Limits::max_message`".to_owned());
+        }
+        // Shrinking a small buffer in place would leave gaps between the many that stay.
+        let saved = if saved.len() > LARGE { saved.into_boxed_slice().into() } else { Bytes::copy_from_slice(&saved) };
+        if occasion == Occasion::Rest {
+            self.codec.decode(&saved, self.has_state).map_err(|cause| format!("it cannot be read back: {cause}"))?;
+        }
+        Ok(Some(saved))
+    }
+}
+
+impl<E: EntityType> Format for Keeper<E> {
+    fn has_state(&self) -> bool {
+        self.has_state
+    }
+
+    fn must_start(&self, saved: &[u8]) -> bool {
+        codec::must_start(saved)
+    }
+
+    fn default_state(&self) -> Option<Bytes> {
+        self.encode_default().map(Bytes::from)
+    }
+
+    fn check(self: Arc<Self>, saved: Bytes) -> StateFuture<Result<(), String>> {
+        Box::pin(async move {
+            if !self.has_state || codec::split_header(&saved).0 > self.codec.version {
+                return Ok(());
+            }
+            self.run(saved.len() > LARGE, move |keeper| keeper.codec.decode(&saved, true).map(drop)).await
+        })
+    }
+
+    fn copy(self: Arc<Self>, pid: Pid) -> StateFuture<Option<Bytes>> {
+        let (sender, receiver) = oneshot::channel();
+        let mut copies = lock(&self.copies);
+        copies.retain(|(_, sender)| !sender.is_closed());
+        copies.push((pid.clone(), sender));
+        let node = self.node.weak();
+        Box::pin(async move {
+            node.send(&pid, &Signal::Copy).await.ok()?;
+            receiver.await.ok()
+        })
+    }
+}
+
+impl<E: EntityType> Saver<EntityServer<E>> for Keeper<E> {
+    fn must_stay(&self, EntityServer { state, cx, .. }: &EntityServer<E>) -> bool {
+        let is_default =
+            || !self.codec.exceeds(state, LARGE) && self.codec.encode(state).is_ok_and(|saved| self.is_default(&saved));
+        cx.timers.any(Stay::Always) || (self.has_state && cx.timers.any(Stay::WithState) && !is_default())
+    }
+
+    fn save(self: Arc<Self>, server: EntityServer<E>, occasion: Occasion, limit: usize) -> StateFuture<Option<Saved>> {
+        let EntityServer { state, cx, .. } = server;
+        let timers = cx.timers.save();
+        let is_large = self.has_state && self.codec.exceeds(&state, LARGE);
+        let save = move |keeper: &Self| match keeper.encode(&state, &timers, occasion, limit) {
+            Ok(saved) => saved.map(Saved::Encoded),
+            Err(problem) if occasion == Occasion::Rest => Some(Saved::Live(Box::new(Mutex::new(state)), problem)),
+            Err(problem) => Some(Saved::Failed(problem)),
+        };
+        // The host waits for the result, so even a panic in the state's `Drop` must yield one.
+        let guarded =
+            move |keeper: &Self| codec::catch(|| Ok(save(keeper))).unwrap_or_else(|panic| Some(Saved::Failed(panic)));
+        Box::pin(async move { self.run(is_large, guarded).await })
+    }
+}
