@@ -73,11 +73,14 @@ fn feature_alone(report: &mut Report, feature: &str) {
     report.check(&format!("build with only the feature `{feature}` (cargo clippy)"), compiles);
 }
 
-/// Builds the documentation of the programs. The API comparison builds that of the libraries.
-pub(crate) fn program_documentation(report: &mut Report) {
+/// Builds the documentation of the libraries, and then that of the programs, since one of each is called `beamline`.
+pub(crate) fn documentation(report: &mut Report) {
     report.stage("documentation");
-    let arguments = [Packages::All.arguments().as_slice(), &["--bins", packages::WITH_TEST_FEATURES]].concat();
-    report.check("documentation (cargo doc --bins)", rustdoc(&arguments));
+    for targets in ["--lib", "--bins"] {
+        let arguments =
+            [Packages::All.arguments().as_slice(), &["--keep-going", targets, packages::WITH_TEST_FEATURES]].concat();
+        report.check(&format!("documentation (cargo doc {targets})"), rustdoc(&arguments));
+    }
 }
 
 fn clippy(arguments: &[&str]) -> bool {
@@ -89,7 +92,7 @@ fn rustdoc(arguments: &[&str]) -> bool {
 }
 
 /// Returns `cargo doc` with warnings as errors.
-pub(crate) fn cargo_doc() -> Command {
+fn cargo_doc() -> Command {
     let mut doc = background_cargo();
     doc.args(["doc", "--no-deps"]).env("RUSTDOCFLAGS", "-D warnings");
     // With the variables that `cargo clippy` sets, Cargo reuses the crates that it has checked.

@@ -11,6 +11,7 @@ mod checks;
 mod compile_fail;
 mod demo;
 mod dist;
+mod documented;
 mod epmds;
 mod excerpts;
 mod features;
@@ -28,7 +29,6 @@ mod report;
 mod run;
 mod runner;
 mod scope;
-mod semver;
 mod simulate;
 mod suite;
 mod tidy;
@@ -53,6 +53,8 @@ Usage: cargo xtask COMMAND
   dialyzer        Run Dialyzer on the Mix package
   compile-fail    Check the compile errors for common mistakes
   manual          Compile the manual's examples with only the features that their pages name
+  documented      Check that the programs and flags in the last release's docs still work
+  rustdoc         Check the documentation of the libraries and programs
   book            Build the manual as a book with search in target/book, and check its links
   bench [SUITE]   Benchmark Beamline against OTP and other libraries (`bench --help` lists the suites)
   simulate [SEED] Run clusters on a simulated network with random faults
@@ -62,7 +64,6 @@ Usage: cargo xtask COMMAND
   draft TAG       Attach those files from all platforms to a draft release (requires gh)
   platforms       Compile for macOS and Windows, from Linux
   package         Package the crates, and check licences, sources and the workflows
-  semver          Check that the public API has lost nothing
   tidy            Check the project rules, such as crate layers and module comments
   tools           Install the tools that the tests need (requires Debian and root)
 
@@ -94,12 +95,14 @@ fn main() -> ExitCode {
             platforms::check_workspace(report);
         }),
         ("package", []) => Report::run(release::check),
-        ("semver", []) => Report::run(semver::check_all),
+        ("documented", []) => Report::run(documented::check),
+        ("rustdoc", []) => Report::run(checks::documentation),
         ("tidy", []) => tidy::main(),
         ("tools", []) => tools::main(),
         ("help" | "--help" | "-h", _)
         | (
-            "clippy" | "compile-fail" | "dialyzer" | "manual" | "package" | "platforms" | "semver" | "tidy" | "tools",
+            "clippy" | "compile-fail" | "dialyzer" | "documented" | "manual" | "package" | "platforms" | "rustdoc"
+            | "tidy" | "tools",
             ["--help" | "-h"],
         ) => {
             println!("{USAGE}");

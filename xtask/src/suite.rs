@@ -7,11 +7,11 @@ use crate::packages::Packages;
 use crate::report::Report;
 use crate::runner::{self, Selection};
 use crate::scope::Scope;
-use crate::{book, checks, compile_fail, fuzz, image, long, mix, platforms, semver, tools};
+use crate::{book, checks, compile_fail, documented, fuzz, image, long, mix, platforms, tools};
 
 const USAGE: &str = "\
-Check the formatting and the project rules, then run the workspace's tests, the old programs, and
-the tests with this machine's Erlang, Elixir and PostgreSQL.
+Check the formatting and the project rules, then run the workspace's tests, and the tests
+with this machine's Erlang, Elixir and PostgreSQL.
 
 When run as root on Debian, this first installs Erlang, Elixir, PostgreSQL and the other missing
 tools with apt. It neither starts nor enables their services. With CI=true, a test that is skipped
@@ -22,8 +22,8 @@ Usage: cargo xtask test [--core | --quick | --extended | --long [STAGE...]]
   --core       Lint and test only the crates in crates/, without installing anything
   --quick      Try fewer random cases, and skip the tests with fixed ports
   --extended   Run the second tier instead: clippy, rustdoc and its tests, Dialyzer, OTP 27 and 29,
-               browsers, images, heavy tests, the examples, fuzzing, the public API, the compile
-               errors, the book, the feature `tool`, and the library for macOS and Windows
+               browsers, images, heavy tests, the examples, fuzzing, the last release's docs, the
+               compile errors, the book, the feature `tool`, and the library for macOS and Windows
   --long       Run the slow tests and checks instead, stage by stage; see `--long --help`";
 
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
@@ -96,8 +96,8 @@ fn extended(report: &mut Report) {
     // Cargo locks its build folder, so only checks with a folder of their own can run next to these.
     let in_build_folder = |report: &mut Report| {
         tests(report, Scope::Extended);
-        checks::program_documentation(report);
-        semver::check_newest(report);
+        documented::check(report);
+        checks::documentation(report);
     };
     report.in_parallel(in_build_folder, |report| {
         fuzz::check(report);

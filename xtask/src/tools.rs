@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use crate::run::{background_cargo, files, on_path, output, succeeds, target_folder};
+use crate::run::{files, on_path, output, succeeds, target_folder};
 use crate::{apt, assets};
 
 /// How long a user has to read the notice before the installation starts.
@@ -124,22 +124,6 @@ pub(crate) fn writable_cache() -> PathBuf {
     }
     let in_home = std::env::home_dir().map(|home| home.join(".cache/beamline-xtask"));
     in_home.filter(|folder| fs::create_dir_all(folder).is_ok()).unwrap_or_else(|| target_folder().join("cache"))
-}
-
-/// Returns the program `cargo-semver-checks`, which is built from source if it is missing.
-pub(crate) fn semver_checks() -> Option<PathBuf> {
-    const NAME: &str = "cargo-semver-checks";
-    const VERSION: &str = "0.51.0";
-    if on_path(NAME) {
-        return Some(NAME.into());
-    }
-    let folder = writable_cache().join(format!("{NAME}-{VERSION}"));
-    let program = folder.join("bin").join(NAME);
-    let mut install = background_cargo();
-    // Optimising it would take longer than many runs.
-    install.args(["install", NAME, "--locked", "--version", VERSION, "--root"]).arg(folder);
-    install.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0").env("CARGO_PROFILE_RELEASE_LTO", "off");
-    (program.is_file() || succeeds(&mut install)).then_some(program)
 }
 
 pub(crate) fn main() -> ExitCode {

@@ -7,7 +7,7 @@ use crate::report::{Report, Runner};
 use crate::run::cargo;
 use crate::runner::{self, Binaries, Selection};
 use crate::scope::{Scope, WITH_POSTGRES};
-use crate::{bench, checks, compile_fail, image, manual, platforms, release, semver, tools};
+use crate::{bench, checks, compile_fail, image, manual, platforms, release, tools};
 
 pub(super) struct Stage {
     pub(super) name: &'static str,
@@ -16,7 +16,7 @@ pub(super) struct Stage {
 }
 
 /// Tests come first, starting with those that share the first tier's build.
-pub(super) const STAGES: [Stage; 15] = [
+pub(super) const STAGES: [Stage; 14] = [
     Stage { name: "tests", purpose: "The long tests that need no image, and OTP 28", run: tests },
     Stage { name: "postgres-13", purpose: "Stored entities on the oldest server", run: |report| postgres(report, 13) },
     Stage { name: "postgres-18", purpose: "Stored entities on the newest server", run: |report| postgres(report, 18) },
@@ -27,7 +27,6 @@ pub(super) const STAGES: [Stage; 15] = [
     Stage { name: "targets", purpose: "The tests' speed targets; needs a quiet machine", run: targets },
     Stage { name: "compile-fail", purpose: "The compile errors for common mistakes", run: compile_fail::check },
     Stage { name: "manual", purpose: "The manual's examples, with the features that they name", run: manual::check },
-    Stage { name: "semver", purpose: "The public API of every earlier release", run: semver::check_all },
     Stage { name: "features", purpose: "The library with each feature alone", run: checks::fewer_features },
     Stage { name: "macos", purpose: "The workspace, compiled for macOS", run: platforms::check_workspace },
     Stage { name: "arm", purpose: "The codecs and a bank for Linux on Arm, emulated", run: arm::check },
