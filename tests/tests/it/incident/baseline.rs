@@ -1,7 +1,10 @@
-//! Compares today's tools with the output of earlier commits. The README in each commit's folder describes its outage.
+//! Compares today's tools with the JSON of the last release, and opens the recordings of every release.
+//!
+//! The README in each commit's folder describes its outage.
 
 use std::collections::BTreeSet;
 
+use beamline::observe::recording::{Frame, Recording};
 use serde_json::Value;
 use whole_clusters::bank::BankHost;
 use whole_clusters::{Beam, Epmd, Otp, Program, Site, free_port, unique};
@@ -71,8 +74,8 @@ fn kinds(document: &Value) -> Vec<(Option<&str>, Option<&str>)> {
 
 #[test]
 #[ignore = "long"]
-fn long_health_prints_the_keys_of_2d1a66b1() {
-    Otp::Host.run("incident::baseline::long_health_prints_the_keys_of_2d1a66b1", |otp| {
+fn long_health_prints_the_keys_of_the_last_release_for_an_outage() {
+    Otp::Host.run("incident::baseline::long_health_prints_the_keys_of_the_last_release_for_an_outage", |otp| {
         let epmd = Epmd::beamline();
         let [mut shop, mut cart, mut stock] =
             ["shop", "cart", "stock"].map(|name| Beam::start(otp, &unique(name), epmd.port(), "c"));
@@ -86,7 +89,7 @@ fn long_health_prints_the_keys_of_2d1a66b1() {
         cart.kill();
         let output = Program::run("beamline", epmd.port(), &["health", shop.name(), "--cookie", "c", "-o", "json"]);
         let today: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let old = assert_has_keys_of(&today, include_str!("2d1a66b1/health.json"));
+        let old = assert_has_keys_of(&today, include_str!("7551fb2e/health-outage.json"));
         assert_eq!(today["schema_version"], old["schema_version"]);
         assert_eq!(kinds(&today), kinds(&old), "{today:#}");
         assert_eq!(output.status.code(), Some(1));
@@ -105,8 +108,8 @@ fn dashboard_replays_the_recording_of_2d1a66b1() {
 
 #[test]
 #[ignore = "long"]
-fn long_health_prints_the_keys_of_32ea49bd() {
-    Otp::Host.run("incident::baseline::long_health_prints_the_keys_of_32ea49bd", |otp| {
+fn long_health_prints_the_keys_of_the_last_release_for_failures() {
+    Otp::Host.run("incident::baseline::long_health_prints_the_keys_of_the_last_release_for_failures", |otp| {
         let epmd = Epmd::beamline();
         let database = Database::sqlite();
         let name = unique("bank");
@@ -116,7 +119,7 @@ fn long_health_prints_the_keys_of_32ea49bd() {
         assert_eq!(shop.eval(&format!("Failing.every_request_raises(); Node.connect(:{name:?})")), "true");
         let output = Program::run("beamline", epmd.port(), &["health", shop.name(), "--cookie", "c", "-o", "json"]);
         let today: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let old = assert_has_keys_of(&today, include_str!("32ea49bd/health.json"));
+        let old = assert_has_keys_of(&today, include_str!("7551fb2e/health-failures.json"));
         assert_eq!(today["schema_version"], old["schema_version"]);
         assert_eq!(kinds(&today), kinds(&old), "{today:#}");
         assert_eq!(output.status.code(), Some(1));
@@ -124,7 +127,7 @@ fn long_health_prints_the_keys_of_32ea49bd() {
 }
 
 #[test]
-fn services_prints_the_keys_of_32ea49bd() {
+fn services_prints_the_keys_of_the_last_release() {
     let epmd = Epmd::beamline();
     let database = Database::sqlite();
     let name = unique("bank");
@@ -133,19 +136,19 @@ fn services_prints_the_keys_of_32ea49bd() {
         let arguments = [&["services", &name, "--cookie", "c", "-o", "json"], flags].concat();
         serde_json::from_slice::<Value>(&Program::run("beamline", epmd.port(), &arguments).stdout).unwrap()
     };
-    assert_has_keys_of(&services(&[]), include_str!("32ea49bd/services.json"));
-    assert_has_keys_of(&services(&["--entities"]), include_str!("32ea49bd/entities.json"));
+    assert_has_keys_of(&services(&[]), include_str!("7551fb2e/services.json"));
+    assert_has_keys_of(&services(&["--entities"]), include_str!("7551fb2e/entities.json"));
 }
 
 #[test]
-fn activity_query_has_the_keys_of_32ea49bd() {
-    Otp::Host.run("incident::baseline::activity_query_has_the_keys_of_32ea49bd", |otp| {
+fn activity_query_has_the_keys_of_the_last_release() {
+    Otp::Host.run("incident::baseline::activity_query_has_the_keys_of_the_last_release", |otp| {
         let epmd = Epmd::beamline();
         let database = Database::sqlite();
         let name = unique("bank");
         let _bank = start_bank(&epmd, &database, &name);
         let mut beam = Beam::start(otp, &unique("tool"), epmd.port(), "c");
-        beam.eval(&format!("old = :erlang.binary_to_term(File.read!(\"{FOLDER}/32ea49bd/activity.etf\")); :ok"));
+        beam.eval(&format!("old = :erlang.binary_to_term(File.read!(\"{FOLDER}/7551fb2e/activity.etf\")); :ok"));
         beam.eval(&format!("today = :erpc.call(:{name:?}, :net_kernel, :beamline_activity, []); :ok"));
         assert_eq!(beam.eval("Map.keys(old) -- Map.keys(today)"), "[]");
         for rows in ["methods", "kinds"] {
@@ -161,4 +164,43 @@ fn dashboard_replays_the_recording_of_32ea49bd() {
     let incident = replay.json("/").1;
     let page = replay.get(&format!("/?at={}", incident["last_ms"]), "text/html").1;
     assert!(page.contains("Shop.Catalog.title/1 (failures.exs:21) has failed 5 times a second"), "{page}");
+}
+
+#[test]
+fn dashboard_replays_the_recording_of_7551fb2e() {
+    let epmd = Epmd::beamline();
+    let replay = Site::start(epmd.port(), &["dashboard", "--replay", &format!("{FOLDER}/7551fb2e")]);
+    let incident = replay.json("/").1;
+    let page = replay.get(&format!("/?at={}", incident["last_ms"]), "text/html").1;
+    assert!(page.contains("Shop.Catalog.title/1 (failures.exs:21) has failed"), "{page}");
+}
+
+/// Opens a commit's recording, and returns it with its last frame that has findings.
+fn open_recording(commit: &str) -> (Recording, Frame) {
+    let recording = Recording::open(format!("{FOLDER}/{commit}").as_ref()).expect("a recording");
+    assert_eq!(recording.damaged_lines(), 0);
+    let frame = recording.frame_at(recording.last_with_findings().expect("findings")).expect("a frame");
+    (recording, frame)
+}
+
+#[test]
+fn recording_of_2d1a66b1_keeps_its_events_findings_and_processes() {
+    let (recording, frame) = open_recording("2d1a66b1");
+    assert!(recording.events().iter().any(|event| event.event == "node_down" && event.node == "cart@127.0.0.1"));
+    assert!(frame.findings.iter().any(|finding| finding.key == "down" && finding.is_error));
+    assert!(frame.findings.iter().any(|finding| finding.what.contains("Shop.Cart -> Shop.Stock -> Shop.Payments")));
+    assert!(frame.nodes.iter().any(|node| node.is_up && node.memory.is_some()));
+    assert!(frame.processes.iter().any(|process| process.name == "Shop.Cart" && process.queue > 0));
+}
+
+#[test]
+fn recordings_of_32ea49bd_and_7551fb2e_keep_their_findings() {
+    for commit in ["32ea49bd", "7551fb2e"] {
+        let (_, frame) = open_recording(commit);
+        assert_eq!(frame.nodes.len(), 2, "{commit}");
+        let finding = &frame.findings[0];
+        assert_eq!(finding.key, "failures Shop.Catalog.title/1", "{commit}");
+        assert_eq!(finding.advice, "beamline logs shop@127.0.0.1 --level error", "{commit}");
+        assert!(finding.is_error, "{commit}");
+    }
 }
