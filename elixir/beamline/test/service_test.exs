@@ -59,6 +59,14 @@ defmodule Beamline.ServiceTest do
     assert [{_, {:error, {:error, :undef}}}, {_, {:error, {:error, :undef}}}] = Service.call_all(Fixture, :missing, [])
   end
 
+  test "the first call to all reaches every connected replica", %{first: first} do
+    nodes = Enum.sort(for replica <- [first, start_replica(), start_replica()], do: replica.node)
+    :ok = stop_supervised(Fixture)
+    :ok = GenServer.stop(:beamline_services)
+    start_supervised!({Service, name: Fixture, timeout: 30_000})
+    assert Service.call_all(Fixture, :echo, [1]) == for(node <- nodes, do: {node, {:ok, 1}})
+  end
+
   test "a rolling restart fails no call", %{first: first} do
     callers = for _ <- 1..8, do: Task.async(&echo_until_stopped/0)
 

@@ -21,7 +21,7 @@ defmodule Beamline.Service do
   """
 
   alias Beamline.{Config, Failure, Frame, Instances, Options, Reply, Stubs, Telemetry, TestMode}
-  alias Beamline.Service.{Pool, Request}
+  alias Beamline.Service.{Inquiry, Pool, Request}
 
   @limits [freeze_time: 1500, max_repeats: 2, retry_budget: 1000, calls_per_retry: 5, max_queued_bytes: 1024 ** 3]
 
@@ -79,6 +79,9 @@ defmodule Beamline.Service do
   @doc """
   Calls a function on every replica at once, without retries, and returns the results sorted by node.
 
+  It reaches the replicas on all connected nodes. The first call asks each of those nodes for its services, and waits up
+  to 5 s for one that is silent. That does not delay the work on the other replicas.
+
   A failure is `{:error, {kind, reason}}`, with what `catch kind, reason` would get from `Beamline.call/4` under
   `on_failure: :exit`. This exits with `:no_replica` if it finds no replica within the `:timeout`.
   """
@@ -106,15 +109,38 @@ defmodule Beamline.Service do
     term = Frame.term({function, arguments})
     request = %Request{service: service!(config, location), location: location, id: id, kind: :call, term: term}
     carrier = Telemetry.carrier(config.traces?)
-    {links, timeout} = Request.await_links(request, timeout)
+    deadline = if timeout == :infinity, do: :infinity, else: System.monotonic_time(:millisecond) + timeout
+    call = &{&1.node, call_one(config, request, remaining(deadline), &1, carrier)}
+    {links, unknown} = Pool.links_and_unknown_nodes(request.service, location)
 
-    links
-    |> Task.async_stream(&{&1.node, call_one(config, request, timeout, &1, carrier)},
-      max_concurrency: length(links),
-      timeout: :infinity
-    )
+    find = fn
+      {node, limit} -> find_links(request, node, min(limit, deadline))
+      link -> [link]
+    end
+
+    results =
+      with [] <- Enum.concat(concurrently(links ++ unknown, &concurrently(find.(&1), call))) do
+        concurrently(Request.await_links(request, remaining(deadline)), call)
+      end
+
+    List.keysort(results, 0)
+  end
+
+  defp find_links(request, node, deadline) do
+    case Task.await(Task.async(Inquiry, :ask, [node, deadline]), :infinity) do
+      :ok -> Pool.links_after_answer(request.service, node, request.location)
+      :timeout -> []
+    end
+  end
+
+  defp concurrently(items, work) do
+    items
+    |> Task.async_stream(work, max_concurrency: max(length(items), 1), timeout: :infinity)
     |> Enum.map(fn {:ok, result} -> result end)
   end
+
+  defp remaining(:infinity), do: :infinity
+  defp remaining(deadline), do: max(deadline - System.monotonic_time(:millisecond), 0)
 
   defp call_one(config, request, timeout, link, carrier) do
     Telemetry.span(config.telemetry?, :call, request.location, fn ->

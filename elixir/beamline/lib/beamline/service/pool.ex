@@ -13,6 +13,9 @@ defmodule Beamline.Service.Pool do
   # How often the pool reopens links, and looks at the group if `pg` is too old to report changes.
   @tick 100
 
+  # How long calls to all replicas wait for a node to list its services.
+  @inquiry_timeout 5000
+
   # `debt` is the number of calls that it takes to refill the retry budget.
   @type service :: %{pool: pid(), table: :ets.tid(), debt: :atomics.atomics_ref(), options: map()}
   @type link :: %{
@@ -50,6 +53,20 @@ defmodule Beamline.Service.Pool do
     :exit, {reason, _} -> exit({reason, location})
   end
 
+  @doc "Returns the links, and the other connected nodes that may have a replica, each with the deadline to ask it."
+  @spec links_and_unknown_nodes(service(), mfa()) :: {[link()], [{node(), integer()}]}
+  def links_and_unknown_nodes(service, location), do: call(service, :links_and_unknown_nodes, location)
+
+  @doc "Records that the scope knows a node's groups, and returns the links to that node."
+  @spec links_after_answer(service(), node(), mfa()) :: [link()]
+  def links_after_answer(service, node, location), do: call(service, {:answered, node}, location)
+
+  defp call(service, request, location) do
+    GenServer.call(service.pool, request, :infinity)
+  catch
+    :exit, {reason, _} -> exit({reason, location})
+  end
+
   @doc "Adds a call's share to the retry budget."
   @spec earn_retries(service()) :: term()
   def earn_retries(%{debt: debt}), do: if(:atomics.get(debt, 1) > 0, do: :atomics.sub(debt, 1, 1))
@@ -67,8 +84,9 @@ defmodule Beamline.Service.Pool do
     Process.flag(:trap_exit, true)
     table = :ets.new(__MODULE__, read_concurrency: true)
     # `links` maps each member to its link. A link that is retiring is in neither that map nor the table.
-    state =
-      publish(%{name: options.group, options: options, table: table, scope: nil, links: %{}, version: 0, waiting: []})
+    # `asked` has the connected nodes that have answered an inquiry, and the deadlines of those that have not.
+    state = %{name: options.group, options: options, table: table, scope: nil, links: %{}, version: 0, waiting: []}
+    state = publish(Map.put(state, :asked, %{}))
 
     Config.forget_modules(name, [])
 
@@ -86,6 +104,21 @@ defmodule Beamline.Service.Pool do
 
   def handle_call({:await_change, _older}, _from, state), do: {:reply, :ok, state}
 
+  def handle_call(:links_and_unknown_nodes, _from, state) do
+    state = follow(state)
+    links = Map.values(state.links)
+    now = System.monotonic_time(:millisecond)
+    nodes = Enum.filter(Node.list(:connected), &(state.options.node in [:any, &1])) -- Enum.map(links, & &1.node)
+    asked = Map.new(nodes, &{&1, Map.get(state.asked, &1, now + @inquiry_timeout)})
+    unknown = for {node, deadline} <- asked, deadline != :answered and deadline > now, do: {node, deadline}
+    {:reply, {links, unknown}, %{state | asked: asked}}
+  end
+
+  def handle_call({:answered, node}, _from, state) do
+    state = follow(put_in(state.asked[node], :answered))
+    {:reply, Enum.filter(Map.values(state.links), &(&1.node == node)), state}
+  end
+
   @impl true
   def handle_info(:tick, state), do: {:noreply, tick(state)}
   def handle_info({_ref, change, _group, _pids}, state) when change in [:join, :leave], do: {:noreply, follow(state)}
@@ -101,6 +134,7 @@ defmodule Beamline.Service.Pool do
   # Waking the callers keeps those that have timed out from piling up.
   defp tick(state) do
     Process.send_after(self(), :tick, @tick)
+    state = %{state | asked: Map.filter(state.asked, fn {node, _answer} -> connected?(node) end)}
     state |> watch_scope() |> follow() |> wake_callers()
   end
 

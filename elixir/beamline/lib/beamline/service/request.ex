@@ -26,8 +26,8 @@ defmodule Beamline.Service.Request do
     route(%{request | deadline: deadline(timeout, now), target: target, carrier: carrier}, now)
   end
 
-  @doc "Waits until the service has a replica. Returns the links, and what is left of the timeout."
-  @spec await_links(t(), timeout()) :: {[Pool.link(), ...], timeout()}
+  @doc "Waits until the service has a replica. Returns the links."
+  @spec await_links(t(), timeout()) :: [Pool.link(), ...]
   def await_links(request, timeout), do: await_links(%{request | deadline: deadline(timeout, now())})
 
   defp await_links(request) do
@@ -36,7 +36,7 @@ defmodule Beamline.Service.Request do
         if await_change(request, version) == :ok, do: await_links(request), else: exit({:no_replica, request.location})
 
       {_version, links} ->
-        {links, remaining(request, now())}
+        links
     end
   end
 
