@@ -68,6 +68,7 @@ pub mod node_registry {}
 /// [discovery]: crate::guide::discovery
 /// [metrics]: crate::guide::metrics
 /// [methods]: crate::guide::methods
+/// [jobs]: crate::guide::jobs
 ///
 #[doc = include_str!("../docs/guide/services.md")]
 #[cfg(any(not(doctest), feature = "app"))]

@@ -187,12 +187,32 @@ fn main() {
         .function("divide", |a: i64, b: i64| async move { Ok(a / b) })
         .doc("Divides two integers.")
         .function("wait", wait)
+        .cancellable()
+        .function("wait_on", wait)
         .function("finish_soon", async |observer: Pid| {
             let _progress = Progress::start(observer)?;
             tokio::time::sleep(Duration::from_millis(1500)).await;
             Ok(atom("finished"))
         })
+        .function("two_steps", async |observer: Pid| {
+            let _progress = Progress::start(observer.clone())?;
+            while !is_cancelled() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            send(&observer, &atom("finished"))
+        })
+        .function("write_late", async |observer: Pid, file: String| {
+            let _progress = Progress::start(observer)?;
+            while !is_cancelled() {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            Ok(std::fs::write(file, "")?)
+        })
+        .function("hang_on_worker", async |observer: Pid| hang(observer))
         .function("wait_alone", wait)
+        .cancellable()
         .limit(1, 0)
         .function("sleep_in_turn", async |milliseconds: u64| {
             tokio::time::sleep(Duration::from_millis(milliseconds)).await;
@@ -210,12 +230,15 @@ fn main() {
         .function("call_back", async |module: Atom, function: Atom, argument: Term| {
             call::<Term>(FunctionName { module, function }, (argument,)).await
         })
+        .cancellable()
         .blocking("abort", || -> Result<(), Raise> { std::process::abort() })
         .function("spin", spin)
         .function("count", count)
         .blocking("compute", compute)
         .blocking("hang", hang)
         .cpu_bound("hang_on_core", hang)
+        .blocking("hang_alone", hang)
+        .limit(1, 1)
         .function("fail_stream", async |sink: Sink| sink.send(1).await.map(|()| Err::<(), _>(atom("disk_failed"))))
         .blocking("fail_in", |os_pid: u32| Ok(atom(if os_pid == std::process::id() { "error" } else { "ok" })))
         .blocking("os_pid", || Ok(std::process::id()))

@@ -10,6 +10,7 @@ use beamline_service::internal::{CallTime, Holder, Inbox, OUTDATED, RunningCalls
 use beamline_term::serde::from_bytes;
 use tokio::time::Instant;
 
+use crate::abandoned::AbandonedCalls;
 use crate::frame::{self, Frame};
 use crate::pipes::{self, BUFFER_SIZE, Input, Pipe};
 use crate::{BoxError, callbacks};
@@ -18,6 +19,7 @@ struct Server<'a> {
     /// There is at least one. The first gets the calls that name no module.
     modules: &'a [Dispatcher],
     calls: RunningCalls,
+    abandoned: Arc<AbandonedCalls>,
     unpacker: Unpacker,
     /// The replies to one batch of requests, which go out in one write.
     replies: Vec<u8>,
@@ -25,14 +27,20 @@ struct Server<'a> {
     arrived: Option<Instant>,
 }
 
-/// How long a node can drain if the VM names no time. It kills the program after a second.
+/// How long the program can drain if the VM names no time. It kills the program after a second.
 const SHORT_DRAIN_TIME: Duration = Duration::from_millis(800);
 
-/// Serves requests until the VM stops the program. Returns the time that its node has to drain.
-pub(crate) fn serve(input: &mut Input, modules: &[Dispatcher], holder: Option<Holder>) -> Result<Duration, BoxError> {
+/// Serves requests until the VM stops the program. Returns the time that it has to drain, and its calls.
+pub(crate) fn serve(
+    input: &mut Input,
+    modules: &[Dispatcher],
+    holder: Option<Holder>,
+    abandoned: Arc<AbandonedCalls>,
+) -> Result<(Duration, RunningCalls), BoxError> {
     let mut server = Server {
         modules,
-        calls: RunningCalls::new(Arc::new(Pipe), holder),
+        calls: RunningCalls::new(Arc::new(Pipe), holder, None),
+        abandoned,
         unpacker: Unpacker::default(),
         replies: Vec::new(),
         arrived: None,
@@ -41,7 +49,10 @@ pub(crate) fn serve(input: &mut Input, modules: &[Dispatcher], holder: Option<Ho
     loop {
         let frame = input.read()?;
         match frame.kind {
-            frame::STOP => return Ok(from_bytes(&frame.payload).map_or(SHORT_DRAIN_TIME, Duration::from_millis)),
+            frame::STOP => {
+                let drain_time = from_bytes(&frame.payload).map_or(SHORT_DRAIN_TIME, Duration::from_millis);
+                return Ok((drain_time, server.calls));
+            }
             frame::PART => {
                 // The VM only sends a few parts ahead, so that small requests need not queue behind the rest.
                 frame::append_header(&mut server.replies, frame::TAKEN, 0, 0);
@@ -90,18 +101,29 @@ impl Server<'_> {
                 let mut job = self.calls.prepare(id, call, kind == frame::STREAM, time);
                 match job.try_inline() {
                     Some(outcome) => self.reply(id, form.apply(outcome)),
-                    None => self
-                        .calls
-                        .spawn(job, None, move |outcome| write_reply(id, outcome.map(|outcome| form.apply(outcome)))),
+                    None => self.calls.spawn(job, move |outcome| write_reply(id, form.apply(outcome))),
                 }
             }
             frame::DEMAND => self.calls.add_demand(id, from_bytes(&payload)?),
-            frame::CANCEL => self.calls.cancel(id),
+            frame::CANCEL => self.cancel(id),
             frame::CLOSE => self.calls.close_resource(id, from_bytes(&payload)?),
             frame::RETURN | frame::RAISE => callbacks::finish(Frame { kind, call: id, payload }),
             _ => return Err(format!("cannot read a request: its kind {kind} is unknown").into()),
         }
         Ok(())
+    }
+
+    /// Confirms a cancellation from a new task. That shows the VM that the program still reads, and has a free worker.
+    fn cancel(&self, id: u64) {
+        let Some(call) = self.calls.cancel(id) else { return };
+        let abandoned = Arc::clone(&self.abandoned);
+        tokio::spawn(async move {
+            let confirm = || write_reply(id, Err(Raise::exit("cancelled")));
+            if let Some(why) = abandoned.watch(call, confirm).await {
+                tracing::error!("{why}; let it check `is_cancelled()`, or give its callers a longer timeout");
+                let _ = pipes::send(frame::STUCK, 0, &());
+            }
+        });
     }
 
     fn reply(&mut self, id: u64, outcome: Result<Vec<u8>, Raise>) {
@@ -120,9 +142,9 @@ impl Server<'_> {
     }
 }
 
-/// Ends a call that ran in a task. A cancelled call also gets a reply, so that the VM can detect a stuck program.
-fn write_reply(id: u64, outcome: Option<Result<Vec<u8>, Raise>>) {
-    let (kind, term) = frame::reply(outcome.unwrap_or_else(|| Err(Raise::exit("cancelled"))));
+/// Ends a call that ran in a task.
+fn write_reply(id: u64, outcome: Result<Vec<u8>, Raise>) {
+    let (kind, term) = frame::reply(outcome);
     write_last(kind, id, term);
 }
 

@@ -18,6 +18,9 @@
 //! in its header.
 //!
 //! In version 4, a call can have its timeout before its term, in the form of a service's hint. The VM still cancels the call.
+//!
+//! In version 5, `START` has `reports_stuck`. If that is `true`, the program confirms each `CANCEL` at once, and sends 21 `STUCK` when
+//! abandoned calls starve the others. Otherwise it only confirms a blocking call that holds a scarce place once that has ended.
 
 use std::io::{self, Read};
 
@@ -27,8 +30,8 @@ use beamline_term::{Atom, DecodeError};
 use bytes::{Buf, Bytes};
 
 /// The version that both ends name in `START` and `READY`. Version 1 has no parts, resources, callbacks or second module.
-/// In version 2, a callback does not name its call. In version 3, a call has no timeout.
-pub(crate) const PROTOCOL: u32 = 4;
+/// In version 2, a callback does not name its call. In version 3, a call has no timeout. Version 4 has no `STUCK`.
+pub(crate) const PROTOCOL: u32 = 5;
 
 /// Separates the frames from anything that the program printed earlier. The last byte is the oldest version that it speaks.
 pub(crate) const GREETING: &[u8] = b"\0beamline\0\x01";

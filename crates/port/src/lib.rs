@@ -25,8 +25,9 @@
 //    crate's `functions/dispatcher` in place of a node.
 // 3. The server forwards each reply to its caller, which decodes it.
 //
-// Every call gets exactly one final reply, even if it is cancelled, so the server can detect a stuck program. The
-// server outlives its program and restarts it, so a crash never counts against the application's supervisor.
+// Every call gets exactly one final reply, even if it is cancelled, so the server can detect a program that reads or runs
+// nothing. `port/abandoned` detects one whose slots are held by calls that nobody waits for. The server outlives its program and
+// restarts it, so a crash never counts against the application's supervisor.
 //
 // A generated module only describes its methods. `Beamline.Generated` compiles each description into a packed codec,
 // looks for a test's stub, and passes the call to `Beamline.Call`. `Beamline.Failure` turns any failure into the form
@@ -35,6 +36,7 @@
 
 #![cfg(unix)]
 
+mod abandoned;
 mod callbacks;
 mod calls;
 mod frame;

@@ -148,11 +148,6 @@ impl Output for Pipe {
         Ok(())
     }
 
-    /// The VM replaces a program whose cancelled calls do not end.
-    fn waits_for_threads(&self) -> bool {
-        true
-    }
-
     fn is_open(&self) -> bool {
         true
     }

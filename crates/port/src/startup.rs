@@ -2,6 +2,7 @@
 
 use std::mem::ManuallyDrop;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use beamline_bindings::docs::Docs;
 use beamline_bindings::{Interface, elixir};
@@ -12,9 +13,10 @@ use beamline_service::internal::{Holder, NEWEST_PACKING, OLDEST_PACKING};
 use beamline_term::serde::from_bytes;
 use beamline_term::{Atom, Pid, atom};
 use serde::{Deserialize, Serialize};
-use tokio::runtime::Runtime;
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::abandoned::{AbandonedCalls, POOL_THREADS};
 use crate::join::{NodeSettings, join};
 use crate::logger::Logger;
 use crate::{BoxError, callbacks, calls, frame, pipes};
@@ -29,6 +31,8 @@ struct Settings {
     /// Version 1 has neither of these.
     protocol: Option<u32>,
     server: Option<Pid>,
+    /// Whether the program decides when abandoned calls need a restart.
+    reports_stuck: Option<bool>,
 }
 
 #[derive(Serialize)]
@@ -90,7 +94,8 @@ fn serve(modules: Vec<Module>, init: impl AsyncFnOnce(Option<Node>) -> Result<()
     let _ = tracing::subscriber::set_global_default(Logger(settings.log_level.parse()?));
 
     // Dropping the runtime would wait for functions that may never return.
-    let runtime = ManuallyDrop::new(Runtime::new()?);
+    let runtime =
+        ManuallyDrop::new(Builder::new_multi_thread().enable_all().max_blocking_threads(POOL_THREADS).build()?);
     let _context = runtime.enter();
     // systemd signals every process of a service at once. A handler stays installed, and child processes do not inherit it.
     for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
@@ -106,9 +111,17 @@ fn serve(modules: Vec<Module>, init: impl AsyncFnOnce(Option<Node>) -> Result<()
     let ready =
         Ready { protocol: frame::PROTOCOL, packing: OLDEST_PACKING, newest_packing: NEWEST_PACKING, modules: names };
     pipes::send(frame::READY, 0, &ready).map_err(|raise| raise.reason.to_string())?;
-    let drain_time = calls::serve(&mut input, &dispatchers, settings.server.map(|server| Holder::new(server, None)))?;
+    let holder = settings.server.map(|server| Holder::new(server, None));
+    let abandoned = AbandonedCalls::new(settings.reports_stuck == Some(true));
+    let (drain_time, calls) = calls::serve(&mut input, &dispatchers, holder, abandoned)?;
+    let stopped_at = Instant::now();
+    let has_running_calls = calls.abandon_all();
     if let Some(node) = node {
         runtime.block_on(node.drain(drain_time));
+    }
+    // The workers may be stuck, so this uses none of the runtime's timers.
+    while has_running_calls() && stopped_at.elapsed() < drain_time {
+        std::thread::sleep(Duration::from_millis(5));
     }
     Ok(())
 }

@@ -1,11 +1,12 @@
 //! What a running function knows about its call, so that it can send items and messages to its caller.
 
 use std::any::Any;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use beamline_node::internal::hosting::{self, CALL_CONTEXT};
-use beamline_node::{Module, Raise};
+use beamline_node::{Module, Node, Raise};
 use beamline_term::{Pid, serde};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -20,11 +21,6 @@ pub trait Output: Send + Sync + 'static {
 
     /// Returns whether the other end is still there.
     fn is_open(&self) -> bool;
-
-    /// Returns whether a cancelled call only ends once it holds no thread that other calls need.
-    fn waits_for_threads(&self) -> bool {
-        false
-    }
 }
 
 /// A port or a node that can deliver the messages that are sent outside a call.
@@ -48,6 +44,8 @@ pub(crate) struct Caller {
     pub(crate) output: Arc<dyn Output>,
     /// `None` if it cannot receive resources.
     pub(crate) holder: Option<Holder>,
+    /// The node that runs its calls, or `None` in a port.
+    pub(crate) node: Option<Node>,
 }
 
 /// A call that a port or a replica is running.
@@ -57,6 +55,7 @@ pub(crate) struct CallContext {
     /// The number of items that the call may still send, if it is a stream.
     pub(crate) demand: Option<Semaphore>,
     pub(crate) time: CallTime,
+    pub(crate) is_abandoned: AtomicBool,
 }
 
 /// How long the callers of a call wait.
@@ -66,12 +65,15 @@ pub struct CallTime {
     pub arrived: Instant,
     /// How much longer its caller was going to wait then, if that is known.
     pub timeout: Option<Duration>,
-    /// How soon its caller is cancelled, if that is earlier. It only tells an overloaded queue what to refuse.
+    /// How soon a caller further up the chain gives up, if that is earlier. It only tells an overloaded queue what to refuse.
     pub hint: Option<Duration>,
 }
 
 impl hosting::CallContext for CallContext {
     fn deadline(&self) -> Option<Instant> {
+        if self.is_abandoned.load(Relaxed) {
+            return None;
+        }
         self.time.arrived.checked_add(self.time.hint.or(self.time.timeout)?)
     }
 }
@@ -101,7 +103,7 @@ pub fn call_timeout() -> Option<Duration> {
 
 /// Makes a module's functions log their faults, and adds their names to their log lines.
 pub fn mark_service(module: &Module) {
-    hosting::mark_service(module, || crate::is_cancelled() || stream_has_ended());
+    hosting::mark_service(module, stream_has_ended);
 }
 
 /// Returns whether the running call is a stream whose reader has stopped.

@@ -9,7 +9,7 @@
 //! | --- | --- | --- |
 //! | 2 `CALL`, 3 `STREAM` | client | `<<Milliseconds:32, Size:16, Trace:Size/binary, Term/binary>>`. The term is `{Function, Arguments}`, and 0 ms means no deadline. The trace is empty or an encoded carrier. A stream's last argument is `#{beamline_sink => Integer}`. If `READY` has `hints => true`, a call can have a [hint](split_hint) before its term. |
 //! | 4 `DEMAND` | client | how many more items the stream may send, up to 255 |
-//! | 5 `CANCEL` | client | ignored. A cancelled or expired call gets no reply. |
+//! | 5 `CANCEL` | client | ignored. A cancelled or expired call gets no reply, even if it runs on. |
 //! | 7 `READY` | replica | `#{idempotent => [{Function, Arity}]}`, where a stream's arity includes its last argument. It is sent again if the functions change. An Elixir replica adds `idempotent_without_sink`, with the functions' own arities, which takes precedence. |
 //! | 9 `RETURN`, 11 `ITEM` | replica | the value |
 //! | 10 `RAISE` | replica | `{Class, Reason, Stack}` |
@@ -83,6 +83,8 @@ pub const CLOSE: u8 = 18;
 pub const CALLBACK: u8 = 19;
 /// A port has read one [`PART`].
 pub const TAKEN: u8 = 20;
+/// A port asks for its restart, because abandoned calls hold its threads.
+pub const STUCK: u8 = 21;
 
 /// A larger frame is sent in parts.
 pub const MAX_SMALL_SIZE: usize = 32 << 10;

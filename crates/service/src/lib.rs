@@ -97,7 +97,7 @@ pub mod internal {
     };
     pub use crate::replica::{MAX_INLINE_SIZE, serve_forwarder};
     pub use crate::resource::Holder;
-    pub use crate::running::{Job, RunningCalls};
+    pub use crate::running::{CancelledCall, Job, RunningCalls};
     pub use crate::status::{FunctionStatus, ReplicaRow, ReplicaStatus, empty_if_missing, replicas_on};
 
     /// The frames that ports and services share.

@@ -1,13 +1,17 @@
-//! The calls that a port or a session is running, with their cancellation and the demand of their streams.
+//! The calls that a port or a session is running, with the demand of their streams.
+//!
+//! A call leaves the table when its caller does. Its task then drops it, or lets it run to its end.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use beamline_node::Raise;
 use beamline_node::dispatcher::DispatchedCall;
 use beamline_node::internal::activity::{MethodId, MethodName, method_of};
-use beamline_node::internal::hosting::{CALL_CONTEXT, THREAD_GUARD};
+use beamline_node::internal::hosting::{CALL_CONTEXT, CallRules, count_abandoned_call};
+use beamline_node::{Node, Raise};
 use beamline_term::atom;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::Instant;
@@ -16,7 +20,7 @@ use crate::context::{CallContext, CallTime, Caller, Output};
 use crate::resource::Holder;
 use crate::{HashMap, frame, lock};
 
-/// The calls from one caller that run in tasks. Dropping this cancels them, and closes the caller's resources.
+/// The calls from one caller that run in tasks. Dropping this abandons them, and closes the caller's resources.
 pub struct RunningCalls {
     caller: Arc<Caller>,
     table: Arc<CallTable>,
@@ -34,16 +38,28 @@ pub struct Job {
 /// What a job that ran inline leaves for the next one, which saves an allocation.
 pub(crate) struct FinishedJob(Arc<CallContext>);
 
-/// A call that runs in a task. Dropping this cancels it.
+/// A call that runs in a task. Dropping this abandons it.
 pub(crate) struct RunningCall {
     context: Arc<CallContext>,
     /// The method and the arrival of a service's call.
     pub(crate) label: Option<(MethodName, Instant)>,
-    _cancel: oneshot::Sender<()>,
+    /// Only a port needs these.
+    rules: Option<CallRules>,
+    /// Wakes the task, which keeps what it receives until the call has ended.
+    cancel: Option<oneshot::Sender<oneshot::Sender<()>>>,
+}
+
+/// A call whose caller has just left.
+pub struct CancelledCall {
+    /// Its rules, if a port runs it and it has found its function.
+    pub rules: Option<CallRules>,
+    /// Closes when the call has ended. In a port, a blocking call ends with its thread.
+    pub ended: oneshot::Receiver<()>,
 }
 
 impl Drop for RunningCall {
     fn drop(&mut self) {
+        self.context.is_abandoned.store(true, Relaxed);
         if let Some(demand) = &self.context.demand {
             demand.close();
         }
@@ -69,9 +85,9 @@ impl Job {
 }
 
 impl RunningCalls {
-    /// Creates the table. Items and messages go to `output`, and resources to `holder`.
-    pub fn new(output: Arc<dyn Output>, holder: Option<Holder>) -> RunningCalls {
-        RunningCalls { caller: Arc::new(Caller { output, holder }), table: Arc::default() }
+    /// Creates the table. Items and messages go to `output`, and resources to `holder`. A port has no `node`.
+    pub fn new(output: Arc<dyn Output>, holder: Option<Holder>, node: Option<Node>) -> RunningCalls {
+        RunningCalls { caller: Arc::new(Caller { output, holder, node }), table: Arc::default() }
     }
 
     /// Gives a call its context. A stream starts without demand.
@@ -96,46 +112,50 @@ impl RunningCalls {
             return Job { call, context };
         }
         let demand = is_stream.then(|| Semaphore::new(0));
-        Job { call, context: Arc::new(CallContext { id, caller: Arc::clone(&self.caller), demand, time }) }
+        let caller = Arc::clone(&self.caller);
+        Job { call, context: Arc::new(CallContext { id, caller, demand, time, is_abandoned: AtomicBool::new(false) }) }
     }
 
-    /// Runs a job in a task. `finish` receives its outcome, or `None` if it was cancelled or timed out.
-    pub fn spawn(
-        &self,
-        job: Job,
-        timeout: Option<Duration>,
-        finish: impl FnOnce(Option<Result<Vec<u8>, Raise>>) + Send + 'static,
-    ) {
-        tokio::spawn(self.register(job, timeout, None, finish));
+    /// Runs a job in a task. `reply` receives its outcome, unless [`Self::cancel`] has returned the call.
+    pub fn spawn(&self, job: Job, reply: impl FnOnce(Result<Vec<u8>, Raise>) + Send + 'static) {
+        tokio::spawn(self.register(job, None, None, |outcome| outcome.map(reply)));
     }
 
-    /// Like [`Self::spawn`], but returns the task's future.
-    pub(crate) fn register<F: FnOnce(Option<Result<Vec<u8>, Raise>>) + Send + 'static>(
+    /// Returns the future for a job's task. `finish` receives its outcome, or `None` as soon as it is cancelled or times out.
+    /// What `finish` returns is kept for as long as the call runs on.
+    pub(crate) fn register<Guard: Send, F: FnOnce(Option<Result<Vec<u8>, Raise>>) -> Guard + Send + 'static>(
         &self,
-        Job { call, context }: Job,
+        Job { mut call, context }: Job,
         timeout: Option<Duration>,
         label: Option<(MethodName, Instant)>,
         finish: F,
-    ) -> impl Future<Output = ()> + Send + use<F> {
+    ) -> impl Future<Output = ()> + Send + use<Guard, F> {
         let id = context.id;
-        let (_cancel, cancelled) = oneshot::channel();
-        lock(&self.table).insert(id, RunningCall { context: Arc::clone(&context), label, _cancel });
+        let rules = call.take_rules();
+        let (cancel, cancelled) = oneshot::channel();
+        let port_rules = if self.caller.node.is_none() { rules.clone() } else { None };
+        let entry = RunningCall { context: Arc::clone(&context), label, rules: port_rules, cancel: Some(cancel) };
+        lock(&self.table).insert(id, entry);
         let table = Arc::clone(&self.table);
-        let (guard, threads_done) = self.caller.output.waits_for_threads().then(oneshot::channel).unzip();
         async move {
-            let outcome = tokio::select! {
+            let mut was_polled = call.was_polled();
+            let mut call = pin!(CALL_CONTEXT.scope(Some(Arc::clone(&context) as _), call.run()));
+            let run = poll_fn(|task| {
+                was_polled = true;
+                call.as_mut().poll(task)
+            });
+            let (outcome, _ended) = tokio::select! {
                 biased;
-                _ = cancelled => None,
-                outcome = CALL_CONTEXT.scope(Some(context as _), THREAD_GUARD.scope(guard.map(Arc::new), call.run())) => {
-                    Some(outcome)
-                }
-                () = expiry(timeout) => None,
+                ended = cancelled => (None, ended.ok()),
+                outcome = run => (Some(outcome), None),
+                () = expiry(timeout) => (None, None),
             };
-            lock(&table).remove(&id);
-            if let Some(threads_done) = threads_done.filter(|_| outcome.is_none()) {
-                let _ = threads_done.await;
+            let is_awaited = lock(&table).remove(&id).is_some();
+            match rules.filter(|_| outcome.is_none() && was_polled) {
+                // The box keeps this rare path from enlarging the task of every call.
+                Some(rules) => Box::pin(abandon(call, rules, &context, || finish(None))).await,
+                None => drop(finish(outcome.filter(|_| is_awaited))),
             }
-            finish(outcome);
         }
     }
 
@@ -146,9 +166,18 @@ impl RunningCalls {
         }
     }
 
-    /// Cancels a call, unless it has finished.
-    pub fn cancel(&self, id: u64) {
-        lock(&self.table).remove(&id);
+    /// Abandons a call, and returns it unless it has finished.
+    pub fn cancel(&self, id: u64) -> Option<CancelledCall> {
+        let mut call = lock(&self.table).remove(&id)?;
+        let (running, ended) = oneshot::channel();
+        let _ = call.cancel.take()?.send(running);
+        Some(CancelledCall { rules: call.rules.take(), ended })
+    }
+
+    /// Abandons all calls. The result returns whether any call, abandoned now or earlier, is still running.
+    pub fn abandon_all(self) -> impl Fn() -> bool {
+        let table = self.table();
+        move || table.strong_count() > 0
     }
 
     /// Closes a resource, and replies to the call `id` once its value has been dropped.
@@ -174,6 +203,36 @@ impl Drop for RunningCalls {
         if let Some(holder) = &self.caller.holder {
             holder.close_all();
         }
+    }
+}
+
+/// Calls `finish` for a call whose caller has left, and then runs the call to its end, unless it can be dropped.
+async fn abandon<Guard>(
+    mut call: Pin<&mut (impl Future<Output = Result<Vec<u8>, Raise>> + Send)>,
+    rules: CallRules,
+    context: &CallContext,
+    finish: impl FnOnce() -> Guard,
+) {
+    let is_stream = context.demand.is_some();
+    let runs_to_end = rules.runs_to_end() && !is_stream;
+    let node = context.caller.node.as_ref();
+    // This comes before `finish` drops its own guard, so that a drain does not miss the call.
+    let _counted = node.map(count_abandoned_call);
+    let _guard = finish();
+    match node {
+        Some(node) if runs_to_end => tokio::select! {
+            biased;
+            _ = node.stopped() => {}
+            _ = rules.finish(call, is_stream) => {}
+        },
+        // A port watches its threads for as long as they run.
+        None if rules.is_blocking() => {
+            if !rules.finish(call.as_mut(), is_stream).await {
+                let _ = call.await;
+            }
+        }
+        None if runs_to_end => _ = rules.finish(call, is_stream).await,
+        _ => {}
     }
 }
 

@@ -20,13 +20,18 @@ defmodule Beamline do
   | the method has a fault | raises a `RuntimeError`, or what a `Raise` says | keeps running |
   | the function panics | exits with `{:panic, message}` | keeps running |
   | the function is at its limit | exits with `{:overloaded, mfa}` | keeps running |
-  | the call times out, by default after 5 s | exits with `{:timeout, mfa}` | cancels the call |
-  | the caller exits | | cancels the call within about 100 ms |
+  | the call times out, by default after 5 s | exits with `{:timeout, mfa}` | drops the call if it has not begun, and otherwise finishes it |
+  | the caller exits | | does the same within about 100 ms |
   | the program crashes | exits at once with `{{:program_exited, status}, mfa}` | is restarted |
   | the program waits for its restart | exits at once with `{{:program_down, cause}, mfa}` | |
-  | a cancelled call holds the reader, a Tokio worker, or its place in a `limit` or among the `cpu_bound` calls for 5 s more | other callers exit with `{:program_stuck, mfa}` | is stopped and restarted |
-  | the supervisor stops | exits with `{:shutdown, mfa}` | exits without finishing its calls, or is killed after 1 s |
+  | other calls cannot run for about 5 s, because abandoned calls block the reader, every Tokio worker or every slot that they need | other callers exit with `{:program_stuck, mfa}` | is stopped and restarted |
+  | the supervisor stops | exits with `{:shutdown, mfa}` | gives its running calls 800 ms and exits, or is killed after 1 s |
   | the VM is killed | | exits within about 100 ms, even if all its workers are stuck |
+
+  A call is *abandoned* once its caller has timed out or exited. A stream, and a function that is cancellable or idempotent,
+  then stop at their next `.await`. Any other async function is dropped if it still runs after a minute. A blocking function
+  cannot be dropped, so the program is restarted if one still holds the reader, or its place in a `limit` or among the
+  `cpu_bound` calls, after 5 minutes.
 
   A crash does not reach your supervisor. The child restarts the program at once. If it fails again within 10 s, the
   pause starts at 100 ms and doubles up to `:max_backoff`, by default 5 s. Only a failure of the first start fails the
@@ -115,8 +120,9 @@ defmodule Beamline do
     * `:restart_program` - with `false`, the child exits with its program, and leaves the restart to its supervisor.
     * `:timeout` - the default timeout of a call. Defaults to 5000 ms.
     * `:start_timeout` - the time that the program has to become ready. Defaults to 30 000 ms.
-    * `:cancel_timeout` - the time that a cancelled call has to stop before the program is killed. Defaults to 5000 ms.
-      A blocking function without a limit may run on, unless 256 others were running when it started.
+    * `:cancel_timeout` - restarts the program as soon as an abandoned call has blocked for this long, even if no other call
+      waits. A blocking function without a limit may run on, unless 256 others are running. By default, only the rules
+      under "Failures" apply.
     * `:node` - a node name, or `[name: name, visibility: visibility]`. With it, the program also joins this node's
       cluster, and serves its module there. The visibility is `:visible` (the default), `:hidden`, or `:rust_only`, which keeps the node out of
       `Node.list/0` but lets the cluster's Rust nodes see each other. When the child stops, that node has 8 s to
@@ -140,9 +146,9 @@ defmodule Beamline do
 
   defp validate!(options) do
     Failure.default_mode!()
-    times = [timeout: 5000, start_timeout: 30_000, cancel_timeout: 5000, max_backoff: 5000]
+    times = [timeout: 5000, start_timeout: 30_000, max_backoff: 5000]
     defaults = [env: [], node: nil, erl_flags: "", pool_size: 1, callbacks: [], restart_program: true] ++ times
-    options = Options.validate!(options, [:name, :module, :crate, :program | defaults])
+    options = Options.validate!(options, [:name, :module, :crate, :program, :cancel_timeout | defaults])
     name = Keyword.fetch!(options, :name)
     module = Keyword.get(options, :module, name)
     NodeSettings.validate!(options[:node])
@@ -196,7 +202,7 @@ defmodule Beamline do
   Calls a function of a program or a service. The generated module does this for you; call it directly to pass options.
 
   An error in the function is raised in the caller. Like `GenServer.call/3`, this exits with `{reason, location}` if
-  the program is not running, exits, or does not reply in time. A timeout cancels the work. The reason is `:overloaded`
+  the program is not running, exits, or does not reply in time. Work that has begun runs on. The reason is `:overloaded`
   if the function has reached its limit, and `{:program_down, cause}` while a crashed program waits for its restart.
   `Beamline.Service` lists the further reasons of a service.
 

@@ -156,6 +156,61 @@ defmodule BeamlineTest do
     end
   end
 
+  defp abandon(function) do
+    me = self()
+    caller = spawn(fn -> call(function, [me]) end)
+    assert_receive :started
+    Process.exit(caller, :kill)
+    wait_until(fn -> :sys.get_state(Fixture).pending == %{} end)
+  end
+
+  @tag options: [cancel_timeout: 2000, env: [{"TOKIO_WORKER_THREADS", "2"}]]
+  test "keeps a program whose abandoned async calls run on, even if one blocks a worker" do
+    os_pid = call(:os_pid)
+    Enum.each([:wait_on, :hang_on_worker], &abandon/1)
+    assert call(:os_pid) == os_pid
+    refute_received :stopped
+  end
+
+  test "only restarts a program for an abandoned blocking call once that starves another", %{me: me} do
+    counter = call(:open, [me])
+    assert_receive :started
+    abandon(:hang_alone)
+    assert call(:add, [counter]) == 1
+
+    log =
+      ExUnit.CaptureLog.capture_log(fn ->
+        assert {:program_stuck, _} = catch_exit(call(:hang_alone, [me]))
+      end)
+
+    assert log =~ "every slot that Fixture.hang_alone/1 can use"
+    assert call(:divide, [6, 3]) == 2
+  end
+
+  test "a program that confirms nothing is stuck once a second call has waited, or after five minutes" do
+    alias Beamline.Stall
+
+    lone = %{1 => {:cancelled, 0}}
+    both = Map.put(lone, 2, {self(), make_ref()})
+    assert {:ok, stall} = Stall.check(Stall.new(nil, 5), lone, 60_000)
+    assert Stall.check(stall, lone, 300_001) == :stuck
+    assert {:ok, stall} = Stall.check(stall, both, 61_000)
+    assert {:ok, stall} = Stall.check(stall, both, 66_000)
+    assert Stall.check(stall, both, 66_001) == :stuck
+
+    for stall <- [Stall.new(nil, 4), Stall.new(5000, 5)], do: assert(Stall.check(stall, lone, 5001) == :stuck)
+    for limit <- [:infinity, 600_000], do: assert({:ok, _} = Stall.check(Stall.new(limit, 5), both, 400_000))
+  end
+
+  test "a program that is stopped finishes its abandoned calls", %{me: me, server: server} do
+    file = Path.join(System.tmp_dir!(), "beamline-second-step-#{System.pid()}")
+    on_exit(fn -> File.rm(file) end)
+    spawn(fn -> call(:write_late, [me, file]) end)
+    assert_receive :started
+    GenServer.stop(server)
+    assert File.exists?(file)
+  end
+
   @tag options: [cancel_timeout: :infinity]
   test "drops the large calls that time out before they are written", %{server: server} do
     os_pid = call(:os_pid)

@@ -112,6 +112,14 @@ defmodule Beamline.CallTests do
         end
       end
 
+      test "a call that has begun runs to its end after its caller's exit", %{me: me} do
+        caller = spawn(fn -> call(:two_steps, [me]) end)
+        assert_receive :started
+        Process.exit(caller, :kill)
+        assert_receive :stopped
+        assert_received :finished
+      end
+
       test "a stream ends or fails with its function" do
         assert Enum.to_list(Beamline.stream(Fixture, :parse, [Enum.join(1..200, " ")])) == Enum.to_list(1..200)
         assert_raise RuntimeError, ~r/invalid digit/, fn -> Stream.run(Beamline.stream(Fixture, :parse, ["1 x"])) end

@@ -4,8 +4,9 @@ use quote::ToTokens;
 use syn::{Attribute, Error, Expr, LitStr, Meta, Result, parse_quote};
 
 /// The attributes without arguments.
-const FLAGS: [&str; 11] = [
+const FLAGS: [&str; 12] = [
     "idempotent",
+    "cancellable",
     "blocking",
     "cpu_bound",
     "one_way",

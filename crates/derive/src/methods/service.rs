@@ -47,7 +47,7 @@ fn parse_name(options: TokenStream) -> Result<LitStr> {
 
 fn check(method: &Method) -> Result<()> {
     let Method { attributes, parameters, .. } = method;
-    attributes.allow(&["idempotent", "limit", "blocking", "cpu_bound", "alias"], "a service")?;
+    attributes.allow(&["idempotent", "cancellable", "limit", "blocking", "cpu_bound", "alias"], "a service")?;
     let blocks = attributes.has("blocking") || attributes.has("cpu_bound");
     let has_gap = parameters[required(method)..].iter().any(|parameter| parameter.default.is_none());
     method.refuse_if(!method.is_exported, "this method is not exported; make it `pub`")?;
@@ -177,12 +177,13 @@ fn export(method: &Method, implementor: &Type) -> Result<TokenStream> {
     let original = add_function(method, implementor, own_name, all);
     let doc = documentation(method.attributes.doc());
     let idempotent = method.attributes.has("idempotent").then(|| quote!(.idempotent()));
+    let cancellable = method.attributes.has("cancellable").then(|| quote!(.cancellable()));
     let limit = method.attributes.limit()?;
     let limit = limit.map(|(running, queued)| replace_self(quote!(.limit(#running, #queued)), implementor));
     let describe = client::describer(method);
     let parameters = client::parameters_describer(method);
     let mut code = quote! {
-        __module = __support::mark_method(#original #doc #idempotent #limit, || __support::publish(&#describe()), || {
+        __module = __support::mark_method(#original #doc #idempotent #cancellable #limit, || __support::publish(&#describe()), || {
             static __FINGERPRINT: ::std::sync::OnceLock<::core::option::Option<::core::primitive::u32>> = ::std::sync::OnceLock::new();
             *__FINGERPRINT.get_or_init(|| __support::fingerprint(&#parameters()))
         });

@@ -157,7 +157,7 @@ impl Request {
             let send = |head: &[u8]| Kind::Request.send(&host.outbox, shard.into(), head, &self.body);
             if self.is_long_poll {
                 send(&Headers::encode_long_poll(&head, left));
-            } else if let Some(hint) = self.hint.filter(|_| host.takes_hints) {
+            } else if let Some(hint) = self.hint.filter(|hint| host.takes_hints && *hint > waited) {
                 send(&Headers::encode_with_hint(&head, left, hint.saturating_sub(waited)));
             } else {
                 send(&Headers::encode(&head, self.kind, left));

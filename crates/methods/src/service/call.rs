@@ -13,7 +13,8 @@ use serde::de::DeserializeOwned;
 use crate::client_error::{ClientError, flatten};
 use crate::refusal::{NoRefusal, Refusal, Reply};
 
-/// A call to a service's method. It is sent when you `.await` it, and dropping it after that cancels the method.
+/// A call to a service's method. It is sent when you `.await` it, and a method that has begun runs to its end
+/// even if you drop it, unless that is `#[cancellable]` or `#[idempotent]`.
 #[must_use = "a call does nothing until it is awaited"]
 pub struct ServiceCall<T, R = NoRefusal>(Call<Reply<T, R>>);
 

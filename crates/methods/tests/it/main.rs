@@ -1,5 +1,6 @@
 //! Tests `#[service]` and `#[entity]` as a user would write them.
 
+mod abandoned;
 mod bindings;
 mod conversions;
 mod entities;

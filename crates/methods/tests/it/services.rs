@@ -52,6 +52,7 @@ impl Stock {
 
     #[limit(running = 1, queued = 0)]
     #[alias = "recount"]
+    #[cancellable]
     pub async fn count(&self) {
         sleep(Duration::from_secs(2)).await;
         self.finished.fetch_add(1, Relaxed);

@@ -176,7 +176,7 @@ impl Method {
 
     /// Runs one poll of a call, and counts the call only if it panics.
     #[inline]
-    pub(super) fn enter<T>(self, poll: impl FnOnce() -> T) -> T {
+    pub(crate) fn enter<T>(self, poll: impl FnOnce() -> T) -> T {
         let unwinding = Unwinding(self.id);
         let entered =
             Entered { name: CURRENT.replace(Some(self.name)), mark: beacon::show(self.id.0, self.entity, self.place) };

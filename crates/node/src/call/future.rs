@@ -112,14 +112,16 @@ impl<T> Call<T> {
         self.group_leader(leader)
     }
 
-    /// Kills the remote process that runs the function if the call times out or is dropped.
+    /// Stops the function if the call times out or is dropped.
     ///
-    /// By default, a remote function keeps running after its caller has given up, like with `:erpc.call`. Use this for
+    /// By default, a function keeps running after its caller has given up, like with `:erpc.call`. Use this for
     /// work that is safe to interrupt and useless without its caller, such as an expensive query.
     ///
     /// The remote process is linked to this node, so it also exits when the connection closes, unless it traps exits.
-    /// The call costs a local process and is slower than a normal one. This has no effect on a call to a server, or on
-    /// a local function, which always stops with its caller.
+    /// The call costs a local process and is slower than a normal one. This has no effect on a call to a server.
+    ///
+    /// A function of the own node is dropped at its next `.await`. Without this option, it gets another minute, unless it is
+    /// [cancellable](crate::Module::cancellable).
     ///
     /// ```no_run
     /// # use beamline::node::{CallError, Node, NodeName};

@@ -21,7 +21,7 @@ pub use self::arguments::{argument_list, arity};
 pub use self::future::Call;
 pub(crate) use self::refuse::refuse_server_call;
 use self::running::RunningCalls;
-pub(crate) use self::running::{CallPermit, InFlightCall};
+pub(crate) use self::running::{AbandonedCall, CallPermit, InFlightCall};
 pub use self::serve::Spawned;
 pub(crate) use self::server::{MonitorGuard, ServerCall};
 use self::spawn_on::PendingSpawns;

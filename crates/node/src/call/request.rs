@@ -99,7 +99,7 @@ pub(super) struct CallOptions {
     pub(super) leader: Option<Pid>,
     /// The trace context to send with the request.
     pub(super) trace: Option<Carrier>,
-    /// Whether a remote function stops when the caller stops waiting for it.
+    /// Whether the function stops when the caller stops waiting for it.
     pub(super) kills_on_drop: bool,
     /// Whether the reply's strings can be charlists with any characters.
     pub(super) expects_charlists: bool,
@@ -360,9 +360,11 @@ impl Request {
         let node = self.peer.name().clone();
         let on_behalf_of = self.options.as_ref().and_then(|options| options.on_behalf_of.as_ref());
         let caller = on_behalf_of.unwrap_or(local);
+        let kills_on_drop = self.options.as_ref().is_some_and(|options| options.kills_on_drop);
+        let heir = (!kills_on_drop).then_some(&self.calls);
         let call = pin!(async {
             let caller_info = CallerInfo { node: caller, group_leader: &|| self.leader().cloned(), process: None };
-            self.calls.functions.start(function.into(), arguments, caller_info, local).run_in_place().await
+            self.calls.functions.start(function.into(), arguments, caller_info, local).run_in_place(heir).await
         });
         // A panic fails the call instead of unwinding into the caller, just like in a remote call.
         match catch_panic_as_term(call).await {

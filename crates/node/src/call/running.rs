@@ -17,6 +17,8 @@ pub(super) struct RunningCalls {
     bytes: AtomicUsize,
     /// The number of calls from peers that have not been replied to.
     in_flight: AtomicUsize,
+    /// The number of calls that run on after their callers have left.
+    abandoned: AtomicUsize,
     refuses_calls: AtomicBool,
     refuses_own_calls: AtomicBool,
 }
@@ -43,6 +45,10 @@ impl Calls {
     /// Returns whether all calls from peers have been replied to.
     pub(crate) fn is_idle(&self) -> bool {
         self.running.in_flight.load(Ordering::Relaxed) == 0
+    }
+
+    pub(crate) fn has_abandoned_calls(&self) -> bool {
+        self.running.abandoned.load(Ordering::Relaxed) > 0
     }
 
     /// Returns whether a call with `size` bytes of arguments stays below the limit. Otherwise the small calls behind
@@ -105,5 +111,21 @@ impl InFlightCall {
 impl Drop for InFlightCall {
     fn drop(&mut self) {
         self.0.running.in_flight.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// A guard that keeps a draining node running for a call whose caller has left.
+pub(crate) struct AbandonedCall(Arc<Calls>);
+
+impl AbandonedCall {
+    pub(crate) fn new(calls: &Arc<Calls>) -> AbandonedCall {
+        calls.running.abandoned.fetch_add(1, Ordering::Relaxed);
+        AbandonedCall(Arc::clone(calls))
+    }
+}
+
+impl Drop for AbandonedCall {
+    fn drop(&mut self) {
+        self.0.running.abandoned.fetch_sub(1, Ordering::Relaxed);
     }
 }

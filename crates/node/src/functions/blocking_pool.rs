@@ -4,26 +4,23 @@
 //! that it spawns, and the other workers stay asleep. While that worker blocks, no thread polls the sockets or timers.
 
 use std::any::Any;
-use std::sync::{Arc, LazyLock, Weak};
+use std::sync::{Arc, LazyLock};
 
-use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::Span;
 
 use super::Raise;
+use super::waiter::{Waiter, has_noticed};
 use super::waiting_calls::WaitingCalls;
 use crate::activity::Method;
 use crate::process::{CaughtPanic, Mfa};
 
 /// What a service or a port knows about a call. It follows the call to the thread that runs it.
 pub trait CallContext: Any + Send + Sync {
-    /// Returns when the call is cancelled, because its caller or one further up the chain gives up.
+    /// Returns when its caller or one further up the chain gives up, or `None` once its caller has left.
     fn deadline(&self) -> Option<Instant>;
 }
-
-/// With this many jobs, half of Tokio's default pool, any thread counts as one that other calls need.
-const MANY_JOBS: usize = 256;
 
 /// Each job on the pool holds a clone.
 static JOBS: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
@@ -32,35 +29,25 @@ static JOBS: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
 static WAITING: LazyLock<Arc<WaitingCalls>> = LazyLock::new(WaitingCalls::new);
 
 tokio::task_local! {
-    /// Held by each thread of the current call that keeps other calls from running, even after the call is cancelled.
-    pub static THREAD_GUARD: Option<Arc<oneshot::Sender<()>>>;
     /// What the service or port that started the current call knows about it.
     pub static CALL_CONTEXT: Option<Arc<dyn CallContext>>;
     /// The current call's place within its concurrency limit.
     pub(super) static PERMIT: Arc<dyn Any + Send + Sync>;
-    /// Alive while a caller waits for the work on this thread.
-    static WAITER: Weak<()>;
-    /// Set while a blocking function runs, which no cancellation interrupts.
-    static RUNS_TO_END: ();
+    /// Set while a blocking function runs.
+    static IS_BLOCKING: ();
 }
 
-/// Returns when the running code is cancelled at the latest. Code that runs to its end anyway has no such time.
+/// Returns until when somebody waits for the result of the running code. A blocking function has no such time.
+///
+/// Neither has code whose caller has left. It runs to its end, so an overloaded queue must not reject its further steps as too late.
 #[inline]
 pub fn call_deadline() -> Option<Instant> {
     let deadline = CALL_CONTEXT.try_with(|context| context.as_ref()?.deadline()).ok()??;
-    RUNS_TO_END.try_with(|()| ()).is_err().then_some(deadline)
-}
-
-/// Returns whether the call that runs on this thread was cancelled, because its caller timed out or exited.
-///
-/// A thread cannot be interrupted, so a long function that is exported with `Module::blocking` should check this and
-/// return early. An async function needs no check: it is dropped at its next `.await`.
-pub fn is_cancelled() -> bool {
-    WAITER.try_with(|waiter| waiter.strong_count() == 0).unwrap_or(false)
+    (IS_BLOCKING.try_with(|()| ()).is_err() && deadline > Instant::now()).then_some(deadline)
 }
 
 /// Returns the number of jobs that the nodes of this program have on the pool, running or waiting.
-pub(crate) fn blocking_jobs() -> usize {
+pub fn blocking_jobs() -> usize {
     Arc::strong_count(&JOBS) - 1
 }
 
@@ -69,42 +56,40 @@ pub(super) async fn run(
     mfa: Mfa,
     work: impl FnOnce() -> Result<Vec<u8>, Raise> + Send + 'static,
 ) -> Result<Vec<u8>, Raise> {
-    let waiter = Arc::new(());
-    let deadline = call_deadline().filter(|_| blocking_jobs() > 0);
+    let waiter = Waiter::new(false);
+    let deadline = if blocking_jobs() > 0 { call_deadline() } else { None };
     // This future owns the ticket, because a cancelled job stays in the pool's queue.
     let ticket = deadline.map(|deadline| Arc::new(WAITING.join(mfa, deadline)));
     let weak_ticket = ticket.as_ref().map(Arc::downgrade).unwrap_or_default();
     let work = move || {
         let threads = |waiting| blocking_jobs().saturating_sub(waiting);
         let timed = weak_ticket.upgrade().map(|ticket| ticket.start(threads)).transpose()?.flatten();
-        let outcome = RUNS_TO_END.sync_scope((), work);
-        if let Some(timed) = timed.filter(|_| !is_cancelled()) {
+        let outcome = IS_BLOCKING.sync_scope((), work);
+        if let Some(timed) = timed.filter(|_| !has_noticed()) {
             timed.finish();
         }
         outcome
     };
     let mut task = JoinSet::new();
     task.spawn_blocking(prepare(work, &waiter));
-    finish(task.join_next().await.and_then(Result::ok))?
+    finish(waiter.wait(task.join_next()).await?.and_then(Result::ok).flatten())?
 }
 
-/// Wraps `work` so that another thread can run it as a part of the current call. It counts as cancelled once `waiter` is dropped.
+/// Wraps `work` so that another thread can run it as a part of the current call. The result is `None` if the work was skipped.
 pub(super) fn prepare<T, Work: FnOnce() -> T>(
     work: Work,
-    waiter: &Arc<()>,
-) -> impl FnOnce() -> Result<T, CaughtPanic> + use<T, Work> {
+    waiter: &Waiter,
+) -> impl FnOnce() -> Option<Result<T, CaughtPanic>> + use<T, Work> {
     let span = Span::current();
     let work = Method::for_pool(work);
-    let weak = Arc::downgrade(waiter);
+    let work = waiter.wrap(move || CaughtPanic::catch(|| span.in_scope(work)));
     let context = CALL_CONTEXT.try_with(Option::clone).unwrap_or_default();
     let permit = PERMIT.try_with(Arc::clone).ok();
     let job = Arc::clone(&JOBS);
-    let is_scarce = permit.is_some() || Arc::strong_count(&job) > MANY_JOBS;
-    let guard = is_scarce.then(|| THREAD_GUARD.try_with(Option::clone));
     move || {
         // A cancelled call still occupies this thread, so it keeps its permit.
-        let _held = (permit, job, guard);
-        CALL_CONTEXT.sync_scope(context, || WAITER.sync_scope(weak, || CaughtPanic::catch(|| span.in_scope(work))))
+        let _held = (permit, job);
+        CALL_CONTEXT.sync_scope(context, work)
     }
 }
 

@@ -11,12 +11,13 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::{
-    CallerInfo, FunctionNameRef, FunctionTable, MAX_INLINE_ARGUMENTS, Module, Raise, RunningCall, UNKNOWN_CALLER,
+    CallRules, CallerInfo, FunctionNameRef, FunctionTable, MAX_INLINE_ARGUMENTS, Module, Raise, RunningCall,
+    UNKNOWN_CALLER,
 };
 use crate::activity::{MethodId, MethodName};
 use crate::process::{Mfa, catch_payload, install_panic_hook, panic_line, panic_reason};
 
-pub use super::blocking_pool::is_cancelled;
+pub use super::waiter::is_cancelled;
 
 /// A function table with one module. Every caller counts as local.
 pub struct Dispatcher {
@@ -53,7 +54,7 @@ impl Dispatcher {
         let size = arguments.len();
         let caller = CallerInfo { node, group_leader: &|| None, process: None };
         let call = self.table.start(FunctionNameRef { module: self.module, function }, arguments, caller, node);
-        DispatchedCall { call, size }
+        DispatchedCall::new(call, size)
     }
 }
 
@@ -75,14 +76,25 @@ impl DispatchedCall {
 
     /// Polls the call once if its function is usually quick. If this returns `None`, continue with [`Self::run`].
     pub fn try_inline(&mut self) -> Option<Result<Vec<u8>, Raise>> {
-        let RunningCall { future, function } = &mut self.call;
+        let RunningCall { future, function, was_polled, .. } = &mut self.call;
         let function = function.as_ref().filter(|found| found.runs_inline() && self.size <= MAX_INLINE_ARGUMENTS)?;
+        *was_polled = true;
         let started_at = Instant::now();
         let call = poll_fn(|context| function.poll(future, context));
         let polled = pin!(exit_on_panic(call, Some(&function.mfa))).poll(&mut Context::from_waker(Waker::noop()));
         function.record_poll(started_at.elapsed(), polled.is_ready());
         let Poll::Ready(outcome) = polled else { return None };
         Some(outcome.inspect_err(|raise| function.log_failure(raise, false)))
+    }
+
+    /// Returns whether [`Self::try_inline`] has polled the call.
+    pub fn was_polled(&self) -> bool {
+        self.call.was_polled
+    }
+
+    /// Returns the rules for the time after its caller has left, unless the call runs no function. Call this once.
+    pub fn take_rules(&mut self) -> Option<CallRules> {
+        self.call.take_rules()
     }
 
     /// Runs the call to its end.

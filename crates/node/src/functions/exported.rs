@@ -6,12 +6,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use beamline_term::escape_controls;
+use metrics::counter;
 use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::probation::Probation;
+use super::waiter::has_caller_left;
 use super::{CallFuture, Handler, InlineScore, Raise, Refusal};
 use crate::activity::{Count, Method, MethodId, MethodName, Place, Stopwatch, WorkKind};
+use crate::function_name::FunctionName;
 use crate::process::Mfa;
 use crate::reason::reason_name;
 use crate::warning_limit::WarningLimit;
@@ -46,6 +49,7 @@ pub(crate) struct ExportedFunction {
     blocking_warnings: WarningLimit,
     argument_warnings: WarningLimit,
     fault_lines: WarningLimit,
+    overdue_lines: WarningLimit,
     service: OnceLock<ServiceMethod>,
     /// Set once a node exports a user's function that belongs to no service.
     plain: OnceLock<Method>,
@@ -53,8 +57,8 @@ pub(crate) struct ExportedFunction {
 
 /// What a function of a service needs to log its faults.
 struct ServiceMethod {
-    /// An error is the normal way for a method to stop once its caller has left.
-    has_caller_left: fn() -> bool,
+    /// An error is the normal way for a stream to stop once its reader has left.
+    has_stream_ended: fn() -> bool,
     method: Method,
 }
 
@@ -70,19 +74,20 @@ impl ExportedFunction {
             blocking_warnings: WarningLimit::default(),
             argument_warnings: WarningLimit::default(),
             fault_lines: WarningLimit::default(),
+            overdue_lines: WarningLimit::default(),
             service: OnceLock::new(),
             plain: OnceLock::new(),
         })
     }
 
-    pub(super) fn mark_service(&self, has_caller_left: fn() -> bool) {
+    pub(super) fn mark_service(&self, has_stream_ended: fn() -> bool) {
         let name = MethodName::new(self.mfa.module, self.mfa.function);
         // A host's service only passes requests on, and its entities count them.
         let method = match self.author.get() {
             Some(Author::Beamline) => Method::uncounted(name),
             _ => Method::new(name, Place::Worker),
         };
-        self.service.get_or_init(|| ServiceMethod { has_caller_left, method });
+        self.service.get_or_init(|| ServiceMethod { has_stream_ended, method });
     }
 
     /// Starts to count the calls of a user's plain function.
@@ -108,6 +113,16 @@ impl ExportedFunction {
         Some((MethodName::new(self.mfa.module, self.mfa.function), self.service.get()?.method.id()))
     }
 
+    /// Returns the name for a log line, as in `Shop.order/1`.
+    pub(super) fn name(&self) -> String {
+        FunctionName::from((self.mfa.module, self.mfa.function)).with_arity(self.mfa.arity)
+    }
+
+    /// Returns whether its calls do a user's work. Beamline's own functions and processes can stop at any point.
+    pub(super) fn has_user_calls(&self) -> bool {
+        !self.is_process() && !matches!(self.author.get(), Some(Author::Beamline))
+    }
+
     pub(super) fn set_author(&self, author: Author) {
         self.author.get_or_init(|| author);
     }
@@ -129,7 +144,9 @@ impl ExportedFunction {
 
     fn is_fault(&self, raise: &Raise) -> bool {
         match self.service.get() {
-            Some(service) => !(service.has_caller_left)(),
+            // `CallRules::finish` decides about the fault of an abandoned call.
+            _ if has_caller_left() => false,
+            Some(service) => !(service.has_stream_ended)(),
             None => self.plain.get().is_some() && raise.is_fault(),
         }
     }
@@ -150,13 +167,18 @@ impl ExportedFunction {
     }
 
     /// Runs a call outside the reader task: in the current task, or on another thread if a recent call blocked.
-    pub(super) async fn run(self: Arc<Self>, call: CallFuture, is_cast: bool) -> Result<Vec<u8>, Raise> {
+    pub(super) async fn run(
+        self: Arc<Self>,
+        call: CallFuture,
+        was_polled: bool,
+        is_cast: bool,
+    ) -> Result<Vec<u8>, Raise> {
         if !self.probation.is_active() {
             return self.measure(call, is_cast).await;
         }
         let call = Box::pin(Arc::clone(&self).measure(call, is_cast));
         // The box keeps this rare path from enlarging the task of every call.
-        Box::pin(self.probation.run(call, |elapsed| self.warn_of_blocking(elapsed))).await
+        Box::pin(self.probation.run(call, was_polled, |elapsed| self.warn_of_blocking(elapsed))).await
     }
 
     /// Runs a call and records its duration and that of its first poll.
@@ -164,6 +186,9 @@ impl ExportedFunction {
         let mut started_at = (!self.is_process()).then(Instant::now);
         let mut stopwatch = Stopwatch::default();
         let outcome = poll_fn(|context| {
+            if has_caller_left() {
+                return self.poll_abandoned(&mut call, context);
+            }
             let polled = self.poll(&mut call, context);
             stopwatch.polled(self.id(), polled.is_ready(), started_at);
             if let Some(started_at) = started_at.take() {
@@ -176,6 +201,48 @@ impl ExportedFunction {
             polled
         });
         outcome.await.inspect_err(|raise| self.log_failure(raise, is_cast))
+    }
+
+    /// Polls a call that has been counted as timed out or abandoned, and so must not also count as ended.
+    #[cold]
+    fn poll_abandoned(&self, call: &mut CallFuture, context: &mut Context<'_>) -> Poll<Result<Vec<u8>, Raise>> {
+        match self.unit() {
+            Some(method) => method.enter(|| call.as_mut().poll(context)),
+            None => call.as_mut().poll(context),
+        }
+    }
+
+    /// Logs the fault of a call whose caller has left.
+    #[cold]
+    pub(super) fn log_unheard_fault(&self, raise: &Raise) {
+        if raise.is_fault()
+            && raise.cause().is_none()
+            && let Some(suppressed) = self.fault_lines.admit(std::time::Instant::now())
+        {
+            let fault = raise.message();
+            error!(suppressed, "{} has failed after its caller left: {}", self.name(), escape_controls(&fault));
+        }
+    }
+
+    /// Logs and counts a call that still runs for `time` after its caller left.
+    #[cold]
+    pub(super) fn log_overdue(&self, time: Duration, is_blocking: bool) {
+        counter!("beamline_overdue_calls_total", "module" => self.mfa.module, "function" => self.mfa.function)
+            .increment(1);
+        let Some(suppressed) = self.overdue_lines.admit(std::time::Instant::now()) else { return };
+        let name = self.name();
+        if is_blocking {
+            warn!(
+                suppressed,
+                "{name} still holds its thread {time:?} after its caller left; let it check `is_cancelled()`"
+            );
+        } else {
+            error!(
+                suppressed,
+                "dropped a call of {name} halfway, because it still ran {time:?} after its caller left; \
+                 give its steps a timeout, or mark it as cancellable if it can stop at any point"
+            );
+        }
     }
 
     #[cold]

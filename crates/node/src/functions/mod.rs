@@ -3,6 +3,7 @@
 //! Functions are identified by module, name and arity, like on any Erlang node. Arguments and results are passed as
 //! encoded terms, so a call from a peer is decoded directly into the closure's argument types.
 
+mod abandoned;
 pub(crate) mod apply;
 mod blocking_pool;
 mod bounds;
@@ -12,14 +13,16 @@ pub mod dispatcher;
 mod docs;
 mod explain;
 mod exported;
+mod in_place;
 mod inline_score;
 mod policy;
 mod probation;
 mod raise;
 mod table;
+mod waiter;
 mod waiting_calls;
 
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -28,18 +31,19 @@ use beamline_term::codec::{Decoder, encode};
 use beamline_term::{Atom, Pid, Term};
 use bytes::Bytes;
 
-use crate::activity::Stopwatch;
 use crate::process::{EntryPoint, Mfa};
 
+pub use abandoned::CallRules;
+use abandoned::Stopping;
 pub(crate) use apply::last_element;
-pub(crate) use blocking_pool::blocking_jobs;
-pub use blocking_pool::{CALL_CONTEXT, CallContext, THREAD_GUARD, call_deadline};
+pub use blocking_pool::{CALL_CONTEXT, CallContext, blocking_jobs, call_deadline};
 pub(crate) use cast_faults::CastFaults;
 pub use closure::{BlockingFunction, Function};
 use docs::Signature;
 pub(crate) use exported::Author;
 use exported::{ExportedFunction, Placement};
 use inline_score::InlineScore;
+pub use policy::ConcurrencyLimit;
 use policy::Policy;
 pub use raise::{Kind, Raise, Refusal};
 pub(crate) use table::{FunctionNameRef, FunctionTable};
@@ -154,6 +158,10 @@ pub(crate) struct RunningCall {
     pub(crate) future: CallFuture,
     /// The function, if it was found.
     pub(crate) function: Option<Arc<ExportedFunction>>,
+    /// Whether the call has been polled inline.
+    pub(crate) was_polled: bool,
+    stopping: Stopping,
+    limit: Option<Arc<ConcurrencyLimit>>,
 }
 
 impl RunningCall {
@@ -165,7 +173,7 @@ impl RunningCall {
     /// Runs the call outside the reader task.
     pub(crate) async fn run(self) -> Result<Vec<u8>, Raise> {
         match self.function {
-            Some(function) => function.run(self.future, false).await,
+            Some(function) => function.run(self.future, self.was_polled, false).await,
             None => self.future.await,
         }
     }
@@ -174,7 +182,7 @@ impl RunningCall {
     pub(crate) async fn run_and_log(self, faults: Option<&CastFaults>, peer: &Atom) -> Result<Vec<u8>, Raise> {
         let function = faults.and_then(|_| self.function.clone());
         let outcome = match self.function {
-            Some(function) => function.run(self.future, faults.is_some()).await,
+            Some(function) => function.run(self.future, self.was_polled, faults.is_some()).await,
             None => self.future.await,
         };
         if let (Err(raise), Some(faults)) = (&outcome, faults) {
@@ -186,28 +194,10 @@ impl RunningCall {
         outcome
     }
 
-    /// Runs a node's call to itself in the caller's task. The caller sees bad arguments, so they are not logged.
-    pub(crate) async fn run_in_place(self) -> Result<Vec<u8>, Raise> {
-        let RunningCall { mut future, function } = self;
-        let Some(function) = function else { return future.await };
-        let mut stopwatch = Stopwatch::default();
-        let outcome = poll_fn(|context| {
-            let polled = function.poll(&mut future, context);
-            stopwatch.polled(function.id(), polled.is_ready(), None);
-            polled
-        });
-        let outcome = outcome.await;
-        if let Err(raise) = &outcome
-            && raise.cause().is_none()
-        {
-            function.log_failure(raise, false);
-        }
-        outcome
-    }
-
     /// Creates a call that fails without running a function.
     fn refused(raise: impl FnOnce() -> Raise + Send + 'static) -> RunningCall {
-        RunningCall { future: Box::pin(async { Err(raise()) }), function: None }
+        let future = Box::pin(async { Err(raise()) });
+        RunningCall { future, function: None, was_polled: false, stopping: Stopping::default(), limit: None }
     }
 }
 
@@ -276,6 +266,7 @@ impl Module {
             F::call(Arc::clone(&function), mfa.module, mfa.function, arguments)
         }));
         self.insert(name, F::ARITY, F::SIGNATURE, handler, Placement::Task);
+        self.last_policy().stopping.is_blocking = true;
         self
     }
 
@@ -304,9 +295,9 @@ impl Module {
         self.name
     }
 
-    pub(crate) fn mark_service(&self, has_caller_left: fn() -> bool) {
+    pub(crate) fn mark_service(&self, has_stream_ended: fn() -> bool) {
         for entry in self.functions.values() {
-            entry.function.mark_service(has_caller_left);
+            entry.function.mark_service(has_stream_ended);
         }
     }
 

@@ -1,12 +1,18 @@
-//! What a module declares about a function: how many calls can run at once, and whether a call can be repeated.
+//! What a module declares about a function: how many calls can run at once, and whether a call can be repeated or cancelled.
 
+use std::future::poll_fn;
 use std::num::NonZero;
+use std::pin::pin;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, LazyLock};
+use std::task::Poll;
 use std::thread::available_parallelism;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::abandoned::Stopping;
 use super::blocking_pool::{PERMIT, call_deadline};
+use super::waiter::{has_caller_left, has_noticed, not_begun};
 use super::waiting_calls::{TimedCall, WaitingCalls};
 use super::{BlockingFunction, CallFuture, Module};
 use crate::process::Mfa;
@@ -15,25 +21,27 @@ use crate::process::Mfa;
 const CPU_QUEUE: usize = 1024;
 
 /// The limit that all CPU-bound functions of the program share.
-static CPU_LIMIT: LazyLock<ConcurrencyLimit> =
+static CPU_LIMIT: LazyLock<Arc<ConcurrencyLimit>> =
     LazyLock::new(|| ConcurrencyLimit::new(available_parallelism().map_or(1, NonZero::get), CPU_QUEUE));
 
 /// The declarations about one function.
 #[derive(Clone, Default)]
 pub(super) struct Policy {
-    pub(super) limit: Option<ConcurrencyLimit>,
+    pub(super) limit: Option<Arc<ConcurrencyLimit>>,
     pub(super) is_idempotent: bool,
+    pub(super) stopping: Stopping,
 }
 
-/// A limit on running calls, with a bounded queue in front of it. Clones share their counts.
-#[derive(Clone)]
-pub(super) struct ConcurrencyLimit {
+/// A limit on running calls, with a bounded queue in front of it.
+pub struct ConcurrencyLimit {
     max_running: usize,
     max_queued: usize,
     running: Arc<Semaphore>,
     /// Counts the calls that are running or queued.
     admitted: Arc<Semaphore>,
     waiting: Arc<WaitingCalls>,
+    /// The number of calls that have found the queue full.
+    rejections: AtomicU64,
 }
 
 /// A call's place within its limit. A blocking call's thread holds it too.
@@ -44,28 +52,58 @@ struct Permit {
 }
 
 impl ConcurrencyLimit {
-    fn new(running: usize, queued: usize) -> ConcurrencyLimit {
+    fn new(running: usize, queued: usize) -> Arc<ConcurrencyLimit> {
         let max_running = running.clamp(1, Semaphore::MAX_PERMITS / 2);
         let max_queued = queued.min(Semaphore::MAX_PERMITS / 2);
         let running = Arc::new(Semaphore::new(max_running));
         let admitted = Arc::new(Semaphore::new(max_running + max_queued));
-        ConcurrencyLimit { max_running, max_queued, running, admitted, waiting: WaitingCalls::new() }
+        let waiting = WaitingCalls::new();
+        Arc::new(ConcurrencyLimit {
+            max_running,
+            max_queued,
+            running,
+            admitted,
+            waiting,
+            rejections: AtomicU64::new(0),
+        })
+    }
+
+    /// Returns how many calls can run at once.
+    pub fn slots(&self) -> usize {
+        self.max_running
+    }
+
+    /// Returns whether more calls are admitted than can run.
+    pub fn has_queued_calls(&self) -> bool {
+        self.admitted.available_permits() < self.max_queued
+    }
+
+    /// Returns the number of calls that have found the queue full.
+    pub fn rejections(&self) -> u64 {
+        self.rejections.load(Relaxed)
     }
 
     /// Returns a call that waits for its turn, or `None` if the queue is full. The call can still be refused at its turn.
     pub(super) fn admit(&self, mfa: Mfa, call: CallFuture) -> Option<CallFuture> {
-        let admitted = Arc::clone(&self.admitted).try_acquire_owned().ok()?;
+        let Ok(admitted) = Arc::clone(&self.admitted).try_acquire_owned() else {
+            self.rejections.fetch_add(1, Relaxed);
+            return None;
+        };
         let running = Arc::clone(&self.running);
         let waiting = Arc::clone(&self.waiting);
         let slots = self.max_running;
         Some(Box::pin(async move {
             let deadline = if running.available_permits() == 0 { call_deadline() } else { None };
             let ticket = deadline.map(|deadline| waiting.join(mfa, deadline));
-            let running = running.acquire_owned().await.expect("the semaphore is never closed");
+            let mut turn = pin!(running.acquire_owned());
+            let turn = poll_fn(|context| {
+                if has_caller_left() { Poll::Ready(Err(not_begun())) } else { turn.as_mut().poll(context).map(Ok) }
+            });
+            let running = turn.await?.expect("the semaphore is never closed");
             let timed = ticket.map(|ticket| ticket.start(|_| slots)).transpose()?.flatten();
             let permit = Arc::new(Permit { timed, _places: [admitted, running] });
             let outcome = PERMIT.scope(Arc::clone(&permit) as _, call).await;
-            if let Some(timed) = &permit.timed {
+            if let Some(timed) = permit.timed.as_ref().filter(|_| !has_noticed()) {
                 timed.finish();
             }
             outcome
@@ -84,7 +122,7 @@ impl Module {
     ///
     /// Further calls raise `:overloaded` without running, so they are [safe to retry](crate::CallError::is_safe_to_retry).
     /// So do waiting calls of a service or a port that cannot finish in time, once others have missed their deadlines.
-    /// A [blocking](Module::blocking) call counts until its thread is done, even if it is cancelled.
+    /// A call counts until it has ended, even if its caller has left.
     ///
     /// ```
     /// # use beamline::node::Module;
@@ -108,7 +146,7 @@ impl Module {
     /// ```
     pub fn cpu_bound<Arguments, F: BlockingFunction<Arguments>>(self, name: &'static str, function: F) -> Module {
         let mut module = self.blocking(name, function);
-        module.last_policy().limit = Some(CPU_LIMIT.clone());
+        module.last_policy().limit = Some(Arc::clone(&CPU_LIMIT));
         module
     }
 
@@ -116,12 +154,30 @@ impl Module {
     ///
     /// If the replica of a service fails or freezes during such a call, the client sends the call to another replica.
     /// The call can then run twice, even at the same time. A call to a single node is never repeated.
+    ///
+    /// Such a function is also [cancellable](Module::cancellable).
     pub fn idempotent(mut self) -> Module {
         self.last_policy().is_idempotent = true;
+        self.cancellable()
+    }
+
+    /// Marks the most recently added function as safe to stop at any `.await`, or the whole module if it has no functions yet.
+    ///
+    /// If the caller of a service, a port or its own node times out or leaves, a function that has begun normally runs to its end, for up to a
+    /// minute. A cancellable one is dropped at once. Use this for a long poll, or an expensive query that is useless without its caller.
+    /// A [blocking](Module::blocking) function cannot be dropped, and should check [`is_cancelled`](crate::dispatcher::is_cancelled).
+    ///
+    /// ```
+    /// # use beamline::node::Module;
+    /// # async fn next_event() -> u64 { 0 }
+    /// let module = Module::new("Elixir.Events").function("wait", async || Ok(next_event().await)).cancellable();
+    /// ```
+    pub fn cancellable(mut self) -> Module {
+        self.last_policy().stopping.is_cancellable = true;
         self
     }
 
-    fn last_policy(&mut self) -> &mut Policy {
+    pub(super) fn last_policy(&mut self) -> &mut Policy {
         match self.last.and_then(|name| self.functions.get_mut(&name)) {
             Some(entry) => &mut entry.policy,
             None => &mut self.policy,

@@ -3,6 +3,8 @@
 //! Its polls run on the blocking pool. A busy machine can make any function look slow, and only calls that run can clear it, so it never
 //! depends on that pool: if the pool is full, the function gets threads of its own.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
@@ -14,8 +16,8 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::blocking_pool::{self, PERMIT};
-use super::{CallFuture, Raise};
+use super::waiter::{Waiter, has_caller_left};
+use super::{CallFuture, Raise, blocking_pool};
 
 /// A call blocks if its first poll takes longer than this. Polls are timed on Tokio's clock, so the machine's load
 /// cannot change where a call runs in a test with paused time.
@@ -66,17 +68,29 @@ impl Probation {
     /// Runs each poll of a call on another thread, for as long as the probation lasts. The call holds no thread while it waits.
     ///
     /// `on_blocked` gets the duration of a poll that has blocked while the rest of the process was running.
-    pub(super) async fn run(&self, mut call: CallFuture, on_blocked: impl Fn(Duration)) -> Result<Vec<u8>, Raise> {
+    pub(super) async fn run(
+        &self,
+        mut call: CallFuture,
+        mut has_begun: bool,
+        on_blocked: impl Fn(Duration),
+    ) -> Result<Vec<u8>, Raise> {
         let wakeup = Arc::new(Wakeup(Notify::new()));
         while self.is_active() {
+            let had_left = has_caller_left();
+            let waiter = Waiter::new(has_begun);
             let waker = Waker::from(Arc::clone(&wakeup));
             let poll = move || (call.as_mut().poll(&mut Context::from_waker(&waker)), call);
-            // The call's real permit is inside its future.
-            match PERMIT.scope(Arc::new(()), self.on_thread(poll, &on_blocked)).await? {
+            match waiter.wait(self.on_thread(poll, &waiter, &on_blocked)).await?? {
                 (Poll::Ready(outcome), _) => return outcome,
                 (Poll::Pending, pending) => call = pending,
             }
-            wakeup.0.notified().await;
+            has_begun = true;
+            // The call gets one more poll when its caller leaves, because it may still be in a queue.
+            let mut woken = pin!(wakeup.0.notified());
+            poll_fn(
+                |context| if has_caller_left() && !had_left { Poll::Ready(()) } else { woken.as_mut().poll(context) },
+            )
+            .await;
         }
         call.await
     }
@@ -85,10 +99,10 @@ impl Probation {
     async fn on_thread<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
+        waiter: &Waiter,
         on_blocked: impl Fn(Duration),
     ) -> Result<T, Raise> {
-        let waiter = Arc::new(());
-        let work = blocking_pool::prepare(work, &waiter);
+        let work = blocking_pool::prepare(work, waiter);
         let (start, mut started) = oneshot::channel();
         let (finish, mut finished) = oneshot::channel();
         let job = Arc::new(Mutex::new(Some(move || {
@@ -121,7 +135,7 @@ impl Probation {
                 Err(_) => witnessed += since.elapsed().min(LONGEST_TICK),
             }
         };
-        blocking_pool::finish(outcome.ok().map(|(result, _)| result))
+        blocking_pool::finish(outcome.ok().and_then(|(result, _)| result))
     }
 
     async fn start_spare_thread(&self, run: impl FnOnce() + Send + 'static) {

@@ -195,6 +195,7 @@ impl FunctionTable {
                 }
             },
         };
-        RunningCall { future, function: Some(Arc::clone(function)) }
+        let function = Some(Arc::clone(function));
+        RunningCall { future, function, was_polled: false, stopping: policy.stopping, limit: policy.limit.clone() }
     }
 }

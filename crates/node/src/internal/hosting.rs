@@ -17,7 +17,7 @@ pub use crate::actor::gen_server::hosted::{Feed, Work};
 use crate::actor::gen_server::{Caller, GenServer, hosted};
 pub use crate::actor::timer::TimerWatch;
 use crate::actor::{Process, spawn_process};
-use crate::call::{CallPermit, InFlightCall};
+use crate::call::{AbandonedCall, CallPermit, InFlightCall};
 pub use crate::call::{argument_list, arity};
 use crate::cause::Step;
 use crate::config::Limits;
@@ -25,7 +25,7 @@ use crate::connection::TickTime;
 use crate::destination::Destination;
 use crate::functions::dispatcher::DispatchedCall;
 use crate::functions::{Author, CallerInfo, FunctionNameRef, Module, Raise, apply};
-pub use crate::functions::{CALL_CONTEXT, CallContext, Refusal, THREAD_GUARD};
+pub use crate::functions::{CALL_CONTEXT, CallContext, CallRules, ConcurrencyLimit, Refusal, blocking_jobs};
 use crate::metrics::ElapsedSince;
 use crate::node::Node;
 use crate::node::participants::Participants;
@@ -183,9 +183,9 @@ pub fn mark_alias(module: Module, original: (&'static str, usize)) -> Module {
     module.alias_of(original)
 }
 
-/// Makes a module's functions log their faults, unless the caller has left, and adds their names to their log lines.
-pub fn mark_service(module: &Module, has_caller_left: fn() -> bool) {
-    module.mark_service(has_caller_left);
+/// Makes a module's functions log their faults, unless their stream has ended, and adds their names to their log lines.
+pub fn mark_service(module: &Module, has_stream_ended: fn() -> bool) {
+    module.mark_service(has_stream_ended);
 }
 
 /// Marks a module as Beamline's own, so that the node neither counts its functions nor gives advice about them.
@@ -267,6 +267,11 @@ pub fn serves_itself_while_draining(node: &Node) -> bool {
 /// A guard that counts a call towards the node's limits. `size` is the size of its arguments.
 pub fn count_call(node: &Node, size: usize) -> impl Send + use<> {
     CallPermit::start(node.calls(), size)
+}
+
+/// A guard that makes a drain wait for a call whose caller has left.
+pub fn count_abandoned_call(node: &Node) -> impl Send + use<> {
+    AbandonedCall::new(node.calls())
 }
 
 /// Makes something part of the node's drain, for as long as it lives.

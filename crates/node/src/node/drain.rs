@@ -56,7 +56,8 @@ impl Node {
     /// 3. Running calls and HTTP requests finish, and can still use the node's own services. Processes handle their
     ///    queued messages. A process that has never received a message is treated as a background task and is not waited
     ///    for. Then the entities that no other node has taken stop, and then servers and supervisors, in reverse start
-    ///    order. Each server runs `terminate`, even if it does not trap exits.
+    ///    order. Each server runs `terminate`, even if it does not trap exits. A call whose caller has left delays
+    ///    them for up to three quarters of `limit`.
     /// 4. Once its own calls have their replies, and the peers have received theirs, the node [stops](Node::stop).
     ///
     /// Until the last step, connections stay open, new peers can connect and the node can make calls. Otherwise
@@ -221,13 +222,16 @@ async fn drain(node: &Node, limit: Duration) {
         Activity::Idle => false,
     })
     .await;
-    wait_while(|| !node.calls().is_idle()).await;
+    // An abandoned call may hang, so it leaves time to the entities and servers. The last step waits for it again.
+    wait_while(|| !node.calls().is_idle() || (is_within(3) && node.calls().has_abandoned_calls())).await;
     // A task that calls the node's own services in a loop could keep its processes busy for ever.
     let _ = timeout(quarter, wait_until_idle(node)).await;
     node.calls().start_refusing_own();
     wait_until_idle(node).await;
     // A slow peer must not use up the time that `terminate` needs. The last step waits for it again.
-    let _ = timeout(quarter, wait_for_outgoing_calls(node)).await;
+    if !node.calls().has_abandoned_calls() {
+        let _ = timeout(quarter, wait_for_outgoing_calls(node)).await;
+    }
     for participant in participants(node) {
         participant.calls_finished();
     }
@@ -235,7 +239,7 @@ async fn drain(node: &Node, limit: Duration) {
     wait_while(|| is_within(3) && activity(node) >= Activity::Responding).await;
     wait_until_idle(node).await;
     shut_servers_down(node).await;
-    wait_while(|| activity(node) > Activity::Idle).await;
+    wait_while(|| activity(node) > Activity::Idle || node.calls().has_abandoned_calls()).await;
     // Let other processes handle the servers' last messages.
     wait_until_idle(node).await;
     wait_for_outgoing_calls(node).await;

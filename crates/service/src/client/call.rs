@@ -23,8 +23,8 @@ use super::request::{Request, Target, fail};
 /// A call with at least this timeout only starts its timer at the link's next tick. A shorter one starts it at once.
 const MIN_LAZY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A future for the result of a call to a service. The request is sent when you `.await` it, and dropping the future
-/// cancels the work on the replica.
+/// A future for the result of a call to a service. The request is sent when you `.await` it, and a function that has begun
+/// runs to its end even if you drop the future, unless it is [cancellable](beamline_node::Module::cancellable).
 #[must_use = "a call does nothing until it is awaited"]
 pub struct Call<T>(State<T>);
 

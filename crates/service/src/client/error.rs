@@ -24,7 +24,7 @@ pub enum ErrorKind {
     NotUnderstood,
     /// The request cannot be encoded, or belongs to another module. It was not sent.
     InvalidRequest,
-    /// There was no reply in time, so the call was cancelled. It may have run, in part or in full.
+    /// There was no reply in time. The call may have run, and may still be running.
     Timeout,
     /// The replica stopped or disconnected during the call. It may have run, in part or in full.
     ReplicaDown,

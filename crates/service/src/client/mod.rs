@@ -79,8 +79,8 @@ pub use self::stream::CallStream;
 /// [budget](ClientOptions::retry_budget). An idempotent call that may have run reports `NodeDown` or `Timeout`, even if
 /// the next replica refuses it.
 ///
-/// The replica knows each call's deadline, and cancels a client's calls when it disconnects. A cancelled request or
-/// reply that is still queued is dropped, so an overloaded link recovers within about one timeout.
+/// The replica knows each call's deadline, and notices when a client disconnects. If nobody waits for a request or
+/// reply that is still queued, it is dropped, so an overloaded link recovers within about one timeout.
 #[derive(Clone)]
 pub struct Client {
     pool: Arc<Pool>,

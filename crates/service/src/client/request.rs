@@ -52,7 +52,7 @@ pub(super) struct Request {
     pub(super) timeout: Duration,
     pub(super) target: Target,
     pub(super) trace: Option<Bytes>,
-    /// When the method that makes the call is cancelled.
+    /// When the caller of the method that makes the call gives up.
     pub(super) needed_by: Option<Instant>,
 }
 
@@ -180,7 +180,8 @@ impl Request {
         let link = self.choose(tried, now)?;
         // A stream's timeout applies to each item, so the replica has no deadline for it.
         let timeout = (!self.is_stream).then_some(remaining);
-        let hint = self.needed_by.map(|time| time - now).filter(|hint| *hint < remaining && link.takes_hints());
+        let needed_by = self.needed_by.filter(|time| *time > now);
+        let hint = needed_by.map(|time| time - now).filter(|hint| *hint < remaining && link.takes_hints());
         let header = CallHeader { timeout, hint, trace: self.trace.clone() };
         let kind = if self.is_stream { frame::STREAM } else { frame::CALL };
         let attempt = header.with_pieces(self.function, |head| link.start(kind, head, &self.arguments, now))?;

@@ -1,4 +1,4 @@
-//! The process that serves the calls of one client. When the client exits or disconnects, its calls are cancelled.
+//! The process that serves the calls of one client. When the client exits or disconnects, its calls are abandoned.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -55,7 +55,7 @@ impl Session {
         replica.clients.fetch_add(1, Ordering::Relaxed);
         let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
         let holder = Holder::new(client.clone(), Some(replica.node.name().to_atom()));
-        let calls = RunningCalls::new(Arc::clone(&outbox) as _, Some(holder));
+        let calls = RunningCalls::new(Arc::clone(&outbox) as _, Some(holder), Some(replica.node.clone()));
         replica.add_calls(client.node(), calls.table());
         Session {
             replica,
@@ -129,7 +129,8 @@ impl Session {
             statistics.record(reply(&self.outbox, id, form.apply(outcome)), started);
             return Ok(());
         }
-        let guards = (DrainGuard::for_call(node, &self.client), hosting::count_call(node, size));
+        let drain_guard = DrainGuard::for_call(node, &self.client);
+        let permit = hosting::count_call(node, size);
         let running = statistics.start();
         let outbox = Arc::clone(&self.outbox);
         let (name, method) = job.method().unzip();
@@ -146,8 +147,9 @@ impl Session {
                     Ending::Cancelled
                 }
             };
-            running.finish(ending, started);
-            drop(guards);
+            running.record(ending, started);
+            drop(drain_guard);
+            (running, permit)
         });
         if can_stay {
             self.lone_call.keep_or_spawn(call);

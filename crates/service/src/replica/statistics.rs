@@ -75,7 +75,7 @@ impl FunctionStatistics {
 }
 
 impl Running {
-    pub(super) fn finish(self, ending: Ending, started: Instant) {
+    pub(super) fn record(&self, ending: Ending, started: Instant) {
         self.0.record(ending, started);
     }
 }

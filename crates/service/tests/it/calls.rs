@@ -94,9 +94,22 @@ async fn taken_scope_name_is_an_error() -> beamline::Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn work_stops_when_the_caller_gives_up_or_disconnects() {
+async fn work_runs_on_when_the_caller_disconnects() {
     let cluster = Cluster::start().await;
     let replica = cluster.add(1).await;
+    let _call = tokio::spawn(cluster.client.call::<u8>("sleep", 3000));
+    eventually("the call runs", || get(&replica.counts.running) == 1).await;
+    replica.node.disconnect(cluster.caller.name());
+    sleep(2 * SECOND).await;
+    assert_eq!(get(&replica.counts.running), 1);
+    sleep(2 * SECOND).await;
+    assert_eq!(get(&replica.counts.running), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancellable_work_stops_when_the_caller_gives_up_or_disconnects() {
+    let cluster = Cluster::start().await;
+    let replica = cluster.add_with(1, 1, Module::cancellable).await;
     for disconnects in [false, true] {
         let call = tokio::spawn(cluster.client.call::<u8>("sleep", 3_600_000).timeout(Duration::MAX));
         eventually("the call runs", || get(&replica.counts.running) == 1).await;
@@ -112,7 +125,7 @@ async fn work_stops_when_the_caller_gives_up_or_disconnects() {
 #[tokio::test(start_paused = true)]
 async fn replica_enforces_the_deadline_of_a_caller_that_cannot_cancel() {
     let cluster = Cluster::start().await;
-    let replica = cluster.add(1).await;
+    let replica = cluster.add_with(1, 1, Module::cancellable).await;
     let mut call = cluster.client.call::<u8>("sleep", 3_600_000).timeout(2 * SECOND);
     // The call is sent, but is neither polled again nor dropped.
     tokio::time::timeout(SECOND, &mut call).await.expect_err("the call still runs");

@@ -12,7 +12,7 @@ defmodule Beamline.Frame do
   @hint_size 5
   @max_hint 0xFFFFFFFF
   @kinds ~w(start call stream demand cancel stop ready failed return raise item message log probe refused part
-            resource close callback taken)a
+            resource close callback taken stuck)a
 
   @typedoc "The chunks of an incomplete frame, and the number of bytes that are needed before parsing can continue."
   @type buffer :: {iodata(), non_neg_integer()}

@@ -7,7 +7,7 @@ defmodule Beamline.Program do
   # The greeting ends in the oldest version that a program speaks. Both ends name their newest in `:start` and `:ready`.
   @greeting "\0beamline\0"
   @version 1
-  @protocol 4
+  @protocol 5
   @max_early_output 64 * 1024
   @stop_timeout 1000
   # As for an `App`.
@@ -20,6 +20,7 @@ defmodule Beamline.Program do
     File.regular?(path) || fail("#{path} does not exist; " <> advice(options))
     node = with {:error, reason} <- NodeSettings.read(options), do: fail(reason)
     settings = %{name: options.module, log_level: log_level(), node: node, protocol: @protocol, server: self()}
+    settings = Map.put(settings, :reports_stuck, options[:cancel_timeout] == nil)
     port = open(path, options.env)
     ProgramWatch.start(port)
     write(port, Frame.encode(:start, 0, settings))

@@ -7,7 +7,7 @@ defmodule Beamline.Server do
 
   require Logger
 
-  alias Beamline.{Callbacks, Callers, Config, Frame, Owners, Packing, Pipe, Pool, Program, ProgramLog}
+  alias Beamline.{Callbacks, Callers, Config, Frame, Owners, Packing, Pipe, Pool, Program, ProgramLog, Stall}
   alias Beamline.Service.Failures
 
   @max_batch 128
@@ -19,10 +19,10 @@ defmodule Beamline.Server do
   # The program numbers its callbacks, so their replies need transfers that no cancelled call can withdraw.
   @callback_offset 2 ** 62
 
-  # `pending` maps a call's id to `{caller, alias}`, or to `{:cancelled, time}` until the program confirms that it ended.
+  # `pending` maps a call's id to `{caller, alias}`, or to `{:cancelled, time}` until the program confirms that.
   # While no program runs, `pipe` is `nil` and `failure` says why.
   @derive {Inspect, only: [:port, :failure]}
-  defstruct [:options, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer] ++
+  defstruct [:options, :callbacks, :port, :pipe, :failure, :started_at, :version, :restart_timer, :stall] ++
               [pending: %{}, owners: Owners.new(), callers: %{}, failures: %Failures{}, backoff: 0, sweeping: false]
 
   @doc "Restarts every program in this VM whose file has changed, and waits for that."
@@ -118,12 +118,14 @@ defmodule Beamline.Server do
   def handle_info(:sweep, state) do
     state = %{state | sweeping: false}
 
-    if Enum.any?(state.pending, &stuck?(&1, state.options.cancel_timeout)) do
-      crashed(state, :program_stuck)
-    else
-      calls = for {id, {caller, _ref}} when is_pid(caller) <- state.pending, do: {id, caller}
-      {abandoned, callers} = Callers.abandoned(state.callers, calls)
-      abandoned |> Enum.reduce(%{state | callers: callers}, &cancel/2) |> schedule_sweep() |> continue()
+    case Stall.check(state.stall, state.pending, now()) do
+      :stuck ->
+        crashed(state, :program_stuck)
+
+      {:ok, stall} ->
+        calls = for {id, {caller, _ref}} when is_pid(caller) <- state.pending, do: {id, caller}
+        {abandoned, callers} = Callers.abandoned(state.callers, calls)
+        abandoned |> Enum.reduce(%{state | callers: callers, stall: stall}, &cancel/2) |> schedule_sweep() |> continue()
     end
   end
 
@@ -158,7 +160,9 @@ defmodule Beamline.Server do
       modules = ready[:modules] || [options.module]
       publish(options, modules, Packing.version(ready))
       if options.name == options.module, do: Config.forget_modules(options.name, modules)
-      {:ok, put_load(%{state | pipe: %{state.pipe | parts?: ready != nil, hints?: (ready[:protocol] || 1) >= 4}})}
+      protocol = ready[:protocol] || 1
+      pipe = %{state.pipe | parts?: ready != nil, hints?: protocol >= 4}
+      {:ok, put_load(%{state | pipe: pipe, stall: Stall.new(options[:cancel_timeout], protocol)})}
     catch
       {:stop, reason} ->
         Program.stop(port)
@@ -224,7 +228,7 @@ defmodule Beamline.Server do
   defp describe({:program_exited, status}) when is_integer(status), do: "exited with status #{status}"
   defp describe({:program_exited, reason}), do: "exited (#{inspect(reason)})"
   defp describe({:program_failed, message}), do: "failed: #{message}"
-  defp describe(:program_stuck), do: "did not stop a cancelled call in time"
+  defp describe(:program_stuck), do: "is stuck on a call whose caller has left"
 
   ## Frames
 
@@ -290,6 +294,7 @@ defmodule Beamline.Server do
 
   defp handle_frame({:cancel, id, _term}, state), do: %{state | callbacks: Callbacks.cancel(state.callbacks, id)}
   defp handle_frame({:failed, _id, term}, _state), do: throw({:stop, {:program_failed, Frame.value(term)}})
+  defp handle_frame({:stuck, _id, _term}, _state), do: throw({:stop, :program_stuck})
   defp handle_frame(_probe_or_unknown, state), do: state
 
   defp caller(state, id) do
@@ -314,9 +319,6 @@ defmodule Beamline.Server do
       _ended -> state
     end
   end
-
-  defp stuck?({_id, {:cancelled, time}}, limit), do: limit != :infinity and now() - time > limit
-  defp stuck?(_call, _limit), do: false
 
   defp schedule_sweep(%{sweeping: false, pending: pending} = state) when map_size(pending) > 0 do
     Process.send_after(self(), :sweep, @sweep_interval)

@@ -264,7 +264,7 @@ impl Requester {
 /// No waker is registered, so a function that is still pending must be polled again in a task.
 fn try_inline<'a>(
     calls: &Calls,
-    RunningCall { future, function }: &mut RunningCall,
+    RunningCall { future, function, was_polled, .. }: &mut RunningCall,
     size: usize,
     started_at: Instant,
     Audience { tag, is_awaited }: Audience<'a>,
@@ -273,6 +273,7 @@ fn try_inline<'a>(
         return (None, None);
     }
     let Some(function) = function.as_deref().filter(|function| function.runs_inline()) else { return (None, None) };
+    *was_polled = true;
     let mut context = Context::from_waker(Waker::noop());
     let polled = catch_unwind(AssertUnwindSafe(|| function.poll(future, &mut context)));
     let now = Instant::now();

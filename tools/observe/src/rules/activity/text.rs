@@ -143,7 +143,7 @@ impl<'a> Incident<'a> {
             Way::Abandoned if row.kind == WorkKind::Function => {
                 ("kept its callers waiting until they left", gain.abandoned)
             }
-            Way::Abandoned => ("been cancelled by its callers", gain.abandoned),
+            Way::Abandoned => ("been abandoned by its callers", gain.abandoned),
             Way::Overloaded => ("been at its limit", gain.overloaded),
             Way::TimedOut => ("timed out", gain.timeouts),
             Way::Panicked if journal.is_rust => ("panicked", gain.panics),
