@@ -49,14 +49,18 @@ defmodule Beamline.ReplicaTest do
     assert counts == [{"crash", 0, 1, 1, 0}, {"echo", 0, 1, 0, 0}, {"half", 0, 2, 0, 1}, {"half_of_text", 0, 1, 1, 0}]
   end
 
-  test "kills the work when the caller exits", %{me: me} do
-    caller = spawn(fn -> call(:wait, [me]) end)
-    assert_receive {:started, worker}
-    ref = Process.monitor(worker)
-    Process.exit(caller, :kill)
-    assert_receive {:DOWN, ^ref, _, _, :killed}
+  for mark <- [:cancellable, :idempotent] do
+    @tag options: [{mark, [wait: 1]}]
+    test "kills #{mark} work when the caller exits", %{me: me} do
+      caller = spawn(fn -> call(:wait, [me]) end)
+      assert_receive {:started, worker}
+      ref = Process.monitor(worker)
+      Process.exit(caller, :kill)
+      assert_receive {:DOWN, ^ref, _, _, :killed}
+    end
   end
 
+  @tag options: [cancellable: [wait: 1]]
   test "enforces the deadline of a caller that cannot cancel", %{me: me} do
     call(:echo, [1])
     caller = spawn(fn -> call(:wait, [me], timeout: 1000) end)
@@ -73,7 +77,7 @@ defmodule Beamline.ReplicaTest do
     assert Enum.take(stream, 200) == Enum.to_list(1..200)
   end
 
-  @tag options: [limits: [wait: [running: 1, queued: 1]]]
+  @tag options: [limits: [wait: [running: 1, queued: 1]], cancellable: [wait: 1]]
   test "queues calls up to the limit", %{me: me} do
     first = spawn(fn -> call(:wait, [me]) end)
     assert_receive {:started, _worker}
@@ -116,6 +120,7 @@ defmodule Beamline.ReplicaTest do
     for {options, message} <- [
           {[functions: [echo: 2]], ~r/cannot offer {:echo, 2}/},
           {[functions: [echo: 1], idempotent: [half: 1]], ~r/not in :functions/},
+          {[functions: [echo: 1], cancellable: [half: 1]], ~r/as cancellable: it is not in :functions/},
           {[functions: [echo: 1], limits: [half: [running: 1]]], ~r/not in :functions/},
           {[functions: [echo: 1], limits: [echo: 8]], ~r/use \[running: 8, queued: 100\]/}
         ] do

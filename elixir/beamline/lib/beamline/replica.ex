@@ -6,8 +6,11 @@ defmodule Beamline.Replica do
         {Beamline.Replica, module: Shop.Orders, functions: [get: 1, place: 1], idempotent: [get: 1]}
       ]
 
-  Each call runs in a new process, which is killed if its caller times out or exits. A caller that asks for a stream gets
-  the items of the enumerable that the function returns. As under `:erpc`, linked processes exit when the call ends.
+  Each call runs in a new process. A caller that asks for a stream gets the items of the enumerable that the function
+  returns. As under `:erpc`, linked processes exit when the call ends.
+
+  If the caller times out or exits, a call that has not begun is dropped, and a stream is halted. Any other call runs to its
+  end, unless its function is `:cancellable` or `:idempotent`. If it still runs after a minute, it is killed, and an error is logged.
 
   Put this child after everything that its functions need. When it stops, it leaves the service and waits for its
   running calls, so callers do not notice a restart.
@@ -16,7 +19,7 @@ defmodule Beamline.Replica do
   use GenServer
 
   alias Beamline.{Channel, Config, Options, Scope}
-  alias Beamline.Replica.{Limiter, Rejection, Session, Statistics}
+  alias Beamline.Replica.{Abandoned, Limiter, Rejection, Session, Statistics}
 
   @max_clients 10_000
 
@@ -35,7 +38,8 @@ defmodule Beamline.Replica do
     * `:module` - the module, which also names the service. Required.
     * `:functions` - the functions to offer, as `[name: arity]`. Required.
     * `:idempotent` - those of the functions that are safe to repeat. If a replica fails or freezes during such a call,
-      the client sends it to another one.
+      the client sends it to another one. They are also cancellable.
+    * `:cancellable` - those of the functions that are killed as soon as their caller leaves, such as a long poll.
     * `:limits` - concurrency limits by function name, as `[place: [running: 8, queued: 100]]`. Further calls are refused
       as overloaded, and so are a client's calls beyond 10 000. Once calls miss their deadlines, so are the waiting calls
       that cannot finish in time.
@@ -43,7 +47,7 @@ defmodule Beamline.Replica do
   """
   @spec start_link(keyword()) :: GenServer.on_start()
   def start_link(options) do
-    options = Options.validate!(options, [:module, :functions, :shutdown, idempotent: [], limits: []])
+    options = Options.validate!(options, [:module, :functions, :shutdown, idempotent: [], cancellable: [], limits: []])
     module = Code.ensure_loaded!(Keyword.fetch!(options, :module))
     functions = Keyword.fetch!(options, :functions)
 
@@ -52,12 +56,16 @@ defmodule Beamline.Replica do
             "cannot offer #{inspect(entry)}: #{inspect(module)} has no public function {name, arity} like it"
     end
 
-    for entry <- options[:idempotent], entry not in functions do
-      raise ArgumentError, "cannot mark #{inspect(entry)} as idempotent: it is not in :functions"
+    for mark <- [:idempotent, :cancellable], entry <- List.wrap(options[mark]), entry not in functions do
+      raise ArgumentError, "cannot mark #{inspect(entry)} as #{mark}: it is not in :functions"
     end
 
     limits = Map.new(options[:limits], &limit!(&1, functions))
-    GenServer.start_link(__MODULE__, {module, functions, options[:idempotent], limits})
+
+    GenServer.start_link(
+      __MODULE__,
+      {module, functions, options[:idempotent], List.wrap(options[:cancellable]), limits}
+    )
   end
 
   defp exported?(module, {name, arity}) when is_atom(name) and arity in 0..255,
@@ -91,13 +99,19 @@ defmodule Beamline.Replica do
   end
 
   @impl true
-  def init({module, functions, idempotent, limits}) do
+  def init({module, functions, idempotent, cancellable, limits}) do
     Process.flag(:trap_exit, true)
     {:ok, limiter} = GenServer.start_link(Limiter, limits)
 
     offered =
       Map.new(functions, fn {name, arity} ->
-        function = %{name: name, limiter: if(limits[name], do: limiter), statistics: Statistics.new()}
+        function = %{
+          name: name,
+          key: {name, arity},
+          limiter: if(limits[name], do: limiter),
+          statistics: Statistics.new()
+        }
+
         {{Atom.to_string(name), arity}, function}
       end)
 
@@ -108,6 +122,7 @@ defmodule Beamline.Replica do
 
     exports = %{module: module, functions: offered, description: description, undefined: Statistics.new()}
     exports = Map.merge(exports, %{config: Config.detect(), evidence: Rejection.evidence(module)})
+    exports = Map.merge(exports, %{cancellable: cancellable ++ idempotent, abandoned: Abandoned.new_table()})
     {:ok, join(%{exports: exports, limiter: limiter, sessions: MapSet.new()})}
   end
 
@@ -149,7 +164,8 @@ defmodule Beamline.Replica do
   def handle_info({:DOWN, _ref, _, _scope, _reason}, state), do: {:noreply, join(state)}
   def handle_info(_other, state), do: {:noreply, state}
 
-  # Each client closes its session once it has seen the replica leave and its calls have ended.
+  # Each client closes its session once it has seen the replica leave and its calls have ended. The session then
+  # waits for its abandoned calls.
   @impl true
   def terminate(reason, state) do
     if reason in [:normal, :shutdown] or match?({:shutdown, _}, reason) do

@@ -36,7 +36,8 @@ const ORDERS: &str = r#"
         def private, do: :secret
     end;
     functions = [echo: 1, half: 1, fail: 0, range: 1, wait: 0];
-    {:ok, _} = Supervisor.start_link([{Beamline.Replica, module: Shop.Orders, functions: functions}], strategy: :one_for_one)"#;
+    replica = {Beamline.Replica, module: Shop.Orders, functions: functions, cancellable: [wait: 0]};
+    {:ok, _} = Supervisor.start_link([replica], strategy: :one_for_one)"#;
 
 /// Compiles Elixir code on the node, which may not see this file system.
 pub(crate) fn compile(beam: &mut Beam, source: &str) {

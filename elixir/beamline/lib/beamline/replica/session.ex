@@ -1,11 +1,12 @@
 defmodule Beamline.Replica.Session do
   @moduledoc false
-  # Serves the calls of one client, each in a process of its own. When the client exits or disconnects, they are killed.
+  # Serves the calls of one client, each in a process of its own. When the client exits or disconnects, the session
+  # stays until the calls that have begun have ended.
 
   use GenServer
 
   alias Beamline.{Channel, Frame}
-  alias Beamline.Replica.{Statistics, Worker}
+  alias Beamline.Replica.{Abandoned, Statistics, Worker}
 
   # A client must not be able to fill the VM's process table.
   @max_calls 10_000
@@ -17,14 +18,16 @@ defmodule Beamline.Replica.Session do
   @halt_time 1000
 
   # `calls` maps an id to its worker, deadline and statistics. A stream also has its demand, and the item that waits.
+  # `client` is `nil` once it has left.
   @derive {Inspect, only: [:client]}
-  defstruct [:exports, :client, :channel, calls: %{}, sweeping: false]
+  defstruct [:exports, :client, :channel, :abandoned, calls: %{}, sweeping: false]
 
   @impl true
   def init({exports, client, version}) do
     Process.flag(:trap_exit, true)
     channel = %Channel{peer: client, token: :rand.uniform(2 ** 58)}
-    {:ok, %__MODULE__{exports: exports, client: client, channel: channel}, {:continue, version}}
+    abandoned = %Abandoned{module: exports.module, table: exports.abandoned}
+    {:ok, %__MODULE__{exports: exports, client: client, channel: channel, abandoned: abandoned}, {:continue, version}}
   end
 
   # A busy connection suspends both signals, which must not hold up the replica.
@@ -58,7 +61,9 @@ defmodule Beamline.Replica.Session do
   end
 
   def handle_info({:done, id, ending, frame}, state),
-    do: state |> finish(id, ending, frame) |> take_results(@max_results) |> Channel.continue()
+    do: state |> finish(id, ending, frame) |> take_results(@max_results) |> continue()
+
+  def handle_info({:overdue, id}, state), do: continue(%{state | abandoned: Abandoned.expire(state.abandoned, id)})
 
   def handle_info(:timeout, state),
     do: Channel.continue(%{state | channel: Channel.flush_soon(state.channel, map_size(state.calls))})
@@ -67,23 +72,31 @@ defmodule Beamline.Replica.Session do
 
   # An exit signal has ended the worker.
   def handle_info({:EXIT, worker, reason}, state) do
-    for({id, %{worker: ^worker}} <- state.calls, do: id)
+    for({id, %{worker: ^worker}} <- Enum.concat(state.calls, state.abandoned.calls), do: id)
     |> Enum.reduce(state, &finish(&2, &1, :error, Frame.encode(:raise, &1, {:exit, reason, []})))
-    |> Channel.continue()
+    |> continue()
   end
 
   def handle_info(:sweep, state) do
     now = now()
     expired = for {id, %{deadline: deadline}} <- state.calls, deadline != nil and deadline <= now, do: id
-    state = Enum.reduce(expired, %{state | sweeping: false, channel: Channel.flush(state.channel)}, &cancel/2)
+    state = Enum.reduce(expired, %{state | sweeping: false, channel: Channel.flush(state.channel)}, &abandon/2)
     state |> schedule_sweep() |> Channel.continue()
   end
 
-  def handle_info({:DOWN, _ref, _, client, _reason}, %{client: client} = state), do: {:stop, :normal, state}
+  def handle_info({:DOWN, _ref, _, client, _reason}, %{client: client} = state),
+    do: state.calls |> Map.keys() |> Enum.reduce(%{state | client: nil, channel: %Channel{}}, &abandon/2) |> continue()
+
   def handle_info(_other, state), do: Channel.continue(state)
 
   @impl true
-  def terminate(_reason, state), do: Enum.reduce(Map.keys(state.calls), state, &cancel/2)
+  def terminate(_reason, state) do
+    Abandoned.kill_all(state.abandoned)
+    Enum.reduce(Map.keys(state.calls), state, &cancel/2)
+  end
+
+  defp continue(%{client: nil, abandoned: %{calls: calls}} = state) when calls == %{}, do: {:stop, :normal, state}
+  defp continue(state), do: Channel.continue(state)
 
   defp handle_frame({kind, id, payload}, state, now) when kind in [:call, :stream] do
     <<timeout::32, size::16, carrier::binary-size(size), term::binary>> = payload
@@ -97,9 +110,6 @@ defmodule Beamline.Replica.Session do
         stack = [{state.exports.module, String.to_atom(name), arity, []}]
         refuse(state, id, state.exports.undefined, Worker.refusal(id, :not_understood, :undef, stack))
 
-      function when map_size(state.calls) >= @max_calls ->
-        refuse(state, id, function.statistics, Worker.refusal(id, :overloaded, :system_limit, []))
-
       function ->
         # The worker gets a copy of this, so it has nothing that the worker does not need.
         call = %{
@@ -110,13 +120,17 @@ defmodule Beamline.Replica.Session do
           name: function.name,
           evidence: state.exports.evidence,
           limiter: function.limiter,
+          abandoned: state.exports.abandoned,
+          turn: function.limiter && Abandoned.new_turn(),
           deadline: if(hint, do: now + hint, else: deadline),
           telemetry?: state.exports.config.telemetry?,
           carrier: if(state.exports.config.traces?, do: carrier, else: ""),
           term: term
         }
 
-        start(state, call, function.statistics, deadline)
+        if map_size(state.calls) >= @max_calls or Abandoned.full?(state.abandoned, function.key),
+          do: refuse(state, id, function.statistics, Worker.refusal(id, :overloaded, :system_limit, [])),
+          else: start(state, call, function, deadline)
     end
   end
 
@@ -124,7 +138,7 @@ defmodule Beamline.Replica.Session do
     do: update_stream(state, id, &%{&1 | demand: &1.demand + :erlang.binary_to_term(term)})
 
   defp handle_frame({:cancel, id, _term}, state, _now),
-    do: cancel(id, %{state | channel: Channel.withdraw(state.channel, id)})
+    do: abandon(id, %{state | channel: Channel.withdraw(state.channel, id)})
 
   defp handle_frame({:probe, _id, _term}, state, _now), do: push(state, 0, Frame.encode(:probe, 0, nil))
   defp handle_frame(_unknown, state, _now), do: state
@@ -140,13 +154,15 @@ defmodule Beamline.Replica.Session do
   defp arity(<<107, length::16, _::binary>>), do: length
   defp arity(<<108, length::32, _::binary>>), do: length
 
-  defp start(state, call, statistics, deadline) do
+  defp start(state, call, %{statistics: statistics} = function, deadline) do
     Statistics.start(statistics)
     worker = spawn_link(Worker, :run, [call])
 
     entry = %{
       worker: worker,
       kind: call.kind,
+      function: function.key,
+      turn: call.turn,
       deadline: deadline,
       statistics: statistics,
       demand: 0,
@@ -191,11 +207,21 @@ defmodule Beamline.Replica.Session do
   defp finish(state, id, ending, frame) do
     case :maps.take(id, state.calls) do
       :error ->
-        state
+        %{state | abandoned: Abandoned.finish(state.abandoned, id, ending, frame)}
 
       {call, calls} ->
         Statistics.finish(call.statistics, ending)
         %{state | calls: calls, channel: Channel.push(state.channel, id, frame)}
+    end
+  end
+
+  # A call that has begun runs to its end, unless it is a stream or its function is cancellable.
+  defp abandon(id, state) do
+    with %{^id => %{kind: :call} = call} <- state.calls,
+         false <- call.function in state.exports.cancellable or Abandoned.withdraw?(call.turn) do
+      %{state | calls: Map.delete(state.calls, id), abandoned: Abandoned.add(state.abandoned, id, call)}
+    else
+      _ -> cancel(id, state)
     end
   end
 

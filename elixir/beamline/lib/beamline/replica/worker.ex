@@ -3,18 +3,18 @@ defmodule Beamline.Replica.Worker do
   # The process of one call. It decodes the arguments and encodes the result, so that its session only moves bytes.
 
   alias Beamline.{Deadline, Frame, Reply, Telemetry}
-  alias Beamline.Replica.{Limiter, Rejection}
+  alias Beamline.Replica.{Abandoned, Limiter, Rejection}
 
   @doc "Runs the call, and sends its last frame to the session."
   @spec run(map()) :: no_return()
   def run(call) do
     Telemetry.continue_trace(call.carrier)
-    if call.deadline, do: Deadline.put(call.deadline)
+    if call.deadline, do: Deadline.put(call.deadline, call.abandoned)
     {_name, arguments} = :erlang.binary_to_term(call.term)
     arguments = if call.kind == :stream, do: Enum.drop(arguments, -1), else: arguments
 
     {ending, frame} =
-      with :overloaded <- Limiter.run(call.limiter, call.name, call.deadline, fn -> outcome(call, arguments) end) do
+      with :overloaded <- Limiter.run(call.limiter, call.name, call.deadline, fn -> begin(call, arguments) end) do
         {:refused, refusal(call.id, :overloaded, :overloaded, [])}
       end
 
@@ -26,6 +26,9 @@ defmodule Beamline.Replica.Worker do
   @doc "Returns the frame for a call that did not run."
   @spec refusal(non_neg_integer(), atom(), term(), list()) :: iodata()
   def refusal(id, why, reason, stack), do: Frame.encode(:refused, id, {why, {:error, reason, stack}})
+
+  defp begin(call, arguments),
+    do: if(Abandoned.begin?(call.abandoned, call.turn), do: outcome(call, arguments), else: {:refused, []})
 
   defp outcome(%{module: module, name: name} = call, arguments) do
     location = {module, name, length(arguments)}
