@@ -10,6 +10,7 @@
 
 use beamline::console::Shell;
 use beamline::flags::{NodeFlags, TopologyFlags};
+use beamline::node::Visibility;
 use beamline::prelude::*;
 use beamline::remsh::Remsh;
 use clap::Parser;
@@ -38,7 +39,8 @@ async fn main() -> beamline::Result<()> {
 
     let hello = || async { Ok(atom("world")) };
     let module = Module::new("Elixir.AppA").function("hello", hello).doc("Returns :world to show that the node is up.");
-    let node = flags.builder()?.module(module).observer(true).start().await?;
+    // Like the Elixir original, it appears in the `Node.list()` and NodeRegistry of BEAM nodes.
+    let node = flags.builder()?.default_visibility(Visibility::Visible).module(module).observer(true).start().await?;
     node.export(beamline::logs::module(&node));
     node.export(article::outage(&node));
     let _page = article::serve("AppA", 4001, &node).await?;

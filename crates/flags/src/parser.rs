@@ -37,7 +37,7 @@ struct Arguments {
     #[arg(long)]
     hidden: bool,
     /// Which peers list this node in Node.list(). rust-only hides it from BEAM nodes [default: BEAMLINE_VISIBILITY, or
-    /// visible]
+    /// rust-only]
     #[arg(id = VISIBILITY, long = "visibility", value_name = "MODE", conflicts_with = "hidden")]
     #[arg(value_parser = visibility_parser())]
     visibility: Option<Visibility>,

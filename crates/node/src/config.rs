@@ -121,6 +121,8 @@ impl Limits {
 #[derive(Clone)]
 pub(crate) struct Settings {
     pub(crate) visibility: Visibility,
+    /// Whether the program, a flag or a variable has set the visibility.
+    pub(crate) is_visibility_chosen: bool,
     pub(crate) epmd: Epmd,
     pub(crate) peer_port: Option<u16>,
     pub(crate) ignores_epmd_module: bool,

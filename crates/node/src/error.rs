@@ -10,6 +10,7 @@ use beamline_term::{Atom, Term, escape_controls};
 
 use crate::call_failure::{CallFailure, FailureKind};
 use crate::cause::{ConnectError, Step};
+use crate::environment::EnvironmentError;
 use crate::epmd::EpmdError;
 use crate::error_chain::ErrorChain;
 use crate::function_name::FunctionName;
@@ -50,6 +51,9 @@ pub enum StartError {
     /// The TLS settings are unusable.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// `BEAMLINE_VISIBILITY` is invalid.
+    #[error(transparent)]
+    Environment(#[from] Box<EnvironmentError>),
     /// The start was not polled inside a Tokio runtime.
     #[error(
         "cannot start a node outside a Tokio runtime; use `#[tokio::main]`, or keep a `tokio::runtime::Runtime` and pass \

@@ -1,19 +1,24 @@
 //! Which peers list a node as a member of their cluster.
 
 use std::fmt;
+use std::io::{self, Write};
 
+use beamline_proto::NodeName;
 use beamline_proto::flags::Flags;
+use beamline_term::escape_controls;
+use tracing::subscriber::NoSubscriber;
+use tracing::{Dispatch, dispatcher, info};
 
 /// Which peers list a node in `Node.list()` and share `global` with it.
 ///
-/// Many Elixir applications assume that every node in `Node.list()` runs their code. Choose
-/// [`RustOnly`](Visibility::RustOnly) to join such an application, and [`Visible`](Visibility::Visible) if Rust and
-/// BEAM nodes must share global names or locks.
+/// Many Elixir applications assume that every node in `Node.list()` runs their code. So the default is
+/// [`RustOnly`](Visibility::RustOnly), which keeps a node out of that list. Choose [`Visible`](Visibility::Visible) if
+/// Rust and BEAM nodes must share global names or NodeRegistry.
 ///
 /// ```
 /// use beamline::node::{Node, Visibility};
 ///
-/// let builder = Node::builder("prices@127.0.0.1").visibility(Visibility::RustOnly);
+/// let builder = Node::builder("prices@127.0.0.1").visibility(Visibility::Visible);
 /// ```
 ///
 /// Calls, messages, links, monitors, `pg` and PubSub work between all connected nodes, whatever their visibility.
@@ -21,16 +26,17 @@ use beamline_proto::flags::Flags;
 #[non_exhaustive]
 pub enum Visibility {
     /// The node is a full member, like a BEAM node. It shares `global` with BEAM nodes and other visible Rust nodes.
-    #[default]
     Visible,
     /// The node is hidden from BEAM nodes, and visible to other rust-only nodes.
     ///
-    /// Rust-only nodes share `global`, singletons and NodeRegistry with each other. They treat a visible Rust node like
-    /// a BEAM node, so a singleton that both kinds supervise runs twice.
+    /// Rust-only nodes share global names and NodeRegistry with each other, and treat a visible Rust node like a BEAM
+    /// node. Their [locks](crate::Global::lock) and [singletons](crate::ChildSpec::singleton) also exclude those of
+    /// visible nodes.
     ///
-    /// Once it is connected to one BEAM node, the node connects to all members of that cluster, and to the other
-    /// rust-only nodes that have joined it. It checks for missing connections every second, unless
+    /// Once it is connected to one node of a cluster, the node connects to all its visible and rust-only members.
+    /// It checks for missing connections every second, unless
     /// [`connect_all`](crate::NodeBuilder::connect_all) is off or the node is draining.
+    #[default]
     RustOnly,
     /// The node is hidden from all peers, like `erl -hidden`. Its global names are private, and it only has the
     /// connections that it or a peer opens.
@@ -69,4 +75,19 @@ impl fmt::Display for Visibility {
 /// see each other. No node belongs to both groups, so `global` never sees a partial mesh.
 pub(crate) fn is_hidden(flags: Flags) -> bool {
     !flags.contains(Flags::PUBLISHED) && !flags.contains(Flags::RUST_ONLY)
+}
+
+/// Explains the default visibility to a user who has not chosen one. Without a log, it prints to standard error.
+pub(crate) fn explain_default(member: &NodeName) {
+    let notice = format!(
+        "this node is rust-only, so the Node.list(), global names and NodeRegistry of {} do not include it, and its own \
+         do not include that node; to share them, pass --visibility visible or set BEAMLINE_VISIBILITY=visible",
+        escape_controls(member.as_str())
+    );
+    if dispatcher::get_default(Dispatch::is::<NoSubscriber>) {
+        // Unlike `eprintln!`, this does not panic if standard error is closed.
+        let _ = writeln!(io::stderr(), "beamline: {notice}");
+    } else {
+        info!("{notice}");
+    }
 }

@@ -63,7 +63,7 @@ defmodule Beamline do
   feature `tls`.
 
   If another VM's program on the host has that name, the node appends its VM's name, as in `pricing_shop`. The members
-  of a pool append their number. Under a VM without epmd, the node always appends the VM's name and is rust-only,
+  of a pool append their number. Under a VM without epmd, the node always appends the VM's name and cannot be visible,
   because no other VM could find its port.
 
   Without the option `:visibility`, the program follows `BEAMLINE_VISIBILITY`.
@@ -124,8 +124,8 @@ defmodule Beamline do
       waits. A blocking function without a limit may run on, unless 256 others are running. By default, only the rules
       under "Failures" apply.
     * `:node` - a node name, or `[name: name, visibility: visibility]`. With it, the program also joins this node's
-      cluster, and serves its module there. The visibility is `:visible` (the default), `:hidden`, or `:rust_only`, which keeps the node out of
-      `Node.list/0` but lets the cluster's Rust nodes see each other. When the child stops, that node has 8 s to
+      cluster, and serves its module there. The visibility is `:visible`, `:hidden`, or the default `:rust_only`, which keeps the node out of
+      `Node.list/0` and `:global` but lets the cluster's Rust nodes see each other. When the child stops, that node has 8 s to
       finish its calls and hand over its entities.
     * `:erl_flags` - `erl` flags for that node, as a string.
 

@@ -288,7 +288,7 @@ defmodule BeamlineTest do
     start_node(:"parent@127.0.0.1")
     start_supervised!(spec(name: :first, module: Fixture, node: :rust))
     start_supervised!(spec(name: :second, module: Fixture, node: :rust))
-    wait_until(fn -> Enum.sort(Node.list()) == [:"rust@127.0.0.1", :"rust_parent@127.0.0.1"] end)
+    wait_until(fn -> Enum.sort(Node.list(:hidden)) == [:"rust@127.0.0.1", :"rust_parent@127.0.0.1"] end)
   end
 
   @tag :cluster
@@ -312,12 +312,13 @@ defmodule BeamlineTest do
   @tag :cluster
   test "joins with the chosen visibility" do
     start_node(:"host@127.0.0.1")
-    env = [{"BEAMLINE_VISIBILITY", "rust-only"}]
+    env = [{"BEAMLINE_VISIBILITY", "hidden"}]
 
     for {options, node, visibility, kind} <- [
           {[node: [name: :one, visibility: :rust_only]], :"one@127.0.0.1", :"rust-only", :hidden},
           {[node: [name: :two, visibility: :visible], env: env], :"two@127.0.0.1", :visible, :visible},
-          {[node: [name: :three], env: env], :"three@127.0.0.1", :"rust-only", :hidden}
+          {[node: :default], :"default@127.0.0.1", :"rust-only", :hidden},
+          {[node: [name: :three], env: env], :"three@127.0.0.1", :hidden, :hidden}
         ] do
       stop_supervised!(Fixture)
       start_supervised!(spec(options))

@@ -29,6 +29,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let peer: NodeName = peer.parse()?;
     let transport = CountingTcp::default();
     let node = Node::builder(name.as_str())
+        .visibility(beamline_node::Visibility::Visible)
         .cookie(cookie.as_str())
         .epmd(Epmd::on_port(std::env::var("ERL_EPMD_PORT")?.parse()?))
         .erl_flags(std::env::var("ERL_AFLAGS")?.parse()?)

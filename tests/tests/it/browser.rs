@@ -18,7 +18,7 @@ impl Cluster {
         let rust: Vec<_> = ["billing", "orders", "search"]
             .map(|alive| {
                 let name = unique(alive);
-                let arguments = ["node", "--name", &name, "--cookie", "c"];
+                let arguments = ["node", "--visibility", "visible", "--name", &name, "--cookie", "c"];
                 let node =
                     Program::start("beamline", epmd.port(), &arguments, &[("LIBCLUSTER_STRATEGY", "local_epmd")]);
                 (name, node)
@@ -202,7 +202,12 @@ fn shows_process_details_and_fits_a_phone() {
 fn signing_out_affects_all_open_pages() {
     let epmd = Epmd::beamline();
     let name = unique("alone");
-    let _node = Program::start("beamline", epmd.port(), &["node", "--name", &name, "--cookie", "c"], &[]);
+    let _node = Program::start(
+        "beamline",
+        epmd.port(),
+        &["node", "--visibility", "visible", "--name", &name, "--cookie", "c"],
+        &[],
+    );
     wait_until("the node is up", DEADLINE, || {
         let output = Program::run("beamline", epmd.port(), &["ping", &name, "--cookie", "c"]);
         if output.status.success() { Ok(()) } else { Err("no pong") }

@@ -169,7 +169,12 @@ fn check_notebook_workflow(epmd: &Epmd, node: &str, screenshot: &str, test: &str
 fn edits_runs_and_saves_on_rust_node() {
     let epmd = Epmd::beamline();
     let name = unique("rust");
-    let _node = Program::start("beamline", epmd.port(), &["node", "--name", &name, "--cookie", "c"], &[]);
+    let _node = Program::start(
+        "beamline",
+        epmd.port(),
+        &["node", "--visibility", "visible", "--name", &name, "--cookie", "c"],
+        &[],
+    );
     wait_until("the node is up", DEADLINE, || {
         let output = Program::run("beamline", epmd.port(), &["ping", &name, "--cookie", "c"]);
         if output.status.success() { Ok(()) } else { Err("no pong") }

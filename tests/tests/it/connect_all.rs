@@ -9,6 +9,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, speed_target, unique};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 /// The time limit for `global`. Two BEAM nodes can take up to three seconds to synchronise.
 const SYNC_LIMIT: Duration = Duration::from_secs(6);
@@ -36,8 +38,8 @@ fn assert_global_works(beam: &mut Beam, name: &str) {
 fn node_without_connect_all_does_not_block_global(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
     let mut beams: Vec<Beam> = (0..2).map(|_| Beam::start(otp, &unique("e"), epmd.port(), COOKIE)).collect();
-    let standalone = start(&runtime, Node::builder(unique("apart")).connect_all(false), &epmd);
-    let regular = start(&runtime, Node::builder(unique("rust")), &epmd);
+    let standalone = start(&runtime, visible_node(unique("apart")).connect_all(false), &epmd);
+    let regular = start(&runtime, visible_node(unique("rust")), &epmd);
     let other = beams[1].atom();
     assert_eq!(beams[0].eval(&format!("Node.connect({other})")), "true");
     for peer in [beams[0].name().parse().expect("a name"), regular.name().clone()] {

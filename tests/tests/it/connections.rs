@@ -7,6 +7,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Program, Proxy, for_each_otp, free_port, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 
 fn runtime() -> Runtime {
@@ -23,7 +25,7 @@ fn start(runtime: &Runtime, builder: NodeBuilder) -> Node {
 
 fn assigns_and_reuses_dynamic_name(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
-    let node = start(&runtime, Node::builder(unique("rust")).epmd(EpmdConfig::on_port(epmd.port())));
+    let node = start(&runtime, visible_node(unique("rust")).epmd(EpmdConfig::on_port(epmd.port())));
     let peer = format!(":{:?}", node.name().as_str());
     let mut beam = Beam::start(otp, &format!("undefined@{HOST}"), epmd.port(), COOKIE);
     assert_eq!(beam.eval("node()"), ":nonode@nohost");
@@ -118,7 +120,7 @@ fn epmd_port_of(otp: Otp, epmd: &Epmd, name: &str) -> u16 {
 fn restarted_beam_node_replaces_stale_connection(otp: Otp) {
     let (runtime, epmd) = (runtime(), Epmd::erlang(otp));
     let port = free_port();
-    let node = start(&runtime, Node::builder(unique("rust")).epmd(EpmdConfig::None).listen(Listen::Ports(port, port)));
+    let node = start(&runtime, visible_node(unique("rust")).epmd(EpmdConfig::None).listen(Listen::Ports(port, port)));
     let peer = format!(":{:?}", node.name().as_str());
     let mut events = node.events();
     let (proxy, name) = (Proxy::to(port), unique("a"));
@@ -148,7 +150,7 @@ fn connects_over_ipv6(otp: Otp) {
     for epmd in [Epmd::erlang(otp), Epmd::beamline()] {
         let runtime = runtime();
         let v6 = |alive| unique(alive).replace(HOST, "::1");
-        let node = start(&runtime, Node::builder(v6("rust")).epmd(EpmdConfig::on_port(epmd.port())));
+        let node = start(&runtime, visible_node(v6("rust")).epmd(EpmdConfig::on_port(epmd.port())));
         let flags = "-start_epmd false -proto_dist inet6_tcp";
         let mut beam = Beam::start_with(otp, &v6("a"), epmd.port(), COOKIE, flags);
         let peer = format!(":{:?}", node.name().as_str());

@@ -154,7 +154,12 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
 fn lists_no_event_for_a_node_that_was_already_running() {
     let epmd = Epmd::beamline();
     let start = |name: &str| {
-        let node = Program::start("beamline", epmd.port(), &["node", "--name", name, "--cookie", "c"], &[]);
+        let node = Program::start(
+            "beamline",
+            epmd.port(),
+            &["node", "--visibility", "visible", "--name", name, "--cookie", "c"],
+            &[],
+        );
         node.wait_for_log("is up on port");
         node
     };

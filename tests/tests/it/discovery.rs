@@ -24,7 +24,7 @@ impl Config {
     /// Starts `beamline node` with this configuration.
     fn node(&self, name: &str, epmd: &Epmd) -> Program {
         let config = self.0.to_str().expect("a UTF-8 path");
-        let arguments = ["node", "--name", name, "--cookie", COOKIE, "--config", config];
+        let arguments = ["node", "--visibility", "visible", "--name", name, "--cookie", COOKIE, "--config", config];
         Program::start("beamline", epmd.port(), &arguments, &[("RUST_LOG", "info")])
     }
 }

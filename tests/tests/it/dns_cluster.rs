@@ -148,7 +148,17 @@ fn start_with_queries(dns: &DnsServer, epmd: &Epmd, name: [&str; 2], others: &st
         dns.address()
     );
     let config = dns.file("beamline.toml", &text);
-    let arguments = ["node", name[0], name[1], "--cookie", "secret", "--config", &config.to_string_lossy()];
+    let arguments = [
+        "node",
+        "--visibility",
+        "visible",
+        name[0],
+        name[1],
+        "--cookie",
+        "secret",
+        "--config",
+        &config.to_string_lossy(),
+    ];
     Program::start("beamline", epmd.port(), &arguments, &[])
 }
 

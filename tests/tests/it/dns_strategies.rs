@@ -16,6 +16,8 @@ use beamline::prelude::NodeName;
 use tokio::runtime::Runtime;
 use whole_clusters::{DEADLINE, DnsServer, free_port, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 const DOMAIN: &str = "default.svc.cluster.local";
 const SERVICE: &str = "beam-cluster.default.svc.cluster.local";
 const POLL: Duration = Duration::from_millis(100);
@@ -74,7 +76,7 @@ impl Nodes {
                 Ok(route)
             }
         };
-        let builder = Node::builder(self.name(host)).cookie("secret").listen(Listen::Ports(port, port));
+        let builder = visible_node(self.name(host)).cookie("secret").listen(Listen::Ports(port, port));
         // With `connect_all` off, only the strategy opens connections.
         let builder = builder.epmd(beamline::node::Epmd::None).resolver(resolver).connect_all(false);
         self.runtime.block_on(async {
@@ -369,7 +371,7 @@ fn configured_strategies_read_a_knot_zone() {
         server = server.address(),
     );
     let topologies = Topologies::from_toml(&text, "beamline.toml").expect("a configuration");
-    let builder = Node::builder(nodes.name("127.0.0.61")).cookie("secret").epmd(beamline::node::Epmd::None);
+    let builder = visible_node(nodes.name("127.0.0.61")).cookie("secret").epmd(beamline::node::Epmd::None);
     let node = nodes.runtime.block_on(builder.start()).expect("the node should start");
     let cluster =
         nodes.runtime.block_on(Cluster::builder(&node, topologies).start()).expect("the topologies should start");

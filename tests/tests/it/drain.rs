@@ -12,6 +12,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 
+use crate::visibility::visible_node;
+
 for_each_otp!(elixir_callers_see_the_documented_errors, rolling_restart_loses_no_calls);
 
 const COOKIE: &str = "secret";
@@ -45,7 +47,7 @@ fn elixir_callers_see_the_documented_errors(otp: Otp) {
                 Ok(atom("held"))
             }
         });
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).module(module);
+    let builder = visible_node(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).module(module);
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let server = runtime.block_on(node.start_server(Worker(Duration::ZERO)).name("worker").into_future());
     server.expect("the server should start");
@@ -115,7 +117,7 @@ async fn worker(name: &str, epmd: u16, peers: &[&NodeName]) -> (Node, beamline::
         sleep(Duration::from_millis(20)).await;
         Ok(atom("done"))
     });
-    let builder = Node::builder(name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd)).module(module);
+    let builder = visible_node(name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd)).module(module);
     let node = builder.start().await.expect("the node should start");
     node.start_server(Worker(Duration::from_millis(5))).name("worker").await.expect("the server should start");
     for peer in peers {
@@ -131,7 +133,7 @@ fn rolling_restart_loses_no_calls(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
     let mut beam = Beam::start(otp, &unique("elixir"), epmd.port(), COOKIE);
     let elixir: NodeName = beam.name().parse().expect("a name");
-    let builder = Node::builder(unique("caller")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(unique("caller")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let caller = runtime.block_on(builder.start()).expect("the node should start");
     let peers = [&elixir, caller.name()];
     let names: Vec<String> = (0..3).map(|_| unique("node")).collect();

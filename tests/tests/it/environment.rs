@@ -43,7 +43,7 @@ fn joins_elixir_using_only_release_variables() {
         ERL_AFLAGS='+sbwt none -kernel inet_dist_listen_min 9100 inet_dist_listen_max 9100' "$beamline" node &
         until_true "$beamline" ping rust
         epmd -names | grep rust
-        elixir --sname ex --cookie c -e 'IO.inspect({Node.connect(:rust@pc), Node.list()})'
+        elixir --sname ex --cookie c -e 'IO.inspect({Node.connect(:rust@pc), Node.list(:hidden)})'
         ERL_FLAGS='-proto_dist inet_tls' "$beamline" node --name plain@127.0.0.1 2>&1 | grep -o 'cannot use TLS'
         epmd -names | grep -c plain
     "#;

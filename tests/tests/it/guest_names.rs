@@ -54,7 +54,12 @@ fn commands_connect_with_the_given_name(otp: Otp) {
     assert_prints(&epmd, &["ping", &target, "--sname", "tool@a.b"], 78, "invalid --sname");
 
     // A command does not displace a connected node.
-    let _node = Program::start("beamline", epmd.port(), &["node", "--name", &taken, "--cookie", "c"], &[]);
+    let _node = Program::start(
+        "beamline",
+        epmd.port(),
+        &["node", "--visibility", "visible", "--name", &taken, "--cookie", "c"],
+        &[],
+    );
     beam.eval_until(&format!("Node.ping(:{taken:?})"), ":pong");
     assert_prints(&epmd, &["ping", &target, "--name", &taken], 69, "name clash");
     assert_eq!(beam.eval("Node.list()"), format!("[:{taken:?}]"));

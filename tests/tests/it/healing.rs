@@ -20,7 +20,12 @@ fn connected_pair(otp: Otp, epmd: &Epmd) -> [Beam; 2] {
 
 fn join_rust_node(epmd: &Epmd, beams: [&mut Beam; 2]) -> Program {
     let name = unique("rust");
-    let program = Program::start("beamline", epmd.port(), &["node", "--name", &name, "--cookie", COOKIE], &[]);
+    let program = Program::start(
+        "beamline",
+        epmd.port(),
+        &["node", "--visibility", "visible", "--name", &name, "--cookie", COOKIE],
+        &[],
+    );
     for beam in beams {
         beam.eval_until(&format!("Node.connect(:{name:?})"), "true");
     }

@@ -38,7 +38,19 @@ impl<'k> Nodes<'k> {
         let config = self.kube.folder("configs").join(format!("{name}.toml"));
         fs::write(&config, topology).expect("the file should be written");
         let config = config.to_str().expect("a UTF-8 path");
-        let arguments = ["node", "--name", &name, "--cookie", COOKIE, "--peer-port", &self.port, "--config", config];
+        let arguments = [
+            "node",
+            "--visibility",
+            "visible",
+            "--name",
+            &name,
+            "--cookie",
+            COOKIE,
+            "--peer-port",
+            &self.port,
+            "--config",
+            config,
+        ];
         let program = Program::start("beamline", 1, &arguments, &[("RUST_LOG", "info,beamline_cluster=debug")]);
         self.running.push((name, program));
     }

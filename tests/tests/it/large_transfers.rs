@@ -13,6 +13,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use whole_clusters::{Beam, Epmd, Otp, Proxy, for_each_otp, is_benchmark, speed_target, unique};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(180);
 /// The length of the repeated pattern, chosen so that nearby 64 KiB fragments all differ.
@@ -45,7 +47,7 @@ impl Pair {
         let mut beam = Beam::start_with(otp, &unique("a"), epmd.port(), COOKIE, &flags);
         let peer: NodeName = beam.name().parse().expect("a name");
         let module = Module::new("Elixir.Test").function("echo", |value: i64| async move { Ok(value) });
-        let mut builder = Node::builder(unique("rust")).cookie(COOKIE).module(module).net_ticktime(tick_time);
+        let mut builder = visible_node(unique("rust")).cookie(COOKIE).module(module).net_ticktime(tick_time);
         builder = builder.epmd(EpmdConfig::on_port(epmd.port()));
         let mut proxy = None;
         if let Some(rate) = rate {

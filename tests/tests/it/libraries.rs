@@ -7,6 +7,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, elixir_libraries, for_each_otp, skip, unique};
 
+use crate::visibility::visible_node;
+
 for_each_otp!(standard_libraries_get_a_reply, global_group_members_do_not_block_global; long: mnesia_ignores_a_rust_node);
 
 /// A Rust node with a process that has the local and global name `worker`.
@@ -19,7 +21,7 @@ struct Fixture {
 impl Fixture {
     fn start() -> Fixture {
         let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
-        let builder = Node::builder(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+        let builder = visible_node(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
         let node = runtime.block_on(builder.start()).expect("the node should start");
         let worker = node.spawn(|me| async move {
             let _me = me;

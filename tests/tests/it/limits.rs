@@ -10,6 +10,8 @@ use tokio::runtime::Runtime;
 use tokio::time::sleep;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 /// The time that the Rust node spends on each message or call, so that a burst outruns it.
 const WORK: Duration = Duration::from_millis(20);
@@ -31,7 +33,7 @@ impl Pair {
                 sleep(WORK).await;
                 Ok(value)
             });
-        let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
+        let builder = visible_node(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
         let node = runtime.block_on(configure(builder.module(module)).start()).expect("the node should start");
         // Replies to `{pid, binary}` with the size of the binary.
         let sizer = node.spawn(|mut me| async move {

@@ -9,6 +9,8 @@ use beamline::pubsub::PubSub;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, speed_target, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 
 /// The time limit for propagating a name or acquiring a lock.
@@ -21,7 +23,7 @@ struct RustNode {
 
 impl RustNode {
     fn start(name: &str, epmd: &Epmd) -> RustNode {
-        RustNode::start_with(Node::builder(name), epmd)
+        RustNode::start_with(visible_node(name), epmd)
     }
 
     fn start_with(builder: beamline::node::NodeBuilder, epmd: &Epmd) -> RustNode {
@@ -164,7 +166,7 @@ fn merging_clusters_resolves_name_conflict(otp: Otp) {
     let flags = "-start_epmd false -kernel prevent_overlapping_partitions false";
     let beam = |name: &str| Beam::start_with(otp, &unique(name), epmd.port(), COOKIE, flags);
     let rust = |name: &str| {
-        let builder = Node::builder(unique(name)).prevent_overlapping_partitions(false);
+        let builder = visible_node(unique(name)).prevent_overlapping_partitions(false);
         RustNode::start_with(builder, &epmd)
     };
     // The connecting node with the smaller name resolves the conflict. These names give both kinds a turn.

@@ -9,6 +9,8 @@ use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, Display, Epmd, Otp, for_each_otp, skip, unique};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 
 struct Counter;
@@ -36,7 +38,7 @@ impl Fixture {
     fn new(otp: Otp, display: Option<&str>) -> Fixture {
         let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
         let node = runtime.block_on(async {
-            let builder = Node::builder(&name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).observer(true);
+            let builder = visible_node(&name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port())).observer(true);
             let node = builder.start().await.expect("the node should start");
             let supervisor = Supervisor::new(Strategy::OneForOne).child(ChildSpec::named_server("counter", || Counter));
             let supervisor = supervisor.start(&node).await.expect("should start");
@@ -201,7 +203,7 @@ fn sends_application_tree_on_change(otp: Otp) {
 
 fn returns_undef_when_disabled(otp: Otp) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
-    let builder = Node::builder(&name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(&name).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let _node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &unique("b"), epmd.port(), COOKIE);
     beam.eval(&format!("rust = :{name:?}; Node.connect(rust)"));

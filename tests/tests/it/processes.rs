@@ -7,10 +7,12 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 
 fn start(runtime: &Runtime, name: &str, epmd: &Epmd, cookie: &str) -> Node {
-    let node = Node::builder(name).cookie(cookie).epmd(EpmdConfig::on_port(epmd.port()));
+    let node = visible_node(name).cookie(cookie).epmd(EpmdConfig::on_port(epmd.port()));
     runtime.block_on(node.start()).expect("the node should start")
 }
 

@@ -49,7 +49,7 @@ fn second_copy_calls_the_first_and_iex_joins() -> std::io::Result<()> {
         if log.lines().any(|line| line.contains("INFO node up node=dev@")) { Ok(()) } else { Err(log) }
     });
     iex.assert_eval(&format!("{prompt}1> "), call, result);
-    let observe = r#"is_list(:erpc.call(hd(Node.list()), :observer_backend, :sys_info, []))"#;
+    let observe = r#"is_list(:erpc.call(hd(Node.list(:hidden)), :observer_backend, :sys_info, []))"#;
     iex.assert_eval(&format!("{prompt}2> "), observe, "true");
     assert!(!program.log().contains(&std::fs::read_to_string(home.path().join(".erlang.cookie"))?));
 

@@ -27,7 +27,12 @@ fn explains_why_a_node_cannot_join(otp: Otp) {
     let (epmd, name) = (Epmd::beamline(), unique("prices.v2"));
     let mut beam = Beam::start(otp, &unique("beam"), epmd.port(), "c");
     let discovery = [("LIBCLUSTER_STRATEGY", "local_epmd"), ("RUST_LOG", "warn")];
-    let node = Program::start("beamline", epmd.port(), &["node", "--name", &name, "--cookie", "c"], &discovery);
+    let node = Program::start(
+        "beamline",
+        epmd.port(),
+        &["node", "--visibility", "visible", "--name", &name, "--cookie", "c"],
+        &discovery,
+    );
     let run = |arguments: &[&str]| {
         let output = Program::run("beamline", epmd.port(), &[arguments, &["--cookie", "c"]].concat());
         (output.status.success(), String::from_utf8_lossy(&output.stdout).into_owned())

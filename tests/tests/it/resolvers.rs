@@ -9,6 +9,8 @@ use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 for_each_otp!(
     beam_node_applies_keep_oldest;
     long: private_function_resolves_conflicts_only_if_the_program_chose_it
@@ -20,7 +22,7 @@ fn beam_node_applies_keep_oldest(otp: Otp) {
     // The BEAM node's name sorts first, so it decides. OTP's own rule would keep the process on `m`.
     let mut beam = Beam::start(otp, &unique("a"), epmd.port(), "secret");
     let [(old, old_pid), (new, new_pid)] = ["z", "m"].map(|name| {
-        let builder = Node::builder(unique(name)).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+        let builder = visible_node(unique(name)).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
         let node = runtime.block_on(builder.start()).expect("the node should start");
         let pid = node.spawn(|_| std::future::pending());
         runtime.block_on(node.global().register_with(atom("job"), &pid, &Resolve::KeepOldest)).expect("a free name");
@@ -49,7 +51,7 @@ fn private_function_resolves_conflicts_only_if_the_program_chose_it(otp: Otp) {
         });
     // Each node resolves its conflicts with the nodes whose names sort after its own.
     let [node, late] = ["a", "c"].map(|name| {
-        let builder = Node::builder(unique(name)).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+        let builder = visible_node(unique(name)).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
         runtime.block_on(builder.module(private.clone()).start()).expect("the node should start")
     });
     let mut beam = Beam::start(otp, &unique("b"), epmd.port(), "secret");

@@ -11,6 +11,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use whole_clusters::{Beam, Epmd, Otp, for_each_otp, unique};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 /// A timeout that never expires during the test.
 const NEVER: Duration = Duration::from_secs(300);
@@ -27,7 +29,7 @@ fn whereis(runtime: &Runtime, node: &Node, peer: &NodeName, name: &'static str) 
 
 fn treats_restarted_peer_as_a_new_node(otp: Otp) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("a"));
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let mut beam = Beam::start(otp, &name, epmd.port(), COOKIE);
     let peer: NodeName = name.parse().expect("a name");

@@ -12,6 +12,8 @@ use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, elixir_libraries, free_port, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 /// Elixir code that repeatedly calls the application on every connected Elixir node, counting replies and `undef`
 /// errors.
 const CALLER: &str = "defmodule Caller do
@@ -94,7 +96,7 @@ fn check_rolling_restart(libraries: &Path) {
     gossip.port = free_port();
     gossip.multicast_if = Some([127, 0, 0, 1].into());
     gossip.multicast_addr = [239, 255, 77, 9].into();
-    let builder = Node::builder(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(unique("rust")).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
     let rust = runtime.block_on(builder.start()).expect("the node should start");
     let topologies = Topologies::from_iter([Topology::new("shop", gossip.clone())]);
     let cluster = runtime.block_on(Cluster::builder(&rust, topologies).start()).expect("discovery should start");

@@ -8,12 +8,14 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, unique};
 
+use crate::visibility::visible_node;
+
 for_each_otp!(restarts_killed_rex_and_net_kernel, stops_when_global_is_killed);
 
 /// Starts a Rust node that exports the pids of its services, and connects a BEAM node to it.
 fn start(otp: Otp) -> (Runtime, Epmd, Node, Beam, String) {
     let (runtime, epmd, name) = (Runtime::new().expect("a runtime"), Epmd::beamline(), unique("rust"));
-    let builder = Node::builder(&name).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(&name).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.start()).expect("the node should start");
     let pids = ["rex", "net_kernel", "global_name_server"].map(|name| (name, node.whereis(name).expect("should run")));
     node.export(Module::new("Elixir.Test").function("pid", move |name: Atom| {

@@ -11,6 +11,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Proxy, for_each_otp, free_port, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 const ROUNDS: usize = 5;
 
@@ -33,7 +35,7 @@ fn connect_simultaneously(otp: Otp, rust_name: &str, beam_name: &str, delayed: D
         Delayed::Rust => (proxy.port(), rust_port),
         Delayed::Beam => (beam_port, proxy.port()),
     };
-    let builder = Node::builder(&name).cookie(COOKIE).connect_all(false).epmd(EpmdConfig::None);
+    let builder = visible_node(&name).cookie(COOKIE).connect_all(false).epmd(EpmdConfig::None);
     let builder = builder.listen(Listen::Ports(rust_port, rust_port));
     let builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), to_beam)) });
     let node = runtime.block_on(builder.start()).expect("the node should start");

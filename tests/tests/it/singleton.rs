@@ -5,6 +5,8 @@ use beamline::prelude::*;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, Epmd, Otp, for_each_otp, unique};
 
+use crate::visibility::visible_node;
+
 for_each_otp!(; long: joining_elixir_node_stands_by, joining_rust_node_stands_by, survives_default_resolver);
 
 /// Starts a process that follows Highlander's rules: it uses the same name, its resolver keeps the first pid and sends
@@ -24,7 +26,7 @@ const RIVAL: &str = "
 const HOLDER: &str = "with pid when is_pid(pid) <- :global.whereis_name({Highlander, :job}), do: node(pid)";
 
 fn start_node(runtime: &Runtime, epmd: &Epmd, name: &str) -> Node {
-    let builder = Node::builder(unique(name)).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(unique(name)).cookie("secret").epmd(EpmdConfig::on_port(epmd.port()));
     runtime.block_on(builder.start()).expect("the node should start")
 }
 

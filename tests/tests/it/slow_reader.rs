@@ -13,6 +13,8 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Proxy, for_each_otp, unique, wait_until};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 /// The number of messages. They total 60 MB, more than all buffers along the path can hold.
 const COUNT: usize = 60_000;
@@ -45,7 +47,7 @@ fn heavy_slow_reader_blocks_senders(otp: Otp) {
     let peer: NodeName = beam.name().parse().expect("a name");
     let proxy = Proxy::pausable(beam.port());
     let proxy_port = proxy.port();
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let builder = builder.resolver(move |_| async move { Ok(Route::port([127, 0, 0, 1].into(), proxy_port)) });
     let node = runtime.block_on(builder.start()).expect("the node should start");
     runtime.block_on(node.ping(&peer)).expect("the ping should succeed");

@@ -9,6 +9,8 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, Program, for_each_otp, speed_target, unique};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 const TICK_TIME: Duration = Duration::from_secs(4);
 /// The time between ticks: a quarter of the tick time.
@@ -27,7 +29,7 @@ fn assert_in_time(took: Duration) {
 
 fn keeps_idle_connection_and_detects_frozen_beam_node(otp: Otp) {
     let (runtime, epmd) = (Runtime::new().expect("a runtime"), Epmd::beamline());
-    let builder = Node::builder(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
+    let builder = visible_node(unique("rust")).cookie(COOKIE).epmd(EpmdConfig::on_port(epmd.port()));
     let node = runtime.block_on(builder.net_ticktime(TICK_TIME).start()).expect("the node should start");
     let mut beam = beam(otp, &epmd);
     assert_eq!(beam.eval(":net_kernel.get_net_ticktime()"), "4");

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use beamline_node::{Epmd as UsedEpmd, Listen, Node, NodeName};
+use beamline_node::{Epmd as UsedEpmd, Listen, Node, NodeName, Visibility};
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, DEADLINE, Epmd, Otp, for_each_otp, speed_target, unique, wait_until};
 
@@ -52,7 +52,7 @@ pub(super) fn beam(otp: Otp, name: &str, epmd: &Epmd) -> Beam {
 
 fn rust(runtime: &Runtime, name: &str, epmd: &Epmd) -> Node {
     let builder = Node::builder(unique(name)).cookie(COOKIE).epmd(UsedEpmd::on_port(epmd.port()));
-    runtime.block_on(builder.start()).expect("the node should start")
+    runtime.block_on(builder.visibility(Visibility::Visible).start()).expect("the node should start")
 }
 
 fn names(cluster: &Cluster) -> Vec<&str> {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use beamline::entities::Sharding;
-use beamline::node::{Epmd, Module, Node, NodeBuilder, NodeSet, Process, Request};
+use beamline::node::{Epmd, Module, Node, NodeBuilder, NodeSet, Process, Request, Visibility};
 use beamline::proto::NodeName;
 use beamline::service::Services;
 use beamline::term::{Pid, Term, atom};
@@ -44,7 +44,7 @@ fn main() -> ExitCode {
 fn builder(role: &str) -> NodeBuilder {
     let name = format!("beamline_{role}_{}@127.0.0.1", std::process::id());
     let flags = std::env::var("ERL_FLAGS").unwrap_or_default().parse().expect("the driver sets valid flags");
-    Node::builder(name).cookie(COOKIE).epmd(Epmd::from_env()).erl_flags(flags)
+    Node::builder(name).visibility(Visibility::Visible).cookie(COOKIE).epmd(Epmd::from_env()).erl_flags(flags)
 }
 
 async fn serve() -> Result<(String, Node), Error> {

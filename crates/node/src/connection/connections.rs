@@ -22,6 +22,7 @@ use crate::context::NodeContext;
 use crate::epmd::Directory;
 use crate::events::{DownReason, Events, NodeEvent};
 use crate::tool_name;
+use crate::visibility::Visibility;
 
 /// The name of the events `node up` and `node down` at the level `INFO`. They say enough without their span.
 pub const PEER_EVENT: &str = "peer change";
@@ -182,7 +183,17 @@ impl Connections {
     /// Returns the visible peers of a rust-only node, or the rust-only peers of a visible node.
     pub(crate) fn hidden_members(&self) -> Vec<NodeName> {
         let members = self.table.all().into_iter().filter(|connection| connection.is_hidden_member());
-        members.map(|connection| connection.peer.name.clone()).collect()
+        let mut names: Vec<NodeName> = members.map(|connection| connection.peer.name.clone()).collect();
+        names.sort_unstable();
+        names
+    }
+
+    /// Returns the visible peers of a rust-only node. Any other node has none.
+    pub(crate) fn visible_members(&self) -> Vec<NodeName> {
+        match self.context.settings().visibility {
+            Visibility::RustOnly => self.hidden_members(),
+            Visibility::Visible | Visibility::Hidden => Vec::new(),
+        }
     }
 
     pub(crate) async fn connect(

@@ -8,7 +8,7 @@
 //! | `RELEASE_NODE` | the node's name, with or without a host; defaults to `RELEASE_NAME` |
 //! | `RELEASE_DISTRIBUTION` | `sname` (default) for a short host name, `name` for a full one, `none` for no name |
 //! | `RELEASE_COOKIE` | the cookie |
-//! | `BEAMLINE_VISIBILITY` | `visible` (default), `rust-only` or `hidden`; see [`Visibility`]. It overrides `-hidden`. |
+//! | `BEAMLINE_VISIBILITY` | `rust-only` (default), `visible` or `hidden`; see [`Visibility`]. It overrides `-hidden`. |
 //! | `ERL_AFLAGS`, `ELIXIR_ERL_OPTIONS`, `ERL_FLAGS`, `ERL_ZFLAGS` | the flags in [`ErlFlags`], plus `-name`, `-sname`, `-args_file`, `-config` and `-env ERL_EPMD_ADDRESS` |
 //! | `RELEASE_VM_ARGS`, `RELEASE_SYS_CONFIG` | a file with more flags, and a file with `kernel` parameters |
 //! | `ERL_DIST_PORT`, `RELX_COOKIE` | relx's port for all nodes and its cookie, unless a flag sets them |

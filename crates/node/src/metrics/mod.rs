@@ -14,7 +14,7 @@
 //! | `beamline_global_repairs_total` | counter | messages | `node` | repairs of `global` names, members and locks |
 //! | `beamline_tls_certificate_expiry_seconds` | gauge | Unix time | `node` | when this node's certificate expires |
 //!
-//! `node` is this node's name and `peer` is the name of a visible peer. Hidden peers share the value `hidden`, because
+//! `node` is this node's name and `peer` is the name of a visible or rust-only peer. Hidden peers share the value `hidden`, because
 //! their names can change on every connection. `direction` is `in` or `out`, from this node's point of view. `side` is
 //! `made` or `served`. `outcome` is `ok`, `error` for a failed call, or the [error code](crate::Cause::code) for a
 //! failed connection attempt.
@@ -33,6 +33,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use metrics::{Counter, Gauge, Histogram, IntoF64, counter, gauge, histogram};
 
 use beamline_proto::NodeName;
+use beamline_proto::flags::Flags;
 use beamline_proto::handshake::Peer;
 use tokio::time::Instant;
 
@@ -110,7 +111,7 @@ impl NodeMetrics {
 
     /// Creates the metrics for a connection to this peer.
     pub(crate) fn connection(&self, peer: &Peer) -> ConnectionMetrics {
-        let is_hidden = crate::visibility::is_hidden(peer.flags);
+        let is_hidden = crate::visibility::is_hidden(peer.flags) && !peer.flags.contains(Flags::HIDDEN_MEMBER);
         let group = self.peers.group(if is_hidden { HIDDEN } else { peer.name.as_str() });
         ConnectionMetrics {
             read: FlowMetrics::new(&group, "in"),

@@ -17,8 +17,8 @@ use crate::cause::{Cause, ConnectError};
 use crate::config::{CookieLookup, Limits, MAX_DURATION, Settings, TICK_INTENSITY, TICK_TIME};
 use crate::connection::{Connections, Cookies, accept, dial};
 use crate::context::{NodeContext, NodeIdentity};
-use crate::environment::ErlFlags;
 use crate::environment::overridden::IgnoredSetting;
+use crate::environment::{ErlFlags, process_variable, read_visibility};
 use crate::epmd::{self, Epmd, Registrant};
 use crate::error::StartError;
 use crate::functions::{Author, Module};
@@ -56,6 +56,8 @@ pub struct NodeBuilder {
     guest_name: Option<NodeName>,
     cookie: Option<Cookie>,
     cookies: HashMap<NodeName, Cookie>,
+    visibility: Option<Visibility>,
+    default_visibility: Option<Visibility>,
     listen: Listen,
     listen_address: Option<IpAddr>,
     family: Option<Family>,
@@ -77,6 +79,7 @@ impl NodeBuilder {
     pub(crate) fn new(identity: Identity) -> NodeBuilder {
         let settings = Settings {
             visibility: Visibility::default(),
+            is_visibility_chosen: false,
             epmd: Epmd::default(),
             peer_port: None,
             ignores_epmd_module: false,
@@ -97,6 +100,8 @@ impl NodeBuilder {
             guest_name: None,
             cookie: None,
             cookies: HashMap::new(),
+            visibility: None,
+            default_visibility: None,
             listen: Listen::Any,
             listen_address: None,
             family: None,
@@ -140,22 +145,29 @@ impl NodeBuilder {
         self
     }
 
-    /// Sets which peers list this node in `Node.list()` and share `global` with it. Defaults to
-    /// [`Visibility::Visible`]. A node that does not [listen](NodeBuilder::listen) is always hidden.
+    /// Sets which peers list this node in `Node.list()` and share `global` with it. Defaults to `BEAMLINE_VISIBILITY`,
+    /// or else [`Visibility::RustOnly`]. A node that does not [listen](NodeBuilder::listen) is always hidden.
     pub fn visibility(mut self, visibility: Visibility) -> NodeBuilder {
-        self.settings.visibility = visibility;
+        self.visibility = Some(visibility);
         self
     }
 
-    /// Sets whether the node is [hidden](Visibility::Hidden). Defaults to `false`, which leaves a rust-only node as it is.
+    /// Like [`visibility`](NodeBuilder::visibility), but a flag or `BEAMLINE_VISIBILITY` overrides it.
+    pub fn default_visibility(mut self, visibility: Visibility) -> NodeBuilder {
+        self.default_visibility = Some(visibility);
+        self
+    }
+
+    /// Sets whether the node is [hidden](Visibility::Hidden). Defaults to `false`, which leaves any other visibility as it is.
     ///
     /// A hidden node can make and serve calls, but does not appear in its peers' `nodes()` or take part in `global`.
-    pub fn hidden(self, hidden: bool) -> NodeBuilder {
-        match (hidden, self.settings.visibility) {
-            (true, _) => self.visibility(Visibility::Hidden),
-            (false, Visibility::Hidden) => self.visibility(Visibility::Visible),
-            (false, _) => self,
-        }
+    pub fn hidden(mut self, hidden: bool) -> NodeBuilder {
+        self.visibility = match (hidden, self.visibility) {
+            (true, _) => Some(Visibility::Hidden),
+            (false, Some(Visibility::Hidden)) => None,
+            (false, other) => other,
+        };
+        self
     }
 
     /// Sets the port to listen on. Defaults to any free port.
@@ -278,7 +290,7 @@ impl NodeBuilder {
     pub fn erl_flags(mut self, flags: ErlFlags) -> NodeBuilder {
         self.flags = flags.clone().or(self.flags);
         let epmd_port = self.settings.epmd.port();
-        self.settings.visibility = flags.chosen_visibility().unwrap_or(self.settings.visibility);
+        self.visibility = flags.chosen_visibility().or(self.visibility);
         self.listen = match (flags.dist_listen, flags.erl_epmd_port, flags.listen_min, flags.listen_max) {
             (Some(false), ..) => Listen::Off,
             (_, Some(port), ..) => Listen::Ports(port, port),
@@ -397,10 +409,14 @@ impl NodeBuilder {
         if let Some(tls) = &self.settings.tls {
             tls.warn_of_expiry();
         }
+        let chosen = match (self.listen, self.visibility) {
+            (Listen::Off, _) => Some(Visibility::Hidden),
+            (_, Some(visibility)) => Some(visibility),
+            (_, None) => read_visibility(process_variable).map_err(Box::new)?.or(self.default_visibility),
+        };
+        self.settings.visibility = chosen.unwrap_or_default();
+        self.settings.is_visibility_chosen = chosen.is_some();
         let listener = bind(&self.settings, self.listen, self.listen_address, name.host()).await?;
-        if listener.is_none() {
-            self.settings.visibility = Visibility::Hidden;
-        }
         let port = listener.as_ref().map(|listener| listener.address().port());
         let registration = match port {
             Some(port) => {

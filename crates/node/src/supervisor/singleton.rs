@@ -3,13 +3,17 @@
 //! The supervisor starts a *manager*, which starts a *candidate*. Once the candidate has registered the global name,
 //! the manager starts the child. The two are separate processes because `global` kills the loser of a name conflict.
 //! The manager survives that, so it can stop the child cleanly, and the supervisor sees no crash.
+//!
+//! Visible nodes have their own table of names, and cannot see a rust-only holder. So they take precedence: a rust-only
+//! candidate that has won its name stands by while one of them has it too, and exits if one of them takes it.
 
 use std::future::{Future, pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_term::{Pid, Term};
+use beamline_term::{Pid, Term, escape_controls};
 use tokio::sync::{oneshot, watch};
+use tokio::time::sleep;
 use tracing::info;
 
 use super::{ChildSpec, Shutdown, children};
@@ -20,6 +24,9 @@ use crate::service::global::{Global, name_to_register};
 
 /// The time that the manager gets to stop, in addition to the child's own.
 const SHUTDOWN_MARGIN: Duration = Duration::from_secs(1);
+
+/// How long the visible candidates get to replace a visible holder, before a rust-only node starts the child.
+const HEAD_START: Duration = Duration::from_millis(250);
 
 impl ChildSpec {
     /// Makes this child run on one node of the cluster at a time: the node that holds the [global](Global) `name`. The
@@ -42,8 +49,10 @@ impl ChildSpec {
     /// name `(atom("Elixir.Highlander"), child_id)`.
     ///
     /// During a network partition, each side runs the child. When the sides reconnect, the newer child is shut down,
-    /// which does not count as a restart. The child runs once among the nodes that
-    /// [share global names](crate::Visibility), so every hidden node runs its own.
+    /// which does not count as a restart.
+    ///
+    /// [Visible](crate::Visibility) nodes take precedence over rust-only ones, which stand by while a visible member has
+    /// the name, and stop their child within about a second if one takes it. Every hidden node runs its own.
     pub fn singleton(self, node: &Node, name: impl Into<Term>, joined: impl Future + Send + 'static) -> ChildSpec {
         let global = node.global();
         for module in global.election_modules() {
@@ -134,10 +143,19 @@ impl Singleton {
         // If the `joined` future panicked, there is nothing left to wait for.
         let _ = self.has_joined.clone().wait_for(|has_joined| *has_joined).await;
         let pid = me.pid().clone();
-        let Some(_tenure) = self.global.win(&self.name, &pid).await else {
+        let Some(tenure) = self.global.win(&self.name, &pid).await else {
             // The node is shutting down. Exiting would only start another election.
             return pending().await;
         };
+        tokio::select! {
+            biased;
+            () = self.stand_by_for_visible_holder(&mut me) => tenure.restart(),
+            () = self.global.wait_for_release(&self.name, &pid) => return,
+        }
+        // The next candidate cannot win, so this frees the name for another node.
+        if me.processes().context().is_draining() {
+            return;
+        }
         let (child_tx, child_rx) = oneshot::channel();
         let _ = elected.send(child_tx);
         let Ok(child) = child_rx.await else { return };
@@ -151,6 +169,25 @@ impl Singleton {
         tokio::select! {
             () = forward => {}
             () = self.global.wait_for_release(&self.name, &pid) => {}
+            () = self.global.wait_for_visible_holder(&self.name) => {}
+        }
+    }
+
+    /// Forwards the name's messages to its holder among the visible members, until they have none.
+    async fn stand_by_for_visible_holder(&self, me: &mut Process) {
+        while let Some(holder) = self.global.find_visible_holder(&self.name).await {
+            info!("singleton {} runs on {}, standing by", self.name, escape_controls(holder.pid.node().as_str()));
+            let forward = async {
+                while let Some(message) = me.receive().await {
+                    // As with any process that has just exited, the message is lost.
+                    let _ = me.processes().send((&holder.pid).into(), message).await;
+                }
+            };
+            tokio::select! {
+                () = forward => {}
+                () = self.global.wait_for_visible_release(&self.name, &holder) => {}
+            }
+            sleep(HEAD_START).await;
         }
     }
 }

@@ -40,3 +40,4 @@ mod ticks;
 mod timers;
 mod two_nodes;
 mod typed;
+mod visibility;

@@ -100,7 +100,9 @@ impl Global {
             let call = CallId(self.fresh_id());
             self.calls.pending.insert(call, (id, node.clone()));
             let effect = Effect::Call { id: call, node: node.clone(), from: from.clone(), request: command.term() };
-            if !self.deliver(&node, effect) {
+            if self.is_for_lock_peer(&node, &command) {
+                self.effects.push_back(effect);
+            } else if !self.deliver(&node, effect) {
                 self.finish_call(call, None);
             }
         }
@@ -147,8 +149,13 @@ impl Global {
         }
         let Some(multi_call) = self.calls.multi_calls.remove(&id) else { return };
         if let (true, Some((from, lock))) = (multi_call.refused, &multi_call.acquiring) {
+            let nodes = match multi_call.owner {
+                // A lock peer that has connected during the attempt has the lock too.
+                Owner::Claim(_) => self.with_lock_peers(&multi_call.granted),
+                _ => multi_call.granted,
+            };
             // Calls on a connection stay in order, so this release arrives before any retry.
-            self.call_all(Owner::Detached, from, &multi_call.granted, &Command::Release(lock.clone()));
+            self.call_all(Owner::Detached, from, &nodes, &Command::Release(lock.clone()));
         }
         if multi_call.owner != Owner::Detached {
             self.calls.done.push_back((multi_call.owner, !multi_call.refused));

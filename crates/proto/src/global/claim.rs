@@ -1,14 +1,17 @@
 //! Lock requests from the local application: `set_lock` with retries, and `del_lock`.
 //!
 //! A transaction (`trans`) is a `set_lock`, followed by the work and a `del_lock`.
+//!
+//! A *lock peer* is a member of another partition that we are connected to as a hidden node. Its requests never reach
+//! us, so it must have each of the application's locks for as long as we hold it. It never gets the `global` lock.
 
 use std::time::Duration;
 
-use beamline_term::Pid;
+use beamline_term::{Pid, Term};
 
 use super::call::{Command, Owner};
 use super::effect::{Completion, LockId, RequestId};
-use super::{Global, MAX_WAITING};
+use super::{GLOBAL, Global, MAX_WAITING};
 use crate::NodeName;
 
 /// A pending request to acquire or release a lock.
@@ -42,7 +45,8 @@ impl Claim {
 }
 
 impl Global {
-    /// Acquires a lock on `nodes` for a local process. Retries up to `retries` times, or forever if it is `None`.
+    /// Acquires a lock on `nodes` and the lock peers for a local process. Retries up to `retries` times, or forever if
+    /// it is `None`.
     ///
     /// Completes with `Locked`, `NotLocked` or `Busy`. `global:set_lock/1` locks this node and [`Global::visible`].
     pub fn set_lock(
@@ -58,10 +62,41 @@ impl Global {
         self.claim(request, Claim { pid, lock, nodes, action }, now);
     }
 
-    /// Releases a lock on `nodes`, or stops waiting for it. Completes with `Done`.
+    /// Releases a lock on `nodes` and the lock peers, or stops waiting for it. Completes with `Done`.
     pub fn del_lock(&mut self, request: RequestId, pid: Pid, lock: LockId, nodes: Vec<NodeName>, now: Duration) {
         self.withdraw(&pid, &lock);
         self.claim(request, Claim { pid, lock, nodes, action: Action::Release }, now);
+    }
+
+    /// Handles a new connection to a lock peer, and sets the locks there that the name server holds.
+    pub fn lock_peer_up(&mut self, node: &NodeName, now: Duration) {
+        self.now = now;
+        self.lock_peers.insert(node.clone());
+        self.release_unanswered(node);
+        let holder = self.config.name_server.clone();
+        for lock in self.locks.held_by(&holder) {
+            self.call_all(Owner::Detached, &holder, std::slice::from_ref(node), &Command::Set(lock));
+        }
+        self.run_pending();
+    }
+
+    /// Handles a closed connection to a lock peer.
+    pub fn lock_peer_down(&mut self, node: &NodeName, now: Duration) {
+        self.now = now;
+        self.lock_peers.remove(node);
+        self.fail_calls(node);
+        self.run_pending();
+    }
+
+    /// Returns whether `node` is a lock peer that should get `command`.
+    pub(super) fn is_for_lock_peer(&self, node: &NodeName, command: &Command) -> bool {
+        let (Command::Set(lock) | Command::Release(lock)) = command else { return false };
+        self.lock_peers.contains(node) && lock.resource != Term::Atom(GLOBAL)
+    }
+
+    /// Returns `nodes` and the current lock peers.
+    pub(super) fn with_lock_peers(&self, nodes: &[NodeName]) -> Vec<NodeName> {
+        nodes.iter().chain(self.lock_peers.iter().filter(|peer| !nodes.contains(peer))).cloned().collect()
     }
 
     fn claim(&mut self, request: RequestId, claim: Claim, now: Duration) {
@@ -105,6 +140,7 @@ impl Global {
             }
             Action::Release => Command::Release(lock.clone()),
         };
+        let nodes = self.with_lock_peers(&nodes);
         let is_held_locally = matches!(command, Command::Set(_))
             && nodes.len() > 1
             && nodes.contains(&self.config.node)

@@ -112,6 +112,8 @@ pub struct Global {
     effects: VecDeque<Effect>,
     /// Connected visible nodes.
     up: BTreeSet<NodeName>,
+    /// Connected nodes that share no names with us, but on which we set the application's locks.
+    lock_peers: BTreeSet<NodeName>,
     /// The other members of our partition, with their protocol versions. Some might not be connected yet.
     known: BTreeMap<NodeName, u32>,
     /// Nodes that are known to have the same name table.
@@ -171,6 +173,7 @@ impl Global {
             random: Random::new(config.seed),
             effects: VecDeque::new(),
             up: BTreeSet::new(),
+            lock_peers: BTreeSet::new(),
             known: BTreeMap::new(),
             synced: BTreeSet::new(),
             removing: BTreeSet::new(),

@@ -40,7 +40,15 @@ fn elixir_and_rust_nodes_meet_before_and_after_a_server_restart() {
         let authority = server.folder().join("certs/ca.crt");
         let variables = [("DATABASE_URL", url.as_str()), ("PGSSLROOTCERT", authority.to_str().unwrap())];
         let (setup, name) = (Setup::new("postgres", "heartbeat_interval = 200", &variables), unique("rust"));
-        let mut command = setup.command(&["node", "--name", &name, "--epmd-port", &epmd.port().to_string()]);
+        let mut command = setup.command(&[
+            "node",
+            "--visibility",
+            "visible",
+            "--name",
+            &name,
+            "--epmd-port",
+            &epmd.port().to_string(),
+        ]);
         command.env("BEAMLINE_CONFIG", setup.file.path());
         let rust = Program::spawn(command);
         let meet = |elixir: &mut Beam| {
@@ -190,7 +198,15 @@ fn finds_a_node_that_restarts_at_once() {
     let setup = Setup::new("postgres", "heartbeat_interval = 3600000", &[("DATABASE_URL", &url)]);
     let epmd = Epmd::beamline();
     let start = |name: &str| {
-        let mut command = setup.command(&["node", "--name", name, "--epmd-port", &epmd.port().to_string()]);
+        let mut command = setup.command(&[
+            "node",
+            "--visibility",
+            "visible",
+            "--name",
+            name,
+            "--epmd-port",
+            &epmd.port().to_string(),
+        ]);
         command.env("BEAMLINE_CONFIG", setup.file.path());
         Program::spawn(command)
     };

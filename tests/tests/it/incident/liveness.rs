@@ -11,6 +11,7 @@ use test_support::has_programs;
 use whole_clusters::{Beam, DEADLINE, Epmd, HOST, Otp, Program, Site, Terminal, for_each_otp, unique, wait_until};
 
 use super::array;
+use crate::visibility::visible_node;
 
 fn dashboard(epmd: &Epmd, node: &str) -> Site {
     Site::start(epmd.port(), &["dashboard", node, "--cookie", "c"])
@@ -164,7 +165,7 @@ for_each_otp!(
 fn with_full_peer_of_a_rust_node(cookie: &str, check: impl FnOnce(&Site)) {
     let epmd = Epmd::beamline();
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let builder = beamline::Node::builder(unique("shop")).cookie("c").epmd(beamline::node::Epmd::on_port(epmd.port()));
+    let builder = visible_node(unique("shop")).cookie("c").epmd(beamline::node::Epmd::on_port(epmd.port()));
     let shop = runtime.block_on(builder.start()).expect("the node should start");
     let name = unique("full");
     let program = Program::article_app("app_a", epmd.port(), &["--name", &name, "--cookie", cookie], &[]);

@@ -25,7 +25,7 @@ fn named_rust_pod(api: &ApiServer, pod: &str, name: &str, cookie: &str) -> (Prog
     let node = Program::start(
         "beamline",
         epmd.port(),
-        &["node", "--name", name, "--erl", &erl],
+        &["node", "--visibility", "visible", "--name", name, "--erl", &erl],
         &[("BEAMLINE_COOKIE", cookie)],
     );
     wait_for_log(&node, "is up on port", 1);
@@ -39,8 +39,12 @@ fn named_rust_pod(api: &ApiServer, pod: &str, name: &str, cookie: &str) -> (Prog
 fn second_node(epmd: &Epmd, name: &str) -> (Program, u16) {
     let port = free_port();
     let erl = format!("{ON_LOOPBACK} inet_dist_listen_min {port}");
-    let node =
-        Program::start("beamline", epmd.port(), &["node", "--name", name, "--cookie", COOKIE, "--erl", &erl], &[]);
+    let node = Program::start(
+        "beamline",
+        epmd.port(),
+        &["node", "--visibility", "visible", "--name", name, "--cookie", COOKIE, "--erl", &erl],
+        &[],
+    );
     wait_for_log(&node, "is up on port", 1);
     (node, port)
 }

@@ -95,7 +95,7 @@ fn elixir_calls_methods(otp: Otp) {
         ("{Cart.length(7), Cart.end_(7), Cart.length(7)}", "{3, :ok, 0}"),
         (r#"{Shop.Prices.quote("100"), Shop.Prices.quote("100", tip: 2, tax: 1, key: 1)}"#, "{100, 121}"),
         ("Enum.to_list(Shop.Prices.send(1))", "[1]"),
-        (r#":erpc.call(hd(Node.list()), Prices, :quote, ["5"])"#, "5"),
+        (r#":erpc.call(hd(Node.list(:connected)), Prices, :quote, ["5"])"#, "5"),
     ] {
         assert_eq!(beam.eval(code), result, "{code}");
     }

@@ -66,7 +66,7 @@ fn reports_harmful_options(epmd: &Epmd, mut beam: Beam) {
         Rings.horde(Shop.Jobs, members: :auto, distribution_strategy: Horde.UniformQuorumDistribution)"#,
     );
     let list = "[~r/^remsh.*$/, ~r/^rem-.*$/, ~r/^resizer@/]";
-    let hide = "start the Rust node with `--visibility rust-only`";
+    let hide = "leave the Rust node at its default visibility, `rust-only`";
     let keys = format!("would give keys to {RUST_NODE}");
     let expected = [
         format!(
@@ -134,7 +134,12 @@ fn printed_options_keep_a_hidden_rust_node_out() {
 
         // Horde counts a visible node, but not the hidden one.
         let visible = unique("visible");
-        let _visible = Program::start("beamline", epmd.port(), &["node", "--name", &visible, "--cookie", "c"], &[]);
+        let _visible = Program::start(
+            "beamline",
+            epmd.port(),
+            &["node", "--visibility", "visible", "--name", &visible, "--cookie", "c"],
+            &[],
+        );
         beam.eval_until(&format!("Node.connect(:{visible:?})"), "true");
         beam.eval_until(
             "for({_, node} <- Horde.Cluster.members(Jobs), node != node(), do: node)",

@@ -10,6 +10,7 @@ use beamline::prelude::*;
 use whole_clusters::{DEADLINE, HOST, Otp, for_each_otp, unique, wait_until};
 
 use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of};
+use crate::visibility::visible_node;
 
 #[test]
 fn otp27_and_host_otp_form_one_cluster_with_rust_nodes() {
@@ -21,7 +22,7 @@ fn mixed_cluster(releases: [Otp; 2]) {
     let fixture = Fixture::new();
     let (files, own) = (releases.map(|otp| fixture.issue(otp)), fixture.issue(Otp::Host));
     let mut beams = files.each_ref().map(|files| fixture.beam(files));
-    let nodes = [fixture.rust(&own), fixture.start(Node::builder(unique("pem")).tls(from_pem(&own)))];
+    let nodes = [fixture.rust(&own), fixture.start(visible_node(unique("pem")).tls(from_pem(&own)))];
     fixture.connect(&nodes[0], nodes[1].name());
     for beam in &mut beams {
         assert_eq!(beam.eval(&format!("Node.connect(:{:?})", nodes[0].name().as_str())), "true");

@@ -11,6 +11,7 @@ use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, Issuer, KeyPair, SanType
 use whole_clusters::{Beam, DEADLINE, HOST, Otp, for_each_otp, speed_target, unique};
 
 use super::{BOTH_VERSIONS, COOKIE, Credentials, Fixture, name_of};
+use crate::visibility::visible_node;
 
 /// Half of the setup time, which leaves room for a busy machine.
 const LIMIT: Duration = Duration::from_millis(3500);
@@ -193,7 +194,7 @@ fn long_rejects_short_lengths_inside_tls(otp: Otp) {
 fn rust_nodes_reject_each_other() {
     let fixture = Fixture::new();
     let own = fixture.issue(Otp::Host);
-    let (plain, good) = (fixture.start(Node::builder(unique("plain"))), fixture.rust(&own));
+    let (plain, good) = (fixture.start(visible_node(unique("plain"))), fixture.rust(&own));
     assert_dial_fails(&fixture, &own.flags(), plain.name().as_str(), "BL509");
     assert_dial_fails(&fixture, "", good.name().as_str(), "BL508");
     for (fault, code) in [(Fault::OtherCa, "BL511"), (Fault::Expired, "BL512"), (Fault::OtherHost, "BL513")] {
@@ -221,7 +222,7 @@ fn peer_that_closes_unasked_is_not_reported_as_plain() {
         }
     });
     let node =
-        fixture.start(Node::builder(unique("rust")).erl_flags(own.flags().parse().expect("flags")).peer_port(port));
+        fixture.start(visible_node(unique("rust")).erl_flags(own.flags().parse().expect("flags")).peer_port(port));
     let peer = unique("beam").parse().expect("a name");
     let error = fixture.runtime.block_on(node.connect(&peer)).expect_err("the peer should close");
     assert_eq!(error.cause().code(), "BL516");
@@ -241,7 +242,7 @@ fn closes_a_silent_client_after_the_setup_time() {
     let fixture = Fixture::new();
     let own = fixture.issue(Otp::Host);
     let flags = format!("{} -kernel net_setuptime 1", own.flags()).parse().expect("flags");
-    let node = fixture.start(Node::builder(unique("rust")).erl_flags(flags));
+    let node = fixture.start(visible_node(unique("rust")).erl_flags(flags));
     let mut client = TcpStream::connect((HOST, node.port().expect("a port"))).expect("a connection");
     client.set_read_timeout(Some(DEADLINE)).expect("a timeout");
     assert_eq!(client.read(&mut [0]).expect("a close"), 0);

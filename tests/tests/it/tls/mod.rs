@@ -15,6 +15,8 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use whole_clusters::{Beam, Epmd, HOST, Otp, Program, unique};
 
+use crate::visibility::visible_node;
+
 const COOKIE: &str = "secret";
 const FILES: [&str; 4] = ["tls.crt", "tls.key", "ca.crt", "ssl_dist.conf"];
 const BOTH_VERSIONS: &str = "['tlsv1.3', 'tlsv1.2']";
@@ -77,7 +79,7 @@ impl Fixture {
     }
 
     fn rust(&self, credentials: &Credentials) -> Node {
-        self.start(Node::builder(unique("rust")).erl_flags(credentials.flags().parse().expect("valid flags")))
+        self.start(visible_node(unique("rust")).erl_flags(credentials.flags().parse().expect("valid flags")))
     }
 
     fn start(&self, builder: NodeBuilder) -> Node {
@@ -94,7 +96,7 @@ impl Fixture {
         let program = Program::start(
             "beamline",
             self.epmd.port(),
-            &["node", "--name", name, "--cookie", COOKIE],
+            &["node", "--visibility", "visible", "--name", name, "--cookie", COOKIE],
             &[("ERL_AFLAGS", flags)],
         );
         program.wait_for_log("is up on port");

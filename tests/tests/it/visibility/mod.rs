@@ -11,6 +11,8 @@ use whole_clusters::{Beam, DEADLINE, Epmd, Foreign, Otp, Program, for_each_otp, 
 
 for_each_otp!(
     rust_only_nodes_find_everyone_and_stay_out_of_node_list,
+    lock_excludes_beam_nodes_and_is_released_with_its_holder,
+    singleton_gives_way_to_a_beam_node,
     hidden_node_finds_a_scope_that_starts_late_or_restarts;
     long: visible_rust_node_stays_with_the_beam_nodes,
     other_hidden_nodes_are_left_alone,
@@ -18,6 +20,11 @@ for_each_otp!(
     tools_find_rust_only_nodes,
     doctor_counts_the_beam_peers_of_a_rust_only_node
 );
+
+/// Returns a builder for a node that BEAM nodes treat as one of their own.
+pub(crate) fn visible_node(name: impl Into<String>) -> NodeBuilder {
+    Node::builder(name).visibility(Visibility::Visible)
+}
 
 /// The runtime and the epmd of one test.
 struct Machine {
@@ -81,12 +88,66 @@ fn wait_for_job(node: &Node) {
     });
 }
 
+#[track_caller]
+fn wait_for_standby(node: &Node) {
+    wait_until(&format!("{node:?} stands by"), DEADLINE, || {
+        let has_name = node.global().whereis(&atom("job").into()).is_some();
+        if has_name && node.whereis("job").is_none() { Ok(()) } else { Err(format!("has the name: {has_name}")) }
+    });
+}
+
+fn lock_excludes_beam_nodes_and_is_released_with_its_holder(otp: Otp) {
+    const IS_FREE: &str = ":global.trans({:ledger, self()}, fn -> true end, [node() | Node.list()], 0) == true";
+    let machine = Machine::new();
+    let mut first = machine.beam(otp, "first");
+    let node = machine.join(Visibility::RustOnly, first.name());
+    let try_lock = || machine.runtime.block_on(node.global().try_lock(atom("ledger"), 0)).expect("a running node");
+    assert_eq!(first.eval(":global.set_lock({:ledger, self()})"), "true");
+    assert!(try_lock().is_none());
+    first.eval(":global.del_lock({:ledger, self()})");
+
+    let lock = try_lock().expect("a free lock");
+    assert_eq!(first.eval(IS_FREE), "false");
+    machine.runtime.block_on(lock.release());
+    assert_eq!(first.eval(IS_FREE), "true");
+
+    // This one does not know the first, so only the Rust node can set the lock there.
+    let _lock = try_lock().expect("a free lock");
+    let mut later = machine.beam(otp, "later");
+    later.eval(&format!("true = Node.connect({:?})", node.name()));
+    later.eval_until(":ets.member(:global_locks, :ledger)", "true");
+    assert_eq!(later.eval(IS_FREE), "false");
+
+    machine.runtime.block_on(node.clone().stop());
+    for beam in [&mut first, &mut later] {
+        beam.eval_until(IS_FREE, "true");
+        assert_eq!(beam.log(), "");
+    }
+}
+
+fn singleton_gives_way_to_a_beam_node(otp: Otp) {
+    let machine = Machine::new();
+    let mut beam = machine.beam(otp, "beam");
+    beam.eval(":yes = :global.register_name(:job, self())");
+    let node = machine.join(Visibility::RustOnly, beam.name());
+    let _supervisor = machine.supervise_singleton(&node);
+    wait_for_standby(&node);
+    machine.runtime.block_on(node.global().send(atom("job"), &atom("hello"))).expect("a registered name");
+    assert_eq!(beam.eval("receive do :hello -> :forwarded end"), ":forwarded");
+
+    beam.eval(":global.unregister_name(:job)");
+    wait_for_job(&node);
+    assert_eq!(beam.eval(":global.register_name(:job, self())"), ":yes");
+    wait_for_standby(&node);
+    assert_eq!(beam.log(), "");
+}
+
 fn rust_only_nodes_find_everyone_and_stay_out_of_node_list(otp: Otp) {
     let machine = Machine::new();
     let mut a = machine.beam(otp, "a");
     let mut b = machine.beam(otp, "b");
-    a.eval(&format!("true = Node.connect({}); :yes = :global.register_name(:job, self())", b.atom()));
-    b.eval_until(":global.registered_names()", "[:job]");
+    a.eval(&format!("true = Node.connect({}); :yes = :global.register_name(:own, self())", b.atom()));
+    b.eval_until(":global.registered_names()", "[:own]");
     a.eval(":net_kernel.monitor_nodes(true)");
 
     // Each Rust node knows one BEAM node and nothing else.
@@ -111,8 +172,7 @@ fn rust_only_nodes_find_everyone_and_stay_out_of_node_list(otp: Otp) {
 
     assert_eq!(a.eval("Node.list()"), format!("[{}]", b.atom()));
     assert_eq!(a.eval(":erpc.multicall(Node.list(), Enum, :sum, [[1, 2]])"), "[ok: 3]");
-    assert_eq!(b.eval(":global.sync(); :global.registered_names()"), "[:job]");
-    assert_eq!(a.eval(":global.whereis_name(:job) == self()"), "true");
+    assert_eq!(b.eval(":global.sync(); :global.registered_names()"), "[:own]");
 
     machine.runtime.block_on(first.stop());
     wait_for_job(&second);
@@ -131,7 +191,7 @@ fn visible_rust_node_stays_with_the_beam_nodes(otp: Otp) {
     let machine = Machine::new();
     let mut beam = machine.beam(otp, "beam");
     let visible = machine.join(Visibility::Visible, beam.name());
-    // These two only know the visible Rust node, which cannot introduce them to each other.
+    // These two only know the visible Rust node.
     let first = machine.join(Visibility::RustOnly, visible.name().as_str());
     let second = machine.join(Visibility::RustOnly, visible.name().as_str());
     wait_for_peers(&first, NodeSet::Visible, &[second.name().as_str()]);
@@ -140,7 +200,7 @@ fn visible_rust_node_stays_with_the_beam_nodes(otp: Otp) {
 
     let _supervisors = [&visible, &first].map(|node| machine.supervise_singleton(node));
     wait_for_job(&visible);
-    wait_for_job(&first);
+    wait_for_standby(&first);
     assert_eq!(beam.eval("Node.list()"), format!("[{:?}]", visible.name()));
     assert_eq!(beam.eval(":global.sync(); node(:global.whereis_name(:job))"), format!("{:?}", visible.name()));
     assert_eq!(beam.log(), "");
@@ -174,18 +234,21 @@ fn other_hidden_nodes_are_left_alone(otp: Otp) {
 fn flag_and_variable_choose_the_visibility(otp: Otp) {
     let machine = Machine::new();
     let mut beam = machine.beam(otp, "beam");
-    for (flags, variable, expected) in [
-        (&["--visibility", "rust-only"][..], "", r#"{:"rust-only", false}"#),
-        (&[], "rust-only", r#"{:"rust-only", false}"#),
-        (&["--hidden"], "rust-only", "{:hidden, false}"),
-        (&["--visibility", "visible"], "hidden", "{:visible, true}"),
+    for (program, flags, variable, expected) in [
+        ("beamline", &["node"][..], "", r#"{:"rust-only", false}"#),
+        ("beamline", &["node"], "visible", "{:visible, true}"),
+        ("app_a", &[], "", "{:visible, true}"),
+        ("app_a", &["--visibility", "rust-only"], "", r#"{:"rust-only", false}"#),
+        ("app_a", &[], "rust-only", r#"{:"rust-only", false}"#),
+        ("app_a", &["--hidden"], "rust-only", "{:hidden, false}"),
+        ("app_a", &["--visibility", "visible"], "hidden", "{:visible, true}"),
     ] {
         let name = unique("app");
-        let arguments = [&["--name", &name, "--cookie", "secret"], flags].concat();
-        let _program = Program::start("app_a", machine.epmd.port(), &arguments, &[("BEAMLINE_VISIBILITY", variable)]);
+        let arguments = [flags, &["--name", &name, "--cookie", "secret"]].concat();
+        let _program = Program::start(program, machine.epmd.port(), &arguments, &[("BEAMLINE_VISIBILITY", variable)]);
         beam.eval_until(&format!("app = :{name:?}; Node.connect(app)"), "true");
         let state = "{:erpc.call(app, :erlang, :system_info, [:beamline_visibility]), app in Node.list()}";
-        assert_eq!(beam.eval(state), expected, "{flags:?} {variable}");
+        assert_eq!(beam.eval(state), expected, "{program} {flags:?} {variable}");
     }
 
     let name = unique("tool");
@@ -220,6 +283,7 @@ fn tools_find_rust_only_nodes(otp: Otp) {
     let members: BTreeSet<String> = rust.into_iter().chain([beam.name()]).map(str::to_owned).collect();
     for via in [beam.name(), rust[0], rust[1]] {
         assert_eq!(nodes_in(&run(&["rpc", "@all", "node()", "--via", via])), members, "via {via}");
+        assert_eq!(nodes_in(&format!("{via} {}", run(&["nodes", via]))), members, "peers of {via}");
     }
     for via in [beam.name(), rust[1]] {
         let table = run(&["observer", via, "--once", "nodes"]);

@@ -89,7 +89,7 @@ Impact:
     and :nodes also keeps a hidden node out.
   - Horde 0.10 is reported with members: :auto and UniformQuorumDistribution.
     The doctor does not know the Rust node's visibility, so it reports this even
-    if your nodes are hidden.
+    though the default, rust-only, is safe.
 
   Without --rust-node, the doctor tests the name rust_app on the node's host. It
   reads the libraries' start options, lists no processes, and changes nothing.

@@ -90,7 +90,7 @@ fn settings(
     let (visibility, visibility_source) = match flags.visibility {
         Some(visibility) => (visibility, variable_source("BEAMLINE_VISIBILITY")),
         None if flags.hidden => (Visibility::Hidden, flag_source("-hidden")),
-        None => (Visibility::Visible, flag_source("-hidden")),
+        None => (Visibility::default(), flag_source("-hidden")),
     };
     let mut settings = vec![
         (

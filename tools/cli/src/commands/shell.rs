@@ -3,7 +3,7 @@
 use beamline_console::{Shell, ShellError};
 use beamline_flags::NodeFlags;
 use beamline_flags::internal::unlogged_builder;
-use beamline_node::Cookie;
+use beamline_node::{Cookie, Visibility};
 use beamline_registry::NodeRegistry;
 use clap::Args;
 
@@ -118,7 +118,11 @@ pub(super) async fn run(arguments: ShellArguments) -> Result<Exit, CliError> {
     let node = match &target {
         // A guest does not listen or register with epmd.
         Some(target) if is_nameless => start_guest(&flags, target, "shell", reach::limits()).await?,
-        _ => start_tool(unlogged_builder(&reach::with_cookie(flags))?.limits(reach::limits())).await?,
+        _ => {
+            // The shell stands in for `iex`, whose `Node.list()` and NodeRegistry include BEAM nodes.
+            let builder = unlogged_builder(&reach::with_cookie(flags))?.default_visibility(Visibility::Visible);
+            start_tool(builder.limits(reach::limits())).await?
+        }
     };
     NodeRegistry::new(&node).export();
     let mut shell = Shell::new();

@@ -286,7 +286,7 @@ pub(super) const CODES: &[Code] = &[
         "Horde would count a Rust node against its quorum",
         "With `members: :auto`, every visible node is a member. A Rust node never reports itself as alive, so Horde \
          can lose its quorum and stop its processes.",
-        "Start the Rust node with `--visibility rust-only`, or list the members explicitly.",
+        "Leave the Rust node at its default visibility, `rust-only`, or list the members explicitly.",
     ),
     warning(
         "BL633",

@@ -29,6 +29,11 @@ impl Tenure {
         registry.elected.pin().insert(pid.clone(), Instant::now());
         Tenure { registry: Arc::clone(registry), pid: pid.clone() }
     }
+
+    /// Counts the holder's age from now on.
+    pub(crate) fn restart(&self) {
+        self.registry.elected.pin().insert(self.pid.clone(), Instant::now());
+    }
 }
 
 impl Drop for Tenure {
@@ -66,7 +71,7 @@ impl Global {
                 continue;
             }
             let tenure = Tenure::start(&self.registry, pid);
-            match self.register_with(name.clone(), pid, &resolve).await {
+            match self.register_in_own_table(name.clone(), pid, &resolve).await {
                 Ok(()) => return Some(tenure),
                 Err(RegisterError::Stopped { .. }) => return None,
                 Err(_) => sleep(RETRY_DELAY).await,

@@ -13,6 +13,9 @@ use crate::connection::NodeSet;
 /// A lock that is held on this node and on all visible nodes that were connected when it was requested. Dropping it
 /// releases the lock.
 ///
+/// A [rust-only](crate::Visibility::RustOnly) node also holds it on the visible members of its cluster, even on those
+/// that connect later. So it excludes `:global.trans` in Elixir.
+///
 /// The lock is advisory: it only excludes other requests for the same resource, from any node. If this node stops or is
 /// disconnected, the other nodes release it.
 #[must_use = "the lock is released when this is dropped"]
@@ -56,7 +59,7 @@ impl Lock {
         &self.lock.resource
     }
 
-    /// Returns the nodes on which the lock is held, including this one.
+    /// Returns the nodes on which the lock was requested, including this one.
     pub fn nodes(&self) -> &[NodeName] {
         &self.nodes
     }
@@ -130,6 +133,7 @@ impl Global {
 
     async fn acquire(&self, resource: Term, retries: Option<u32>) -> Result<Option<Lock>, LockError> {
         let mut nodes = self.registry.connections().nodes(NodeSet::Visible);
+        nodes.extend(self.registry.connections().visible_members());
         nodes.push(self.registry.context().name().clone());
         self.acquire_on(nodes, resource, retries).await
     }

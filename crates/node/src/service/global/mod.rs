@@ -13,6 +13,7 @@ mod rules;
 mod server;
 #[cfg(test)]
 mod tests;
+mod visible_names;
 
 use std::any::type_name;
 use std::future::poll_fn;
@@ -122,6 +123,8 @@ impl Resolve {
 /// A name can be any term, and its process can run on any node. Every node has a copy of the table, so lookups are
 /// local. A name is removed when its process exits or its node goes down.
 ///
+/// Only nodes with the same [`Visibility`](crate::Visibility) share names, so choose `Visible` to share them with Elixir.
+///
 /// Write names as [`GlobalName`](crate::GlobalName)s. A `&str` becomes the string `"worker"`, which Elixir's
 /// `{:global, :worker}` does not find, so the first registration of one logs a warning.
 ///
@@ -161,6 +164,8 @@ impl Global {
     /// can still complete after the future is dropped. A later [`unregister`](Global::unregister) removes the name in
     /// either case.
     ///
+    /// If no [visibility](crate::Visibility) was chosen, a name also counts as taken while a visible member has it.
+    ///
     /// # Errors
     /// Fails if the name is taken or the process already has one. Only [`RegisterError::Busy`] is worth retrying.
     pub async fn register(&self, name: impl Into<Term>, pid: &Pid) -> Result<(), RegisterError> {
@@ -178,6 +183,18 @@ impl Global {
         resolve: &Resolve,
     ) -> Result<(), RegisterError> {
         let name = name_to_register(name);
+        let context = self.registry.context();
+        // A program that has not chosen to keep its names apart may rely on being the only holder.
+        if !context.settings().is_visibility_chosen
+            && !context.is_draining()
+            && let Some(holder) = self.find_visible_holder(&name).await
+        {
+            return Err(RegisterError::Taken { name, pid: holder.pid });
+        }
+        self.register_in_own_table(name, pid, resolve).await
+    }
+
+    async fn register_in_own_table(&self, name: Term, pid: &Pid, resolve: &Resolve) -> Result<(), RegisterError> {
         if self.registry.context().is_draining() {
             return Err(RegisterError::Stopped { name });
         }

@@ -24,6 +24,9 @@ pub(crate) enum Input {
     NodeUp(NodeName, Mark),
     /// A node disconnected. All its messages are before the mark.
     NodeDown(NodeName, bool, Mark),
+    /// A visible member connected to this rust-only node.
+    LockPeerUp(NodeName),
+    LockPeerDown(NodeName),
     /// A connection attempt failed, with the reason.
     ConnectFailed(NodeName, String),
     /// A node that we were asked to connect to is not a member for us, but is not lost either. It is connected as a
@@ -152,6 +155,14 @@ impl NameRegistry {
 
     pub(crate) fn node_up(&self, node: &NodeName) {
         self.notify(Input::NodeUp(node.clone(), self.mark()));
+    }
+
+    pub(crate) fn lock_peer_up(&self, node: &NodeName) {
+        self.notify(Input::LockPeerUp(node.clone()));
+    }
+
+    pub(crate) fn lock_peer_down(&self, node: &NodeName) {
+        self.notify(Input::LockPeerDown(node.clone()));
     }
 
     pub(crate) fn disconnect_cleanly(&self, node: &NodeName) {

@@ -205,6 +205,8 @@ impl NameServer {
                 self.calls.node_down(&node);
                 self.core.node_down(&node, on_purpose, self.started.elapsed());
             }
+            Input::LockPeerUp(node) => self.core.lock_peer_up(&node, now),
+            Input::LockPeerDown(node) => self.core.lock_peer_down(&node, now),
             Input::Exclude(node, mark) => {
                 self.messages_before(mark);
                 self.core.exclude(&node, self.started.elapsed());

@@ -4,9 +4,12 @@
 //! its peers, and dials the other members and the rust-only nodes among the hidden peers. It never dials any other
 //! hidden node, and never disconnects.
 //!
-//! A hidden peer counts as rust-only if it says so when it is asked through the member's `erpc`. Scopes are not
-//! introduced either, so `service/pg` repeats its `discover` message to each hidden peer until that peer's scope replies.
+//! A Rust member lists its rust-only peers. A BEAM member's hidden peer counts as rust-only if it says so when it is
+//! asked through the member's `erpc`. A node that knows no member learns of one from its rust-only peers.
+//!
+//! Scopes are not introduced either, so `service/pg` repeats its `discover` message to each hidden peer until that peer's scope replies.
 
+mod introductions;
 mod survey;
 
 use std::collections::{BTreeMap, HashMap};
@@ -19,6 +22,8 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
+use self::introductions::Introducer;
+pub(crate) use self::introductions::Introductions;
 pub(crate) use self::survey::is_rust_only;
 use self::survey::{Listing, Survey};
 use super::global::STALE_REPORT_WINDOW;
@@ -43,13 +48,15 @@ const RETRY_DELAYS: Backoff = Backoff::new(INTERVAL, Duration::from_secs(30));
 const WARN_AT_FAILURE: u32 = 3;
 
 /// Starts the task if the node needs it. The returned value becomes `true` once the node has tried all listed nodes.
-pub(super) fn start(calls: &Arc<Calls>) -> watch::Receiver<bool> {
+pub(super) fn start(calls: &Arc<Calls>, introductions: Arc<Introductions>) -> watch::Receiver<bool> {
     let (joined, receiver) = watch::channel(false);
     let settings = calls.context().settings();
     if settings.visibility == Visibility::RustOnly && settings.connect_all {
         let mesh = Mesh {
             calls: Arc::clone(calls),
             survey: Survey::default(),
+            introductions,
+            introducer: Introducer::default(),
             missing: BTreeMap::new(),
             attempts: JoinSet::new(),
             attempted: HashMap::new(),
@@ -62,6 +69,8 @@ pub(super) fn start(calls: &Arc<Calls>) -> watch::Receiver<bool> {
 struct Mesh {
     calls: Arc<Calls>,
     survey: Survey,
+    introductions: Arc<Introductions>,
+    introducer: Introducer,
     /// The nodes that a member lists and that we are not connected to.
     missing: BTreeMap<NodeName, Missing>,
     attempts: JoinSet<Result<Outcome, CallError>>,
@@ -98,7 +107,11 @@ enum Outcome {
 impl Mesh {
     async fn run(mut self, mut events: Events, joined: watch::Sender<bool>) {
         while !self.calls.context().is_draining() {
-            let listed = self.survey.poll(&self.calls).await;
+            let mut listed = self.survey.poll(&self.calls).await;
+            self.introducer.introduce(&self.calls, &self.survey.contacts());
+            for member in self.introductions.pending(self.calls.connections()) {
+                listed.insert(member, Listing::Member);
+            }
             self.connect_missing(listed);
             let is_first_attempt =
                 |state: &Missing| matches!(state, Missing::Trying { failures } if failures.count == 0);
@@ -130,13 +143,16 @@ impl Mesh {
         }
     }
 
-    /// Waits until the deadline, or until an attempt ends or a member connects.
+    /// Waits until the deadline, or until an attempt ends, a member connects or is introduced, or a peer needs an
+    /// introduction.
     async fn wait(&mut self, events: &mut Events, deadline: Instant) {
         let connections = Arc::clone(self.calls.connections());
+        let has_contacts = !self.survey.contacts().is_empty();
         let member_connected = async {
             while let Some(event) = events.next().await {
-                if let NodeEvent::Up { node, .. } = event
-                    && connections.get(node.as_atom()).is_some_and(|connection| connection.is_hidden_member())
+                if let NodeEvent::Up { node, hidden } = event
+                    && let Some(connection) = connections.get(node.as_atom())
+                    && (connection.is_hidden_member() || has_contacts && !hidden)
                 {
                     return;
                 }
@@ -145,6 +161,7 @@ impl Mesh {
         let mut finished = tokio::select! {
             Some(finished) = self.attempts.join_next_with_id() => Some(finished),
             () = member_connected => None,
+            () = self.introductions.changed() => None,
             () = sleep_until(deadline) => None,
         };
         // An attempt only fails to join if the node is stopping.

@@ -25,6 +25,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How a member lists a node.
 pub(super) enum Listing {
     Member,
+    RustOnly,
     HiddenPeerOf(NodeName),
 }
 
@@ -47,6 +48,7 @@ struct Report {
     from: NodeName,
     can_relay: bool,
     visible: Vec<NodeName>,
+    /// All hidden peers of a BEAM node, or the rust-only peers of a Rust node.
     hidden: Vec<NodeName>,
 }
 
@@ -65,7 +67,7 @@ impl Survey {
         while let Some(report) = requests.join_next().await {
             reports.extend(report.ok().flatten());
         }
-        // Only a member that can relay reports hidden nodes, so it is the better one to keep asking.
+        // A BEAM member knows the rust-only nodes that have only discovered the Elixir application, so keep asking that one.
         reports.sort_by_key(|report| !report.can_relay);
 
         let mut listed = BTreeMap::new();
@@ -79,7 +81,8 @@ impl Survey {
                 continue;
             }
             for node in hidden {
-                listed.entry(node).or_insert_with(|| Listing::HiddenPeerOf(from.clone()));
+                let listing = if can_relay { Listing::HiddenPeerOf(from.clone()) } else { Listing::RustOnly };
+                listed.entry(node).or_insert(listing);
             }
             for node in visible {
                 self.members.entry(node.clone()).and_modify(|member| member.is_listed = true);
@@ -87,6 +90,11 @@ impl Survey {
             }
         }
         listed
+    }
+
+    /// Returns the members that no other one lists. All the others can be found through them.
+    pub(super) fn contacts(&self) -> Vec<NodeName> {
+        self.members.iter().filter(|(_, member)| !member.is_listed).map(|(name, _)| name.clone()).collect()
     }
 
     /// Returns whether any member is connected, and all connected members have replied.
@@ -101,15 +109,23 @@ async fn ask(calls: Arc<Calls>, from: NodeName, known: Option<Member>) -> Option
         Some(member) => member.can_relay,
         None => call(&calls, &from, "function_exported", &(atom("erpc"), atom("call"), 5)).await?,
     };
-    let visible = peers(&calls, &from, "visible").await?;
-    let mut hidden = if can_relay { peers(&calls, &from, "hidden").await? } else { Vec::new() };
+    let visible = peers(&calls, &from, "nodes", "visible").await?;
+    let mut hidden = match can_relay {
+        true => peers(&calls, &from, "nodes", "hidden").await?,
+        false => peers(&calls, &from, "system_info", "beamline_hidden_members").await.unwrap_or_default(),
+    };
     // A tool may be gone before it is asked, and the member would then try to dial it.
     hidden.retain(|peer| !tool_name::is_pooled(peer));
     Some(Report { from, can_relay, visible, hidden })
 }
 
-async fn peers(calls: &Arc<Calls>, member: &NodeName, kind: &'static str) -> Option<Vec<NodeName>> {
-    let names: Vec<Atom> = call(calls, member, "nodes", &(atom(kind),)).await?;
+async fn peers(
+    calls: &Arc<Calls>,
+    member: &NodeName,
+    function: &'static str,
+    kind: &'static str,
+) -> Option<Vec<NodeName>> {
+    let names: Vec<Atom> = call(calls, member, function, &(atom(kind),)).await?;
     Some(names.iter().take(MAX_NODES).filter_map(|name| NodeName::from_atom(name).ok()).collect())
 }
 

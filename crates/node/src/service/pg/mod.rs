@@ -15,6 +15,7 @@ use beamline_term::{Atom, Pid, Term, atom};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::call::Calls;
+use crate::connection::Connection;
 use crate::context::NodeContext;
 use crate::visibility::Visibility;
 
@@ -72,15 +73,16 @@ impl Scopes {
         }
     }
 
-    /// Notifies the scopes of a new connection. Like in OTP, a visible node only discovers scopes on visible peers. A
-    /// hidden or rust-only node is never discovered, so it contacts all its peers.
-    pub(crate) fn node_up(&self, node: &NodeName, hidden: bool) {
-        if hidden && self.calls.context().settings().visibility == Visibility::Visible {
+    /// Notifies the scopes of a new connection. A visible node only discovers scopes on the members of its cluster. OTP
+    /// never discovers a hidden or rust-only node, so such a node contacts all its peers.
+    pub(crate) fn node_up(&self, connection: &Connection) {
+        let is_member = !connection.is_hidden() || connection.is_hidden_member();
+        if !is_member && self.calls.context().settings().visibility == Visibility::Visible {
             return;
         }
         for scope in self.running.pin().values() {
             // The receiver is gone once the node has stopped.
-            let _ = scope.inputs.send(Input::NodeUp(node.clone()));
+            let _ = scope.inputs.send(Input::NodeUp(connection.peer.name.clone()));
         }
     }
 

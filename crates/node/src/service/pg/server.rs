@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use beamline_proto::NodeName;
 use beamline_proto::control::Control;
 use beamline_proto::flags::Flags;
 use beamline_proto::pg::{Effect, Scope};
@@ -26,6 +27,11 @@ const MAX_BATCH: usize = 256;
 
 /// How often a hidden or rust-only node looks for the scopes that it has not found yet.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often it looks after a peer has connected, and for how long. That peer is often still starting, and a new host of
+/// entities only waits a second for the others before it takes all shards.
+const EARLY_DISCOVERY_INTERVAL: Duration = Duration::from_millis(200);
+const EARLY_DISCOVERY_TIME: Duration = Duration::from_secs(10);
 
 struct ScopeServer {
     name: Atom,
@@ -89,8 +95,12 @@ fn spawn(
     let shared = Arc::clone(shared);
     let mut server = ScopeServer { name, me, core, shared, monitors: HashMap::new(), changed: HashSet::new() };
     server.restore();
-    let set = if server.is_visible() { NodeSet::Visible } else { NodeSet::Connected };
-    for peer in scopes.calls.connections().nodes(set) {
+    let connections = scopes.calls.connections();
+    let peers = match server.is_visible() {
+        true => [connections.nodes(NodeSet::Visible), connections.hidden_members()].concat(),
+        false => connections.nodes(NodeSet::Connected),
+    };
+    for peer in peers {
         server.core.node_up(&peer);
     }
     let exited = process.subscribe_exit();
@@ -102,6 +112,10 @@ fn spawn(
 impl ScopeServer {
     fn is_visible(&self) -> bool {
         self.me.connections().context().settings().visibility == Visibility::Visible
+    }
+
+    fn is_hidden_member(&self, node: &NodeName) -> bool {
+        self.me.connections().get(node.as_atom()).is_some_and(|connection| connection.is_hidden_member())
     }
 
     /// Restores the local members that the scope's previous process left in the table.
@@ -119,6 +133,7 @@ impl ScopeServer {
     async fn run(mut self, inputs: &mut mpsc::UnboundedReceiver<Input>) {
         let is_visible = self.is_visible();
         let mut discovery = pin!(sleep(DISCOVERY_INTERVAL));
+        let mut early_until = Instant::now();
         loop {
             self.apply_effects();
             self.publish();
@@ -126,9 +141,17 @@ impl ScopeServer {
                 biased;
                 () = &mut discovery, if !is_visible => {
                     self.discover_missing_scopes();
-                    discovery.as_mut().reset(Instant::now() + DISCOVERY_INTERVAL);
+                    let now = Instant::now();
+                    let interval = if now < early_until { EARLY_DISCOVERY_INTERVAL } else { DISCOVERY_INTERVAL };
+                    discovery.as_mut().reset(now + interval);
                 }
                 input = inputs.recv() => match input {
+                    Some(Input::NodeUp(node)) if !is_visible && self.is_hidden_member(&node) => {
+                        early_until = Instant::now() + EARLY_DISCOVERY_TIME;
+                        let next = discovery.deadline().min(Instant::now() + EARLY_DISCOVERY_INTERVAL);
+                        discovery.as_mut().reset(next);
+                        self.core.node_up(&node);
+                    }
                     Some(input) => self.input(input),
                     None => return,
                 },

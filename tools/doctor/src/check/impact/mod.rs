@@ -16,7 +16,7 @@ use crate::Finding;
 pub(crate) const BLIND_SPOT: &str = "the doctor cannot see how the application itself uses Node.list(); see \
                                      docs/start/elixir-cluster.md#before-the-first-rust-node-joins";
 
-const RUST_ONLY: &str = "start the Rust node with `--visibility rust-only`";
+const RUST_ONLY: &str = "leave the Rust node at its default visibility, `rust-only`";
 
 /// The name that is tested if the user gives none.
 const EXAMPLE_NAME: &str = "rust_app";
