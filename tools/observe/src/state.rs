@@ -35,6 +35,9 @@ const MAX_DEPARTED: usize = 64;
 /// A connection is only reported as missing after this long, because new nodes connect to their peers one by one.
 pub(crate) const CONNECT_GRACE: Duration = Duration::from_millis(1500);
 
+/// The additional time for a connection of a rust-only node, which has to poll for new members.
+const POLL_GRACE: Duration = Duration::from_secs(2);
+
 /// The known state of a node. Cloning it is cheap.
 #[derive(Debug, Clone)]
 pub struct Member {
@@ -142,6 +145,8 @@ struct Entry {
     /// The reason why the last connection to the node closed, if it did.
     close_reason: Option<String>,
     other_side: OtherSide,
+    /// Whether it is a rust-only node among visible ones.
+    is_rust_only: bool,
 }
 
 impl Entry {
@@ -171,6 +176,7 @@ impl Entry {
             reported_missing: BTreeSet::new(),
             close_reason: None,
             other_side: OtherSide::None,
+            is_rust_only: false,
         }
     }
 }
@@ -309,7 +315,8 @@ impl State {
             }
             entry.is_listed = listed.contains(name);
             entry.listed_since = entry.listed_since.or(Some(now)).filter(|_| entry.is_listed);
-            entry.member.is_hidden = rust_only.contains(name) || hidden.contains(name) && !peers.contains(name);
+            entry.is_rust_only = rust_only.contains(name);
+            entry.member.is_hidden = entry.is_rust_only || hidden.contains(name) && !peers.contains(name);
         }
         let leaving = self.entries.extract_if(.., |name, _| gone(name) && !self.roots.contains(name));
         for (name, entry) in leaving {
@@ -333,7 +340,8 @@ impl State {
             self.departed.retain(|departed| departed.member.name != name);
             let mut entry = Entry::new(name.clone(), true);
             entry.listed_since = Some(now);
-            entry.member.is_hidden = rust_only.contains(&name);
+            entry.is_rust_only = rust_only.contains(&name);
+            entry.member.is_hidden = entry.is_rust_only;
             self.entries.insert(name.clone(), entry);
             effects.start.push(name);
         }
@@ -349,22 +357,33 @@ impl State {
 
     /// Updates the set of members that a node is not connected to.
     fn update_missing(&mut self, name: &NodeName, now: Instant) {
-        let others: BTreeSet<NodeName> = self
-            .members()
-            .filter(|other| other.name != *name && !other.is_hidden)
-            .map(|other| other.name.clone())
-            .collect();
+        // A rust-only node that this machine cannot reach may be one that its peers cannot dial either.
+        let is_in_mesh = |entry: &Entry| match entry.is_rust_only {
+            true => entry.member.reach == Reachability::Up,
+            false => !entry.member.is_hidden,
+        };
+        // Each of the others, and whether it is rust-only.
+        let mut others = BTreeMap::new();
+        for other in self.members().filter_map(|member| self.entries.get(&member.name)) {
+            if other.member.name != *name && is_in_mesh(other) {
+                others.insert(other.member.name.clone(), other.is_rust_only);
+            }
+        }
         let Some(entry) = self.entries.get_mut(name) else { return };
-        let Member { reach, is_hidden, sample, missing, .. } = &mut entry.member;
-        let peers = match sample {
-            Some((sample, _)) if entry.is_listed && *reach == Reachability::Up && !*is_hidden => &sample.visible,
+        let is_judged = entry.is_listed && entry.member.reach == Reachability::Up && is_in_mesh(entry);
+        let Member { sample, missing, .. } = &mut entry.member;
+        let sample = match sample {
+            Some((sample, _)) if is_judged => sample,
             // The node's connections are no longer known.
             _ => return missing.clear(),
         };
-        missing.retain(|other, _| others.contains(other) && peers.binary_search(other).is_err());
-        for other in &others {
-            if peers.binary_search(other).is_err() {
-                missing.entry(other.clone()).or_insert(now);
+        missing.retain(|other, _| others.contains_key(other));
+        for (other, is_rust_only) in &others {
+            let is_polled = *is_rust_only || entry.is_rust_only;
+            if sample.visible.binary_search(other).is_ok() || is_polled && sample.hidden.contains(other) {
+                missing.remove(other);
+            } else {
+                missing.entry(other.clone()).or_insert(if is_polled { now + POLL_GRACE } else { now });
             }
         }
         let is_due = |since: &Instant| now.duration_since(*since) >= CONNECT_GRACE;
@@ -376,7 +395,7 @@ impl State {
         let events = &mut self.events;
         entry.reported_missing.retain(|other| {
             let is_missing = missing.contains_key(other);
-            if !is_missing && others.contains(other) {
+            if !is_missing && others.contains_key(other) {
                 events.add(name, EventKind::LinkBack(other.clone()));
             }
             is_missing

@@ -137,6 +137,32 @@ async fn logs_missing_connection_after_grace_period_and_on_recovery() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn finds_missing_connections_of_rust_only_members() {
+    let reading = |visible: &[&str], hidden: &[&str], side: fn(Vec<NodeName>) -> OtherSide| {
+        let mut reading = connected_to(visible).unwrap();
+        reading.sample.hidden = hidden.iter().map(|peer| name(peer)).collect();
+        reading.other_side = side(reading.sample.hidden.clone());
+        Ok(reading)
+    };
+    let mut scenario = Scenario::of(&["a@h"]);
+    // Nodes r and s are rust-only, and s is only connected to a. Node t cannot be reached, so it does not count.
+    for _ in 0..3 {
+        scenario.record_poll("a@h", reading(&["b@h"], &["r@h", "s@h", "t@h"], OtherSide::RustOnly));
+        scenario.record_poll("b@h", reading(&["a@h"], &["r@h"], OtherSide::RustOnly));
+        scenario.record_poll("r@h", reading(&[], &["a@h", "b@h"], OtherSide::Visible));
+        scenario.record_poll("s@h", reading(&[], &["a@h"], OtherSide::Visible));
+        scenario.record_poll("t@h", fails("t@h"));
+        scenario.now += CONNECT_GRACE + POLL_GRACE;
+    }
+    let mut links = Vec::new();
+    for member in scenario.state.members() {
+        let lacks = member.missing.keys().filter(|other| member.lacks(other, scenario.now));
+        links.extend(lacks.map(|other| format!("{}{}", member.name.alive(), other.alive())));
+    }
+    assert_eq!(links, ["bs", "rs", "sb", "sr"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn logs_restarts_and_strategy_failures() {
     let mut scenario = Scenario::of(&["a@h"]);
     let with = |error: Option<&str>, creation: u32| {

@@ -1,6 +1,8 @@
-//! `beamline nodes`: lists the visible peers of a node.
+//! `beamline nodes`: lists the visible and rust-only peers of a node.
 
-use beamline_term::{Atom, escape_controls};
+use beamline_node::NodeName;
+use beamline_node::internal::HiddenMembers;
+use beamline_term::{Atom, atom, escape_controls};
 use clap::Args;
 
 use crate::error::CliError;
@@ -18,7 +20,12 @@ pub(super) struct NodesArguments {
 
 pub(super) async fn run(NodesArguments { output, target }: &NodesArguments) -> Result<Exit, CliError> {
     with_guest(&target.node, &target.connection, async |node, peer| {
-        let names: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(target.connection.timeout).await?;
+        let timeout = target.connection.timeout;
+        let mut names: Vec<Atom> = node.call(peer, ("erlang", "nodes"), ()).timeout(timeout).await?;
+        let hidden: Vec<Atom> = node.call(peer, ("erlang", "nodes"), (atom("hidden"),)).timeout(timeout).await?;
+        let hidden = hidden.iter().filter_map(|name| NodeName::from_atom(name).ok());
+        let hidden: Vec<NodeName> = hidden.filter(|name| name != node.name()).collect();
+        names.extend(HiddenMembers::default().select(node, peer, &hidden).await.iter().map(NodeName::to_atom));
         if output.is_json() {
             print_json(&Vec::from_iter(names.iter().map(Atom::as_str)));
             return Ok(Exit::Ok);
