@@ -54,7 +54,7 @@
 //! | know who is online, with Phoenix.Presence or without Elixir | [`presence`] |
 //! | convert between Rust types and Erlang terms | [`term::serde`] |
 //! | test on one node or on a local cluster | [`testing`](guide::testing) (feature `testing`) |
-//! | set limits, [encrypt connections](node::Tls) or [hide from a cluster](node::Visibility) | [`node`] |
+//! | set limits, [encrypt connections](node::Tls) or [appear in Elixir's `Node.list()`](node::Visibility) | [`node`] |
 //!
 //! # Features
 //!

@@ -23,7 +23,7 @@
 //! let worker = node.spawn(async |mut me| while me.receive().await.is_some() {});
 //! node.global().register(&jobs, &worker).await?;
 //!
-//! // In Elixir: :global.send(:jobs, "resize")
+//! // In Elixir, if this node is visible: :global.send(:jobs, "resize")
 //! node.send(&jobs, "resize").await?;
 //! assert_eq!(node.global().whereis(jobs.as_term()), Some(worker));
 //! # Ok(())
@@ -35,6 +35,7 @@
 //! - A name is released when its process exits.
 //! - During a network partition, each side can register the same global name. [`Resolve`] decides who keeps it afterwards.
 //! - Only nodes with the same [`Visibility`](crate::node::Visibility) share global names, and a hidden node shares none.
+//!   The default is rust-only, so Elixir only finds the names of a node that you have made visible.
 
 #[doc(inline)]
 pub use beamline_node::{

@@ -1,8 +1,9 @@
 //! NodeRegistry: find the nodes of a cluster by the names of the services they run.
 //!
-//! This crate is compatible with the Elixir library NodeRegistry, so Rust and Elixir nodes see each other's entries. An
-//! entry is the global name `{:node_registry, NAME}`, held by a process on the node. The name is released when that
-//! process exits or the node stops. Lookups are local, because every node has a copy of the whole table.
+//! This crate is compatible with the Elixir library NodeRegistry, so Elixir nodes and
+//! [visible](beamline_node::Visibility::Visible) Rust nodes see each other's entries. An entry is the global name
+//! `{:node_registry, NAME}`, held by a process on the node. The name is released when that process exits or the node
+//! stops. Lookups are local, because every node has a copy of the whole table.
 //!
 //! ```no_run
 //! use beamline::registry::{Choice, NodeRegistry};
