@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use beamline_node::{CallError, ErrorChain};
 use beamline_proto::NodeName;
-use beamline_term::Atom;
+use beamline_term::{Atom, atom};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cluster::LocalCluster;
@@ -64,7 +64,7 @@ impl LocalCluster {
         }
     }
 
-    /// Waits until every running, unpaused node lists exactly the other such nodes in `Node.list()`.
+    /// Waits until every running, unpaused node is connected to exactly the other such nodes.
     ///
     /// # Errors
     /// Returns [`Error::Deadline`] with the last peer list of each node that did not match.
@@ -107,18 +107,28 @@ impl LocalCluster {
     /// # Errors
     /// Fails if the node is not in the cluster or does not reply.
     pub async fn list(&self, selector: impl Into<NodeSelector>) -> Result<Vec<NodeName>, Error> {
-        let peers = self.peers(self.member(selector)?).await.map_err(|error| self.record_error(error.into()))?;
-        Ok(peers.into_iter().collect())
+        let peers = self.peers(self.member(selector)?, "visible").await;
+        Ok(peers.map_err(|error| self.record_error(error.into()))?.into_iter().collect())
     }
 
-    async fn peers(&self, member: &Member) -> Result<BTreeSet<NodeName>, CallError> {
-        let nodes: Vec<Atom> = self.client.call(&member.name, ("erlang", "nodes"), ()).timeout(POLL_TIMEOUT).await?;
+    async fn peers(&self, member: &Member, kind: &'static str) -> Result<BTreeSet<NodeName>, CallError> {
+        let call = self.client.call(&member.name, ("erlang", "nodes"), (atom(kind),));
+        let nodes: Vec<Atom> = call.timeout(POLL_TIMEOUT).await?;
         Ok(nodes.iter().filter_map(|node| NodeName::from_atom(node).ok()).collect())
+    }
+
+    /// Returns the visible peers, and the hidden ones from this cluster. A rust-only node and a BEAM node are hidden from
+    /// each other.
+    async fn connected_peers(&self, member: &Member) -> Result<BTreeSet<NodeName>, CallError> {
+        let mut peers = self.peers(member, "hidden").await?;
+        peers.retain(|peer| self.members.iter().any(|other| other.name == *peer));
+        peers.extend(self.peers(member, "visible").await?);
+        Ok(peers)
     }
 
     /// Describes the node's peer list if it differs from `expected`.
     async fn mismatch(&self, member: &Member, expected: &BTreeSet<NodeName>) -> Option<String> {
-        match self.peers(member).await {
+        match self.connected_peers(member).await {
             Ok(peers) if peers == *expected => None,
             Ok(peers) => Some(format!("{} lists {}", member.name, format_names(&peers))),
             Err(error) => Some(format!("cannot list the peers of {}: {}", member.name, ErrorChain(&error))),
