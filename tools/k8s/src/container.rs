@@ -53,6 +53,8 @@ pub(crate) struct NodeContainer {
     /// The node name, with variables expanded. `None` if the image sets it and its source was not found.
     pub(crate) name: Option<Located<String>>,
     pub(crate) name_source: NameSource,
+    /// Whether the project's `env.sh` replaces the name or the distribution mode that the manifest sets.
+    pub(crate) is_overridden: bool,
     has_short_name: bool,
     /// The release in a command such as `bin/shop start`.
     pub(crate) release: Option<String>,
@@ -115,6 +117,7 @@ impl NodeContainer {
             transport,
             name,
             name_source,
+            is_overridden: false,
             has_short_name: short_name.is_some(),
             release: command.release(),
             listen_ports: command.listen_ports(),
@@ -130,6 +133,11 @@ impl NodeContainer {
         })
     }
 
+    /// Returns whether the node can be a release, whose `env.sh` runs after the manifest has set its variables.
+    pub(crate) fn can_be_release(&self) -> bool {
+        self.name.is_none() || (self.name_source == NameSource::Variable("RELEASE_NODE") && !self.has_config)
+    }
+
     /// Returns the part of the name before the `@`, if it is known.
     pub(crate) fn base(&self) -> Option<&str> {
         self.name.as_ref()?.value.split('@').next().filter(|base| is_known(base))
@@ -140,7 +148,12 @@ impl NodeContainer {
         let Some((_, host)) = self.name.as_ref()?.value.split_once('@') else {
             return self.has_short_name.then_some(POD_NAME);
         };
-        (host.contains(".pod.") || is_known(&host.replace(POD_IP, "").replace(POD_NAME, ""))).then_some(host)
+        (host.contains(".pod.") || is_computed(host)).then_some(host)
+    }
+
+    /// Returns the host, unless only its format is known.
+    pub(crate) fn computed_host(&self) -> Option<&str> {
+        self.host().filter(|host| is_computed(host))
     }
 
     pub(crate) fn name_location(&self) -> &Location {
@@ -158,6 +171,10 @@ impl NodeContainer {
             NameSource::VmArgs => format!("-name {}", for_shell()),
         }
     }
+}
+
+fn is_computed(host: &str) -> bool {
+    is_known(&host.replace(POD_IP, "").replace(POD_NAME, ""))
 }
 
 fn file_name(path: &str) -> &str {

@@ -42,6 +42,8 @@ pub(crate) enum Strategy {
     DnsCluster,
     Gossip,
     LocalEpmd,
+    /// Only running the project's code would reveal the strategy.
+    Computed,
 }
 
 impl Strategy {

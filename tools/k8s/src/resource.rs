@@ -18,6 +18,8 @@ pub(crate) struct Manifests<'y> {
     pub(crate) workloads: Vec<Workload>,
     pub(crate) services: Vec<Service>,
     pub(crate) permissions: Permissions<'y>,
+    /// Whether `kubectl get` has printed the resources. It only prints the kinds that it is asked for.
+    pub(crate) is_dump: bool,
     pod_labels: LabelIndex,
     /// Positions in `services`, by name and then by namespace.
     service_names: BTreeMap<&'y str, BTreeMap<&'y str, usize>>,
@@ -73,6 +75,7 @@ impl<'y> Manifests<'y> {
             .collect();
         let mut manifests = Self { permissions: Permissions::parse(documents, namespace), ..Self::default() };
         for document in documents {
+            manifests.is_dump |= document.kind() == "List" || document.get("metadata.resourceVersion").is_some();
             let namespace = document.namespace_or(namespace);
             if document.kind() == "Service" {
                 manifests.service_names.entry(document.name()).or_default().insert(namespace, manifests.services.len());
@@ -105,10 +108,15 @@ impl<'y> Manifests<'y> {
             let is_discoverable =
                 !project.topologies.is_empty() || workload.services.iter().any(|&at| self.services[at].is_headless);
             workload.node.take_if(|node| node.evidence < required || (required == Evidence::None && !is_discoverable));
-            if let Some(node) = workload.node.as_mut().filter(|node| node.name.is_none()) {
+            if let Some(node) = workload.node.as_mut().filter(|node| node.can_be_release()) {
                 project.release.name_node(node);
             }
         }
+    }
+
+    /// Returns `false` if the cluster can have services that these resources leave out.
+    pub(crate) fn has_all_services(&self) -> bool {
+        !self.is_dump || !self.services.is_empty()
     }
 
     /// Returns the workloads that start nodes.

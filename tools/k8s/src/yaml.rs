@@ -114,7 +114,7 @@ impl Yaml {
     }
 }
 
-/// Parses a file, or the YAML files in a folder. A `List` resource is flattened into its items.
+/// Parses a file, or the YAML files in a folder. A `List` resource follows its items.
 pub(crate) fn read_manifests(path: &Path) -> Result<Vec<Yaml>, String> {
     let mut files = vec![path.to_owned()];
     if path.is_dir() {
@@ -124,13 +124,13 @@ pub(crate) fn read_manifests(path: &Path) -> Result<Vec<Yaml>, String> {
     let mut documents = Vec::new();
     for file in &files {
         for document in parse(&Source::read(file)?)? {
-            match document.kind() {
-                "List" => documents.extend_from_slice(document.list_at("items")),
-                _ => documents.push(document),
+            if document.kind() == "List" {
+                documents.extend_from_slice(document.list_at("items"));
             }
+            documents.push(document);
         }
     }
-    if documents.iter().all(|document| matches!(document.kind(), "" | "Kustomization")) {
+    if documents.iter().all(|document| matches!(document.kind(), "" | "Kustomization" | "List")) {
         return Err(format!(
             "{} has no manifests; pass a folder that contains .yaml or .yml files, or pipe the output of \
              `helm template` or `kubectl kustomize` to `beamline k8s check -`",

@@ -17,7 +17,8 @@ Errors:
   K03       A service does not select the pods
   K04, K05  A service is missing or is not headless, its DNS name is malformed,
             or the pods do not use the cluster's DNS
-  K06       The host in the node name does not resolve to the pod
+  K06       The host in the node name does not resolve to the pod. A name that
+            cannot be worked out is a warning
   K07, K08  The strategy expects another base name or host format, or a release
             lacks RELEASE_DISTRIBUTION=name
   K09, K10  The service account has no role, the pods do not get its token, or
@@ -50,7 +51,8 @@ Nodes:
 
 Settings:
   The node name comes from --name, --sname, RELEASE_NODE or -name in ERL_AFLAGS,
-  or from the project's rel/env.sh.eex, rel/vm.args.eex or rel/vm.args.
+  or from the project's rel/env.sh.eex, rel/vm.args.eex or rel/vm.args. As in a
+  release, env.sh wins over the manifest's RELEASE_NODE.
 
   Discovery comes from DNS_CLUSTER_QUERY, LIBCLUSTER_STRATEGY or
   LIVEBOOK_CLUSTER, or from the project's

@@ -27,7 +27,8 @@ impl NodeCheck<'_> {
     pub(super) fn access(&mut self, queried: &str, resource: &str) {
         let Workload { namespace, account, .. } = self.workload;
         if !self.manifests.permissions.can_list(namespace, &account.value, queried, resource) {
-            self.findings.push(self.explain_denial(queried, resource));
+            // A dump can leave out roles and bindings.
+            self.findings.push(self.explain_denial(queried, resource).warning_if(self.manifests.is_dump));
         }
     }
 

@@ -25,7 +25,7 @@ impl NodeCheck<'_> {
             // A node is named after its release by default.
             let expected = self.node.base().or(self.node.release.as_deref());
             let is_for_others = topology.base().zip(expected).is_some_and(|(one, other)| one != other);
-            (!topology.strategy.uses_resources(), is_for_others, attempt.errors())
+            (!topology.strategy.uses_resources(), is_for_others, attempt.errors(), topology.has_unknown_target())
         });
         if let Some((topology, attempt)) = best {
             self.topology = Some(topology.clone());
@@ -58,7 +58,7 @@ impl NodeCheck<'_> {
                            if multicast works, annotate the pods with beamline/checked: K16";
                 self.report(Code::Multicast, &topology.location, text, fix);
             }
-            Strategy::LocalEpmd => {}
+            Strategy::LocalEpmd | Strategy::Computed => {}
         }
     }
 
@@ -154,7 +154,8 @@ impl NodeCheck<'_> {
             Some(service) => (&service.labels.location, format!("add {selector} to the service's metadata.labels")),
             None => (&workload.labels.location, format!("add a Service labelled {selector} that selects the pods")),
         };
-        self.report(Code::StrategySelectsNone, location, text, fix);
+        let finding = Finding::new(Code::StrategySelectsNone, location, text, fix);
+        self.findings.push(finding.warning_if(!manifests.has_all_services()));
     }
 
     fn service_lookup(&mut self, topology: &Topology, mode: &str) {

@@ -89,12 +89,18 @@ impl<'m> NodeCheck<'m> {
 pub(super) fn all(manifests: &Manifests<'_>, project: &Project) -> Report {
     let mut checks: Vec<_> =
         manifests.nodes().map(|(workload, node)| NodeCheck::new(manifests, workload, node)).collect();
+    let is_only_node = checks.len() == 1;
     for check in &mut checks {
         check.ports();
-        let topologies = check.topologies(project);
-        check.discovery(&topologies);
-        check.name();
-        check.long_names(project);
+        // Of several workloads, some may run another image than the project's, without its `env.sh`.
+        check.with_certainty(is_only_node || !check.node.is_overridden, |check| {
+            let topologies = check.topologies(project);
+            check.discovery(&topologies);
+            check.name();
+            check.long_names(project);
+            check.distribution();
+        });
+        check.unknown_name();
         check.loopback();
     }
     let notes = checks.iter().map(NodeCheck::summary).collect();

@@ -6,7 +6,7 @@ use crate::discovery::Topology;
 use crate::finding::{Code, Finding};
 use crate::project::Project;
 use crate::resource::Workload;
-use crate::variables::{POD_IP, POD_NAME, is_known, manifest_syntax, split_name};
+use crate::variables::{POD_IP, POD_NAME, UNKNOWN, is_known, manifest_syntax, split_name};
 use crate::yaml::Location;
 
 /// A host of the form POD.SERVICE.NAMESPACE.svc.DOMAIN. A pod's DNS search path can supply the last parts.
@@ -36,7 +36,10 @@ impl NodeCheck<'_> {
         self.name_variables();
         self.machine_host();
         let (workload, host) = (self.workload, self.node.host());
-        if host.is_some_and(|host| host == POD_IP || host.contains(".pod.")) {
+        if let Some(host) = host.filter(|host| host.contains(".pod.")) {
+            return self.pod_address_host(host);
+        }
+        if host == Some(POD_IP) {
             return;
         }
         // A release without discovery may run on its own.
@@ -49,6 +52,46 @@ impl NodeCheck<'_> {
                 check.pod_host(host);
             }
         });
+    }
+
+    /// Checks a host of the form 10-0-0-1.NAMESPACE.pod.DOMAIN.
+    fn pod_address_host(&mut self, host: &str) {
+        let node = self.node;
+        if host.starts_with(POD_IP) {
+            let text = format!("{:?} has no DNS record: its address needs dashes, not dots", manifest_syntax(host));
+            let fix = format!("{}, with the strategy's mode ip", node.rename(node.base(), POD_IP));
+            self.report(Code::Host, node.name_location(), text, fix);
+        }
+    }
+
+    /// Warns about a name that the files do not determine, unless a finding already says what is wrong with it.
+    pub(super) fn unknown_name(&mut self) {
+        let node = self.node;
+        let location = node.name_location();
+        let written = node.name.as_ref().map_or(UNKNOWN, |name| &name.value);
+        let is_computed = node.computed_host().is_some() && !written.contains(UNKNOWN) && !written.contains('$');
+        if is_computed || self.findings.iter().any(|finding| node.name.is_some() && finding.location == *location) {
+            return;
+        }
+        let name = &self.workload.name;
+        let (text, fix) = if node.name.is_some() {
+            let text = format!("the node name of {name} is not checked, because it is only known at run time");
+            (text, "check it with `beamline doctor`, and annotate the pods with beamline/checked: K06".to_owned())
+        } else {
+            let text = format!("the node name of {name} is not checked, because none of these files sets it");
+            let base = self.topology.as_ref().and_then(Topology::base);
+            (text, format!("unless the image names the node, set {}", node.rename(base, POD_IP)))
+        };
+        self.findings.push(Finding::new(Code::Host, location, text, fix).warning_if(true));
+    }
+
+    /// Reports a release whose `env.sh` turns distribution off.
+    pub(super) fn distribution(&mut self) {
+        if let Some(setting) = self.node.variables.get("RELEASE_DISTRIBUTION").filter(|mode| mode.value == "none") {
+            let text = format!("{} starts no node, because its release turns distribution off", self.workload.name);
+            let finding = Finding::new(Code::Mode, &setting.location, text, "RELEASE_DISTRIBUTION=name");
+            self.findings.push(finding.warning_if(self.topology.is_none()));
+        }
     }
 
     /// Checks that a release with a dot in its host uses long names. Its default is `sname`, with which it does not start.

@@ -100,7 +100,7 @@ impl NodeCheck<'_> {
 
     /// Describes which of the node's settings were found, so that an incomplete check is not mistaken for a pass.
     pub(super) fn summary(&self) -> String {
-        let name = match (self.node.base(), self.node.host()) {
+        let name = match (self.node.base(), self.node.computed_host()) {
             (None, None) => "node name not checked".to_owned(),
             (base, host) => format!("node {}@{}", base.unwrap_or("?"), manifest_syntax(host.unwrap_or("?"))),
         };
@@ -116,7 +116,7 @@ impl NodeCheck<'_> {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        let has_name = self.node.base().is_some() && self.node.host().is_some();
+        let has_name = self.node.base().is_some() && self.node.computed_host().is_some();
         let has_discovery = self.topology.as_ref().is_some_and(|topology| !topology.has_unknown_target());
         has_name && has_discovery && self.unchecked.is_empty()
     }

@@ -23,7 +23,8 @@ impl<'m> NodeCheck<'m> {
         let Some(service) = self.manifests.closest_service(name, namespace) else {
             let text = format!("service {name:?} is not defined, but {workload} needs its DNS records");
             let fix = format!("add a Service {name} with clusterIP: None that selects the pods");
-            self.report(Code::NoHeadlessService, location, text, fix);
+            let finding = Finding::new(Code::NoHeadlessService, location, text, fix);
+            self.findings.push(finding.warning_if(!self.manifests.has_all_services()));
             return None;
         };
         if service.namespace != namespace {

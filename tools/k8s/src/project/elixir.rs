@@ -1,26 +1,40 @@
 //! Extracts libcluster topologies and the release name from the syntax trees of Elixir files.
 
+use std::collections::BTreeMap;
+
 use beamline_elixir::{Callee, Expr, Kind, Part, parse};
 
 use crate::discovery::{Strategy, Topology};
 use crate::source::Source;
 use crate::variables::UNKNOWN;
 
+/// If a topology's options are computed, the checks must not assume the defaults of these.
+const OPTIONS_WITH_DEFAULTS: [&str; 4] =
+    ["mode", "kubernetes_ip_lookup_mode", "kubernetes_cluster_name", "kubernetes_service_account_path"];
+
 /// Returns the topologies that are written as `[strategy: .., config: [..]]` and use Kubernetes resources.
 pub(super) fn topologies(source: &Source) -> Result<Vec<Topology>, String> {
     let code =
         parse(&source.text).map_err(|error| format!("{}: invalid Elixir", source.location(error.span().start)))?;
-    let topologies = descendants(&code).filter_map(|list| {
-        let module = keyword(list, "strategy")?;
-        let Kind::Alias(name) = &module.kind else {
-            return None;
-        };
-        let strategy = Strategy::named(name).filter(|strategy| strategy.uses_resources())?;
-        let options = keywords(keyword(list, "config")?)?
-            .map(|(key, value)| (key.to_owned(), source.location(value.span.start).with(template(value))));
-        Some(Topology { location: source.location(module.span.start), strategy, options: options.collect() })
-    });
-    Ok(topologies.collect())
+    Ok(descendants(&code).filter_map(|list| topology(list, source)).collect())
+}
+
+fn topology(list: &Expr, source: &Source) -> Option<Topology> {
+    let module = keyword(list, "strategy")?;
+    let config = keyword(list, "config")?;
+    let location = source.location(module.span.start);
+    let strategy = match &module.kind {
+        Kind::Alias(name) => Strategy::named(name).filter(|strategy| strategy.uses_resources())?,
+        Kind::Atom(_) => return None,
+        _ => return Some(Topology { location, strategy: Strategy::Computed, options: BTreeMap::new() }),
+    };
+    let options = match keywords(config) {
+        Some(options) => options
+            .map(|(key, value)| (key.to_owned(), source.location(value.span.start).with(template(value))))
+            .collect(),
+        None => OPTIONS_WITH_DEFAULTS.map(|key| (key.to_owned(), location.with(UNKNOWN.to_owned()))).into(),
+    };
+    Some(Topology { location, strategy, options })
 }
 
 /// Returns the name of the release that a `mix.exs` builds, if there is only one.
@@ -41,12 +55,20 @@ fn descendants(root: &Expr) -> impl Iterator<Item = &Expr> {
     std::iter::from_fn(move || {
         let expression = stack.pop()?;
         match &expression.kind {
-            Kind::List(items) | Kind::Tuple(items) | Kind::Block(items) | Kind::Call(_, items) => {
+            Kind::List(items) | Kind::Tuple(items) | Kind::Block(items) | Kind::Map(_, items) => {
                 stack.extend(items.iter().rev());
             }
-            Kind::Clauses(clauses) => stack.extend(clauses.iter().rev().map(|clause| &clause.body)),
+            Kind::Call(callee, arguments) => {
+                stack.extend(arguments.iter().rev());
+                if let Callee::Value(function) = callee {
+                    stack.push(function);
+                }
+            }
+            Kind::Clauses(clauses) | Kind::Fn(clauses) => stack.extend(clauses.iter().rev().map(|clause| &clause.body)),
             Kind::Binary(_, left, right) => stack.extend([&**right, left]),
-            Kind::Unary(_, operand) => stack.push(operand),
+            Kind::Unary(_, inner) | Kind::Dot(inner, _) | Kind::Access(inner, _) | Kind::Struct(_, inner) => {
+                stack.push(inner);
+            }
             _ => {}
         }
         Some(expression)

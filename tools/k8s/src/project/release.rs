@@ -6,6 +6,8 @@ use crate::source::Source;
 use crate::variables::{POD_IP, POD_NAME, UNKNOWN, Variables, split_name};
 use crate::yaml::Located;
 
+const DISTRIBUTION: &str = "RELEASE_DISTRIBUTION";
+
 /// The files in a Mix project that name its node.
 #[derive(Debug)]
 pub(crate) struct Release {
@@ -39,28 +41,65 @@ impl Release {
         lines.any(|line| line.split('#').next().is_some_and(|code| code.contains(text)))
     }
 
-    /// Sets the node's name, if the release's files determine it, and adds the variables that `env.sh` sets.
+    /// Applies `env.sh` to a node's variables and its name. If neither it nor the manifest names the node, `vm.args` can.
     pub(crate) fn name_node(&self, node: &mut NodeContainer) {
-        let release = node.release.as_deref().or(self.name.as_deref()).unwrap_or(UNKNOWN);
-        node.variables.values.entry("RELEASE_NAME".to_owned()).or_insert(node.location.with(release.to_owned()));
-        let expand = |text: &str, variables: &Variables| {
-            let text = text.split(" #").next().unwrap_or(text).trim();
-            variables.expand_as_shell(&text.replace("<%= @release.name %>", release).replace(['"', '\''], ""))
-        };
+        let is_other_release = node.release.as_ref().zip(self.name.as_ref()).is_some_and(|(one, other)| one != other);
+        if is_other_release && node.name.is_some() {
+            return;
+        }
+        let release = node.release.as_deref().or(self.name.as_deref()).unwrap_or(UNKNOWN).to_owned();
+        node.variables.values.entry("RELEASE_NAME".to_owned()).or_insert(node.location.with(release.clone()));
+        let distribution = node.variables.text(DISTRIBUTION).map(str::to_owned);
+        let mut names = self.run_script(node, &release);
+        node.is_overridden = distribution.is_some_and(|old| node.variables.text(DISTRIBUTION) != Some(&old));
 
-        let mut names: Vec<(NameSource, Located<String>)> = Vec::new();
+        let mut source = NameSource::EnvScript;
+        if names.is_empty() && node.name.is_none() {
+            source = NameSource::VmArgs;
+            names.extend(self.vm_args.iter().flat_map(Source::lines).filter_map(|(line, location)| {
+                Some(location.with(expand(line.strip_prefix("-name ")?, &release, &node.variables)))
+            }));
+        }
+        let name = match names.as_slice() {
+            [] => return,
+            [name] => name.clone(),
+            [.., last] => last.location.with(UNKNOWN.to_owned()),
+        };
+        if node.name.as_ref().is_none_or(|old| old.value != name.value) {
+            node.is_overridden |= node.name.is_some();
+            node.name_source = source;
+            node.name = Some(name);
+        }
+    }
+
+    /// Sets the variables that `env.sh` sets, and returns the names that it may give the node.
+    fn run_script(&self, node: &mut NodeContainer, release: &str) -> Vec<Located<String>> {
+        let mut names: Vec<Located<String>> = Vec::new();
         for (line, location) in self.env_script.iter().flat_map(Source::lines) {
             let (variable, rest) = split_name(line.trim_start().trim_start_matches("export "));
-            let Some(value) = rest.strip_prefix('=').map(|value| expand(value, &node.variables)) else {
+            let Some(written) = rest.strip_prefix('=') else {
+                if line.split('#').next().is_some_and(|code| code.contains("RELEASE_NODE=")) {
+                    names.push(location.with(UNKNOWN.to_owned()));
+                }
                 continue;
             };
+            if is_default_for(variable, written) && node.variables.get(variable).is_some() {
+                continue;
+            }
+            let value = expand(written, release, &node.variables);
             // Conditions are not evaluated. A branch that names the node after its pod is the one for Kubernetes.
             let is_conditional = line.starts_with(char::is_whitespace);
             if variable == "RELEASE_NODE" {
-                if !is_conditional || [POD_IP, POD_NAME, ".pod."].iter().any(|part| value.contains(part)) {
-                    names.push((NameSource::EnvScript, location.with(value)));
+                if !is_conditional {
+                    names = vec![location.with(value)];
+                } else if let Some(from_manifest) = &node.name {
+                    if value != from_manifest.value {
+                        names = vec![location.with(UNKNOWN.to_owned())];
+                    }
+                } else if [POD_IP, POD_NAME, ".pod."].iter().any(|part| value.contains(part)) {
+                    names.push(location.with(value));
                 } else {
-                    names.retain(|(_, name)| name.value.contains('<'));
+                    names.retain(|name| name.value.contains('<'));
                 }
             } else if is_conditional {
                 let is_from_manifest =
@@ -73,13 +112,18 @@ impl Release {
                 node.variables.values.insert(variable.to_owned(), location.with(value));
             }
         }
-        if names.is_empty() {
-            names.extend(self.vm_args.iter().flat_map(Source::lines).filter_map(|(line, location)| {
-                Some((NameSource::VmArgs, location.with(expand(line.strip_prefix("-name ")?, &node.variables))))
-            }));
-        }
-        if let [(source, name)] = names.as_slice() {
-            (node.name_source, node.name) = (*source, Some(name.clone()));
-        }
+        names
     }
+}
+
+/// Returns whether a value has the form `${VARIABLE:-default}`.
+fn is_default_for(variable: &str, value: &str) -> bool {
+    let Some(reference) = value.trim_start_matches('"').strip_prefix("${") else { return false };
+    let (name, rest) = split_name(reference);
+    name == variable && rest.trim_start_matches(':').starts_with(['-', '='])
+}
+
+fn expand(text: &str, release: &str, variables: &Variables) -> String {
+    let text = text.split(" #").next().unwrap_or(text).trim();
+    variables.expand_as_shell(&text.replace("<%= @release.name %>", release).replace(['"', '\''], ""))
 }

@@ -143,7 +143,8 @@ fn matches_endpoints_by_service_labels() {
 fn advises_the_setting_that_names_the_node() {
     let fix = |edits: &[Edit]| run(edits).findings[0].to_string().split_once("fix: ").unwrap().1.to_owned();
     assert_eq!(fix(&[("app: :shop", "app: :store")]), "export RELEASE_NODE=shop@${POD_IP}");
-    assert_eq!(fix(&[("# variable", "- {name: RELEASE_NODE, value: a@$(POD_IP)}")]), "RELEASE_NODE=shop@$(POD_IP)");
+    let in_manifest = ("# variable", "- {name: RELEASE_NODE, value: a@$(POD_IP)}");
+    assert_eq!(fix(&[(EXPORT, ""), in_manifest]), "RELEASE_NODE=shop@$(POD_IP)");
     assert_eq!(fix(&[(EXPORT, ""), ("# flag", "-name a@${POD_IP}")]), "-name shop@${POD_IP}");
 }
 
@@ -152,11 +153,12 @@ fn follows_variables_in_node_names() {
     let dashed = (EXPORT, "HOST=$(echo $POD_IP | tr . -)\nexport RELEASE_NODE=shop@$HOST.default.pod.cluster.local");
     expect(&[dashed], "K08");
     expect(&[("${POD_IP}", "$(echo $HOSTNAME)")], "K06 K08");
-    expect(&[dashed, ("config: [", "config: [mode: :dns, ")], "");
+    expect(&[dashed, ("config: [", "config: [mode: :dns, ")], "k06");
+    expect(&[("${POD_IP}", "${POD_IP}.default.pod.cluster.local"), ("config: [", "config: [mode: :dns, ")], "K06");
     let branches = "if [ $POD_IP ]; then\n  RELEASE_NODE=a@$POD_IP\nelse\n  RELEASE_NODE=shop@localhost\nfi";
     expect(&[(EXPORT, branches)], "K07");
     expect(&[("name: POD_IP", "name: ADDRESS")], "k06");
-    expect(&[("env:", "env:\n            - {name: RELEASE_NODE, value: shop@$(POD_IP)}")], "K06");
+    expect(&[(EXPORT, ""), ("env:", "env:\n            - {name: RELEASE_NODE, value: shop@$(POD_IP)}")], "K06");
     expect(&[(LONG_NAMES, ""), ("# variable", "- {name: RELEASE_DISTRIBUTION, value: sname}")], "K08");
 }
 
@@ -173,8 +175,9 @@ fn prefers_release_files_in_config_maps() {
 
 #[test]
 fn does_not_guess_computed_values() {
-    expect(&[("${POD_IP}", "$(find-address)")], "");
-    expect(&[("app: :shop", "app: :store, releases: releases()")], "");
+    expect(&[("${POD_IP}", "$(find-address)")], "k06");
+    expect(&[("app: :shop", "app: :store, releases: releases()")], "k06");
+    expect(&[(EXPORT, "")], "k06");
     expect(&[("\"shop\"", "basename(), mode: mode")], "");
     expect(&[("\"shop\"", "System.get_env(\"BASE\") || \"a\"")], "K07");
     expect(&[("\"shop\"", "System.get_env(\"BASE\", \"a\")"), ("configMapRef", "secretRef")], "");
@@ -360,4 +363,54 @@ fn only_beamline_falls_back_to_endpoint_slices() {
         let found = found(&root.path().join("k8s"), Some(&config));
         assert_eq!(found.len(), count, "{selector}: {found:?}");
     }
+}
+
+#[test]
+fn env_script_has_the_last_word() {
+    let settings =
+        "- {name: RELEASE_NODE, value: 'shop@$(POD_IP)'}\n            - {name: RELEASE_DISTRIBUTION, value: name}";
+    let check = |script: &str, expected| expect(&[("# variable", settings), (EXPORT, script)], expected);
+    check("", "");
+    check(EXPORT, "");
+    check("export RELEASE_NODE=\"${RELEASE_NODE:-shop@${HOST}}\"", "");
+    check("export RELEASE_NODE=\"${FLY_APP_NAME}@${FLY_PRIVATE_IP}\"", "k06");
+    check("export RELEASE_NODE=\"shop@${NODE_HOST:-127.0.0.1}\"", "K06 K08");
+    check("export RELEASE_DISTRIBUTION=sname", "K08");
+    check("export RELEASE_DISTRIBUTION=none", "K08");
+    check("if [ $LOCAL ]; then\n  export RELEASE_NODE=shop@127.0.0.1\nfi", "k06");
+    check("[ $LOCAL ] && export RELEASE_NODE=shop@127.0.0.1", "k06");
+}
+
+#[test]
+fn env_script_may_not_belong_to_one_of_several_workloads() {
+    let variables = "env: [{name: RELEASE_NODE, value: shop@10.0.0.1}, {name: GROUP, value: nodes}]";
+    let findings = run(&[(EXPORT, "RELEASE_NODE=a@b.c"), ("# resource", &pod("other", "", variables))]).findings;
+    assert!(findings.iter().any(|finding| finding.to_string().contains("warning K19")), "{findings:#?}");
+}
+
+#[test]
+fn topology_that_is_hard_to_see_causes_no_error() {
+    let unsuitable = ("config: [", "config: [mode: :dns, ");
+    expect(&[unsuitable], "K08");
+    let poll = "[strategy: Cluster.Strategy.DNSPoll, config: [query: \"shop-nodes\", node_basename: \"shop\"]]";
+    for topology in [
+        format!("(fn -> {poll} end).()"),
+        format!("%{{poll: {poll}}}.poll"),
+        format!("%{{poll: {poll}}}[choice]"),
+        "[strategy: Cluster.Strategy.Kubernetes, config: options]".to_owned(),
+        "[strategy: strategy, config: []]".to_owned(),
+    ] {
+        let edits = [unsuitable, ("# topology", &format!("other: {topology},"))];
+        expect(&edits, "");
+        assert_eq!(run(&edits).is_complete, topology.contains(poll), "{topology}");
+    }
+}
+
+#[test]
+fn resource_that_a_dump_lacks_is_no_error() {
+    let dump = ("{name: shop}", "{name: shop, resourceVersion: '7'}");
+    expect(&[("kind: RoleBinding", "kind: Unused"), dump], "k09");
+    expect(&[("kind: RoleBinding", "kind: Unused"), ("# resource", "kind: List\nitems: []")], "k09");
+    expect(&[QUERY, ("kind: Service", "kind: Unused"), dump], "k04");
+    expect(&[QUERY, ("name: shop-nodes", "name: nodes"), dump], "K04");
 }
