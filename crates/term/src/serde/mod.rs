@@ -80,7 +80,8 @@
 //! - With its feature `serde-float`, `rust_decimal` writes a `Decimal` as the nearest float. `native` writes every
 //!   digit.
 //! - JSON has no atoms and no tuples, so a `serde_json::Value` gets strings and lists. `nil`, `undefined` and `null` all
-//!   become its null, which is written as `nil` unless the field has the helper [`null`].
+//!   become its null, which is written as `nil` unless the field has the helper [`null`]. Elixir's `Decimal`, dates and times
+//!   become the strings that Jason writes for them.
 //!
 //! The feature `arbitrary_precision` of `serde_json` does not change how a number is written, unless it has more digits
 //! than a float or a 128-bit integer. Such a number is written as a map with its text, which a Rust node with that
@@ -258,7 +259,7 @@
 //! ```
 //!
 //! - A field that is `None`, or that `skip_serializing_if` leaves out, is written as `undefined`, like a field that Erlang has not
-//!   set. A field with `#[serde(skip)]` is not part of the record.
+//!   set. It is read as `None`, or as the field's default. A field with `#[serde(skip)]` is not part of the record.
 //! - A map or a keyword list with the fields is accepted too, so callers keep working when you add the attribute.
 //! - The name of a variant is always its atom. For one of several records, use an enum with positional variants.
 //! - A record cannot have a `$rest` or `flatten` field, and cannot be read inside `flatten`, `untagged` or `tag`.

@@ -26,10 +26,10 @@ const MAX_ADDRESS_BYTES: usize = 100;
 
 #[derive(Deserialize)]
 #[serde(rename = "%Decimal")]
-struct Decimal {
-    sign: i8,
-    coef: Term,
-    exp: i16,
+pub(super) struct Decimal {
+    pub(super) sign: i8,
+    pub(super) coef: Term,
+    pub(super) exp: i16,
 }
 
 /// A value as its type parses it. The usual ones need no allocation.
@@ -220,7 +220,7 @@ fn offset_seconds(at: &DateTime) -> i64 {
     i64::from(at.utc_offset) + i64::from(at.std_offset)
 }
 
-fn text_with_offset(at: &DateTime) -> String {
+pub(super) fn text_with_offset(at: &DateTime) -> String {
     let offset = offset_seconds(at);
     let sign = if offset < 0 { '-' } else { '+' };
     let size = offset.unsigned_abs();

@@ -9,6 +9,7 @@ mod exact;
 mod failure;
 mod integer;
 mod iodata;
+mod json_text;
 mod keyword;
 mod map_set;
 mod mismatch;
@@ -178,6 +179,12 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
                 }
             }
             tag::MAP if Everyday::of::<V::Value>().is_some_and(Everyday::is_struct) => self.struct_as_text(visitor),
+            tag::MAP
+                if failure::is_json::<V::Value>()
+                    && let Some(text) = json_text::take(self.decoder) =>
+            {
+                visitor.visit_string(text)
+            }
             tag::MAP => self.map(visitor),
             tag::LIST if is_improper(self.decoder)? => opaque(self.decoder, visitor),
             tag::SMALL_TUPLE | tag::LARGE_TUPLE

@@ -28,8 +28,8 @@ impl<'de> Deserializer<'_, 'de> {
         };
         let result = nested(self.decoder, |decoder| {
             let outer = decoder.pending_elements();
-            let mut values = RecordAccess { decoder, fields: fields.iter(), remaining: count, outer };
-            let value = visitor.visit_seq(&mut values)?;
+            let mut values = RecordAccess { decoder, fields: fields.iter(), remaining: count, outer, unset: None };
+            let value = visitor.visit_seq(&mut values).map_err(|error| values.unset.take().unwrap_or(error))?;
             check_exhausted(values.remaining).map(|()| value)
         });
         // serde lists aliases among the fields, so only the read shows whether a shorter tuple is complete.
@@ -69,12 +69,15 @@ struct RecordAccess<'d, 'de> {
     remaining: usize,
     /// The number of elements that the enclosing containers still expect.
     outer: usize,
+    /// The error of the last field, if that was `undefined`. It only counts if the field has no default.
+    unset: Option<Error>,
 }
 
 impl<'de> SeqAccess<'de> for RecordAccess<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
+        self.unset = None;
         // A hand-written visitor can ask until the sequence ends.
         let Some(field) = self.fields.next() else { return Ok(None) };
         // A default must not fill a missing field, because nothing shows which of them is missing.
@@ -83,6 +86,16 @@ impl<'de> SeqAccess<'de> for RecordAccess<'_, 'de> {
         self.decoder.set_pending_elements(self.outer, self.remaining);
         let start = self.decoder.position();
         let value = seed.deserialize(Deserializer::at(self.decoder, Place::Inner.of::<T::Value>()));
-        value.map(Some).map_err(|error| error.at_offset(start).with_segment(Segment::field(field)))
+        let error = match value {
+            Ok(value) => return Ok(Some(value)),
+            Err(error) => error.at_offset(start).with_segment(Segment::field(field)),
+        };
+        // A field that was skipped is written as `undefined`. serde fills it with its default.
+        self.decoder.seek(start);
+        if !atom_text(self.decoder).is_ok_and(|atom| atom == "undefined") {
+            return Err(error);
+        }
+        self.unset = Some(error);
+        Ok(None)
     }
 }

@@ -90,3 +90,32 @@ fn types_survive_serde_buffering() {
     let at = DateTime::utc(NaiveDateTime { date: Date::new(1999, 12, 31).unwrap(), time });
     round_trip(&Event::Booked { at, days: Range::from(1..=3), tags: MapSet::from_iter(["x".to_owned()]) });
 }
+
+#[test]
+fn structs_become_their_usual_text_in_json() {
+    use beamline_term::serde::to_term;
+    use serde_json::{Value, json};
+
+    let date = Date::new(2024, 2, 29).unwrap();
+    let time = Time::new(12, 30, 0).unwrap().with_microsecond(Microsecond::new(123_000, 3).unwrap());
+    let naive = NaiveDateTime { date, time };
+    let berlin = DateTime { utc_offset: 3600, time_zone: "Europe/Berlin".into(), ..DateTime::utc(naive) };
+    let times = to_term(&(vec![date], time, naive, DateTime::utc(naive), berlin)).unwrap();
+    let local = "2024-02-29T12:30:00.123";
+    let expected = json!([["2024-02-29"], "12:30:00.123", local, format!("{local}Z"), format!("{local}+01:00")]);
+    assert_eq!(read::<Value>(times).unwrap(), expected);
+
+    for (decimal, text) in [
+        (term!(%{__struct__: :"Elixir.Decimal", sign: 1, coef: 110, exp: -2}), "1.10"),
+        (term!(%{__struct__: :"Elixir.Decimal", sign: -1, coef: 5, exp: -3}), "-0.005"),
+        (term!(%{__struct__: :"Elixir.Decimal", sign: 1, coef: 12, exp: 2}), "1200"),
+        (term!(%{__struct__: :"Elixir.Decimal", sign: 1, coef: 12, exp: 3000}), "12E+3000"),
+        (term!(%{__struct__: :"Elixir.Decimal", sign: -1, coef: :inf, exp: 0}), "-Infinity"),
+    ] {
+        assert_eq!(read::<Value>(decimal).unwrap(), json!(text));
+    }
+
+    // A stored document has strings as keys, and must read back as it was written.
+    let stored = json!({"__struct__": "Elixir.Decimal", "sign": 1, "coef": 110, "exp": -2});
+    assert_eq!(read::<Value>(to_term(&stored).unwrap()).unwrap(), stored);
+}

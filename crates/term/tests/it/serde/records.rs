@@ -213,3 +213,21 @@ fn erlang_strings_name_fields() {
     let repeated = pairs.into_iter().chain([(string("port"), term!(81))]);
     assert_eq!(read(Term::list(repeated.map(Term::from))), expected);
 }
+
+#[test]
+fn skipped_field_reads_back_as_its_default() {
+    #[derive(Serialize, Deserialize, PartialEq, Debug)]
+    #[serde(rename = "#item{}")]
+    struct Item {
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        tags: Vec<String>,
+        count: u8,
+    }
+
+    assert_term(&Item { tags: Vec::new(), count: 2 }, "{:item, :undefined, 2}");
+    assert_eq!(read::<Item>(term!({:item, :undefined, 2})).unwrap(), Item { tags: Vec::new(), count: 2 });
+    for input in [term!({:item, :undefined, :undefined}), term!({:item, :undefined, "two"})] {
+        let error = read::<Item>(input).expect_err("the count has no default").to_string();
+        assert!(error.contains("count"), "{error}");
+    }
+}
