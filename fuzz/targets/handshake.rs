@@ -12,7 +12,7 @@ fn name(text: &str) -> NodeName {
 }
 
 fn local(text: &str) -> Local {
-    Local { name: name(text), flags: Flags::OFFERED | Flags::PUBLISHED, creation: Creation::new(7) }
+    Local { name: name(text), flags: Flags::OFFERED | Flags::PUBLISHED, creation: Creation::new(7), instance: 1 }
 }
 
 fn status(choice: u8) -> Status {

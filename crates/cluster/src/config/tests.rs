@@ -94,8 +94,8 @@ fn reads_dns_cluster_keys() {
                  config.resource_types = \"txt\"\nconfig.query = []";
     let expected = [
         "b.toml:4:24: `node_basename` cannot be set together with `node_prefix`",
-        "b.toml:5:25: `resource_types` must be a list of \"a\", \"aaaa\" and \"srv\", not a string",
-        "b.toml:6:16: `query` must be a name such as \"my-app.internal\", or a list of names and [basename, name] pairs, not a \
+        "b.toml:5:25: `resource_types` must be a list of \"a\", \"aaaa\" and \"srv\", not this string",
+        "b.toml:6:16: `query` must be a name such as \"my-app.internal\", or a list of names and [basename, name] pairs, not this \
          list",
     ];
     assert_eq!(problems(invalid), expected);
@@ -204,7 +204,7 @@ fn reports_problems_with_their_location() {
         (
             "[topologies.a]\nstrategy = \"gossip\"\nconfig = { port = \"45892\", ttl = 1 }",
             &[
-                "b.toml:3:19: `port` must be an integer from 1 to 65535, not a string",
+                "b.toml:3:19: `port` must be an integer from 1 to 65535, not this string",
                 "b.toml:3:28: unknown key `ttl`; use one of: port, if_addr, multicast_addr, multicast_if, multicast_ttl, \
                  broadcast_only, secret",
             ],

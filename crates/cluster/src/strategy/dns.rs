@@ -408,9 +408,9 @@ mod tests {
             ),
             "b.toml:3:1: missing key `node_basename`: expected a string such as \"app\"\n\
              b.toml:3:16: `query` must be a string such as \"my-app.internal\", not 5\n\
-             b.toml:4:17: `family` must be one of \"inet\", \"inet6\", not a string\n\
+             b.toml:4:17: `family` must be one of \"inet\", \"inet6\", not this string\n\
              b.toml:5:21: `nameserver` must be one or more server addresses such as \"10.96.0.10\" or \
-             \"127.0.0.1:5353\", not a string"
+             \"127.0.0.1:5353\", not this string"
         );
         let resolver = problems(
             "strategy = \"kubernetes.dns_srv\"\nconfig = { service = \"s\", namespace = \"n\", application_name = \"a\", \

@@ -89,7 +89,11 @@ impl<'s> Section<'s> {
         let (_, value) = self.get(key)?;
         let read = read(value.get_ref());
         if read.is_none() {
-            let found = describe(value.get_ref());
+            let found = match value.get_ref() {
+                // "must be a string, not a string" would contradict itself.
+                DeValue::String(_) | DeValue::Array(_) => format!("this {}", &type_name(value.get_ref())[2..]),
+                other => describe(other),
+            };
             self.report(value.span().start, format!("`{key}` must be {expected}, not {found}"));
         }
         read

@@ -56,6 +56,8 @@ pub(crate) struct Connections {
     pub(super) directory: Directory,
     pub(super) hints: AddressHints,
     quarantine: Quarantine,
+    /// See [`Local::instance`].
+    instance: u32,
     /// Set once the node's host name resolves to this machine, or the wait for that has timed out.
     own_name: OnceCell<()>,
     events: broadcast::Sender<NodeEvent>,
@@ -78,6 +80,7 @@ impl Connections {
             directory: Directory::over(&settings.transport),
             hints: AddressHints::default(),
             quarantine: Quarantine::default(),
+            instance: rand::random(),
             own_name: OnceCell::new(),
             events: broadcast::Sender::new(1024),
             context,
@@ -268,6 +271,7 @@ impl Connections {
             name: self.context.name().clone(),
             flags: Flags::OFFERED | self.context.settings().visibility.flag(),
             creation: self.context.ids().origin().creation(),
+            instance: self.instance,
         }
     }
 

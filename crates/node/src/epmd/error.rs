@@ -59,8 +59,8 @@ pub enum EpmdError {
     },
     /// The connection closed before the reply was complete.
     #[error(
-        "epmd at {address} closed the connection without replying; if another program uses that port, set a \
-         different ERL_EPMD_PORT on all nodes"
+        "epmd at {address} closed the connection without replying; if a proxy or a sidecar is in between, let it \
+         pass that port, and if another program uses the port, set a different ERL_EPMD_PORT on all nodes"
     )]
     Closed {
         /// The address.

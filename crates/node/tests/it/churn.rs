@@ -187,6 +187,7 @@ async fn broken_handshakes(count: usize) {
             name: format!("c{}@127.0.0.1", round % 7).parse().unwrap(),
             flags: Flags::OFFERED,
             creation: Creation::new(9),
+            instance: 1,
         };
         let (mut initiator, hello) = Initiator::new(&local, a.name().clone(), "wrong".into(), 1);
         let mut bytes = Vec::new();

@@ -326,7 +326,7 @@ async fn accepts_the_old_hello_of_otp_23() {
     let challenge = read_packet(&mut socket).await;
     write_packet(&mut socket, &[b"c", &((flags.bits() >> 32) as u32).to_be_bytes()[..], &[0, 0, 0, 9]].concat()).await;
     // The remaining steps are the same as in the new handshake, so `Initiator` can perform them.
-    let local = Local { name: "old@127.0.0.1".parse().unwrap(), flags, creation: Creation::new(9) };
+    let local = Local { name: "old@127.0.0.1".parse().unwrap(), flags, creation: Creation::new(9), instance: 1 };
     let (mut old, _) = Initiator::new(&local, node.name().clone(), "secret".into(), 1);
     old.packet(b"sok").unwrap();
     let Progress::Send(proof) = old.packet(&challenge).unwrap() else { panic!("expected the challenge reply") };
@@ -376,7 +376,8 @@ async fn reconnecting_peer_replaces_its_old_connection() {
     let mut sockets = Vec::new();
     for (round, status) in [b"sok".as_slice(), b"salive", b"salive"].into_iter().enumerate() {
         let mut socket = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
-        let local = Local { name: peer.clone(), flags: Flags::OFFERED, creation: Creation::new(9 + round as u32) };
+        let local =
+            Local { name: peer.clone(), flags: Flags::OFFERED, creation: Creation::new(9 + round as u32), instance: 1 };
         let (mut initiator, hello) = Initiator::new(&local, node.name().clone(), "secret".into(), 1);
         write_packet(&mut socket, &hello).await;
         let reply = read_packet(&mut socket).await;

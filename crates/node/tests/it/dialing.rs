@@ -365,7 +365,8 @@ async fn peer_that_dies_in_the_handshake_is_not_blamed_on_a_cookie_that_has_work
 
 /// Plays the part of `local` in a handshake with the node at `port`. Returns the channel and the challenge reply, which is not sent yet.
 async fn begin_handshake(network: &Memory, local: &str, creation: u32, port: u16) -> (Channel, Vec<u8>) {
-    let local = Local { name: local.parse().unwrap(), flags: Flags::OFFERED, creation: Creation::new(creation) };
+    let local =
+        Local { name: local.parse().unwrap(), flags: Flags::OFFERED, creation: Creation::new(creation), instance: 1 };
     let peer: NodeName = format!("n{port}@memory").parse().unwrap();
     let (mut initiator, first) = Initiator::new(&local, peer.clone(), "secret".into(), 1);
     let mut channel = network.connect(&peer, ([127, 0, 0, 1], port).into()).await.unwrap();
@@ -441,7 +442,12 @@ async fn slow_handshake_of_an_otp_node_gives_one_connection() {
             drop(own);
             let mut name = vec![0; length.into()];
             other.read.read_exact(&mut name).await.unwrap();
-            let local = Local { name: "n1@memory".parse().unwrap(), flags: Flags::OFFERED, creation: Creation::new(9) };
+            let local = Local {
+                name: "n1@memory".parse().unwrap(),
+                flags: Flags::OFFERED,
+                creation: Creation::new(9),
+                instance: 1,
+            };
             let mut acceptor = Acceptor::new(local, 1);
             acceptor.packet(&name).unwrap();
             for packet in acceptor.answer(&Status::OkSimultaneous, &"secret".into()) {

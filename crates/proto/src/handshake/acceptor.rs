@@ -146,14 +146,15 @@ impl Acceptor {
     /// Returns the packets that reply to the hello, in order. The peer must then prove that it knows `cookie`. After a
     /// refusal, close the connection.
     ///
-    /// A peer with our name and creation is this node, connecting to itself under another spelling of its name. In that
-    /// case the refusal includes our challenge, which lets the initiator recognise itself.
+    /// A peer with our name and creation may be this node, connecting to itself under another spelling of its name. In
+    /// that case the refusal has our [`Local::instance`] in place of a challenge, which lets the initiator recognise itself.
     pub fn answer(&mut self, status: &Status, cookie: &Cookie) -> Vec<Vec<u8>> {
         let State::Status { flags, named, is_old } = std::mem::replace(&mut self.state, State::Finished) else {
             return Vec::new();
         };
         let (text, named, is_dynamic) = match (status, named) {
             (Status::Nok, Some((name, creation))) if name == self.local.name && creation == self.local.creation => {
+                self.challenge = self.local.instance;
                 return vec![b"sok".to_vec(), self.challenge_packet(self.local.flags)];
             }
             (Status::Nok, _) => return vec![b"snok".to_vec()],

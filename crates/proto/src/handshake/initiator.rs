@@ -7,8 +7,8 @@ use crate::{Cookie, Creation, NodeName};
 /// The handshake state machine for an outgoing connection.
 #[derive(Debug)]
 pub struct Initiator {
-    /// Our name and creation, used to detect a connection to this node itself.
-    own: Option<(NodeName, Creation)>,
+    /// Our identity, used to detect a connection to this node itself.
+    own: Option<Local>,
     /// The flags that we offer.
     flags: Flags,
     /// The host part of the dynamic name that we request, or `None` if we have a name.
@@ -33,7 +33,7 @@ impl Initiator {
     /// Starts a handshake with the node `dialed`, and returns the first packet to send. `challenge` must be random.
     pub fn new(local: &Local, dialed: NodeName, cookie: Cookie, challenge: u32) -> (Initiator, Vec<u8>) {
         let hello = hello(local.flags, local.creation, local.name.as_str());
-        let own = Some((local.name.clone(), local.creation));
+        let own = Some(local.clone());
         let state = State::Status;
         let flags = local.flags;
         let is_simultaneous = false;
@@ -142,8 +142,8 @@ impl Initiator {
         let challenge = fields.u32()?;
         let creation = Creation::new(fields.u32()?);
         let found = decode_latin1(fields.name()?);
-        if self.own.as_ref().is_some_and(|(name, own)| found == name.as_str() && creation == *own) {
-            return Err(HandshakeError::Itself);
+        if let Some(own) = self.own.as_ref().filter(|own| found == own.name.as_str() && creation == own.creation) {
+            return Err(if challenge == own.instance { HandshakeError::Itself } else { HandshakeError::Nok });
         }
         if found != self.dialed.as_str() {
             return Err(HandshakeError::Name { dialed: self.dialed.clone(), found });

@@ -30,6 +30,9 @@ pub struct Local {
     pub flags: Flags,
     /// The node's creation.
     pub creation: Creation,
+    /// A random number by which the node recognises itself. Two machines can give their nodes the same name and creation,
+    /// because Erlang's epmd takes the creation from the clock.
+    pub instance: u32,
 }
 
 /// An authenticated peer.

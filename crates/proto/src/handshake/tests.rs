@@ -6,7 +6,12 @@ use super::*;
 use crate::Cookie;
 
 fn local(name: &str) -> Local {
-    Local { name: name.parse().unwrap(), flags: Flags::OFFERED | Flags::PUBLISHED, creation: Creation::new(7) }
+    Local {
+        name: name.parse().unwrap(),
+        flags: Flags::OFFERED | Flags::PUBLISHED,
+        creation: Creation::new(7),
+        instance: 1,
+    }
 }
 
 type Outcome = Result<Option<Peer>, HandshakeError>;
@@ -79,9 +84,10 @@ fn detects_a_connection_to_itself() {
     let dial_as = |name: &str| Initiator::new(&local(name), "b@other".parse().unwrap(), "c".into(), 1234);
     assert_eq!(run_handshake(dial_as("b@h"), &Status::Nok, "c"), (Err(HandshakeError::Itself), Ok(None)));
     // As in Erlang, a different node with the same name is refused.
-    let other = Local { creation: Creation::new(8), ..local("b@h") };
-    let dial = Initiator::new(&other, "b@other".parse().unwrap(), "c".into(), 1234);
-    assert_eq!(run_handshake(dial, &Status::Nok, "c").0, Err(HandshakeError::Nok));
+    for other in [Local { creation: Creation::new(8), ..local("b@h") }, Local { instance: 2, ..local("b@h") }] {
+        let dial = Initiator::new(&other, "b@other".parse().unwrap(), "c".into(), 1234);
+        assert_eq!(run_handshake(dial, &Status::Nok, "c").0, Err(HandshakeError::Nok));
+    }
 }
 
 #[test]

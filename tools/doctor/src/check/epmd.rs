@@ -94,6 +94,14 @@ async fn explain(context: &Context<'_>, error: &EpmdError) -> Finding {
                 .fix("if epmd uses a different port, pass --epmd-port or set ERL_EPMD_PORT")
                 .fix("if the node runs without epmd, pass its port with --peer-port")
         }
+        EpmdError::Closed { address } => {
+            Finding::new("BL306", format!("the program at {address} closed the connection without replying"))
+                .fix(format!(
+                    "if a proxy or a service mesh's sidecar is in between, let it pass port {}",
+                    address.port()
+                ))
+                .fix("if another program uses that port, set ERL_EPMD_PORT to a different port on every node")
+        }
         other => Finding::new("BL306", "another program is using the epmd port")
             .evidence("says", ErrorChain(other).to_string())
             .fix("stop that program, or set ERL_EPMD_PORT to a different port on every node"),

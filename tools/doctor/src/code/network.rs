@@ -49,8 +49,9 @@ pub(super) const CODES: &[Code] = &[
         "BL306",
         Epmd,
         "another program is using the epmd port",
-        "The program on that host's epmd port does not speak the epmd protocol.",
-        "Stop that program, or set ERL_EPMD_PORT to a different port on every node.",
+        "The program on that host's epmd port does not speak the epmd protocol. If it closes the connection \
+         without replying, it can be a proxy or a service mesh's sidecar that does not allow this port.",
+        "Let the proxy pass the port. Otherwise stop that program, or set ERL_EPMD_PORT to a different port on every node.",
     ),
     error(
         "BL401",

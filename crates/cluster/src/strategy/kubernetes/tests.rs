@@ -87,7 +87,7 @@ fn reports_missing_and_invalid_keys() {
             "config = { kubernetes_node_basename = \"a@b\", kubernetes_selector = \"b\", mode = \"IP\" }",
             &[
                 "b.toml:3:39: invalid base name: expected the part of a node name before the `@`",
-                "b.toml:3:80: `mode` must be one of \"ip\", \"hostname\", \"dns\", not a string",
+                "b.toml:3:80: `mode` must be one of \"ip\", \"hostname\", \"dns\", not this string",
             ],
         ),
         (

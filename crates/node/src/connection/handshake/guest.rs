@@ -62,7 +62,7 @@ impl GuestHandshake {
         cookie: Cookie,
     ) -> Result<GuestHandshake, Failure> {
         let chosen = name.map(|name| (name, Creation::new(rand::random_range(4..=u32::MAX))));
-        let local = chosen.clone().map(|(name, creation)| Local { name, flags: Flags::OFFERED, creation });
+        let local = chosen.clone().map(|(name, creation)| Local { name, flags: Flags::OFFERED, creation, instance: 1 });
         let mut handshake = OutgoingHandshake::start(stream, local, peer, cookie).await?;
         let response = handshake.read_response().await?;
         if matches!(response, Response::Alive) {

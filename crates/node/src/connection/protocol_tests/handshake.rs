@@ -24,7 +24,7 @@ fn cookie() -> Cookie {
 impl World {
     fn local(&self, side: Side) -> Local {
         let node = &self.nodes[side];
-        Local { name: name(side), flags: node.flags, creation: node.creation }
+        Local { name: name(side), flags: node.flags, creation: node.creation, instance: 1 }
     }
 
     /// Dials the other node, unless a connection exists or is being set up.

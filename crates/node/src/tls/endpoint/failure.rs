@@ -71,9 +71,14 @@ fn from_certificate(error: CertificateError) -> TlsFailure {
         Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. } => TlsFailure::Expired(Side::Ours),
         NotValidForName => TlsFailure::WrongHost("it is for another host".to_owned()),
         NotValidForNameContext { expected, presented } => {
+            let expected = expected.to_str();
             let names: Vec<&str> = presented.iter().map(|name| presented_name(name)).collect();
+            if names.contains(&&*expected) {
+                let text = format!("it lists {expected} as a DNS name, but an address needs the entry IP:{expected}");
+                return TlsFailure::WrongHost(text);
+            }
             let names = if names.is_empty() { "no host".to_owned() } else { names.join(", ") };
-            TlsFailure::WrongHost(format!("it is valid for {names}, not for {}", expected.to_str()))
+            TlsFailure::WrongHost(format!("it is valid for {names}, not for {expected}"))
         }
         UnsupportedSignatureAlgorithmContext { signature_algorithm_id, .. } => unsupported(&[&signature_algorithm_id]),
         UnsupportedSignatureAlgorithmForPublicKeyContext { signature_algorithm_id, public_key_algorithm_id } => {
