@@ -146,7 +146,10 @@ fn only_the_joined_probe_fails_if_another_application_rejects_the_cookie() -> be
 
 #[test]
 fn plain_probe_fails_if_a_replica_rejects_the_cookie() -> beamline::Result<()> {
-    assert_probes_next_to("fixture@localhost.", &[("/readyz", 503), ("/readyz?joined", 503), ("/readyz?alone", 200)])
+    if !test_support::has_loopback_range() {
+        return Ok(());
+    }
+    assert_probes_next_to("fixture@127.0.0.2", &[("/readyz", 503), ("/readyz?joined", 503), ("/readyz?alone", 200)])
 }
 
 fn start_upload(app: &mut Fixture) -> io::Result<TcpStream> {
