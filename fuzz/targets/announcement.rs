@@ -13,6 +13,8 @@ use protocol::{Announcement, Effect, HostId, Layout, Member, States};
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let layout = Layout { shards: 4, is_leased: false, requirement: None };
     let mut member = Member::new(HostId(1), "a@h".to_owned(), 5, layout, Duration::ZERO);
+    member.set_version(Some(2));
+    member.exchange_samples();
     let mut now = Duration::ZERO;
     for payload in data.split(|byte| *byte == 0xfe) {
         if let Some(peer) = Announcement::decode(&Bytes::copy_from_slice(payload)) {
@@ -27,6 +29,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
             match effect {
                 Effect::Close(shard, _) => member.stopped(shard, now),
                 Effect::Fetch { shard, token, .. } => member.fetched(shard, token, States::new()),
+                Effect::Sample(from) => member.sampled(from, Ok(())),
                 _ => {}
             }
         }

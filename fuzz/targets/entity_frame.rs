@@ -5,11 +5,15 @@
 #[path = "../../crates/entities/src/frame.rs"]
 mod frame;
 #[allow(dead_code, unused_imports, reason = "the module is private to its crate, and only a part is needed here")]
+#[path = "../../crates/entities/src/parts.rs"]
+mod parts;
+#[allow(dead_code, unused_imports, reason = "the module is private to its crate, and only a part is needed here")]
 #[path = "../../crates/entities/src/protocol/mod.rs"]
 mod protocol;
 
 use bytes::Bytes;
 use frame::{Body, Headers, Kind, Refused, RequestHead, Wait};
+use parts::{Assembly, Position};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let mut payload = Bytes::copy_from_slice(data);
@@ -23,11 +27,11 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     if let Ok((number, id, wait)) = Wait::read(data) {
         assert!(data.starts_with(&wait.encode(number, &Body::start(id, None))));
     }
-    if let Ok(states) = frame::read_page(data) {
-        let mut page = Vec::new();
-        for (id, state) in &states {
-            frame::append_state(&mut page, id, state);
-        }
-        assert_eq!(page, data);
+    let mut assembly = Assembly::default();
+    if let Ok(states) = assembly.add(data).and_then(|()| assembly.finish()) {
+        let part = Position::START.part(states.iter(), usize::MAX).expect("all states have a start");
+        // The states are sorted on the way.
+        assert_eq!(part.len(), data.len());
+        let _ = Position::read(data).map(|position| position.part(states.iter(), 8));
     }
 });

@@ -4,8 +4,8 @@
 //! `crates/entities/wire-format.md` describes the exchange.
 //!
 //! Version 1 has the kinds 1 to 8. The capability `requests` adds `Request`, `Failure` and `Unknown`, `waits` adds
-//! `Wait`, and `hints` adds `Detach` and a header. Only the announcement has a version byte. It is sent first, and after every change. A cast's reply is empty,
-//! and so is the page after the last state.
+//! `Wait`, `hints` adds `Detach` and a header, and `samples` adds `Sample`. Only the announcement has a version byte. It
+//! is sent first, and after every change. A cast's reply is empty.
 //!
 //! Callers ignore unknown kinds and map keys. A host ignores an unknown header below 128, and refuses a higher one or
 //! an unknown mode. Such a request must never be sent as a `Call`.
@@ -16,7 +16,7 @@ use std::time::Duration;
 use beamline_service::internal::{Outbox, ProtocolError, Role};
 use bytes::{Buf, BufMut, Bytes};
 
-use crate::protocol::Token;
+use crate::protocol::{Shard, Token};
 
 /// The longest id of an entity, in bytes.
 pub(crate) const MAX_ID_SIZE: usize = 1024;
@@ -27,6 +27,8 @@ const MAX_TRACE_SIZE: usize = 16 << 10;
 pub(crate) const ANNOUNCEMENT_LANE: u64 = u64::MAX;
 /// The lane of probes, which nothing may delay.
 pub(crate) const PROBE_LANE: u64 = u64::MAX - 1;
+/// The lane of samples. It fits the type of a shard, but no shard has that number.
+pub(crate) const SAMPLE_LANE: Shard = Shard::MAX;
 
 /// The longest text in a refusal, in bytes. An exit reason can hold an entity's whole state.
 const MAX_TEXT_SIZE: usize = 2000;
@@ -43,7 +45,7 @@ const HINT: u8 = 3;
 /// The headers from this key on change a request's meaning, so a host that does not know one must refuse the request.
 const FIRST_MANDATORY_HEADER: u8 = 128;
 
-const TRUNCATED: ProtocolError = ProtocolError("a truncated frame");
+pub(crate) const TRUNCATED: ProtocolError = ProtocolError("a truncated frame");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -53,7 +55,7 @@ pub(crate) enum Kind {
     Call = 2,
     /// Like `Call`. The host replies once it has queued the request.
     Cast = 3,
-    /// A [`RequestHead`] and the number of states that the successor has, as 64 bits. The reply is a page of the next ones.
+    /// A [`RequestHead`] and a position in an offered shard's states. The reply is the next part, as in `parts.rs`.
     Fetch = 4,
     /// A request's number as 64 bits, and its reply.
     Return = 5,
@@ -73,12 +75,15 @@ pub(crate) enum Kind {
     Wait = 12,
     /// A request's number as 64 bits, and its entity's id. The request's hint no longer applies.
     Detach = 13,
+    /// Like `Fetch`, for a sample of the host's states, which the first position takes. Its token means nothing.
+    Sample = 14,
 }
 
 impl Kind {
     pub(crate) fn from_code(code: u8) -> Option<Kind> {
         use Kind::*;
-        let kinds = [Announce, Call, Cast, Fetch, Return, Fail, Flush, Probe, Request, Failure, Unknown, Wait, Detach];
+        let kinds =
+            [Announce, Call, Cast, Fetch, Return, Fail, Flush, Probe, Request, Failure, Unknown, Wait, Detach, Sample];
         kinds.get(usize::from(code).checked_sub(1)?).copied()
     }
 
@@ -313,25 +318,6 @@ impl Body<'_> {
     }
 }
 
-/// Adds an entity's state to a page: `<<size::16, id::binary-size(size), size::32, term::binary-size(size)>>`.
-pub(crate) fn append_state(page: &mut Vec<u8>, id: &str, state: &[u8]) {
-    put_short(page, id.as_bytes());
-    page.put_u32(state.len() as u32);
-    page.put_slice(state);
-}
-
-/// Returns the ids and states in a page. Each state is a copy, so that it does not keep the whole page in memory.
-pub(crate) fn read_page(mut page: &[u8]) -> Result<Vec<(Arc<str>, Bytes)>, ProtocolError> {
-    let mut states = Vec::new();
-    while !page.is_empty() {
-        let id = split_id(&mut page)?;
-        let size = page.try_get_u32().map_err(|_| TRUNCATED)?;
-        let state = page.split_off(..size as usize).ok_or(TRUNCATED)?;
-        states.push((id.into(), Bytes::copy_from_slice(state)));
-    }
-    Ok(states)
-}
-
 pub(crate) fn split_number(payload: &mut impl Buf) -> Result<u64, ProtocolError> {
     payload.try_get_u64().map_err(|_| TRUNCATED)
 }
@@ -340,7 +326,7 @@ fn split_byte(bytes: &mut &[u8]) -> Result<u8, ProtocolError> {
     bytes.try_get_u8().map_err(|_| TRUNCATED)
 }
 
-fn put_short(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(crate) fn put_short(out: &mut Vec<u8>, bytes: &[u8]) {
     out.put_u16(bytes.len() as u16);
     out.put_slice(bytes);
 }
@@ -350,7 +336,7 @@ fn split_short<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], ProtocolError> {
     bytes.split_off(..usize::from(size)).ok_or(TRUNCATED)
 }
 
-fn split_id<'a>(bytes: &mut &'a [u8]) -> Result<&'a str, ProtocolError> {
+pub(crate) fn split_id<'a>(bytes: &mut &'a [u8]) -> Result<&'a str, ProtocolError> {
     let id = str::from_utf8(split_short(bytes)?).ok().filter(|id| id.len() <= MAX_ID_SIZE);
     id.ok_or(ProtocolError("an invalid id"))
 }
@@ -370,19 +356,8 @@ mod tests {
         }
 
         #[test]
-        fn page_round_trips(states: Vec<(String, Vec<u8>)>) {
-            let mut page = Vec::new();
-            for (id, state) in &states {
-                append_state(&mut page, id, state);
-            }
-            let expected: Vec<(Arc<str>, Bytes)> = states.into_iter().map(|(id, state)| (id.into(), state.into())).collect();
-            assert_eq!(read_page(&page), Ok(expected));
-        }
-
-        #[test]
         fn arbitrary_payloads_do_not_panic(payload in proptest::collection::vec(0..4_u8, 0..40)) {
             let mut payload = Bytes::from(payload);
-            let _ = read_page(&payload);
             let _ = Body::read(&payload);
             let _ = Wait::read(&payload);
             let _ = Refused::read(Kind::Failure, &payload);

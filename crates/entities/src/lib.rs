@@ -93,7 +93,11 @@
 //!
 //! A host that joins takes its share from the others, about four shards at a time, and other shards hardly ever move.
 //! Such a move waits for a slow entity, while the shard's other entities go on. A draining host gives all of its shards
-//! to the hosts that respond, 32 at a time while their states are on a slow link.
+//! to the hosts that respond, about 16 MiB of states at a time. States travel in parts of at most 1 MiB.
+//!
+//! A shard only goes to a host whose `#[entity]` has a lower `version` when no host with a higher one is up. That also
+//! holds after a crash. Before a host that keeps states is first ready, it reads up to 256 states from each other host,
+//! and takes no shards while it cannot. The sample leaves out running entities with more than 64 MiB.
 //!
 //! In a move, the entities finish and run `#[on_stop]` before any successor starts. An entity that a stopping one calls
 //! starts again for that call.
@@ -110,7 +114,7 @@
 // | `host` | running the entities of this node's shards |
 // | `lease` | the lease stores, and singletons with a lease |
 // | `client` | sending each request to the owner of its shard |
-// | `frame`, `status` | what nodes and tools exchange |
+// | `frame`, `parts`, `status` | what nodes and tools exchange |
 // | `protocol` | the rules of placement, hand-over and leases |
 //
 // # How an entity is called
@@ -141,6 +145,7 @@ mod error;
 mod frame;
 mod host;
 mod lease;
+mod parts;
 mod protocol;
 mod status;
 mod workload;
@@ -170,7 +175,9 @@ pub mod internal {
     pub use crate::clock::Clock;
     pub use crate::host::saver::*;
     pub use crate::host::storage::*;
-    pub use crate::host::{PatienceGuard, stored_host, unready_kinds, with_saver, with_server_name, with_version};
+    pub use crate::host::{
+        PatienceGuard, set_solitude_check, stored_host, unready_kinds, with_saver, with_server_name, with_version,
+    };
     pub use crate::lease::{Fenced, Fencer, Renewed, Renewer, renewing_leases, share_connections, with_primaries};
     #[cfg(feature = "postgres")]
     pub use crate::lease::{LeaseTable, postgres_leases};

@@ -6,7 +6,7 @@ use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use beamline_entities::internal::{Storage, stored_host, with_server_name};
+use beamline_entities::internal::{Storage, stored_host, with_server_name, with_version};
 use beamline_entities::{EntitiesBuilder, EntityContext, SetupError, Sharding};
 use beamline_methods::internal::{Environment, into_environment};
 use beamline_methods::{EntityClient, EntitySet, HostBuilder, Hosting};
@@ -159,7 +159,7 @@ impl Setup {
             allows_evictions: true,
             constant_default: None,
         };
-        let inner = node.entities(definition.kind, start).join_timeout(JOIN_TIMEOUT);
+        let inner = with_version(node.entities(definition.kind, start), definition.version).join_timeout(JOIN_TIMEOUT);
         Setup { node, definition, kind, inner, host, store, settings, jobs }
     }
 

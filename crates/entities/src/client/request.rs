@@ -152,7 +152,7 @@ impl Request {
 
     pub(super) fn send(&mut self, host: &Host, shard: Shard, owner: Owner, number: u64, waited: Duration) {
         let head = RequestHead { number, token: owner.token };
-        if host.takes_requests && self.kind != Kind::Fetch {
+        if host.takes_requests && !matches!(self.kind, Kind::Fetch | Kind::Sample) {
             let left = self.start_within().saturating_sub(waited);
             let send = |head: &[u8]| Kind::Request.send(&host.outbox, shard.into(), head, &self.body);
             if self.is_long_poll {

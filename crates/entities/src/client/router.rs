@@ -21,6 +21,7 @@ use super::routes::{Host, LinkId, Routes};
 use super::waiter::Waiter;
 use crate::error::{Failure, SetupError};
 use crate::frame::Kind;
+use crate::parts::Assembly;
 use crate::protocol::times::SILENCE_TIME;
 use crate::protocol::{Announcement, HINTS, HostId, REQUESTS, Shard, States, Status, Token, WAITS, hash};
 use crate::status::Location;
@@ -36,7 +37,7 @@ const SILENT_TICKS: u32 = (SILENCE_TIME.as_millis() / TICK.as_millis()) as u32;
 /// While more than this waits to be sent to a host, new requests for it are refused.
 const MAX_QUEUED_BYTES: usize = 1 << 30;
 
-/// How long the owner of a shard gets for one page of states.
+/// How long the owner of a shard gets for one part of its states.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The host on this node, which learns about its peers through the router. It must not call back.
@@ -164,17 +165,24 @@ impl Router {
 
     /// Returns the states of a shard that `from` offers, or `None` if that fails.
     pub(crate) async fn fetch(&self, from: HostId, shard: Shard, token: Token) -> Option<States> {
-        let mut states = BTreeMap::new();
+        self.receive_parts(Kind::Fetch, from, shard, token).await
+    }
+
+    /// Returns a sample of a host's states, or `None` if that fails.
+    pub(crate) async fn sample(&self, from: HostId) -> Option<States> {
+        self.receive_parts(Kind::Sample, from, frame::SAMPLE_LANE, Token::ANY).await
+    }
+
+    async fn receive_parts(&self, kind: Kind, from: HostId, lane: Shard, token: Token) -> Option<States> {
+        let mut assembly = Assembly::default();
         loop {
-            let body = (states.len() as u64).to_be_bytes().to_vec();
-            let request = Request::new(Kind::Fetch, 0, body, Instant::now(), FETCH_TIMEOUT);
-            let pending = Pending { router: self, number: self.send_to(from, shard, token, request)? };
-            let page = poll_fn(|context| self.routes().poll(pending.number, context.waker())).await.ok()?;
-            let before = states.len();
-            states.extend(frame::read_page(&page).ok()?);
-            if states.len() == before {
-                return Some(states);
+            let request = Request::new(kind, 0, assembly.position().encode(), Instant::now(), FETCH_TIMEOUT);
+            let pending = Pending { router: self, number: self.send_to(from, lane, token, request)? };
+            let part = poll_fn(|context| self.routes().poll(pending.number, context.waker())).await.ok()?;
+            if part.is_empty() {
+                return assembly.finish().ok();
             }
+            assembly.add(&part).ok()?;
         }
     }
 

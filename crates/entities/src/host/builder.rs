@@ -47,7 +47,7 @@ impl<S: GenServer> EntitiesBuilder<S> {
             has_expiry: false,
             max_entities: 1_000_000,
             stop_timeout: Duration::from_secs(5),
-            join_timeout: Duration::from_secs(3),
+            join_timeout: super::JOIN_TIMEOUT,
             leases: None,
             storage: None,
             version: None,
@@ -140,6 +140,9 @@ impl<S: GenServer> EntitiesBuilder<S> {
     ///
     /// The wait for a `Cluster` ends once discovery has answered, and each listed node has connected or refused. Gossip
     /// and PostgreSQL have no list, so raise this timeout if they can take longer.
+    ///
+    /// An `App` that is confined to its machine does not wait if its discovery lists no other node, unless you have raised
+    /// this timeout. Nor does it wait for a successor when it stops.
     pub fn join_timeout(mut self, timeout: Duration) -> EntitiesBuilder<S> {
         self.settings.join_timeout = timeout;
         self

@@ -15,9 +15,11 @@ mod reply;
 pub(crate) mod saver;
 mod session;
 mod slot;
+mod solitude;
 pub(crate) mod storage;
 mod table;
 mod telemetry;
+mod transfer;
 mod trouble;
 
 use std::collections::BTreeMap;
@@ -32,7 +34,7 @@ use beamline_node::{Node, Pg};
 use beamline_service::internal::listen;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval, sleep};
+use tokio::time::{MissedTickBehavior, interval};
 use tracing::debug;
 
 pub use self::builder::{EntitiesBuilder, stored_host, with_saver, with_server_name, with_version};
@@ -42,6 +44,7 @@ pub use self::exports::unready_kinds;
 pub use self::patience::PatienceGuard;
 use self::patience::PatienceRequests;
 use self::reply::Client;
+pub use self::solitude::set_solitude_check;
 use self::storage::Storage;
 use self::table::Table;
 use self::trouble::Trouble;
@@ -50,15 +53,15 @@ use crate::clock::{Clock, micros, new_host_id};
 use crate::frame::Kind;
 use crate::lease::{Keeper, Leases};
 use crate::protocol::times::GRACE_PERIOD;
-use crate::protocol::{Announcement, Effect, HostId, Layout, Member, Needs, Shard, Status, Surroundings, Token, hash};
+use crate::protocol::{Announcement, Effect, Layout, Member, Needs, Shard, Status, Surroundings, Token, hash};
 use crate::status::HostStatus;
 use crate::{frame, lock};
 
 /// How often the table looks for entities that are idle or do not stop.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The pause before a failed fetch is repeated.
-const FETCH_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// How long a host looks for others by default.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A pause counts from half of the tick time, but not before this. No peer gives up on a host that soon.
 const MIN_PAUSE: Duration = GRACE_PERIOD;
@@ -135,13 +138,19 @@ impl Host {
         let clock = Clock::start();
         let requirement = settings.storage.as_ref().map(|storage| hash(&storage.identity));
         let layout = Layout { shards: settings.shards, is_leased: settings.leases.is_some(), requirement };
-        let member = Member::new(new_host_id(), node.name().to_string(), clock.started, layout, settings.join_timeout);
+        let mut member =
+            Member::new(new_host_id(), node.name().to_string(), clock.started, layout, settings.join_timeout);
+        member.set_version(settings.version);
         // An entity reports one exit, so the number of entities limits this queue.
         let (exits_tx, exits_rx) = mpsc::unbounded_channel();
+        let table = Arc::new(Table::new(node, kind, settings, clock, launcher, exits_tx));
+        if table.reads_states() {
+            member.exchange_samples();
+        }
         let host = Arc::new_cyclic(|host: &Weak<Host>| Host {
             node: node.weak(),
             clock,
-            table: Arc::new(Table::new(node, kind, settings, clock, launcher, exits_tx)),
+            table,
             router: Router::new(node, kind, Some(host.clone())),
             changed: Notify::new(),
             needs: watch::Sender::default(),
@@ -210,7 +219,7 @@ impl Host {
 
     fn exited(&self, exits: impl Iterator<Item = Exit>) {
         for shard in exits.filter_map(|exit| self.table.exited(exit)) {
-            self.input(|member| member.stopped(shard, self.clock.now()));
+            self.input(|member| self.report_stopped(member, shard));
         }
         if self.table.count() == 0 && self.node.is_draining() {
             self.sweep();
@@ -219,7 +228,7 @@ impl Host {
 
     fn sweep(&self) {
         for shard in self.table.sweep() {
-            self.input(|member| member.stopped(shard, self.clock.now()));
+            self.input(|member| self.report_stopped(member, shard));
         }
         self.table.metrics.log_losses();
         let surroundings = self.surroundings();
@@ -232,11 +241,14 @@ impl Host {
     fn surroundings(&self) -> Surroundings {
         let is_draining = self.node.is_draining();
         let is_joining = lock(&self.audience).announcement.status == Status::Joining;
+        // A program that connects its nodes itself raises the timeout.
+        let expects_late_peers = self.table.settings.join_timeout > JOIN_TIMEOUT;
         Surroundings {
             tick_time: hosting::tick_time(&self.node),
             is_searching: discovery::is_running(&self.node) || self.router.awaits_announcement(),
             lacks_list: discovery::lacks_list(&self.node),
             is_connected: (is_joining || is_draining) && hosting::has_peers(&self.node),
+            is_alone: (is_draining || (is_joining && !expects_late_peers)) && solitude::is_alone(&self.node),
             has_states: is_draining && self.table.count_states() > 0,
         }
     }
@@ -248,16 +260,6 @@ impl Host {
             self.table.stay_awake(now.saturating_add(MIN_PAUSE.max(hosting::tick_time(&self.node) / 2)));
         }
         is_thawing
-    }
-
-    /// Returns the next states of a shard, if it is offered to the host on `node`.
-    fn page_for(&self, node: &str, shard: Shard, token: Token, skipped: u64) -> Option<Vec<u8>> {
-        let mut member = lock(&self.member);
-        let page = member.is_offered_to(node, shard, token).then(|| self.table.page(shard, skipped))??;
-        if page.is_empty() {
-            member.served(shard, self.clock.now());
-        }
-        Some(page)
     }
 
     fn input(&self, input: impl FnOnce(&mut Member)) {
@@ -302,6 +304,7 @@ impl Host {
                 Effect::Discard(shard, loss) => self.table.discard(shard, loss),
                 Effect::Store(shard, states) => self.table.set_states(shard, states),
                 Effect::Fetch { from, shard, token } => drop(fetches.spawn(Arc::clone(self).fetch(from, shard, token))),
+                Effect::Sample(from) => drop(fetches.spawn(Arc::clone(self).try_sample(from))),
                 Effect::Extend(end) => self.table.extend_lease(end),
                 Effect::Report(notice) => self.table.metrics.report(notice, member.announcement().layout),
             }
@@ -312,7 +315,7 @@ impl Host {
         self.announce(member.announcement());
         // This comes after the announcement, because the peers must see even a shard that this host gives up at once.
         for shard in stopped {
-            member.stopped(shard, now);
+            self.report_stopped(&mut member, shard);
             self.changed.notify_one();
         }
         if self.table.settings.leases.is_some() {
@@ -334,14 +337,6 @@ impl Host {
 
     fn primaries(&self) -> Option<&Mutex<Primaries>> {
         self.table.settings.leases.as_ref()?.primaries.as_deref()
-    }
-
-    async fn fetch(self: Arc<Self>, from: HostId, shard: Shard, token: Token) {
-        let Some(states) = self.router.fetch(from, shard, token).await else {
-            sleep(FETCH_RETRY_DELAY).await;
-            return self.input(|member| member.fetch_failed(shard, token));
-        };
-        self.input(|member| member.fetched(shard, token, states));
     }
 
     fn announce(&self, announcement: &Announcement) {

@@ -13,13 +13,16 @@ use bytes::Bytes;
 use super::Host;
 use super::reply::{Client, PendingReply};
 use super::slot::Request;
+use super::transfer::OutgoingSample;
 use crate::client::{LocalSession, Shortcut};
 use crate::frame::{self, Body, Headers, Kind, Refusal, RequestHead, Wait};
+use crate::parts::Position;
 use crate::protocol::Shard;
 
 struct Session {
     host: Arc<Host>,
     client: Arc<Client>,
+    sample: OutgoingSample,
 }
 
 pub(super) async fn run(host: Arc<Host>, me: Process, router: Pid) {
@@ -34,7 +37,7 @@ pub(super) async fn run(host: Arc<Host>, me: Process, router: Pid) {
             max_reply_size: crate::max_term_size(&host.node),
             idle_timeout: host.table.settings.idle_timeout,
         });
-        Session { host, client }
+        Session { host, client, sample: OutgoingSample::default() }
     });
     session.host.subscribe(&session.client);
     channel.run(&session.host.node, &*session).await;
@@ -62,12 +65,19 @@ impl Session {
 
     fn take_fetch(&self, shard: Shard, mut payload: Bytes) -> Result<(), ProtocolError> {
         let RequestHead { number, token } = RequestHead::split(&mut payload)?;
-        let skipped = frame::split_number(&mut payload)?;
+        let position = Position::read(&payload)?;
         let reply = PendingReply::new(&self.client, shard, number);
-        match self.host.page_for(self.client.pid.node().as_str(), shard, token, skipped) {
-            Some(page) => reply.send(&page),
+        match self.host.part_for(self.client.pid.node().as_str(), shard, token, position) {
+            Some(part) => reply.send(&part),
             None => reply.refuse(Refusal::Moved, ""),
         }
+        Ok(())
+    }
+
+    fn take_sample(&self, lane: Shard, mut payload: Bytes) -> Result<(), ProtocolError> {
+        let RequestHead { number, .. } = RequestHead::split(&mut payload)?;
+        let position = Position::read(&payload)?;
+        self.sample.serve(&self.host, self.client.pid.node(), position, PendingReply::new(&self.client, lane, number));
         Ok(())
     }
 
@@ -121,6 +131,7 @@ impl Endpoint for Session {
                     self.take_request(kind, shard?, payload, now)?
                 }
                 Some(Kind::Fetch) => self.take_fetch(shard?, payload)?,
+                Some(Kind::Sample) => self.take_sample(shard?, payload)?,
                 Some(Kind::Wait) => self.take_wait(shard?, &payload)?,
                 Some(Kind::Detach) => self.take_detach(shard?, &payload)?,
                 Some(kind @ (Kind::Flush | Kind::Probe)) => kind.send(outbox, lane, &[], &[]),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use beamline_node::Node;
 use beamline_node::internal::hosting;
@@ -25,6 +25,8 @@ pub(super) struct HostMetrics {
     starts: [Counter; 2],
     pub(super) moves_in: AtomicU64,
     pub(super) moves_out: AtomicU64,
+    /// Whether the log already says that the states end with the program, which is no fault on a developer's machine.
+    stops_alone: AtomicBool,
     /// The losses that are not in the log yet. Many shards then share one line.
     unlogged: Mutex<BTreeMap<Loss, usize>>,
 }
@@ -46,6 +48,7 @@ impl HostMetrics {
                 .map(|outcome| labelled("beamline_entity_starts_total", &labels, "outcome", outcome)),
             moves_in: AtomicU64::new(0),
             moves_out: AtomicU64::new(0),
+            stops_alone: AtomicBool::new(false),
             unlogged: Mutex::default(),
             labels,
         }
@@ -62,6 +65,9 @@ impl HostMetrics {
     pub(super) fn record_loss(&self, loss: Loss, count: usize) {
         if count > 0 {
             loss_counter(&self.labels, loss).increment(count as u64);
+            if loss == Loss::NoHost && self.stops_alone.load(Relaxed) {
+                return;
+            }
             *lock(&self.unlogged).entry(loss).or_default() += count;
             hosting::fail_drain(&self.node);
         }
@@ -100,7 +106,11 @@ impl HostMetrics {
                     escape_controls(winner)
                 );
             }
-            Notice::OtherLayout { .. } | Notice::OtherStore(_) | Notice::LeaseLapsed | Notice::Strangers(_) => {
+            Notice::OtherLayout { .. }
+            | Notice::OtherStore(_)
+            | Notice::Unreadable { .. }
+            | Notice::LeaseLapsed
+            | Notice::Strangers(_) => {
                 error!(kind, "{}", escape_controls(&trouble()))
             }
             Notice::CutOff | Notice::Namesake => warn!(kind, "{}", trouble()),
@@ -112,6 +122,10 @@ impl HostMetrics {
                 kind,
                 "waiting for a host that can take the entities' states; without one, they are lost in a few seconds"
             ),
+            Notice::StoppingAlone => {
+                self.stops_alone.store(true, Relaxed);
+                info!(kind, "no other copy of this program runs, so the entities' states end with it");
+            }
             Notice::Recovered => info!(kind, "this node can host entities again"),
         }
     }

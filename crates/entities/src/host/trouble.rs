@@ -13,6 +13,7 @@ use crate::protocol::{Layout, Notice};
 pub(super) enum Cause {
     OtherStore,
     OtherLayout,
+    Unreadable,
     Commit,
     Lease,
     Strangers,
@@ -24,6 +25,7 @@ impl Cause {
         match self {
             Cause::OtherStore => "other_store",
             Cause::OtherLayout => "other_layout",
+            Cause::Unreadable => "unreadable",
             Cause::Commit => "commit",
             Cause::Lease => "lease",
             Cause::Strangers => "strangers",
@@ -91,6 +93,14 @@ pub(super) fn describe(notice: &Notice, own: Layout) -> Option<(Cause, String)> 
             format!(
                 "this node hosts no entities, because it has {own} and {node} has {layout}; use the same settings on all \
                  nodes"
+            ),
+        ),
+        Notice::Unreadable { node, cause } => (
+            Cause::Unreadable,
+            format!(
+                "this node takes no shards and is not ready, because it cannot read a state that {node} has: {cause}; \
+                 roll back, or deploy a release that raises `version` and has a `migrate` function; to give up such \
+                 states, stop the other hosts"
             ),
         ),
         Notice::LeaseLapsed => (

@@ -27,6 +27,8 @@ pub(crate) const REQUESTS: &str = "requests";
 pub(crate) const WAITS: &str = "waits";
 /// The capability of a host that reads the hint in a request, and takes `DETACH` frames.
 pub(crate) const HINTS: &str = "hints";
+/// The capability of a host that answers `SAMPLE` frames.
+pub(crate) const SAMPLES: &str = "samples";
 
 /// The whole public state of one host. Version 1 has none of the fields with a default.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -83,6 +85,12 @@ pub(crate) struct Announcement {
     /// Whether it drains, and its node still runs calls that may need any host's entities.
     #[serde(default)]
     pub(crate) finishes_calls: bool,
+    /// The version of the states that it writes, if its kind has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) version: Option<u16>,
+    /// For a shard without an owner, the version of its last one, if some host has a lower version.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) orphan_versions: BTreeMap<Shard, u16>,
     /// The encoded announcement that this one is a decoy for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     actual: Option<Binary>,
@@ -109,12 +117,12 @@ pub(crate) struct Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Status {
-    /// It is looking for the other hosts.
+    /// It is looking for the other hosts, or trying their states.
     Joining,
     Up,
     /// Its node is draining, so it gives its shards away.
     Leaving,
-    /// It must not host, because it has no lease, has another layout, or has crashed recently.
+    /// It must not host, because it has no lease, has another layout, cannot read the states, or has crashed recently.
     Standby,
 }
 
@@ -170,6 +178,8 @@ impl Announcement {
             awaits_lease: false,
             cannot_commit: false,
             finishes_calls: false,
+            version: None,
+            orphan_versions: BTreeMap::new(),
             actual: None,
         }
     }
@@ -209,10 +219,16 @@ impl Announcement {
         self.status == Status::Up || self.keeps_states
     }
 
+    /// Returns whether the host cannot read the states of this version. A missing version counts as equal to any.
+    pub(super) fn is_older_than(&self, version: Option<u16>) -> bool {
+        self.version.zip(version).is_some_and(|(own, other)| own < other)
+    }
+
     /// Returns whether every shard number is within the layout.
     pub(crate) fn is_valid(&self) -> bool {
         let of_absent = self.absent.values().flat_map(|host| &host.shards);
-        let mut shards = self.holdings.keys().chain(&self.wants).chain(&self.claims).chain(of_absent);
+        let orphans = self.claims.iter().chain(self.orphan_versions.keys());
+        let mut shards = self.holdings.keys().chain(&self.wants).chain(orphans).chain(of_absent);
         (1..=MAX_SHARDS).contains(&self.layout.shards) && shards.all(|shard| *shard < self.layout.shards)
     }
 

@@ -24,9 +24,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::announcement::{Announcement, HINTS, Layout, REQUESTS, Stage, Status, WAITS};
+pub(crate) use self::announcement::{Announcement, HINTS, Layout, REQUESTS, SAMPLES, Stage, Status, WAITS};
 pub(crate) use self::eviction::Evidence;
-pub(crate) use self::member::{Effect, Loss, Member, Notice, StopReason, Surroundings};
+pub(crate) use self::member::{Effect, Loss, MAX_PART_SIZE, Member, Notice, StopReason, Surroundings};
 pub(crate) use self::record::{Record, RecordError};
 pub(crate) use self::tenancy::{Needs, Outcome, Pace, Renewal, Tenancy, Validity};
 pub(crate) use self::token::Token;

@@ -64,13 +64,25 @@ impl<'a> Shares<'a> {
     }
 
     /// Returns this host's part of the shards that have no owner. Hosts with the same view get different parts.
-    pub(super) fn orphans_to_claim(&self, mut is_taken: Vec<bool>) -> Vec<Shard> {
+    /// `reserved` has the lowest version that may claim some of them.
+    pub(super) fn orphans_to_claim(&self, mut is_taken: Vec<bool>, reserved: &BTreeMap<Shard, u16>) -> Vec<Shard> {
         for shard in self.hosts.iter().flat_map(|host| &host.claims) {
             is_taken[usize::from(*shard)] = true;
         }
-        let orphans = (0..self.own.layout.shards).filter(|shard| !is_taken[usize::from(*shard)]);
+        let mut claims = Vec::new();
+        let takers = self.members.values().filter(|share| share.host.status == Status::Up);
+        let mut loads: Vec<_> = takers.map(|share| (share.load, share.host.id, share.host.version)).collect();
+        for (shard, needed) in reserved.iter().filter(|(shard, _)| !is_taken[usize::from(**shard)]) {
+            if let Some((load, id, _)) = loads.iter_mut().filter(|(.., version)| *version >= Some(*needed)).min() {
+                *load += 1;
+                claims.extend((*id == self.own.id).then_some(*shard));
+            }
+        }
+        let is_open = |shard: &Shard| !is_taken[usize::from(*shard)] && !reserved.contains_key(shard);
+        let orphans = (0..self.own.layout.shards).filter(is_open);
         let for_others = self.members.range(..self.own.id).map(|(_, share)| share.deficit()).sum();
-        orphans.skip(for_others).take(self.own_deficit()).collect()
+        claims.extend(orphans.skip(for_others).take(self.own_deficit()));
+        claims
     }
 
     /// Returns the shards that are on their way to this host.
@@ -92,6 +104,7 @@ impl<'a> Shares<'a> {
         let are_agreed = self.are_agreed();
         let is_leaving = |id: &HostId| self.members[id].host.status == Status::Leaving;
         let donors = self.members.iter().filter(|(id, _)| are_agreed || is_leaving(id));
+        let donors = donors.filter(|(_, share)| !self.own.is_older_than(share.host.version));
         let mut surplus: BTreeMap<HostId, usize> = donors.map(|(id, share)| (*id, share.surplus())).collect();
         let mut reserve = |shard: Shard| {
             let owner = self.members.values().find(|share| share.host.stage(shard) == Some(Stage::Running));
@@ -136,7 +149,7 @@ impl<'a> Shares<'a> {
         let surplus = self.own_surplus();
         let mut gifts = BTreeMap::new();
         for Share { host, .. } in self.members.values() {
-            if host.id == self.own.id || host.status != Status::Up {
+            if host.id == self.own.id || host.status != Status::Up || host.is_older_than(self.own.version) {
                 continue;
             }
             for shard in host.wants.iter().filter(|shard| !host.holdings.contains_key(shard)) {

@@ -1,5 +1,7 @@
 //! Runs members against each other in every order that proptest finds, and leases against an in-memory record.
 
+mod versions;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -40,8 +42,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn start(shards: u16, hosts: u64, seed: u64) -> Cluster {
-        let mut cluster = Cluster {
+    fn empty(shards: u16, seed: u64) -> Cluster {
+        Cluster {
             shards,
             members: BTreeMap::new(),
             queues: BTreeMap::new(),
@@ -52,7 +54,11 @@ impl Cluster {
             most_stopping: 0,
             random: StdRng::seed_from_u64(seed),
             now: Duration::ZERO,
-        };
+        }
+    }
+
+    fn start(shards: u16, hosts: u64, seed: u64) -> Cluster {
+        let mut cluster = Cluster::empty(shards, seed);
         for id in 0..hosts {
             cluster.add(id);
         }
@@ -63,13 +69,19 @@ impl Cluster {
     }
 
     fn add(&mut self, id: u64) {
+        self.add_version(id, None);
+    }
+
+    fn add_version(&mut self, id: u64, version: Option<u16>) {
         let id = HostId(id);
         let layout = Layout { shards: self.shards, is_leased: false, requirement: None };
         let join_timeout = if self.members.is_empty() { Duration::ZERO } else { Duration::MAX };
         for (peer, announcement) in &self.announced {
             self.queues.entry((*peer, id)).or_default().push_back(Input::Announced(announcement.clone().into()));
         }
-        self.members.insert(id, Member::new(id, format!("n{}", id.0), 0, layout, join_timeout));
+        let mut member = Member::new(id, format!("n{}", id.0), 0, layout, join_timeout);
+        member.set_version(version);
+        self.members.insert(id, member);
         self.step(id);
     }
 
@@ -110,6 +122,7 @@ impl Cluster {
                 // The last announcement of a crashed host can arrive after its shards have started again.
                 Effect::Report(Notice::Conflict { winner, .. }) => assert!(!living.contains(&winner), "{winner}"),
                 Effect::Report(notice) => assert!(matches!(notice, Notice::MovedIn | Notice::MovedOut), "{notice:?}"),
+                Effect::Sample(_) => panic!("these hosts exchange no samples"),
                 Effect::Store(..) | Effect::Discard(..) | Effect::Suspend(_) | Effect::Kill(_) | Effect::Extend(_) => {}
             }
         }
@@ -155,6 +168,12 @@ impl Cluster {
 
     /// Delivers everything, and checks that all shards run and are spread evenly.
     fn settle(&mut self) {
+        let counts = self.come_to_rest();
+        assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{counts:?}");
+    }
+
+    /// Delivers everything, checks that all shards run, and returns how many each host has.
+    fn come_to_rest(&mut self) -> Vec<usize> {
         // Crashed hosts keep their shards for a while, and offers stand for a while.
         for _ in 0..4 {
             assert!(self.run(100_000), "the hosts never settle");
@@ -166,7 +185,7 @@ impl Cluster {
         assert!(self.run(100_000), "the hosts never settle");
         let counts: Vec<usize> = self.announced.values().map(|host| host.running().count()).collect();
         assert_eq!(counts.iter().sum::<usize>(), usize::from(self.shards), "{:#?}", self.announced);
-        assert!(counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1, "{counts:?}");
+        counts
     }
 }
 

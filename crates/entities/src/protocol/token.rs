@@ -10,6 +10,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub(crate) struct Token(NonZeroU64);
 
 impl Token {
+    /// The token in a frame that concerns no shard.
+    pub(crate) const ANY: Token = Token(NonZeroU64::MIN);
+
     pub(crate) fn new(number: u64) -> Option<Token> {
         NonZeroU64::new(number).map(Token)
     }

@@ -55,7 +55,9 @@ fn roles_that_can(action: &str, roles: &[String]) -> String {
 fn finding(target: &NodeName, concern: &Concern) -> Finding {
     let stored = |command, kind| with_way_in(&format!("beamline stored {command} {target} {kind}"));
     let (code, fix) = match concern {
-        Concern::Trouble { .. } => ("BL701", "fix that error; the node keeps trying".to_owned()),
+        Concern::Trouble { .. } => {
+            ("BL701", "fix that error; if it concerns the store, the node keeps trying".to_owned())
+        }
         Concern::Standby { .. } => {
             ("BL702", format!("look for the cause in its log: {}", with_way_in(&format!("beamline logs {target}"))))
         }

@@ -10,8 +10,9 @@ pub(super) const CODES: &[Code] = &[
         "the node cannot run entities or commit their changes",
         "The node reports the cause. Usually its database is down, read-only or full, a synchronous standby is \
          missing, or its role has lost a right. A node also runs no entities if its store or its settings differ \
-         from those of the other hosts.",
-        "Fix the error in the report. The node keeps trying, so it only needs a restart if you change its settings.",
+         from those of the other hosts, or if it is new and cannot read their states.",
+        "Fix the error in the report. The node keeps trying to reach its store, so it only needs a restart for other \
+         settings or another release.",
     ),
     warning(
         "BL702",

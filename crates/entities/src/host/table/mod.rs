@@ -5,6 +5,7 @@
 mod closing;
 mod exits;
 mod idle;
+mod parts;
 mod reporter;
 mod sample;
 mod saved;
@@ -32,15 +33,12 @@ use super::saver::{Format, Inherited};
 use super::slot::{Idleness, Request, Slot};
 use super::telemetry::HostMetrics;
 use crate::clock::{Clock, micros};
-use crate::frame::{self, Refusal};
+use crate::frame::Refusal;
 use crate::lock;
 use crate::protocol::{self, Loss, Shard, States, StopReason, Token};
 
 /// About how many entities one sweep looks at. The next sweep goes on from there.
 const SWEEP_SIZE: usize = 4096;
-
-/// A page of states takes no more once it has this size.
-const PAGE_SIZE: usize = 1 << 20;
 
 pub(crate) struct Table {
     pub(super) node: Node,
@@ -173,19 +171,6 @@ impl Table {
 
     pub(super) fn slot(&self, shard: Shard, id: &str) -> Option<Arc<Slot>> {
         lock(self.shards.get(usize::from(shard))?).slots.get(id).cloned()
-    }
-
-    /// Returns the states of a closed shard after the first `skipped` ones.
-    pub(super) fn page(&self, shard: Shard, skipped: u64) -> Option<Vec<u8>> {
-        let table = self.shard(shard);
-        let mut page = Vec::new();
-        for (id, state) in table.states.iter().skip(usize::try_from(skipped).ok()?) {
-            if !page.is_empty() && page.len() + state.len() > PAGE_SIZE {
-                break;
-            }
-            frame::append_state(&mut page, id, state);
-        }
-        Some(page)
     }
 
     /// Drops what was kept for an entity's next attempt to start.

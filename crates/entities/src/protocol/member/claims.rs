@@ -21,6 +21,7 @@ impl Member {
 
     pub(super) fn update_claims(&mut self) {
         let is_owned = self.owned_shards();
+        self.announce_orphan_versions(&is_owned);
         let is_free = |shard: &Shard| !is_owned[usize::from(*shard)];
         // A claimant may not see the owner that this host sees.
         let claimants = self.responding().filter(|peer| !peer.claims.is_empty() && peer.claims.iter().all(is_free));
@@ -29,13 +30,17 @@ impl Member {
         if self.own.status != Status::Up || self.may_miss_owners() {
             return self.own.claims.clear();
         }
-        self.own.claims.retain(is_free);
+        let reserved = self.reserved_orphans(&is_owned);
+        let mut claims = std::mem::take(&mut self.own.claims);
+        claims.retain(|shard| is_free(shard) && !self.own.is_older_than(reserved.get(shard).copied()));
+        self.own.claims = claims;
         // Hosts that start together join when they see the first one's claim, and need not fetch their shares from it.
-        for _ in 0..self.shares().own_surplus() {
-            self.own.claims.pop_last();
+        let unreserved = self.own.claims.iter().rev().filter(|shard| !reserved.contains_key(shard));
+        for shard in unreserved.take(self.shares().own_surplus()).copied().collect::<Vec<_>>() {
+            self.own.claims.remove(&shard);
         }
         let shares = self.shares();
-        let orphans = if shares.are_agreed() { shares.orphans_to_claim(is_owned) } else { Vec::new() };
+        let orphans = if shares.are_agreed() { shares.orphans_to_claim(is_owned, &reserved) } else { Vec::new() };
         if !orphans.is_empty() {
             self.own.claims.extend(orphans);
             self.own.round += 1;

@@ -25,6 +25,8 @@ pub(crate) enum Effect {
         shard: Shard,
         token: Token,
     },
+    /// Try a sample of this peer's states, and then call `Member::sampled` or `Member::sample_failed`.
+    Sample(HostId),
     /// Let entities run until this time.
     Extend(Duration),
     Report(Notice),
@@ -69,6 +71,11 @@ pub(crate) enum Notice {
     },
     /// This node does not see what the host writes to its lease store.
     OtherStore(String),
+    /// This release cannot read a state that the host on `node` has.
+    Unreadable {
+        node: String,
+        cause: String,
+    },
     LeaseLapsed,
     /// The store is reachable, but most hosts are not.
     CutOff,
@@ -81,6 +88,8 @@ pub(crate) enum Notice {
     /// The program was paused for so long that others may have taken its shards.
     Thawed,
     AwaitingSuccessor,
+    /// The only program on a developer's machine stops, and its states end with it.
+    StoppingAlone,
     /// The host is no longer on standby.
     Recovered,
 }

@@ -1,20 +1,16 @@
 //! A host that drains, or has lost its lease, offers its shards to the hosts that respond. That needs no agreement, so no third
 //! host can hold it up.
 //!
-//! If a successor falls silent before it has the last page, the owner picks another. For the first half of the drain,
-//! at most 32 shards with states are on their way at a time. A host without a successor keeps its entities while it or
-//! a peer announces `finishes_calls`, for up to three quarters of the drain.
+//! If a successor falls silent before it has the last part, the owner picks another. For the first half of the drain, it
+//! limits the bytes in [`transit`](super::transit), and waits for a joining or silent host if all others have lower
+//! [`versions`](super::versions). A host without a successor keeps its entities while it or a peer announces
+//! `finishes_calls`, for up to three quarters of the drain.
 
 use std::time::Duration;
 
+use super::transit::QUICK_STOP;
 use super::{Effect, Loss, Member, Notice, StopReason};
 use crate::protocol::{Announcement, Stage, Status};
-
-/// How many shards a draining host has on their way, if they have states. On a slow link, each would otherwise wait for all.
-const MAX_IN_TRANSIT: usize = 32;
-
-/// A shard whose entities take longer than this to stop is not using the link, and makes room for another.
-const QUICK_STOP: Duration = Duration::from_millis(100);
 
 /// What a draining host does while it has no successor.
 #[derive(Clone, Copy)]
@@ -86,11 +82,19 @@ impl Member {
 
     /// Gives each shard to the suitable host that has the fewest. Returns whether some only wait for their turn.
     fn give_shards_to(&mut self, is_suitable: fn(&Announcement) -> bool) -> bool {
-        let mut room = self.room_in_transit();
+        let suitable = || self.responding().filter(|peer| is_suitable(peer));
+        let Some(best) = suitable().map(|peer| self.preference(peer)).max() else { return false };
+        let mut room = match self.is_unhurried() {
+            true if self.expects_successor_above(best) => 0,
+            true if self.surroundings.has_states => self.room_in_transit(),
+            _ => usize::MAX,
+        };
         let mut loads = Vec::new();
-        for peer in self.responding().filter(|peer| is_suitable(peer)) {
+        for peer in suitable().filter(|peer| self.preference(peer) == best) {
             let incoming = self.own.holdings.values().filter(|holding| holding.stage.successor() == Some(peer.id));
-            loads.push((peer.holdings.len() + incoming.count(), peer.id));
+            // A host with a higher version cannot give back what it gets beyond its quota.
+            let from_others = peer.wants.iter().filter(|shard| !self.own.holdings.contains_key(shard));
+            loads.push((peer.holdings.len() + incoming.count() + from_others.count(), peer.id));
         }
         for (shard, _) in self.holdings().into_iter().filter(|(_, holding)| holding.stage.is_kept()) {
             let candidates = loads.iter_mut().filter(|(_, id)| self.peers[id].announcement.stage(shard).is_none());
@@ -107,16 +111,9 @@ impl Member {
         false
     }
 
-    fn room_in_transit(&self) -> usize {
-        if !self.surroundings.has_states || self.drain.is_none_or(|drain| self.now >= drain.hurry_at) {
-            return usize::MAX;
-        }
-        let in_transit = self.own.holdings.iter().filter(|(shard, holding)| match holding.stage {
-            Stage::Stopping(Some(_)) => self.now < self.notes[shard].since + QUICK_STOP,
-            Stage::Releasing(_) | Stage::Offered(_) => true,
-            Stage::Acquiring | Stage::Running | Stage::Stopping(None) => false,
-        });
-        MAX_IN_TRANSIT.saturating_sub(in_transit.count())
+    /// Returns whether the host drains, and still has the time to move its shards with care.
+    fn is_unhurried(&self) -> bool {
+        self.drain.is_some_and(|drain| self.now < drain.hurry_at)
     }
 
     fn drain_alone(&mut self, drain: Drain) {
@@ -125,7 +122,9 @@ impl Member {
         if is_needed && drain.progress < Progress::ShuttingDown && !is_out_of_time {
             return;
         }
-        let is_in_cluster = self.has_had_peers || self.surroundings.is_connected || self.surroundings.is_searching;
+        let is_alone = self.is_alone();
+        let is_in_cluster =
+            !is_alone && (self.has_had_peers || self.surroundings.is_connected || self.surroundings.is_searching);
         let awaits_successor = is_in_cluster && self.surroundings.has_states && !is_out_of_time;
         if awaits_successor && self.advance(Progress::AwaitingSuccessor) {
             self.effects.push_back(Effect::Report(Notice::AwaitingSuccessor));
@@ -133,7 +132,9 @@ impl Member {
         if awaits_successor && !self.is_due(drain.stop_at) {
             return;
         }
-        self.advance(Progress::ShuttingDown);
+        if self.advance(Progress::ShuttingDown) && is_alone && self.surroundings.has_states {
+            self.effects.push_back(Effect::Report(Notice::StoppingAlone));
+        }
         for (shard, holding) in self.holdings() {
             match holding.stage {
                 Stage::Running => self.close(shard, None, StopReason::Shutdown),

@@ -12,6 +12,9 @@
 // | `peers` | the hosts that are silent, lost or crashing |
 // | `moves` | the hand-over of a shard |
 // | `evacuation` | giving all shards away |
+// | `transit` | how many bytes move at a time |
+// | `trial` | whether a new host can read its peers' states |
+// | `versions` | keeping shards away from older releases |
 // | `claims` | the shards with no owner or with two |
 // | `leases` | the rules that only apply with a lease store |
 // | `sharing` | whether the peers have the same lease store |
@@ -24,6 +27,9 @@ mod moves;
 mod peers;
 mod sharing;
 mod status;
+mod transit;
+mod trial;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -34,6 +40,9 @@ use self::leases::Lease;
 use self::peers::{Departure, Peer};
 use self::sharing::Sharing;
 use self::status::Phase;
+pub(crate) use self::transit::MAX_PART_SIZE;
+use self::transit::Sizes;
+use self::trial::Trial;
 use super::announcement::{Absent, Holding};
 use super::shares::Shares;
 use super::{Announcement, HostId, Layout, Shard, Stage, Token};
@@ -51,7 +60,10 @@ pub(crate) struct Member {
     obstacle: Option<Notice>,
     /// Until when it takes no shards, because its predecessors have crashed.
     probation: Option<Duration>,
+    /// Set until the host is first ready, if its kind can try states.
+    trial: Option<Trial>,
     drain: Option<Drain>,
+    sizes: Sizes,
     lease: Option<Lease>,
     sharing: Sharing,
     /// The member that has yet to confirm or deny this host. It stays here if it crashes, but not if it drains.
@@ -71,6 +83,8 @@ pub(crate) struct Member {
 
     /// The highest token that any host has announced for each shard.
     highest: Vec<Option<Token>>,
+    /// The version of the host that had that token.
+    last_versions: Vec<Option<u16>>,
     /// The peer that each shard was last seen moving to.
     destinations: BTreeMap<Shard, HostId>,
     /// The offers whose states are being fetched, with their tokens.
@@ -83,11 +97,13 @@ pub(crate) struct Member {
 struct Notes {
     /// When the stage last changed.
     since: Duration,
-    /// When the successor got the last page of an offer. From then on, it may be running the shard.
+    /// When the successor got the last part of an offer. From then on, it may be running the shard.
     served_at: Option<Duration>,
     /// Why the states are dropped once the entities have stopped.
     loss: Option<Loss>,
     unused: BTreeSet<Token>,
+    /// The size of the states, once the entities have stopped.
+    bytes: usize,
 }
 
 /// What the host knows about its node.
@@ -100,6 +116,8 @@ pub(crate) struct Surroundings {
     pub(crate) lacks_list: bool,
     /// While the host joins or drains, whether other nodes are connected.
     pub(crate) is_connected: bool,
+    /// While the host joins or drains, whether its program knows that no other node could host the kind.
+    pub(crate) is_alone: bool,
     /// In a drain, whether there are states to hand over.
     pub(crate) has_states: bool,
 }
@@ -116,7 +134,9 @@ impl Member {
             surroundings: Surroundings::default(),
             obstacle: None,
             probation: None,
+            trial: None,
             drain: None,
+            sizes: Sizes::default(),
             lease: None,
             sharing: Sharing::Confirmed,
             awaited_witness: None,
@@ -128,6 +148,7 @@ impl Member {
             unmet: BTreeMap::new(),
             departures: VecDeque::new(),
             highest: vec![None; layout.shards.into()],
+            last_versions: vec![None; layout.shards.into()],
             destinations: BTreeMap::new(),
             fetching: BTreeMap::new(),
             notes: BTreeMap::new(),
@@ -187,6 +208,7 @@ impl Member {
             let highest = &mut self.highest[usize::from(*shard)];
             if holding.token >= *highest {
                 *highest = holding.token;
+                self.last_versions[usize::from(*shard)] = peer.version;
                 match holding.stage.successor() {
                     Some(successor) => self.destinations.insert(*shard, successor),
                     None => self.destinations.remove(shard),
@@ -205,6 +227,7 @@ impl Member {
         self.next_deadline = None;
         self.update_peers();
         self.update_sharing();
+        self.update_trial();
         self.update_status();
         self.update_offers();
         self.resolve_conflicts();
@@ -256,6 +279,7 @@ impl Member {
 
     fn open(&mut self, shard: Shard, token: Token, origin: Option<Token>) {
         self.highest[usize::from(shard)] = Some(token);
+        self.last_versions[usize::from(shard)] = self.own.version;
         self.own.holdings.insert(shard, Holding { stage: Stage::Running, token: Some(token), origin });
         self.notes.remove(&shard);
         self.destinations.remove(&shard);

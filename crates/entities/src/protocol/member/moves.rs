@@ -47,7 +47,7 @@ impl Member {
         self.view().any(|peer| peer.announcement.node == node && holding.stage == Stage::Offered(peer.announcement.id))
     }
 
-    /// Records that the successor has been sent the last page of an offer.
+    /// Records that the successor has been sent the last part of an offer.
     pub(crate) fn served(&mut self, shard: Shard, now: Duration) {
         self.notes.entry(shard).or_default().served_at = Some(now);
     }
@@ -182,7 +182,8 @@ impl Member {
 
     pub(super) fn update_moves(&mut self) {
         let shares = self.shares();
-        let gifts = shares.gifts();
+        // A draining host chooses its successors and its pace itself.
+        let gifts = if self.drain.is_some() { BTreeMap::new() } else { shares.gifts() };
         self.own.wants = match self.own.status {
             Status::Up => shares.wants(),
             // The owners keep these offers open.

@@ -17,7 +17,7 @@ const LONE_MEETING_TIME: Duration = Duration::from_millis(50);
 /// How long after its start such a host may still hear of others, if they announce themselves or start at the same moment.
 pub(super) const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(3);
 
-/// How often a host of stored entities checks whether discovery has finished.
+/// How often a host checks whether discovery has finished, if that can end its wait early.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long a host that has thawed looks for its peers.
@@ -87,21 +87,22 @@ impl Member {
     pub(super) fn update_status(&mut self) {
         self.update_phase();
         let obstacle = self.other_layout().or_else(|| self.other_store());
-        let obstacle = obstacle.or_else(|| self.lease_obstacle()).or_else(|| self.on_probation());
+        let obstacle = obstacle.or_else(|| self.lease_obstacle()).or_else(|| self.unreadable_states());
+        let obstacle = obstacle.or_else(|| self.on_probation());
         let lacks_first_lease = self.own.layout.is_leased && (self.lease.is_none() || self.awaits_witness());
         let is_draining = self.drain.is_some();
         self.own.status = match is_draining {
             _ if obstacle.is_some() => Status::Standby,
             true if self.own.is_member() => Status::Leaving,
             true => Status::Standby,
-            false if self.phase != Phase::Joined || lacks_first_lease => Status::Joining,
+            false if self.phase != Phase::Joined || lacks_first_lease || self.is_on_trial() => Status::Joining,
             false => Status::Up,
         };
         let can_forward =
             matches!(obstacle, Some(Notice::OtherLayout { .. } | Notice::OtherStore(_) | Notice::Probation(_)));
         self.own.forwards = !is_draining && can_forward;
         let awaits_store = obstacle == Some(Notice::LeaseLapsed) || (lacks_first_lease && obstacle.is_none());
-        self.own.keeps_states = !is_draining && awaits_store;
+        self.own.keeps_states = !is_draining && awaits_store && !self.is_on_trial();
         self.own.awaits_lease =
             !is_draining && matches!(obstacle, Some(Notice::LeaseLapsed | Notice::Strangers(_) | Notice::Namesake));
         if obstacle != self.obstacle && !self.has_left() {
@@ -116,10 +117,14 @@ impl Member {
         let has_joined = match self.phase {
             Phase::Joining { .. } if self.has_found_members() => true,
             Phase::Joining { .. } if self.surroundings.is_searching => {
-                if self.own.layout.requirement.is_some() {
+                if self.own.layout.requirement.is_some() || self.now < MEETING_TIME {
                     self.is_due(self.now + SEARCH_INTERVAL);
                 }
                 false
+            }
+            // A node that discovery does not list can still have connected, and can have a host.
+            Phase::Joining { until } if self.is_alone() => {
+                !self.surroundings.is_connected || self.is_due(until.min(STORED_MEETING_TIME))
             }
             Phase::Joining { until } => self.is_due(until),
             Phase::Joined => true,
@@ -130,6 +135,11 @@ impl Member {
         if has_joined {
             self.phase = Phase::Joined;
         }
+    }
+
+    /// Returns whether there is no other host to wait for, at the start or in a drain.
+    pub(super) fn is_alone(&self) -> bool {
+        self.surroundings.is_alone && !self.surroundings.is_searching && self.peers.is_empty()
     }
 
     /// Meeting one member is not enough: if that crashed, this host would take itself for the last one.
@@ -145,7 +155,7 @@ impl Member {
 
     /// A host that may crash again is still better than none.
     fn on_probation(&mut self) -> Option<Notice> {
-        let until = self.probation.filter(|_| self.phase == Phase::Joined)?;
+        let until = self.probation.filter(|_| self.phase == Phase::Joined && !self.is_on_trial())?;
         let is_needed = !self.own.holdings.is_empty() || !self.responding().any(|peer| peer.status == Status::Up);
         if is_needed || self.is_due(until) {
             self.probation = None;
