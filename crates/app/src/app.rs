@@ -18,6 +18,7 @@ use crate::http::Http;
 use crate::launch::{self, Configure};
 use crate::open_files;
 use crate::profile::{Profile, Reach};
+use crate::solitude::Solitude;
 
 /// Runs a Beamline node
 #[derive(Parser)]
@@ -136,6 +137,10 @@ impl App {
             flags.tools.serve_remsh(&node);
             // Its peers can read its log, which names the entities that fail.
             beamline_node::internal::activity::show_ids(&node);
+            let mut solitude = None;
+            if reach == Reach::Loopback {
+                solitude = Solitude::look(&node, &topologies, flags.node.epmd_port()).await;
+            }
             let started = async {
                 #[cfg(feature = "axum")]
                 http.serve_metrics(&node).await?;
@@ -149,6 +154,9 @@ impl App {
                     return Err(problem);
                 }
             };
+            if let Some(solitude) = solitude {
+                solitude.tell_hosts(&node, &cluster);
+            }
             drain_on_early_signal(&node, watchdog.clone());
             Ok(App {
                 node,

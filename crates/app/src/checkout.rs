@@ -3,6 +3,7 @@
 //! A record is the file `~/.cache/beamline/copies-v1/EPMD_PORT-NAME`, with the node's port, a space and the checkout's path.
 //! It outlives its node, and the next node of that name replaces it.
 
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
@@ -52,6 +53,20 @@ impl Checkout {
         last.root != self.root && running.iter().any(|node| self.root_of(node).as_ref() == Some(&last.root))
     }
 
+    /// Returns whether a copy from this checkout still has its port, although epmd does not list it.
+    pub(crate) fn has_unlisted_copy(&self, running: &[Listed]) -> bool {
+        let prefix = format!("{}-", self.epmd_port);
+        for file in fs::read_dir(&self.records).into_iter().flatten().flatten() {
+            let name = file.file_name();
+            let Some(record) = name.to_str().and_then(|name| self.read(name.strip_prefix(&prefix)?)) else { continue };
+            let is_unlisted = record.root == self.root && running.iter().all(|node| node.port != record.port);
+            if is_unlisted && TcpListener::bind((Ipv4Addr::LOCALHOST, record.port)).is_err() {
+                return true;
+            }
+        }
+        false
+    }
+
     /// A record with another port is that of an earlier node.
     fn root_of(&self, node: &Listed) -> Option<String> {
         let record = self.read(node.name.as_str())?;
@@ -75,4 +90,24 @@ fn workspace_of(place: &Path) -> Option<String> {
     let place = place.canonicalize().ok()?;
     let folder_with = |file| place.ancestors().find(|folder| folder.join(file).exists());
     Some(folder_with("Cargo.lock").or_else(|| folder_with("Cargo.toml"))?.display().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_that_epmd_has_forgotten_counts_while_it_has_its_port() -> Result<(), Box<dyn std::error::Error>> {
+        let records = env::temp_dir().join(format!("beamline-copies-{}", std::process::id()));
+        let checkout = Checkout { root: "/shop".to_owned(), records: records.clone(), epmd_port: 1 };
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let port = listener.local_addr()?.port();
+        checkout.record("shop2", port)?;
+        assert!(checkout.has_unlisted_copy(&[]));
+        assert!(!checkout.has_unlisted_copy(&[Listed { name: "shop2".parse()?, port }]));
+        assert!(!Checkout { root: "/blog".to_owned(), ..checkout.clone() }.has_unlisted_copy(&[]));
+        drop(listener);
+        assert!(!checkout.has_unlisted_copy(&[]));
+        Ok(fs::remove_dir_all(records)?)
+    }
 }

@@ -53,6 +53,7 @@ mod route_name;
 mod server;
 #[cfg(feature = "axum")]
 mod socket;
+mod solitude;
 mod tools;
 
 pub use app::App;

@@ -109,6 +109,12 @@ pub mod internal {
         &topologies.ignored
     }
 
+    /// Returns a check for whether each topology's latest list has no other node.
+    pub fn solitude_check(cluster: &crate::Cluster) -> impl Fn() -> bool + Send + Sync + use<> {
+        let topologies: Vec<_> = cluster.shared.iter().map(std::sync::Arc::downgrade).collect();
+        move || topologies.iter().all(|topology| topology.upgrade().is_some_and(|topology| topology.lists_no_peer()))
+    }
+
     /// Marks a topology that the user has not asked for. It does not log its connections.
     pub fn implicit(mut topology: Topology) -> Topology {
         topology.is_implicit = true;

@@ -112,7 +112,7 @@ const FAILURE_SAMPLE_INTERVAL: Duration = Duration::from_secs(60);
 /// The state machine that tracks one topology's peers.
 #[derive(Debug)]
 pub(crate) struct Planner {
-    own: NodeName,
+    pub(super) own: NodeName,
     /// Other names that a dial has shown to refer to the local node.
     aliases: HashSet<NodeName>,
     /// Whether the latest answer has the local node.

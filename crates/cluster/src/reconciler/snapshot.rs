@@ -46,6 +46,11 @@ impl TopologyState {
         self.lock().answer.is_some()
     }
 
+    pub(crate) fn lists_no_peer(&self) -> bool {
+        let state = self.lock();
+        state.answer.as_ref().is_some_and(|answer| answer.nodes.iter().all(|node| *node == state.planner.own))
+    }
+
     /// Returns whether the strategy or any of its nodes has yet to respond.
     pub(crate) fn is_searching(&self) -> bool {
         let state = self.lock();

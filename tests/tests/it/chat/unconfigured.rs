@@ -62,6 +62,23 @@ fn copies_join_each_other_on_loopback() -> beamline::Result<()> {
 }
 
 #[test]
+fn lone_copy_stops_without_waiting_for_a_successor() -> beamline::Result<()> {
+    let home = tempfile::tempdir()?;
+    let [epmd, port] = [(); 2].map(|()| free_port());
+    let mut copy = Program::spawn(chat(home.path(), epmd, &["--http-port", &port.to_string()]));
+    wait_until("the copy is ready", DEADLINE, || check_ready(&(HOST.to_owned(), port)));
+    assert_eq!(Program::request((HOST, port), "POST /rooms/a/messages", "hi", DEADLINE)?.1, r#"{"seq":1}"#);
+    copy.signal("INT");
+    copy.wait_for_success();
+    let log = copy.log();
+    assert_eq!(log.matches("the entities' states end with it").count(), 1, "{log}");
+    for alarm in ["ERROR", "waiting for a host"] {
+        assert!(!log.contains(alarm), "{log}");
+    }
+    Ok(())
+}
+
+#[test]
 fn copies_only_join_those_of_their_checkout() -> beamline::Result<()> {
     let home = tempfile::tempdir()?;
     let epmd = Epmd::beamline();
