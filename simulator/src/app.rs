@@ -35,6 +35,8 @@ pub(crate) struct AppConfig {
     pub(crate) entities: Option<entities::Shared>,
     /// The same, for a run of operations.
     pub(crate) operations: Option<entities::operations::Shared>,
+    /// The same, for a run of deployments.
+    pub(crate) rollouts: Option<entities::rollouts::Shared>,
     /// The same, for stored entities.
     pub(crate) stored: Option<entities::stored::Program>,
 }
@@ -76,7 +78,8 @@ impl App {
         let otp = (config.global == GlobalMode::Otp).then(|| OtpGlobal::start(&node));
         tokio::spawn(record_events(host, node.events(), ledger.clone()));
         // A run with entities drains its nodes, which would refuse the entry.
-        if config.entities.is_none() && config.operations.is_none() && config.stored.is_none() {
+        let has_plain_entities = config.entities.is_some() || config.operations.is_some() || config.rollouts.is_some();
+        if !has_plain_entities && config.stored.is_none() {
             hold_registry_entry(host, &node, otp.clone(), ledger.clone());
         }
         let pg = node.pg("pg").expect("the scope's name is free");
@@ -89,6 +92,9 @@ impl App {
         };
         if let Some(shared) = &config.operations {
             entities::operations::start(&node, host, shared).await;
+        }
+        if let Some(shared) = &config.rollouts {
+            entities::rollouts::start(&node, host, shared).await;
         }
         if let Some(program) = &config.stored {
             program.start(&node, host, &ledger).await;

@@ -121,6 +121,7 @@ pub(crate) fn random_configs(nodes: u16, otp: u16) -> Vec<AppConfig> {
         has_service: otp < nodes,
         entities: None,
         operations: None,
+        rollouts: None,
         stored: None,
     };
     modes.into_iter().map(config).collect()

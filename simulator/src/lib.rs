@@ -68,6 +68,17 @@
 //! | even | short, and one host is always left | No acknowledged change is lost. |
 //! | odd | also long, with crashes and short drains | At least as many losses are reported as entities have lost an acknowledged change. Changes are exempt if a host that may have had them crashed. |
 //!
+//! With `--rollouts`, two to four hosts go through several deployments under load, with leases in a third of the runs. A
+//! release adds a field, migrates the state, or cannot read it. Some deployments are rolled back halfway, and some follow
+//! an idle period. Nothing crashes.
+//!
+//! | when | check |
+//! | --- | --- |
+//! | always | No request fails. No change, timer or loop is doubled. A timer fires neither early nor more than 10 s late. |
+//! | with a release that cannot read the states | Its host is never ready. |
+//! | until the last host of a higher version drains | No state or timer is lost, and no loss is reported. |
+//! | after that | At least as many losses are reported as entities have lost their states. |
+//!
 //! # Stored entities
 //!
 //! `--stored` runs stored entities through the same faults, on a store that applies writes late, twice or without

@@ -52,6 +52,9 @@ struct Arguments {
     /// Make those nodes report that they prune, to see that the checks find it
     #[arg(long, requires = "lists")]
     lying_keepers: bool,
+    /// Deploy releases with changed states under load, and roll some back
+    #[arg(long, conflicts_with_all = ["otp", "mixed", "hours", "scale", "entities", "operations", "stored", "lists"])]
+    rollouts: bool,
     /// Add one kind of trouble that a production database has
     #[arg(long, requires = "stored")]
     trouble: Option<entities::stored::Trouble>,
@@ -113,6 +116,7 @@ fn run(
         stored,
         lists,
         lying_keepers,
+        rollouts,
         trouble,
         plant,
         hours,
@@ -128,6 +132,7 @@ fn run(
         None if lists => changing_lists::run(nodes, lying_keepers),
         None if entities => entities::run(nodes),
         None if stored => entities::stored::run(nodes, trouble, plant),
+        None if rollouts => entities::rollouts::run(nodes),
         None if operations => entities::operations::run(nodes, seed % 2 == 0),
         None => chaos::run(population, hours.unwrap_or_default(), || HEAP.allocated()),
     });

@@ -33,6 +33,7 @@ pub(crate) fn config(global: GlobalMode, visibility: Visibility, known: usize) -
         has_service: false,
         entities: None,
         operations: None,
+        rollouts: None,
         stored: None,
     }
 }

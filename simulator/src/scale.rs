@@ -38,6 +38,7 @@ pub fn run(shape: Shape, nodes: u16, heap: fn() -> usize) -> Result<String, Viol
         has_service: false,
         entities: None,
         operations: None,
+        rollouts: None,
         stored: None,
         global: if shape == Shape::Mesh { GlobalMode::Beamline } else { GlobalMode::Off },
         visibility: Visibility::Visible,

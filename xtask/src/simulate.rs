@@ -23,6 +23,7 @@ The trace of a failure is saved in target/traces.
   --entities      Run entities with and without leases, instead of the usual activity
   --lists         Change the discovery lists of running nodes, some of which never prune
   --operations    Check that entities keep their state through overlapping operations
+  --rollouts      Deploy releases with changed states under load, and roll some back
   --stored        Run stored entities, on a store that applies writes late, twice or without answering
   --trouble KIND  Add trouble to that store: standby, old-primary, copy, culprits, evictions, lists, jobs or overload
   --plant DEFECT  Give that store a defect, to see that the checks find it

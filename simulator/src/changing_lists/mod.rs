@@ -178,6 +178,7 @@ impl Directory {
             has_service: false,
             entities: None,
             operations: None,
+            rollouts: None,
             stored: None,
         }
     }

@@ -4,7 +4,9 @@
 
 mod counter;
 mod flood;
+mod losses;
 pub mod operations;
+pub mod rollouts;
 mod store;
 pub mod stored;
 

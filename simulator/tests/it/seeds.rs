@@ -43,6 +43,23 @@ fn heavy_entities_keep_their_state_through_operations() -> Result<(), String> {
 }
 
 #[test]
+fn rollouts_keep_states_and_timers() -> Result<(), String> {
+    let summaries = (1..=3).map(|seed| simulate(&format!("{seed} --rollouts"))).collect::<Result<Vec<_>, _>>()?;
+    assert!(summaries.iter().all(|summary| !summary.contains(" 0 timers")), "{summaries:?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "long"]
+fn long_rollouts_keep_states_and_timers() -> Result<(), String> {
+    let summaries = (4..=60).map(|seed| simulate(&format!("{seed} --rollouts"))).collect::<Result<Vec<_>, _>>()?;
+    for absence in [" 0 idle periods", " 0 stopped rollouts", " 0 losses"] {
+        assert!(summaries.iter().any(|summary| !summary.contains(absence)), "every seed has{absence}");
+    }
+    Ok(())
+}
+
+#[test]
 fn heavy_clusters_with_all_three_visibilities_pass() -> Result<(), String> {
     for seed in 1..=4 {
         let summary = simulate(&format!("{seed} --nodes 3 --otp 2 --mixed"))?;

@@ -5,7 +5,6 @@
 //! every interruption is shorter than the guide allows, and there is always a host left. Nothing may be lost in it.
 
 mod diary;
-mod losses;
 mod nemesis;
 #[cfg(test)]
 mod tests;
@@ -18,8 +17,8 @@ use beamline_entities::{Entities, Leases, Sharding};
 use beamline_node::Node;
 
 use self::diary::{Diary, Entry};
-use self::losses::Losses;
 use self::nemesis::Nemesis;
+use super::losses::Losses;
 use super::store::{Store, StoreClient};
 use super::{IDS, SECOND, SHARDS};
 use crate::app::{App, Discovery};

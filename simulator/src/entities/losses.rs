@@ -1,29 +1,32 @@
 //! Adds up the losses that all hosts report in their metrics.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
-use super::KINDS;
+use crate::lock;
 
 #[derive(Default)]
-pub(super) struct Losses([Arc<AtomicU64>; KINDS.len()]);
+pub(super) struct Losses(Mutex<BTreeMap<String, Arc<AtomicU64>>>);
 
 impl Losses {
     pub(super) fn of(&self, kind: &str) -> u64 {
-        self.counter(kind).map_or(0, |counter| counter.load(Relaxed))
+        self.counter(kind).load(Relaxed)
     }
 
-    fn counter(&self, kind: &str) -> Option<Arc<AtomicU64>> {
-        KINDS.iter().position(|other| *other == kind).map(|index| Arc::clone(&self.0[index]))
+    fn counter(&self, kind: &str) -> Arc<AtomicU64> {
+        Arc::clone(lock(&self.0).entry(kind.to_owned()).or_default())
     }
 }
 
 impl Recorder for Losses {
     fn register_counter(&self, key: &Key, _: &Metadata<'_>) -> Counter {
-        let counter = key.labels().find_map(|label| self.counter(label.value()));
-        counter.filter(|_| key.name() == "beamline_entity_losses_total").map_or_else(Counter::noop, Counter::from_arc)
+        match key.labels().find(|label| label.key() == "kind") {
+            Some(kind) if key.name() == "beamline_entity_losses_total" => Counter::from_arc(self.counter(kind.value())),
+            _ => Counter::noop(),
+        }
     }
 
     fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
