@@ -3,6 +3,7 @@
 mod faults;
 mod load;
 mod postgres;
+mod rollout;
 mod unconfigured;
 mod upgrade;
 
