@@ -25,8 +25,8 @@ async fn forgetting_is_a_choice_and_no_loss() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
     let node = cluster.add_node(1).await;
-    let cache = node.host::<Cache>().start().await?.get("a");
-    let carts = node.host::<Cart>().idle_timeout(20 * MINUTE).start().await?;
+    let cache = node.host::<Cache>().shards(SHARDS).start().await?.get("a");
+    let carts = node.host::<Cart>().shards(SHARDS).idle_timeout(20 * MINUTE).start().await?;
     cache.hit().await?;
     add(&carts, [1], 3).await;
     sleep(19 * MINUTE).await;
@@ -44,7 +44,7 @@ async fn forgetting_is_a_choice_and_no_loss() -> Outcome {
 async fn scanner_pushes_out_no_state() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
-    let carts = cluster.add_node(1).await.host::<Cart>().max_entities(10).start().await?;
+    let carts = cluster.add_node(1).await.host::<Cart>().shards(SHARDS).max_entities(10).start().await?;
     add(&carts, 0..10, 3).await;
     for id in 100..400 {
         add(&carts, [id], 0).await;
@@ -74,7 +74,7 @@ async fn longest_idle_states_go_first_at_max_entities() -> Outcome {
     for idle_timeout in [None, Some(Duration::MAX)] {
         let metrics = Metrics::new();
         let mut cluster = Cluster::new();
-        let builder = cluster.add_node(1).await.host::<Cart>().max_entities(10);
+        let builder = cluster.add_node(1).await.host::<Cart>().shards(SHARDS).max_entities(10);
         let carts =
             if let Some(timeout) = idle_timeout { builder.idle_timeout(timeout) } else { builder }.start().await?;
         for id in 0..15 {
@@ -116,7 +116,7 @@ impl File {
 async fn budget_limits_idle_states_that_never_expire() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
-    let files = cluster.add_node(1).await.host_with::<File>(vec![7; 50 << 20].into()).start().await?;
+    let files = cluster.add_node(1).await.host_with::<File>(vec![7; 50 << 20].into()).shards(SHARDS).start().await?;
     for id in 0..11 {
         files.get(id).fill().await?;
         sleep(SECOND).await;
@@ -147,7 +147,7 @@ impl Gauge {
 async fn state_that_cannot_be_saved_keeps_running() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
-    let gauges = cluster.add_node(1).await.host::<Gauge>().start().await?;
+    let gauges = cluster.add_node(1).await.host::<Gauge>().shards(SHARDS).start().await?;
     assert_eq!(gauges.get("cannot be encoded").divide(0.0).await?, "inf");
     assert_eq!(gauges.get("cannot be read").divide(1.0).await?, "1");
     sleep(60 * MINUTE).await;
@@ -190,8 +190,8 @@ impl Index {
 #[tokio::test(start_paused = true)]
 async fn large_state_moves_without_holding_a_worker() -> Outcome {
     let mut cluster = Cluster::new();
-    cluster.add_node(1).await.host::<Index>().start().await?.get("a").grow(50_000).await?;
-    let second = cluster.add_node(2).await.host::<Index>().start().await?;
+    cluster.add_node(1).await.host::<Index>().shards(SHARDS).start().await?.get("a").grow(50_000).await?;
+    let second = cluster.add_node(2).await.host::<Index>().shards(SHARDS).start().await?;
     cluster.drain(1).await;
     assert_eq!(second.get("a").grow(0).await?, 50_000);
     assert!(lock(&THREADS).len() >= 2);

@@ -55,7 +55,15 @@ async fn add_plain(
     let start = move |_: String, context: EntityContext| {
         std::future::ready(context.inherited().map(|state| Plain(state.unwrap_or_else(|| new.clone()))))
     };
-    cluster.add_node(number).await.entities(kind, start).hand_over(|plain| plain.0).start().await.unwrap()
+    cluster
+        .add_node(number)
+        .await
+        .entities(kind, start)
+        .shards(SHARDS)
+        .hand_over(|plain| plain.0)
+        .start()
+        .await
+        .unwrap()
 }
 
 /// Moves this state of the entity "1" from a host that cannot be asked for a sample to the host that `start` creates.
@@ -70,9 +78,9 @@ async fn inherit<T>(cluster: &mut Cluster, kind: &'static str, state: Term, star
 async fn state_passes_each_migration_once() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
-    add(&cluster.add_node(1).await.host::<Cart>().start().await?, [1], 7).await;
+    add(&cluster.add_node(1).await.host::<Cart>().shards(SHARDS).start().await?, [1], 7).await;
     for number in [2, 3] {
-        let carts = cluster.add_node(number).await.host::<CartV3>().start().await?;
+        let carts = cluster.add_node(number).await.host::<CartV3>().shards(SHARDS).start().await?;
         sleep(10 * SECOND).await;
         cluster.drain(number - 1).await;
         assert_eq!(carts.get(1u64).total().await?, "700 EUR");
@@ -88,14 +96,18 @@ async fn unreadable_state_starts_afresh_as_a_loss() -> Outcome {
     {
         let metrics = Metrics::new();
         let mut cluster = Cluster::new();
-        let carts = inherit(&mut cluster, "cart", state, async |node| node.host::<CartV3>().start().await).await?;
+        let carts =
+            inherit(&mut cluster, "cart", state, async |node| node.host::<CartV3>().shards(SHARDS).start().await)
+                .await?;
         assert_eq!(carts.get(1u64).total().await?, "0 ");
         assert_eq!(metrics.losses(), ["unreadable 1"]);
         assert!(cluster.log().contains(cause));
     }
     let mut cluster = Cluster::new();
-    let carts =
-        inherit(&mut cluster, "cart", term!(%{euros: []}), async |node| node.host::<Cart>().start().await).await?;
+    let carts = inherit(&mut cluster, "cart", term!(%{euros: []}), async |node| {
+        node.host::<Cart>().shards(SHARDS).start().await
+    })
+    .await?;
     assert_eq!(add(&carts, [1], 2).await, [2]);
     assert!(cluster.log().contains("cannot read its state: .euros"));
     Ok(())
@@ -105,8 +117,8 @@ async fn unreadable_state_starts_afresh_as_a_loss() -> Outcome {
 async fn state_of_a_higher_version_starts_afresh_as_a_loss() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
-    cluster.add_node(1).await.host::<CartV3>().start().await?.get(1u64).total().await?;
-    let carts = cluster.add_node(2).await.host::<Cart>().start().await?;
+    cluster.add_node(1).await.host::<CartV3>().shards(SHARDS).start().await?.get(1u64).total().await?;
+    let carts = cluster.add_node(2).await.host::<Cart>().shards(SHARDS).start().await?;
     sleep(10 * SECOND).await;
     cluster.drain(1).await;
     assert_eq!(add(&carts, [1], 2).await, [2]);
@@ -118,7 +130,7 @@ async fn state_of_a_higher_version_starts_afresh_as_a_loss() -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn host_without_versions_and_timers_exchanges_states() -> Outcome {
     let mut cluster = Cluster::new();
-    let start = async |node: Node| node.host_with::<Game>(Fired::default()).start().await;
+    let start = async |node: Node| node.host_with::<Game>(Fired::default()).shards(SHARDS).start().await;
     let games = inherit(&mut cluster, "game", term!(%{is_open: true}), start).await?;
     assert!(games.get("1").is_open().await?);
     games.get("1").remind(10, "seat".into()).await?;
@@ -189,7 +201,8 @@ async fn migration_keeps_what_json_cannot_hold() -> Outcome {
     let old = [("old", to_term(&moved)?), ("shapes", to_term(&shapes)?), ("scores", term!(%{1 => 5}))];
     let old = Term::map(old.map(|(name, value)| (Term::atom(name), value)));
     let mut cluster = Cluster::new();
-    let boards = inherit(&mut cluster, "board", old, async |node| node.host::<Board>().start().await).await?;
+    let boards =
+        inherit(&mut cluster, "board", old, async |node| node.host::<Board>().shards(SHARDS).start().await).await?;
     let shapes = vec![Shape::Dot, Shape::Circle(1), Shape::Line(9, 3), Shape::Square { side: 8 }];
     let expected = Board { moved, shapes, scores: HashMap::from([(1, 5), (2, 6)]) };
     assert_eq!(from_term::<Board>(&boards.get("1").show().await?)?, expected);
@@ -215,8 +228,10 @@ impl Drawing {
 #[tokio::test(start_paused = true)]
 async fn migration_can_write_variants_and_numbered_maps_as_json_has_them() -> Outcome {
     let mut cluster = Cluster::new();
-    let drawings =
-        inherit(&mut cluster, "drawing", term!([4, 5]), async |node| node.host::<Drawing>().start().await).await?;
+    let drawings = inherit(&mut cluster, "drawing", term!([4, 5]), async |node| {
+        node.host::<Drawing>().shards(SHARDS).start().await
+    })
+    .await?;
     assert_eq!(drawings.get("1").shape(1).await?, Some(Shape::Circle(5)));
     Ok(())
 }

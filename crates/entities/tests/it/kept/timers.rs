@@ -102,14 +102,15 @@ impl Games {
         let metrics = Metrics::new();
         let mut cluster = Cluster::new();
         let fired = Fired::default();
-        let games = cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired)).start().await.unwrap();
+        let games =
+            cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired)).shards(SHARDS).start().await.unwrap();
         Games { metrics, cluster, fired, games, host: 1 }
     }
 
     async fn deploy(&mut self) {
         self.host += 1;
         let node = self.cluster.add_node(self.host).await;
-        self.games = node.host_with::<Game>(Arc::clone(&self.fired)).start().await.unwrap();
+        self.games = node.host_with::<Game>(Arc::clone(&self.fired)).shards(SHARDS).start().await.unwrap();
         self.cluster.drain(self.host - 1).await;
     }
 
@@ -213,7 +214,7 @@ async fn idle_timeout_ends_timers() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
     let fired = Fired::default();
-    let builder = cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired));
+    let builder = cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired)).shards(SHARDS);
     // The second entity makes the first one postpone its rest.
     let games = builder.idle_timeout(5 * MINUTE).max_entities(1).start().await?;
     for id in ["a", "b"] {
@@ -230,7 +231,8 @@ async fn entities_that_wait_for_timers_are_limited() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
     let fired = Fired::default();
-    let games = cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired)).max_entities(2).start().await?;
+    let games =
+        cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired)).shards(SHARDS).max_entities(2).start().await?;
     for id in ["a", "b", "c"] {
         games.get(id).remind(10, id.into()).await?;
         sleep(SECOND).await;
@@ -246,11 +248,11 @@ async fn timers_of_a_kind_with_leases_move_without_its_state() -> Outcome {
     let metrics = Metrics::new();
     let mut cluster = Cluster::new();
     let fired = Fired::default();
-    let builder = cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired));
+    let builder = cluster.add_node(1).await.host_with::<Game>(Arc::clone(&fired)).shards(SHARDS);
     let first = builder.leases(cluster.leases(1)).start().await?;
     first.get("a").mark().await?;
     first.get("a").remind(10, "seat".into()).await?;
-    let builder = cluster.add_node(2).await.host_with::<Game>(Arc::clone(&fired));
+    let builder = cluster.add_node(2).await.host_with::<Game>(Arc::clone(&fired)).shards(SHARDS);
     let second = builder.leases(cluster.leases(2)).start().await?;
     sleep(10 * SECOND).await;
     cluster.drain(1).await;
