@@ -228,6 +228,7 @@ fn entity_impl(block: &Block, implementor: &Type, options: &Options) -> Result<T
     let storage = if stored.is_some() { quote!(::beamline::stored::internal::Effects) } else { quote!(()) };
     let new = quote_spanned!(implementor.span()=> <#implementor as ::core::default::Default>::default());
     let codec = kept.iter().map(|versions| codec(implementor, versions));
+    let has_hooks = block.methods.iter().any(is_hook);
     let marker = kept.as_ref().map(|_| quote!(impl __support::KeepsState for #implementor {}));
     Ok(quote! {
         #marker
@@ -257,6 +258,7 @@ fn entity_impl(block: &Block, implementor: &Type, options: &Options) -> Result<T
             const METHODS: &[&str] = &[#(#exported),*];
             const IDEMPOTENT: &[&str] = &[#(#reads),*];
             const TIMERS: &[&str] = &[#(#timer_names),*];
+            const HAS_HOOKS: bool = #has_hooks;
             #(const CODEC: ::core::option::Option<__support::Codec<Self>> = ::core::option::Option::Some(#codec);)*
 
             fn beamline_new() -> Self { #new }

@@ -22,6 +22,9 @@ pub trait Format: Send + Sync {
     /// Returns `false` if the entities load their own states, so that only their timers are saved.
     fn has_state(&self) -> bool;
 
+    /// Returns whether the entities run code of their own when they start or stop.
+    fn has_hooks(&self) -> bool;
+
     /// Returns whether the entity must start at once, for the sake of its timers.
     fn must_start(&self, saved: &[u8]) -> bool;
 

@@ -109,6 +109,9 @@ impl<E: EntityType<Storage: InMemory>> HostBuilder<E> {
     /// By default, an idle entity only stops its process, after 5 minutes, and its host keeps the encoded state. Such states
     /// can take 512 MiB for each kind and host. Beyond that, those that have been idle for longest are lost. A kind with an
     /// idle timeout has no such budget. An `ephemeral` entity expires after 5 minutes by default.
+    ///
+    /// Without this setting, a new entity that has no `#[on_start]` or `#[on_stop]` also stops its process early, once 50 000
+    /// newer ones have started.
     pub fn idle_timeout(mut self, timeout: Duration) -> HostBuilder<E> {
         self.inner = self.inner.idle_timeout(timeout);
         self

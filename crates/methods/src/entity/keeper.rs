@@ -168,6 +168,10 @@ impl<E: EntityType> Format for Keeper<E> {
         self.has_state
     }
 
+    fn has_hooks(&self) -> bool {
+        E::HAS_HOOKS
+    }
+
     fn must_start(&self, saved: &[u8]) -> bool {
         codec::must_start(saved)
     }

@@ -60,6 +60,10 @@ pub trait EntityType: Sized + Send + 'static {
     #[doc(hidden)]
     const IDEMPOTENT: &[&str] = &[];
 
+    /// Whether it has an `#[on_start]` or `#[on_stop]` method.
+    #[doc(hidden)]
+    const HAS_HOOKS: bool;
+
     /// How its host saves its state, unless it is stored or ephemeral.
     #[doc(hidden)]
     const CODEC: Option<Codec<Self>> = None;

@@ -92,7 +92,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         match in_method(Self::name("on_start"), self.state.beamline_start(&mut self.cx)).await {
             Ok(()) => {
                 self.cx.callback = Callback::Request;
-                if let Some(arrival) = self.arrival.take() {
+                if let Some(arrival) = self.arrival.take().filter(|_| !self.cx.must_stop) {
                     arrival.finish(&self.cx);
                 }
                 self.next()

@@ -5,9 +5,9 @@
 //! ones. Only those that have rested can push out another's state, because the others may turn out to have none.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BinaryHeap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use super::{Phase, ShardTable, Table};
@@ -22,6 +22,13 @@ const BUDGET: usize = 512 << 20;
 
 /// How soon an entity rests while its host has more than `max_entities`.
 const CROWDED_IDLE_TIME: Duration = Duration::from_millis(250);
+
+/// How many new entities run before the earliest of them rests.
+const MAX_NEWCOMERS: usize = 50_000;
+
+/// The entities that have last started without a saved state, the earliest first.
+#[derive(Default)]
+pub(super) struct Newcomers(Mutex<VecDeque<Weak<Slot>>>);
 
 /// The entities that keep running although they were asked to rest.
 #[derive(Default)]
@@ -46,6 +53,23 @@ impl Table {
             self.stop_unused_since(u64::MAX, if self.format.is_some() { Idleness::Rest } else { Idleness::Evicted });
         }
         lock(&self.lru).insert(slot, now, self.count());
+    }
+
+    /// Lets new entities rest early while there are very many, unless a hook would notice that. A process takes several times the
+    /// memory of a small state, and the allocator would not return that after a burst. One that comes back has its full idle time.
+    pub(super) fn limit_newcomers(&self, slot: &Arc<Slot>) {
+        if !self.keeps_idle_states() || self.format.as_ref().is_none_or(|format| format.has_hooks()) {
+            return;
+        }
+        let mut newcomers = lock(&self.newcomers.0);
+        newcomers.push_back(Arc::downgrade(slot));
+        let earliest = if newcomers.len() > MAX_NEWCOMERS { newcomers.pop_front() } else { None };
+        drop(newcomers);
+        if let Some(slot) = earliest.and_then(|slot| slot.upgrade())
+            && self.in_use.load(Relaxed) > MAX_NEWCOMERS
+        {
+            self.stop_as(&slot, StopReason::Idle, Idleness::Rest);
+        }
     }
 
     /// Stops the entities that have been idle for too long, and enforces the limits on those that remain.

@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 
 use self::closing::Closing;
 use self::exits::StartFailure;
-use self::idle::Postponed;
+use self::idle::{Newcomers, Postponed};
 use self::saved::SavedStates;
 use super::Settings;
 use super::entity::{Exit, Launcher};
@@ -52,6 +52,7 @@ pub(crate) struct Table {
     format: Option<Arc<dyn Format>>,
     shards: Vec<Mutex<ShardTable>>,
     lru: Mutex<Lru>,
+    newcomers: Newcomers,
     postponed: Postponed,
     /// The number of slots, and of those that were not chosen to stop.
     slots: AtomicUsize,
@@ -222,6 +223,7 @@ impl Table {
             launcher,
             shards: (0..settings.shards).map(|_| Mutex::default()).collect(),
             lru: Mutex::default(),
+            newcomers: Newcomers::default(),
             postponed: Postponed::default(),
             slots: AtomicUsize::new(0),
             in_use: AtomicUsize::new(0),
@@ -346,6 +348,9 @@ impl Table {
         table.slots.insert(Arc::clone(&slot.id), Arc::clone(slot));
         self.slots.fetch_add(1, Relaxed);
         self.track(slot, now);
+        if table.states.get(&slot.id).is_none() {
+            self.limit_newcomers(slot);
+        }
         self.launch(table, slot, None);
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 use std::thread::{self, ThreadId};
 
+use beamline::entities::internal::hosts_on;
 use beamline::term::Binary;
 use serde::{Deserializer, Serializer};
 
@@ -53,6 +54,21 @@ async fn scanner_pushes_out_no_state() -> Outcome {
     sleep(10 * MINUTE).await;
     assert_eq!(add(&carts, 0..10, 0).await, [3; 10]);
     metrics.assert_no_loss();
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn burst_of_new_entities_rests_early() -> Outcome {
+    let mut cluster = Cluster::new();
+    let carts = add_carts(&mut cluster, 1).await;
+    add(&carts, 0..50_100, 3).await;
+    sleep(SECOND).await;
+    let node = &cluster.nodes[&1];
+    let running = async || hosts_on(node, node.name(), SECOND).await.unwrap()[0].entities;
+    assert_eq!(running().await, 50_000);
+    assert_eq!(add(&carts, 0..100, 0).await, [3; 100]);
+    sleep(SECOND).await;
+    assert_eq!(running().await, 50_100);
     Ok(())
 }
 
