@@ -236,6 +236,22 @@ fn store_checks_the_certificate_as_a_repo_would() {
 }
 
 #[test]
+fn store_verifies_the_ca_that_its_url_names() {
+    let Some(rig) = Rig::start("database_urls::store_verifies_the_ca_that_its_url_names") else { return };
+    let Some(other) = Postgres::start("database_urls::store_verifies_the_ca_that_its_url_names") else { return };
+    let right = rig.url(&format!("postgres?sslrootcert={}&application_name=right", rig.file("certs/ca.crt")));
+    rig.wait_for_line(&Program::spawn(rig.bank(&right, &[])), "application_name=right");
+
+    let wrong = rig.url(&format!("postgres?sslrootcert={}", other.folder().join("certs/ca.crt").display()));
+    Program::spawn(rig.bank(&wrong, &[])).wait_for_log("invalid peer certificate");
+    let unverified = format!("{wrong}&sslmode=prefer&application_name=unverified");
+    rig.wait_for_line(&Program::spawn(rig.bank(&unverified, &[])), "application_name=unverified");
+
+    rig.restart_with(&["ssl = off"]);
+    Program::spawn(rig.bank(&right, &[])).wait_for_log("does not support TLS");
+}
+
+#[test]
 fn store_warns_once_about_each_ignored_setting_and_stays_in_its_schema() {
     let test = "database_urls::store_warns_once_about_each_ignored_setting_and_stays_in_its_schema";
     let Some(rig) = Rig::start(test) else { return };

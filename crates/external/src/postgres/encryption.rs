@@ -46,7 +46,14 @@ impl Mode {
         let Some(named) = named_mode(sources) else {
             // As in libpq, asking for the system's CAs is asking to verify.
             let authority = sources.value("sslrootcert", "PGSSLROOTCERT");
-            let default = if authority.as_deref() == Some("system") { Mode::VerifyFull } else { Mode::Prefer };
+            // So is naming a CA, unless only the shell does, which may mean another server.
+            let names_ca = sources.url.get("sslrootcert").is_some_and(|file| !file.is_empty())
+                || (keys.ssl_opts.cacertfile.is_some() && !keys.ssl_opts.verify_none);
+            let default = match authority.as_deref() {
+                Some("system") => Mode::VerifyFull,
+                _ if names_ca => Mode::VerifyCa,
+                _ => Mode::Prefer,
+            };
             return Ok(switched.unwrap_or(default));
         };
         let parsed = Mode::parse(&named.value);

@@ -76,9 +76,25 @@ fn tries_tls_unless_it_is_turned_off() {
         ("ssl=false", (SslMode::Disable, None)),
         ("channel_binding=require", (SslMode::Require, None)),
         ("sslrootcert=system", (SslMode::Require, None)),
+        ("sslrootcert=ca.pem", (SslMode::Require, None)),
+        ("sslrootcert=ca.pem&sslmode=prefer", (SslMode::Prefer, Some(SslMode::Disable))),
+        ("sslrootcert=ca.pem&ssl=false", (SslMode::Disable, None)),
+        ("sslrootcert=", (SslMode::Prefer, Some(SslMode::Disable))),
     ] {
         assert_eq!(server(&format!("postgres://db?{query}"), &[]).encryption.attempts(), expected, "{query}");
     }
+}
+
+#[test]
+fn verifies_a_named_ca_unless_only_the_shell_names_it() {
+    let in_url = server("postgres://db?sslrootcert=ca.pem", &[]);
+    let ssl_opts = crate::tls::SslOptions { cacertfile: Some("ca.pem".into()), ..Default::default() };
+    let in_keys = resolve(&Keys { ssl_opts, ..Keys::default() }, &[]).unwrap();
+    for Server { encryption, .. } in [in_url, in_keys] {
+        assert_eq!(encryption.options.cacertfile, Some("ca.pem".into()));
+        assert!(!encryption.options.verify_none);
+    }
+    assert!(server("postgres://db", &[("PGSSLROOTCERT", "ca.pem")]).encryption.options.verify_none);
 }
 
 #[test]
@@ -118,7 +134,7 @@ fn is_quiet_about_settings_that_are_used_or_meant_for_ecto() {
 #[test]
 fn names_ignored_settings_without_their_values() {
     let url = "postgres://db?password=a&sslmod=hunter&connect_timeout=hunter&sslrootcert=hunter&krbsrvname=hunter";
-    let text = warnings(url, &[("PGSSLCRL", "hunter")]);
+    let text = warnings(url, &[("PGSSLCRL", "hunter"), ("PGSSLMODE", "prefer")]);
     for name in ["`sslmod`", "`connect_timeout`", "`sslrootcert`", "`krbsrvname`", "PGSSLCRL"] {
         assert!(text.contains(name), "{text}");
     }
