@@ -220,6 +220,44 @@ fn finds_a_node_that_restarts_at_once() {
 }
 
 #[test]
+fn no_statement_shows_the_cookie() {
+    let Some(server) = start("directories::postgres::no_statement_shows_the_cookie") else { return };
+    server.execute(&["ALTER SYSTEM SET shared_preload_libraries = pg_stat_statements"]);
+    server.stop();
+    server.resume();
+    server.execute(&["CREATE EXTENSION pg_stat_statements"]);
+    // PostgreSQL cuts the name of a channel to 63 bytes.
+    let cookie = format!("{SECRET}_{}", "0123456789".repeat(7));
+    let url = format!("postgres://shop:hush%20%40@{HOST}:{}/shop", server.port());
+    let setup = Setup::new("postgres", "heartbeat_interval = 100", &[("DATABASE_URL", &url)]);
+    for track in ["top", "all"] {
+        server.execute(&[&format!("ALTER ROLE shop SET pg_stat_statements.track = '{track}'")]);
+        server.execute(&["SELECT pg_stat_statements_reset()"]);
+        let epmd = Epmd::beamline();
+        let start = |name: &str| {
+            let mut command = setup.command(&["node", "--name", name, "--epmd-port", &epmd.port().to_string()]);
+            command.env("BEAMLINE_CONFIG", setup.file.path()).env("BEAMLINE_COOKIE", &cookie);
+            Program::spawn(command)
+        };
+        let name = unique("second");
+        let first = start(&unique("first"));
+        let _second = start(&name);
+        wait_for_log(&first, &format!("{name} is up"), 1);
+        let statements =
+            server.execute(&["SELECT query FROM pg_stat_activity", "SELECT query FROM pg_stat_statements"]);
+        assert!(statements.to_lowercase().contains("notify"), "{statements}");
+        assert!(!statements.contains(SECRET), "{track}: {statements}");
+
+        // This is how `libcluster_postgres` listens.
+        let listen = format!("SET client_min_messages = error; LISTEN \"{cookie}\"");
+        wait_until("a listener hears the node", DEADLINE, || {
+            let heard = server.execute_in("shop", &[&listen, "SELECT pg_sleep(0.3)"]);
+            if heard.contains(&name) { Ok(()) } else { Err(heard) }
+        });
+    }
+}
+
+#[test]
 fn logs_the_settings_that_lose() {
     // The strategy logs them before it connects, so the server never has to respond.
     let listener = std::net::TcpListener::bind((HOST, 0)).unwrap();

@@ -23,7 +23,7 @@
 //! | `hostname`, `port` | `PGHOST` and `PGPORT`, else `localhost` and 5432 | the server |
 //! | `socket_dir` or `socket` | | the folder of the server's Unix socket, or the socket's path |
 //! | `username`, `password`, `database` | `PGUSER`, `PGPASSWORD`, `PGDATABASE`; else the system's user, the password file, and the user's name | the account |
-//! | `ssl` | the URL's mode or `PGSSLMODE`, else `prefer` | `true`, `false`, or a table of [`SslOptions`] |
+//! | `ssl` | the URL's mode or `PGSSLMODE`, else `verify-ca` with a CA file, else `prefer` | `true`, `false`, or a table of [`SslOptions`] |
 //! | `ssl_opts` | | the [`SslOptions`] for `ssl = true` |
 //! | `parameters` | | a table of session settings, such as `application_name` |
 //! | `socket_options`, `pool_size`, `timeout`, `queue_target`, `queue_interval` | | Ecto's keys, which are accepted but ignored |
@@ -38,8 +38,11 @@
 //! used, and `target_session_attrs` must not ask for a standby. The section "Database URLs" in
 //! `docs/reference/configuration.md` has the common keys and variables, and the others are below.
 //!
-//! The default channel reveals the cookie to anyone who can read the server's log or `pg_stat_activity`. Set
-//! `channel_name` on all nodes to avoid that.
+//! The default channel travels as a parameter, so the cookie is in no statement's text. A server that logs parameters
+//! still shows it, and so do the statements of `libcluster_postgres`. Set `channel_name` on all nodes to avoid that.
+//!
+//! With `pg_stat_statements.track = all`, the server would record even a nested `LISTEN`. The strategy then listens on a
+//! hash of the default channel, and announces itself on both, so Elixir nodes connect to it.
 //!
 //! The strategy holds one connection, and reconnects within 8 s of the server's return. It never disconnects a node.
 //! After connecting, it sends one heartbeat through a second connection, and reports an error unless that comes back
@@ -93,7 +96,8 @@
 //!
 //! - `sslmode=require` verifies the certificate. To encrypt without that, use `ssl=true&ssl_verify=none`.
 //! - A verified certificate needs a subject alternative name, and must not be a CA's own certificate.
-//! - `allow` and `prefer` do not use `sslrootcert`, and files in `~/.postgresql` are not read.
+//! - `sslrootcert` in the URL makes `verify-ca` the default mode. `allow` and `prefer` do not use it, and files in
+//!   `~/.postgresql` are not read.
 //! - The default host is `localhost`, not a Unix socket.
 //! - If the account that runs the program has no name, the default user is `USER`.
 //! - If a pooler refuses `PGOPTIONS`, Beamline connects without it.
@@ -120,7 +124,7 @@ use crate::{
     reports::clamp_interval,
     toml_file::Section,
 };
-use session::Session;
+use session::{Channel, Session};
 
 /// The keys of an Ecto repository's configuration that do not apply to a single listening connection.
 const IGNORED_KEYS: [&str; 5] = ["socket_options", "pool_size", "timeout", "queue_target", "queue_interval"];
@@ -150,7 +154,7 @@ pub struct Postgres {
     pub password: Option<SecretText>,
     /// The database. Channels are separate in each database.
     pub database: Option<String>,
-    /// Whether to require TLS or never use it. `None` leaves that to the URL, and by default tries TLS first.
+    /// Whether to require TLS or never use it. `None` leaves that to the URL, and without a CA file tries TLS first.
     pub ssl: Option<bool>,
     /// The TLS settings.
     pub ssl_opts: SslOptions,
@@ -243,9 +247,12 @@ impl Postgres {
         }
     }
 
-    fn channel(&self, cookie: Option<&Cookie>) -> Result<SecretText, ServiceError> {
-        let reason = match self.channel_name.clone().or_else(|| cookie.map(Cookie::to_identifier)) {
-            Some(name) if !name.is_empty() && !name.contains('\0') => return Ok(name.into()),
+    fn channel(&self, cookie: Option<&Cookie>) -> Result<Channel, ServiceError> {
+        let from_cookie = cookie.map(Cookie::to_identifier);
+        let reason = match self.channel_name.as_ref().or(from_cookie.as_ref()) {
+            Some(name) if !name.is_empty() && !name.contains('\0') => {
+                return Ok(Channel { name: name.clone().into(), is_cookie: from_cookie.as_ref() == Some(name) });
+            }
             Some(_) => "it is empty or contains a NUL character",
             None => "it is not set, and the cookie is not known; set it to the channel of the other nodes",
         };
@@ -304,7 +311,7 @@ impl Strategy for Postgres {
 /// The resolved settings of a running strategy.
 struct Listener {
     server: Server,
-    channel: SecretText,
+    channel: Channel,
     heartbeat_interval: Duration,
 }
 
@@ -374,6 +381,11 @@ impl Listener {
             && let Ok(node) = timeout_at(deadline, session.next()).await
         {
             nodes.insert(node?);
+        }
+        if !session.hears_all_nodes() && !nodes.contains(&context.target) {
+            let reason = "the node was not heard, and nodes of libcluster_postgres cannot be, because listening to them would \
+                          show the cookie while pg_stat_statements.track is `all`; set `channel_name` on all nodes";
+            return Err(ServiceError::Empty { service: SERVICE, reason: reason.to_owned() });
         }
         if nodes.is_empty() {
             let reason = format!(
