@@ -215,6 +215,7 @@ pub mod internal {
     pub use crate::statement::StatementBuilder;
     pub use crate::store::{
         Backend, IfMissing, Memory, POSTGRES_STEPS, Roles, SQLITE_STEPS, StoreFuture, backend, custom_store,
+        postgres_schema,
     };
     pub use crate::stored_call::{Arguments, LossyArgument, check_argument};
 }

@@ -13,12 +13,22 @@ defmodule Beamline.MigrationTest do
   defmodule Repo do
     def __adapter__, do: Ecto.Adapters.Postgres
     def config, do: Process.get(:facts)
-    def query!(_sql, [], _options), do: %{messages: [], rows: [["shop", !config()[:opened?], config()[:others] || []]]}
+
+    def query!(sql, [], _options) do
+      send(self(), {:query, sql})
+      %{messages: [], rows: [["shop", !config()[:opened?], config()[:others] || []]]}
+    end
   end
 
   defp migrate(facts) do
     Process.put(:facts, facts)
     capture_log(fn -> Beamline.Migration.up(version: 3) end)
+  end
+
+  test "runs the steps inside the statement that closes a new store's views" do
+    migrate([])
+    assert_received {:query, sql}
+    assert sql =~ ~r/is_new :=.*-- Step 1 .*-- Step 2 .*-- Step 3 .*IF is_new THEN/s
   end
 
   test "warns about a prefix that is not the store's schema" do

@@ -64,6 +64,9 @@ fn migrations_are_those_of_the_hosts() {
     files.sort();
     let steps: Vec<_> = files.iter().map(|file| std::fs::read_to_string(file).expect("a file")).collect();
     assert!(steps == beamline::stored::internal::POSTGRES_STEPS, "copy crates/stored/migrations/postgres there");
+    let frame = std::fs::read_to_string(repository().join("elixir/beamline/priv/new_store.sql")).expect("a file");
+    let whole = frame.replace("-- STEPS", &steps.join("\n"));
+    assert!(whole == beamline::stored::internal::postgres_schema(), "copy new_store.sql to elixir/beamline/priv");
 }
 
 fn repository() -> &'static Path {

@@ -24,7 +24,7 @@ use serde_json::Value;
 use self::default_file::FileOverride;
 pub use self::memory::Memory;
 pub(crate) use self::questions::{Questions, rows};
-pub use self::schema::{POSTGRES_STEPS, SQLITE_STEPS};
+pub use self::schema::{POSTGRES_STEPS, SQLITE_STEPS, postgres_schema};
 pub(crate) use self::test_clock::Worker;
 use crate::entity::Receiver;
 use crate::error::{Problem, StoreError};
@@ -132,9 +132,9 @@ pub trait Backend: Send + Sync {
 ///
 /// ## Rights
 ///
-/// A new store gets the schema's default privileges, so check who has access after the first start.
+/// The tables of a new store get the schema's default privileges, and its views and its outbox do not.
 ///
-/// **The views bypass row security.** They read the tables with their owner's rights, so a role that can read a view
+/// The views bypass row security. They read the tables with their owner's rights, so a role that can read a view
 /// sees all entities of all kinds, whatever policies the tables have for that role. To show it less, grant it a view of
 /// your own:
 ///

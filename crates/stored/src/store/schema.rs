@@ -28,3 +28,11 @@ pub const SQLITE_STEPS: [&str; 2] = [
     include_str!("../../migrations/sqlite/001_tables.sql"),
     include_str!("../../migrations/sqlite/002_schema_number.sql"),
 ];
+
+/// Returns one statement that runs all of PostgreSQL's steps. If that creates the store, it revokes the default privileges on
+/// the views and the outbox. A step could not do so, because it cannot tell a new store from one whose owner has granted them.
+///
+/// `elixir/beamline/priv` has a copy of the file.
+pub fn postgres_schema() -> String {
+    include_str!("../../migrations/postgres/new_store.sql").replace("-- STEPS", &POSTGRES_STEPS.join("\n"))
+}

@@ -16,6 +16,9 @@ defmodule Beamline.Migration do
   `:migration_default_prefix`, and warns if they name another schema. It also warns if no host has opened this store yet, and
   another schema has one too.
 
+  The views and the outbox of a new store ignore default privileges. If your application has another role than its migrations,
+  grant it `INSERT` on `outbox_to_beamline_v1` before it uses `outbox:`.
+
   Rolling the migration back keeps the tables and their data, since hosts of any release work with a newer schema.
   """
 
@@ -57,7 +60,8 @@ defmodule Beamline.Migration do
   end
 
   defp migrate(repo, version, prefix) do
-    Enum.each(Enum.take(@steps, version), &run(repo, &1))
+    steps = @steps |> Enum.take(version) |> Enum.map_join("\n", &read(["migrations", &1]))
+    run(repo, String.replace(read(["new_store.sql"]), "-- STEPS", steps))
     [[schema, unused?, others]] = repo.query!(@stores, [], log: false).rows
 
     if prefix != nil and "#{prefix}" != schema do
@@ -75,8 +79,9 @@ defmodule Beamline.Migration do
     end
   end
 
-  defp run(repo, step) do
-    sql = File.read!(Application.app_dir(:beamline, ["priv", "migrations", step]))
+  defp read(path), do: File.read!(Application.app_dir(:beamline, ["priv" | path]))
+
+  defp run(repo, sql) do
     result = repo.query!(sql, [], log: false, timeout: :infinity)
 
     # A host goes on without the views' new column, but the application's queries would fail.

@@ -142,3 +142,47 @@ fn outbox_stays_closed_to_a_role_that_row_security_shuts_out() {
         WHERE has_table_privilege(name, 'outbox_to_beamline_v1', 'INSERT')";
     assert_eq!(database.rows(senders), ["app", "guest"]);
 }
+
+/// Returns which of the views and the outbox `visitor` can use.
+fn open_to_visitor(database: &Database) -> Vec<String> {
+    database.rows(
+        "SELECT relname FROM pg_class WHERE relkind = 'v' AND relname ~ 'beamline'
+            AND has_table_privilege('visitor', oid, 'SELECT, INSERT') ORDER BY 1",
+    )
+}
+
+#[test]
+fn new_store_keeps_default_privileges_off_its_views_and_outbox() {
+    let Some(engine) = Engine::postgres("new_store_keeps_default_privileges_off_its_views_and_outbox") else { return };
+    engine.server().execute(&[ROLES]);
+    for by_host in [true, false] {
+        let database = engine.empty();
+        database.run("ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO visitor, guest, \"Report; Team\"");
+        database.run("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO PUBLIC");
+        if by_host {
+            open(&database.url()).expect("the store should open");
+        } else {
+            database.run(&engine.printed_steps(0));
+        }
+        assert_eq!(open_to_visitor(&database), [""; 0], "by a host: {by_host}");
+
+        // The hosts' role has only the default privileges on the tables.
+        database.run("GRANT SELECT ON beamline_states TO visitor");
+        database.run(&engine.printed_steps(0));
+        Bank::start(&database.url_of("guest")).assert_commits("ada");
+        assert_eq!(open_to_visitor(&database), ["beamline_states"]);
+        assert_eq!(database.rows("SELECT id FROM beamline_states"), ["ada"]);
+    }
+}
+
+#[test]
+fn existing_store_keeps_its_default_privileges() {
+    let Some(engine) = Engine::postgres("existing_store_keeps_its_default_privileges") else { return };
+    engine.server().execute(&[ROLES]);
+    let database = engine.empty();
+    database.run("ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO visitor");
+    database.run(&POSTGRES_STEPS.concat());
+    database.run(&engine.printed_steps(0));
+    open(&database.url()).expect("the store should open");
+    assert_eq!(open_to_visitor(&database), ["beamline_events", "beamline_states", "outbox_to_beamline_v1"]);
+}

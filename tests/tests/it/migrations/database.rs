@@ -59,19 +59,20 @@ impl Engine {
         self.server().resume();
     }
 
-    pub(super) fn last_step(&self) -> usize {
+    pub(super) fn steps(&self) -> &'static [&'static str] {
         match self {
-            Engine::Postgres(_) => POSTGRES_STEPS.len(),
-            Engine::Sqlite => SQLITE_STEPS.len(),
+            Engine::Postgres(_) => &POSTGRES_STEPS,
+            Engine::Sqlite => &SQLITE_STEPS,
         }
+    }
+
+    pub(super) fn last_step(&self) -> usize {
+        self.steps().len()
     }
 
     /// Returns the SQL of step 1.
     pub(super) fn first_step(&self) -> &'static str {
-        match self {
-            Engine::Postgres(_) => POSTGRES_STEPS[0],
-            Engine::Sqlite => SQLITE_STEPS[0],
-        }
+        self.steps()[0]
     }
 
     /// Returns the name that `beamline stored schema` takes.

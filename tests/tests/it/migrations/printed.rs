@@ -16,11 +16,10 @@ for_each_engine!(
 
 fn steps_run_twice_from_each_number(engine: &Engine) {
     let expected = engine.current_schema();
-    let all = engine.printed_steps(0);
     for number in 0..=engine.last_step() {
         let rest = engine.printed_steps(number);
         let database = engine.empty();
-        database.run(all.trim_end().strip_suffix(rest.trim_end()).expect("the steps are printed in order"));
+        database.run(&engine.steps()[..number].join("\n"));
         for _ in 0..2 {
             database.run(&rest);
             assert_eq!(database.schema(), expected, "after step {number}");

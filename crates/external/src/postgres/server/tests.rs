@@ -88,7 +88,7 @@ fn tries_tls_unless_it_is_turned_off() {
 #[test]
 fn verifies_a_named_ca_unless_only_the_shell_names_it() {
     let in_url = server("postgres://db?sslrootcert=ca.pem", &[]);
-    let ssl_opts = crate::tls::SslOptions { cacertfile: Some("ca.pem".into()), ..Default::default() };
+    let ssl_opts = SslOptions { cacertfile: Some("ca.pem".into()), ..Default::default() };
     let in_keys = resolve(&Keys { ssl_opts, ..Keys::default() }, &[]).unwrap();
     for Server { encryption, .. } in [in_url, in_keys] {
         assert_eq!(encryption.options.cacertfile, Some("ca.pem".into()));

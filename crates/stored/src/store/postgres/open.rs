@@ -1,5 +1,6 @@
 //! Brings a database's schema up to date, and reads the store's identity.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use beamline_external::postgres::{Failure, Pool, Statement};
@@ -10,7 +11,7 @@ use tracing::{info, warn};
 use super::neighbours::{Age, warn_about_others};
 use super::{ATTEMPTS, query};
 use crate::error::{Cause, Problem, StoreError};
-use crate::store::{IfMissing, POSTGRES_STEPS};
+use crate::store::{IfMissing, POSTGRES_STEPS, postgres_schema};
 
 /// A backup of the tables alone has their number without the functions, so a step only counts if those exist too.
 const INSPECT: &str = r"SELECT json_build_object(
@@ -58,7 +59,14 @@ pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<Stri
             found.clone().unwrap_or(identity)
         }
     };
-    migrate(pool, schema.steps).await?;
+    if schema.has_tables {
+        // Each step takes a lock, and then does nothing if another host has run it.
+        for (done, step) in POSTGRES_STEPS.iter().enumerate().skip(schema.steps) {
+            migrate(pool, step, done..done + 1).await?;
+        }
+    } else {
+        migrate(pool, &postgres_schema(), 0..POSTGRES_STEPS.len()).await?;
+    }
     if schema.has_old_view
         && schema.steps >= 2
         && let Err(failure) = pool.run(script(POSTGRES_STEPS[1])).await
@@ -100,16 +108,14 @@ fn check_encoding(encoding: &str, has_store: bool) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Runs the steps after `done`. Each takes a lock, and then does nothing if another host has run it.
-async fn migrate(pool: &Arc<Pool>, done: usize) -> Result<(), StoreError> {
-    for (before, step) in POSTGRES_STEPS.iter().enumerate().skip(done) {
-        match pool.run(script(step)).await {
-            Ok(_) => info!("the store's schema is now at step {}", before + 1),
-            Err(failure) if failure.code() == SqlState::INSUFFICIENT_PRIVILEGE.code() => {
-                return Err(StoreError::new(Problem::MissingStep { done: before, reason: failure.to_string() }));
-            }
-            Err(failure) => return Err(describe(failure)),
+/// Runs a script that takes the schema from one number of steps to another.
+async fn migrate(pool: &Arc<Pool>, text: &str, steps: Range<usize>) -> Result<(), StoreError> {
+    match pool.run(script(text)).await {
+        Ok(_) => info!("the store's schema is now at step {}", steps.end),
+        Err(failure) if failure.code() == SqlState::INSUFFICIENT_PRIVILEGE.code() => {
+            return Err(StoreError::new(Problem::MissingStep { done: steps.start, reason: failure.to_string() }));
         }
+        Err(failure) => return Err(describe(failure)),
     }
     Ok(())
 }

@@ -5,7 +5,9 @@ mod work;
 
 use std::time::{Duration, SystemTime};
 
-use beamline_stored::internal::{EntityReport, Erasure, LIST, POSTGRES_STEPS, SQLITE_STEPS, TaskReport, Time, Verdict};
+use beamline_stored::internal::{
+    EntityReport, Erasure, LIST, POSTGRES_STEPS, SQLITE_STEPS, TaskReport, Time, Verdict, postgres_schema,
+};
 use beamline_term::escape_controls;
 use clap::{Subcommand, ValueEnum};
 
@@ -101,6 +103,7 @@ pub(super) async fn run(command: &StoredCommand) -> Result<Exit, CliError> {
         StoredCommand::Retry(task) => return work::decide(task, Verdict::Retry).await,
         StoredCommand::Discard(task) => return work::decide(task, Verdict::Discard).await,
         StoredCommand::Erase { kind, id, force } => erase(kind, id, *force).await?,
+        StoredCommand::Schema { database: Database::Postgres, after: 0 } => print(postgres_schema().trim_end()),
         StoredCommand::Schema { database: Database::Postgres, after } => print_steps(&POSTGRES_STEPS, *after)?,
         StoredCommand::Schema { database: Database::Sqlite, after } => print_steps(&SQLITE_STEPS, *after)?,
     }
