@@ -77,6 +77,7 @@ pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
 /// | `#[blocking]` | a `#[job]` that is not `async` | It runs on a thread of its own. |
 /// | `#[on_result]` | a private method | It takes a job's result as its last parameter. |
 /// | `#[on_refusal]` | a private method | It takes the refusal of a message as its last parameter. |
+/// | `#[pipelined]` | an exported method, or one of these that has `self` | It starts before the entity's earlier requests are committed, although it awaits or spawns something. |
 /// | `#[import]` | a private method | It fills in the state of an entity that was never stored. |
 ///
 /// The guides in `beamline::guide::entities`, `stored_entities` and `jobs` have examples.

@@ -151,9 +151,11 @@ pub trait StoredContext<E: StoredEntity>: sealed::Sealed<E> {
         self.effects().delivery_id.as_deref()
     }
 
-    /// Waits until the entity's earlier requests are committed. Use it before any I/O that reveals the state or acts on it.
+    /// Waits until the entity's earlier requests are committed. Use it before I/O that has no `.await`, if that reveals
+    /// the state or acts on it.
     ///
-    /// Beamline's own calls and broadcasts do this by themselves. If the commit fails, the method is cancelled.
+    /// A method that awaits anything else starts with this, unless it is `#[pipelined]`, and Beamline's own calls and
+    /// broadcasts always do. If the commit fails, the method is cancelled.
     fn committed(&self) -> impl Future<Output = ()> + Send {
         gate::opened()
     }

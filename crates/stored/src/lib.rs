@@ -195,6 +195,8 @@ pub use store::Store;
 /// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use beamline_node::internal::gate::opened as committed;
+
     pub use crate::admin::{EntityReport, Operator, Selected, Tally, WorkSummary, held_jobs_on, roles_on, statuses_on};
     pub use crate::builder::with_shards;
     pub use crate::client::request;

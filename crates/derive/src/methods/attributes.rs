@@ -18,7 +18,7 @@ const FLAGS: [&str; 12] = [
     "on_result",
     "import",
 ];
-const OTHERS: [&str; 5] = ["limit", "alias", "default", "alarm", "job"];
+const OTHERS: [&str; 6] = ["limit", "alias", "default", "alarm", "job", "pipelined"];
 
 pub(super) fn is_ours(attribute: &Attribute) -> bool {
     FLAGS.iter().chain(&OTHERS).any(|name| attribute.path().is_ident(name))

@@ -7,6 +7,7 @@ use syn::{Error, Ident, LitInt, LitStr, Meta, Result, Type};
 use super::block::Block;
 use super::method::Method;
 use super::request::{argument_fields, arguments_struct, checked_request};
+use super::stored::wait_before;
 
 /// A job's row names its kind and its entity twice, and must fit into one entry of PostgreSQL's index.
 const MAX_KIND_SIZE: usize = 128;
@@ -167,7 +168,9 @@ pub(super) fn alarm_items(block: &Block) -> Result<TokenStream> {
             let fields = argument_fields(method);
             let span = Span::call_site().located_at(handler.span());
             let call = quote_spanned!(span=> Self::#handler(self, __cx, #(__arguments.#fields,)* __error).await);
-            handlers.push(quote!(__Request::#ident(__arguments) => __support::IntoOutcome::into_outcome(#call)));
+            let wait = wait_before(block, &handler);
+            handlers
+                .push(quote!(__Request::#ident(__arguments) => { #wait __support::IntoOutcome::into_outcome(#call) }));
         }
     }
     Ok(quote! {

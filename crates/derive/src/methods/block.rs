@@ -1,5 +1,7 @@
 //! Finds the methods of an `impl` block or a trait.
 
+use std::collections::BTreeSet;
+
 use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens, format_ident, quote};
 use syn::{
@@ -8,6 +10,7 @@ use syn::{
 
 use super::attributes::{Attributes, is_ours};
 use super::method::{Method, check_distinct, split_type};
+use super::pipelining::acting_functions;
 use crate::self_type::replace_self;
 
 pub(crate) struct Block {
@@ -17,6 +20,8 @@ pub(crate) struct Block {
     pub(super) attributes: Attributes,
     /// The methods that are exported or have one of our attributes.
     pub(super) methods: Vec<Method>,
+    /// The names of all functions that can act on the outside.
+    pub(super) acting: BTreeSet<String>,
 }
 
 impl Block {
@@ -56,6 +61,7 @@ impl Block {
             implementor: Some(implementor.clone()),
             attributes: Attributes(block.attrs.clone()),
             methods,
+            acting: acting_functions(block),
         })
     }
 
@@ -75,6 +81,7 @@ impl Block {
             implementor: None,
             attributes: Attributes(declaration.attrs.clone()),
             methods,
+            acting: BTreeSet::new(),
         })
     }
 

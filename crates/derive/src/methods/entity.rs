@@ -135,7 +135,7 @@ fn check(method: &Method) -> Result<()> {
     method
         .refuse_if(method.item.is_some(), "a stream would hold up the entity's other requests; put it in a service")?;
     if is_hook(method) {
-        attributes.allow(&HOOKS.map(|(hook, _)| hook), "a hook")?;
+        attributes.allow(&[&HOOKS.map(|(hook, _)| hook)[..], &["pipelined"]].concat(), "a hook")?;
         method.refuse_if(method.is_exported, "callers cannot run a hook; remove `pub`")?;
         return method.refuse_if(!parameters.is_empty(), "a hook only takes `self` and the context");
     }
@@ -143,7 +143,8 @@ fn check(method: &Method) -> Result<()> {
         method.refuse_if(method.is_exported, "only its entity can start a job; remove `pub`")?;
         return method.refuse_if(method.takes_context, "a job has no context; use the methods of `Job`");
     }
-    let allowed = ["idempotent", "one_way", "timer", "alarm", "on_refusal", "on_result", "positional", "alias"];
+    let allowed =
+        ["idempotent", "one_way", "timer", "alarm", "on_refusal", "on_result", "pipelined", "positional", "alias"];
     attributes.allow(&allowed, "an entity")?;
     let is_unattended = UNATTENDED.into_iter().any(|name| attributes.has(name));
     let has_default = parameters.iter().any(|parameter| parameter.default.is_some());
@@ -224,6 +225,7 @@ fn entity_impl(block: &Block, implementor: &Type, options: &Options) -> Result<T
         quote!(__Request::#ident(_) => #name)
     });
     let handlers = requests(block).map(handler);
+    let wait = stored.as_ref().map(|_| stored::wait_before_requests(block, requests(block)));
     let hooks = HOOKS.into_iter().map(|names| hook(block, names)).collect::<Result<Vec<_>>>()?;
     let storage = if stored.is_some() { quote!(::beamline::stored::internal::Effects) } else { quote!(()) };
     let new = quote_spanned!(implementor.span()=> <#implementor as ::core::default::Default>::default());
@@ -275,6 +277,7 @@ fn entity_impl(block: &Block, implementor: &Type, options: &Options) -> Result<T
             }
 
             async fn beamline_handle(&mut self, __request: __Request, __cx: &mut ::beamline::Context<Self>) -> __support::Handled {
+                #wait
                 match __request { #(#handlers,)* }
             }
 
@@ -331,8 +334,10 @@ fn hook(block: &Block, (attribute, function): (&'static str, &str)) -> Result<To
     }
     let function = format_ident!("{function}");
     let invocation = invocation(method);
+    let wait = (attribute == "import").then(|| stored::wait_before(block, &method.ident));
     Ok(quote! {
         async fn #function(&mut self, __cx: &mut ::beamline::Context<Self>) -> ::beamline::Outcome {
+            #wait
             __support::IntoOutcome::into_outcome(#invocation)
         }
     })

@@ -1,4 +1,4 @@
-//! `#[service]` and `#[entity]`. They read signatures, and never change a method's body.
+//! `#[service]` and `#[entity]`. They never change a method's body.
 //!
 //! The generated code only converts between types. Its logic is in the crate `beamline-methods`.
 
@@ -8,6 +8,7 @@ mod block;
 mod client;
 pub(crate) mod entity;
 mod method;
+mod pipelining;
 mod request;
 pub(crate) mod service;
 mod stored;

@@ -2,7 +2,7 @@
 
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, quote};
-use syn::{Error, LitInt, LitStr, Path, Result, Type};
+use syn::{Error, Ident, LitInt, LitStr, Path, Result, Type};
 
 use super::block::Block;
 use super::method::Method;
@@ -36,20 +36,42 @@ pub(super) fn check(method: &Method, is_stored: bool) -> Result<()> {
         return attributes.allow(&["job", "blocking", "alias"], "a job");
     }
     attributes.allow(
-        &["idempotent", "alarm", "on_refusal", "job", "on_result", "import", "positional", "alias"],
+        &["idempotent", "alarm", "on_refusal", "job", "on_result", "import", "pipelined", "positional", "alias"],
         "a stored entity, which has messages, alarms and `#[import]`",
     )?;
+    for attribute in attributes.all("pipelined") {
+        attribute.meta.require_path_only()?;
+    }
     if attributes.has("on_refusal") {
-        attributes.allow(&["on_refusal", "alias"], "a method that takes refusals")?;
+        attributes.allow(&["on_refusal", "pipelined", "alias"], "a method that takes refusals")?;
         method.refuse_if(method.is_exported, "callers cannot report a refusal; remove `pub`")?;
         method.refuse_if(method.refusal.is_none(), "take the receiver's refusal as the last parameter")?;
     }
     if attributes.has("on_result") {
-        attributes.allow(&["on_result", "alias"], "a method that takes a job's result")?;
+        attributes.allow(&["on_result", "pipelined", "alias"], "a method that takes a job's result")?;
         method.refuse_if(method.is_exported, "callers cannot report a job's result; remove `pub`")?;
         method.refuse_if(method.refusal.is_none(), "take `Result<T, JobError<R>>` as the last parameter")?;
     }
     Ok(())
+}
+
+/// Returns the statement with which a function waits for its entity's earlier commits, if it must.
+pub(super) fn wait_before(block: &Block, function: &Ident) -> Option<TokenStream> {
+    let is_pipelined =
+        block.methods.iter().any(|method| method.ident == *function && method.attributes.has("pipelined"));
+    let must_wait = block.acting.contains(&function.to_string()) && !is_pipelined;
+    must_wait.then(|| quote!(::beamline::stored::internal::committed().await;))
+}
+
+/// Returns those statements for whichever method `__request` names.
+pub(super) fn wait_before_requests<'a>(block: &Block, methods: impl Iterator<Item = &'a Method>) -> TokenStream {
+    let mut statements = TokenStream::new();
+    for Method { ident, .. } in methods {
+        if let Some(wait) = wait_before(block, ident) {
+            statements.extend(quote!(if ::core::matches!(__request, __Request::#ident(_)) { #wait }));
+        }
+    }
+    statements
 }
 
 pub(super) fn client_method(method: &Method) -> TokenStream {
@@ -143,7 +165,7 @@ fn message_method(method: &Method) -> TokenStream {
     if !method.result.can_refuse() {
         return quote!(pub fn #ident(self, #inputs) { self.0.send::<()>(#name, #request, ::core::option::Option::None) });
     }
-    let choose = syn::Ident::new("on_refusal", Span::mixed_site());
+    let choose = Ident::new("on_refusal", Span::mixed_site());
     quote! {
         pub fn #ident(
             self,

@@ -49,11 +49,13 @@ impl Counter {
         cx.send::<Counter>(receiver).leak(7);
     }
 
+    #[pipelined]
     pub async fn leak_later(&self, cx: &mut Context<Self>, way: u8) -> Outcome {
         sleep(SECOND).await;
         self.leak(cx, way).await
     }
 
+    #[pipelined]
     pub async fn leak(&self, cx: &mut Context<Self>, way: u8) -> Outcome {
         let node = cx.node();
         match way {

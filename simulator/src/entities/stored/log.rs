@@ -73,6 +73,7 @@ impl Log {
     }
 
     /// Returns the new length.
+    #[pipelined]
     pub async fn call(&mut self, cx: &mut Context<Self>, number: u32) -> Outcome<usize, Unwanted> {
         let from = *cx.id();
         if Plan::of(number) == Plan::Alarm {
@@ -86,10 +87,12 @@ impl Log {
     }
 
     #[alarm]
+    #[pipelined]
     async fn ring(&mut self, cx: &mut Context<Self>, number: u32, earliest: Duration) -> Outcome {
         self.append(cx, if now() < earliest { Entry::RangEarly(number) } else { Entry::Rang(number) }).await
     }
 
+    #[pipelined]
     pub async fn receive(&mut self, cx: &mut Context<Self>, number: u32, from: u8) -> Outcome<(), Unwanted> {
         // The others go on without waiting, as most methods do.
         if number % 5 < 4 {
@@ -104,6 +107,7 @@ impl Log {
     }
 
     #[on_refusal]
+    #[pipelined]
     async fn returned(&mut self, cx: &mut Context<Self>, number: u32, _: Unwanted) -> Outcome {
         self.append(cx, Entry::Returned(number)).await
     }

@@ -39,6 +39,7 @@ struct Till(Vec<Entry>);
 
 #[beamline::entity(kind = "till", id = u8, stored)]
 impl Till {
+    #[pipelined]
     pub async fn call(&mut self, cx: &mut Context<Self>, number: u32) {
         sleep(random_millis(50..=150)).await;
         self.0.push(Entry::Called(number));

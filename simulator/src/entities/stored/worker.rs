@@ -57,6 +57,7 @@ pub(super) struct Worker {
 
 #[beamline::entity(kind = "worker", id = u8, shared = (Connection, Kills), stored)]
 impl Worker {
+    #[pipelined]
     pub async fn order(&mut self, cx: &mut Context<Self>, job: Job, way: Way) {
         let from = *cx.id();
         match way {
@@ -70,11 +71,13 @@ impl Worker {
     }
 
     #[alarm]
+    #[pipelined]
     async fn ring(&mut self, cx: &mut Context<Self>, job: Job) {
         let from = *cx.id();
         self.work(cx, from, job).await;
     }
 
+    #[pipelined]
     pub async fn receive(&mut self, cx: &mut Context<Self>, from: u8, job: Job) {
         self.work(cx, from, job).await;
     }

@@ -68,6 +68,7 @@ impl Tally {
     }
 
     /// Works for a while, and then acts on the outside in one of two ways.
+    #[pipelined]
     pub async fn act(&self, cx: &Context<Self>) -> View {
         if rand::random_ratio(1, 20) {
             sleep(random_millis(1..=1500)).await;
@@ -112,10 +113,12 @@ impl Tally {
     }
 
     #[alarm]
+    #[pipelined]
     async fn block_in_alarm(&mut self, cx: &mut Context<Self>) {
         self.block(cx).await;
     }
 
+    #[pipelined]
     pub async fn block(&mut self, cx: &mut Context<Self>) {
         lock(&cx.shared().blocked).push(cx.shared().connection.host);
         sleep(Duration::from_millis(50)).await;
