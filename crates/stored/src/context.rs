@@ -122,8 +122,6 @@ pub trait StoredContext<E: StoredEntity>: sealed::Sealed<E> {
     }
 
     /// Stores the state when the method returns, even if it has not changed. The entity then [exists](Self::exists).
-    ///
-    /// Use this for a choice that can equal the type's `Default`. Otherwise it changes when a release has another default.
     fn save(&mut self) {
         self.effects_mut().list.push(Ok(Effect::Save));
     }

@@ -40,6 +40,10 @@ pub trait StoredEntity: EntityType<Storage = Effects, Request: Serialize> + Seri
     #[doc(hidden)]
     const CHECKS_READS: bool;
 
+    /// The names of the methods that take `&mut self`.
+    #[doc(hidden)]
+    const WRITES: &'static [&'static str];
+
     #[doc(hidden)]
     const EVENTS: &'static [EventType];
 
@@ -72,6 +76,7 @@ pub(crate) struct Definition {
     pub(crate) idempotent: &'static [&'static str],
     pub(crate) immutable_reads: &'static [&'static str],
     pub(crate) checks_reads: bool,
+    pub(crate) writes: &'static [&'static str],
     pub(crate) events: &'static [EventType],
     pub(crate) alarms: &'static [AlarmMethod],
 }
@@ -85,6 +90,7 @@ impl Definition {
             idempotent: E::IDEMPOTENT,
             immutable_reads: E::IMMUTABLE_READS,
             checks_reads: E::CHECKS_READS,
+            writes: E::WRITES,
             events: E::EVENTS,
             alarms: E::ALARMS,
         }

@@ -32,8 +32,12 @@
 //! # Commits
 //!
 //! A request that changes nothing and has no key stores nothing, apart from a state that was just migrated or has a
-//! changing default. A field that serde skips, such as a cache, can change even under `immutable_reads`. A cast from an
-//! older client runs like a call, and the host logs its failure.
+//! changing default. The first successful `&mut self` method of an entity that does not exist also stores its default.
+//! A field that serde skips, such as a cache, can change even under `immutable_reads`. A cast from an older client runs
+//! like a call, and the host logs its failure.
+//!
+//! A method waits for the earlier commits if its text, or that of a helper in its `impl` block, has another `.await`, a
+//! `join!` or `select!`, or a call to `spawn` or `local_broadcast`. The macro cannot see what your own macros expand to.
 //!
 //! If `Default` draws an id or reads the clock, the first request for an id stores that value, so it never changes.
 //! Even a read then leaves a row, although the entity does not exist yet. A host recognises such a `Default` by samples

@@ -188,6 +188,7 @@ fn entity_impl(
     let Versions { current, migrate } = versions;
     let reads =
         block.exported().filter(|method| has_immutable_reads && !method.mutates).flat_map(|method| &method.names);
+    let writes = block.methods.iter().filter(|method| method.mutates).flat_map(|method| method.names.last());
     let alarms = block.helper("Alarms");
     let handlers = block.helper("RefusalHandlers");
     let mut alarm_methods = TokenStream::new();
@@ -237,6 +238,7 @@ fn entity_impl(
             const MIGRATE: fn(u16, &mut ::beamline::stored::Json) -> ::beamline::Outcome = #migrate;
             const IMMUTABLE_READS: &'static [&'static str] = &[#(#reads),*];
             const CHECKS_READS: bool = ::core::cfg!(debug_assertions);
+            const WRITES: &'static [&'static str] = &[#(#writes),*];
             const EVENTS: &'static [__stored::EventType] = {
                 #[allow(unused_imports)]
                 use __stored::Unpinned as _;

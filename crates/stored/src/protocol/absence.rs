@@ -1,4 +1,5 @@
-//! Entities that do not exist. Their state is the type's `Default`, which is only stored if it is not always the same.
+//! Entities that do not exist. Their state is the type's `Default`, which is only stored if it is not always the same, or
+//! once a `&mut self` method has succeeded on it.
 //!
 //! A row without a state has no use for its column `encoding`, and earlier releases ignore it there. So that column says whether
 //! the entity can still be imported, and holds a default that replies may have shown.
@@ -7,7 +8,7 @@
 //! | --- | --- |
 //! | `json` | was deleted or erased |
 //! | `new` | was never stored, and is imported when it loads; it has only returned a refusal |
-//! | `new {..}`, `deleted {..}` | the same, with a default that is not constant, in the row's version |
+//! | `new {..}`, `deleted {..}` | the same, with its default, in the row's version |
 
 use std::borrow::Cow;
 

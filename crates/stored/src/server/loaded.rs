@@ -44,6 +44,8 @@ pub(super) struct Loaded {
     snapshot: Snapshot,
     /// The row as it was last read or written.
     pub(super) row: StateRow,
+    /// Whether the last method to run takes `&mut self`, and found a default that the store does not have.
+    pins_default: bool,
     pub(super) keys: Option<Box<KnownKeys>>,
     pub(super) feed: Option<Box<Feed>>,
 }
@@ -67,7 +69,7 @@ impl Loaded {
         if let Some(field) = leftover {
             session.host.telemetry.report_leftover(&field);
         }
-        let mut loaded = Loaded { entity, snapshot, row, keys: None, feed: None };
+        let mut loaded = Loaded { entity, snapshot, row, pins_default: false, keys: None, feed: None };
         loaded.entity.effects().clock = Some(Arc::clone(&session.host.store.backend));
         if must_store && let Err(error) = loaded.store_as_loaded(session) {
             // If it has grown too large, for example, a method must still be able to shrink it.
@@ -122,6 +124,8 @@ impl Loaded {
         effects.delivery_id = task.map(|task| task.delivery_id.clone());
         effects.list.clear();
         effects.jobs.clear();
+        self.pins_default = Absence::of(&self.row).is_some_and(|absence| absence.default.is_none())
+            && matches!(&work, Invocation::Method(request) if session.host.definition.writes.contains(&request.method));
         let message = task.filter(|task| !task.work.is_alarm());
         let handled = match work {
             Invocation::Method(request) => {
@@ -227,6 +231,14 @@ impl Loaded {
             snapshot = Some(next);
             row =
                 StateRow { state: Some(text), version: session.host.definition.version, encoding: JSON.into(), ..row };
+        } else if self.pins_default
+            && let Some(absence) = Absence::of(&row)
+            && let Some((next, text)) = self.entity.next_snapshot(&self.snapshot, true)?
+        {
+            // The caller may have chosen this very value, so a release with another default must not change it.
+            snapshot = Some(next);
+            row.encoding = Absence { default: Some(&text), ..absence }.encoding();
+            row.version = session.host.definition.version;
         }
         change.state = snapshot.is_some().then(|| row.clone());
         check_size("all that the request has done", change.size(), MAX_CHANGE_SIZE)?;

@@ -101,8 +101,10 @@ async fn start(store: Store) -> Outcome<(Node, EntitySet<CounterClient>, Arc<Ato
 async fn waiting_writes_share_a_commit_and_reads_wait_for_it() -> Outcome {
     let (valve, store) = valve();
     let (_node, counters, _) = start(store).await?;
+    let before = *valve.commits.lock().await;
+    counters.get(0).add(0).await?;
     let commits = valve.commits.lock().await;
-    assert_eq!(*commits, 0, "a request that changes nothing writes nothing");
+    assert_eq!(*commits, before, "a request that changes nothing writes nothing");
     let mut calls: Vec<_> = (0..200).map(|index| tokio::spawn(counters.get(index % 50).add(1))).collect();
     calls.push(tokio::spawn(counters.get(0).add(0)));
     // After half a second without a commit, any read would wait for one.
@@ -111,7 +113,7 @@ async fn waiting_writes_share_a_commit_and_reads_wait_for_it() -> Outcome {
     assert_eq!(counters.get(60).add(0).await?, 0);
     drop(commits);
     assert_eq!(futures_util::future::try_join_all(calls).await?.pop().transpose()?, Some(4));
-    assert!(*valve.commits.lock().await <= 2);
+    assert!(*valve.commits.lock().await <= before + 2);
     Ok(())
 }
 
@@ -234,6 +236,7 @@ async fn calls_do_not_ask_for_alarms() -> Outcome {
 async fn idle_host_writes_nothing_and_a_busy_one_reads_from_memory() -> Outcome {
     let (valve, store) = valve();
     let (_node, counters, _) = start(store).await?;
+    *valve.commits.lock().await = 0;
     let mut reader = counters.events(0, 0);
     let reading = tokio::spawn(async move { reader.next().await });
     sleep(60 * SECOND).await;
