@@ -15,6 +15,7 @@ use crate::context::Effects;
 use crate::entity::StoredEntity;
 use crate::protocol::ValueError;
 use crate::protocol::absence::constant_default;
+use crate::protocol::fields::StateType;
 use crate::protocol::repeats::is_repeat;
 use crate::protocol::rows::Time;
 use crate::protocol::snapshot::{Reading, Snapshot};
@@ -25,6 +26,8 @@ pub(crate) const INVALID_ID: &str = "the id is invalid, or not in its usual form
 pub(crate) trait AnyKind: Send + Sync {
     /// Checks that the type's default can be stored. Returns its fingerprint, unless it can change.
     fn check_default(&self, now: Time) -> Result<Option<u64>, ValueError>;
+
+    fn state_type(&self) -> StateType;
 
     /// Returns whether this is an id in its usual form. Otherwise "7" and "007" would be two entities with one id.
     fn is_id(&self, text: &str) -> bool;
@@ -91,6 +94,10 @@ impl<E: StoredEntity> AnyKind for Environment<E> {
         let default = E::beamline_new();
         Snapshot::of(&default)?.update(&default, true)?;
         constant_default(E::beamline_new, now)
+    }
+
+    fn state_type(&self) -> StateType {
+        StateType::of(&E::beamline_new())
     }
 
     fn is_id(&self, text: &str) -> bool {

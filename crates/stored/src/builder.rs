@@ -18,7 +18,7 @@ use crate::any_entity::AnyKind;
 use crate::entity::{Definition, StoredEntity};
 use crate::error::{Problem, StoreError};
 use crate::host::jobs::{Executor, Function, Jobs, Threads};
-use crate::host::{Host, Kinds, Settings};
+use crate::host::{Host, Kinds, Settings, releases};
 use crate::job::JobMethod;
 use crate::protocol::SHARDS;
 use crate::protocol::wire::method_request;
@@ -120,7 +120,8 @@ impl<E: StoredEntity> StoredBuilder<E> {
     /// On the node of an `App`, this waits up to a minute for a database that is not up yet.
     ///
     /// # Errors
-    /// Fails if the store is not available or not suitable for this node, or if the kind's name is in use on this node.
+    /// Fails if the store is not available or not suitable for this node, or if the kind's name is in use on this node. It
+    /// also fails if this release drops a field of the state and adds another without raising its `version`, as a rename does.
     pub async fn start(self) -> Result<EntitySet<E::Client>, StoreError> {
         let node = self.setup.start(type_name::<StoredServer<E>>()).await?;
         node.entity_set().map_err(cannot_host)
@@ -177,6 +178,7 @@ impl Setup {
             settings.constant_default =
                 constant.map_err(|error| StoreError::new(Problem::Default(definition.kind, error)))?;
             let kinds = Kinds::join(&node, &mut store).await?;
+            let release = releases::check(&node, &store, definition, kind.state_type()).await?;
             let inner = with_server_name(inner, server_name).shards(settings.shards).leases(store.leases.clone());
             let host = host.get_or_init(|| Host::new(&node, definition, store, settings, jobs));
             let fencer = settings.allows_evictions.then(|| Arc::clone(host) as _);
@@ -185,6 +187,7 @@ impl Setup {
             host.start(stored_host(inner, storage).start().await.map_err(cannot_host)?, &kinds);
             kinds.add(host);
             admin::register(host);
+            releases::keep_recorded(host, release).await;
             Ok(node)
         })
     }

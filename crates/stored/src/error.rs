@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use crate::protocol::ValueError;
+use crate::protocol::fields::Rename;
 
 /// The error returned when a store cannot be set up or used. It never contains a password.
 #[derive(Debug, thiserror::Error)]
@@ -34,6 +35,8 @@ pub(crate) enum Problem {
     SecondStore,
     #[error("cannot host {0} with its `Default`")]
     Default(&'static str, #[source] ValueError),
+    #[error("cannot host {0}: {1}")]
+    Rename(&'static str, Rename),
     #[error(transparent)]
     Hosting(beamline_entities::SetupError),
     #[error("cannot create a store in a database with the encoding {0}; create the database with ENCODING 'UTF8'")]

@@ -102,6 +102,9 @@
 //! An entity is stored as soon as it has loaded with a migration or with a field's default, so that an id or a time
 //! from there stays the same.
 //!
+//! - A host does not start if its release drops a field and adds another under the same version. It compares itself
+//!   with the release that has last started or taken over shards, so a field that you have rolled back does not count. A
+//!   release that has run lately passes, and so does any release on a kind without rows.
 //! - Remove old fields in the migration. The host drops those that the type ignores, and warns. But an entity that was
 //!   never loaded in between would still have the field when a later version uses its name again.
 //! - `Json` is `serde_json::Value`. An integer beyond 64 bits appears in it as a float, and is exact again afterwards,

@@ -3,6 +3,8 @@
 #[path = "../../src/web.rs"]
 mod web;
 
+use std::collections::BTreeMap;
+
 use beamline::{App, Context, prelude::*, stored::Store};
 use serde_json::json;
 
@@ -11,6 +13,8 @@ use crate as account;
 #[derive(Default, serde::Deserialize, serde::Serialize)]
 struct Account {
     balance: u64,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    held: BTreeMap<String, u64>,
     /// The number of events that this release has emitted.
     #[serde(default)]
     audited: u64,

@@ -10,6 +10,7 @@ mod maintenance;
 mod panics;
 mod poller;
 mod reader;
+pub(crate) mod releases;
 mod telemetry;
 mod trust;
 mod turns;

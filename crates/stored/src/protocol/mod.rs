@@ -8,6 +8,7 @@
 //! | --- | --- | --- |
 //! | `writer` | when to take shards and commit, and which replies may leave | `host/writer` |
 //! | `recovery` | whether the database still holds the node's store | `host/maintenance` |
+//! | `fields` | whether a release has renamed a field | `host/releases` |
 //! | `search` | which page of due work to read, and when | `host/poller`, `host/maintenance` |
 //! | `order` | which task is next, and which ones a call waits for | `server/tasks` |
 //! | `task`, `decisions` | what follows a failure, a crash or an operator's verdict | `server` |
@@ -29,6 +30,7 @@ pub(crate) mod bulk_pages;
 pub(crate) mod columns;
 pub(crate) mod cursor;
 pub(crate) mod decisions;
+pub(crate) mod fields;
 pub(crate) mod fingerprint;
 pub(crate) mod jobs;
 pub(crate) mod journal;

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::test_clock::Workers;
-use super::{Backend, IfMissing, StoreFuture};
+use super::{Backend, IfMissing, StoreFuture, fields_name};
 use crate::lock;
 use crate::protocol::columns::{Content, TRANSACTION};
 use crate::protocol::queries::*;
@@ -378,6 +378,19 @@ impl Backend for Memory {
             tables.events.retain(|_, row| row.expires.is_none_or(|time| !(since..=until).contains(&time)));
         }
         Box::pin(ready(Ok(None)))
+    }
+
+    fn read_fields(&self, kind: &'static str) -> StoreFuture<'_, Option<String>> {
+        Box::pin(ready(Ok(lock(&self.tables).leases.get(&fields_name(kind)).cloned())))
+    }
+
+    fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()> {
+        lock(&self.tables).leases.insert(fields_name(kind), record);
+        Box::pin(ready(Ok(())))
+    }
+
+    fn has_rows(&self, kind: &'static str) -> StoreFuture<'_, bool> {
+        Box::pin(ready(Ok(lock(&self.tables).kinds.get(kind).is_some_and(|tables| !tables.states.is_empty()))))
     }
 
     fn now(&self) -> Time {

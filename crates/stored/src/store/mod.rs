@@ -71,6 +71,21 @@ pub trait Backend: Send + Sync {
     /// Removes some keys and events that have expired in this period. Returns the time from which others may be left.
     fn expire(&self, since: Time, until: Time) -> StoreFuture<'_, Option<Time>>;
 
+    /// Returns the record of a kind's fields. A backend that keeps none lets every release start.
+    fn read_fields(&self, _kind: &'static str) -> StoreFuture<'_, Option<String>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Replaces that record.
+    fn write_fields(&self, _kind: &'static str, _record: String) -> StoreFuture<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Returns whether a kind can have rows of entities, existing or not.
+    fn has_rows(&self, _kind: &'static str) -> StoreFuture<'_, bool> {
+        Box::pin(async { Ok(true) })
+    }
+
     /// Returns who has access, if the database has roles.
     fn roles(&self) -> StoreFuture<'_, Option<Roles>> {
         Box::pin(async { Ok(None) })
@@ -80,6 +95,12 @@ pub trait Backend: Send + Sync {
     fn now(&self) -> Time {
         Time(0).after(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
     }
+}
+
+/// Returns the name of a kind's record of fields in the table of leases. Every schema has that table, hosts can write it, and
+/// they only read the rows that they name.
+fn fields_name(kind: &str) -> String {
+    format!("fields/{kind}")
 }
 
 /// The database of stored entities, which also keeps their leases. Clones share its connections.
@@ -152,7 +173,7 @@ pub trait Backend: Send + Sync {
 /// | `beamline_keys_v1` | idempotency key, with its request and reply | after the kind's `key_retention`, by default 24 hours |
 /// | `beamline_tasks_v1` | alarm, job or undelivered message | once it has run, or is cancelled or discarded |
 /// | `beamline_fences_v1` | shard of a kind | never |
-/// | `beamline_leases_v1` | kind or singleton | never |
+/// | `beamline_leases_v1` | singleton, and two for each kind: its lease and the names of its fields | never |
 /// | `beamline_store_v1` | store; it holds a random identity | never |
 ///
 /// A transaction that stays open keeps vacuum from removing anything newer. So do `pg_dump`, and a long query on a

@@ -47,7 +47,7 @@ impl Auction {
 }
 
 /// Starts a node without sockets, which can dial the one on port 1.
-async fn start_node(network: &Memory, port: u16) -> beamline::Result<Node> {
+pub(crate) async fn start_node(network: &Memory, port: u16) -> beamline::Result<Node> {
     let resolver = async |_: NodeName| Ok(Route::port(Ipv4Addr::LOCALHOST.into(), 1));
     let builder = Node::builder(format!("n{port}@memory")).cookie("secret").transport(network.clone());
     Ok(builder

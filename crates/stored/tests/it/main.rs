@@ -3,12 +3,15 @@
 mod barriers;
 mod commits;
 mod deadlines;
+mod defaults;
 mod hosts;
 #[cfg(feature = "axum")]
 mod http;
 mod job_choices;
 mod job_faults;
 mod operators;
+mod pipelining;
+mod renames;
 mod shortcuts;
 mod slow;
 mod valve;

@@ -9,6 +9,7 @@ mod fences;
 mod notes;
 mod pages;
 mod postgres;
+mod releases;
 mod requests;
 mod restarts;
 mod tasks;

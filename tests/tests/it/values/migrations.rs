@@ -60,6 +60,8 @@ impl SecondCart {
 
 #[derive(Default, Deserialize, Serialize)]
 struct ThirdCart {
+    lines: Vec<Line>,
+    units: u128,
     #[serde(default)]
     discount: u32,
 }

@@ -205,6 +205,8 @@ async fn value_from_a_fields_default_or_a_migration_stays() -> Outcome {
 async fn unknown_field_survives_next_to_a_changing_default() -> Outcome {
     let host = Host::<StarredClub>::new().await?;
     host.entities.get(1).star().await?;
+    // Without a rollback in between, the next release would count as a rename.
+    let host = host.deploy::<Club>().await?;
     let host = host.deploy::<LinkedClub>().await?;
     host.entities.get(1).join().await?;
     let host = host.deploy::<StarredClub>().await?;

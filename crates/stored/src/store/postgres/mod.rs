@@ -33,7 +33,7 @@ use tokio_postgres::types::Type;
 
 use self::call::Call;
 use self::restores::Restores;
-use super::{Backend, IfMissing, Roles, Store, StoreFuture, custom_store};
+use super::{Backend, IfMissing, Roles, Store, StoreFuture, custom_store, fields_name};
 use crate::error::{Cause, Problem, StoreError};
 use crate::lock;
 use crate::protocol::queries::Question;
@@ -51,6 +51,17 @@ const OUTAGES: [&str; 5] = ["25", "53100", "53300", "57P", "58"];
 
 /// How often a statement is sent while it collides. The server has rolled it back, and the next one gets a new snapshot.
 const ATTEMPTS: usize = 3;
+
+const READ_FIELDS: &str =
+    "SELECT coalesce((SELECT to_json(record) FROM beamline_leases_v1 WHERE name = $1), 'null')::text FROM server";
+
+const WRITE_FIELDS: &str = ", written AS (
+    INSERT INTO beamline_leases_v1 SELECT $1, $2 FROM server ON CONFLICT (name) DO UPDATE SET record = excluded.record
+) SELECT 'null'::text FROM server";
+
+/// The order keeps the planner on the primary key.
+const HAS_ROWS: &str =
+    "SELECT ((SELECT id FROM beamline_states_v1 WHERE kind = $1 ORDER BY id LIMIT 1) IS NOT NULL)::text FROM server";
 
 /// Slow reads must not hold up the commits.
 struct Postgres {
@@ -157,6 +168,20 @@ impl Backend for Postgres {
             call.value("until", until, Type::INT8);
             call.write("beamline_expire_v2")
         }))
+    }
+
+    fn read_fields(&self, kind: &'static str) -> StoreFuture<'_, Option<String>> {
+        Box::pin(query(&self.reads, move || Statement::read(READ_FIELDS).bind(fields_name(kind), Type::TEXT)))
+    }
+
+    fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()> {
+        Box::pin(query(&self.reads, move || {
+            Statement::write(WRITE_FIELDS).bind(fields_name(kind), Type::TEXT).bind(&record, Type::TEXT)
+        }))
+    }
+
+    fn has_rows(&self, kind: &'static str) -> StoreFuture<'_, bool> {
+        Box::pin(query(&self.reads, move || Statement::read(HAS_ROWS).bind(kind, Type::TEXT)))
     }
 
     fn roles(&self) -> StoreFuture<'_, Option<Roles>> {

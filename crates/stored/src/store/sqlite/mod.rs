@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use self::file::{Access, File};
-use super::{Backend, IfMissing, SQLITE_STEPS, Store, StoreFuture, custom_store, rows};
+use super::{Backend, IfMissing, SQLITE_STEPS, Store, StoreFuture, custom_store, fields_name, rows};
 use crate::error::{Problem, StoreError};
 use crate::protocol::queries::{Query, Question, ask};
 use crate::protocol::rows::{Claim, Fence, LIST, Shard, ShardWrite, Time};
@@ -142,6 +142,21 @@ impl Backend for File {
             }
             Ok(has_more.then_some(since))
         }))
+    }
+
+    fn read_fields(&self, kind: &'static str) -> StoreFuture<'_, Option<String>> {
+        Box::pin(async move { LeaseStore::read(self, &fields_name(kind)).await })
+    }
+
+    fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()> {
+        let sql = "REPLACE INTO beamline_leases_v1 VALUES (:name, :record)";
+        let values = json!({ "name": fields_name(kind), "record": record });
+        Box::pin(self.transaction(Access::Write, move |db| run(db, sql, "", &values).map(drop)))
+    }
+
+    fn has_rows(&self, kind: &'static str) -> StoreFuture<'_, bool> {
+        let sql = "SELECT 1 FROM beamline_states_v1 WHERE kind = :kind LIMIT 1";
+        Box::pin(self.transaction(Access::Read, move |db| Ok(!run(db, sql, kind, &())?.is_empty())))
     }
 }
 
