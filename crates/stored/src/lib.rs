@@ -103,7 +103,7 @@
 //! from there stays the same.
 //!
 //! - A host does not start if its release drops a field and adds another under the same version. It compares itself
-//!   with the release that has last started or taken over shards, so a field that you have rolled back does not count. A
+//!   with the release that has last taken over shards, so a field that you have rolled back does not count. A
 //!   release that has run lately passes, and so does any release on a kind without rows.
 //! - Remove old fields in the migration. The host drops those that the type ignores, and warns. But an entity that was
 //!   never loaded in between would still have the field when a later version uses its name again.

@@ -117,6 +117,8 @@ pub(crate) struct Host {
     trust: Trust,
     has_writes: Notify,
     has_turns: Notify,
+    /// An entity is about to load from a shard that was not in use.
+    has_claims: Notify,
     /// One for each shard.
     has_losses: Vec<Notify>,
 }
@@ -147,6 +149,7 @@ impl Host {
             trust: Trust::default(),
             has_writes: Notify::new(),
             has_turns: Notify::new(),
+            has_claims: Notify::new(),
             has_losses: (0..settings.shards).map(|_| Notify::new()).collect(),
         })
     }
@@ -194,6 +197,7 @@ impl Host {
             let (done, tried) = oneshot::channel();
             lock(&self.writer).claim(Claim { shard, token }, Output::Signal(done));
             self.has_writes.notify_one();
+            self.has_claims.notify_one();
             let _ = tried.await;
         }
         let cause = self.health.last_error().unwrap_or_else(|| "another host has the shard".to_owned());

@@ -1,12 +1,12 @@
 //! Checks a starting release against the store's record of its kind's fields, and keeps that record up to date.
 //!
-//! A rollback need not start a host: the old ones can simply outlast a canary. So a host also records its release whenever
-//! it has taken over shards.
+//! A rollback need not start a host: the old ones can simply outlast a canary. So a host records its release whenever it
+//! has taken over shards. A new release that never gets one has stored nothing, and does not replace the one that runs.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use beamline_entities::internal::waits_for_store;
+use beamline_entities::internal::app_mode;
 use beamline_node::Node;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
@@ -42,7 +42,7 @@ pub(crate) async fn check(
 
 /// The record is next to the leases, whose table can be locked while the store opens.
 async fn read_at_start(node: &Node, store: &Store, kind: &'static str) -> Result<Option<Record>, StoreError> {
-    let deadline = Instant::now() + if waits_for_store(node) { FAILOVER_TIME } else { ROUND };
+    let deadline = Instant::now() + if app_mode(node).is_some() { FAILOVER_TIME } else { ROUND };
     let mut backoff = Pauses::default();
     loop {
         match read(store, kind).await {
@@ -56,20 +56,21 @@ async fn read(store: &Store, kind: &'static str) -> Result<Option<Record>, Store
     Ok(Record::parse(store.backend.read_fields(kind).await?.as_deref()))
 }
 
-/// Records the release of a host that has just started, and again after each takeover.
+/// Records a host's release after each takeover. The first of its version, and a rollback, are also recorded at once.
 pub(crate) async fn keep_recorded(host: &Arc<Host>, release: Release) {
     // If this fails, the host's first shards lead to another attempt.
-    let _ = timeout(WRITE_PATIENCE, write(host, &release)).await;
+    let _ = timeout(WRITE_PATIENCE, write(host, &release, |record| !record.is_successor(&release))).await;
     host.spawn(watch_shards(Arc::clone(host), release));
 }
 
 async fn watch_shards(host: Arc<Host>, release: Release) {
     let mut recorded = Vec::new();
     loop {
-        sleep(TICK).await;
+        let _ = timeout(TICK, host.has_claims.notified()).await;
         let shards = host.placement.tokens();
         let has_gained = shards.iter().any(|shard| recorded.binary_search(shard).is_err());
-        if has_gained && !host.node.is_draining() && host.telemetry.observe(write(&host, &release).await).is_err() {
+        let must_write = has_gained && !host.node.is_draining();
+        if must_write && host.telemetry.observe(write(&host, &release, |_| true).await).is_err() {
             sleep(ROUND).await;
         } else {
             recorded = shards;
@@ -78,8 +79,9 @@ async fn watch_shards(host: Arc<Host>, release: Release) {
 }
 
 /// Of two hosts that write at once, one wins. The other's release is recorded when it next takes over a shard.
-async fn write(host: &Host, release: &Release) -> Result<(), StoreError> {
+async fn write(host: &Host, release: &Release, is_due: impl Fn(&Record) -> bool) -> Result<(), StoreError> {
     if let Some(mut record) = read(&host.store, host.kind).await?
+        && is_due(&record)
         && record.add(release)
     {
         host.store.backend.write_fields(host.kind, record.to_json()).await?;

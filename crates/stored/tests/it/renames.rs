@@ -146,6 +146,19 @@ async fn withdrawn_canary_does_not_hold_up_the_next_release() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
+async fn canary_that_never_gets_a_shard_does_not_count() -> Outcome {
+    let store = Store::memory();
+    let stable = start::<First>(&store).await?;
+    stable.entity_set::<FirstClient>()?.get("ada").deposit(1).await?;
+    sleep(30 * SECOND).await;
+    // It is not connected to the other host, as with a wrong cookie.
+    let canary = start::<Bonus>(&store).await?;
+    sleep(SECOND).await;
+    canary.stop().await;
+    start::<Nickname>(&store).await.map(drop)
+}
+
+#[tokio::test(start_paused = true)]
 async fn kind_without_rows_can_rename_its_fields() -> Outcome {
     let store = Store::memory();
     start::<Bonus>(&store).await?.drain(5 * SECOND).await;

@@ -67,7 +67,7 @@ pub(crate) struct Rename {
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Record {
     format: u32,
-    /// The one that has last started or taken over shards is at the end.
+    /// The one that has last taken over shards is at the end.
     releases: Vec<Release>,
 }
 
@@ -87,9 +87,14 @@ impl Record {
         self.releases.iter().rfind(|release| release.version == version).map(|release| &release.fields)
     }
 
+    /// Returns whether this release has not run yet, and another of its version has.
+    pub(crate) fn is_successor(&self, release: &Release) -> bool {
+        self.latest(release.version).is_some() && !self.releases.contains(release)
+    }
+
     /// A release that has run before passes, because one of its hosts may only be restarting.
     pub(crate) fn find_rename(&self, release: &Release) -> Option<Rename> {
-        let former = self.latest(release.version).filter(|_| !self.releases.contains(release))?;
+        let former = self.latest(release.version).filter(|_| self.is_successor(release))?;
         let dropped = former.beyond(&release.fields);
         let added = release.fields.beyond(former);
         (!dropped.is_empty() && !added.is_empty()).then_some(Rename { dropped, added })
