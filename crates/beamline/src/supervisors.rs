@@ -1,7 +1,7 @@
 //! Restart processes that crash, and stop them in order.
 //!
-//! A [`Supervisor`] starts its children, restarts one that exits, and gives up if that happens too often. Use it for the
-//! servers that your program cannot work without. It can also run a child on
+//! A [`Supervisor`] starts its children, and restarts one that exits. Use it for the servers
+//! that your program cannot work without. It can also run a child on
 //! [one node of the cluster](ChildSpec::singleton) at a time.
 //!
 //! A restart begins with fresh state, so it does not replace saving your data. Exported [functions](crate::calls) need no
@@ -29,6 +29,8 @@
 //! # Rules
 //!
 //! - Children start in the order that you list them, and stop in reverse.
+//! - A child that keeps failing is restarted after growing pauses. A supervisor only gives up if it has a parent or an
+//!   [`intensity`](Supervisor::intensity).
 //! - A supervisor that gives up stops only itself and its children. To end the program too, pass
 //!   [`SupervisorHandle::stopped`] to [`Node::drain_on_signal_or`](crate::Node::drain_on_signal_or).
 //!

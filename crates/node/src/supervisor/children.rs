@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use tracing::{error, warn};
 
 use super::handle::{ChildCounts, ChildInfo, ChildState, SupervisorError};
-use super::intensity::Intensity;
+use super::intensity::{Intensity, Pauses};
 use super::spec::{ChildSpec, Restart, Shutdown};
 use super::{Strategy, Supervisor};
 use crate::actor::Process;
@@ -16,7 +16,8 @@ use crate::process::Message;
 
 pub(super) struct Children {
     strategy: Strategy,
-    intensity: Intensity,
+    /// Without a limit, restarts are delayed instead.
+    intensity: Option<Intensity>,
     /// Keyed by a number that increases in start order.
     list: BTreeMap<u64, Child>,
     next: u64,
@@ -28,12 +29,13 @@ pub(super) struct Children {
 struct Child {
     spec: ChildSpec,
     state: State,
+    pauses: Pauses,
 }
 
 enum State {
     Running(Pid),
     Stopped,
-    /// A restart failed and will be retried.
+    /// It will be started again, after a pause or a failed start.
     Restarting,
 }
 
@@ -41,8 +43,8 @@ enum State {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Done,
-    /// Retry this child after handling the queued messages.
-    TryAgain(String),
+    /// Start this child at this time, after handling the queued messages.
+    TryAgain(Instant, String),
     /// Too many restarts.
     GiveUp,
 }
@@ -51,7 +53,7 @@ impl Children {
     pub(super) fn new(supervisor: &Supervisor) -> Children {
         Children {
             strategy: supervisor.strategy,
-            intensity: Intensity::new(supervisor.restarts, supervisor.within),
+            intensity: supervisor.intensity.clone(),
             list: BTreeMap::new(),
             next: 0,
             by_id: HashMap::new(),
@@ -80,7 +82,8 @@ impl Children {
                 self.next += 1;
                 self.by_id.insert(spec.id.clone(), key);
                 self.by_pid.insert(pid.clone(), key);
-                self.list.insert(key, Child { spec, state: State::Running(pid.clone()) });
+                let pauses = Pauses::new(Instant::now());
+                self.list.insert(key, Child { spec, state: State::Running(pid.clone()), pauses });
                 Ok(pid)
             }
             Err(reason) => Err(SupervisorError::NotStarted { id: spec.id, reason }),
@@ -99,12 +102,14 @@ impl Children {
         Some(if should_restart { self.restart(me, key).await } else { Outcome::Done })
     }
 
-    /// Retries a failed restart, unless the child has been restarted or removed since.
+    /// Continues a delayed or failed restart, unless the child has been restarted or removed since.
     pub(super) async fn try_again(&mut self, me: &mut Process, id: String) -> Outcome {
-        match self.find(&id) {
-            Ok((key, Child { state: State::Restarting, .. })) => self.restart(me, key).await,
-            _ => Outcome::Done,
+        let Ok((key, Child { state: State::Restarting, .. })) = self.find(&id) else { return Outcome::Done };
+        if !self.is_restart_allowed(me, key) {
+            return Outcome::GiveUp;
         }
+        let keys = self.stop_group(me, key).await;
+        self.start(me, &keys).await
     }
 
     /// Marks a child as stopped. A temporary child is removed, because it is never restarted.
@@ -125,9 +130,21 @@ impl Children {
     }
 
     async fn restart(&mut self, me: &mut Process, key: u64) -> Outcome {
-        if !self.intensity.allows(Instant::now()) {
+        if !self.is_restart_allowed(me, key) {
+            return Outcome::GiveUp;
+        }
+        let pause = self.pause_after_failure(me, key);
+        let keys = self.stop_group(me, key).await;
+        if pause.is_zero() { self.start(me, &keys).await } else { self.postpone(key, pause) }
+    }
+
+    /// Counts a restart against the limit, if there is one.
+    fn is_restart_allowed(&mut self, me: &Process, key: u64) -> bool {
+        let Some(intensity) = &mut self.intensity else { return true };
+        let is_allowed = intensity.allows(Instant::now());
+        if !is_allowed {
             let child = self.list.get(&key).map(|child| child.spec.id.as_str());
-            let Intensity { restarts, within, .. } = self.intensity;
+            let Intensity { restarts, within, .. } = *intensity;
             let name = me.state().name().flatten();
             error!(
                 supervisor = ?me.pid(),
@@ -136,8 +153,27 @@ impl Children {
                 "too many restarts, shutting down the supervisor: \
                  `Supervisor::intensity` allows {restarts} in {within:?}"
             );
-            return Outcome::GiveUp;
         }
+        is_allowed
+    }
+
+    fn pause_after_failure(&mut self, me: &Process, key: u64) -> Duration {
+        let Some(child) = self.list.get_mut(&key).filter(|_| self.intensity.is_none()) else { return Duration::ZERO };
+        let pause = child.pauses.after_failure(Instant::now());
+        if !pause.is_zero() {
+            error!(supervisor = ?me.pid(), child = child.spec.id, "child keeps failing, restarting it in {pause:?}");
+        }
+        pause
+    }
+
+    fn postpone(&mut self, key: u64, pause: Duration) -> Outcome {
+        let Some(child) = self.list.get_mut(&key) else { return Outcome::Done };
+        child.state = State::Restarting;
+        Outcome::TryAgain(Instant::now() + pause, child.spec.id.clone())
+    }
+
+    /// Stops the children that restart together with this one, and returns all of them.
+    async fn stop_group(&mut self, me: &mut Process, key: u64) -> Vec<u64> {
         let keys = match self.strategy {
             Strategy::OneForOne => self.list.range(key..=key),
             Strategy::RestForOne => self.list.range(key..),
@@ -145,13 +181,13 @@ impl Children {
         };
         let keys: Vec<u64> = keys.map(|(key, _)| *key).collect();
         self.stop(me, &keys).await;
-        self.start(me, &keys).await
+        keys
     }
 
     /// Stops these children in reverse start order.
     async fn stop(&mut self, me: &mut Process, keys: &[u64]) {
         for key in keys.iter().rev() {
-            if let Some(Child { spec, state: State::Running(pid) }) = self.list.get(key) {
+            if let Some(Child { spec, state: State::Running(pid), .. }) = self.list.get(key) {
                 stop(me, pid, spec).await;
             }
             self.mark_stopped(*key);
@@ -162,15 +198,17 @@ impl Children {
     async fn start(&mut self, me: &Process, keys: &[u64]) -> Outcome {
         for key in keys {
             let Some(child) = self.list.get_mut(key) else { continue };
-            match child.spec.start(me).await {
+            let started = child.spec.start(me).await;
+            child.pauses.started_at = Instant::now();
+            match started {
                 Ok(pid) => {
                     self.by_pid.insert(pid.clone(), *key);
                     child.state = State::Running(pid);
                 }
                 Err(reason) => {
                     error!(supervisor = ?me.pid(), child = child.spec.id, "cannot restart child: {reason}");
-                    child.state = State::Restarting;
-                    return Outcome::TryAgain(child.spec.id.clone());
+                    let pause = self.pause_after_failure(me, *key);
+                    return self.postpone(*key, pause);
                 }
             }
         }

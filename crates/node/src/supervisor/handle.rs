@@ -59,7 +59,7 @@ pub enum ChildState {
     Running,
     /// The child has exited and will not be restarted automatically.
     Stopped,
-    /// A restart failed and will be retried.
+    /// The child will be started again, after a pause or a failed start.
     Restarting,
 }
 

@@ -1,12 +1,40 @@
-//! A supervisor's restart limit.
+//! A supervisor's restart limit, and the pauses of a supervisor that has none.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::backoff::Backoff;
+
+/// The longest pause before a restart. A child that has run for longer than this is restarted at once.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), MAX_PAUSE);
+
+/// The growing pauses between the restarts of one child.
+pub(super) struct Pauses {
+    pub(super) started_at: Instant,
+    last: Option<Duration>,
+}
+
+impl Pauses {
+    pub(super) fn new(started_at: Instant) -> Pauses {
+        Pauses { started_at, last: None }
+    }
+
+    /// Records that the child has exited or failed to start, and returns the pause before its next start.
+    pub(super) fn after_failure(&mut self, now: Instant) -> Duration {
+        let pause = match self.last {
+            Some(last) if now.duration_since(self.started_at) <= MAX_PAUSE => BACKOFF.after(last),
+            _ => Duration::ZERO,
+        };
+        self.last = Some(pause);
+        pause
+    }
+}
+
 /// A limit on the number of restarts within a sliding window.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Intensity {
     pub(super) restarts: usize,
     pub(super) within: Duration,
@@ -16,6 +44,11 @@ pub(super) struct Intensity {
 impl Intensity {
     pub(super) fn new(restarts: usize, within: Duration) -> Intensity {
         Intensity { restarts, within, history: VecDeque::new() }
+    }
+
+    /// Returns OTP's default.
+    pub(super) fn of_otp() -> Intensity {
+        Intensity::new(1, Duration::from_secs(5))
     }
 
     /// Records a restart, and returns whether it is within the limit.

@@ -1,4 +1,4 @@
-//! Supervisors. [`children`] manages the list of children, [`intensity`] counts restarts, [`run`] is the process, and
+//! Supervisors. [`children`] manages the list of children, [`intensity`] limits and delays restarts, [`run`] is the process, and
 //! [`handle`] is the public handle. [`singleton`] runs a child on one node of the cluster.
 
 pub(crate) mod children;
@@ -10,6 +10,7 @@ mod spec;
 
 use std::time::Duration;
 
+use self::intensity::Intensity;
 use crate::actor::Process;
 use crate::node::Node;
 use crate::process::StartMode;
@@ -58,8 +59,13 @@ pub enum Strategy {
 /// # }
 /// ```
 ///
-/// A supervisor that exceeds its restart limit only stops itself and its children. If your program cannot work without
-/// them, stop it too:
+/// # A child that keeps failing
+///
+/// By default, a supervisor without a parent never gives up. It restarts a child at once. If that child exits again within
+/// 5 s, or cannot start, the supervisor pauses before each further restart: for 100 ms at first, and for 5 s at most.
+///
+/// A supervisor with a parent or an [`intensity`](Supervisor::intensity) gives up instead. It then logs an error, and
+/// stops only itself and its children. If your program cannot work without them, stop it too:
 ///
 /// ```no_run
 /// # async fn example(node: beamline::node::Node, supervisor: beamline::node::SupervisorHandle) {
@@ -67,31 +73,31 @@ pub enum Strategy {
 /// # }
 /// ```
 ///
+/// # From Elixir
+///
 /// Elixir's `Supervisor.which_children/1`, `count_children`, `terminate_child`, `restart_child` and `delete_child` work
 /// from any node. Children can only be added from Rust, because a node never runs code from peers.
 #[derive(Debug, Clone)]
 #[must_use = "a supervisor and its children do not run until it is started"]
 pub struct Supervisor {
     strategy: Strategy,
-    restarts: usize,
-    within: Duration,
+    intensity: Option<Intensity>,
     children: Vec<ChildSpec>,
 }
 
 impl Supervisor {
     /// Creates a supervisor without children.
     pub fn new(strategy: Strategy) -> Supervisor {
-        Supervisor { strategy, restarts: 1, within: Duration::from_secs(5), children: Vec::new() }
+        Supervisor { strategy, intensity: None, children: Vec::new() }
     }
 
-    /// Sets the maximum number of restarts within a period. Defaults to 1 in 5 s, like OTP. Elixir's default is 3 in 5
-    /// s.
+    /// Sets the maximum number of restarts within a period. A supervisor with a parent defaults to 1 in 5 s, like OTP.
+    /// One without a parent has [no limit](Supervisor#a-child-that-keeps-failing) by default.
     ///
     /// If the limit is exceeded, the supervisor stops its children and exits with the reason `shutdown`, so that its
     /// own supervisor can react.
     pub fn intensity(mut self, restarts: usize, within: Duration) -> Supervisor {
-        self.restarts = restarts;
-        self.within = within;
+        self.intensity = Some(Intensity::new(restarts, within));
         self
     }
 

@@ -1,13 +1,16 @@
 //! The supervisor process.
 
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
+use std::future::pending;
 use std::sync::Arc;
 
 use beamline_term::{Atom, Term, atom};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, sleep_until};
 
 use super::children::{Children, Outcome};
 use super::handle::{ChildInfo, ChildState, Command, SupervisorError, SupervisorHandle};
+use super::intensity::Intensity;
 use super::{ChildSpec, Supervisor};
 use crate::actor::gen_server::SystemState;
 use crate::actor::{Process, spawn_process};
@@ -23,8 +26,12 @@ pub(super) async fn start(
     calls: &Arc<Calls>,
     parent: &Arc<ProcessState>,
     mode: StartMode,
-    supervisor: Supervisor,
+    mut supervisor: Supervisor,
 ) -> Result<SupervisorHandle, SupervisorError> {
+    // Giving up only helps if a parent can then restart more.
+    if mode.links() {
+        supervisor.intensity.get_or_insert_with(Intensity::of_otp);
+    }
     let (commands, receiver) = mpsc::unbounded_channel();
     let (reply_tx, reply_rx) = oneshot::channel();
     let (pid, _) = spawn_process(calls, parent, mode, ENTRY_POINT, move |me| run(me, supervisor, receiver, reply_tx));
@@ -63,7 +70,7 @@ async fn run(
     if started.send(Ok(())).is_err() {
         return shut_down(me, children, Term::atom("shutdown")).await;
     }
-    let mut retries = VecDeque::new();
+    let mut retries = BTreeSet::new();
     let mut system = SystemState::default();
     loop {
         let is_running = !system.is_suspended();
@@ -81,17 +88,24 @@ async fn run(
                 Outcome::Done
             }
             // Retry last, so that a child that never starts can still be removed.
-            () = std::future::ready(()), if is_running && !retries.is_empty() => match retries.pop_front() {
-                Some(id) => children.try_again(&mut me, id).await,
-                None => Outcome::Done,
-            },
+            id = next_due(&mut retries), if is_running => children.try_again(&mut me, id).await,
         };
         match outcome {
             Outcome::Done => {}
-            Outcome::TryAgain(id) => retries.push_back(id),
+            Outcome::TryAgain(due, id) => drop(retries.insert((due, id))),
             Outcome::GiveUp => return shut_down(me, children, Term::atom("shutdown")).await,
         }
     }
+}
+
+/// Waits for the earliest of the postponed restarts, and returns its child's id. This is cancel safe.
+async fn next_due(retries: &mut BTreeSet<(Instant, String)>) -> String {
+    let Some(retry) = retries.first().cloned() else { return pending().await };
+    if retry.0 > Instant::now() {
+        sleep_until(retry.0).await;
+    }
+    retries.remove(&retry);
+    retry.1
 }
 
 async fn shut_down(mut me: Process, mut children: Children, reason: Term) {

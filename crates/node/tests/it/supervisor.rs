@@ -186,6 +186,74 @@ async fn shuts_down_when_the_restart_intensity_is_exceeded() {
     assert_eq!(supervisor.which_children().await.unwrap_err(), SupervisorError::Ended);
 }
 
+/// Kills a child, and returns the milliseconds until it runs again.
+async fn pause_after_kill(node: &Node, supervisor: &SupervisorHandle, id: &str) -> u128 {
+    let pid = pid_of(supervisor, id).await.unwrap();
+    let killed_at = Instant::now();
+    node.send_exit(&pid, atom("kill"));
+    for _ in 0..20 {
+        tokio::task::yield_now().await;
+    }
+    while pid_of(supervisor, id).await.is_none_or(|new| new == pid) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    // The poll can come just before the supervisor's timer.
+    killed_at.elapsed().as_millis() / 100 * 100
+}
+
+#[tokio::test(start_paused = true)]
+async fn top_supervisor_keeps_restarting_with_growing_pauses() {
+    let node = standalone_node().await;
+    let log = Log::default();
+    for strategy in [Strategy::OneForOne, Strategy::OneForAll, Strategy::RestForOne] {
+        let supervisor = Supervisor::new(strategy).child(child("a", &log)).child(child("b", &log));
+        let supervisor = supervisor.start(&node).await.unwrap();
+        for expected in [0, 100, 200, 400, 800, 1600, 3200, 5000, 5000] {
+            assert_eq!(pause_after_kill(&node, &supervisor, "a").await, expected, "{strategy:?}");
+        }
+        assert_eq!(pause_after_kill(&node, &supervisor, "b").await, 0, "each child has its own pauses");
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        assert_eq!(pause_after_kill(&node, &supervisor, "a").await, 0, "a long run ends the pauses");
+        assert_eq!(supervisor.count_children().await.unwrap().active, 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn top_supervisor_retries_a_failing_start_slowly_and_stops_during_a_pause() {
+    let node = standalone_node().await;
+    let starts = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&starts);
+    let broken = ChildSpec::server("a", move || {
+        assert_eq!(counted.fetch_add(1, Ordering::SeqCst), 0, "no configuration");
+        Idle
+    });
+    let supervisor = Supervisor::new(Strategy::OneForOne).child(broken).start(&node).await.unwrap();
+    node.send_exit(&pid_of(&supervisor, "a").await.unwrap(), atom("kill"));
+    tokio::time::sleep(Duration::from_secs(12)).await;
+    // The restarts were after 0, 0.1, 0.3, 0.7, 1.5, 3.1, 6.3 and 11.3 s.
+    assert_eq!(starts.load(Ordering::SeqCst), 9);
+    assert_eq!(supervisor.which_children().await.unwrap()[0].state, ChildState::Restarting);
+    let stopping_at = Instant::now();
+    supervisor.stop().await;
+    assert_eq!(stopping_at.elapsed(), Duration::ZERO);
+}
+
+#[tokio::test(start_paused = true)]
+async fn supervisor_with_a_parent_gives_up_at_the_second_crash() {
+    let node = standalone_node().await;
+    let log = Log::default();
+    let worker = ChildSpec::named_server("worker", || Idle);
+    let inner = Supervisor::new(Strategy::OneForOne).child(worker).child(child("b", &log));
+    let root = Supervisor::new(Strategy::OneForOne).child(inner.as_child("inner")).start(&node).await.unwrap();
+    let first = pid_of(&root, "inner").await.unwrap();
+    for is_alive in [true, false] {
+        node.send_exit(&node.whereis("worker").unwrap(), atom("kill"));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(node.is_alive(&first), is_alive);
+    }
+    assert_eq!(log.take(), ["+b", "-b", "+b"]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn children_stop_according_to_their_shutdown_setting() {
     let node = standalone_node().await;
