@@ -39,7 +39,7 @@
 //! If a function fails or is missing after `:erpc.cast`, `:rpc.cast` or `Node.spawn`, the Rust node logs its name and
 //! the type of the error, at most every 10 s for each function. The line has neither the arguments nor the error's
 //! message. A panic, a service's fault and arguments that cannot be decoded are logged with their messages, as for a
-//! call. A returned `Err` is no fault, and neither is a call that a limit or an access rule refuses.
+//! call. A returned `Err` is no fault. A cast that a limit or an access rule rejects is logged at the same rate.
 //!
 //! # Functions for the tools
 //!

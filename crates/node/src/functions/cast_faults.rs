@@ -1,4 +1,4 @@
-//! Logs the faults of functions that nobody waits for, as after `:erpc.cast` or `Node.spawn`.
+//! Logs the faults and rejections of functions that nobody waits for, as after `:erpc.cast` or `Node.spawn`.
 //!
 //! A line must never show an argument or an error's message, because those can hold users' data.
 
@@ -12,7 +12,8 @@ use tracing::{error, warn};
 use super::apply::CLOSURE_ADVICE;
 use super::{ExportedFunction, Raise};
 use crate::function_name::FunctionName;
-use crate::reason::reason_tag;
+use crate::process::Mfa;
+use crate::reason::{reason_name, reason_tag};
 use crate::warning_limit::WarningLimit;
 
 /// How many functions can have a limit of their own at a time. A peer can invent names, so any others share one.
@@ -24,27 +25,53 @@ pub(crate) struct CastFaults {
     by_function: Mutex<BTreeMap<String, WarningLimit>>,
     others: WarningLimit,
     closures: WarningLimit,
+    node_limit: WarningLimit,
+    refusals: WarningLimit,
 }
 
 impl CastFaults {
     /// Logs how a call has ended, unless that is no fault or is logged already. `function` is `None` if none has run.
     #[cold]
     pub(crate) fn log(&self, function: Option<&ExportedFunction>, raise: &Raise) {
+        if let Some((mfa, cause)) = raise.overload() {
+            let name = name_of(mfa);
+            // The function's faults have their own limit, so that neither line hides the other.
+            if let Some(suppressed) = self.admit(&format!("rejected {name}"), Instant::now()) {
+                warn!(suppressed, "a cast to {name} was rejected: {cause}");
+            }
+            return;
+        }
         let name = match function {
             Some(function) if function.logs(raise) || raise.is_normal_exit() => return,
-            Some(function) => {
-                FunctionName::from((function.mfa.module, function.mfa.function)).with_arity(function.mfa.arity)
-            }
-            // A call that a limit or an access rule has refused names no function.
+            Some(function) => name_of(function.mfa),
             None => match raise.failed_function() {
                 Some((name, arity)) => name.with_arity(arity),
-                None => return,
+                None => return self.log_refusal(raise),
             },
         };
         if let Some(suppressed) = self.admit(&name, Instant::now()) {
             let fault =
                 if function.is_none() && raise.reason.is_atom("undef") { undefined(raise) } else { outline(raise) };
             error!(suppressed, "a cast to {} has failed: {}", escape_controls(&name), escape_controls(&fault));
+        }
+    }
+
+    /// Logs a cast that an access rule has refused, or that is malformed. Its error names no function.
+    fn log_refusal(&self, raise: &Raise) {
+        if let Some(suppressed) = self.refusals.admit(Instant::now()) {
+            warn!(suppressed, "a cast was rejected with :{}", reason_name(&raise.reason));
+        }
+    }
+
+    /// Logs a cast for which the node has no room.
+    #[cold]
+    pub(crate) fn log_node_limit(&self, function: &FunctionName) {
+        if let Some(suppressed) = self.node_limit.admit(Instant::now()) {
+            warn!(
+                suppressed,
+                "a cast to {} was rejected: this node has reached `Limits::running_calls` or `Limits::running_bytes`",
+                escape_controls(&format!("{:?}.{}", function.module, function.function))
+            );
         }
     }
 
@@ -66,6 +93,10 @@ impl CastFaults {
         }
         limits.entry(name.to_owned()).or_default().admit(now)
     }
+}
+
+fn name_of(mfa: Mfa) -> String {
+    FunctionName::from((mfa.module, mfa.function)).with_arity(mfa.arity)
 }
 
 fn undefined(raise: &Raise) -> String {

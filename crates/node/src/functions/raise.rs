@@ -160,6 +160,14 @@ impl Raise {
         }
     }
 
+    /// Returns the function whose limit has rejected the call, and the explanation.
+    pub(super) fn overload(&self) -> Option<(Mfa, &str)> {
+        match &self.stack {
+            Stack::Overloaded(frame) => Some((frame.0, &frame.1)),
+            _ => None,
+        }
+    }
+
     pub(super) fn is_normal_exit(&self) -> bool {
         self.kind == Kind::Exit && (self.reason.is_atom("normal") || reason_tag(&self.reason).is_atom("shutdown"))
     }

@@ -110,12 +110,16 @@ fn start(
     let (Term::Atom(module), Term::Atom(function), Some(_)) = (module, function, arguments.as_list()) else {
         return reply_to.refuse(&calls, atom("badarg"));
     };
-    if let Some(reason) = CallPermit::refusal(&calls, !matches!(reply_to, ReplyTo::None)) {
+    let name = FunctionName { module: module.clone(), function: function.clone() };
+    let is_awaited = !matches!(reply_to, ReplyTo::None);
+    if let Some(reason) = CallPermit::refusal(&calls, is_awaited) {
+        if let Some(faults) = calls.fault_log(is_awaited) {
+            faults.log_node_limit(&name);
+        }
         return reply_to.refuse(&calls, (atom("EXIT"), Atom::from_static(reason)));
     }
     let mut list = Vec::new();
     encode::term(&mut list, arguments);
-    let name = FunctionName { module: module.clone(), function: function.clone() };
     let running = CallPermit::start(&calls, list.len());
     let in_flight = InFlightCall::new(&calls);
     let job = Job { name, arguments: list.into(), reply_to, running, in_flight };

@@ -1,6 +1,6 @@
 //! Tests for the log of functions that nobody waits for.
 
-use beamline_node::{Access, Module, Node, Raise};
+use beamline_node::{Access, Limits, Module, Node, Raise};
 use beamline_term::{Term, atom, term};
 
 use crate::common::{pair_in_memory, run, until};
@@ -9,6 +9,10 @@ use crate::functions::capture_log;
 const MAIL: &str = "Elixir.Mail";
 
 async fn start() -> (Node, Node) {
+    start_with(Limits::default()).await
+}
+
+async fn start_with(limits: Limits) -> (Node, Node) {
     let fail = async |text: String| Err::<(), _>(Raise::runtime_error(text));
     let mail = Module::new(MAIL)
         .function("deliver", fail)
@@ -19,8 +23,47 @@ async fn start() -> (Node, Node) {
         .function("wait", async |_: String| std::future::pending::<Result<(), Raise>>().await)
         .limit(1, 0);
     let private = Module::new("private").function("deliver", fail).access(Access::Nodes(Vec::new()));
-    let server = Node::builder("server@127.0.0.1").module(mail).module(private);
+    let server = Node::builder("server@127.0.0.1").module(mail).module(private).limits(limits);
     pair_in_memory(Node::builder("client@127.0.0.1"), server).await
+}
+
+/// Casts in one of the ways that a node accepts. Like `:erpc.cast`, it ignores a rejected spawn.
+async fn cast(way: &str, client: &Node, server: &Node, function: (&'static str, &'static str)) {
+    let call = (atom(function.0), atom(function.1), term!(["hush"]));
+    match way {
+        "spawn" => drop(client.spawn_on(server.name(), function, ("hush",)).await),
+        "erpc" => drop(client.spawn_on(server.name(), ("erpc", "execute_cast"), call).await),
+        "local" => drop(server.spawn_on(server.name(), function, ("hush",)).await),
+        _ => {
+            let cast = term!({:"$gen_cast", {:cast, call.0, call.1, call.2, :user}});
+            client.send((atom("rex"), server.name()), &cast).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_casts_are_logged_once() {
+    let peers = ["spawn", "erpc", "rex"].as_slice();
+    let all = ["spawn", "erpc", "rex", "local"].as_slice();
+    for (ways, running_calls, function, line) in [
+        (all, 1000, (MAIL, "wait"), "a cast to Mail.wait/1 was rejected: the limit of 1 running and 0 queued calls"),
+        (peers, 1, (MAIL, "wait"), "a cast to Mail.wait was rejected: this node has reached `Limits::running_calls`"),
+        (peers, 1000, ("private", "deliver"), "a cast was rejected with :access_denied"),
+    ] {
+        for way in ways {
+            let log = capture_log();
+            let mut limits = Limits::default();
+            limits.running_calls = running_calls;
+            let (client, server) = start_with(limits).await;
+            for _ in 0..20 {
+                cast(way, &client, &server, function).await;
+            }
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            assert!(log().contains(line), "{way}: {line}\n{}", log());
+            assert_eq!(log().matches("was rejected").count(), 1, "{way}\n{}", log());
+            assert!(!log().contains("hush"), "{way}\n{}", log());
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -41,16 +84,7 @@ async fn fault_is_logged_once_with_its_function_and_without_values() {
             ("unsubscribe", "Mail.unsubscribe/1 has failed: this node does not export it"),
         ] {
             for _ in 0..3 {
-                let call = (atom(MAIL), atom(function), term!(["hush"]));
-                match way {
-                    "spawn" => drop(client.spawn_on(server.name(), (MAIL, function), ("hush",)).await.unwrap()),
-                    "erpc" => drop(client.spawn_on(server.name(), ("erpc", "execute_cast"), call).await.unwrap()),
-                    "local" => drop(server.spawn_on(server.name(), (MAIL, function), ("hush",)).await.unwrap()),
-                    _ => {
-                        let cast = term!({:"$gen_cast", {:cast, call.0, call.1, call.2, :user}});
-                        client.send((atom("rex"), server.name()), &cast).await.unwrap();
-                    }
-                }
+                cast(way, &client, &server, (MAIL, function)).await;
             }
             until(line, || log().contains(line)).await;
         }
@@ -63,9 +97,10 @@ async fn fault_is_logged_once_with_its_function_and_without_values() {
 async fn refusals_and_received_faults_are_not_logged() {
     let log = capture_log();
     let (client, server) = start().await;
-    for function in [(MAIL, "refuse"), (MAIL, "quit"), (MAIL, "wait"), (MAIL, "wait"), ("private", "deliver")] {
+    for function in [(MAIL, "refuse"), (MAIL, "quit"), (MAIL, "wait")] {
         client.spawn_on(server.name(), function, ("hush",)).await.unwrap();
     }
+    client.call::<()>(server.name(), (MAIL, "wait"), ("hush",)).await.unwrap_err();
     let peer = server.name().clone();
     run(&client, async move |mut me| {
         me.spawn_monitor_on(&peer, (MAIL, "deliver"), ("hush",)).await.unwrap();

@@ -80,6 +80,9 @@ pub(crate) fn request(
     let Ok(Job { function, arguments, tag }) = parse_job(&request, payload) else { return refuse("badarg") };
     let is_awaited = tag.is_some() || request.options.link || request.options.monitor;
     if let Some(reason) = CallPermit::refusal(calls, is_awaited) {
+        if let Some(faults) = calls.fault_log(is_awaited) {
+            faults.log_node_limit(&function);
+        }
         return refuse(reason);
     }
     let pid = calls.context.ids().pid();
