@@ -73,6 +73,11 @@ pub mod transient {
     pub use crate::metrics::transient::{SeriesGroup, TransientLabel, copy_to, take_over};
 }
 
+/// Waits until a scope knows the members on each connected peer, or that peer has been silent for 5 s.
+pub async fn ask_peers_for_groups(scope: &crate::Pg) {
+    scope.ask_peers().await;
+}
+
 /// Adds one to a counter with the label `peer`.
 pub fn count_for_peer(node: &Node, name: &'static str, peer: &NodeName) {
     let connection = node.connections().get(peer.as_atom());

@@ -3,8 +3,9 @@
 //! Most calls get a quick result from the first replica, so they need no timer and no boxed future. A slow or failed
 //! call moves into a boxed future, which applies the retry rules in `request`.
 
+use std::collections::HashSet;
 use std::fmt::{self, Display};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -14,10 +15,10 @@ use beamline_node::internal::{gate, hosting, overload};
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::error::ServiceError;
-use super::link::{Attempt, Event, Link};
+use super::link::{Attempt, Event};
 use super::request::{Request, Target, fail};
 
 /// A call with at least this timeout only starts its timer at the link's next tick. A shorter one starts it at once.
@@ -72,6 +73,9 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
 
     /// Sends the call to every replica at once, without retries, and returns their results sorted by node.
     ///
+    /// It reaches the replicas on all connected nodes. The first call asks each of those nodes for its services, and waits
+    /// up to 5 s for one that is silent. That does not delay the work on the other replicas.
+    ///
     /// # Errors
     /// Fails if the request is invalid, or if there is no replica before the timeout.
     ///
@@ -85,34 +89,45 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
         request.trace = hosting::current_trace();
         request.needed_by = overload::call_deadline();
         let started = Instant::now();
-        let links = timeout(request.timeout, wait_for_links(&request)).await.map_err(|_| request.no_replica())??;
-        request.timeout = request.timeout.saturating_sub(started.elapsed());
+        let mut deadline = pin!(sleep(request.timeout));
+        let mut search = pin!(request.pool.find_all_replicas());
+        let mut has_found_all = false;
+        let mut changes = request.pool.changes();
+        let mut called = HashSet::new();
         let mut calls = JoinSet::new();
-        for link in links {
-            let node = link.node.clone();
-            let mut request = request.clone();
-            request.target = Target::Only(link);
-            calls.spawn(async move {
-                let started = Instant::now();
-                let first = request.start(started);
-                (node, run(request, first, started).await)
-            });
+        loop {
+            if called.is_empty() {
+                request.check_pool()?;
+            }
+            for link in request.pool.links().iter().filter(|link| !link.has_left()) {
+                if called.insert(link.replica.clone()) {
+                    let node = link.node.clone();
+                    let mut request = request.clone();
+                    request.timeout = request.timeout.saturating_sub(started.elapsed());
+                    request.target = Target::Only(Arc::clone(link));
+                    calls.spawn(async move {
+                        let started = Instant::now();
+                        let first = request.start(started);
+                        (node, run(request, first, started).await)
+                    });
+                }
+            }
+            if has_found_all && !called.is_empty() {
+                break;
+            }
+            tokio::select! {
+                biased;
+                () = &mut deadline => break,
+                () = &mut search, if !has_found_all => has_found_all = true,
+                _ = changes.changed() => {}
+            }
+        }
+        if called.is_empty() {
+            return Err(request.no_replica());
         }
         let mut results = calls.join_all().await;
         results.sort_by(|(one, _), (other, _)| one.cmp(other));
         Ok(results)
-    }
-}
-
-async fn wait_for_links(request: &Request) -> Result<Vec<Arc<Link>>, ServiceError> {
-    let mut changes = request.pool.changes();
-    loop {
-        request.check_pool()?;
-        let links: Vec<Arc<Link>> = request.pool.links().iter().filter(|link| !link.has_left()).cloned().collect();
-        if !links.is_empty() {
-            return Ok(links);
-        }
-        let _ = changes.changed().await;
     }
 }
 

@@ -1,12 +1,12 @@
 //! A client's links to the replicas of one service. A task keeps them in line with the service's `pg` group.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
-use beamline_node::internal::hosting;
+use beamline_node::internal::{ask_peers_for_groups, hosting};
 use beamline_node::{Node, Pg, PgError};
 use beamline_term::{Pid, Term};
 use tokio::sync::watch;
@@ -31,6 +31,8 @@ pub(super) struct Pool {
     pub(super) metrics: ClientMetrics,
     /// The links to the group's members, sorted by node.
     links: ArcSwap<Vec<Arc<Link>>>,
+    /// Held while the links are replaced.
+    updating: Mutex<()>,
     /// Notified when the links or their status change.
     changed: watch::Sender<()>,
     pub(super) options: Arc<ArcSwap<ClientOptions>>,
@@ -62,6 +64,7 @@ impl Pool {
             scope: node.pg(SCOPE),
             metrics: ClientMetrics::new(node, service),
             links: ArcSwap::default(),
+            updating: Mutex::default(),
             changed: watch::Sender::new(()),
             options: Arc::default(),
             debt: AtomicU64::new(0),
@@ -91,6 +94,15 @@ impl Pool {
         self.has_stopped.load(Relaxed)
     }
 
+    /// Waits until the replicas on all connected nodes have links, also those that the group does not list yet.
+    pub(super) async fn find_all_replicas(&self) {
+        let Ok(pg) = &self.scope else { return };
+        ask_peers_for_groups(pg).await;
+        if !self.has_stopped() {
+            self.update_links(pg, false);
+        }
+    }
+
     /// Adds a call's share to the retry budget.
     pub(super) fn earn_retries(&self) {
         let _ = self.debt.fetch_update(Relaxed, Relaxed, |debt| debt.checked_sub(1));
@@ -106,7 +118,9 @@ impl Pool {
     }
 
     /// Retires the links to former members, and opens links to new ones. Returns whether every member has a link.
-    fn update_links(&self, mut members: Vec<Pid>, reopens: bool) -> bool {
+    fn update_links(&self, pg: &Pg, reopens: bool) -> bool {
+        let _updating = self.updating.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut members: Vec<Pid> = pg.members(&Term::atom(self.service)).iter().cloned().collect();
         // The work that a draining node has accepted may need the service, and no other replica is left.
         if members.is_empty() && hosting::serves_itself_while_draining(&self.node) {
             members.extend(replica::local(&self.node, self.service));
@@ -136,12 +150,11 @@ impl Pool {
 
 async fn follow_group(guard: StopGuard, pg: Pg) {
     let pool = &guard.0;
-    let group = Term::atom(pool.service);
-    let (_, mut group_changes) = pg.watch(group.clone());
+    let (_, mut group_changes) = pg.watch(Term::atom(pool.service));
     let mut link_changes = pool.changes();
     let mut reopens = false;
     loop {
-        let is_complete = pool.update_links(pg.members(&group).iter().cloned().collect(), reopens);
+        let is_complete = pool.update_links(&pg, reopens);
         reopens = tokio::select! {
             biased;
             change = group_changes.next() => match change {

@@ -8,7 +8,7 @@ use beamline::service::{Client, ErrorKind};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::common::{Cluster, SECOND, get};
+use crate::common::{Cluster, SECOND, SERVICE, get};
 
 async fn call_in_turn(client: Client, calls: usize) {
     for _ in 0..calls {
@@ -70,6 +70,45 @@ async fn all_calls_each_replica_once() -> beamline::Result<()> {
     let results: Vec<_> =
         results.into_iter().map(|(node, result)| (node, result.map_err(|error| error.kind()))).collect();
     assert_eq!(results, [(old.node.name().clone(), Err(ErrorKind::NotUnderstood)), (new.node.name().clone(), Ok(2))]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_reaches_connected_replicas_that_the_client_has_not_found_yet() -> beamline::Result<()> {
+    let cluster = Cluster::start().await;
+    let _known = cluster.add(1).await;
+    let mut nodes = Vec::new();
+    for (number, millis) in [(2, 20), (3, 100), (4, 400)] {
+        let node = cluster.start_far_node(number, Duration::from_millis(millis)).await;
+        // The other node has no scope, so it must not be waited for.
+        if number != 3 {
+            node.serve(Module::new(SERVICE).function("sleep", move |_: u64| async move { Ok(number) })).await?;
+        }
+        node.connect(cluster.caller.name()).await?;
+        nodes.push(node);
+    }
+    for limit in [2 * SECOND, SECOND / 2] {
+        let started = tokio::time::Instant::now();
+        let results = cluster.client.call::<u8>("sleep", 0).all().await?;
+        let numbers: Result<Vec<u8>, _> = results.into_iter().map(|(_, result)| result).collect();
+        assert_eq!(numbers?, [1, 2, 4]);
+        assert!(started.elapsed() < limit, "{:?}", started.elapsed());
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_peer_delays_only_the_first_all_and_none_of_its_calls() -> beamline::Result<()> {
+    let cluster = Cluster::start().await;
+    let _replica = cluster.add(1).await;
+    let slow = cluster.start_far_node(2, 2 * SECOND).await;
+    slow.connect(cluster.caller.name()).await?;
+    for (timeout, expected) in [(SECOND, 1), (9 * SECOND, 1), (9 * SECOND, 0)] {
+        let started = tokio::time::Instant::now();
+        let results = cluster.client.call::<u8>("sleep", 0).timeout(timeout).all().await?;
+        assert!(matches!(results[..], [(_, Ok(1))]), "{results:?}");
+        assert_eq!(started.elapsed().as_secs_f32().round() as u64, expected);
+    }
     Ok(())
 }
 

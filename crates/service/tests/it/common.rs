@@ -89,6 +89,11 @@ impl Cluster {
         Replica { node, counts }
     }
 
+    /// Starts a node that is not connected yet, and whose link will have this round trip.
+    pub(crate) async fn start_far_node(&self, number: u8, round_trip: Duration) -> Node {
+        start_node(LongLinks { network: self.network.clone(), one_way: round_trip / 2 }, number).await
+    }
+
     pub(crate) async fn add(&self, number: u8) -> Replica {
         self.add_with(number, 1, |module| module).await
     }

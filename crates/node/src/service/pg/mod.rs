@@ -3,6 +3,7 @@
 //! `beamline_proto::pg` implements the protocol. [`server`] is the registered process of one scope, which feeds it
 //! events and carries out its effects. Lookups read a lock-free table that the process maintains.
 
+mod inquiry;
 mod server;
 mod watch;
 
@@ -24,6 +25,7 @@ pub use watch::{Change, GroupWatch};
 /// An event for a scope, other than a message from a peer.
 enum Input {
     NodeUp(NodeName),
+    Inquire(oneshot::Sender<bool>),
     Join(Term, Vec<Pid>, oneshot::Sender<bool>),
     Leave(Term, Vec<Pid>, oneshot::Sender<bool>),
 }
@@ -197,6 +199,11 @@ impl Pg {
         let group = group.into();
         let pids = pids.to_vec();
         self.shared.request(|sender| Input::Leave(group, pids, sender)).await
+    }
+
+    /// Waits until the groups have the members of every connected peer that answers. See [`inquiry`].
+    pub(crate) async fn ask_peers(&self) {
+        self.shared.request(Input::Inquire).await;
     }
 
     fn warn_of_remote(&self, pids: &[Pid]) {

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use tracing::error;
 
 use super::super::restart::RestartBackoff;
+use super::inquiry::Inquiry;
 use super::{Input, Scopes, Shared};
 use crate::actor::Process;
 use crate::connection::NodeSet;
@@ -41,6 +42,7 @@ struct ScopeServer {
     monitors: HashMap<Pid, Reference>,
     /// The groups whose published members are out of date.
     changed: HashSet<Term>,
+    inquiry: Inquiry,
 }
 
 /// A scope's input channel. The current process holds the lock.
@@ -93,7 +95,15 @@ fn spawn(
     let core = Scope::new(process.pid.clone());
     let name = name.clone();
     let shared = Arc::clone(shared);
-    let mut server = ScopeServer { name, me, core, shared, monitors: HashMap::new(), changed: HashSet::new() };
+    let mut server = ScopeServer {
+        name,
+        me,
+        core,
+        shared,
+        monitors: HashMap::new(),
+        changed: HashSet::new(),
+        inquiry: Inquiry::default(),
+    };
     server.restore();
     let connections = scopes.calls.connections();
     let peers = match server.is_visible() {
@@ -137,6 +147,7 @@ impl ScopeServer {
         loop {
             self.apply_effects();
             self.publish();
+            self.inquiry.reply_if_complete();
             tokio::select! {
                 biased;
                 () = &mut discovery, if !is_visible => {
@@ -159,6 +170,7 @@ impl ScopeServer {
                     Some(message) => self.messages(&message),
                     None => return,
                 },
+                peer = self.inquiry.next_late_peer() => self.inquiry.give_up(&self.me, &self.name, &peer),
             }
         }
     }
@@ -178,6 +190,7 @@ impl ScopeServer {
     fn input(&mut self, input: Input) {
         let (sender, done) = match input {
             Input::NodeUp(node) => return self.core.node_up(&node),
+            Input::Inquire(caller) => return self.inquiry.start(&self.me, &self.name, &mut self.core, caller),
             Input::Join(group, pids, sender) => {
                 self.core.join(&group, &pids);
                 (sender, true)
@@ -206,6 +219,7 @@ impl ScopeServer {
 
     fn message(&mut self, message: &Message) {
         let Ok(term) = message.term() else { return };
+        self.inquiry.observe(&self.me, &term);
         match term.as_tuple() {
             Some([tag, Term::Reference(reference), _, Term::Pid(pid), _]) if tag.is_atom("DOWN") => {
                 if self.monitors.get(pid) == Some(reference) {
