@@ -6,6 +6,7 @@
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::time::Duration;
 
 use beamline_external::threads::run_apart;
@@ -94,15 +95,18 @@ impl Singleton {
         let descendants = Descendants::of(me);
         let kill = descendants.killer();
         let lease = Arc::clone(candidate);
+        let is_killed = Arc::new(AtomicBool::new(false));
+        let killed = Arc::clone(&is_killed);
         // On a runtime that is saturated or blocked, the child could get its next turn before this process does.
         let enforce = run_apart(async move {
             lease.wait_until(|validity| validity.kill_at).await;
+            killed.store(true, SeqCst);
             kill();
             pending().await
         });
         tokio::select! {
             biased;
-            reason = self.supervise(me, candidate, spec, &descendants) => reason,
+            reason = self.supervise(me, candidate, spec, &descendants, &is_killed) => reason,
             never = enforce => never,
         }
     }
@@ -114,7 +118,10 @@ impl Singleton {
         candidate: &Candidate,
         spec: &ChildSpec,
         descendants: &Descendants,
+        is_killed: &AtomicBool,
     ) -> Option<Term> {
+        // After a stall, the child's exit can arrive before this runtime has fired the timer.
+        let has_lapsed = || is_killed.load(SeqCst) || candidate.has_lapsed();
         let mut lapsed = pin!(candidate.wait_until(|validity| validity.stop_at));
         let started = tokio::select! {
             biased;
@@ -123,7 +130,7 @@ impl Singleton {
         };
         let child = match started {
             Ok(child) => child,
-            Err(reason) => return Some(reason),
+            Err(reason) => return (!has_lapsed()).then_some(reason),
         };
         let holder = me.spawn_link(|holder| hold_name(self.node.clone(), self.name.clone(), holder, child.clone()));
         let exit = tokio::select! {
@@ -131,8 +138,10 @@ impl Singleton {
             () = lapsed => None,
             exit = next_exit(me, Some(&child)) => Some(exit),
         };
+        let has_exited = exit.as_ref().is_some_and(|(from, _)| *from == child);
+        let exit = exit.filter(|_| !(has_exited && has_lapsed()));
         let stop = async {
-            if exit.as_ref().is_none_or(|(from, _)| *from != child) {
+            if !has_exited {
                 hosting::stop_child(spec, me, &child).await;
             }
             me.send_exit(&holder, atom("kill"));
@@ -205,6 +214,11 @@ impl Candidate {
             // This cannot fail, because `self` holds the sender.
             let _ = roles.changed().await;
         }
+    }
+
+    /// Returns whether the child must have stopped by now.
+    fn has_lapsed(&self) -> bool {
+        !matches!(*self.role.borrow(), Role::Holder(_, validity) if self.clock.now() < validity.stop_at)
     }
 
     /// Waits until a time of the lease has passed without a renewal.

@@ -151,7 +151,7 @@ async fn start_singleton(cluster: &mut Cluster, number: u8, leases: Leases, turn
         ChildSpec::process("poller", run).shutdown(Shutdown::Infinity)
     };
     let singleton = leases.singleton(&node, GlobalName::atom("poller"), child);
-    Supervisor::new(Strategy::OneForOne).child(singleton).start(&node).await.unwrap()
+    Supervisor::new(Strategy::OneForOne).intensity(0, SECOND).child(singleton).start(&node).await.unwrap()
 }
 
 fn record(turns: &Turns, turn: (u8, u64)) {
@@ -206,6 +206,25 @@ async fn singleton_on_a_blocked_or_too_slow_node_moves_and_never_overlaps() {
         let turns = lock(&turns).clone();
         assert!(turns.is_sorted_by_key(|(_, token)| *token), "{turns:?}");
     }
+}
+
+#[tokio::test]
+async fn lease_that_is_lost_in_a_stall_does_not_count_as_a_restart() {
+    let mut cluster = Cluster::new();
+    let leases = Leases::new(Database::default()).lease_time(SHORT_LEASE);
+    let turns = Turns::default();
+    let machine = Machine::new();
+    let context = machine.handle().enter();
+    let supervisor = start_singleton(&mut cluster, 1, leases, &turns).await;
+    drop(context);
+    eventually("the singleton runs", || !lock(&turns).is_empty()).await;
+
+    let load = machine.block().await;
+    sleep(SHORT_LEASE + SECOND / 2).await;
+    let before = lock(&turns).len();
+    drop(load);
+    eventually("the stall is over", || lock(&turns).len() > before || !supervisor.is_alive()).await;
+    assert!(supervisor.is_alive(), "{}", cluster.log());
 }
 
 #[tokio::test]
