@@ -39,10 +39,13 @@
 //! `max_message`). Once that is full too and the node has read nothing for 2.5 s, it misses them.
 //! `beamline_pubsub_missed_total` counts those. An event that is not plain JSON needs a check on each node. A node
 //! whose check times out misses such events until it responds.
+//!
+//! A subscriber that reads slowly has a [queue](Subscription#slow-subscribers).
 
 mod broadcast;
 mod channel;
 mod deprecated;
+mod inbox;
 #[doc(hidden)]
 pub mod internal;
 mod names;

@@ -1,5 +1,6 @@
 //! The [`PubSub`] handle, its builder, its errors and the messages that it delivers.
 
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use beamline_node::internal::SyncBoxFuture;
@@ -66,6 +67,8 @@ struct Contents {
     /// The encoded term, without the version byte.
     message: Bytes,
     dispatcher: Term,
+    /// The number of backlogs that hold the message.
+    backlogs: AtomicUsize,
 }
 
 impl Broadcast {
@@ -101,6 +104,10 @@ impl Broadcast {
         self.0.topic.len() + self.0.message.len()
     }
 
+    pub(crate) fn backlogs(&self) -> &AtomicUsize {
+        &self.0.backlogs
+    }
+
     /// Parses `{forward_to_local, Topic, Message, Dispatcher}`.
     pub(crate) fn parse(encoded: &Bytes) -> Option<Broadcast> {
         let mut decoder = Decoder::new(encoded);
@@ -110,7 +117,12 @@ impl Broadcast {
         let topic = decoder.binary().ok()?;
         let message = decoder.skip().ok()?;
         let dispatcher = decoder.term().ok()?;
-        Some(Broadcast(Arc::new(Contents { topic: std::str::from_utf8(&topic).ok()?.into(), message, dispatcher })))
+        Some(Broadcast(Arc::new(Contents {
+            topic: std::str::from_utf8(&topic).ok()?.into(),
+            message,
+            dispatcher,
+            backlogs: AtomicUsize::new(0),
+        })))
     }
 }
 
@@ -207,7 +219,7 @@ impl PubSubBuilder {
         let name = Atom::new(&names::atom_text(&self.name)).ok();
         let scope = self.node.pg(SCOPE)?;
         scope.stay_while_draining();
-        let topics = Arc::new(Topics::new());
+        let topics = Arc::new(Topics::new(&self.node));
         let close_guard = Arc::new(CloseGuard(Arc::clone(&topics)));
         let inner = Arc::new(PubSubState {
             node: self.node,

@@ -1,99 +1,40 @@
-//! Local subscriptions and their message queues.
+//! Local subscriptions.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
-use std::task::{Context, Poll, Waker};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::task::{Context, Poll};
 
+use beamline_node::Node;
+use beamline_node::internal::hosting;
 use futures_core::Stream;
+use metrics::{Counter, counter};
 
+use crate::inbox::{Budget, Inbox};
 use crate::{Broadcast, PubSub};
 
-/// The maximum number of messages queued for a subscriber. When more arrive, the oldest are dropped.
-const MAX_QUEUED: usize = 1024;
-
-/// The maximum total size of a subscriber's queue, the same as for a process mailbox. A single message can exceed it.
-const MAX_QUEUED_BYTES: usize = 64 << 20;
-
-/// The table of subscribers by topic. Holds `None` once the node has stopped.
+/// The table of subscribers by topic.
 #[derive(Debug)]
-pub(crate) struct Topics(RwLock<Option<HashMap<String, Vec<Arc<Inbox>>>>>);
-
-/// The messages that are queued for one subscriber.
-#[derive(Debug, Default)]
-pub(crate) struct Inbox(Mutex<Queue>);
-
-#[derive(Debug, Default)]
-struct Queue {
-    messages: VecDeque<Broadcast>,
-    bytes: usize,
-    missed: u64,
-    closed: bool,
-    /// The subscriber's waker, if it is waiting for a message.
-    waker: Option<Waker>,
-    /// The position among the topic's subscribers, so that unsubscribing needs no search.
-    position: usize,
-}
-
-impl Queue {
-    fn pop(&mut self) -> Option<Broadcast> {
-        let message = self.messages.pop_front()?;
-        self.bytes -= message.size();
-        Some(message)
-    }
-}
-
-impl Inbox {
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn push(&self, message: Broadcast) {
-        let mut queue = self.lock();
-        let byte_limit = MAX_QUEUED_BYTES.saturating_sub(message.size());
-        while (queue.messages.len() >= MAX_QUEUED || queue.bytes > byte_limit) && queue.pop().is_some() {
-            queue.missed += 1;
-        }
-        queue.bytes += message.size();
-        queue.messages.push_back(message);
-        wake(queue);
-    }
-
-    fn close(&self) {
-        let mut queue = self.lock();
-        queue.closed = true;
-        wake(queue);
-    }
-
-    fn poll_next(&self, context: &mut Context<'_>) -> Poll<Option<Broadcast>> {
-        let mut queue = self.lock();
-        let next = queue.pop();
-        if next.is_some() || queue.closed {
-            return Poll::Ready(next);
-        }
-        queue.waker = Some(context.waker().clone());
-        Poll::Pending
-    }
-}
-
-/// Releases the lock and then wakes the subscriber.
-fn wake(mut queue: MutexGuard<'_, Queue>) {
-    let waker = queue.waker.take();
-    drop(queue);
-    if let Some(waker) = waker {
-        waker.wake();
-    }
+pub(crate) struct Topics {
+    /// Holds `None` once the node has stopped.
+    table: RwLock<Option<HashMap<String, Vec<Arc<Inbox>>>>>,
+    budget: Arc<Budget>,
+    dropped: Counter,
 }
 
 impl Topics {
-    pub(crate) fn new() -> Topics {
-        Topics(RwLock::new(Some(HashMap::new())))
+    pub(crate) fn new(node: &Node) -> Topics {
+        Topics {
+            table: RwLock::new(Some(HashMap::new())),
+            budget: hosting::extension(node),
+            dropped: counter!("beamline_pubsub_dropped_total", "node" => node.name().to_string()),
+        }
     }
 
     /// Adds a subscriber. If the table is closed, the returned inbox is closed too.
     pub(crate) fn subscribe(&self, topic: &str) -> Arc<Inbox> {
-        let mut topics = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut topics = self.table.write().unwrap_or_else(PoisonError::into_inner);
         let inbox: Arc<Inbox> = Arc::default();
         match topics.as_mut() {
             Some(topics) => {
@@ -108,27 +49,29 @@ impl Topics {
 
     /// Queues a message for every subscriber of its topic.
     pub(crate) fn deliver(&self, message: &Broadcast) {
-        let topics = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let topics = self.table.read().unwrap_or_else(PoisonError::into_inner);
         let subscribers = topics.as_ref().and_then(|topics| topics.get(message.topic()));
         for inbox in subscribers.into_iter().flatten() {
-            inbox.push(message.clone());
+            inbox.push(message.clone(), &self.budget);
         }
+        drop(topics);
+        self.budget.enforce(&self.dropped);
     }
 
     pub(crate) fn count(&self) -> usize {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).as_ref().map_or(0, HashMap::len)
+        self.table.read().unwrap_or_else(PoisonError::into_inner).as_ref().map_or(0, HashMap::len)
     }
 
     /// Ends all subscriptions.
     pub(crate) fn close(&self) {
-        let topics = self.0.write().unwrap_or_else(PoisonError::into_inner).take();
+        let topics = self.table.write().unwrap_or_else(PoisonError::into_inner).take();
         for inbox in topics.into_iter().flat_map(HashMap::into_values).flatten() {
             inbox.close();
         }
     }
 
     fn unsubscribe(&self, topic: &str, inbox: &Arc<Inbox>) {
-        let mut topics = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut topics = self.table.write().unwrap_or_else(PoisonError::into_inner);
         if let Some(topics) = topics.as_mut()
             && let Some(subscribers) = topics.get_mut(topic)
         {
@@ -141,13 +84,20 @@ impl Topics {
                 topics.remove(topic);
             }
         }
+        drop(topics);
+        inbox.discard(&self.budget);
     }
 }
 
 /// The stream of messages of one topic. It ends when the node stops; dropping it ends the subscription.
 ///
-/// Up to 1024 messages and 64 MiB are queued. When more arrive before they are read, the oldest are dropped;
-/// [`Subscription::missed`] counts them.
+/// # Slow subscribers
+///
+/// Messages wait until they are read. A subscription always has room for its newest 1024 messages, up to 64 MiB. For older
+/// ones, all subscriptions of a node share another 64 MiB, in which a message counts only once.
+///
+/// When that is full, the subscriptions that are furthest behind lose their older messages. The node logs a warning, and
+/// [`missed`](Subscription::missed) and `beamline_pubsub_dropped_total` count the messages.
 #[derive(Debug)]
 #[must_use = "the subscription ends when this is dropped"]
 pub struct Subscription {
@@ -167,6 +117,13 @@ impl PubSub {
 }
 
 impl Subscription {
+    /// Keeps only the newest `count` messages, and at least one. Use this if each message replaces the earlier ones, as
+    /// a price does, so that a slow reader skips ahead. [`missed`](Self::missed) counts the others, without a warning.
+    pub fn keep_latest(self, count: usize) -> Subscription {
+        self.inbox.keep_latest(count.max(1), &self.pubsub.table().budget);
+        self
+    }
+
     /// Returns the subscribed topic.
     pub fn topic(&self) -> &str {
         &self.topic
@@ -174,7 +131,7 @@ impl Subscription {
 
     /// Waits for the next message. Returns `None` once the node has stopped. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Broadcast> {
-        poll_fn(|context| self.inbox.poll_next(context)).await
+        poll_fn(|context| self.inbox.poll_next(context, &self.pubsub.table().budget)).await
     }
 
     /// Returns the number of messages that were dropped because they were not read in time.
@@ -187,7 +144,7 @@ impl Stream for Subscription {
     type Item = Broadcast;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Broadcast>> {
-        self.inbox.poll_next(context)
+        self.inbox.poll_next(context, &self.pubsub.table().budget)
     }
 }
 

@@ -98,21 +98,82 @@ async fn restarts_killed_worker() {
     assert_eq!(next_message(&mut remote_sub).await, "1");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn slow_subscriber_drops_and_counts_oldest_messages() {
+#[tokio::test]
+async fn subscribers_keep_a_burst_and_share_its_cost() {
     let (a, _b) = connected_pair().await;
     let pubsub = PubSub::new(&a, "App.PubSub").await.unwrap();
-    let mut slow = pubsub.subscribe("t");
-    for number in 0..1500 {
+    let mut subscriptions: Vec<_> = (0..20).map(|_| pubsub.subscribe("t")).collect();
+    let padding = beamline_term::Binary::from(vec![0; 8 << 10]);
+    // Each round fills half of the budget, so reading and unsubscribing must give it back.
+    for _ in 0..3 {
+        let _unread = pubsub.subscribe("t");
+        for number in 0..5000 {
+            pubsub.local_broadcast("t", &(number, &padding)).unwrap();
+        }
+        for subscription in &mut subscriptions {
+            assert_eq!(subscription.missed(), 0);
+            for number in 0..5000 {
+                let message = subscription.next().await.unwrap();
+                assert_eq!(message.decode::<(i32, beamline_term::Binary)>().unwrap().0, number);
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn slowest_subscriber_of_the_node_loses_its_oldest_messages_with_a_warning() {
+    let recorder = DebuggingRecorder::new();
+    let _guard = metrics::set_default_local_recorder(&recorder);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let _log = test_support::subscribe(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+    let (a, _b) = connected_pair().await;
+    let one = PubSub::new(&a, "One").await.unwrap();
+    let other = PubSub::new(&a, "Other").await.unwrap();
+    let mut stalled = one.subscribe("stalled");
+    let busy = other.subscribe("busy");
+    let padding = beamline_term::Binary::from(vec![0; 16 << 10]);
+    for number in 0..4024 {
+        one.local_broadcast("stalled", &(number, &padding)).unwrap();
+    }
+    assert_eq!(stalled.missed(), 0);
+    for number in 0..2524 {
+        other.local_broadcast("busy", &(number, &padding)).unwrap();
+    }
+    assert_eq!(busy.missed(), 0);
+    assert_eq!(stalled.missed(), 3000);
+    assert_eq!(stalled.next().await.unwrap().decode::<(i32, beamline_term::Binary)>().unwrap().0, 3000);
+
+    let mut metrics = recorder.snapshotter().snapshot().into_vec();
+    metrics.retain(|(key, ..)| key.key().name() == "beamline_pubsub_dropped_total");
+    assert!(matches!(metrics[..], [(.., DebugValue::Counter(3000))]), "{metrics:?}");
+    let log = std::fs::read_to_string(&file).unwrap();
+    assert_eq!(log.matches("dropping 3000 broadcasts").count(), 1, "{log}");
+    assert!(log.contains("stalled"), "{log}");
+}
+
+#[tokio::test]
+async fn subscriber_can_keep_only_the_latest_messages() {
+    let (a, _b) = connected_pair().await;
+    let pubsub = PubSub::new(&a, "App.PubSub").await.unwrap();
+    let early = pubsub.subscribe("t").keep_latest(2);
+    let late = pubsub.subscribe("t");
+    for number in 0..2000 {
         pubsub.local_broadcast("t", &number).unwrap();
     }
-    assert_eq!(next_message(&mut slow).await, "476");
-    assert_eq!(slow.missed(), 476);
+    for (mut subscription, first) in [(early, 1998), (late.keep_latest(1500), 500)] {
+        assert_eq!(subscription.missed(), first);
+        for number in first..2000 {
+            assert_eq!(next_message(&mut subscription).await, number.to_string());
+        }
+    }
+}
 
-    // Large messages hit the byte limit, but the newest one is always kept.
+#[tokio::test]
+async fn large_messages_are_bounded_and_the_newest_is_always_kept() {
+    let (a, _b) = connected_pair().await;
+    let pubsub = PubSub::new(&a, "App.PubSub").await.unwrap();
     let mut slow = pubsub.subscribe("large");
-    let sizes = [1, 30, 30, 20, 100];
-    for (size, missed) in sizes.into_iter().zip([0, 0, 0, 2, 4]) {
+    for (size, missed) in [(1, 0), (30, 0), (30, 0), (20, 0), (100, 4)] {
         pubsub.local_broadcast("large", &beamline_term::Binary::from(vec![0; size << 20])).unwrap();
         assert_eq!(slow.missed(), missed, "{size}");
     }
