@@ -227,7 +227,8 @@ async fn abandon<Guard>(
         },
         // A port watches its threads for as long as they run.
         None if rules.is_blocking() => {
-            if !rules.finish(call.as_mut(), is_stream).await {
+            let has_ended = rules.finish(call.as_mut(), is_stream).await;
+            if !has_ended {
                 let _ = call.await;
             }
         }
