@@ -31,7 +31,10 @@ pub trait Format: Send + Sync {
     /// Returns the saved form of an entity that has never changed.
     fn default_state(&self) -> Option<Bytes>;
 
-    /// Returns why this release cannot read a state, unless that has a higher version.
+    /// Returns whether a state has a higher version than this release.
+    fn is_newer(&self, saved: &Bytes) -> bool;
+
+    /// Returns why this release cannot read a state.
     fn check(self: Arc<Self>, saved: Bytes) -> StateFuture<Result<(), String>>;
 
     /// Asks a running entity for a copy of its state.

@@ -3,6 +3,7 @@
 use std::future::pending;
 use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use beamline_entities::internal::{Format, Inherited, Losses, Occasion, Saved, Saver, StateFuture};
 use beamline_node::Node;
@@ -11,6 +12,7 @@ use beamline_term::Pid;
 use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use super::codec::{self, Codec, Contents, NO_STATE};
 use super::server::{EntityServer, Signal};
@@ -25,6 +27,9 @@ const THREADS: usize = 2;
 
 /// An entity with a larger state is not held up for a copy.
 const MAX_COPY: usize = 64 << 20;
+
+/// An entity that has not begun its copy by then is busy or gone.
+const COPY_START_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Keeper<E> {
     node: Node,
@@ -180,24 +185,29 @@ impl<E: EntityType> Format for Keeper<E> {
         self.encode_default().map(Bytes::from)
     }
 
+    fn is_newer(&self, saved: &Bytes) -> bool {
+        codec::split_header(saved).0 > self.codec.version
+    }
+
     fn check(self: Arc<Self>, saved: Bytes) -> StateFuture<Result<(), String>> {
         Box::pin(async move {
-            if !self.has_state || codec::split_header(&saved).0 > self.codec.version {
-                return Ok(());
-            }
             self.run(saved.len() > LARGE, move |keeper| keeper.codec.decode(&saved, true).map(drop)).await
         })
     }
 
     fn copy(self: Arc<Self>, pid: Pid) -> StateFuture<Option<Bytes>> {
-        let (sender, receiver) = oneshot::channel();
+        let (sender, mut receiver) = oneshot::channel();
         let mut copies = lock(&self.copies);
         copies.retain(|(_, sender)| !sender.is_closed());
         copies.push((pid.clone(), sender));
-        let node = self.node.weak();
+        drop(copies);
         Box::pin(async move {
-            node.send(&pid, &Signal::Copy).await.ok()?;
-            receiver.await.ok()
+            self.node.send(&pid, &Signal::Copy).await.ok()?;
+            if let Ok(copy) = timeout(COPY_START_TIMEOUT, &mut receiver).await {
+                return copy.ok();
+            }
+            let has_begun = lock(&self.copies).iter().all(|(other, _)| *other != pid);
+            if has_begun { receiver.await.ok() } else { None }
         })
     }
 }

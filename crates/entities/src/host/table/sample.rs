@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use beamline_term::Pid;
 use bytes::Bytes;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::Table;
 use crate::lock;
@@ -18,7 +18,9 @@ const SAMPLE_SIZE: usize = 4 << 20;
 /// About how many saved and how many running entities it chooses from.
 const CANDIDATES: usize = 512;
 
+/// The time for a sample. An empty one proves nothing, so its first state can take longer.
 const SAMPLE_TIMEOUT: Duration = Duration::from_secs(5);
+const FIRST_STATE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time that all entities which are in a method have together.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -37,7 +39,8 @@ impl Table {
 
     /// Returns why this release cannot read a state. One of a higher version passes, so that a rollback goes on.
     pub(in crate::host) async fn check(&self, state: Bytes) -> Result<(), String> {
-        let Some(format) = &self.format else { return Ok(()) };
+        let format = self.format.as_ref().filter(|format| format.has_state() && !format.is_newer(&state));
+        let Some(format) = format else { return Ok(()) };
         Arc::clone(format).check(state).await
     }
 
@@ -46,33 +49,32 @@ impl Table {
         let mut sample = Vec::new();
         let Some(format) = self.format.as_ref().filter(|format| format.has_state()) else { return sample };
         let default = format.default_state();
-        let collect = async {
-            let mut size = 0;
-            let mut busy_until = None;
-            for (id, source) in self.candidates() {
-                let state = match source {
-                    Source::Saved(state) => Some(state),
-                    Source::Waiting(pid) => {
-                        timeout(SAMPLE_TIMEOUT / 2, Arc::clone(format).copy(pid)).await.ok().flatten()
-                    }
-                    Source::Busy(pid) => {
-                        let deadline = *busy_until.get_or_insert_with(|| Instant::now() + BUSY_TIMEOUT);
-                        let Ok(state) = timeout_at(deadline, Arc::clone(format).copy(pid)).await else { break };
-                        state
-                    }
-                };
-                let Some(state) = state.filter(|state| Some(state) != default.as_ref()) else { continue };
-                if self.check(state.clone()).await.is_ok() {
-                    size += state.len();
-                    sample.push((id, state));
-                }
-                if sample.len() == SAMPLE_LENGTH || size >= SAMPLE_SIZE {
-                    break;
-                }
+        let started = Instant::now();
+        let mut busy_until = None;
+        let mut size = 0;
+        for (id, source) in self.candidates() {
+            let mut deadline = started + if sample.is_empty() { FIRST_STATE_TIMEOUT } else { SAMPLE_TIMEOUT };
+            if matches!(source, Source::Busy(_)) {
+                deadline = deadline.min(*busy_until.get_or_insert_with(|| Instant::now() + BUSY_TIMEOUT));
             }
-        };
-        // What it has by then is a sample too.
-        let _ = timeout(SAMPLE_TIMEOUT, collect).await;
+            let readable = async {
+                let state = match source {
+                    Source::Saved(state) => state,
+                    Source::Waiting(pid) | Source::Busy(pid) => Arc::clone(format).copy(pid).await?,
+                };
+                let is_useful =
+                    Some(&state) != default.as_ref() && Arc::clone(format).check(state.clone()).await.is_ok();
+                is_useful.then_some(state)
+            };
+            let Ok(state) = timeout_at(deadline, readable).await else { break };
+            if let Some(state) = state {
+                size += state.len();
+                sample.push((id, state));
+            }
+            if sample.len() == SAMPLE_LENGTH || size >= SAMPLE_SIZE {
+                break;
+            }
+        }
         sample
     }
 

@@ -127,6 +127,30 @@ async fn state_of_a_higher_version_starts_afresh_as_a_loss() -> Outcome {
     Ok(())
 }
 
+#[derive(Default, Deserialize, Serialize)]
+struct OtherCartV3(Vec<u64>);
+
+#[beamline::entity(kind = "cart", id = u64, version = 3, migrate = upgrade)]
+impl OtherCartV3 {
+    pub async fn count(&self) -> usize {
+        self.0.len()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn state_from_before_a_rollback_stops_no_later_rollout() -> Outcome {
+    let mut cluster = Cluster::new();
+    cluster.add_node(1).await.host::<CartV3>().shards(SHARDS).start().await?.get(1u64).total().await?;
+    add_carts(&mut cluster, 2).await;
+    sleep(10 * SECOND).await;
+    cluster.drain(1).await;
+    let carts = cluster.add_node(3).await.host::<OtherCartV3>().shards(SHARDS).start().await?;
+    sleep(10 * SECOND).await;
+    assert!(carts.is_ready());
+    assert!(!cluster.log().contains("takes no shards"));
+    Ok(())
+}
+
 #[tokio::test(start_paused = true)]
 async fn host_without_versions_and_timers_exchanges_states() -> Outcome {
     let mut cluster = Cluster::new();
