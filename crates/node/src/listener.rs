@@ -81,7 +81,7 @@ mod tests {
 
     #[tokio::test]
     async fn finds_a_listener_on_an_overlapping_address() -> io::Result<()> {
-        let socket = tokio::net::TcpSocket::new_v4()?;
+        let socket = TcpSocket::new_v4()?;
         socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
         let wildcard = SocketAddr::from((Ipv4Addr::UNSPECIFIED, socket.local_addr()?.port()));
         assert!(!has_listener(wildcard).await);
