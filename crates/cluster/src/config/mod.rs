@@ -18,7 +18,7 @@
 //!
 //! Each module under [`strategy`](crate::strategy) documents its strategy's keys. libcluster's `connect`, `disconnect`
 //! and `list_nodes` are functions, so you provide them in Rust: see [`connector`](crate::connector). If a file is
-//! invalid, all of its problems are reported together, with line numbers, and no topology starts.
+//! invalid, its first 100 problems are reported together, with line numbers, and no topology starts.
 //!
 //! No built-in strategy prunes by default. A list says which nodes to dial, and can omit one that is still running.
 //!

@@ -277,3 +277,17 @@ fn no_platform_prunes_by_default() {
     let topologies = Topologies::from_toml(text, "b.toml").unwrap();
     assert_eq!(Vec::from_iter(topologies.iter().map(Topology::prunes)), [false; 4]);
 }
+
+#[test]
+fn stops_after_a_hundred_problems() {
+    let keys = |count| String::from_iter((0..count).map(|number| format!("key{number} = 1\n")));
+    let topologies = String::from_iter((0..5000).map(|number| format!("[topologies.t{number}]\nstrategy = 1\n")));
+    for text in [keys(5000), topologies] {
+        let found = problems(&text);
+        assert_eq!(found.len(), 100);
+        assert!(found[99].ends_with("(only the first 100 problems are shown)"), "{}", found[99]);
+    }
+    let found = problems(&keys(100));
+    assert_eq!(found.len(), 100);
+    assert!(!found[99].contains("only the first"), "{}", found[99]);
+}

@@ -17,7 +17,7 @@ pub enum ConfigError {
     /// The file is invalid.
     #[error("{}", lines(problems))]
     Wrong {
-        /// The problems, in file order. Never empty.
+        /// The problems, in file order. There are from 1 to 100.
         problems: Vec<Problem>,
     },
 }

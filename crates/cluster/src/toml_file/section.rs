@@ -8,6 +8,9 @@ use toml::de::{DeTable, DeValue};
 use super::Problem;
 use crate::reports::clamp_interval;
 
+/// Reading stops after this many problems. Nobody reads more, and finding the line of each takes a pass over the file.
+const MAX_PROBLEMS: usize = 100;
+
 /// The text of a configuration file and the problems found in it so far.
 pub(crate) struct SourceFile<'t> {
     text: &'t str,
@@ -32,9 +35,18 @@ impl<'t> SourceFile<'t> {
         }
     }
 
+    /// Returns whether it has more problems than it reports.
+    fn is_full(&self) -> bool {
+        self.problems.borrow().len() > MAX_PROBLEMS
+    }
+
     pub(crate) fn into_problems(self) -> Vec<Problem> {
         let mut problems = self.problems.into_inner();
         problems.sort_by_key(|problem| (problem.line, problem.column));
+        if problems.len() > MAX_PROBLEMS {
+            problems.truncate(MAX_PROBLEMS);
+            problems[MAX_PROBLEMS - 1].text += &format!(" (only the first {MAX_PROBLEMS} problems are shown)");
+        }
         problems
     }
 }
@@ -63,6 +75,9 @@ impl<'s> Section<'s> {
 
     /// Reads an optional nested table.
     pub(crate) fn section(&mut self, key: &str) -> Option<Section<'s>> {
+        if self.source.is_full() {
+            return None;
+        }
         let (at, value) = self.get(key)?;
         match value.get_ref() {
             DeValue::Table(table) => Some(Section::new(self.source, table, at)),
@@ -275,6 +290,9 @@ impl<'s> Section<'s> {
     /// Reports every key that was never read.
     pub(crate) fn finish(self) {
         for (key, _) in self.table.into_iter().flatten() {
+            if self.source.is_full() {
+                return;
+            }
             let name: &str = key.get_ref();
             if self.known.iter().any(|known| known == name) {
                 continue;
@@ -308,6 +326,9 @@ impl<'s> Section<'s> {
     }
 
     fn report(&self, at: usize, text: String) {
+        if self.source.is_full() {
+            return;
+        }
         let problem = self.source.problem(at, &text);
         self.source.problems.borrow_mut().push(problem);
     }
