@@ -13,6 +13,9 @@ use serde_json::{Value, json};
 
 use crate::account::AccountClient;
 
+/// The timeout of a change. The page gives up after 10 s, but a call with a key would wait for 30 s. Other calls wait for 5 s.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(9);
+
 pub(crate) type Accounts = State<EntitySet<AccountClient>>;
 pub(crate) type Reply = Result<Json<Value>, HttpError>;
 
@@ -58,12 +61,14 @@ async fn balance(accounts: Accounts, Path(Id(id)): Path<Id>) -> Reply {
 
 async fn deposit(accounts: Accounts, Path(Id(id)): Path<Id>, key: IdempotencyKey, body: String) -> Reply {
     let Amount { cents } = parse(&body)?;
-    Ok(Json(json!({ "balance": key.apply(accounts.get(id).deposit(cents, None)).await? })))
+    let balance = key.apply(accounts.get(id).deposit(cents, None)).timeout(TIMEOUT).await?;
+    Ok(Json(json!({ "balance": balance })))
 }
 
 async fn transfer(accounts: Accounts, Path(Id(id)): Path<Id>, key: IdempotencyKey, body: String) -> Reply {
     let Transfer { to: Id(to), cents, after_ms } = parse(&body)?;
-    Ok(Json(json!({ "balance": key.apply(accounts.get(id).transfer(to, cents, after_ms)).await? })))
+    let balance = key.apply(accounts.get(id).transfer(to, cents, after_ms)).timeout(TIMEOUT).await?;
+    Ok(Json(json!({ "balance": balance })))
 }
 
 async fn events(accounts: Accounts, Path(Id(id)): Path<Id>, last_event_id: Cursor) -> EventStream {

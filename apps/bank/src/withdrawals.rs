@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::account::AccountClient;
 use crate::provider::Provider;
-use crate::web::{Accounts, Amount, Id, Reply, parse};
+use crate::web::{Accounts, Amount, Id, Reply, TIMEOUT, parse};
 
 #[derive(serde::Deserialize)]
 struct Finding {
@@ -28,7 +28,7 @@ pub(crate) fn routes(accounts: EntitySet<AccountClient>, provider: &Provider) ->
 
 async fn withdraw(accounts: Accounts, Path(Id(id)): Path<Id>, key: IdempotencyKey, body: String) -> Reply {
     let Amount { cents } = parse(&body)?;
-    Ok(Json(json!({ "balance": key.apply(accounts.get(id).withdraw(cents)).await? })))
+    Ok(Json(json!({ "balance": key.apply(accounts.get(id).withdraw(cents)).timeout(TIMEOUT).await? })))
 }
 
 async fn held(accounts: Accounts, Path(Id(id)): Path<Id>) -> Reply {
