@@ -4,6 +4,9 @@ defmodule Beamline.OverloadTest do
   alias Beamline.{Deadline, Frame, Replica, Service}
   alias Beamline.Replica.Overload
 
+  # How many microseconds a call of the table hangs.
+  @hang 60_000_000
+
   defmodule Desk do
     def work(counter, milliseconds) do
       :counters.add(counter, 1, 1)
@@ -82,37 +85,30 @@ defmodule Beamline.OverloadTest do
     end
   end
 
-  # Returns the results of the last load.
+  # Returns the results of the last load. `crates/node/src/overload/simulation.rs` is the same simulation.
   defp simulate(options, loads) do
-    queue = %{rule: %Overload{}, running: 0, waiting: [], events: :gb_trees.empty(), outcomes: [], now: 0}
-    calls = for {load, number} <- Enum.with_index(loads, 1), call <- calls(load), do: Map.put(call, :load, number)
-    queue = calls |> Enum.reduce(Map.merge(options, queue), &schedule(&2, &1.arrived, {:arrival, &1})) |> run()
-    outcomes = for {load, outcome} <- queue.outcomes, load == length(loads), do: outcome
+    defaults = %{at: 0, every: 0, burst: 1, until: 0, spread: 0, reply: 0, unseen: 0, seed: 1, sent: 0}
+    loads = for {load, number} <- Enum.with_index(loads, 1), into: %{}, do: {number, Map.merge(defaults, load)}
+    queue = %{rule: %Overload{}, running: 0, waiting: :queue.new(), events: :gb_trees.empty(), now: 0, margin: 0}
+    queue = queue |> Map.merge(options) |> Map.merge(%{loads: loads, awaited: MapSet.new(), outcomes: []})
+
+    queue =
+      for {number, load} <- Enum.sort(loads), call <- 0..(load.count - 1), reduce: queue do
+        queue -> schedule(queue, 1000 * (load.at + div(call, load.burst) * load.every), {:send, number})
+      end
+
+    last = map_size(loads)
+    [{last_answer, _outcome} | _] = answers = for {^last, time, outcome} <- run(queue).outcomes, do: {time, outcome}
+    outcomes = for {_time, outcome} <- answers, outcome != :hung, do: outcome
     replies = Enum.sort(Enum.filter(outcomes, &is_integer/1))
+    capacity = max(queue.slots * (last_answer - 1000 * loads[last].at), 1)
 
     %{
       "refused" => Enum.count(outcomes, &(&1 == :refused)),
       "failed" => length(outcomes) - length(replies),
-      "goodput" => div(100 * length(replies), div(queue.now * queue.slots, 1000 * List.last(loads).takes)),
+      "goodput" => div(100 * length(replies) * 1000 * loads[last].takes, capacity),
       "median" => Enum.at(replies, div(length(replies), 2))
     }
-  end
-
-  defp calls(load) do
-    time = &(1000 * Map.get(load, &1, 0))
-    seeds = Stream.iterate(48_271, &rem(&1 * 48_271, 2_147_483_647))
-
-    for {number, seed} <- Enum.zip(0..(load.count - 1), seeds) do
-      factor = if load[:random], do: -:math.log(seed / 2_147_483_647), else: 1
-      arrived = time.(:at) + number * time.(:every)
-
-      %{
-        arrived: arrived,
-        deadline: arrived + time.(:timeout),
-        takes: trunc(time.(:takes) * factor),
-        until: time.(:until)
-      }
-    end
   end
 
   defp schedule(queue, time, event),
@@ -127,43 +123,74 @@ defmodule Beamline.OverloadTest do
     end
   end
 
-  defp handle(queue, {:arrival, call}), do: %{queue | waiting: queue.waiting ++ [call]}
+  defp handle(%{now: now} = queue, {:send, number}) do
+    {takes, load} = duration(Map.update!(queue.loads[number], :sent, &(&1 + 1)))
+    expires = now + 1000 * load.timeout
+    deadline = expires - 1000 * load.reply
+    call = %{id: {number, load.sent}, load: number, arrived: now, deadline: deadline, expires: expires, takes: takes}
+    queue = %{queue | waiting: :queue.in(call, queue.waiting), awaited: MapSet.put(queue.awaited, call.id)}
+    schedule(put_in(queue.loads[number], load), expires + 1, {:answer, call, :late})
+  end
 
   defp handle(%{now: now} = queue, {:end, call, started, ending}) do
     rule = if started, do: Overload.record(queue.rule, call, started, now, ending), else: queue.rule
-    outcome = if ending == :finished and now <= call.deadline, do: div(now - call.arrived, 1000), else: :late
-    answer(%{queue | rule: rule, running: queue.running - 1}, call, outcome)
+    queue = %{queue | rule: rule, running: queue.running - 1}
+    arrives = now + 1000 * (queue.loads[call.load].reply + queue.loads[call.load].unseen)
+    reply = {:answer, call, div(arrives - call.arrived, 1000)}
+    if ending == :finished and arrives <= call.expires, do: schedule(queue, arrives, reply), else: queue
   end
 
-  defp fill(%{waiting: [call | waiting]} = queue) when queue.running < queue.slots,
-    do: %{queue | waiting: waiting} |> take(call) |> fill()
+  defp handle(%{now: now} = queue, {:answer, call, outcome}) do
+    if MapSet.member?(queue.awaited, call.id) do
+      outcome = {call.load, now, if(call.takes == @hang, do: :hung, else: outcome)}
+      queue = %{queue | awaited: MapSet.delete(queue.awaited, call.id), outcomes: [outcome | queue.outcomes]}
+      if now < 1000 * queue.loads[call.load].until, do: schedule(queue, now, {:send, call.load}), else: queue
+    else
+      queue
+    end
+  end
 
-  defp fill(queue), do: queue
+  defp duration(%{hang: hang, sent: sent} = load) when rem(sent, hang) == 0, do: {@hang, load}
 
-  defp take(queue, call) when queue.now >= call.deadline, do: answer(queue, call, :late)
+  defp duration(load) do
+    seed = rem(load.seed * 48_271, 2_147_483_647)
 
-  defp take(%{waiting: waiting, now: now} = queue, call) do
-    latest = waiting |> Enum.map(& &1.deadline) |> Enum.max(fn -> nil end)
-    backlog = %{latest_deadline: latest, calls: length(waiting), slots: queue.slots}
+    takes =
+      if load[:random],
+        do: trunc(1000 * load.takes * -:math.log(seed / 2_147_483_647)),
+        else: 1000 * (load.takes - load.spread) + rem(seed, 2000 * load.spread + 1)
+
+    {takes, %{load | seed: seed}}
+  end
+
+  defp fill(queue) do
+    case queue.running < queue.slots and :queue.out(queue.waiting) do
+      {{:value, call}, waiting} -> %{queue | waiting: waiting} |> take(call) |> fill()
+      _full_or_empty -> queue
+    end
+  end
+
+  defp take(queue, call) when queue.now + 1000 * queue.margin >= call.expires,
+    do: %{queue | rule: Overload.record_expiry(queue.rule, call, queue.now)}
+
+  defp take(%{now: now} = queue, call) do
+    backlog = fn ->
+      later = for %{deadline: deadline} <- :queue.to_list(queue.waiting), deadline >= call.deadline, do: deadline
+      %{latest_deadline: Enum.max(later, fn -> nil end), calls: length(later), slots: queue.slots}
+    end
 
     case Overload.watches?(queue.rule, call, now) && Overload.judge(queue.rule, call, now, backlog) do
       false -> start(queue, call, nil)
       {:run, rule} -> start(%{queue | rule: rule}, call, now)
-      {:refuse, rule} -> answer(%{queue | rule: rule}, call, :refused)
+      {:refuse, rule} -> handle(%{queue | rule: rule}, {:answer, call, :refused})
     end
   end
 
   defp start(queue, call, started) do
     queue = %{queue | running: queue.running + 1}
 
-    if queue[:cancels] && queue.now + call.takes > call.deadline,
-      do: schedule(queue, call.deadline, {:end, call, started, :cancelled}),
+    if queue[:cancels] && queue.now + call.takes > call.expires,
+      do: schedule(queue, call.expires, {:end, call, started, :cancelled}),
       else: schedule(queue, queue.now + call.takes, {:end, call, started, :finished})
-  end
-
-  defp answer(%{now: now} = queue, call, outcome) do
-    queue = %{queue | outcomes: [{call.load, outcome} | queue.outcomes]}
-    again = %{call | arrived: now, deadline: now + call.deadline - call.arrived}
-    if now < call.until, do: schedule(queue, now, {:arrival, again}), else: queue
   end
 end

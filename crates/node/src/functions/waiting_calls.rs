@@ -11,6 +11,9 @@ use super::Raise;
 use crate::overload::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
 use crate::process::Mfa;
 
+/// A decision looks at this many calls with an earlier deadline than the head's. Any further ones count as work.
+const MAX_EXPIRING: usize = 1024;
+
 /// The calls with a deadline that wait in one queue.
 pub(super) struct WaitingCalls {
     origin: Instant,
@@ -74,15 +77,16 @@ impl WaitingCalls {
 }
 
 impl State {
-    fn remove(&mut self, ticket: &Ticket) {
-        if let Some(method) = self.calls.remove(&(ticket.call.deadline, ticket.number))
-            && let Entry::Occupied(mut count) = self.counts.entry(method)
-        {
+    /// Returns whether the call was still waiting.
+    fn remove(&mut self, ticket: &Ticket) -> bool {
+        let Some(method) = self.calls.remove(&(ticket.call.deadline, ticket.number)) else { return false };
+        if let Entry::Occupied(mut count) = self.counts.entry(method) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();
             }
         }
+        true
     }
 }
 
@@ -96,10 +100,14 @@ impl Ticket {
             return Ok(None);
         }
         let State { rule, calls, counts, .. } = &mut *state;
-        let backlog = || Backlog {
-            latest_deadline: calls.last_key_value().map_or(0, |((deadline, _), _)| *deadline),
-            same_method: counts.get(&self.call.method).copied().unwrap_or(0),
-            slots: slots(calls.len()),
+        let backlog = || {
+            let earlier = calls.range(..(self.call.deadline, 0)).take(MAX_EXPIRING);
+            let expiring = earlier.filter(|(_, method)| **method == self.call.method).count();
+            Backlog {
+                latest_deadline: calls.last_key_value().map_or(0, |((deadline, _), _)| *deadline),
+                same_method: counts.get(&self.call.method).map_or(0, |count| count - expiring),
+                slots: slots(calls.len()),
+            }
         };
         if rule.refuses(self.call, now, backlog) {
             return Err(Raise::overloaded(self.mfa, "more calls are waiting than can finish in time".to_owned()));
@@ -111,7 +119,13 @@ impl Ticket {
 
 impl Drop for Ticket {
     fn drop(&mut self) {
-        self.queue.state().remove(self);
+        let mut state = self.queue.state();
+        if state.remove(self) {
+            let now = self.queue.now();
+            if self.call.is_over(now) {
+                state.rule.record_expiry(self.call, now);
+            }
+        }
     }
 }
 

@@ -8,4 +8,8 @@ mod rule;
 pub use rule::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
 
 #[cfg(test)]
+mod generated;
+#[cfg(test)]
+mod simulation;
+#[cfg(test)]
 mod tests;

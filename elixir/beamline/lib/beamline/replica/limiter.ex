@@ -6,6 +6,9 @@ defmodule Beamline.Replica.Limiter do
 
   alias Beamline.Replica.Overload
 
+  # A decision looks at this many calls with an earlier deadline than the head's. Any further ones count as work.
+  @max_expiring 1024
+
   @doc """
   Runs `work` once the function has room, or returns `:overloaded`. A process that is killed gives up its place.
   The deadline is in monotonic milliseconds.
@@ -65,7 +68,7 @@ defmodule Beamline.Replica.Limiter do
 
     limit =
       if :gb_trees.is_defined(place, limit.waiting),
-        do: dequeue(limit, place),
+        do: limit |> record_expiry(place) |> dequeue(place),
         else: record(%{limit | free: limit.free + 1}, ticket, ending)
 
     admit(%{state | tickets: tickets}, function, limit)
@@ -107,7 +110,7 @@ defmodule Beamline.Replica.Limiter do
     now = now()
 
     if Overload.watches?(limit.rule, call, now) do
-      case Overload.judge(limit.rule, call, now, backlog(limit)) do
+      case Overload.judge(limit.rule, call, now, fn -> backlog(limit, call) end) do
         {:run, rule} -> {:run, %{limit | rule: rule, timed: Map.put(limit.timed, ticket, {call, now})}}
         {:refuse, rule} -> {:refuse, %{limit | rule: rule}}
       end
@@ -116,9 +119,29 @@ defmodule Beamline.Replica.Limiter do
     end
   end
 
-  defp backlog(%{deadlines: deadlines, slots: slots}) do
+  defp backlog(%{deadlines: deadlines, slots: slots}, head) do
     latest = if not :gb_sets.is_empty(deadlines), do: elem(:gb_sets.largest(deadlines), 0)
-    %{latest_deadline: latest, calls: :gb_sets.size(deadlines), slots: slots}
+    expiring = count_earlier(:gb_sets.iterator(deadlines), head.deadline, 0)
+    %{latest_deadline: latest, calls: :gb_sets.size(deadlines) - expiring, slots: slots}
+  end
+
+  defp count_earlier(iterator, limit, count) do
+    case :gb_sets.next(iterator) do
+      {{deadline, _place}, rest} when deadline < limit and count < @max_expiring ->
+        count_earlier(rest, limit, count + 1)
+
+      _other ->
+        count
+    end
+  end
+
+  defp record_expiry(limit, place) do
+    {_from, _ticket, call} = :gb_trees.get(place, limit.waiting)
+    now = now()
+
+    if call && Overload.over?(call, now),
+      do: %{limit | rule: Overload.record_expiry(limit.rule, call, now)},
+      else: limit
   end
 
   defp record(limit, ticket, ending) do
