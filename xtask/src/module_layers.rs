@@ -19,6 +19,7 @@ const NODE: Layers = &[
         "erpc",
         "ids",
         "trace",
+        "too_large",
     ],
     &["auto_connect", "visibility", "signal", "stopped", "events"],
     &["backoff", "limited_read", "listener", "overload", "warning_limit"],

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::TooLarge;
 use beamline_node::{CallFailure, FailureKind, NodeName, PgError, Raise};
 use beamline_term::{atom, serde};
 
@@ -25,7 +26,7 @@ pub enum ErrorKind {
     NotUnderstood,
     /// The entity could not start. The request did not run.
     StartFailed,
-    /// The request cannot be encoded, or it or the id is too large. It was not sent.
+    /// The request cannot be encoded, or it or the id is too large. It did not run.
     InvalidRequest,
     /// There was no reply in time. The request may have run, or may still run.
     Timeout,
@@ -33,7 +34,7 @@ pub enum ErrorKind {
     OwnerDown,
     /// The entity crashed or was killed during the call, or dropped its `Caller` without a reply.
     Exited,
-    /// The request ran, but its reply cannot be decoded into the expected type.
+    /// The request ran, but its reply is too large, or cannot be decoded into the expected type.
     InvalidReply,
     /// The entity waits for the calling entity, directly or through others, or is that entity. The request did not run.
     Cycle,
@@ -73,8 +74,12 @@ pub(crate) enum Failure {
     StartFailed(NodeName, String),
     #[error("the request cannot be encoded")]
     Encode,
-    #[error("the request is larger than `Limits::max_message`")]
-    TooLarge,
+    #[error("the request was not sent, because {0}")]
+    TooLarge(TooLarge),
+    #[error("{0} dropped the request, because {1}")]
+    Dropped(NodeName, String),
+    #[error("its reply was dropped, because {0}")]
+    OversizedReply(TooLarge),
     #[error("its id is longer than {MAX_ID_SIZE} bytes")]
     LongId,
     #[error("no reply from {0} within {1:?}")]
@@ -107,12 +112,14 @@ impl EntityError {
             Failure::BufferFull | Failure::QueueFull(_) => ErrorKind::Overloaded,
             Failure::NotUnderstood(..) => ErrorKind::NotUnderstood,
             Failure::StartFailed(..) => ErrorKind::StartFailed,
-            Failure::Encode | Failure::TooLarge | Failure::LongId => ErrorKind::InvalidRequest,
+            Failure::Encode | Failure::TooLarge(_) | Failure::Dropped(..) | Failure::LongId => {
+                ErrorKind::InvalidRequest
+            }
             Failure::Timeout(..) => ErrorKind::Timeout,
             Failure::OwnerDown(_) | Failure::Interrupted => ErrorKind::OwnerDown,
             Failure::Cycle(_) => ErrorKind::Cycle,
             Failure::Exited(..) => ErrorKind::Exited,
-            Failure::Decode => ErrorKind::InvalidReply,
+            Failure::Decode | Failure::OversizedReply(_) => ErrorKind::InvalidReply,
         }
     }
 

@@ -114,6 +114,7 @@ pub(crate) enum Refusal {
     Exited = 5,
     Expired = 6,
     Cycle = 7,
+    TooLarge = 8,
 }
 
 /// `<<number::64, code::8, may_have_run::8, size::16, text::binary-size(size), details::binary>>`, or in version 1
@@ -148,7 +149,7 @@ impl Refused {
             fallback = if split_byte(&mut payload)? == 0 { NotUnderstood } else { Exited };
             payload = split_short(&mut payload)?;
         }
-        let known = [Moved, Overloaded, NotUnderstood, StartFailed, Exited, Expired, Cycle];
+        let known = [Moved, Overloaded, NotUnderstood, StartFailed, Exited, Expired, Cycle, TooLarge];
         let refusal = known.into_iter().find(|refusal| *refusal as u8 == code).unwrap_or(fallback);
         Ok(Refused { number, refusal, text: String::from_utf8_lossy(payload).into_owned() })
     }

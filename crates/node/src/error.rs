@@ -15,6 +15,7 @@ use crate::epmd::EpmdError;
 use crate::error_chain::ErrorChain;
 use crate::function_name::FunctionName;
 use crate::tls::TlsError;
+use crate::too_large::TooLarge;
 
 /// The error returned when a node cannot start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
@@ -174,7 +175,7 @@ fn function(node: &NodeName) -> &str {
 fn explain_raise(node: &NodeName, reason: &Term, stack: &Term) -> String {
     let verdict = if was_rejected(node, reason, stack) {
         " (not understood, did not run)"
-    } else if was_overloaded(node, reason, stack) {
+    } else if was_overloaded(node, reason, stack) || was_too_large(node, reason, stack) {
         " (did not run)"
     } else {
         ""
@@ -203,6 +204,11 @@ fn was_rejected(node: &NodeName, reason: &Term, stack: &Term) -> bool {
 /// Returns whether the called Rust function has reached its concurrency limit.
 fn was_overloaded(node: &NodeName, reason: &Term, stack: &Term) -> bool {
     reason.is_atom("overloaded") && cause(node, stack).is_some() && names_only_callee(node, stack)
+}
+
+/// Returns whether the called Rust node has dropped the request for its size.
+fn was_too_large(node: &NodeName, reason: &Term, stack: &Term) -> bool {
+    TooLarge::from_reason(reason).is_some() && cause(node, stack).is_some() && names_only_callee(node, stack)
 }
 
 fn names_only_callee(node: &NodeName, stack: &Term) -> bool {
@@ -238,10 +244,20 @@ fn was_missing(node: &NodeName, reason: &Term) -> bool {
 }
 
 fn explain_exit(node: &NodeName, reason: &Term) -> &'static str {
-    if was_missing(node, reason) { " (the process is not running)" } else { "" }
+    if was_missing(node, reason) {
+        " (the process is not running)"
+    } else if TooLarge::from_reason(reason).is_some() {
+        " (the size of a message, and the `Limits::max_message` that it exceeds)"
+    } else {
+        ""
+    }
 }
 
 impl CallError {
+    pub(crate) fn oversized_reply(node: NodeName, too_large: TooLarge) -> CallError {
+        CallError::Answer { node, source: serde::de::Error::custom(too_large) }
+    }
+
     /// Adds the function or server that was called to the message.
     #[cold]
     pub(crate) fn with_callee(mut self, callee: String) -> CallError {
@@ -297,6 +313,10 @@ impl CallFailure for CallError {
         match self {
             CallError::Refused { reason, .. } if *reason == "system_limit" => FailureKind::Overloaded,
             CallError::Raised { node, reason, stack } if was_overloaded(node, reason, stack) => FailureKind::Overloaded,
+            CallError::Raised { node, reason, stack } if was_too_large(node, reason, stack) => {
+                FailureKind::InvalidRequest
+            }
+            CallError::Refused { reason, .. } if *reason == "too_large" => FailureKind::InvalidRequest,
             CallError::Connect(_) | CallError::NotSent { .. } | CallError::Refused { .. } => FailureKind::Unavailable,
             CallError::Exited { node, reason } if was_missing(node, reason) => FailureKind::Unavailable,
             CallError::Raised { .. } if self.is_not_understood() => FailureKind::NotUnderstood,

@@ -169,6 +169,7 @@ mod signal;
 mod stopped;
 mod supervisor;
 pub mod tls;
+mod too_large;
 #[doc(hidden)]
 pub mod tool_name;
 mod trace;

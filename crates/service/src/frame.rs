@@ -15,7 +15,7 @@
 //! | 10 `RAISE` | replica | `{Class, Reason, Stack}` |
 //! | 12 `MESSAGE` | replica | `{Pid, Message}`, which the client delivers |
 //! | 14 `PROBE` | both | ignored. The replica answers each probe. |
-//! | 15 `REFUSED` | replica | `{draining \| not_understood \| overloaded, {Class, Reason, Stack}}`. The call did not run. |
+//! | 15 `REFUSED` | replica | `{draining \| not_understood \| overloaded, {Class, Reason, Stack}}`. The call did not run. One that exceeds the replica's limit is `not_understood`, with the reason `{too_large, Size, Limit}`. |
 //! | 16 `PART` | both | the next bytes of this call's frames |
 //! | 17 `RESOURCE` | replica | the id of a resource in the call's next reply or item. The client monitors the caller as its owner. |
 //! | 18 `CLOSE` | client | the id of a resource. It gets a `RETURN` once the value is dropped. The end of a session closes all its resources. |
@@ -85,6 +85,9 @@ pub const CALLBACK: u8 = 19;
 pub const TAKEN: u8 = 20;
 /// A port asks for its restart, because abandoned calls hold its threads.
 pub const STUCK: u8 = 21;
+
+/// Never sent. An inbox passes it on instead of a frame that it has [skipped](crate::channel::Oversized).
+pub const OVERSIZED: u8 = 255;
 
 /// A larger frame is sent in parts.
 pub const MAX_SMALL_SIZE: usize = 32 << 10;
@@ -245,7 +248,7 @@ impl CallHeader {
             return None;
         }
         let timeout = (milliseconds > 0).then(|| Duration::from_millis(milliseconds.into()));
-        let trace = (size > 0).then(|| payload.split_to(size).slice(1..));
+        let trace = (size > 0).then(|| Bytes::copy_from_slice(&payload.split_to(size)[1..]));
         Some(CallHeader { timeout, hint: split_hint(payload), trace })
     }
 }

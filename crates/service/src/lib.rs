@@ -90,7 +90,8 @@ pub use sink::Sink;
 pub mod internal {
     use std::sync::{Mutex, MutexGuard, PoisonError};
 
-    pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, ProtocolError, Role, listen};
+    pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, Oversized, ProtocolError, Role, listen, set_listed};
+    pub use crate::client::round_trip::{RoundTrip, hint_for};
     pub use crate::context::{CallTime, Messenger, Output, add_messenger, call_id, call_timeout, mark_service};
     pub use crate::packing::{
         NEWEST_VERSION as NEWEST_PACKING, OLDEST_VERSION as OLDEST_PACKING, OUTDATED, Unpacked, Unpacker,

@@ -13,6 +13,9 @@ use crate::inline::Inline;
 ///
 /// Up to 22 bytes are stored inline, and a longer binary is a slice of a shared buffer. `Bytes` cannot be used directly
 /// because it does not fit in a 32-byte term.
+///
+/// A binary keeps its buffer in memory. So serde copies a `Binary` below 16 KiB that is only a small part of its input.
+/// The binaries inside a [`Term`](crate::Term) always share that input.
 #[derive(Clone)]
 pub struct Binary(Repr);
 

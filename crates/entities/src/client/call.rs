@@ -10,9 +10,8 @@ use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_node::CallFailure;
 use beamline_node::internal::activity::{Count, MethodId, MethodName, record_failed_call};
-use beamline_node::internal::{gate, hosting, overload};
+use beamline_node::internal::{TooLarge, detaching_decoder, gate, hosting, overload};
 use beamline_service::internal::MAX_INLINE_SIZE;
-use beamline_term::codec::Decoder;
 use beamline_term::serde;
 use bytes::Bytes;
 use tokio::task::coop::poll_proceed;
@@ -156,14 +155,15 @@ fn encode(router: &Router, id: &str, request: &impl Serialize) -> Result<Vec<u8>
     }
     let mut body = Body::start(id, hosting::current_trace().as_deref());
     serde::write(request, &mut body).map_err(|source| error(Failure::Encode, Some(source)))?;
-    if body.len() > crate::max_term_size(&router.node) {
-        return Err(error(Failure::TooLarge, None));
+    let limit = crate::max_term_size(&router.node);
+    if body.len() > limit {
+        return Err(error(Failure::TooLarge(TooLarge { size: body.len(), limit }), None));
     }
     Ok(body)
 }
 
 pub(super) fn read_reply<T: DeserializeOwned>(reply: &Bytes) -> Result<T, serde::Error> {
-    beamline_term::internal::read_reply(&mut Decoder::new(reply))
+    beamline_term::internal::read_reply(&mut detaching_decoder(reply))
 }
 
 impl<T> Future for EntityCall<T> {

@@ -10,9 +10,10 @@ use std::task::Waker;
 
 use beamline_node::internal::hosting::{self, InputMeter};
 use beamline_node::{NodeName, Process};
-use beamline_service::internal::frame::Frame;
-use beamline_service::internal::{Channel, Endpoint, Outbox, ProtocolError};
+use beamline_service::internal::frame::{Frame, OVERSIZED};
+use beamline_service::internal::{Channel, Endpoint, Outbox, Oversized, ProtocolError, RoundTrip};
 use beamline_term::Pid;
+use tokio::time::Instant;
 
 use super::router::Router;
 use super::routes::{Host, LinkId};
@@ -42,6 +43,7 @@ impl Link {
             takes_waits: false,
             takes_hints: false,
             input: InputMeter::new(&router.node, listener.node()),
+            round_trip: RoundTrip::default(),
             silent_ticks: 0,
             is_silent: false,
             is_full: false,
@@ -84,6 +86,18 @@ impl Link {
                     let announcement = Announcement::decode(&payload);
                     self.router.announced(self.id, announcement.ok_or(ProtocolError("an invalid announcement"))?)?;
                     routes = self.router.routes();
+                }
+                Some(Kind::Probe) => {
+                    if let Some(host) = routes.hosts.get_mut(&self.id) {
+                        host.round_trip.probe_answered(Instant::now());
+                    }
+                }
+                None if kind == OVERSIZED => {
+                    let Oversized { kind, number, too_large } = Oversized::read(&payload)?;
+                    if Kind::from_code(kind) != Some(Kind::Return) {
+                        return Err(ProtocolError("a term above the limit for a message"));
+                    }
+                    wakers.extend(routes.reply_dropped(self.id, number, too_large));
                 }
                 _ => {}
             }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
-use beamline_service::internal::MAX_INLINE_SIZE;
+use beamline_service::internal::{MAX_INLINE_SIZE, hint_for};
 use tokio::task;
 use tokio::time::Instant;
 
@@ -157,8 +157,8 @@ impl Request {
             let send = |head: &[u8]| Kind::Request.send(&host.outbox, shard.into(), head, &self.body);
             if self.is_long_poll {
                 send(&Headers::encode_long_poll(&head, left));
-            } else if let Some(hint) = self.hint.filter(|hint| host.takes_hints && *hint > waited) {
-                send(&Headers::encode_with_hint(&head, left, hint.saturating_sub(waited)));
+            } else if let Some(hint) = self.hint_for(host, waited) {
+                send(&Headers::encode_with_hint(&head, left, hint));
             } else {
                 send(&Headers::encode(&head, self.kind, left));
             }
@@ -170,6 +170,13 @@ impl Request {
             sender.reported_depth = None;
             self.report_waiter(host, shard, number);
         }
+    }
+
+    /// Returns how soon a call must end on its host, if that is before its timeout.
+    fn hint_for(&self, host: &Host, waited: Duration) -> Option<Duration> {
+        let left = self.hint.filter(|hint| *hint > waited).map(|hint| hint - waited);
+        let hint = hint_for(self.timeout.saturating_sub(waited), left, host.round_trip.estimate());
+        hint.filter(|_| host.takes_hints && self.kind == Kind::Call)
     }
 
     /// Takes back the hint of a call that its method has dropped without running out of time. Such a call is meant to run.

@@ -291,9 +291,11 @@ impl Router {
                 }
             }
             host.silent_ticks = host.silent_ticks.saturating_add(1);
-            if host.silent_ticks == PROBE_TICKS {
+            if host.round_trip.tick() || host.silent_ticks == PROBE_TICKS {
+                host.round_trip.probe_sent(Instant::now());
                 Kind::Probe.send(&host.outbox, frame::PROBE_LANE, &[], &[]);
-            } else if host.silent_ticks == SILENT_TICKS {
+            }
+            if host.silent_ticks == SILENT_TICKS {
                 self.set_silent(host, true);
                 is_changed = true;
             }

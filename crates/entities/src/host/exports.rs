@@ -1,17 +1,19 @@
 //! The functions that a host exports: a service for callers without a router, and the status for the tools.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_node::internal::{activity, hosting};
 use beamline_node::{Module, Node, Raise};
-use beamline_service::internal::call_timeout;
+use beamline_service::internal::{call_timeout, set_listed};
 use beamline_term::serde::from_term;
 use beamline_term::{Term, atom};
 
 use super::Host;
 use crate::client::{Entities, EntityCall, as_long_poll};
+use crate::lease::Failure;
 use crate::protocol::times::{MAX_MARGIN, OVERTIME};
 use crate::{lock, status};
 
@@ -84,6 +86,15 @@ pub(super) fn service(host: &Host) -> Module {
         .doc("Waits up to two minutes for an entity's events. Returns nil if the caller must ask with call/2 instead.")
         .idempotent();
     hosting::built_in(module)
+}
+
+/// Withdraws that service while the host is too slow for its entities. Callers without a router choose a host by the id, and
+/// would otherwise time out here while the entity's new owner is idle.
+///
+/// It starts when the host asks to be evicted, because each step of a saturated node takes seconds.
+pub(super) fn update_service(host: &Host) {
+    let is_saturated = lock(&host.trouble).lease_error == Some(Failure::Saturated);
+    set_listed(&host.node, host.table.kind, !is_saturated && !host.expects_eviction.load(Relaxed));
 }
 
 /// As text, `nil` and lists of strings would lead different callers to one entity. Erlang's strings stay valid.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use beamline_external::primaries::Timeline;
 use beamline_node::internal::hosting::Participant;
 
-use super::Host;
+use super::{Host, exports};
 use crate::client::Observer;
 use crate::lease::{Failure, Tenant};
 use crate::lock;
@@ -72,6 +72,7 @@ impl Tenant for Host {
 
     fn apply(&self, outcome: Outcome) {
         self.expects_eviction.store(outcome.expects_eviction, Relaxed);
+        exports::update_service(self);
         for (shard, grant) in outcome.grants.iter().filter(|(_, grant)| grant.was_abandoned) {
             lock(&self.abandoned).insert(*shard, (grant.token, self.clock.now()));
         }
@@ -84,6 +85,7 @@ impl Tenant for Host {
 
     fn set_error(&self, error: Option<&Failure>) {
         lock(&self.trouble).lease_error = error.cloned();
+        exports::update_service(self);
         self.changed.notify_one();
     }
 }

@@ -3,11 +3,14 @@
 //! Only the head of the queue is ever refused, so the requests that run keep their order.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use beamline_node::internal::overload::{Backlog, Ending, OverloadRule, QueuedCall, method_key};
 use beamline_term::codec::{Decoder, tag};
 
 use super::Settings;
+use super::reply::PendingReply;
 use super::slot::Request;
 
 /// The backlog is estimated from this many requests, which are spread over the queue.
@@ -27,6 +30,29 @@ struct State {
     rule: OverloadRule,
     /// The running call if the rule watches it, and its start.
     running: Option<(QueuedCall, u64)>,
+    /// How long a stored entity's replies have recently waited for their commits. Its calls must end that much earlier.
+    commit_time: Option<Arc<AtomicU64>>,
+}
+
+/// Measures the time from the end of a method to its reply.
+pub(super) struct CommitTimer {
+    started: u64,
+    mean: Arc<AtomicU64>,
+}
+
+impl CommitTimer {
+    pub(super) fn stop(&self, now: u64) {
+        let mean = self.mean.load(Relaxed);
+        self.mean.store(mean - mean / 8 + now.saturating_sub(self.started) / 8, Relaxed);
+    }
+}
+
+impl State {
+    /// Returns how much of a call's time its commit takes. After a stall of the store, the estimate could claim all of it.
+    fn reserve(&self, call: QueuedCall) -> u64 {
+        let commit_time = self.commit_time.as_ref().map_or(0, |time| time.load(Relaxed));
+        commit_time.min(call.deadline.saturating_sub(call.arrived) / 2)
+    }
 }
 
 pub(super) enum Verdict {
@@ -55,20 +81,47 @@ impl Overload {
         let Some(call) = call.filter(|call| is_watched(*call) && head.depth() == 0) else { return Verdict::Run };
         let Some(method) = method_of(head, settings) else { return Verdict::Run };
         let call = QueuedCall { method, ..call };
-        let state = self.0.get_or_insert_default();
-        if state.rule.refuses(call, now, || backlog(call, has_early_hint(head), behind, settings)) {
+        let state = self.state(settings);
+        let reserve = state.reserve(call);
+        let backlog = move || {
+            let backlog = backlog(call, has_early_hint(head), behind, settings);
+            Backlog { latest_deadline: backlog.latest_deadline.saturating_sub(reserve), ..backlog }
+        };
+        let call = QueuedCall { deadline: call.deadline - reserve, ..call };
+        if state.rule.refuses(call, now, backlog) {
             return Verdict::Refuse;
         }
         state.running = Some((call, now));
         Verdict::RunTimed
     }
 
-    pub(super) fn finish(&mut self, now: u64) {
-        if let Some(state) = &mut self.0
-            && let Some((call, started)) = state.running.take()
+    /// Records that a call has expired in the queue.
+    pub(super) fn expire(&mut self, request: &Request, now: u64, settings: &Settings) {
+        if let Some(deadline) = deadline_of(request)
+            && let Some(method) = method_of(request, settings)
         {
-            state.rule.record(call, started, now, Ending::Finished);
+            let call = QueuedCall { method, arrived: request.arrived, deadline };
+            let state = self.state(settings);
+            state.rule.record_expiry(QueuedCall { deadline: deadline - state.reserve(call), ..call }, now);
         }
+    }
+
+    /// Records that the running call's method has returned.
+    pub(super) fn finish(&mut self, now: u64, reply: Option<&PendingReply>) {
+        let Some(state) = &mut self.0 else { return };
+        let Some((call, started)) = state.running.take() else { return };
+        state.rule.record(call, started, now, Ending::Finished);
+        let Some(mean) = state.commit_time.clone() else { return };
+        let timer = CommitTimer { started: now, mean };
+        match reply.filter(|reply| !reply.is_answered()) {
+            Some(reply) => drop(reply.commit_timer.set(Box::new(timer))),
+            None => timer.stop(now),
+        }
+    }
+
+    fn state(&mut self, settings: &Settings) -> &mut State {
+        let new = || State { commit_time: settings.is_stored().then(Arc::default), ..State::default() };
+        self.0.get_or_insert_with(|| Box::new(new()))
     }
 
     /// Stops watching the running call.

@@ -1,14 +1,16 @@
 //! Sends a request's reply or refusal to its router.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use beamline_node::internal::TooLarge;
 use beamline_node::internal::hosting::ReplyTo;
 use beamline_service::internal::Outbox;
 use beamline_term::{Pid, Term};
 use bytes::Bytes;
 
+use super::overload::CommitTimer;
 use crate::client::Shortcut;
 use crate::clock::{Clock, micros};
 use crate::frame::{Headers, Kind, Refusal, Refused};
@@ -50,6 +52,8 @@ pub(super) struct PendingReply {
     /// The mark and the depth of the [`Wait`](crate::frame::Wait) that followed the request, or 0.
     pub(super) mark: AtomicU64,
     pub(super) depth: AtomicU8,
+    /// Set if the entity's queue wants to know how long the reply waits for its commit.
+    pub(super) commit_timer: OnceLock<Box<CommitTimer>>,
 }
 
 impl PendingReply {
@@ -68,6 +72,7 @@ impl PendingReply {
             hint: AtomicU64::new(0),
             mark: AtomicU64::new(0),
             depth: AtomicU8::new(0),
+            commit_timer: OnceLock::new(),
         }
     }
 
@@ -108,11 +113,18 @@ impl PendingReply {
         self.answer(kind, &[], &Refused::encode(kind, self.number, refusal, text));
     }
 
+    pub(super) fn is_answered(&self) -> bool {
+        self.is_answered.load(Relaxed)
+    }
+
     /// Returns `false` if the request already has its answer.
     fn mark_answered(&self) -> bool {
         let is_first = !self.is_answered.swap(true, Relaxed);
         if is_first {
             self.client.unanswered.fetch_sub(1, Relaxed);
+            if let Some(timer) = self.commit_timer.get() {
+                timer.stop(self.client.clock.micros());
+            }
         }
         is_first
     }
@@ -135,7 +147,8 @@ impl ReplyTo for PendingReply {
 
     fn reply(&self, reply: &[u8]) {
         if reply.len() > self.client.max_reply_size {
-            return self.refuse(Refusal::Exited, "the reply is larger than `Limits::max_message`");
+            let too_large = TooLarge { size: reply.len(), limit: self.client.max_reply_size };
+            return self.refuse(Refusal::Exited, &format!("the reply was not sent, because {too_large}"));
         }
         let Some(shortcut) = self.client.shortcut.as_ref().filter(|_| self.took_shortcut) else {
             return self.send(reply);

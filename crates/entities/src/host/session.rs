@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 
 use beamline_node::Process;
 use beamline_node::internal::hosting;
-use beamline_service::internal::frame::Frame;
-use beamline_service::internal::{Channel, Endpoint, Outbox, ProtocolError};
+use beamline_service::internal::frame::{Frame, MAX_SMALL_SIZE, OVERSIZED};
+use beamline_service::internal::{Channel, Endpoint, Outbox, Oversized, ProtocolError};
 use beamline_term::Pid;
 use bytes::Bytes;
 
@@ -57,6 +57,10 @@ impl Session {
             reply.refuse(Refusal::NotUnderstood, "it needs a later release of Beamline on that node");
             return Ok(());
         }
+        // A small request is a slice of its batch, which would stay in memory for as long as it is queued.
+        if payload.len() <= MAX_SMALL_SIZE {
+            payload = Bytes::copy_from_slice(&payload);
+        }
         let Body { id, trace, term } = Body::read(&payload)?;
         let request = Request { term, trace, is_cast: headers.is_cast, reply: Arc::new(reply), arrived: now };
         self.host.table.deliver(shard, token, id, request, now);
@@ -86,6 +90,18 @@ impl Session {
         if let Some(waiter) = self.host.table.follow_wait(shard, id, &|reply| reply.is(&self.client, number), &wait) {
             waiter.pass_on(wait);
         }
+        Ok(())
+    }
+
+    #[cold]
+    fn take_oversized(&self, shard: Shard, payload: &[u8]) -> Result<(), ProtocolError> {
+        let Oversized { kind, number, too_large } = Oversized::read(payload)?;
+        if Kind::from_code(kind) != Some(Kind::Request) {
+            return Err(ProtocolError("a term above the limit for a message"));
+        }
+        let mut reply = PendingReply::new(&self.client, shard, number);
+        reply.is_version_1 = false;
+        reply.refuse(Refusal::TooLarge, &too_large.to_string());
         Ok(())
     }
 
@@ -135,6 +151,7 @@ impl Endpoint for Session {
                 Some(Kind::Wait) => self.take_wait(shard?, &payload)?,
                 Some(Kind::Detach) => self.take_detach(shard?, &payload)?,
                 Some(kind @ (Kind::Flush | Kind::Probe)) => kind.send(outbox, lane, &[], &[]),
+                None if code == OVERSIZED => self.take_oversized(shard?, &payload)?,
                 _ => Kind::Unknown.send(outbox, lane, &[code], &payload[..payload.len().min(8)]),
             }
         }

@@ -108,7 +108,7 @@ pub(super) enum Idleness {
 
 impl Request {
     pub(super) fn size(&self) -> usize {
-        REQUEST_OVERHEAD + self.term.len()
+        REQUEST_OVERHEAD + self.term.len() + self.trace.as_ref().map_or(0, Bytes::len)
     }
 
     pub(super) fn depth(&self) -> u8 {
@@ -220,6 +220,7 @@ impl Slot {
             state.bytes -= request.size();
             let now = clock.micros();
             if !request.is_cast && request.reply.expire(now) {
+                state.overload.expire(&request, now, settings);
                 state.progress.time_out(load);
                 continue;
             }
@@ -265,7 +266,9 @@ impl Slot {
     pub(super) fn leave(&self, clock: Clock) {
         if self.is_timed.load(Relaxed) {
             self.is_timed.store(false, Relaxed);
-            self.state().overload.finish(clock.micros());
+            let mut state = self.state();
+            let reply = state.running.upgrade();
+            state.overload.finish(clock.micros(), reply.as_deref());
         }
     }
 

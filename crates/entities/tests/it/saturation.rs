@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Handle, Id, Runtime};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
 
-use crate::common::{Cluster, Command, LEASE_TIME, SECOND, Store, call, eventually, lock, owner};
+use crate::common::{Cluster, Command, KIND, LEASE_TIME, SECOND, Store, call, eventually, lock, owner};
 
 const SHORT_LEASE: Duration = Duration::from_secs(2);
 
@@ -251,6 +251,25 @@ async fn entity_on_a_blocked_or_too_slow_node_moves_and_never_overlaps() {
         let numbers = call(&two, "a", Command::Get).await.unwrap();
         assert!(numbers.starts_with(&seen), "{seen:?} is not a part of {numbers:?}");
     }
+}
+
+#[tokio::test]
+async fn too_slow_host_forwards_no_calls_until_it_recovers() {
+    let mut cluster = Cluster::new();
+    let leases = Database::default().built_in(SHORT_LEASE);
+    let machine = Machine::new();
+    let context = machine.handle().enter();
+    cluster.add_with(1, |host| host.leases(leases.clone()).join_timeout(Duration::ZERO)).await;
+    drop(context);
+    cluster.add_with(2, |host| host.leases(leases)).await;
+    let services = cluster.nodes[&2].pg("beamline_services").unwrap();
+    let forwards = || services.members(&Term::atom(KIND)).iter().any(|pid| pid.node().as_str() == "n1@memory");
+    eventually("the first host forwards", forwards).await;
+
+    let load = machine.saturate(SECOND);
+    eventually("it has left the service", || !forwards()).await;
+    drop(load);
+    eventually("it forwards again", forwards).await;
 }
 
 #[tokio::test]

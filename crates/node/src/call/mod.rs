@@ -19,7 +19,7 @@ use beamline_proto::control::Caller;
 
 pub use self::arguments::{argument_list, arity};
 pub use self::future::Call;
-pub(crate) use self::refuse::refuse_server_call;
+pub(crate) use self::refuse::{fail_server_call, refuse_server_call};
 use self::running::RunningCalls;
 pub(crate) use self::running::{AbandonedCall, CallPermit, InFlightCall};
 pub use self::serve::Spawned;

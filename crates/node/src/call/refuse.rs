@@ -1,10 +1,10 @@
-//! Refusing server calls while the node drains.
+//! Refusing server calls while the node drains, or because they are too large.
 
 use std::sync::Arc;
 
 use beamline_proto::control::{Control, Target};
 use beamline_term::codec::{Decoder, encode};
-use beamline_term::{Pid, Reference};
+use beamline_term::{Pid, Reference, Term};
 use bytes::Bytes;
 
 use crate::connection::Connection;
@@ -19,16 +19,24 @@ pub(crate) fn refuse_server_call(
     to: Target,
     message: &Bytes,
 ) -> bool {
-    if process.entry_point.is_service() {
-        return false;
-    }
+    !process.entry_point.is_service() && fail_server_call(connection, process, to, message, &Term::atom("noproc"))
+}
+
+/// Ends a server call as if the server had exited with this reason. It only needs the start of the message.
+pub(crate) fn fail_server_call(
+    connection: &Arc<Connection>,
+    process: &ProcessState,
+    to: Target,
+    message: &Bytes,
+    reason: &Term,
+) -> bool {
     let Some((from, reference)) = server_call(message) else { return false };
     let line = ConnectionRef(Arc::clone(connection));
     if !process.remove_remote_monitor(&line, &reference) {
         return false;
     }
     let down = Control::MonitorExit { from: to, to: from, reference };
-    let _ = connection.send(&down, |out| encode::atom_str(out, "noproc"));
+    let _ = connection.send(&down, |out| encode::term(out, reason));
     true
 }
 

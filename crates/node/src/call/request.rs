@@ -187,7 +187,7 @@ impl SentCall {
         };
         calls.context.metrics().made.record(reply.is_ok(), ElapsedSince(self.started));
         let reply = reply?;
-        self.target.read(&reply, Decoder::new(&reply), peer)
+        self.target.read(&reply, crate::process::detaching_decoder(&reply), peer)
     }
 }
 
@@ -203,6 +203,7 @@ fn into_result(
     let reason = match outcome {
         Outcome::Down(reason) => reason,
         Outcome::Refused(reason) => return Err(CallError::Refused { node, reason }),
+        Outcome::TooLarge(too_large) => return Err(CallError::oversized_reply(node, too_large)),
         Outcome::TimedOut => return Err(CallError::Timeout { node, after: timeout }),
         Outcome::Returned(_) | Outcome::Reply(_) | Outcome::Disconnected => return Err(CallError::NodeDown { node }),
     };
@@ -305,7 +306,7 @@ impl Request {
         };
         self.calls.context.metrics().made.record(reply.is_ok(), deadline.since());
         let value = reply.and_then(|reply| {
-            let mut decoder = Decoder::new(&reply);
+            let mut decoder = crate::process::detaching_decoder(&reply);
             if self.options.as_ref().is_some_and(|options| options.expects_charlists) {
                 expect_charlists(&mut decoder);
             }

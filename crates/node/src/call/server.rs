@@ -91,6 +91,7 @@ pub(super) fn try_send(connection: &Connection, monitor: &MonitorChange<'_>, req
 pub(super) fn into_reply(outcome: Outcome, node: NodeName, after: Duration) -> Result<Bytes, CallError> {
     match outcome {
         Outcome::Reply(payload) => untag_reply(&payload, node),
+        Outcome::TooLarge(too_large) => Err(CallError::oversized_reply(node, too_large)),
         Outcome::TimedOut => Err(CallError::Timeout { node, after }),
         Outcome::Down(reason) => {
             let reason = Decoder::new(&reason).term().unwrap_or_else(|_| Term::atom("undefined"));

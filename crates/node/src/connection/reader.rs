@@ -29,7 +29,7 @@ pub(super) async fn run(
     buffer: BytesMut,
 ) -> DownReason {
     let buffer_len = buffer.len();
-    let frames = Reader::new(connection.peer.flags, context.limits().max_message, buffer);
+    let frames = Reader::new(connection.peer.flags, context.limits().max_message, buffer).skipping_large_messages();
     let peer = Origin::new(connection.peer.name.to_atom(), connection.peer.creation);
     let frames = frames.with_total_limit(context.limits().max_backlog()).between(context.ids().origin(), &peer);
     let mut state = ReadState { frames, wakers: Vec::new(), held: None };

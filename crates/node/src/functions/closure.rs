@@ -3,14 +3,14 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use beamline_term::codec::{Decoder, encode, tag};
+use beamline_term::codec::{encode, tag};
 use beamline_term::{atom, serde};
 use bytes::Bytes;
 
 use super::bounds::{ArgumentList, AsyncBody, Callable, Outcome};
 use super::docs::Signature;
 use super::{CallFuture, Raise, blocking_pool, explain};
-use crate::process::Mfa;
+use crate::process::{Mfa, detaching_decoder};
 
 /// An async closure that can be exported. It takes up to eight deserializable arguments and returns `Result<T, Raise>`,
 /// where `T` is serializable.
@@ -107,7 +107,7 @@ fn plain_list(arguments: &Bytes) -> Cow<'_, Bytes> {
 
 fn read_arguments<Arguments: ArgumentList>(mfa: Mfa, arguments: &Bytes) -> Result<Arguments, Raise> {
     let list = plain_list(arguments);
-    let mut decoder = Decoder::new(&list);
+    let mut decoder = detaching_decoder(&list);
     decoder.list_header().map_err(|_| Raise::function_clause())?;
     let values = Arguments::read(&mut decoder).map_err(|(position, error)| {
         Raise::bad_argument(mfa, arguments.clone(), explain::bad_argument(mfa, position, &error))
@@ -143,7 +143,7 @@ mod tests {
         encode::term(&mut list, &arguments);
         let own = atom("a@h");
         let out = table.call(&FunctionName::from(name), Bytes::from(list), &own, &own).await?;
-        Ok(Decoder::new(&Bytes::from(out)).term().unwrap())
+        Ok(detaching_decoder(&Bytes::from(out)).term().unwrap())
     }
 
     #[tokio::test]

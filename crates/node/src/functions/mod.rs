@@ -195,7 +195,7 @@ impl RunningCall {
     }
 
     /// Creates a call that fails without running a function.
-    fn refused(raise: impl FnOnce() -> Raise + Send + 'static) -> RunningCall {
+    pub(crate) fn refused(raise: impl FnOnce() -> Raise + Send + 'static) -> RunningCall {
         let future = Box::pin(async { Err(raise()) });
         RunningCall { future, function: None, was_polled: false, stopping: Stopping::default(), limit: None }
     }

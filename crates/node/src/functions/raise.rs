@@ -141,6 +141,15 @@ impl Raise {
         Raise { stack: Stack::Overloaded(Box::new((mfa, cause))), ..Raise::error(Term::atom("overloaded")) }
     }
 
+    /// Returns the error of a call whose arguments were dropped for their size.
+    pub(crate) fn too_large(name: FunctionName, arity: usize, too_large: crate::too_large::TooLarge) -> Raise {
+        let cause = format!("the request was dropped, because {too_large}");
+        let info = Term::map([(Term::atom("cause"), cause.as_str().into())]);
+        let location = Term::list([Term::from((Term::atom("error_info"), info))]);
+        let frame: Term = (name.module, name.function, arity as i64, location).into();
+        Raise { stack: Stack::Forwarded(Term::list([frame])), ..Raise::error(too_large.reason()) }
+    }
+
     /// Sets the stack trace to one frame with a line of Rust.
     pub(super) fn at_line(self, Mfa { module, function, arity }: Mfa, file: &str, line: u32) -> Raise {
         let file = Term::list(file.chars().map(|character| Term::from(u32::from(character))));

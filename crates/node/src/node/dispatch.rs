@@ -11,6 +11,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::inbound::InboundHandler;
+use super::oversized;
 use crate::activity::{Count, MethodId};
 use crate::call::{Calls, refuse_server_call, serve};
 use crate::connection::{Connection, FRAMES_PER_YIELD, FrameCounts, ReadState};
@@ -82,7 +83,14 @@ pub(super) fn handle_frames(
                 continue;
             }
             Ok(None) => break,
-            Err(error) => return Err(down_reason(&error)),
+            Err(error) => {
+                count += 1;
+                clock = None;
+                if !frames.take_skipped().is_some_and(|start| oversized::fail_call(calls, connection, start, &error)) {
+                    return Err(down_reason(&error));
+                }
+                continue;
+            }
         };
         count += 1;
         if message.payload.len() > MAX_UNFRAGMENTED && !has_room(calls, &message) {
@@ -126,7 +134,7 @@ pub(super) fn has_room(calls: &Calls, message: &Message) -> bool {
 ///
 /// # Errors
 /// Fails if the peer violated the protocol. The connection must then be closed.
-fn handle_message(
+pub(super) fn handle_message(
     calls: &Arc<Calls>,
     connection: &Arc<Connection>,
     message: Message,
@@ -277,7 +285,7 @@ fn handle_server_reply(
 
 /// Returns the reference in a `{Tag, Reply}` that was sent to a pid. Peers without aliases do that, and so does
 /// `net_kernel` in OTP 25. The tag can have either form, because a server can leave its reply to another node.
-fn reply_tag(payload: &Bytes) -> Option<Reference> {
+pub(super) fn reply_tag(payload: &Bytes) -> Option<Reference> {
     let mut decoder = Decoder::new(payload);
     let is_reply = decoder.tuple_header() == Ok(2)
         && (decoder.peek_tag() != Ok(tag::LIST) || (decoder.list_header() == Ok(1) && decoder.atom().ok()? == "alias"));

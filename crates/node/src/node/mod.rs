@@ -8,6 +8,7 @@ mod drain;
 pub(crate) mod early_drain;
 mod extensions;
 mod inbound;
+mod oversized;
 pub(crate) mod participants;
 mod processes;
 mod rejoin;

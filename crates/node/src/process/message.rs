@@ -24,6 +24,13 @@ pub(crate) fn detached(payload: Bytes) -> Bytes {
     if payload.len() < COPY_THRESHOLD { Bytes::copy_from_slice(&payload) } else { payload }
 }
 
+/// Returns a decoder whose binaries do not keep a read buffer or a batch alive. It only copies a small payload, and only if that
+/// has a binary to share.
+#[inline]
+pub fn detaching_decoder(payload: &Bytes) -> Decoder<'_> {
+    if payload.len() < COPY_THRESHOLD { Decoder::from_slice(payload) } else { Decoder::new(payload) }
+}
+
 /// A received message. It is decoded on demand.
 #[derive(Clone, Debug)]
 pub struct Message {

@@ -50,6 +50,7 @@ pub(crate) use lifecycle::is_in_process;
 pub(crate) use linked::ConnectionRef;
 pub use mailbox::Mark;
 pub(crate) use mailbox::PrivateQueue;
+pub use message::detaching_decoder;
 pub use message::{Down, Exit, Message};
 pub(crate) use message::{detached, encoded, reason, reason_term};
 pub use options::{AliasKind, MonitorOptions};

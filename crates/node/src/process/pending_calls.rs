@@ -31,6 +31,8 @@ pub(crate) enum Outcome {
     Down(Bytes),
     /// The peer did not spawn the process.
     Refused(Atom),
+    /// The reply was dropped for its size.
+    TooLarge(crate::too_large::TooLarge),
     /// The connection closed.
     Disconnected,
     /// The deadline passed.

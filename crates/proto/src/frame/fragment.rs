@@ -103,6 +103,10 @@ pub(super) struct Reassembly {
     partial: HashMap<u64, PartialMessage>,
     /// The total number of payload bytes buffered.
     buffered: usize,
+    /// A message above this size only keeps its start, if the reader skips such messages.
+    pub(super) skip_above: Option<usize>,
+    /// The start of the last message that was skipped.
+    pub(super) skipped: Option<Box<Message>>,
 }
 
 #[derive(Debug)]
@@ -111,7 +115,12 @@ struct PartialMessage {
     /// The number of the fragment that must come next.
     next: u64,
     payload: BytesMut,
+    /// The number of bytes that were dropped, because the message is too large.
+    dropped: usize,
 }
+
+/// How much is kept of a skipped message. That covers a control message, a reference and a function's name.
+pub(super) const SKIPPED_PREFIX: usize = 8 << 10;
 
 /// The maximum number of fragmented messages in flight from one peer. OTP can send one per process at a time.
 const MAX_PARTIAL: usize = 16 << 10;
@@ -158,7 +167,7 @@ impl Reassembly {
             Ok(owned) => BytesMut::from(&owned[..]),
             Err(shared) => BytesMut::from(&shared[..]),
         };
-        self.partial.insert(sequence, PartialMessage { control, next: number - 1, payload });
+        self.partial.insert(sequence, PartialMessage { control, next: number - 1, payload, dropped: 0 });
         Ok(None)
     }
 
@@ -189,12 +198,24 @@ impl Reassembly {
         if let Some(memory) = memory {
             partial.get_mut().payload = memory;
         }
-        partial.get_mut().next -= 1;
-        if partial.get().next > 0 {
+        let PartialMessage { next, payload, dropped, .. } = partial.get_mut();
+        let size = dropped.saturating_add(payload.len());
+        let exceeded = self.skip_above.filter(|limit| size > *limit);
+        if exceeded.is_some() && payload.len() > SKIPPED_PREFIX {
+            self.buffered -= payload.len() - SKIPPED_PREFIX;
+            *dropped = size - SKIPPED_PREFIX;
+            *payload = BytesMut::from(&payload[..SKIPPED_PREFIX]);
+        }
+        *next -= 1;
+        if *next > 0 {
             return Ok(None);
         }
         let PartialMessage { control, payload, .. } = partial.remove();
         self.buffered -= payload.len();
+        if let Some(limit) = exceeded {
+            self.skipped = Some(Box::new(control.with_payload(payload.freeze())?));
+            return Err(FrameError::TooLarge { size, limit });
+        }
         Ok(Some(control.with_payload(pool.split_and_keep(payload))?))
     }
 }

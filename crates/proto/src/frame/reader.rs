@@ -5,7 +5,7 @@ use beamline_term::Origin;
 use bytes::buf::{BufMut, Limit};
 use bytes::{Buf, Bytes, BytesMut};
 
-use super::fragment::{CONTINUATION_HEADER_LEN, FRAGMENT_SIZE, Reassembly};
+use super::fragment::{CONTINUATION_HEADER_LEN, FRAGMENT_SIZE, Reassembly, SKIPPED_PREFIX};
 use super::pool::BufferPool;
 use super::reply::{AliasMessage, Reply};
 use super::{Form, Frame, FrameError};
@@ -64,6 +64,8 @@ struct LargeFrame {
     counted: usize,
     /// The number of bytes still to be received.
     remaining: usize,
+    /// The start and the size of a message that is too large, whose other bytes are dropped as they arrive.
+    skipped: Option<(Box<Message>, usize)>,
 }
 
 impl Reader {
@@ -98,6 +100,20 @@ impl Reader {
     #[must_use]
     pub fn with_total_limit(self, bytes: usize) -> Reader {
         Reader { total_limit: Some(bytes), ..self }
+    }
+
+    /// Makes the reader drop a message that exceeds its limit, except for the start. After such a message has passed,
+    /// [`Reader::next_frame`] fails with [`FrameError::TooLarge`], and [`Reader::take_skipped`] returns that start.
+    #[must_use]
+    pub fn skipping_large_messages(mut self) -> Reader {
+        self.reassembly.skip_above = Some(self.limit);
+        self
+    }
+
+    /// Returns the message that the last error was about, with a truncated payload, if it was
+    /// [skipped](Reader::skipping_large_messages). Reading can then continue.
+    pub fn take_skipped(&mut self) -> Option<Message> {
+        self.reassembly.skipped.take().map(|message| *message)
     }
 
     /// Enables the fast paths for the node whose references have the given origin.
@@ -246,7 +262,8 @@ impl Reader {
     /// Returns the next frame, or `None` if more bytes are needed.
     ///
     /// # Errors
-    /// Fails if the peer violates the protocol or exceeds a limit. The connection must then be closed.
+    /// Fails if the peer violates the protocol or exceeds a limit. The connection must then be closed, unless the
+    /// message was [skipped](Reader::take_skipped).
     pub fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         if self.body.is_some() {
             return self.continue_large_frame();
@@ -259,6 +276,9 @@ impl Reader {
             // A tick means that the connection is idle, so free the pooled buffers.
             self.pool.clear();
             return Ok(Some(Frame::Tick));
+        }
+        if length > self.limit && self.reassembly.skip_above.is_some() && !self.is_fragment() {
+            return self.begin_skipped_frame(length);
         }
         let size = length.saturating_add(self.reassembly.buffered());
         match self.total_limit {
@@ -278,6 +298,37 @@ impl Reader {
         self.frame(body).map(Some)
     }
 
+    fn is_fragment(&self) -> bool {
+        self.form == Form::Header && matches!(self.buffer[4..], [131, 69 | 70, ..])
+    }
+
+    /// Returns the size at which a fragmented message is an error before its end.
+    fn fragmented_limit(&self) -> usize {
+        if self.reassembly.skip_above.is_some() { usize::MAX } else { self.limit }
+    }
+
+    /// Keeps the start of a whole message that is too large, once that has arrived, and starts to drop the rest.
+    #[cold]
+    fn begin_skipped_frame(&mut self, length: usize) -> Result<Option<Frame>, FrameError> {
+        let Some(start) = self.buffer.get(4..4 + length.min(SKIPPED_PREFIX)) else { return Ok(None) };
+        let message = match (self.form, start) {
+            (Form::PassThrough, [112, body @ ..]) => Message::decode(&Bytes::copy_from_slice(body), true).ok(),
+            (Form::Header, [131, 68, 0, body @ ..]) => Message::decode(&Bytes::copy_from_slice(body), false).ok(),
+            _ => None,
+        };
+        let message = message.ok_or(FrameError::TooLarge { size: length, limit: self.limit })?;
+        let arrived = length.min(self.buffer.len() - 4);
+        self.buffer.advance(4 + arrived);
+        self.body = Some(LargeFrame {
+            sequence: None,
+            memory: BytesMut::with_capacity(GROWTH_STEP),
+            counted: 0,
+            remaining: length - arrived,
+            skipped: Some((Box::new(message), length)),
+        });
+        self.continue_large_frame()
+    }
+
     /// Moves a partly received large frame to its final buffer, once enough of its header has arrived to choose one.
     fn begin_large_frame(&mut self, length: usize) -> Result<Option<Frame>, FrameError> {
         let Some(&head) = self.buffer.get(4..).and_then(<[u8]>::first_chunk::<CONTINUATION_HEADER_LEN>) else {
@@ -289,19 +340,21 @@ impl Reader {
             self.buffer.advance(2);
             let sequence = self.buffer.get_u64();
             let number = self.buffer.get_u64();
+            let limit = self.fragmented_limit();
             let memory = self.reassembly.buffer_for(sequence, number)?;
-            check_size(memory.len().saturating_add(length - CONTINUATION_HEADER_LEN), self.limit)?;
+            check_size(memory.len().saturating_add(length - CONTINUATION_HEADER_LEN), limit)?;
             let mut memory = std::mem::take(memory);
             let counted = memory.len();
             memory.extend_from_slice(&self.buffer);
-            LargeFrame { sequence: Some(sequence), memory, counted, remaining: length - CONTINUATION_HEADER_LEN }
+            let remaining = length - CONTINUATION_HEADER_LEN;
+            LargeFrame { sequence: Some(sequence), memory, counted, remaining, skipped: None }
         } else {
             // The number of the first fragment is the total number of fragments.
             let fragments = if self.is_first_fragment(&head) { (&head[10..]).get_u64() } else { 1 };
             let expected = (fragments as usize).saturating_mul(FRAGMENT_SIZE).max(length);
             let mut memory = self.pool.take_growing(length.min(self.buffer.len() + GROWTH_STEP), expected);
             memory.extend_from_slice(&self.buffer);
-            LargeFrame { sequence: None, memory, counted: 0, remaining: length }
+            LargeFrame { sequence: None, memory, counted: 0, remaining: length, skipped: None }
         };
         self.buffer.clear();
         self.body = Some(body);
@@ -317,9 +370,17 @@ impl Reader {
         if body.sequence.is_some() {
             self.reassembly.add_buffered(arrived);
         }
+        if body.skipped.is_some() {
+            body.memory.clear();
+            body.counted = 0;
+        }
         if body.remaining > 0 {
             self.body = Some(body);
             return Ok(None);
+        }
+        if let Some((message, size)) = body.skipped {
+            self.reassembly.skipped = Some(message);
+            return Err(FrameError::TooLarge { size, limit: self.limit });
         }
         match body.sequence {
             Some(sequence) => {
@@ -366,8 +427,9 @@ impl Reader {
                     expect_no_atoms(&mut body)?;
                     return Ok(part(self.reassembly.first(sequence, number, body)?));
                 }
+                let limit = self.fragmented_limit();
                 let memory = self.reassembly.buffer_for(sequence, number)?;
-                check_size(memory.len() + body.len(), self.limit)?;
+                check_size(memory.len() + body.len(), limit)?;
                 memory.extend_from_slice(&body);
                 self.reassembly.add_buffered(body.len());
                 Ok(part(self.reassembly.finish_fragment(sequence, None, &mut self.pool)?))

@@ -1,6 +1,9 @@
 //! Splits received batches into frames, and puts large frames together from their parts.
+//!
+//! A frame above the limit is dropped part by part, so that it only fails its own call.
 
-use bytes::{Bytes, BytesMut};
+use beamline_node::internal::TooLarge;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::{MAX_TRANSFERS, ProtocolError};
 use crate::HashMap;
@@ -11,14 +14,57 @@ const HEADER_ALLOWANCE: usize = 64 << 10;
 
 /// The incomplete frames of one end of a channel, by call.
 pub struct Inbox {
-    transfers: HashMap<u64, BytesMut>,
-    max_size: usize,
+    transfers: HashMap<u64, Incoming>,
+    limit: usize,
+}
+
+#[derive(Default)]
+struct Incoming {
+    buffer: BytesMut,
+    /// How many more bytes belong to a frame that is being dropped.
+    skip: usize,
+}
+
+/// What is left of a frame above the limit. It is the payload of [`frame::OVERSIZED`].
+#[derive(Debug, PartialEq)]
+pub struct Oversized {
+    /// The kind of that frame.
+    pub kind: u8,
+    /// The first 8 bytes of its payload. For entities, that is the number of the request.
+    pub number: u64,
+    /// Its size, and the limit.
+    pub too_large: TooLarge,
+}
+
+impl Oversized {
+    /// Reads the payload of [`frame::OVERSIZED`].
+    pub fn read(mut payload: &[u8]) -> Result<Oversized, ProtocolError> {
+        if payload.len() != 17 {
+            return Err(ProtocolError("a frame of a reserved kind"));
+        }
+        let kind = payload.get_u8();
+        let number = payload.get_u64();
+        let too_large = TooLarge { size: payload.get_u32() as usize, limit: payload.get_u32() as usize };
+        Ok(Oversized { kind, number, too_large })
+    }
+
+    /// Returns the replacement for the frame that `buffer` starts with, once enough of that has arrived.
+    fn replace(buffer: &[u8], limit: usize) -> Option<Frame> {
+        let mut start = buffer.get(..HEADER_SIZE + 8)?;
+        let size = start.get_u32();
+        let mut payload = vec![start.get_u8()];
+        let call = start.get_u64();
+        payload.put_slice(start);
+        payload.put_u32(size);
+        payload.put_u32(limit as u32);
+        Some(Frame { kind: frame::OVERSIZED, call, payload: payload.into() })
+    }
 }
 
 impl Inbox {
     /// Creates an inbox for terms up to the node's limit for a message.
     pub fn new(max_message: usize) -> Inbox {
-        Inbox { transfers: HashMap::default(), max_size: max_message.min(MAX_TERM_SIZE) + HEADER_ALLOWANCE }
+        Inbox { transfers: HashMap::default(), limit: max_message.min(MAX_TERM_SIZE) }
     }
 
     /// Passes on each frame that `batch` contains or completes.
@@ -44,25 +90,36 @@ impl Inbox {
         part: &Frame,
         handle: &mut impl FnMut(Frame) -> Result<(), ProtocolError>,
     ) -> Result<(), ProtocolError> {
-        let mut buffer = self.transfers.remove(&part.call).unwrap_or_default();
-        buffer.extend_from_slice(&part.payload);
-        while let Some(size) = frame::payload_size(&buffer) {
-            if size > self.max_size {
-                return Err(ProtocolError("a term above the limit for a message"));
-            }
-            if !frame::is_complete(&buffer) {
-                break;
-            }
-            if let Some(frame) = Frame::split(&mut buffer.split_to(HEADER_SIZE + size).freeze()) {
-                handle(frame)?;
-            }
+        let mut incoming = self.transfers.remove(&part.call).unwrap_or_default();
+        incoming.buffer.extend_from_slice(&part.payload);
+        while let Some(frame) = incoming.next_frame(self.limit)? {
+            handle(frame)?;
         }
-        if !buffer.is_empty() {
-            self.transfers.insert(part.call, buffer);
+        if !incoming.buffer.is_empty() || incoming.skip > 0 {
+            self.transfers.insert(part.call, incoming);
         }
         if self.transfers.len() > MAX_TRANSFERS {
             return Err(ProtocolError("too many large terms at once"));
         }
         Ok(())
+    }
+}
+
+impl Incoming {
+    fn next_frame(&mut self, limit: usize) -> Result<Option<Frame>, ProtocolError> {
+        let skipped = self.skip.min(self.buffer.len());
+        self.buffer.advance(skipped);
+        self.skip -= skipped;
+        let Some(size) = frame::payload_size(&self.buffer) else { return Ok(None) };
+        if size > MAX_TERM_SIZE + HEADER_ALLOWANCE {
+            return Err(ProtocolError("a term above the limit of the protocol"));
+        }
+        if size > limit + HEADER_ALLOWANCE {
+            return Ok(Oversized::replace(&self.buffer, limit).inspect(|_| self.skip = HEADER_SIZE + size));
+        }
+        if !frame::is_complete(&self.buffer) {
+            return Ok(None);
+        }
+        Ok(Frame::split(&mut self.buffer.split_to(HEADER_SIZE + size).freeze()))
     }
 }

@@ -21,8 +21,8 @@ use bytes::Bytes;
 use tracing::warn;
 
 use self::heartbeat::Heartbeat;
-pub use self::inbox::Inbox;
-pub use self::listener::listen;
+pub use self::inbox::{Inbox, Oversized};
+pub use self::listener::{listen, set_listed};
 pub use self::outbox::Outbox;
 pub use self::withdrawals::Role;
 use crate::frame::{Frame, MAX_SMALL_SIZE, encoded};
@@ -309,10 +309,19 @@ mod tests {
     }
 
     #[test]
-    fn frame_above_the_limit_is_rejected_at_its_first_part() {
+    fn frame_above_the_limit_is_reported_at_its_first_part_and_spares_the_next() {
         let outbox = Outbox::new(None);
-        outbox.push_term(ITEM, 1, vec![0; 2 << 20]);
-        let first = outbox.take().remove(0);
-        assert!(Inbox::new(1 << 20).read(first.into(), |_| Ok(())).is_err());
+        let mut inbox = Inbox::new(1 << 20);
+        outbox.push(ITEM, 1, &7_u64.to_be_bytes(), vec![0; 2 << 20]);
+        outbox.push_term(ITEM, 1, vec![0; 10]);
+        let [first] = &transfer(&outbox, &mut inbox)[..] else { panic!("expected one frame") };
+        assert_eq!((first.kind, first.call), (crate::frame::OVERSIZED, 1));
+        let too_large = beamline_node::internal::TooLarge { size: (2 << 20) + 8, limit: 1 << 20 };
+        assert_eq!(Oversized::read(&first.payload), Ok(Oversized { kind: ITEM, number: 7, too_large }));
+        let mut later = Vec::new();
+        while outbox.size() > 0 {
+            later.extend(transfer(&outbox, &mut inbox).iter().map(|frame| (frame.kind, frame.payload.len())));
+        }
+        assert_eq!(later, [(ITEM, 11)]);
     }
 }

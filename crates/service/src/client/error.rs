@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::TooLarge;
 use beamline_node::{CallError, CallFailure, FailureKind, NodeName, PgError, Raise};
 use beamline_term::{Atom, Term, atom, serde};
 
@@ -22,7 +23,7 @@ pub enum ErrorKind {
     Overloaded,
     /// No replica has the function or can decode its arguments. The call did not run.
     NotUnderstood,
-    /// The request cannot be encoded, or belongs to another module. It was not sent.
+    /// The request cannot be encoded, is too large, or belongs to another module. It did not run.
     InvalidRequest,
     /// There was no reply in time. The call may have run, and may still be running.
     Timeout,
@@ -30,7 +31,7 @@ pub enum ErrorKind {
     ReplicaDown,
     /// The function raised, threw or exited, or a stream's function returned `{:error, reason}`. See [`ServiceError::raised`].
     Raised,
-    /// The function ran, but its reply cannot be decoded into the expected type.
+    /// The function ran, but its reply is too large, or cannot be decoded into the expected type.
     InvalidReply,
 }
 
@@ -55,6 +56,10 @@ pub(super) enum Failure {
     Arguments { function: String, source: serde::Error },
     #[error("cannot call {function}: the arguments exceed 512 MiB")]
     TooLarge { function: String },
+    #[error("cannot call {callee}: {node} dropped the request, because {too_large}")]
+    OversizedRequest { callee: String, node: NodeName, too_large: TooLarge },
+    #[error("cannot receive the reply from {callee} on {node}: {too_large}")]
+    OversizedReply { callee: String, node: NodeName, too_large: TooLarge },
     #[error("cannot call {function}: its name exceeds the 255 characters of an atom")]
     LongName { function: String },
     #[error("cannot send a request for {module}.{function} to the service {service}")]
@@ -80,6 +85,10 @@ impl Exception {
         Exception(atom("error"), reason, Term::nil())
     }
 
+    pub(super) fn too_large(&self) -> Option<TooLarge> {
+        TooLarge::from_reason(&self.1)
+    }
+
     fn to_call_error(&self, callee: &str, node: &NodeName) -> CallError {
         let Exception(class, reason, stack) = self;
         let node = node.with_callee(callee.to_owned());
@@ -102,12 +111,13 @@ impl ServiceError {
             Failure::NotUnderstood { .. } => ErrorKind::NotUnderstood,
             Failure::Arguments { .. }
             | Failure::TooLarge { .. }
+            | Failure::OversizedRequest { .. }
             | Failure::LongName { .. }
             | Failure::OtherModule { .. } => ErrorKind::InvalidRequest,
             Failure::Timeout { .. } => ErrorKind::Timeout,
             Failure::ReplicaDown { .. } | Failure::Interrupted { .. } => ErrorKind::ReplicaDown,
             Failure::Raised { .. } => ErrorKind::Raised,
-            Failure::Reply { .. } => ErrorKind::InvalidReply,
+            Failure::Reply { .. } | Failure::OversizedReply { .. } => ErrorKind::InvalidReply,
         }
     }
 

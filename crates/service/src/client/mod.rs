@@ -14,7 +14,7 @@ mod link;
 mod options;
 mod pool;
 mod request;
-mod round_trip;
+pub(crate) mod round_trip;
 mod stream;
 mod survey;
 mod telemetry;

@@ -7,10 +7,9 @@ use ::serde::Serialize;
 use ::serde::de::DeserializeOwned;
 use beamline_node::CallFailure;
 use beamline_node::internal::activity::{MethodName, record_failed_call};
-use beamline_node::internal::{discovery, hosting};
-use beamline_term::codec::Decoder;
+use beamline_node::internal::{detaching_decoder, discovery, hosting};
 use beamline_term::internal::read_reply;
-use beamline_term::serde::{self, from_bytes};
+use beamline_term::serde;
 use beamline_term::{Atom, atom};
 use bytes::Bytes;
 use tokio::task::coop::consume_budget;
@@ -22,6 +21,7 @@ use super::distance::{self, Candidate, TRIAL_INTERVAL};
 use super::error::{ErrorKind, Exception, Failure, ServiceError};
 use super::link::{Attempt, Event, Link};
 use super::pool::Pool;
+use super::round_trip::hint_for;
 use super::telemetry::RetryReason;
 use crate::frame::{self, CallHeader};
 
@@ -180,8 +180,8 @@ impl Request {
         let link = self.choose(tried, now)?;
         // A stream's timeout applies to each item, so the replica has no deadline for it.
         let timeout = (!self.is_stream).then_some(remaining);
-        let needed_by = self.needed_by.filter(|time| *time > now);
-        let hint = needed_by.map(|time| time - now).filter(|hint| *hint < remaining && link.takes_hints());
+        let left = self.needed_by.filter(|time| *time > now).map(|time| time - now);
+        let hint = hint_for(remaining, left, timeout.and(link.round_trip())).filter(|_| link.takes_hints());
         let header = CallHeader { timeout, hint, trace: self.trace.clone() };
         let kind = if self.is_stream { frame::STREAM } else { frame::CALL };
         let attempt = header.with_pieces(self.function, |head| link.start(kind, head, &self.arguments, now))?;
@@ -237,6 +237,9 @@ impl Request {
         let (why, exception): (Atom, Exception) = self.decode(link, term)?;
         let callee = self.callee();
         let node = link.node.clone();
+        if let Some(too_large) = exception.too_large() {
+            return Err(Failure::OversizedRequest { callee, node, too_large }.into());
+        }
         let has_alternative = self.has_alternative(link, history);
         let reason = match why.as_str() {
             "draining" => {
@@ -308,6 +311,9 @@ impl Request {
                 let exception = self.decode(link, &term)?;
                 Err(Failure::Raised { callee: self.callee(), node: link.node.clone(), exception }.into())
             }
+            Event::Oversized(too_large) => {
+                Err(Failure::OversizedReply { callee: self.callee(), node: link.node.clone(), too_large }.into())
+            }
             // A refusal only gets here after an item, when the call has run.
             Event::Refused(_) | Event::Frozen | Event::Lost => Err(self.lost(link)),
         }
@@ -330,7 +336,7 @@ impl Request {
     }
 
     fn decode<T: DeserializeOwned>(&self, link: &Link, term: &Bytes) -> Result<T, ServiceError> {
-        from_bytes(term).map_err(|source| self.wrong_reply(link, source))
+        read_term(term).map_err(|source| self.wrong_reply(link, source))
     }
 
     fn wrong_reply(&self, link: &Link, source: serde::Error) -> ServiceError {
@@ -364,9 +370,17 @@ pub(super) async fn fail<T>(error: ServiceError) -> Result<T, ServiceError> {
 }
 
 fn read_result<T: DeserializeOwned>(term: &Bytes) -> Result<T, serde::Error> {
-    let mut decoder = Decoder::new(term);
+    let mut decoder = detaching_decoder(term);
     decoder.version()?;
     read_reply(&mut decoder)
+}
+
+fn read_term<T: DeserializeOwned>(term: &Bytes) -> Result<T, serde::Error> {
+    let mut decoder = detaching_decoder(term);
+    decoder.version()?;
+    let value = serde::read(&mut decoder)?;
+    decoder.finish()?;
+    Ok(value)
 }
 
 impl History {

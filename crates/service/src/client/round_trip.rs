@@ -16,8 +16,21 @@ const PERIOD: u32 = 30;
 /// The link's ticks between two probes, once the distance is known.
 const PROBE_TICKS: u32 = 10;
 
+/// A round trip below one part in this many of a call's time is not worth a hint, because a queue allows for twice as much.
+const NEGLIGIBLE_SHARE: u32 = 32;
+
+/// Returns the hint for a call with this timeout, given the time that its own caller has `left`. The call must end one round
+/// trip earlier than either, or its reply is late.
+#[inline]
+pub fn hint_for(timeout: Duration, left: Option<Duration>, round_trip: Option<Duration>) -> Option<Duration> {
+    let time = left.map_or(timeout, |left| left.min(timeout));
+    let round_trip = round_trip.filter(|round_trip| round_trip.saturating_mul(NEGLIGIBLE_SHARE) > time);
+    Some(round_trip.map_or(time, |round_trip| time.saturating_sub(round_trip))).filter(|hint| *hint < timeout)
+}
+
+/// The recent probes of one link.
 #[derive(Default)]
-pub(super) struct RoundTrip {
+pub struct RoundTrip {
     /// The probes without an answer. Answers arrive in order and name no probe, so only the oldest is measured.
     unanswered: u32,
     sent_at: Option<Instant>,
@@ -29,12 +42,13 @@ pub(super) struct RoundTrip {
 
 impl RoundTrip {
     /// Counts a tick, and returns whether the next probe is due.
-    pub(super) fn tick(&mut self) -> bool {
+    pub fn tick(&mut self) -> bool {
         self.ticks_since_probe = self.ticks_since_probe.saturating_add(1);
         self.unanswered == 0 && (self.samples < MIN_SAMPLES || self.ticks_since_probe >= PROBE_TICKS)
     }
 
-    pub(super) fn probe_sent(&mut self, now: Instant) {
+    /// Records that a probe was sent.
+    pub fn probe_sent(&mut self, now: Instant) {
         if self.unanswered == 0 {
             self.sent_at = Some(now);
         }
@@ -42,7 +56,8 @@ impl RoundTrip {
         self.ticks_since_probe = 0;
     }
 
-    pub(super) fn probe_answered(&mut self, now: Instant) {
+    /// Records the answer to the oldest probe.
+    pub fn probe_answered(&mut self, now: Instant) {
         self.unanswered = self.unanswered.saturating_sub(1);
         let Some(sent_at) = self.sent_at.take() else { return };
         let sample = now - sent_at;
@@ -55,7 +70,8 @@ impl RoundTrip {
         self.samples = self.samples.wrapping_add(1);
     }
 
-    pub(super) fn estimate(&self) -> Option<Duration> {
+    /// Returns the round trip, once it is known.
+    pub fn estimate(&self) -> Option<Duration> {
         (self.samples >= MIN_SAMPLES).then_some(self.shortest[0].min(self.shortest[1]))
     }
 }

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::lone_call::{LoneCall, MAX_INLINE_SIZE};
 use super::statistics::{Ending, FunctionStatistics};
 use super::{Exports, Replica, Work};
-use crate::channel::{Channel, Endpoint, Outbox, ProtocolError};
+use crate::channel::{Channel, Endpoint, Outbox, Oversized, ProtocolError};
 use crate::context::{CallTime, Output};
 use crate::frame::{self, CallHeader, Frame};
 use crate::lock;
@@ -88,6 +88,21 @@ impl Session {
             *announced = Arc::clone(exports);
             self.outbox.push_term(frame::READY, 0, exports.description.clone());
         }
+    }
+
+    /// Fails a call whose frame was dropped for its size, in a form that no client repeats until its timeout.
+    #[cold]
+    fn reject_oversized(&self, frame: &Frame, work: Work) -> Result<(), ProtocolError> {
+        let Oversized { kind: frame::CALL | frame::STREAM, too_large, .. } = Oversized::read(&frame.payload)? else {
+            return Err(ProtocolError("a term above the limit for a message"));
+        };
+        if work == Work::Forwarding {
+            let text = format!("{} dropped the request, because {too_large}", self.replica.node.name());
+            reply(&self.outbox, frame.call, Err(Raise::error((atom("entity"), atom("invalid_request"), text))));
+        } else {
+            refuse(&self.outbox, frame.call, "not_understood", Raise::error(too_large.reason()));
+        }
+        Ok(())
     }
 
     fn start_call(
@@ -217,6 +232,7 @@ impl Endpoint for Session {
                     self.calls.cancel(frame.call);
                     self.outbox.withdraw(frame.call, Duration::ZERO);
                 }
+                frame::OVERSIZED => self.reject_oversized(&frame, batch.exports.work)?,
                 frame::PROBE => self.outbox.push_term(frame::PROBE, 0, frame::encoded(&Term::nil())),
                 _ => {}
             }

@@ -148,12 +148,15 @@ fn delay(
 }
 
 async fn start_node(network: impl Transport, number: u8) -> Node {
+    builder(network, number).start().await.expect("the node starts")
+}
+
+pub(crate) fn builder(network: impl Transport, number: u8) -> beamline::NodeBuilder {
     let port = u16::from(number) + 1;
     let builder = Node::builder(format!("n{number}@memory")).cookie("secret").visibility(Visibility::Hidden);
     let builder = builder.transport(network).epmd(Epmd::None).listen(Listen::Ports(port, port));
     // Only the replicas dial, and the caller has the first port.
-    let builder = builder.resolver(async |_: NodeName| Ok(Route::port(Ipv4Addr::LOCALHOST.into(), 1)));
-    builder.start().await.expect("the node starts")
+    builder.resolver(async |_: NodeName| Ok(Route::port(Ipv4Addr::LOCALHOST.into(), 1)))
 }
 
 /// `sleep` and its idempotent twin `nap` return the replica's number. `count` streams the numbers below a limit.

@@ -7,6 +7,8 @@ mod distance;
 mod failures;
 mod limits;
 mod metrics;
+mod overload;
 mod protocol;
 mod rules;
+mod sizes;
 mod streams;

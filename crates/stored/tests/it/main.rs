@@ -10,6 +10,7 @@ mod http;
 mod job_choices;
 mod job_faults;
 mod operators;
+mod overload;
 mod pipelining;
 mod renames;
 mod shortcuts;

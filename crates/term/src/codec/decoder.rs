@@ -412,4 +412,15 @@ impl<'a> Decoder<'a> {
             tag => Err(self.unexpected(tag, "a binary")),
         }
     }
+
+    /// Reads a binary that a program may store. A small part of a large input is copied, because it would keep all of
+    /// that input in memory.
+    #[inline]
+    pub(crate) fn binary_to_keep(&mut self) -> Result<Binary> {
+        const SMALL_INPUT: usize = 4 << 10;
+        const LARGE_BINARY: usize = 16 << 10;
+        let binary = self.binary()?;
+        let pins_input = self.input.len() > SMALL_INPUT && binary.len() < LARGE_BINARY.min(self.input.len() / 4);
+        Ok(if pins_input { Binary::from(&binary[..]) } else { binary })
+    }
 }

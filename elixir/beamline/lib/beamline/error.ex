@@ -18,7 +18,7 @@ defmodule Beamline.Error do
   | `:unavailable` | `:no` | 503 | Nothing took the call. |
   | `:overloaded` | `:no` | 503 | A limit was reached. |
   | `:not_understood` | `:no` | 500 | The function is unknown, or an argument has the wrong type. |
-  | `:invalid_request` | `:no` | 500 | An entity's id or key is invalid, or its events are gone. |
+  | `:invalid_request` | `:no` | 500 | The request is too large, an entity's id or key is invalid, or its events are gone. |
   | `:timeout` | `:maybe` | 504 | There was no reply in time. |
   | `:node_down` | `:maybe` | 502 | The program or node was lost during the call. |
   | `:fault` | `:maybe` | 500 | The function failed or panicked. |

@@ -73,6 +73,10 @@ defmodule Beamline.Failure do
   defp describe(:entity, {:error, {:entity, kind, text}, _stack}), do: {Map.get(@entity_kinds, kind, :fault), text}
   defp describe(:stream, {:error, reason, _stack}), do: {:refused, "the stream ended with #{inspect(reason)}"}
 
+  defp describe(:not_understood, {:error, {:too_large, size, limit}, _stack}),
+    do:
+      {:invalid_request, "the request is too large, with #{size} bytes where the replica's max_message allows #{limit}"}
+
   defp describe(:not_understood, caught),
     do: {:not_understood, "#{format(caught)}; check the arguments, and that both ends have this version"}
 

@@ -13,8 +13,9 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use beamline_node::NodeName;
+use beamline_node::internal::TooLarge;
 use beamline_node::internal::hosting::InputMeter;
-use beamline_service::internal::Outbox;
+use beamline_service::internal::{Outbox, RoundTrip};
 use beamline_term::Pid;
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -64,6 +65,7 @@ pub(super) struct Host {
     pub(super) takes_waits: bool,
     pub(super) takes_hints: bool,
     pub(super) input: InputMeter,
+    pub(super) round_trip: RoundTrip,
     pub(super) silent_ticks: u32,
     pub(super) is_silent: bool,
     /// Whether its outbox was above its limit at the latest tick.
@@ -218,6 +220,13 @@ impl Routes {
         waker
     }
 
+    /// Fails a request whose reply was dropped for its size. Another attempt would end in the same way.
+    pub(super) fn reply_dropped(&mut self, link: LinkId, number: u64, too_large: TooLarge) -> Option<Waker> {
+        let request = self.requests.get_mut(&number)?;
+        let is_sent = matches!(request.progress, Progress::Sent(owner) if owner.link == link);
+        if is_sent { request.finish(Err(Failure::OversizedReply(too_large))) } else { None }
+    }
+
     pub(super) fn refused(&mut self, link: LinkId, Refused { number, refusal, text }: Refused) {
         let text = beamline_term::escape_controls(&text).to_string();
         let shards = self.routes.len() as u16;
@@ -243,6 +252,7 @@ impl Routes {
             Refusal::StartFailed => Failure::StartFailed(node, text),
             Refusal::Expired => Failure::Expired(node),
             Refusal::Cycle => Failure::Cycle(text),
+            Refusal::TooLarge => Failure::Dropped(node, text),
             Refusal::Exited => Failure::Exited(node, text),
         };
         if matches!(

@@ -2,6 +2,7 @@
 //! reason of the process. Any other exported function runs only for its side effects.
 
 mod exit_reason;
+mod oversized;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use self::exit_reason::ExitReason;
+pub(crate) use self::oversized::reject_oversized;
 use super::running::CallPermit;
 use super::{Calls, InFlightCall};
 use crate::connection::Connection;

@@ -9,10 +9,10 @@ use beamline_term::codec::Decoder;
 use beamline_term::serde::from_bytes;
 use bytes::Bytes;
 use tokio::time::Instant;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::{Event, Link, State, Status};
-use crate::channel::{Endpoint, Outbox, ProtocolError};
+use crate::channel::{Endpoint, Outbox, Oversized, ProtocolError};
 use crate::client::failures::is_failure;
 use crate::frame::{self, Frame};
 use crate::lock;
@@ -30,6 +30,7 @@ impl Link {
             frame::RAISE => Event::Raised(payload),
             frame::REFUSED => Event::Refused(payload),
             frame::ITEM => Event::Item(payload),
+            frame::OVERSIZED => return self.handle_oversized(state, call, &payload),
             _ => return self.handle_notice(state, kind, payload).map(|()| None),
         };
         // A call that is not in the table was cancelled.
@@ -49,6 +50,18 @@ impl Link {
             }
         }
         Ok(pending.add(event))
+    }
+
+    #[cold]
+    fn handle_oversized(&self, state: &mut State, call: u64, payload: &[u8]) -> Result<Option<Waker>, ProtocolError> {
+        let Oversized { kind, too_large, .. } = Oversized::read(payload)?;
+        if !matches!(kind, frame::RETURN | frame::RAISE | frame::REFUSED | frame::ITEM | frame::MESSAGE) {
+            return Err(ProtocolError("a term above the limit for a message"));
+        }
+        warn!(peer = %self.node, "dropped a message from a replica, because {too_large}");
+        // Each such frame of a call that has already failed would otherwise queue an event.
+        let is_first = |call: &&mut super::PendingCall| !matches!(call.events.back(), Some(Event::Oversized(_)));
+        Ok(state.calls.get_mut(&call).filter(is_first).and_then(|call| call.add(Event::Oversized(too_large))))
     }
 
     fn handle_notice(&self, state: &mut State, kind: u8, payload: Bytes) -> Result<(), ProtocolError> {

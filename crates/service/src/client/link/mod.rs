@@ -53,6 +53,8 @@ pub(super) enum Event {
     Raised(Bytes),
     Refused(Bytes),
     Item(Bytes),
+    /// A result or an item was dropped for its size. The call counts as running, so dropping its attempt cancels a stream.
+    Oversized(beamline_node::internal::TooLarge),
     /// The replica is silent, but may still reply.
     Frozen,
     Lost,
@@ -129,7 +131,7 @@ impl PendingCall {
         if self.has_ended {
             return None;
         }
-        self.has_ended = !matches!(event, Event::Item(_) | Event::Frozen);
+        self.has_ended = !matches!(event, Event::Item(_) | Event::Oversized(_) | Event::Frozen);
         match self.has_ended {
             true => self.ending = Some(event),
             false => self.events.push_back(event),

@@ -107,7 +107,7 @@ impl<'d, 'de> Deserializer<'d, 'de> {
                 _ => Err(self.type_mismatch("an atom")),
             },
             marker::BYTES if self.decoder.peek_tag()? == tag::BINARY => {
-                passthrough::read(Term::Binary(self.decoder.binary()?), visitor)
+                passthrough::read(Term::Binary(self.decoder.binary_to_keep()?), visitor)
             }
             marker::BYTES => de::Deserializer::deserialize_bytes(self, visitor),
             marker::CHARLIST => with_charlists(self, |inner| visitor.visit_newtype_struct(inner)),

@@ -10,6 +10,7 @@ defmodule Beamline.Replica.Session do
 
   # A client must not be able to fill the VM's process table.
   @max_calls 10_000
+  @max_batch_size 64 * 1024
   # How often deadlines are checked. They only matter if the client cannot cancel its calls.
   @sweep_interval 100
   # The number of waiting results that the session takes without returning to its loop.
@@ -125,7 +126,8 @@ defmodule Beamline.Replica.Session do
           deadline: if(hint, do: now + hint, else: deadline),
           telemetry?: state.exports.config.telemetry?,
           carrier: if(state.exports.config.traces?, do: carrier, else: ""),
-          term: term
+          # A call that waits for its turn would keep its whole batch in memory.
+          term: if(function.limiter && byte_size(term) < @max_batch_size, do: :binary.copy(term), else: term)
         }
 
         if map_size(state.calls) >= @max_calls or Abandoned.full?(state.abandoned, function.key),

@@ -88,7 +88,7 @@ defmodule Beamline.Service.Request do
     # A stream's timeout applies to each item, so the replica has no deadline for it.
     limit = if request.kind == :call and timeout < @max_milliseconds, do: timeout + 1, else: 0
     term = encode(request.term, link)
-    hint = if request.kind == :call and link.hints?, do: Deadline.limit(timeout), else: timeout
+    hint = if request.kind == :call and link.hints?, do: minus_round_trip(Deadline.limit(timeout), link), else: timeout
     term = if hint < timeout, do: Frame.hint(term, hint), else: term
     frame = Frame.call(request.kind, request.id, limit, request.carrier, term)
     frames = if request.demand == [], do: frame, else: [frame, request.demand]
@@ -98,6 +98,13 @@ defmodule Beamline.Service.Request do
     {handle, event} = exchange(request, link, {phase, frames}, timeout)
     handle_event(event, handle, request, version)
   end
+
+  # A call must end one round trip before its caller gives up. `hint_for` in Rust's `round_trip.rs` has the same rule.
+  defp minus_round_trip(time, %{round_trip: microseconds})
+       when is_integer(time) and is_integer(microseconds) and 32 * microseconds > 1000 * time,
+       do: max(time - div(microseconds, 1000), 0)
+
+  defp minus_round_trip(time, _link), do: time
 
   defp exchange(%{probe: nil} = request, link, message, timeout),
     do: Reply.request(link.pid, request.id, message, timeout)
@@ -136,6 +143,9 @@ defmodule Beamline.Service.Request do
       {:draining, _exception} ->
         Link.retire(link)
         retry(request)
+
+      {:not_understood, {:error, {:too_large, _size, _limit}, _stack} = exception} ->
+        refuse(%{request | refusal: exception})
 
       # An overloaded replica might understand the call later, so that is the more useful failure.
       {:not_understood, exception} ->
