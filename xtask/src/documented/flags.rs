@@ -36,7 +36,8 @@ pub(super) fn failures(pages: &[Page], program: &Path) -> Result<Failures, Error
     let mut failures = Failures::new();
     for (command, flag) in shown {
         let help = help_of(&command);
-        if !help.split(|character: char| !character.is_alphanumeric() && character != '-').any(|word| word == flag) {
+        let wanted = if flag == "--help" { "Usage" } else { &flag };
+        if !help.split(|character: char| !character.is_alphanumeric() && character != '-').any(|word| word == wanted) {
             failures.insert(format!("beamline {command} {flag}"), "the help does not have it".to_owned());
         }
     }
