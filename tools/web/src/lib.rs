@@ -32,7 +32,7 @@
 //! # Limits of the dashboard
 //!
 //! - It samples at most 256 nodes, and keeps 58 KB of history for each.
-//! - A reply from a node is limited to 64 MiB. A larger one closes that connection, and the next query reconnects.
+//! - A reply from a node is limited to 64 MiB. A larger one fails its query.
 //! - The server accepts 512 connections and 128 live pages. Headers must arrive within 10 s, and a body of up to 2 MiB
 //!   within 20 s. A client that reads nothing for 20 s is disconnected.
 //!

@@ -111,8 +111,12 @@ async fn oversized_plain_call_fails_alone() {
         let request = (bytes(3 * limit), 0_usize);
         let result = caller.call::<Binary>(replica.name(), (MODULE, "swap"), &request).await;
         assert_too_large(result, FailureKind::InvalidRequest, limit);
-        assert_too_large(caller.call_server::<Binary>(server.pid(), &request).await, FailureKind::Fault, limit);
-        caller.call_server::<Binary>(server.pid(), (bytes(limit / 2), 0)).await.unwrap();
+        assert_too_large(
+            caller.call_server::<Binary>(server.pid().unwrap(), &request).await,
+            FailureKind::Fault,
+            limit,
+        );
+        caller.call_server::<Binary>(server.pid().unwrap(), (bytes(limit / 2), 0)).await.unwrap();
         other.await.unwrap().unwrap();
     }
 }
@@ -126,7 +130,11 @@ async fn oversized_reply_to_a_plain_call_fails_alone() {
         let request = (bytes(0), 3 * limit);
         let result = caller.call::<Binary>(replica.name(), (MODULE, "swap"), &request).await;
         assert_too_large(result, FailureKind::InvalidReply, limit);
-        assert_too_large(caller.call_server::<Binary>(server.pid(), &request).await, FailureKind::InvalidReply, limit);
+        assert_too_large(
+            caller.call_server::<Binary>(server.pid().unwrap(), &request).await,
+            FailureKind::InvalidReply,
+            limit,
+        );
         other.await.unwrap().unwrap();
     }
 }

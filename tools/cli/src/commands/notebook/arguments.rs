@@ -102,7 +102,7 @@ Cells:
     its pending call. The variables of other cells are kept. A node that does
     not confirm this within 5 s is considered lost.
   - Smart cells show their code. Editing one makes it an ordinary cell.
-  - On a Rust or Erlang node, a call result over 64 MiB closes the connection.
+  - On a Rust or Erlang node, a call with a result over 64 MiB fails.
 
 Saving:
   Set autosave_interval_s in a notebook's metadata to change the delay of 5 s,
