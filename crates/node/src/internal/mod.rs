@@ -34,6 +34,7 @@ use crate::node::Node;
 pub use crate::node::early_drain::drain_on_early_signal;
 pub use crate::process::detaching_decoder;
 use crate::service::mesh;
+use crate::service::pg::Pg;
 pub use crate::signal::shutdown_signal;
 use crate::tls::Tls;
 pub use crate::too_large::TooLarge;
@@ -76,7 +77,7 @@ pub mod transient {
 }
 
 /// Waits until a scope knows the members on each connected peer, or that peer has been silent for 5 s.
-pub async fn ask_peers_for_groups(scope: &crate::Pg) {
+pub async fn ask_peers_for_groups(scope: &Pg) {
     scope.ask_peers().await;
 }
 
