@@ -20,7 +20,8 @@ pub(crate) struct HttpFlags {
     /// Port of the program's HTTP routes, if it has any [default: 4000]
     #[arg(long, value_name = "PORT", env = "PORT")]
     http_port: Option<u16>,
-    /// Address to serve HTTP on [default: all addresses if you give the node a name and a cookie, and otherwise 127.0.0.1]
+    /// Address to serve HTTP on [default: all addresses if flags or variables give the node a name and a cookie. With
+    /// ~/.erlang.cookie, that takes a name beyond loopback, and PORT or discovery. Otherwise 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", env = "BEAMLINE_HTTP_ADDRESS")]
     http_address: Option<IpAddr>,
     /// Serve /metrics and /readyz on this port, which can be the routes' port [default: /metrics is only served on loopback]
