@@ -99,6 +99,9 @@ impl<'d, 'de> Deserializer<'d, 'de> {
     #[inline]
     fn marker_newtype<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
         match name {
+            marker::TERM | marker::BYTES if self.decoder.peek_tag()? == tag::BINARY => {
+                passthrough::read(Term::Binary(self.decoder.binary_to_keep()?), visitor)
+            }
             marker::TERM => passthrough::read(self.decoder.term()?, visitor),
             marker::ATOM => match self.decoder.peek_tag()? {
                 tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
@@ -106,9 +109,6 @@ impl<'d, 'de> Deserializer<'d, 'de> {
                 }
                 _ => Err(self.type_mismatch("an atom")),
             },
-            marker::BYTES if self.decoder.peek_tag()? == tag::BINARY => {
-                passthrough::read(Term::Binary(self.decoder.binary_to_keep()?), visitor)
-            }
             marker::BYTES => de::Deserializer::deserialize_bytes(self, visitor),
             marker::CHARLIST => with_charlists(self, |inner| visitor.visit_newtype_struct(inner)),
             marker::NULL => with_nulls(self, |inner| visitor.visit_newtype_struct(inner)),
