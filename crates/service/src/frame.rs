@@ -87,7 +87,7 @@ pub const TAKEN: u8 = 20;
 pub const STUCK: u8 = 21;
 
 /// Never sent. An inbox passes it on instead of a frame that it has [skipped](crate::channel::Oversized).
-pub const OVERSIZED: u8 = 255;
+pub const OVERSIZED: u8 = 0;
 
 /// A larger frame is sent in parts.
 pub const MAX_SMALL_SIZE: usize = 32 << 10;
