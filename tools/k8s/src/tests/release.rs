@@ -199,8 +199,8 @@ fn tolerates_other_applications() {
     expect(&[("# resource", &pod("queue", "", "image: 'rabbitmq:4', ports: [{containerPort: 4369}]"))], "");
     let cookie = ("# variable", "- {name: RELEASE_COOKIE, value: one}");
     let other = "envFrom: [{secretRef: {}}], env: [{name: RELEASE_COOKIE, value: two}, {name: GROUP, value: nodes}]";
-    expect(&[cookie, ("# resource", &pod("other", "", other))], "k19 k18");
-    expect(&[cookie, ("# resource", &pod("member", "app: shop", other))], "k02 K18");
+    expect(&[cookie, ("# resource", &pod("other", "", other))], "k19 k18 k06");
+    expect(&[cookie, ("# resource", &pod("member", "app: shop", other))], "k02 K18 k06");
 }
 
 #[test]
@@ -277,7 +277,7 @@ fn node_name_must_be_one_that_can_join() {
     for name in ["shop@${POD_IP}", "shop@$POD_IP", "${POD_NAME}@$(POD_IP)", "shop@$(HOST_IP)"] {
         check(name, &[], "K06");
     }
-    check("shop@$(HOST_IP)", &[("containers:", "hostNetwork: true\n      containers:")], "");
+    check("shop@$(HOST_IP)", &[("containers:", "hostNetwork: true\n      containers:")], "k06");
     check("$(POD_NAME)@$(POD_IP)", &[], "K07");
     check("$(POD_NAME)@$(POD_IP)", &[(CONFIG, ""), QUERY], "k07");
 }
@@ -384,8 +384,12 @@ fn env_script_has_the_last_word() {
 #[test]
 fn env_script_may_not_belong_to_one_of_several_workloads() {
     let variables = "env: [{name: RELEASE_NODE, value: shop@10.0.0.1}, {name: GROUP, value: nodes}]";
-    let findings = run(&[(EXPORT, "RELEASE_NODE=a@b.c"), ("# resource", &pod("other", "", variables))]).findings;
-    assert!(findings.iter().any(|finding| finding.to_string().contains("warning K19")), "{findings:#?}");
+    let name = ("# variable", "- {name: RELEASE_NODE, value: 'shop@$(POD_IP)'}");
+    let script = (EXPORT, "RELEASE_NODE=a@$POD_IP");
+    expect(&[name, script], "K07");
+    let findings = run(&[name, script, ("# resource", &pod("other", "app: shop", variables))]).findings;
+    assert!(findings.iter().any(|finding| finding.code == Code::BaseName), "{findings:#?}");
+    assert!(!findings.iter().any(Finding::is_error), "{findings:#?}");
 }
 
 #[test]

@@ -220,11 +220,15 @@ fn offset_seconds(at: &DateTime) -> i64 {
     i64::from(at.utc_offset) + i64::from(at.std_offset)
 }
 
-pub(super) fn text_with_offset(at: &DateTime) -> String {
+fn text_with_offset(at: &DateTime) -> String {
+    format!("{}{}", ShortText::naive(at.local).as_str(), offset_text(at))
+}
+
+pub(super) fn offset_text(at: &DateTime) -> String {
     let offset = offset_seconds(at);
     let sign = if offset < 0 { '-' } else { '+' };
     let size = offset.unsigned_abs();
-    let mut text = format!("{}{sign}{:02}:{:02}", ShortText::naive(at.local).as_str(), size / 3600, size / 60 % 60);
+    let mut text = format!("{sign}{:02}:{:02}", size / 3600, size / 60 % 60);
     if let seconds @ 1.. = size % 60 {
         text += &format!(":{seconds:02}");
     }

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::Deserializer;
-use super::everyday::{Decimal, text_with_offset};
+use super::everyday::{Decimal, offset_text};
 use super::short_text::ShortText;
 use super::text::atom_text;
 use crate::Term;
@@ -28,11 +28,11 @@ pub(super) fn take(decoder: &mut Decoder<'_>) -> Option<String> {
     let text = match module.as_str() {
         "Elixir.Decimal" => decimal_text(&Decimal::deserialize(input).ok()?)?,
         "Elixir.Date" => ShortText::date(Date::deserialize(input).ok()?).as_str().to_owned(),
-        "Elixir.Time" => ShortText::time(Time::deserialize(input).ok()?).as_str().to_owned(),
-        "Elixir.NaiveDateTime" => ShortText::naive(NaiveDateTime::deserialize(input).ok()?).as_str().to_owned(),
+        "Elixir.Time" => time_text(Time::deserialize(input).ok()?),
+        "Elixir.NaiveDateTime" => naive_text(NaiveDateTime::deserialize(input).ok()?),
         "Elixir.DateTime" => match DateTime::deserialize(input).ok()? {
-            at if at.time_zone == "Etc/UTC" => ShortText::utc(at.local).as_str().to_owned(),
-            at => text_with_offset(&at),
+            at if at.time_zone == "Etc/UTC" => naive_text(at.local) + "Z",
+            at => naive_text(at.local) + &offset_text(&at),
         },
         _ => return None,
     };
@@ -60,6 +60,21 @@ fn flat_struct(ahead: &mut Decoder<'_>) -> Option<String> {
 
 fn is_atom(decoder: &Decoder<'_>) -> bool {
     matches!(decoder.peek_tag(), Ok(tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM))
+}
+
+/// Prints as many digits of the fraction as the time's precision has.
+fn time_text(time: Time) -> String {
+    let mut text = format!("{:02}:{:02}:{:02}", time.hour(), time.minute(), time.second());
+    let precision = usize::from(time.microsecond().precision());
+    if precision > 0 {
+        let fraction = format!("{:06}", time.microsecond().value());
+        text += &format!(".{fraction:.precision$}");
+    }
+    text
+}
+
+fn naive_text(at: NaiveDateTime) -> String {
+    format!("{}T{}", ShortText::date(at.date).as_str(), time_text(at.time))
 }
 
 fn decimal_text(decimal: &Decimal) -> Option<String> {
