@@ -63,6 +63,7 @@ pub(crate) fn start_with_package(otp: Otp, epmd: &Epmd, cookie: &str) -> Beam {
     }
     // A struct must be compiled before the modules that use it.
     let structs = [
+        "abandoned.ex",
         "channel.ex",
         "error.ex",
         "event.ex",
