@@ -218,10 +218,13 @@ async fn rust_only_node_finds_its_restarted_peer_without_a_delay() {
 
     const HOUR: Duration = Duration::from_secs(3600);
     let epmd = epmd().await;
-    let mut shop = node("shop@127.0.0.1", &epmd).await;
-    let address = Epmd::External(Client::local(epmd.port()).address());
-    let builder = Node::builder("prices@127.0.0.1").cookie("c").epmd(address);
-    let prices = builder.visibility(beamline_node::Visibility::RustOnly).start().await.unwrap();
+    let start_shop = async |name: &str| {
+        let address = Epmd::External(Client::local(epmd.port()).address());
+        let builder = Node::builder(name).cookie("c").epmd(address);
+        builder.visibility(beamline_node::Visibility::Visible).start().await.unwrap()
+    };
+    let mut shop = start_shop("shop@127.0.0.1").await;
+    let prices = node("prices@127.0.0.1", &epmd).await;
     let mut strategy = LocalEpmd::default();
     strategy.port = Some(epmd.port());
     strategy.polling_interval = HOUR;
@@ -234,7 +237,7 @@ async fn rust_only_node_finds_its_restarted_peer_without_a_delay() {
     for name in ["shop@127.0.0.1", "shop-v2@127.0.0.1"] {
         shop.stop().await;
         wait_for_peers(&cluster, "it is no longer listed", <[PeerStatus]>::is_empty).await;
-        shop = node(name, &epmd).await;
+        shop = start_shop(name).await;
         let took = until("it is connected again", || prices.is_connected(shop.name())).await;
         speed_target("finding a restarted peer", took, Duration::from_secs(1));
     }

@@ -318,7 +318,8 @@ async fn read_packet(socket: &mut TcpStream) -> Vec<u8> {
 
 #[tokio::test]
 async fn accepts_the_old_hello_of_otp_23() {
-    let (node, port) = start_on_loopback(Node::builder("a@127.0.0.1")).await;
+    let builder = Node::builder("a@127.0.0.1").visibility(beamline_node::Visibility::Visible);
+    let (node, port) = start_on_loopback(builder).await;
     let mut socket = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
     let flags = Flags::OFFERED | Flags::PUBLISHED;
     write_packet(&mut socket, &[b"n\0\x05", &(flags.bits() as u32).to_be_bytes()[..], b"old@127.0.0.1"].concat()).await;
