@@ -255,7 +255,17 @@ impl Cluster {
         number: u8,
         configure: impl FnOnce(EntitiesBuilder<List>) -> EntitiesBuilder<List>,
     ) -> Lists {
-        let node = self.add_node(number).await;
+        self.add_node(number).await;
+        self.host_on(number, configure).await
+    }
+
+    /// Starts a host on a node that is running.
+    pub(crate) async fn host_on(
+        &self,
+        number: u8,
+        configure: impl FnOnce(EntitiesBuilder<List>) -> EntitiesBuilder<List>,
+    ) -> Lists {
+        let node = &self.nodes[&number];
         let journal = self.journal.clone();
         let host = node.weak();
         let builder =

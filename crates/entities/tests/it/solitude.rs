@@ -7,9 +7,8 @@ use tokio::time::Instant;
 use crate::common::{Cluster, Lists, SECOND, assert_filled, eventually, fill, settled};
 
 async fn add_lone_host(cluster: &mut Cluster, number: u8, join_timeout: Duration) -> Lists {
-    let lists = cluster.add_with(number, |builder| builder.join_timeout(join_timeout)).await;
-    set_solitude_check(&cluster.nodes[&number], || true);
-    lists
+    set_solitude_check(&cluster.add_node(number).await, || true);
+    cluster.host_on(number, |builder| builder.join_timeout(join_timeout)).await
 }
 
 #[tokio::test(start_paused = true)]
