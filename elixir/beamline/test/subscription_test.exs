@@ -21,7 +21,7 @@ defmodule Beamline.SubscriptionTest do
   setup do
     Process.register(self(), __MODULE__)
     Process.flag(:trap_exit, true)
-    start_supervised!({Replica, module: Host, functions: [call: 2], shutdown: :brutal_kill})
+    start_supervised!({Replica, module: Host, functions: [call: 2], cancellable: [call: 2], shutdown: :brutal_kill})
     start_supervised!({Service, name: Host})
     Process.put(:id, System.unique_integer())
     :ok
