@@ -203,6 +203,7 @@ pub mod overload {}
 /// [configuration]: crate::node::environment
 /// [shutdown]: crate::guide::shutdown
 /// [files]: crate::guide::corner_cases#http-clients-use-up-the-open-files
+/// [stored entities]: crate::guide::stored_entities
 ///
 #[doc = include_str!("../docs/guide/applications.md")]
 #[cfg(any(not(doctest), feature = "axum"))]
@@ -259,6 +260,7 @@ pub mod stored_recipes {}
 /// [erasing]: crate::guide::stored_entities#erasing-a-persons-data
 /// [metrics]: crate::guide::metrics
 /// [commit]: crate::guide::stored_entities#one-commit
+/// [development]: crate::guide::applications#on-your-machine
 ///
 #[doc = include_str!("../docs/deploy/storage.md")]
 pub mod storage {}
