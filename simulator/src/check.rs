@@ -85,8 +85,10 @@ pub(crate) fn locks(world: &mut World) -> Result<(), Violation> {
             }
             drop(operation);
         });
+        // Rust-only nodes also lock on the visible ones, so two checks at once would refuse each other.
+        world.run_until(Duration::from_secs(2), |world| world.ledger.all_finished())?;
     }
-    world.run_until(Duration::from_secs(2), |world| world.ledger.all_finished()).map(drop)
+    Ok(())
 }
 
 /// Checks that a broadcast from each node reaches a subscriber on every node exactly once.
