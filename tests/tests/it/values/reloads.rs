@@ -207,6 +207,7 @@ async fn unknown_field_survives_next_to_a_changing_default() -> Outcome {
     host.entities.get(1).star().await?;
     // Without a rollback in between, the next release would count as a rename.
     let host = host.deploy::<Club>().await?;
+    host.entities.get(1).members().await?;
     let host = host.deploy::<LinkedClub>().await?;
     host.entities.get(1).join().await?;
     let host = host.deploy::<StarredClub>().await?;
