@@ -137,6 +137,19 @@ async fn node_that_has_joined_stays_admitted_when_its_peers_leave_and_others_rej
 }
 
 #[tokio::test]
+async fn rust_only_node_without_connect_all_joins_a_visible_peer() {
+    let server = epmd().await;
+    let _friend = visible("friend@127.0.0.1", "right", &server).await;
+    let epmd = Epmd::External(Client::local(server.port()).address());
+    let builder = Node::builder("web@127.0.0.1").cookie("right").epmd(epmd).visibility(Visibility::RustOnly);
+    let node = builder.connect_all(false).start().await.unwrap();
+    let script = Script::default();
+    script.list(&["friend@127.0.0.1"]);
+    let cluster = script.run_on(&node).await;
+    assert!(cluster.joined(Duration::from_secs(30)).await);
+}
+
+#[tokio::test]
 async fn lone_replica_outlasts_a_newer_one_with_another_cookie() {
     let new_epmd = epmd().await;
     // Each replica has an epmd of its own, so that they can share the name before the `@`.

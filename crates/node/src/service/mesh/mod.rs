@@ -29,7 +29,7 @@ use self::survey::{Listing, Survey};
 use super::global::STALE_REPORT_WINDOW;
 use crate::backoff::Backoff;
 use crate::call::Calls;
-use crate::connection::{ConnectIntent, Priority};
+use crate::connection::{ConnectIntent, Connections, Priority};
 use crate::error::CallError;
 use crate::error_chain::ErrorChain;
 use crate::events::{Events, NodeEvent};
@@ -62,8 +62,21 @@ pub(super) fn start(calls: &Arc<Calls>, introductions: Arc<Introductions>) -> wa
             attempted: HashMap::new(),
         };
         calls.context().spawn(mesh.run(calls.connections().events(), joined));
+    } else if settings.visibility == Visibility::RustOnly {
+        calls.context().spawn(join_with_first_member(Arc::clone(calls.connections()), joined));
     }
     receiver
+}
+
+/// Without `connect_all`, a node has no other members to try.
+async fn join_with_first_member(connections: Arc<Connections>, joined: watch::Sender<bool>) {
+    let mut events = connections.events();
+    while connections.hidden_members().is_empty() {
+        if events.next().await.is_none() {
+            return;
+        }
+    }
+    joined.send_replace(true);
 }
 
 struct Mesh {
