@@ -229,8 +229,9 @@ fn no_statement_shows_the_cookie() {
     // PostgreSQL cuts the name of a channel to 63 bytes.
     let cookie = format!("{SECRET}_{}", "0123456789".repeat(7));
     let url = format!("postgres://shop:hush%20%40@{HOST}:{}/shop", server.port());
-    let setup = Setup::new("postgres", "heartbeat_interval = 100", &[("DATABASE_URL", &url)]);
-    for track in ["top", "all"] {
+    // A node that cannot hear the listener must not let it wait for a whole interval.
+    for (track, config) in [("top", "heartbeat_interval = 100"), ("all", "heartbeat_interval = 600000")] {
+        let setup = Setup::new("postgres", config, &[("DATABASE_URL", &url)]);
         server.execute(&[&format!("ALTER ROLE shop SET pg_stat_statements.track = '{track}'")]);
         server.execute(&["SELECT pg_stat_statements_reset()"]);
         let epmd = Epmd::beamline();

@@ -42,7 +42,7 @@
 //! still shows it, and so do the statements of `libcluster_postgres`. Set `channel_name` on all nodes to avoid that.
 //!
 //! With `pg_stat_statements.track = all`, the server would record even a nested `LISTEN`. The strategy then listens on a
-//! hash of the default channel, and announces itself on both, so Elixir nodes connect to it.
+//! hash of the default channel, and announces itself on both at least every second, so Elixir nodes connect to it.
 //!
 //! The strategy holds one connection, and reconnects within 8 s of the server's return. It never disconnects a node.
 //! After connecting, it sends one heartbeat through a second connection, and reports an error unless that comes back
@@ -132,6 +132,8 @@ const IGNORED_KEYS: [&str; 5] = ["socket_options", "pool_size", "timeout", "queu
 const ECHO_TIMEOUT: Duration = Duration::from_secs(3);
 /// After a quick restart, the peers take the first heartbeat for a late one from the node that has stopped.
 const SECOND_HEARTBEAT_DELAY: Duration = Duration::from_millis(500);
+/// The longest pause between heartbeats on the hashed channel. A starting node that this one cannot hear waits for the next.
+const MAX_HASHED_INTERVAL: Duration = Duration::from_secs(1);
 /// How much longer than the heartbeat interval a probe listens.
 const PROBE_MARGIN: Duration = Duration::from_secs(1);
 
@@ -338,7 +340,8 @@ impl Listener {
         reports.recovered().await;
         session.announce(reports.own_name()).await?;
         let second = Instant::now() + self.heartbeat_interval.min(SECOND_HEARTBEAT_DELAY);
-        let mut heartbeats = interval_at(second, self.heartbeat_interval);
+        let longest = if session.hears_all_nodes() { Duration::MAX } else { MAX_HASHED_INTERVAL };
+        let mut heartbeats = interval_at(second, self.heartbeat_interval.min(longest));
         heartbeats.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
