@@ -29,7 +29,7 @@ use crate::erpc::{self, ErpcResult};
 use crate::error::{CallError, SERVER};
 use crate::error_chain::ErrorChain;
 use crate::function_name::FunctionName;
-use crate::functions::{CallerInfo, Kind};
+use crate::functions::{CallerInfo, Heir, Kind};
 use crate::metrics::ElapsedSince;
 use crate::process::{Outcome, PendingCall, PendingCalls, catch_panic_as_term};
 use crate::rejection;
@@ -362,7 +362,7 @@ impl Request {
         let on_behalf_of = self.options.as_ref().and_then(|options| options.on_behalf_of.as_ref());
         let caller = on_behalf_of.unwrap_or(local);
         let kills_on_drop = self.options.as_ref().is_some_and(|options| options.kills_on_drop);
-        let heir = (!kills_on_drop).then_some(&self.calls);
+        let heir = (!kills_on_drop).then_some::<&dyn Heir>(&self.calls);
         let call = pin!(async {
             let caller_info = CallerInfo { node: caller, group_leader: &|| self.leader().cloned(), process: None };
             self.calls.functions.start(function.into(), arguments, caller_info, local).run_in_place(heir).await

@@ -1,9 +1,11 @@
 //! Limits the number of running calls from peers and the size of their arguments, for both spawn requests and `rex`.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use super::Calls;
+use crate::functions::Heir;
 use crate::metrics::GaugeGuard;
 
 /// The reason with which a draining node refuses calls.
@@ -127,5 +129,15 @@ impl AbandonedCall {
 impl Drop for AbandonedCall {
     fn drop(&mut self) {
         self.0.running.abandoned.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Heir for Arc<Calls> {
+    fn adopt(&self, rest: Pin<Box<dyn Future<Output = ()> + Send>>) {
+        let guard = AbandonedCall::new(self);
+        self.context().spawn(async move {
+            let _guard = guard;
+            rest.await;
+        });
     }
 }

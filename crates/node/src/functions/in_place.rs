@@ -11,12 +11,16 @@ use super::abandoned::{CallRules, Stopping};
 use super::waiter::while_caller_waits;
 use super::{CallFuture, ExportedFunction, Raise, RunningCall};
 use crate::activity::Stopwatch;
-use crate::call::{AbandonedCall, Calls};
 use crate::process::catch_panic_as_term;
+
+/// Takes over a call whose caller has left.
+pub(crate) trait Heir: Sync {
+    fn adopt(&self, rest: Pin<Box<dyn Future<Output = ()> + Send>>);
+}
 
 struct InPlace<'a> {
     /// The node that takes over the call, unless the caller has asked for `kill_on_drop`.
-    heir: Option<&'a Arc<Calls>>,
+    heir: Option<&'a dyn Heir>,
     function: Arc<ExportedFunction>,
     stopping: Stopping,
     /// `None` during a poll and after the last one, so that a call that has panicked is not continued.
@@ -26,7 +30,7 @@ struct InPlace<'a> {
 
 impl RunningCall {
     /// Runs the call in the caller's task. The caller sees bad arguments, so they are not logged.
-    pub(crate) async fn run_in_place(self, heir: Option<&Arc<Calls>>) -> Result<Vec<u8>, Raise> {
+    pub(crate) async fn run_in_place(self, heir: Option<&dyn Heir>) -> Result<Vec<u8>, Raise> {
         let RunningCall { future, function, stopping, .. } = self;
         let Some(function) = function else { return future.await };
         InPlace { heir, function, stopping, future: Some(future), stopwatch: Stopwatch::default() }.await
@@ -58,18 +62,18 @@ impl Future for InPlace<'_> {
 
 impl Drop for InPlace<'_> {
     fn drop(&mut self) {
-        let (Some(mut call), Some(calls)) = (self.future.take(), self.heir) else { return };
+        let (Some(mut call), Some(heir)) = (self.future.take(), self.heir) else { return };
         let rules = CallRules::new(Arc::clone(&self.function), self.stopping);
         if !rules.runs_to_end() {
             return;
         }
         let function = Arc::clone(&self.function);
-        let guards = (AbandonedCall::new(calls), std::mem::take(&mut self.stopwatch));
+        let stopwatch = std::mem::take(&mut self.stopwatch);
         let rest = async move {
-            let _guards = guards;
+            let _stopwatch = stopwatch;
             let call = poll_fn(|context| function.poll(&mut call, context));
             let _ = catch_panic_as_term(pin!(rules.finish(call, false))).await;
         };
-        calls.context().spawn(rest.in_current_span());
+        heir.adopt(Box::pin(rest.in_current_span()));
     }
 }

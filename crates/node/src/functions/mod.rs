@@ -42,6 +42,7 @@ pub use closure::{BlockingFunction, Function};
 use docs::Signature;
 pub(crate) use exported::Author;
 use exported::{ExportedFunction, Placement};
+pub(crate) use in_place::Heir;
 use inline_score::InlineScore;
 pub use policy::ConcurrencyLimit;
 use policy::Policy;
