@@ -255,7 +255,7 @@ impl Cluster {
         number: u8,
         configure: impl FnOnce(EntitiesBuilder<List>) -> EntitiesBuilder<List>,
     ) -> Lists {
-        self.add_node(number).await;
+        let _node = self.add_node(number).await;
         self.host_on(number, configure).await
     }
 
