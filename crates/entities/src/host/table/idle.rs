@@ -26,6 +26,16 @@ const CROWDED_IDLE_TIME: Duration = Duration::from_millis(250);
 /// How many new entities run before the earliest of them rests.
 const MAX_NEWCOMERS: usize = 50_000;
 
+/// How long the states that came with a shard add to the limits. In a rolling restart, a host has those of another until that is back.
+const ARRIVAL_TIME: Duration = Duration::from_secs(300);
+
+/// The states that came with a shard.
+#[derive(Default)]
+pub(super) struct Arrivals {
+    pub(super) count: usize,
+    pub(super) size: usize,
+}
+
 /// The entities that have last started without a saved state, the earliest first.
 #[derive(Default)]
 pub(super) struct Newcomers(Mutex<VecDeque<Weak<Slot>>>);
@@ -151,17 +161,22 @@ impl Table {
     /// Drops the states that have been idle for longest, while there are too many. The budget only applies to those that were
     /// last used by `idle_since`, so the states of busy entities are safe when they arrive from another host.
     fn limit_saved_states(&self, now: Duration, idle_since: Option<u64>) {
-        let max_entities = self.settings.max_entities;
+        let mut max_entities = self.settings.max_entities;
+        let mut budget = BUDGET;
         let mut count = 0;
         let mut size = 0;
         for table in self.shards.iter().map(lock).filter(|table| matches!(table.phase, Phase::Open)) {
             count += table.states.len();
             size += table.states.size();
+            if now < table.opened + ARRIVAL_TIME {
+                max_entities = max_entities.saturating_add(table.arrivals.count);
+                budget = budget.saturating_add(table.arrivals.size);
+            }
         }
         if count + self.in_use.load(Relaxed) > max_entities {
             while self.stop_unused_since(micros(now.saturating_sub(CROWDED_IDLE_TIME)), Idleness::Rest) {}
         }
-        if count <= max_entities && size <= BUDGET {
+        if count <= max_entities && size <= budget {
             return;
         }
         let mut oldest = BinaryHeap::new();
@@ -170,7 +185,7 @@ impl Table {
         }
         let mut lost = 0;
         while let Some(Reverse((last_used, shard))) = oldest.pop() {
-            let is_over_budget = size > BUDGET && idle_since.is_some_and(|since| last_used <= since);
+            let is_over_budget = size > budget && idle_since.is_some_and(|since| last_used <= since);
             if count <= max_entities && !is_over_budget {
                 break;
             }

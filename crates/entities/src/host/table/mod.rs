@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 
 use self::closing::Closing;
 use self::exits::StartFailure;
-use self::idle::{Newcomers, Postponed};
+use self::idle::{Arrivals, Newcomers, Postponed};
 use self::saved::SavedStates;
 use super::Settings;
 use super::entity::{Exit, Launcher};
@@ -83,6 +83,7 @@ struct ShardTable {
     opened: Duration,
     /// Whether it has since forgotten the inherited states that equal the default.
     is_pruned: bool,
+    arrivals: Arrivals,
     failures: HashMap<Arc<str>, StartFailure>,
 }
 
@@ -281,6 +282,7 @@ impl Table {
         for (id, state) in states {
             self.keep(&mut table, id, state, now);
         }
+        table.arrivals = Arrivals { count: table.states.len(), size: table.states.size() };
         *self.shard(shard) = table;
     }
 

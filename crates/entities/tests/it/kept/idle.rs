@@ -105,6 +105,26 @@ async fn longest_idle_states_go_first_at_max_entities() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rolling_restart_can_exceed_max_entities_for_a_while() -> Outcome {
+    let metrics = Metrics::new();
+    let mut cluster = Cluster::new();
+    cluster.add_node(1).await.host::<Cart>().shards(SHARDS).max_entities(80).start().await?;
+    let second = cluster.add_node(2).await.host::<Cart>().shards(SHARDS).max_entities(80).start().await?;
+    sleep(10 * SECOND).await;
+    add(&second, 0..100, 3).await;
+    sleep(10 * MINUTE).await;
+    cluster.drain(1).await;
+    sleep(MINUTE).await;
+    cluster.add_node(3).await.host::<Cart>().shards(SHARDS).max_entities(80).start().await?;
+    sleep(10 * MINUTE).await;
+    metrics.assert_no_loss();
+    cluster.drain(2).await;
+    sleep(6 * MINUTE).await;
+    assert_eq!(metrics.losses(), ["evicted 20"]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn server_that_hands_over_reports_its_eviction() {
     use crate::common::{Command, call};
 
