@@ -53,6 +53,13 @@ impl Table {
                 self.metrics.record_stop(reason.map_or("stopped", StopReason::name));
                 live = saved.and_then(|saved| self.saved(&mut table, &slot, *saved, may_run));
             }
+            // `#[on_start]` has called `cx.stop()`. If that kept the state, each later start would end in the same way.
+            End::StartFailed(reason)
+                if self.format.is_some() && reason.is_atom("normal") && table.states.get(&slot.id).is_some() =>
+            {
+                self.metrics.record_stop("stopped");
+                table.states.remove(&slot.id);
+            }
             End::StartFailed(reason) => self.start_failed(&mut table, &slot, &reason),
             End::NotStarted | End::Started if may_run => {
                 let has_lost_state = matches!(end, End::Started) && self.launcher.hands_over();

@@ -139,6 +139,37 @@ async fn server_that_hands_over_reports_its_eviction() {
 }
 
 #[derive(Default, Deserialize, Serialize)]
+struct Auction {
+    is_over: bool,
+}
+
+#[beamline::entity(kind = "auction")]
+impl Auction {
+    #[on_start]
+    async fn resume(&mut self, cx: &mut beamline::Context<Self>) {
+        if self.is_over {
+            cx.stop();
+        }
+    }
+
+    pub async fn end(&mut self) -> bool {
+        std::mem::replace(&mut self.is_over, true)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stop_in_on_start_discards_the_saved_state() -> Outcome {
+    let metrics = Metrics::new();
+    let mut cluster = Cluster::new();
+    let auctions = cluster.add_node(1).await.host::<Auction>().shards(SHARDS).start().await?;
+    assert!(!auctions.get("a").end().await?);
+    sleep(10 * MINUTE).await;
+    assert!(!auctions.get("a").end().await?);
+    metrics.assert_no_loss();
+    Ok(())
+}
+
+#[derive(Default, Deserialize, Serialize)]
 struct File(Option<Binary>);
 
 #[beamline::entity(kind = "file", id = u64, shared = Binary)]
