@@ -91,10 +91,12 @@ pub(super) fn service(host: &Host) -> Module {
 /// Withdraws that service while the host is too slow for its entities. Callers without a router choose a host by the id, and
 /// would otherwise time out here while the entity's new owner is idle.
 ///
-/// It starts when the host asks to be evicted, because each step of a saturated node takes seconds.
+/// It starts when the host asks to be evicted, because each step of a saturated node takes seconds. Such a host can also be
+/// evicted for its silence, several steps before it has measured its delay. It then starts with its successor's announcement.
 pub(super) fn update_service(host: &Host) {
     let is_saturated = lock(&host.trouble).lease_error == Some(Failure::Saturated);
-    set_listed(&host.node, host.table.kind, !is_saturated && !host.expects_eviction.load(Relaxed));
+    let is_relieved = host.expects_eviction.load(Relaxed) || host.was_replaced.load(Relaxed);
+    set_listed(&host.node, host.table.kind, !is_saturated && !is_relieved);
 }
 
 /// As text, `nil` and lists of strings would lead different callers to one entity. Erlang's strings stay valid.

@@ -46,7 +46,12 @@ impl Observer for Host {
         {
             lock(primaries).learn(Timeline { system, number });
         }
+        let is_replaced = lock(&self.member).announcement().is_replaced_by(&announcement);
         self.input(|member| member.observe(announcement, self.clock.now()));
+        if is_replaced {
+            self.was_replaced.store(true, Relaxed);
+            exports::update_service(self);
+        }
     }
 
     fn set_silent(&self, peer: HostId, is_silent: bool) {
@@ -72,6 +77,8 @@ impl Tenant for Host {
 
     fn apply(&self, outcome: Outcome) {
         self.expects_eviction.store(outcome.expects_eviction, Relaxed);
+        // A host with shards may be the only one that is left.
+        self.was_replaced.fetch_and(outcome.held.is_empty(), Relaxed);
         exports::update_service(self);
         for (shard, grant) in outcome.grants.iter().filter(|(_, grant)| grant.was_abandoned) {
             lock(&self.abandoned).insert(*shard, (grant.token, self.clock.now()));
@@ -83,8 +90,16 @@ impl Tenant for Host {
         self.patience.send_modify(|requests| requests.recorded = needs.patience_asked_at);
     }
 
+    fn found_quick(&self) {
+        if self.was_replaced.swap(false, Relaxed) {
+            exports::update_service(self);
+        }
+    }
+
     fn set_error(&self, error: Option<&Failure>) {
         lock(&self.trouble).lease_error = error.cloned();
+        // A host that has lost its store can still pass requests on.
+        self.was_replaced.fetch_and(error.is_none(), Relaxed);
         exports::update_service(self);
         self.changed.notify_one();
     }

@@ -110,6 +110,8 @@ struct Host {
     abandoned: Mutex<BTreeMap<Shard, (Token, Duration)>>,
     /// Set by the keeper, before it writes an entry that lets another host evict this one for being slow.
     expects_eviction: AtomicBool,
+    /// Whether a peer has taken its shards, and the keeper has not yet found out whether that was for being slow.
+    was_replaced: AtomicBool,
     trouble: Mutex<Trouble>,
     /// Whether a drain has nothing more to wait for.
     has_left: AtomicBool,
@@ -158,6 +160,7 @@ impl Host {
             audience: Mutex::new(Audience { clients: Vec::new(), announcement: member.announcement().clone() }),
             abandoned: Mutex::default(),
             expects_eviction: AtomicBool::new(false),
+            was_replaced: AtomicBool::new(false),
             trouble: Mutex::default(),
             has_left: AtomicBool::new(false),
             member: Mutex::new(member),

@@ -40,6 +40,8 @@ pub(crate) trait Tenant: Send + Sync + 'static {
     fn apply(&self, outcome: Outcome);
     /// Reports that the whole plan for these needs has been carried out.
     fn recorded(&self, _needs: &Needs) {}
+    /// Reports that the runtime's delay is far from that of a slow host.
+    fn found_quick(&self) {}
     /// Reports why the lease is not renewed, or that it is again.
     fn set_error(&self, _error: Option<&Failure>) {}
 }
@@ -160,7 +162,7 @@ impl Keeper {
                 Ok(Exchanged::Renewal) => {}
                 Ok(Exchanged::WholePlan { next_read } | Exchanged::Relieved { next_read }) => {
                     let next_read = next_read.min(self.continue_evictions(started).await);
-                    self.rest(next_read, &mut changes).await;
+                    self.rest(&*tenant, next_read, &mut changes).await;
                 }
                 // If the entry could not be removed, it expires.
                 Err(_) if is_done => return,
@@ -172,9 +174,12 @@ impl Keeper {
     }
 
     /// Waits until the next exchange is due, and measures the runtime's delay in that time.
-    async fn rest<T>(&mut self, next_read: Duration, changes: &mut watch::Receiver<T>) {
+    async fn rest<T>(&mut self, tenant: &impl Tenant, next_read: Duration, changes: &mut watch::Receiver<T>) {
         if self.leases.is_built_in {
             self.probe.measure().await;
+        }
+        if self.probe.pace.delay < self.leases.times.slow_delay / 2 {
+            tenant.found_quick();
         }
         let due = next_read.max(self.clock.now());
         tokio::select! {

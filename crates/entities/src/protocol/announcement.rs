@@ -253,6 +253,15 @@ impl Announcement {
         Some((holding.stage == Stage::Running, Reverse(holding.origin), holding.token, self.id))
     }
 
+    /// Returns whether the other host has taken the lease of a shard that this one still runs.
+    pub(crate) fn is_replaced_by(&self, other: &Announcement) -> bool {
+        let token = |host: &Announcement, shard: Shard| host.holdings.get(&shard).and_then(|holding| holding.token);
+        let is_taken =
+            |shard: Shard| other.stage(shard) == Some(Stage::Running) && token(other, shard) > token(self, shard);
+        let is_successor = self.layout.is_leased && other.layout == self.layout && other.status == Status::Up;
+        is_successor && self.running().any(is_taken)
+    }
+
     pub(crate) fn stage(&self, shard: Shard) -> Option<Stage> {
         self.holdings.get(&shard).map(|holding| holding.stage)
     }
@@ -294,5 +303,28 @@ impl fmt::Display for Layout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} shards {} a lease store", self.shards, if self.is_leased { "with" } else { "without" })?;
         self.requirement.map_or(Ok(()), |hash| write!(f, " (requirement {hash:016x})"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn host(id: u64, stage: Stage, token: u64) -> Announcement {
+        let layout = Layout { shards: 1, is_leased: true, requirement: None };
+        let holdings = BTreeMap::from([(0, Holding { stage, token: Token::new(token), origin: None })]);
+        Announcement { status: Status::Up, holdings, ..Announcement::new(HostId(id), format!("n{id}"), 0, layout) }
+    }
+
+    #[test]
+    fn only_a_host_that_runs_its_shard_under_a_later_token_replaces_another() {
+        let own = host(1, Stage::Running, 5);
+        let successor = host(2, Stage::Running, 6);
+        assert!(own.is_replaced_by(&successor));
+        assert!(!successor.is_replaced_by(&own));
+        assert!(!own.is_replaced_by(&own));
+        assert!(!own.is_replaced_by(&host(2, Stage::Acquiring, 6)));
+        assert!(!host(1, Stage::Offered(HostId(2)), 5).is_replaced_by(&successor));
+        assert!(!own.is_replaced_by(&Announcement { status: Status::Leaving, ..successor }));
     }
 }
