@@ -60,6 +60,7 @@ struct Till(u64);
 
 #[beamline::entity(kind = "till", stored)]
 impl Till {
+    #[pipelined]
     pub async fn work(&mut self, micros: u64) {
         self.0 += 1;
         sleep(Duration::from_micros(micros)).await;
