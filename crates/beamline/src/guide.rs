@@ -128,6 +128,7 @@ pub mod names_and_groups {}
 /// [shutdown]: crate::guide::shutdown#how-long-a-shutdown-takes
 /// [ticks]: crate::guide::nodes#watching-nodes
 /// [upgrades]: crate::guide::upgrades
+/// [readiness]: crate::guide::applications#readiness
 ///
 #[doc = include_str!("../docs/guide/entities.md")]
 #[cfg(any(not(doctest), feature = "app"))]
