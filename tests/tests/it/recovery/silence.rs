@@ -131,7 +131,8 @@ fn heavy_name_with_two_addresses_leads_to_the_primary() {
     let http_port = free_port();
     let mut bank = Command::new("unshare");
     bank.args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#]).arg(names).arg(path("bank"));
-    bank.args(["--name", &unique("bank"), "--cookie", "c", "--http-address", HOST]);
+    // The standby receives nothing from the moved primary, and only a node without a cookie creates the tables again.
+    bank.args(["--name", &unique("bank"), "--http-address", HOST]).env("HOME", old.folder());
     bank.env("DATABASE_URL", url(&[port], MAIN).replace(HOST, "database.test"));
     bank.env("ERL_EPMD_PORT", epmd.port().to_string()).env("PORT", http_port.to_string());
     let host = BankHost::local(Program::spawn(bank), http_port);

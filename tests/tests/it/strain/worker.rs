@@ -60,6 +60,7 @@ impl Worker {
         self.work(cx, work).await
     }
 
+    #[pipelined]
     pub async fn work(&mut self, cx: &mut Context<Self>, work: Work) -> Outcome {
         match work {
             Work::Quick => {}
