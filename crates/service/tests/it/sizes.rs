@@ -59,15 +59,15 @@ async fn pair(max_messages: [Option<usize>; 2]) -> (Node, Node) {
         limits.max_message = max_messages[usize::from(number)].unwrap_or(limits.max_message);
         builder(network.clone(), number).limits(limits).start()
     };
-    let caller = start(0).await.unwrap();
-    let replica = start(1).await.unwrap();
-    replica.serve(module()).await.unwrap();
-    replica.connect(caller.name()).await.unwrap();
+    let caller = start(0).await.expect("the cluster starts");
+    let replica = start(1).await.expect("the cluster starts");
+    replica.serve(module()).await.expect("the cluster starts");
+    replica.connect(caller.name()).await.expect("the cluster starts");
     (caller, replica)
 }
 
 #[track_caller]
-fn assert_too_large<T>(result: Result<T, impl CallFailure + std::error::Error>, kind: FailureKind, limit: usize) {
+fn assert_too_large<T>(result: Result<T, impl CallFailure>, kind: FailureKind, limit: usize) {
     let Err(error) = result else { panic!("the call has succeeded") };
     let text = beamline::ErrorChain(&error).to_string();
     assert_eq!(error.failure_kind(), kind, "{text}");
@@ -171,7 +171,7 @@ impl GenServer for Keeper {
     type Info = ();
 
     async fn call(&mut self, (token, _): (Binary, Binary), _: Caller<()>, _: &mut Process) -> Answer<()> {
-        self.0.lock().unwrap().push(token);
+        self.0.lock().expect("the call succeeds").push(token);
         ().into()
     }
 }
