@@ -171,7 +171,7 @@ impl GenServer for Keeper {
     type Info = ();
 
     async fn call(&mut self, (token, _): (Binary, Binary), _: Caller<()>, _: &mut Process) -> Answer<()> {
-        self.0.lock().expect("the call succeeds").push(token);
+        self.0.lock().expect("no holder panics").push(token);
         ().into()
     }
 }
