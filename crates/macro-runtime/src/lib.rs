@@ -5,12 +5,14 @@
 // | `bindings` | generating a client for another crate or for Elixir |
 // | `entity`, `service` | what the macro of that name builds on |
 // | `failure`, `client_error` | the errors of a method and of its caller |
+// | `fields` | whether a release has renamed a field of an entity's state |
 // | `refusal`, `value` | how results and parameters travel |
 
 mod bindings;
 mod client_error;
 mod entity;
 mod failure;
+mod fields;
 mod refusal;
 mod service;
 mod stale_modules;
@@ -37,6 +39,7 @@ pub mod internal {
         storage_mut,
     };
     pub use crate::failure::IntoOutcome;
+    pub use crate::fields::{Fields, Rename, StateType};
     pub use crate::refusal::Reply;
     pub use crate::service::{call, finish_call, publish, stream};
     pub use crate::stale_modules::warn_if_stale;

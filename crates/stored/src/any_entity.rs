@@ -5,7 +5,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use beamline_macro_runtime::internal::{Environment, Handled, Incoming, must_stop, new_context, storage_mut};
+use beamline_macro_runtime::internal::{Environment, Handled, Incoming, StateType, must_stop, new_context, storage_mut};
 use beamline_macro_runtime::{Context, Outcome};
 use beamline_term::Term;
 use beamline_term::serde::{Error, from_term};
@@ -15,7 +15,6 @@ use crate::context::Effects;
 use crate::entity::StoredEntity;
 use crate::protocol::ValueError;
 use crate::protocol::absence::constant_default;
-use crate::protocol::fields::StateType;
 use crate::protocol::repeats::is_repeat;
 use crate::protocol::rows::Time;
 use crate::protocol::snapshot::{Reading, Snapshot};

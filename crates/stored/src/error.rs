@@ -2,8 +2,9 @@
 
 use std::error::Error;
 
+use beamline_macro_runtime::internal::Rename;
+
 use crate::protocol::ValueError;
-use crate::protocol::fields::Rename;
 
 /// The error returned when a store cannot be set up or used. It never contains a password.
 #[derive(Debug, thiserror::Error)]

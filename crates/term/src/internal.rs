@@ -15,6 +15,11 @@ pub use crate::serde::shape::everyday::{EITHER_FORM, IP_ADDRESS};
 pub use crate::serde::shape::record::{record_field, record_shape};
 pub use crate::serde::shape::rule::{FieldRule, Rule, VariantRule};
 
+/// The terms of entities' states.
+pub mod lossless {
+    pub use crate::serde::lossless::{read, write};
+}
+
 /// The reuse of large buffers.
 pub mod spare_buffers {
     pub use crate::message_buffer::MessageBuffer;

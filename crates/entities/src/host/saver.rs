@@ -31,13 +31,16 @@ pub trait Format: Send + Sync {
     /// Returns the saved form of an entity that has never changed.
     fn default_state(&self) -> Option<Bytes>;
 
-    /// Returns whether a state has a higher version than this release.
-    fn is_newer(&self, saved: &Bytes) -> bool;
+    /// Describes this release to a host that tries a sample of its states.
+    fn outline(&self) -> Bytes;
 
-    /// Returns why this release cannot read a state.
-    fn check(self: Arc<Self>, saved: Bytes) -> StateFuture<Result<(), String>>;
+    /// Returns whether this release can read a state and its timers.
+    fn can_read(self: Arc<Self>, saved: Bytes) -> StateFuture<bool>;
 
-    /// Asks a running entity for a copy of its state.
+    /// Returns why this release would lose a part of these states, which are from the release with that outline.
+    fn try_sample(self: Arc<Self>, outline: Bytes, states: Vec<Bytes>) -> StateFuture<Result<(), String>>;
+
+    /// Asks a running entity for a copy of its state, with some of its timers.
     fn copy(self: Arc<Self>, pid: Pid) -> StateFuture<Option<Bytes>>;
 }
 

@@ -53,12 +53,8 @@ impl Host {
             sleep(RETRY_DELAY).await;
             return self.input(|member| member.sample_failed(from));
         };
-        for state in states.into_values() {
-            if let Err(cause) = self.table.check(state).await {
-                return self.input(|member| member.sampled(from, Err(cause)));
-            }
-        }
-        self.input(|member| member.sampled(from, Ok(())));
+        let verdict = self.table.try_sample(states).await;
+        self.input(|member| member.sampled(from, verdict));
     }
 }
 
@@ -91,7 +87,7 @@ impl OutgoingSample {
         let table = Arc::clone(&host.table);
         let shared = Arc::clone(&self.0);
         host.node.spawn_task(async move {
-            let states = table.sample().await.into_iter().collect();
+            let states = table.sample().await;
             let mut progress = lock(&shared);
             *progress = Progress::Sending(states);
             progress.send(position, size, &reply);

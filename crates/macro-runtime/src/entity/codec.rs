@@ -8,6 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use beamline_node::ErrorChain;
 use beamline_node::internal::hosting::describe_panic;
 use beamline_term::codec::Decoder;
+use beamline_term::internal::lossless;
 use beamline_term::serde::{Error, read, write};
 use bytes::Bytes;
 use serde::Serialize;
@@ -16,6 +17,7 @@ use serde::de::DeserializeOwned;
 use super::migration::{Json, Migration, migrate};
 use super::timers::SavedTimer;
 use super::weight;
+use crate::fields::{Fields, StateType};
 
 /// The first byte of a header, which is the version of the format. No term starts with it.
 const FORMAT: u8 = 1;
@@ -45,16 +47,19 @@ pub trait KeptState: Sized {
 
     /// Returns whether its term would have more than about this many bytes.
     fn exceeds(&self, size: usize) -> bool;
+
+    /// Describes the type of this default state.
+    fn state_type(&self) -> StateType;
 }
 
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned> KeptState for T {
     fn write(&self, out: &mut Vec<u8>) -> Result<(), Error> {
-        write(self, out)
+        lossless::write(self, out)
     }
 
     fn read(decoder: &mut Decoder<'_>) -> Result<T, Error> {
-        read(decoder)
+        lossless::read(decoder)
     }
 
     fn from_json(json: Json) -> Option<T> {
@@ -64,6 +69,10 @@ impl<T: Serialize + DeserializeOwned> KeptState for T {
     fn exceeds(&self, size: usize) -> bool {
         weight::exceeds(self, size)
     }
+
+    fn state_type(&self) -> StateType {
+        StateType::of(self)
+    }
 }
 
 /// Encodes and decodes the states `E`. It turns a panic in the user's code into an error.
@@ -72,6 +81,7 @@ pub struct Codec<E> {
     write: fn(&E, &mut Vec<u8>) -> Result<(), Error>,
     read: fn(&mut Decoder<'_>) -> Result<E, Error>,
     exceeds: fn(&E, usize) -> bool,
+    state_type: fn(&E) -> StateType,
     upgrade: Option<Upgrade<E>>,
 }
 
@@ -82,7 +92,7 @@ struct Upgrade<E> {
 
 /// Returns the codec of a state of version 1.
 pub const fn codec<E: KeptState>() -> Codec<E> {
-    Codec { version: 1, write: E::write, read: E::read, exceeds: E::exceeds, upgrade: None }
+    Codec { version: 1, write: E::write, read: E::read, exceeds: E::exceeds, state_type: E::state_type, upgrade: None }
 }
 
 /// Returns the codec of a later version.
@@ -100,6 +110,11 @@ impl<E> Codec<E> {
     /// Returns whether a state has more than about this many bytes. That takes no longer than encoding as many.
     pub(super) fn exceeds(&self, state: &E, size: usize) -> bool {
         catch(|| Ok((self.exceeds)(state, size))).unwrap_or(false)
+    }
+
+    /// Returns the fields of the state's type. See [`StateType::fields`] for `former`.
+    pub(super) fn fields(&self, default: fn() -> E, former: &Fields) -> Fields {
+        catch(|| Ok((self.state_type)(&default()).fields(former))).unwrap_or_default()
     }
 
     /// Returns the saved form of a state, without timers.

@@ -15,8 +15,9 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::codec::{self, Codec, Contents, NO_STATE};
+use super::outline::Outline;
 use super::server::{EntityServer, Signal};
-use super::timers::{self, SavedTimer, Stay};
+use super::timers::{self, SavedTimer, Stay, Timers, UnreadableTimer};
 use super::{Context, EntityType};
 
 /// A state with more bytes is encoded and decoded on another thread.
@@ -81,8 +82,18 @@ impl<E: EntityType> Keeper<E> {
         (state.unwrap_or_else(E::beamline_new), Some(Box::new(Arrival { timers, losses })))
     }
 
+    /// Returns the awaited timers of a saved form that this release cannot read, or why it cannot read the state.
+    async fn unreadable_timers(self: &Arc<Self>, saved: Bytes) -> Result<Vec<UnreadableTimer>, String> {
+        let is_large = saved.len() > LARGE;
+        let read = move |keeper: &Self| {
+            let timers = keeper.codec.decode(&saved, true)?.timers.unwrap_or_default();
+            codec::catch(|| Ok(timers::unreadable::<E>(&timers)))
+        };
+        self.run(is_large, read).await
+    }
+
     /// Answers those who wait for a copy of a running entity's state.
-    pub(super) async fn send_copy(self: &Arc<Self>, pid: &Pid, state: &mut E) {
+    pub(super) async fn send_copy(self: &Arc<Self>, pid: &Pid, state: &mut E, timers: &Timers) {
         let waiting = Vec::from_iter(lock(&self.copies).extract_if(.., |(other, _)| other == pid));
         if waiting.iter().all(|(_, sender)| sender.is_closed()) {
             return;
@@ -99,7 +110,9 @@ impl<E: EntityType> Keeper<E> {
         } else {
             self.codec.encode(state).ok()
         };
-        let Some(copy) = copy.map(Bytes::from) else { return };
+        let Some(mut copy) = copy else { return };
+        let Ok(()) = codec::append_timers(&mut copy, &timers.sample(), false) else { return };
+        let copy = Bytes::from(copy);
         for (_, sender) in waiting {
             // The host may have given up.
             let _ = sender.send(copy.clone());
@@ -185,13 +198,29 @@ impl<E: EntityType> Format for Keeper<E> {
         self.encode_default().map(Bytes::from)
     }
 
-    fn is_newer(&self, saved: &Bytes) -> bool {
-        codec::split_header(saved).0 > self.codec.version
+    fn outline(&self) -> Bytes {
+        Outline::of(&self.codec, &Outline::default()).encode()
     }
 
-    fn check(self: Arc<Self>, saved: Bytes) -> StateFuture<Result<(), String>> {
+    fn can_read(self: Arc<Self>, saved: Bytes) -> StateFuture<bool> {
+        Box::pin(async move { self.unreadable_timers(saved).await.is_ok_and(|timers| timers.is_empty()) })
+    }
+
+    /// A state of a higher version passes, so that a rollback goes on.
+    fn try_sample(self: Arc<Self>, outline: Bytes, mut states: Vec<Bytes>) -> StateFuture<Result<(), String>> {
+        states.retain(|saved| codec::split_header(saved).0 <= self.codec.version);
         Box::pin(async move {
-            self.run(saved.len() > LARGE, move |keeper| keeper.codec.decode(&saved, true).map(drop)).await
+            if states.is_empty() {
+                return Ok(());
+            }
+            let former = Outline::decode(&outline);
+            let own = Outline::of(&self.codec, &former);
+            for saved in states {
+                for timer in self.unreadable_timers(saved).await? {
+                    own.check_timer(&former, &timer)?;
+                }
+            }
+            own.check_fields(&former)
         })
     }
 

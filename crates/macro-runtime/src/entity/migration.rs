@@ -20,6 +20,8 @@ use crate::failure::Outcome;
 /// | a `char` | its number |
 /// | a map whose keys are not strings, numbers or unit variants | an array of pairs |
 /// | a tuple that starts with a unit variant | a variant with values |
+/// | an infinite float or a NaN | `"$infinity"`, `"$-infinity"` or `"$nan"` |
+/// | `Some(None)` | `{"$some": null}` |
 /// | a `Result` | `{"ok": ..}` or `{"error": ..}` |
 ///
 /// A migration fails for a state with more than 128 levels.
@@ -67,6 +69,7 @@ impl Originals {
                 let pairs = map.iter().map(|(key, value)| Some(vec![self.show(key, inner)?, self.show(value, inner)?]));
                 pairs.collect::<Option<_>>()?
             }
+            Term::Atom(atom) if atom.as_str().starts_with('$') => scalar(term),
             Term::Integer(_) | Term::Float(_) | Term::Atom(_) => return Some(scalar(term)),
             Term::Binary(bytes) if text(bytes).is_some() => return Some(scalar(term)),
             _ => scalar(term),

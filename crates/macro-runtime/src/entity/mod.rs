@@ -7,6 +7,7 @@ mod codec;
 mod context;
 mod keeper;
 mod migration;
+mod outline;
 mod request;
 mod server;
 mod timers;

@@ -136,7 +136,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
             Signal::Timer(number) => return self.run_timer(number).await,
             Signal::Copy => {
                 if let Some(keeper) = self.cx.environment.keeper.get() {
-                    keeper.send_copy(me.pid(), &mut self.state).await;
+                    keeper.send_copy(me.pid(), &mut self.state, &self.cx.timers).await;
                 }
             }
         }

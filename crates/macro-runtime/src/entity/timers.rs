@@ -65,6 +65,26 @@ struct Pending {
     watch: TimerWatch,
 }
 
+impl Pending {
+    fn save(&self, now: Instant) -> SavedTimer {
+        let Pending { request, due, lineage, watch, .. } = self;
+        SavedTimer {
+            request: request.clone(),
+            micros: due.saturating_duration_since(now).as_micros().try_into().unwrap_or(u64::MAX),
+            is_held: watch.is_held(),
+            first: lineage.first.to_owned(),
+            is_loop: lineage.is_loop,
+            stay: lineage.stay,
+            moves: lineage.moves,
+        }
+    }
+}
+
+/// Returns whether a request relies on a timer to move. The next release sets any other one again, under its own names.
+fn is_awaited(stay: Stay, is_held: bool) -> bool {
+    stay == Stay::Always && !is_held
+}
+
 /// A timer in a saved state. Other releases read this.
 #[derive(Deserialize, Serialize)]
 pub(super) struct SavedTimer {
@@ -148,16 +168,19 @@ impl Timers {
         let now = Instant::now();
         let mut timers = Vec::from_iter(table.live());
         timers.sort_by_key(|timer| timer.due);
-        let save = |Pending { request, due, lineage, watch, .. }: &Pending| SavedTimer {
-            request: request.clone(),
-            micros: due.saturating_duration_since(now).as_micros().try_into().unwrap_or(u64::MAX),
-            is_held: watch.is_held(),
-            first: lineage.first.to_owned(),
-            is_loop: lineage.is_loop,
-            stay: lineage.stay,
-            moves: lineage.moves,
-        };
-        timers.into_iter().map(save).collect()
+        timers.into_iter().map(|timer| timer.save(now)).collect()
+    }
+
+    /// Returns one awaited timer for each method, and leaves them running.
+    pub(super) fn sample(&self) -> Vec<SavedTimer> {
+        let now = Instant::now();
+        let mut timers = BTreeMap::new();
+        for timer in lock(&self.0).iter().flat_map(|table| table.live()) {
+            if is_awaited(timer.lineage.stay, timer.watch.is_held()) {
+                timers.entry(timer.method).or_insert_with(|| timer.save(now));
+            }
+        }
+        timers.into_values().collect()
     }
 }
 
@@ -236,6 +259,24 @@ impl Scheduler<'_> {
 /// Reads a timer's request.
 pub(super) fn decode<E: EntityType>(request: &Binary) -> Result<Incoming<E, true>, String> {
     read(&mut Decoder::new(&request.to_bytes())).map_err(|error| ErrorChain(&error).to_string())
+}
+
+/// An awaited timer that this release cannot run.
+pub(super) struct UnreadableTimer {
+    pub(super) method: String,
+    pub(super) cause: String,
+}
+
+pub(super) fn unreadable<E: EntityType>(saved: &[SavedTimer]) -> Vec<UnreadableTimer> {
+    let mut unreadable = Vec::new();
+    for timer in saved.iter().filter(|timer| is_awaited(timer.stay, timer.is_held)) {
+        let Err(cause) = decode::<E>(&timer.request) else { continue };
+        let mut decoder = Decoder::from_slice(&timer.request);
+        if let Ok(method) = decoder.tuple_header().and_then(|_| decoder.atom()) {
+            unreadable.push(UnreadableTimer { method: method.as_str().to_owned(), cause });
+        }
+    }
+    unreadable
 }
 
 /// Sets the timers of an entity's predecessor, apart from those that `#[on_start]` has just set again.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beamline_entities::internal::{Cadence, app_mode};
+use beamline_macro_runtime::internal::{Fields, StateType};
 use beamline_node::Node;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::warn;
@@ -15,7 +16,7 @@ use super::Host;
 use super::backoff::Pauses;
 use crate::entity::Definition;
 use crate::error::{Cause, Problem, StoreError};
-use crate::protocol::fields::{Fields, Record, Release, StateType};
+use crate::protocol::fields::{Record, Release};
 use crate::protocol::times::{FAILOVER_TIME, ROUND, TICK};
 use crate::store::Store;
 

@@ -53,6 +53,8 @@ pub struct Decoder<'a> {
     pub(crate) null_names: NullNames,
     /// Whether serde is reading a decimal that may be rounded.
     pub(crate) allows_rounding: bool,
+    /// Whether serde accepts the forms of [`lossless`](crate::serde::lossless).
+    pub(crate) is_lossless: bool,
 }
 
 /// A part of the input, or a copy of that part.
@@ -118,6 +120,7 @@ impl<'a> Decoder<'a> {
             expects_null: false,
             null_names: NullNames { before: 0, misspelt: None },
             allows_rounding: false,
+            is_lossless: false,
         }
     }
 

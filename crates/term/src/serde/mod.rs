@@ -361,6 +361,7 @@ mod error;
 mod everyday;
 mod helpers;
 mod json;
+pub(crate) mod lossless;
 pub(crate) mod marker;
 mod module;
 pub mod native;

@@ -10,6 +10,10 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::Table;
+use crate::protocol::States;
+
+/// The id under which a sample has the outline of its release.
+const OUTLINE: &str = "outline";
 
 /// A sample takes no more once it has this many states, or this size.
 const SAMPLE_LENGTH: usize = 256;
@@ -37,22 +41,22 @@ impl Table {
         self.format.as_ref().is_some_and(|format| format.has_state())
     }
 
-    /// Returns why this release cannot read a state. One of a higher version passes, so that a rollback goes on.
-    pub(in crate::host) async fn check(&self, state: Bytes) -> Result<(), String> {
-        let format = self.format.as_ref().filter(|format| format.has_state() && !format.is_newer(&state));
-        let Some(format) = format else { return Ok(()) };
-        Arc::clone(format).check(state).await
+    /// Returns why this release would lose a part of the states in a peer's sample.
+    pub(in crate::host) async fn try_sample(&self, mut sample: States) -> Result<(), String> {
+        let Some(format) = self.format.as_ref().filter(|format| format.has_state()) else { return Ok(()) };
+        let outline = sample.remove(OUTLINE).unwrap_or_default();
+        Arc::clone(format).try_sample(outline, sample.into_values().collect()).await
     }
 
-    /// Returns some states that differ from the default, and that this release can read.
-    pub(in crate::host) async fn sample(&self) -> Vec<(Arc<str>, Bytes)> {
-        let mut sample = Vec::new();
+    /// Returns this release's outline, and some states that it can read and that differ from the default. They have numbers instead of ids.
+    pub(in crate::host) async fn sample(&self) -> States {
+        let mut sample = States::new();
         let Some(format) = self.format.as_ref().filter(|format| format.has_state()) else { return sample };
         let default = format.default_state();
         let started = Instant::now();
         let mut busy_until = None;
         let mut size = 0;
-        for (id, source) in self.candidates() {
+        for source in self.candidates() {
             let mut deadline = started + if sample.is_empty() { FIRST_STATE_TIMEOUT } else { SAMPLE_TIMEOUT };
             if matches!(source, Source::Busy(_)) {
                 deadline = deadline.min(*busy_until.get_or_insert_with(|| Instant::now() + BUSY_TIMEOUT));
@@ -62,24 +66,24 @@ impl Table {
                     Source::Saved(state) => state,
                     Source::Waiting(pid) | Source::Busy(pid) => Arc::clone(format).copy(pid).await?,
                 };
-                let is_useful =
-                    Some(&state) != default.as_ref() && Arc::clone(format).check(state.clone()).await.is_ok();
+                let is_useful = Some(&state) != default.as_ref() && Arc::clone(format).can_read(state.clone()).await;
                 is_useful.then_some(state)
             };
             let Ok(state) = timeout_at(deadline, readable).await else { break };
             if let Some(state) = state {
                 size += state.len();
-                sample.push((id, state));
+                sample.insert(sample.len().to_string().into(), state);
             }
             if sample.len() == SAMPLE_LENGTH || size >= SAMPLE_SIZE {
                 break;
             }
         }
+        sample.insert(OUTLINE.into(), format.outline());
         sample
     }
 
     /// Returns entities from all shards in turn. Those that are in a method come last, because they can take long.
-    fn candidates(&self) -> Vec<(Arc<str>, Source)> {
+    fn candidates(&self) -> Vec<Source> {
         let used = self.shards.iter().map(lock).filter(|table| table.states.len() + table.slots.len() > 0).count();
         let share = CANDIDATES.div_ceil(used.max(1));
         let mut ranked = Vec::new();
@@ -95,6 +99,6 @@ impl Table {
             }
         }
         ranked.sort_by(|one, other| one.0.cmp(&other.0).then_with(|| one.1.cmp(&other.1)));
-        ranked.into_iter().map(|(_, id, source)| (id, source)).collect()
+        ranked.into_iter().map(|(_, _, source)| source).collect()
     }
 }

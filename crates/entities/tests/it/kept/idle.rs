@@ -284,9 +284,14 @@ async fn budget_limits_idle_states_that_never_expire() -> Outcome {
 
 #[derive(Default, Deserialize, Serialize)]
 struct Gauge {
+    #[serde(serialize_with = "only_finite")]
     mean: f64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     samples: Vec<u8>,
+}
+
+fn only_finite<S: Serializer>(number: &f64, output: S) -> Result<S::Ok, S::Error> {
+    if number.is_finite() { output.serialize_f64(*number) } else { Err(serde::ser::Error::custom("not finite")) }
 }
 
 #[beamline::entity(kind = "gauge")]

@@ -1,7 +1,9 @@
 //! What an `#[entity]` keeps when it is idle and when it moves.
 
+mod exact;
 mod idle;
 mod releases;
+mod renames;
 mod timers;
 
 use beamline::prelude::*;

@@ -27,7 +27,7 @@ use super::buffer::HUGE_TEXT;
 use super::error::Error;
 use super::everyday::Everyday;
 use super::module::StructModule;
-use super::{json, marker, passthrough};
+use super::{json, lossless, marker, passthrough};
 use crate::Term;
 use crate::codec::{Decoder, tag};
 
@@ -141,6 +141,17 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let is_buffer = failure::is_buffer::<V::Value>();
+        if self.decoder.is_lossless {
+            if let Some(number) = lossless::take_float(self.decoder) {
+                return visitor.visit_f64(number);
+            }
+            if lossless::take_some(self.decoder) {
+                let pending_elements = self.decoder.descend()?;
+                let value = visitor.visit_some(Deserializer::at(self.decoder, self.place));
+                self.decoder.ascend(pending_elements);
+                return value;
+            }
+        }
         if is_buffer && let Some(view) = self.note_buffered() {
             return self.visit_in_view(view, visitor);
         }
@@ -269,7 +280,10 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             tag::NEW_FLOAT | tag::FLOAT => visitor.visit_f64(self.decoder.float()?),
             tag::SMALL_INTEGER | tag::INTEGER => self.integer(visitor),
             tag::SMALL_BIG | tag::LARGE_BIG => self.integer_as_float::<f64, V>(f64::MANTISSA_DIGITS, visitor),
-            _ => Err(self.type_mismatch("a float")),
+            _ => match lossless::take_float(self.decoder) {
+                Some(number) => visitor.visit_f64(number),
+                None => Err(self.type_mismatch("a float")),
+            },
         }
     }
 
@@ -330,17 +344,13 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
 
     #[inline]
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.decoder.peek_tag()? {
-            tag::SMALL_ATOM_UTF8 if self.decoder.take_atom("nil") => visitor.visit_none(),
-            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => {
-                if consume_none(self.decoder)? {
-                    visitor.visit_none()
-                } else {
-                    visitor.visit_some(self)
-                }
-            }
-            _ => visitor.visit_some(self),
-        }
+        let is_none = match self.decoder.peek_tag()? {
+            tag::SMALL_ATOM_UTF8 if self.decoder.take_atom("nil") => true,
+            tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => consume_none(self.decoder)?,
+            tag::SMALL_TUPLE if lossless::take_some(self.decoder) => false,
+            _ => false,
+        };
+        if is_none { visitor.visit_none() } else { visitor.visit_some(self) }
     }
 
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

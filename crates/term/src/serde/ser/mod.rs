@@ -14,7 +14,7 @@ use super::error::{Error, Segment};
 use super::marker;
 use super::module::StructModule;
 use super::passthrough;
-use super::{record, result};
+use super::{lossless, record, result};
 use crate::codec::{encode, tag};
 
 pub(super) use compact_time::CompactTime;
@@ -40,6 +40,8 @@ pub(super) struct Style {
     none: NoneStyle,
     /// Whether a field that serde skips is written, with the atom [`marker::SKIPPED`] as its value.
     shows_skipped: bool,
+    /// Whether it uses the forms of [`lossless`].
+    is_lossless: bool,
     /// The representation of strings.
     pub(super) text: StringStyle,
 }
@@ -67,7 +69,11 @@ pub(super) enum StringStyle {
 impl Style {
     pub(super) fn new(undefined: bool) -> Style {
         let none = if undefined { NoneStyle::Undefined } else { NoneStyle::Nil };
-        Style { none, shows_skipped: false, text: StringStyle::Binary }
+        Style { none, shows_skipped: false, is_lossless: false, text: StringStyle::Binary }
+    }
+
+    pub(super) fn lossless() -> Style {
+        Style { is_lossless: true, ..Style::new(false) }
     }
 
     #[inline]
@@ -84,6 +90,15 @@ impl<'a> Serializer<'a> {
 
     fn with_none(self, none: NoneStyle) -> Serializer<'a> {
         Serializer { style: Style { none, ..self.style }, ..self }
+    }
+
+    #[cold]
+    fn not_finite(self, number: f64) -> Result<(), Error> {
+        if !self.style.is_lossless {
+            return Err(ser::Error::custom(format_args!("cannot serialize {number}: Erlang floats must be finite")));
+        }
+        lossless::write_float(self.out, number);
+        Ok(())
     }
 
     fn charlist(self, text: &str) -> Result<(), Error> {
@@ -157,11 +172,6 @@ fn too_long(size: usize) -> Error {
     ser::Error::custom(format_args!("the length {size} is too large for the external term format"))
 }
 
-#[cold]
-fn not_finite(number: f64) -> Error {
-    ser::Error::custom(format_args!("cannot serialize {number}: Erlang floats must be finite"))
-}
-
 macro_rules! integers {
     ($($name:ident: $type:ty;)*) => {
         $(#[inline]
@@ -224,7 +234,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     #[inline]
     fn serialize_f64(self, number: f64) -> Result<(), Error> {
         if !number.is_finite() {
-            return Err(not_finite(number));
+            return self.not_finite(number);
         }
         encode::float(self.out, number);
         Ok(())
@@ -282,7 +292,13 @@ impl<'a> ser::Serializer for Serializer<'a> {
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
         let name = std::any::type_name::<T>();
         let is_some_unit = size_of_val(value) == 0 || name == "&()" || name == "alloc::boxed::Box<()>";
-        value.serialize(Serializer { is_in_some: true, is_some_unit, ..self })
+        let Serializer { out, style, is_in_record, .. } = self;
+        let start = out.len();
+        value.serialize(Serializer { out, style, is_in_some: true, is_some_unit, is_in_record })?;
+        if style.is_lossless {
+            lossless::mark_some(out, start, style.none == NoneStyle::Null);
+        }
+        Ok(())
     }
 
     #[inline]

@@ -1,4 +1,4 @@
-//! Tests the search for a type's fields, and the comparison of releases.
+//! Tests the search for a type's fields.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -54,10 +54,6 @@ fn fields<T: Default + Serialize + DeserializeOwned>(former: &Fields) -> Fields 
     StateType::of(&T::default()).fields(former)
 }
 
-fn release(version: u16, fields: Value) -> Release {
-    Release { version, fields: serde_json::from_value(fields).expect("fields") }
-}
-
 #[test]
 fn fields_are_found_at_any_depth() {
     let expected = json!({
@@ -83,40 +79,6 @@ fn flattened_struct_has_the_names_that_it_writes_or_confirms() {
         item: Item,
     }
     assert_eq!(json!(fields::<Flat>(&Fields::default())), json!({"": ["own"], "own": ["note"]}));
-    let former = release(1, json!({"": ["gone", "note"]})).fields;
+    let former = serde_json::from_value(json!({"": ["gone", "note"]})).expect("fields");
     assert_eq!(json!(fields::<Flat>(&former))[""], json!(["note", "own"]));
-}
-
-#[test]
-fn only_a_dropped_field_next_to_an_added_one_is_a_rename() {
-    let mut record = Record::parse(None).expect("an empty record");
-    let first = release(1, json!({"": ["a", "b"], "b": ["x"], "b.Old": ["y"]}));
-    assert_eq!(record.find_rename(&first), None);
-    assert!(record.add(&first));
-    assert!(!record.add(&first));
-    for (version, fields, is_rename) in [
-        (1, json!({"": ["a", "b", "c"]}), false),
-        (1, json!({"": ["b"]}), false),
-        (1, json!({"": ["a", "b"], "b.New": ["z"]}), false),
-        (2, json!({"": ["c", "b"]}), false),
-        (1, json!({"": ["c", "b"]}), true),
-        (1, json!({"": ["b"], "b": ["a", "x"]}), true),
-    ] {
-        assert_eq!(record.find_rename(&release(version, fields.clone())).is_some(), is_rename, "{fields}");
-    }
-}
-
-#[test]
-fn record_keeps_its_form_and_the_latest_releases() {
-    let text = r#"{"format":1,"releases":[{"version":1,"fields":{"":["a"]}}]}"#;
-    let mut record = Record::parse(Some(text)).expect("a record");
-    assert_eq!(record.to_json(), text);
-    for version in 2..=20 {
-        record.add(&release(version, json!({})));
-    }
-    assert_eq!(record.releases.len(), MAX_RELEASES);
-    assert!(record.latest(20).is_some());
-    for unreadable in ["", "[]", &text[..30], &text.replace(r#""format":1"#, r#""format":2"#)] {
-        assert!(Record::parse(Some(unreadable)).is_none(), "{unreadable}");
-    }
 }

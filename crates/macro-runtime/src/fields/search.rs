@@ -20,7 +20,7 @@ const MAX_DEPTH: usize = 16;
 const MAX_GAP: u64 = 8;
 
 /// What the search needs of a type, so that little of it is compiled in the user's crate.
-pub(crate) struct StateType {
+pub struct StateType {
     follow: fn(Probe<'_>) -> Found,
     accepts: fn(&str) -> bool,
     default: Value,
@@ -51,7 +51,8 @@ impl Place {
 }
 
 impl StateType {
-    pub(crate) fn of<T: Serialize + DeserializeOwned>(default: &T) -> StateType {
+    /// Describes the type of a default state.
+    pub fn of<T: Serialize + DeserializeOwned>(default: &T) -> StateType {
         let text = serde_json::to_string(default).unwrap_or_default();
         StateType {
             follow: |probe| probe.follow::<T>(),
@@ -61,7 +62,7 @@ impl StateType {
     }
 
     /// Returns its fields. A flattened struct can only confirm names, so it is also asked for those in `former`.
-    pub(crate) fn fields(&self, former: &Fields) -> Fields {
+    pub fn fields(&self, former: &Fields) -> Fields {
         let mut fields = Fields::default();
         let mut places = VecDeque::from([Place::default()]);
         for _ in 0..MAX_PLACES {

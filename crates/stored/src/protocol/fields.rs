@@ -1,19 +1,9 @@
-//! Tells a release that has renamed a field of its state from one that has added a field, or was rolled back.
+//! The store's record of the fields of a kind's latest releases.
 //!
-//! A row cannot show that: an ignored field next to a missing one can also be left from a rollback, or from a rename long
-//! ago. So the store has a record of the fields of a kind's latest releases, and a new release is compared with the one
-//! that it replaces. Without a record, every release passes.
+//! A new release is compared with the one that it replaces, to find a renamed field. Without a record, every release passes.
 
-mod probe;
-mod search;
-#[cfg(test)]
-mod tests;
-
-use std::collections::{BTreeMap, BTreeSet};
-
+use beamline_macro_runtime::internal::{Fields, Rename};
 use serde::{Deserialize, Serialize};
-
-pub(crate) use self::search::StateType;
 
 /// The version of the record's own form.
 const FORMAT: u32 = 1;
@@ -21,46 +11,11 @@ const FORMAT: u32 = 1;
 /// How many releases a record keeps.
 const MAX_RELEASES: usize = 8;
 
-/// The names that each struct in a state reads, with their aliases, by the struct's path.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
-pub(crate) struct Fields(BTreeMap<String, BTreeSet<String>>);
-
-impl Fields {
-    /// Returns the paths of the fields that `other` lacks. A struct that only one side has, as in a new variant, does not count.
-    fn beyond(&self, other: &Fields) -> Vec<String> {
-        let mut paths = Vec::new();
-        for (place, names) in &self.0 {
-            if let Some(theirs) = other.0.get(place) {
-                paths.extend(names.difference(theirs).map(|name| join(place, name)));
-            }
-        }
-        paths
-    }
-}
-
-fn join(place: &str, name: &str) -> String {
-    if place.is_empty() { name.to_owned() } else { format!("{place}.{name}") }
-}
-
 /// The state of one release.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
 pub(crate) struct Release {
     pub(crate) version: u16,
     pub(crate) fields: Fields,
-}
-
-/// A release has dropped some fields and added others, without raising its version.
-#[derive(Debug, PartialEq, thiserror::Error)]
-#[error(
-    "this release drops `{}` from the state and adds `{}` under the same version, so a renamed field would lose its stored \
-     values; raise `version` and write a migration, or keep the stored name with `#[serde(rename)]`. If the fields are \
-     unrelated, keep the old one in this release",
-    dropped.join("`, `"),
-    added.join("`, `")
-)]
-pub(crate) struct Rename {
-    dropped: Vec<String>,
-    added: Vec<String>,
 }
 
 /// The releases that have hosted a kind.
@@ -95,9 +50,7 @@ impl Record {
     /// A release that has run before passes, because one of its hosts may only be restarting.
     pub(crate) fn find_rename(&self, release: &Release) -> Option<Rename> {
         let former = self.latest(release.version).filter(|_| self.is_successor(release))?;
-        let dropped = former.beyond(&release.fields);
-        let added = release.fields.beyond(former);
-        (!dropped.is_empty() && !added.is_empty()).then_some(Rename { dropped, added })
+        release.fields.check_against(former).err()
     }
 
     /// Makes a release the latest of its version, and returns whether that has changed the record.
@@ -113,5 +66,50 @@ impl Record {
         self.releases.push(release.clone());
         self.releases.drain(..self.releases.len().saturating_sub(MAX_RELEASES));
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn release(version: u16, fields: Value) -> Release {
+        Release { version, fields: serde_json::from_value(fields).expect("fields") }
+    }
+
+    #[test]
+    fn only_a_dropped_field_next_to_an_added_one_is_a_rename() {
+        let mut record = Record::parse(None).expect("an empty record");
+        let first = release(1, json!({"": ["a", "b"], "b": ["x"], "b.Old": ["y"]}));
+        assert_eq!(record.find_rename(&first), None);
+        assert!(record.add(&first));
+        assert!(!record.add(&first));
+        for (version, fields, is_rename) in [
+            (1, json!({"": ["a", "b", "c"]}), false),
+            (1, json!({"": ["b"]}), false),
+            (1, json!({"": ["a", "b"], "b.New": ["z"]}), false),
+            (2, json!({"": ["c", "b"]}), false),
+            (1, json!({"": ["c", "b"]}), true),
+            (1, json!({"": ["b"], "b": ["a", "x"]}), true),
+        ] {
+            assert_eq!(record.find_rename(&release(version, fields.clone())).is_some(), is_rename, "{fields}");
+        }
+    }
+
+    #[test]
+    fn record_keeps_its_form_and_the_latest_releases() {
+        let text = r#"{"format":1,"releases":[{"version":1,"fields":{"":["a"]}}]}"#;
+        let mut record = Record::parse(Some(text)).expect("a record");
+        assert_eq!(record.to_json(), text);
+        for version in 2..=20 {
+            record.add(&release(version, json!({})));
+        }
+        assert_eq!(record.releases.len(), MAX_RELEASES);
+        assert!(record.latest(20).is_some());
+        for unreadable in ["", "[]", &text[..30], &text.replace(r#""format":1"#, r#""format":2"#)] {
+            assert!(Record::parse(Some(unreadable)).is_none(), "{unreadable}");
+        }
     }
 }

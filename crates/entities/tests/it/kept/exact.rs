@@ -1,0 +1,93 @@
+//! Values that an ordinary term cannot hold, or cannot tell from `None`.
+
+use beamline::methods::Json;
+
+use super::*;
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Verdict {
+    Undefined,
+}
+
+/// Serde buffers its fields.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(tag = "type")]
+enum Reading {
+    Gap { width: f64, cause: Option<Option<u8>> },
+}
+
+#[derive(Debug, Default, Deserialize, Serialize)]
+struct Survey {
+    lowest: f64,
+    ratios: Vec<f32>,
+    lookups: Vec<Option<Option<Option<u8>>>>,
+    document: Option<Json>,
+    verdict: Option<Verdict>,
+    reading: Option<Reading>,
+}
+
+#[beamline::entity(kind = "survey")]
+impl Survey {
+    pub async fn fill(&mut self) {
+        self.lowest = f64::INFINITY;
+        self.ratios = vec![0.5, f32::NAN, f32::NEG_INFINITY];
+        self.lookups = vec![None, Some(None), Some(Some(None)), Some(Some(Some(1)))];
+        self.document = Some(Json::Null);
+        self.verdict = Some(Verdict::Undefined);
+        self.reading = Some(Reading::Gap { width: f64::NEG_INFINITY, cause: Some(None) });
+    }
+
+    pub async fn show(&self) -> String {
+        format!("{self:?}")
+    }
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct SurveyV2 {
+    minimum: f64,
+    inner: Survey,
+}
+
+fn nest(_: u16, state: &mut Json) -> Outcome {
+    let minimum = state["lowest"].clone();
+    *state = Json::from_iter([("minimum", minimum), ("inner", state.take())]);
+    Ok(())
+}
+
+#[beamline::entity(kind = "survey", version = 2, migrate = nest)]
+impl SurveyV2 {
+    pub async fn show(&self) -> String {
+        format!("{} {:?}", self.minimum, self.inner)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn infinite_floats_and_nested_options_rest_move_and_migrate() -> Outcome {
+    let metrics = Metrics::new();
+    let mut cluster = Cluster::new();
+    let survey = cluster.add_node(0).await.entity_set::<SurveyClient>()?.get("1");
+    cluster.add_node(1).await.host::<Survey>().shards(SHARDS).start().await?;
+    survey.fill().await?;
+    let expected = survey.show().await?;
+    sleep(10 * MINUTE).await;
+    assert_eq!(survey.show().await?, expected);
+    cluster.add_node(2).await.host::<Survey>().shards(SHARDS).start().await?;
+    sleep(10 * SECOND).await;
+    cluster.drain(1).await;
+    assert_eq!(survey.show().await?, expected);
+    cluster.add_node(3).await.host::<SurveyV2>().shards(SHARDS).start().await?;
+    sleep(10 * SECOND).await;
+    cluster.drain(2).await;
+    assert_eq!(survey.show().await?, format!("inf {expected}"));
+    metrics.assert_no_loss();
+    Ok(())
+}
+
+#[test]
+fn message_cannot_use_their_forms() {
+    use beamline::term::serde::from_term;
+
+    assert!(from_term::<f64>(&Term::atom("$nan")).is_err());
+    assert!(from_term::<Option<u8>>(&Term::tuple([Term::atom("$some"), 1.into()])).is_err());
+}
