@@ -72,7 +72,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
                     };
                     to_initiator.extend(acceptor.answer(&status, &"c".into()));
                 }
-                Ok(Progress::Send(packet) | Progress::Refused(packet, _)) => to_initiator.push(packet),
+                Ok(Progress::Send(packet) | Progress::Rejected(packet, _)) => to_initiator.push(packet),
                 Ok(Progress::Done(peer, last)) => {
                     assert!(knows_cookie, "the acceptor accepted a different cookie");
                     assert!(!peer.flags.contains(Flags::NAME_ME));

@@ -1,11 +1,11 @@
-//! The errors of a query to a service. The same cause always produces the same message, so that it is only logged once.
+//! The errors of a query to an external service. The same cause always produces the same message, so that it is only logged once.
 
 use std::time::Duration;
 
 /// An error from listing nodes through PostgreSQL, AWS or Consul. It never contains a password, a key or a token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum ServiceError {
+pub enum ExternalError {
     /// A setting is invalid, or is missing and has no default here.
     #[error("cannot use `{key}`: {reason}")]
     Setting {

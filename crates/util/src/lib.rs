@@ -27,7 +27,7 @@ use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-pub use error::{ServiceError, root_cause};
+pub use error::{ExternalError, root_cause};
 
 /// The limit for a file with certificates, a key or passwords.
 #[cfg(feature = "tls")]

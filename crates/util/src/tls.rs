@@ -19,7 +19,7 @@ use rustls::{
     sign::{CertifiedKey, SingleCertAndKey},
 };
 
-use super::{ServiceError, bare_key};
+use super::{ExternalError, bare_key};
 
 /// The `ssl_opts` table of a strategy. Its keys are those of Erlang's `ssl` application.
 ///
@@ -57,13 +57,13 @@ pub fn server_name(options: &SslOptions) -> Option<&str> {
 }
 
 /// Reads the files and builds the client's configuration.
-pub async fn load(options: &SslOptions) -> Result<ClientConfig, ServiceError> {
+pub async fn load(options: &SslOptions) -> Result<ClientConfig, ExternalError> {
     let options = options.clone();
     crate::threads::spawn_blocking(move || options.load_blocking()).await.map_err(invalid)?
 }
 
 impl SslOptions {
-    fn load_blocking(&self) -> Result<ClientConfig, ServiceError> {
+    fn load_blocking(&self) -> Result<ClientConfig, ExternalError> {
         #[expect(deprecated, reason = "the other provider, AWS-LC, is much larger and slower to build")]
         let provider = Arc::new(ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;
@@ -80,7 +80,7 @@ impl SslOptions {
     }
 
     /// Returns the trusted CAs, or `None` if any certificate is accepted.
-    fn roots(&self) -> Result<Option<RootCertStore>, ServiceError> {
+    fn roots(&self) -> Result<Option<RootCertStore>, ExternalError> {
         if self.verify_none {
             return Ok(None);
         }
@@ -95,7 +95,7 @@ impl SslOptions {
     fn with_client_certificate(
         &self,
         builder: ConfigBuilder<ClientConfig, WantsClientCert>,
-    ) -> Result<ClientConfig, ServiceError> {
+    ) -> Result<ClientConfig, ExternalError> {
         let Some(certfile) = &self.certfile else { return Ok(builder.with_no_client_auth()) };
         let keyfile = self.keyfile.as_ref().unwrap_or(certfile);
         // The parser's errors can quote the key.
@@ -112,11 +112,11 @@ impl SslOptions {
     }
 }
 
-fn invalid(reason: impl fmt::Display) -> ServiceError {
-    ServiceError::Setting { key: "ssl_opts", reason: reason.to_string() }
+fn invalid(reason: impl fmt::Display) -> ExternalError {
+    ExternalError::Setting { key: "ssl_opts", reason: reason.to_string() }
 }
 
-fn read_pem(path: &Path) -> Result<Vec<u8>, ServiceError> {
+fn read_pem(path: &Path) -> Result<Vec<u8>, ExternalError> {
     if path.metadata().is_ok_and(|file| file.len() > crate::MAX_FILE_SIZE) {
         return Err(invalid(format!("cannot read {path:?}: it is larger than 4 MiB")));
     }
@@ -124,7 +124,7 @@ fn read_pem(path: &Path) -> Result<Vec<u8>, ServiceError> {
     Ok(crate::text::decode(&bytes).lossy().into_bytes())
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, ServiceError> {
+fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, ExternalError> {
     match CertificateDer::pem_slice_iter(&read_pem(path)?).collect::<Result<Vec<_>, _>>() {
         Ok(certificates) if !certificates.is_empty() => Ok(certificates),
         _ => Err(invalid(format!("{path:?} contains no PEM certificate"))),

@@ -33,7 +33,7 @@ use super::{
     Running, StartFailure, Strategy,
     aws::{Api, AwsClient, AwsOptions, Pages},
     service::{
-        Probe, ProbeContext, ServiceError,
+        Probe, ProbeContext, ExternalError,
         poll::{self, DEFAULT_INTERVAL, Directory, check_basename},
     },
 };
@@ -106,7 +106,7 @@ impl Ec2 {
         Some(Arc::new(config))
     }
 
-    fn directory(&self) -> Result<Instances, ServiceError> {
+    fn directory(&self) -> Result<Instances, ExternalError> {
         check_basename("app_prefix", &self.app_prefix)?;
         Ok(Instances { config: self.clone(), client: AwsClient::new(&API, self.aws.clone()), own_tag: None })
     }
@@ -138,7 +138,7 @@ struct Instances {
 }
 
 impl Directory for Instances {
-    async fn list(&mut self) -> Result<Answer, ServiceError> {
+    async fn list(&mut self) -> Result<Answer, ExternalError> {
         let filter = format!("tag:{}", self.config.tagname);
         let value = self.tag_value().await?;
         let parameters = [
@@ -172,18 +172,18 @@ impl Directory for Instances {
         } else {
             format!("no instance with the tag {tag} has the address that `ip_type` selects")
         };
-        Err(ServiceError::Empty { service: API.service, reason })
+        Err(ExternalError::Empty { service: API.service, reason })
     }
 }
 
 impl Instances {
-    async fn tag_value(&mut self) -> Result<String, ServiceError> {
+    async fn tag_value(&mut self) -> Result<String, ExternalError> {
         match (&self.config.tagvalue, &self.own_tag) {
             (Some(value), _) => return Ok(value.clone()),
             (None, Some((value, read_at))) if read_at.elapsed() < TAG_LIFETIME => return Ok(value.clone()),
             _ => {}
         }
-        let missing = |cause: &str| ServiceError::Setting {
+        let missing = |cause: &str| ExternalError::Setting {
             key: "ec2_tagvalue",
             reason: format!("it is not set, and {cause}; set it to the tag's value"),
         };
@@ -199,7 +199,7 @@ impl Instances {
     }
 
     /// Calls `DescribeInstances`, and returns the instances of all pages.
-    async fn describe(&mut self, parameters: &[(&str, &str)]) -> Result<Vec<Instance>, ServiceError> {
+    async fn describe(&mut self, parameters: &[(&str, &str)]) -> Result<Vec<Instance>, ExternalError> {
         let mut instances = Vec::new();
         let mut pages = Pages::default();
         loop {
@@ -209,7 +209,7 @@ impl Instances {
                 .extend_pairs(pages.token.iter().map(|token| ("NextToken", token)))
                 .finish();
             let response = self.client.call("DescribeInstances", body.into()).await?;
-            let page: Page = quick_xml::de::from_reader(&*response).map_err(|error| ServiceError::Query {
+            let page: Page = quick_xml::de::from_reader(&*response).map_err(|error| ExternalError::Query {
                 service: API.service,
                 reason: format!("unexpected response: {error}"),
             })?;

@@ -40,7 +40,7 @@ use super::{
     Running, StartFailure, Strategy,
     aws::{Api, AwsClient, AwsOptions, Pages},
     service::{
-        Probe, ProbeContext, ServiceError,
+        Probe, ProbeContext, ExternalError,
         http::parse_json,
         poll::{self, DEFAULT_INTERVAL, Directory, check_basename},
     },
@@ -107,14 +107,14 @@ impl Ecs {
     }
 
     /// Checks the settings, and returns the service names as regular expressions.
-    fn patterns(&self) -> Result<Vec<Regex>, ServiceError> {
+    fn patterns(&self) -> Result<Vec<Regex>, ExternalError> {
         check_basename("app_prefix", &self.app_prefix)?;
         let invalid =
-            |error| ServiceError::Setting { key: "service_name", reason: format!("invalid pattern: {error}") };
+            |error| ExternalError::Setting { key: "service_name", reason: format!("invalid pattern: {error}") };
         self.service_names.iter().map(|name| Regex::new(name).map_err(invalid)).collect()
     }
 
-    fn directory(&self) -> Result<Tasks, ServiceError> {
+    fn directory(&self) -> Result<Tasks, ExternalError> {
         let client = AwsClient::new(&API, self.aws.clone());
         Ok(Tasks { config: self.clone(), patterns: self.patterns()?, client, known: BTreeMap::new() })
     }
@@ -147,7 +147,7 @@ struct Tasks {
 }
 
 impl Directory for Tasks {
-    async fn list(&mut self) -> Result<Answer, ServiceError> {
+    async fn list(&mut self) -> Result<Answer, ExternalError> {
         let mut listed = BTreeSet::new();
         for pattern in self.patterns.clone() {
             listed.extend(self.list_matching_tasks(&pattern).await?);
@@ -171,12 +171,12 @@ impl Directory for Tasks {
         } else {
             format!("no task of {services} is running in the cluster {}", self.config.cluster)
         };
-        Err(ServiceError::Empty { service: API.service, reason })
+        Err(ExternalError::Empty { service: API.service, reason })
     }
 }
 
 impl Tasks {
-    async fn list_matching_tasks(&mut self, pattern: &Regex) -> Result<Vec<String>, ServiceError> {
+    async fn list_matching_tasks(&mut self, pattern: &Regex) -> Result<Vec<String>, ExternalError> {
         let name = pattern.as_str();
         if name.chars().all(|c| c.is_ascii_alphanumeric() || "-_:/".contains(c)) {
             match self.list_tasks(name).await {
@@ -195,12 +195,12 @@ impl Tasks {
         Ok(tasks)
     }
 
-    async fn list_tasks(&mut self, service: &str) -> Result<Vec<String>, ServiceError> {
+    async fn list_tasks(&mut self, service: &str) -> Result<Vec<String>, ExternalError> {
         self.list_arns("ListTasks", json!({"serviceName": service, "desiredStatus": "RUNNING"})).await
     }
 
     /// Returns the ARNs of all pages.
-    async fn list_arns(&mut self, action: &str, mut request: Value) -> Result<Vec<String>, ServiceError> {
+    async fn list_arns(&mut self, action: &str, mut request: Value) -> Result<Vec<String>, ExternalError> {
         let mut arns = Vec::new();
         let mut pages = Pages::default();
         request["maxResults"] = PAGE_SIZE.into();
@@ -215,7 +215,7 @@ impl Tasks {
     }
 
     /// Updates the known tasks, and adds the listed ones.
-    async fn describe(&mut self, listed: &BTreeSet<String>) -> Result<(), ServiceError> {
+    async fn describe(&mut self, listed: &BTreeSet<String>) -> Result<(), ExternalError> {
         let arns: Vec<String> =
             listed.iter().chain(self.known.keys().filter(|arn| !listed.contains(*arn))).cloned().collect();
         let mut described = Vec::new();
@@ -229,7 +229,7 @@ impl Tasks {
         Ok(())
     }
 
-    async fn call<T: DeserializeOwned>(&mut self, action: &str, mut request: Value) -> Result<T, ServiceError> {
+    async fn call<T: DeserializeOwned>(&mut self, action: &str, mut request: Value) -> Result<T, ExternalError> {
         request["cluster"] = self.config.cluster.as_str().into();
         parse_json(API.service, &self.client.call(action, request.to_string().into()).await?)
     }

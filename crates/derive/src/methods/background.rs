@@ -120,7 +120,7 @@ fn handler(method: &Method) -> TokenStream {
 pub(super) fn job_items(block: &Block, implementor: &Type, kind: &LitStr) -> Result<TokenStream> {
     let mut methods = Vec::new();
     for method in marked(block, "job") {
-        method.refuse_if(kind.value().len() > MAX_KIND_SIZE, "the name of a kind with jobs has at most 128 bytes")?;
+        method.reject_if(kind.value().len() > MAX_KIND_SIZE, "the name of a kind with jobs has at most 128 bytes")?;
         let Method { ident, names, result, .. } = method;
         let options = Options::parse(method, "job")?;
         let limits = options.limits();

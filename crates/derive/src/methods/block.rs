@@ -39,7 +39,7 @@ impl Block {
     }
 
     fn from_impl(block: &ItemImpl) -> Result<Block> {
-        refuse_generics(&block.generics)?;
+        reject_generics(&block.generics)?;
         let implementor = &*block.self_ty;
         let (name, _) =
             split_type(implementor).ok_or_else(|| Error::new_spanned(implementor, "expected the name of a type"))?;
@@ -52,7 +52,7 @@ impl Block {
             if is_exported || function.attrs.iter().any(is_ours) {
                 let method = Method::parse(&function.attrs, &signature, is_exported)?;
                 let lacks_default = method.parameters.iter().any(|parameter| parameter.is_default_unknown);
-                method.refuse_if(lacks_default, "`#[default(_)]` only applies to a trait; give the default a value")?;
+                method.reject_if(lacks_default, "`#[default(_)]` only applies to a trait; give the default a value")?;
                 methods.push(method);
             }
         }
@@ -66,7 +66,7 @@ impl Block {
     }
 
     fn from_trait(declaration: &ItemTrait) -> Result<Block> {
-        refuse_generics(&declaration.generics)?;
+        reject_generics(&declaration.generics)?;
         let mut methods = Vec::new();
         for item in &declaration.items {
             match item {
@@ -122,7 +122,7 @@ pub(super) fn without_our_attributes(item: Item) -> TokenStream {
     quote!(#[allow(unreachable_pub, private_interfaces, clippy::unused_async, clippy::unused_self)] #block)
 }
 
-fn refuse_generics(generics: &Generics) -> Result<()> {
+fn reject_generics(generics: &Generics) -> Result<()> {
     match generics.params.first() {
         Some(parameter) => {
             Err(Error::new_spanned(parameter, "a service or an entity cannot be generic; hold a trait object instead"))

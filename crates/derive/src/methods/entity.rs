@@ -125,36 +125,36 @@ fn requests(block: &Block) -> impl Iterator<Item = &Method> {
 fn check(method: &Method) -> Result<()> {
     let Method { attributes, parameters, result, .. } = method;
     let is_read = method.is_exported && !method.mutates && !method.takes_context && !attributes.has("one_way");
-    method.refuse_if(
+    method.reject_if(
         attributes.has("idempotent") && !is_read,
         "`#[idempotent]` is for a `pub` method that replies, and takes `&self` and no context; \
          to repeat another call, make the entity `stored`, and let its caller pass an `idempotency_key`",
     )?;
     method.check_mode()?;
-    method.refuse_if(
+    method.reject_if(
         method.item.is_some() || method.sources().count() > 0,
         "a stream would hold up the entity's other requests; put it in a service",
     )?;
     if is_hook(method) {
         attributes.allow(&[&HOOKS.map(|(hook, _)| hook)[..], &["pipelined"], &MODES].concat(), "a hook")?;
-        method.refuse_if(method.is_exported, "callers cannot run a hook; remove `pub`")?;
-        return method.refuse_if(!parameters.is_empty(), "a hook only takes `self` and the context");
+        method.reject_if(method.is_exported, "callers cannot run a hook; remove `pub`")?;
+        return method.reject_if(!parameters.is_empty(), "a hook only takes `self` and the context");
     }
     if attributes.has("job") {
-        method.refuse_if(method.is_exported, "only its entity can start a job; remove `pub`")?;
-        return method.refuse_if(method.takes_context, "a job has no context; use the methods of `Job`");
+        method.reject_if(method.is_exported, "only its entity can start a job; remove `pub`")?;
+        return method.reject_if(method.takes_context, "a job has no context; use the methods of `Job`");
     }
     let allowed =
         ["idempotent", "one_way", "timer", "alarm", "on_refusal", "on_result", "pipelined", "positional", "alias"];
     attributes.allow(&[&allowed[..], &MODES].concat(), "an entity")?;
     let is_unattended = UNATTENDED.into_iter().any(|name| attributes.has(name));
     let has_default = parameters.iter().any(|parameter| parameter.default.is_some());
-    method.refuse_if(!method.is_exported && !is_callback(&method), "this method is not exported; make it `pub`")?;
-    method.refuse_if(
+    method.reject_if(!method.is_exported && !is_callback(&method), "this method is not exported; make it `pub`")?;
+    method.reject_if(
         attributes.has("positional") && has_default,
         "a parameter with a default needs a name; remove `#[positional]`",
     )?;
-    method.refuse_if(
+    method.reject_if(
         is_unattended && (result.has_value() || result.can_refuse()),
         "no caller would get this method's result; return nothing, or `Outcome`",
     )

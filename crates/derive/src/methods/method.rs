@@ -127,7 +127,7 @@ impl Method {
     }
 
     /// Fails at the method's name if `is_broken`.
-    pub(super) fn refuse_if(&self, is_broken: bool, rule: &str) -> Result<()> {
+    pub(super) fn reject_if(&self, is_broken: bool, rule: &str) -> Result<()> {
         if is_broken { Err(Error::new_spanned(&self.ident, rule)) } else { Ok(()) }
     }
 
@@ -136,15 +136,15 @@ impl Method {
         let is_blocking = self.attributes.has("blocking");
         let is_cpu_bound = self.attributes.has("cpu_bound");
         let blocks = is_blocking || is_cpu_bound;
-        self.refuse_if(
+        self.reject_if(
             !self.is_async && !blocks,
             "make this method `async`, or mark it `#[blocking]` or `#[cpu_bound]`",
         )?;
-        self.refuse_if(
+        self.reject_if(
             self.is_async && blocks,
             "a method that blocks cannot be `async`; wait for a future with `beamline::block_on`",
         )?;
-        self.refuse_if(is_blocking && is_cpu_bound, "`#[cpu_bound]` includes `#[blocking]`; remove one of them")
+        self.reject_if(is_blocking && is_cpu_bound, "`#[cpu_bound]` includes `#[blocking]`; remove one of them")
     }
 
     /// Returns the `BlockingMode` of a method that is not `async`.

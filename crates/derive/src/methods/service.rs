@@ -52,23 +52,23 @@ fn check(method: &Method) -> Result<()> {
     let Method { attributes, parameters, .. } = method;
     attributes.allow(&["idempotent", "cancellable", "limit", "blocking", "cpu_bound", "alias"], "a service")?;
     let has_gap = parameters[required(method)..].iter().any(|parameter| parameter.default.is_none());
-    method.refuse_if(!method.is_exported, "this method is not exported; make it `pub`")?;
-    method.refuse_if(
+    method.reject_if(!method.is_exported, "this method is not exported; make it `pub`")?;
+    method.reject_if(
         method.mutates,
         "a service's calls run concurrently, so take `&self`; use a `Mutex`, or an entity",
     )?;
     method
-        .refuse_if(method.takes_context, "only an entity has a `Context`; keep what a service needs in its fields")?;
+        .reject_if(method.takes_context, "only an entity has a `Context`; keep what a service needs in its fields")?;
     method.check_mode()?;
-    method.refuse_if(arity(method) > MAX_ARITY, "a service's method takes at most 8 parameters; pass a struct")?;
+    method.reject_if(arity(method) > MAX_ARITY, "a service's method takes at most 8 parameters; pass a struct")?;
     let has_long_name = method.names[0].len() > MAX_NAME_WITH_SOURCE;
-    method.refuse_if(method.sources().count() > 1, "a method takes one `ItemSource`; make its items an enum")?;
+    method.reject_if(method.sources().count() > 1, "a method takes one `ItemSource`; make its items an enum")?;
     for source in method.sources() {
-        method.refuse_if(source.default.is_some(), "an `ItemSource` cannot have a default")?;
-        method.refuse_if(has_long_name, "a method with an `ItemSource` has a name of at most 240 bytes")?;
+        method.reject_if(source.default.is_some(), "an `ItemSource` cannot have a default")?;
+        method.reject_if(has_long_name, "a method with an `ItemSource` has a name of at most 240 bytes")?;
     }
-    method.refuse_if(has_gap, "a service's arguments travel in order, so those with a default must come last")?;
-    method.refuse_if(method.item.is_some() && method.result.has_value(), "a stream has no result besides its items")
+    method.reject_if(has_gap, "a service's arguments travel in order, so those with a default must come last")?;
+    method.reject_if(method.item.is_some() && method.result.has_value(), "a stream has no result besides its items")
 }
 
 fn required(method: &Method) -> usize {

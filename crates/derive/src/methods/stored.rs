@@ -46,13 +46,13 @@ pub(super) fn check(method: &Method, is_stored: bool) -> Result<()> {
     }
     if attributes.has("on_refusal") {
         allow(&["on_refusal", "pipelined", "alias"], "a method that takes refusals")?;
-        method.refuse_if(method.is_exported, "callers cannot report a refusal; remove `pub`")?;
-        method.refuse_if(method.refusal.is_none(), "take the receiver's refusal as the last parameter")?;
+        method.reject_if(method.is_exported, "callers cannot report a refusal; remove `pub`")?;
+        method.reject_if(method.refusal.is_none(), "take the receiver's refusal as the last parameter")?;
     }
     if attributes.has("on_result") {
         allow(&["on_result", "pipelined", "alias"], "a method that takes a job's result")?;
-        method.refuse_if(method.is_exported, "callers cannot report a job's result; remove `pub`")?;
-        method.refuse_if(method.refusal.is_none(), "take `Result<T, JobError<R>>` as the last parameter")?;
+        method.reject_if(method.is_exported, "callers cannot report a job's result; remove `pub`")?;
+        method.reject_if(method.refusal.is_none(), "take `Result<T, JobError<R>>` as the last parameter")?;
     }
     Ok(())
 }

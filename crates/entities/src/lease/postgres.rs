@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline_postgres::client::{Database, Failure, Limits, Pool, SERVICE, Statement};
-use beamline_util::{ServiceError, lock};
+use beamline_util::{ExternalError, lock};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 use tokio_postgres::error::SqlState;
@@ -241,7 +241,7 @@ impl Shared {
             return Ok(text);
         }
         let reason = "the table beamline_leases_v1 is being rebuilt or restored, or lacks its primary key".to_owned();
-        Err(Failure::NoAnswer(ServiceError::Query { service: SERVICE, reason }))
+        Err(Failure::NoAnswer(ExternalError::Query { service: SERVICE, reason }))
     }
 
     async fn run_with_table(&self, statement: impl Fn() -> Statement) -> Result<String, Failure> {

@@ -90,7 +90,7 @@ async fn accept(connections: &Arc<Connections>, incoming: Incoming) -> Result<()
                 }
             }
             Ok(Progress::Send(packet)) => stream.write(&[packet]).await?,
-            Ok(Progress::Refused(packet, missing)) => {
+            Ok(Progress::Rejected(packet, missing)) => {
                 stream.write(&[packet]).await?;
                 return Err(reject_missing_flags(&client, missing));
             }

@@ -15,7 +15,7 @@ use super::errors::with_ignored_settings;
 use super::ignored::Ignored;
 use super::server::invalid;
 use super::{SERVICE, Server, classify, unreachable};
-use beamline_util::{ServiceError, account};
+use beamline_util::{ExternalError, account};
 
 pub(super) type Opened = (Client, Connection<Socket, <MakeRustlsConnect as MakeTlsConnect<Socket>>::Stream>);
 
@@ -48,16 +48,16 @@ pub(super) enum Order {
 }
 
 /// Opens a connection. The hosts share the deadline, and the one that worked last is tried first.
-pub async fn open(server: &Server) -> Result<Opened, ServiceError> {
+pub async fn open(server: &Server) -> Result<Opened, ExternalError> {
     open_where(server, Order::Rotating, |opened, _| ready(Ok(opened))).await
 }
 
 /// Like [`open`], and goes on to the next address if `accept` fails.
-pub(super) async fn open_where<T, Accepted: Future<Output = Result<T, ServiceError>>>(
+pub(super) async fn open_where<T, Accepted: Future<Output = Result<T, ExternalError>>>(
     server: &Server,
     order: Order,
     accept: impl Fn(Opened, Route) -> Accepted,
-) -> Result<T, ServiceError> {
+) -> Result<T, ExternalError> {
     // The settings can be read before the program has set up its log.
     for ignored in &server.ignored {
         ignored.log();
@@ -83,27 +83,27 @@ pub(super) async fn open_where<T, Accepted: Future<Output = Result<T, ServiceErr
 }
 
 /// A wrong password, or a server that is refused or read-only, explains more than a standby that is down.
-fn more_telling(earlier: ServiceError, later: ServiceError) -> ServiceError {
+fn more_telling(earlier: ExternalError, later: ExternalError) -> ExternalError {
     match earlier {
         // The client has no code for this error.
-        ServiceError::Unreachable { ref reason, .. }
+        ExternalError::Unreachable { ref reason, .. }
             if reason.contains("does not allow writes")
-                && let ServiceError::Unreachable { service, address, reason: other } = &later =>
+                && let ExternalError::Unreachable { service, address, reason: other } = &later =>
         {
             let reason = format!("one server does not allow writes, and another has failed: {other}");
-            ServiceError::Unreachable { service, address: address.clone(), reason }
+            ExternalError::Unreachable { service, address: address.clone(), reason }
         }
-        ServiceError::Unreachable { .. } | ServiceError::TimedOut { .. } => later,
+        ExternalError::Unreachable { .. } | ExternalError::TimedOut { .. } => later,
         _ => earlier,
     }
 }
 
-async fn open_host<T, Accepted: Future<Output = Result<T, ServiceError>>>(
+async fn open_host<T, Accepted: Future<Output = Result<T, ExternalError>>>(
     server: &Server,
     index: usize,
     order: &Order,
     accept: &impl Fn(Opened, Route) -> Accepted,
-) -> Result<T, ServiceError> {
+) -> Result<T, ExternalError> {
     let mut addresses = within(server.connect_timeout, server, resolve(server, index)).await?;
     if let Order::Steady(Some(first)) = order {
         addresses.sort_by_key(|address| address != first);
@@ -127,7 +127,7 @@ pub(super) async fn open_address(
     server: &Server,
     index: usize,
     address: &Address,
-) -> Result<(Opened, Route), ServiceError> {
+) -> Result<(Opened, Route), ExternalError> {
     let (host, port) = &server.hosts[index];
     let mut config = server.config.clone();
     config.host(host).port(*port);
@@ -144,7 +144,7 @@ pub(super) async fn open_address(
         config.password(password);
     }
     let mut result = Target { server, config: &config, host, address }.open().await;
-    if let Err(ServiceError::Credentials { reason, .. }) = &mut result
+    if let Err(ExternalError::Credentials { reason, .. }) = &mut result
         && saved_password.is_some()
     {
         reason.push_str(" (the password is from the password file)");
@@ -153,7 +153,7 @@ pub(super) async fn open_address(
 }
 
 /// Returns the addresses of the host with this index.
-pub(super) async fn resolve(server: &Server, index: usize) -> Result<Vec<Address>, ServiceError> {
+pub(super) async fn resolve(server: &Server, index: usize) -> Result<Vec<Address>, ExternalError> {
     let (host, port) = &server.hosts[index];
     #[cfg(unix)]
     if host.starts_with('/') {
@@ -174,12 +174,12 @@ struct Target<'a> {
 
 /// A login that has failed in one TLS mode.
 struct FailedLogin {
-    error: ServiceError,
+    error: ExternalError,
     may_work_in_other_mode: bool,
 }
 
 impl Target<'_> {
-    async fn open(&self) -> Result<(Opened, Route), ServiceError> {
+    async fn open(&self) -> Result<(Opened, Route), ExternalError> {
         let (mode, second_mode) = match self.address {
             Address::Tcp(_) => self.server.encryption.attempts(),
             // As in libpq, `sslmode` does not apply to a Unix socket.
@@ -217,7 +217,7 @@ impl Target<'_> {
         let described = classify(self.server, &error);
         let may_work_in_other_mode = match error.code() {
             Some(code) if UNRELATED_TO_TLS.contains(code) => false,
-            _ if mode == SslMode::Disable => !matches!(described, ServiceError::Unreachable { .. }),
+            _ if mode == SslMode::Disable => !matches!(described, ExternalError::Unreachable { .. }),
             // If the server offers no TLS, this attempt was already in plain text.
             _ => connector.has_started(),
         };
@@ -242,27 +242,27 @@ fn rejects_options(error: &Error) -> bool {
     error.as_db_error().is_some_and(|error| error.message().starts_with("unsupported startup parameter"))
 }
 
-fn is_wrong_mode(error: &ServiceError) -> bool {
-    matches!(error, ServiceError::Credentials { reason, .. } if reason.contains("pg_hba.conf") || reason == "SSL required")
+fn is_wrong_mode(error: &ExternalError) -> bool {
+    matches!(error, ExternalError::Credentials { reason, .. } if reason.contains("pg_hba.conf") || reason == "SSL required")
 }
 
 /// Runs a statement within the server's deadline.
 pub async fn with_deadline<T>(
     server: &Server,
     step: impl Future<Output = Result<T, Error>>,
-) -> Result<T, ServiceError> {
+) -> Result<T, ExternalError> {
     within(Some(server.deadline), server, async { step.await.map_err(|error| classify(server, &error)) }).await
 }
 
 async fn within<T>(
     limit: Option<Duration>,
     server: &Server,
-    step: impl Future<Output = Result<T, ServiceError>>,
-) -> Result<T, ServiceError> {
+    step: impl Future<Output = Result<T, ExternalError>>,
+) -> Result<T, ExternalError> {
     let Some(limit) = limit else { return step.await };
     match timeout(limit, step).await {
         Ok(result) => result,
-        Err(_) => Err(ServiceError::TimedOut { service: SERVICE, address: server.address.clone(), after: limit }),
+        Err(_) => Err(ExternalError::TimedOut { service: SERVICE, address: server.address.clone(), after: limit }),
     }
 }
 
@@ -273,7 +273,7 @@ mod tests {
     #[test]
     fn server_that_is_down_does_not_hide_a_read_only_one() {
         let [read_only, down] = ["database does not allow writes", "Connection refused"]
-            .map(|reason| ServiceError::Unreachable { service: SERVICE, address: "a,b".into(), reason: reason.into() });
+            .map(|reason| ExternalError::Unreachable { service: SERVICE, address: "a,b".into(), reason: reason.into() });
         let text = more_telling(read_only, down).to_string();
         assert!(text.contains("does not allow writes, and another has failed: Connection refused"), "{text}");
     }

@@ -13,7 +13,7 @@ use super::describe::{Description, describe};
 use super::silence::Silence;
 use super::{Keys, Lookup, SERVICE, Server, open_where, search, with_deadline};
 use crate::primaries::{Primaries, Primary, Rejection};
-use beamline_util::{ServiceError, lock, variable};
+use beamline_util::{ExternalError, lock, variable};
 
 /// How long connecting can take, for all hosts together.
 const CONNECT_DEADLINE: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ pub struct Database {
 
 impl Database {
     /// Reads a URL, without connecting.
-    pub fn new(url: &str, lookup: Lookup) -> Result<Arc<Database>, ServiceError> {
+    pub fn new(url: &str, lookup: Lookup) -> Result<Arc<Database>, ExternalError> {
         let keys = Keys { url: Some(url), deadline: CONNECT_DEADLINE, ..Keys::default() };
         let server = Server::new(&keys, &variable, lookup)?;
         Ok(Arc::new(Database {
@@ -65,7 +65,7 @@ impl Database {
     }
 
     /// Connects to the first address that has a primary which is not rejected.
-    pub(super) async fn connect(self: &Arc<Self>) -> Result<(Connection, Primary), ServiceError> {
+    pub(super) async fn connect(self: &Arc<Self>) -> Result<(Connection, Primary), ExternalError> {
         loop {
             let former = self.silence().primary();
             // Once another attempt has found a new primary, this one may still be waiting for the old one.
@@ -97,7 +97,7 @@ impl Database {
         }
     }
 
-    async fn open(&self) -> Result<(Connection, Primary), ServiceError> {
+    async fn open(&self) -> Result<(Connection, Primary), ExternalError> {
         let order = Order::Steady(self.silence().address());
         open_where(&self.server, order, |opened, route| async {
             let mut connection = Connection::new(opened, route);
@@ -113,7 +113,7 @@ impl Database {
     }
 
     /// Our statements are correct under any level. Under a strict one, those of different nodes abort each other.
-    async fn relax_isolation(&self, connection: &Connection) -> Result<(), ServiceError> {
+    async fn relax_isolation(&self, connection: &Connection) -> Result<(), ExternalError> {
         if connection.link == Link::Pooler {
             // The setting would stay on a backend that the application uses next.
             self.isolation_warning.call_once(|| {
@@ -129,13 +129,13 @@ impl Database {
         with_deadline(&self.server, setting).await
     }
 
-    pub(super) async fn describe(&self, connection: &Connection) -> Result<Description, ServiceError> {
+    pub(super) async fn describe(&self, connection: &Connection) -> Result<Description, ExternalError> {
         let current = self.primaries().current();
         let description = describe(&self.server, connection, current).await?;
         description.ok_or_else(|| self.rejection("it is a standby; connect to the primary, not to a replica"))
     }
 
-    pub(super) fn admit(&self, description: Description, address: &Address) -> Result<(), ServiceError> {
+    pub(super) fn admit(&self, description: Description, address: &Address) -> Result<(), ExternalError> {
         let Description { primary, is_direct, .. } = description;
         let mut primaries = self.primaries();
         let former = primaries.current();
@@ -155,8 +155,8 @@ impl Database {
         Err(self.rejection(&rejection.to_string()))
     }
 
-    fn rejection(&self, reason: &str) -> ServiceError {
-        ServiceError::Query {
+    fn rejection(&self, reason: &str) -> ExternalError {
+        ExternalError::Query {
             service: SERVICE,
             reason: format!("rejecting a server at {}: {reason}", self.server.address),
         }

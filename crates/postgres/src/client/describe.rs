@@ -11,7 +11,7 @@ use super::connect::Address;
 use super::connection::{Connection, Link};
 use super::{Server, with_deadline};
 use crate::primaries::{Primary, Timeline};
-use beamline_util::ServiceError;
+use beamline_util::ExternalError;
 
 const DESCRIBE_PROCESS: &str =
     "SELECT pg_postmaster_start_time(), pg_is_in_recovery(), inet_server_addr(), inet_server_port(),
@@ -44,7 +44,7 @@ pub(super) async fn describe(
     server: &Server,
     connection: &Connection,
     known: Option<Primary>,
-) -> Result<Option<Description>, ServiceError> {
+) -> Result<Option<Description>, ExternalError> {
     with_deadline(server, async {
         let row = connection.client.query_typed_one(DESCRIBE_PROCESS, &[]).await?;
         if row.try_get(1)? {

@@ -13,7 +13,7 @@ use super::Keys;
 use super::ignored::{Ignored, key_name};
 use super::server::invalid;
 use super::sources::{Conflict, Setting, Sources};
-use beamline_util::ServiceError;
+use beamline_util::ExternalError;
 use beamline_util::tls::{self, SslOptions};
 
 const UNKNOWN_MODE: &str = "the URL or PGSSLMODE has an unknown TLS mode";
@@ -46,7 +46,7 @@ impl Mode {
         sources: &mut Sources<'_>,
         authority: Option<&Setting>,
         is_same_server: bool,
-    ) -> Result<Mode, ServiceError> {
+    ) -> Result<Mode, ExternalError> {
         let in_url: Option<bool> =
             sources.url.get("ssl").map(str::parse).transpose().map_err(|_| invalid("ssl", UNKNOWN_MODE))?;
         let switches = [
@@ -141,7 +141,7 @@ impl Encryption {
         keys: &Keys<'_>,
         sources: &mut Sources<'_>,
         is_same_server: bool,
-    ) -> Result<Encryption, ServiceError> {
+    ) -> Result<Encryption, ExternalError> {
         let authority = sources.setting("sslrootcert", "PGSSLROOTCERT");
         let mode = Mode::choose(keys, sources, authority.as_ref(), is_same_server)?;
         let bindings = [sources.key("channel_binding"), sources.in_variable("PGCHANNELBINDING")];
@@ -201,7 +201,7 @@ impl Encryption {
     }
 
     /// Reads the files, so that a renewed certificate needs no restart.
-    pub(super) async fn connector(&self, mode: SslMode) -> Result<Connector, ServiceError> {
+    pub(super) async fn connector(&self, mode: SslMode) -> Result<Connector, ExternalError> {
         let config = match mode {
             // The connector is required but not used, so its files need not exist.
             SslMode::Disable => {
@@ -218,7 +218,7 @@ impl Encryption {
         })
     }
 
-    async fn load(&self) -> Result<rustls::ClientConfig, ServiceError> {
+    async fn load(&self) -> Result<rustls::ClientConfig, ExternalError> {
         match tls::load(&self.options).await {
             // The server may not ask for a certificate, and the alternative is plain text.
             Err(_) if self.mode.is_optional() => {
@@ -228,7 +228,7 @@ impl Encryption {
                 options.certfile = None;
                 tls::load(&options).await
             }
-            Err(ServiceError::Setting { reason, .. }) if !self.has_keys => {
+            Err(ExternalError::Setting { reason, .. }) if !self.has_keys => {
                 Err(invalid("url", &format!("{reason}; check sslrootcert, sslcert and sslkey, and their PG variables")))
             }
             result => result,

@@ -8,14 +8,14 @@ use tokio_postgres::config::ChannelBinding;
 use tokio_postgres::error::{DbError, Error, SqlState};
 
 use super::{SERVICE, Server};
-use beamline_util::{ServiceError, root_cause};
+use beamline_util::{ExternalError, root_cause};
 
 /// Describes the error of a connection or a statement.
-pub fn classify(server: &Server, error: &Error) -> ServiceError {
+pub fn classify(server: &Server, error: &Error) -> ExternalError {
     if let Some(error) = error.as_db_error() {
         return classify_response(server, error);
     }
-    let insecure = |reason| ServiceError::Insecure { service: SERVICE, address: server.address.clone(), reason };
+    let insecure = |reason| ExternalError::Insecure { service: SERVICE, address: server.address.clone(), reason };
     let cause = root_cause(error);
     let from_tls = error.source().and_then(|source| source.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref());
     match from_tls {
@@ -33,7 +33,7 @@ pub fn classify(server: &Server, error: &Error) -> ServiceError {
     match cause.as_str() {
         "password missing" => {
             let reason = "it requires a password; set PGPASSWORD, or put one in the URL or the password file";
-            ServiceError::Credentials { service: SERVICE, reason: reason.to_owned() }
+            ExternalError::Credentials { service: SERVICE, reason: reason.to_owned() }
         }
         "server does not support TLS" if server.encryption.binding == ChannelBinding::Require => {
             insecure(format!("{cause}, which channel binding needs; turn on `ssl` on the server"))
@@ -66,40 +66,40 @@ fn certificate_advice(server: &Server, problem: &CertificateError) -> &'static s
     }
 }
 
-fn classify_response(server: &Server, error: &DbError) -> ServiceError {
+fn classify_response(server: &Server, error: &DbError) -> ExternalError {
     let service = SERVICE;
     let reason = error.message().to_owned();
     match *error.code() {
         SqlState::INVALID_PASSWORD | SqlState::INVALID_AUTHORIZATION_SPECIFICATION => {
-            ServiceError::Credentials { service, reason }
+            ExternalError::Credentials { service, reason }
         }
         // PgBouncer has one code for all errors.
         SqlState::PROTOCOL_VIOLATION if reason.ends_with("authentication failed") || reason == "SSL required" => {
-            ServiceError::Credentials { service, reason }
+            ExternalError::Credentials { service, reason }
         }
         SqlState::INSUFFICIENT_PRIVILEGE if error.routine() == Some("CheckMyDatabase") => {
             let user = server.config.get_user().unwrap_or("the user");
             let database = server.config.get_dbname().unwrap_or(user);
-            ServiceError::Forbidden { service, permission: format!("CONNECT on the database {database} to {user}") }
+            ExternalError::Forbidden { service, permission: format!("CONNECT on the database {database} to {user}") }
         }
         SqlState::READ_ONLY_SQL_TRANSACTION => {
-            ServiceError::Query { service, reason: format!("{reason}; connect to the primary, not to a replica") }
+            ExternalError::Query { service, reason: format!("{reason}; connect to the primary, not to a replica") }
         }
-        _ => ServiceError::Query { service, reason },
+        _ => ExternalError::Query { service, reason },
     }
 }
 
 /// Adds the ignored settings with which `psql` may connect to something else.
-pub(super) fn with_ignored_settings(server: &Server, mut error: ServiceError) -> ServiceError {
+pub(super) fn with_ignored_settings(server: &Server, mut error: ExternalError) -> ExternalError {
     for ignored in server.ignored.iter().filter(|ignored| ignored.redirects) {
-        if let ServiceError::TimedOut { after, .. } = error {
+        if let ExternalError::TimedOut { after, .. } = error {
             error = unreachable(server, format!("no response within {} s", after.as_secs_f32()));
         }
-        if let ServiceError::Unreachable { reason, .. }
-        | ServiceError::Insecure { reason, .. }
-        | ServiceError::Credentials { reason, .. }
-        | ServiceError::Forbidden { permission: reason, .. }
-        | ServiceError::Query { reason, .. } = &mut error
+        if let ExternalError::Unreachable { reason, .. }
+        | ExternalError::Insecure { reason, .. }
+        | ExternalError::Credentials { reason, .. }
+        | ExternalError::Forbidden { permission: reason, .. }
+        | ExternalError::Query { reason, .. } = &mut error
         {
             *reason = format!("{reason} ({ignored})");
         }
@@ -108,11 +108,11 @@ pub(super) fn with_ignored_settings(server: &Server, mut error: ServiceError) ->
 }
 
 /// Returns whether a server that could not be connected to may only be late.
-pub fn may_be_starting(error: &ServiceError) -> bool {
-    matches!(error, ServiceError::Unreachable { .. } | ServiceError::TimedOut { .. } | ServiceError::Query { .. })
+pub fn may_be_starting(error: &ExternalError) -> bool {
+    matches!(error, ExternalError::Unreachable { .. } | ExternalError::TimedOut { .. } | ExternalError::Query { .. })
 }
 
 /// Returns the error for a connection that has failed.
-pub fn unreachable(server: &Server, reason: String) -> ServiceError {
-    ServiceError::Unreachable { service: SERVICE, address: server.address.clone(), reason }
+pub fn unreachable(server: &Server, reason: String) -> ExternalError {
+    ExternalError::Unreachable { service: SERVICE, address: server.address.clone(), reason }
 }

@@ -1,26 +1,26 @@
 //! Why a pool's statement has no result.
 
-use beamline_util::ServiceError;
+use beamline_util::ExternalError;
 
-/// The error of a statement. Only after [`Failure::Refused`] is it certain that the statement has changed nothing.
+/// The error of a statement. Only after [`Failure::Rejected`] is it certain that the statement has changed nothing.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
     /// No suitable server was found.
     #[error(transparent)]
-    NoServer(ServiceError),
+    NoServer(ExternalError),
     /// The server has rolled the statement back.
     #[error("{error}")]
-    Refused {
+    Rejected {
         /// The SQLSTATE.
         code: String,
         /// The name of the constraint, if one was violated.
         constraint: Option<String>,
         /// The server's message, which can quote a value.
-        error: ServiceError,
+        error: ExternalError,
     },
     /// The connection was lost, or has timed out.
     #[error(transparent)]
-    NoAnswer(ServiceError),
+    NoAnswer(ExternalError),
     /// The statement is committed on the primary, but a failover could lose it.
     #[error("the synchronous standby has not confirmed a commit; check pg_stat_replication")]
     Unreplicated,
@@ -38,7 +38,7 @@ impl Failure {
     /// Returns the SQLSTATE, or an empty text if the server has sent none.
     pub fn code(&self) -> &str {
         match self {
-            Failure::Refused { code, .. } => code,
+            Failure::Rejected { code, .. } => code,
             _ => "",
         }
     }

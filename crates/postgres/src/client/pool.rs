@@ -27,7 +27,7 @@ use super::connection::{Connection, Link};
 use super::orphans::{self, Tag};
 use super::{Database, Failure, Parameter, SERVICE, cancel, classify, unreachable};
 use crate::primaries::Primary;
-use beamline_util::{ServiceError, lock};
+use beamline_util::{ExternalError, lock};
 
 /// How long a spare connection stays open.
 const MAX_SPARE_TIME: Duration = Duration::from_secs(15);
@@ -179,7 +179,7 @@ impl Pool {
         let tag = connection.tag;
         let result = self.exchange_on(connection, primary, &statement).await;
         match &result {
-            Err(Failure::NoAnswer(ServiceError::TimedOut { .. })) => {
+            Err(Failure::NoAnswer(ExternalError::TimedOut { .. })) => {
                 let patience = self.limits.statement_time / 3;
                 if let Ok(Ok(true)) = timeout(patience, tokio::spawn(self.end_overdue(tag, permit))).await {
                     return Err(Failure::Unreplicated);
@@ -210,7 +210,7 @@ impl Pool {
         match self.exchange(&orphans::end(&tags)).await {
             Ok(_) => {}
             // A server that forbids this must stay usable.
-            Err(Failure::Refused { error, .. }) => warn!(
+            Err(Failure::Rejected { error, .. }) => warn!(
                 "cannot end a statement that got no answer: {error}; let the role use pg_stat_activity and pg_terminate_backend"
             ),
             Err(failure) => return Err(failure),
@@ -328,7 +328,7 @@ impl Pool {
             return Ok(response);
         }
         let address = self.database.server.address.clone();
-        let timed_out = |after| Failure::NoAnswer(ServiceError::TimedOut { service: SERVICE, address, after });
+        let timed_out = |after| Failure::NoAnswer(ExternalError::TimedOut { service: SERVICE, address, after });
         let late = match (connection.link, form) {
             (Link::Direct | Link::Proxy, _) => {
                 timeout(limit / 3, async { tokio::join!(response, cancel(&connection.client, &connection.route)).0 })
@@ -345,7 +345,7 @@ impl Pool {
         let described = classify(&self.database.server, error);
         match error.as_db_error() {
             // A fatal error, or one from a pooler, can follow the commit.
-            Some(error) if error.parsed_severity() == Some(Severity::Error) => Failure::Refused {
+            Some(error) if error.parsed_severity() == Some(Severity::Error) => Failure::Rejected {
                 code: error.code().code().to_owned(),
                 constraint: error.constraint().map(str::to_owned),
                 error: described,

@@ -14,7 +14,7 @@ use super::Database;
 use super::connect::{Address, open_address, resolve};
 use super::connection::Connection;
 use super::silence::Step;
-use beamline_util::ServiceError;
+use beamline_util::ExternalError;
 
 /// A probe that began before the promotion can hang, and keeps the next one from its address for this long. A server that
 /// needs longer for a login is still found by the pools' own attempts.
@@ -45,7 +45,7 @@ async fn search_host(database: Arc<Database>, host: usize) {
     }
 }
 
-async fn probe(database: &Database, host: usize, address: &Address) -> Result<(), ServiceError> {
+async fn probe(database: &Database, host: usize, address: &Address) -> Result<(), ExternalError> {
     let (opened, route) = open_address(&database.server, host, address).await?;
     let description = database.describe(&Connection::new(opened, route)).await?;
     let found = description.primary;

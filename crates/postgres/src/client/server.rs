@@ -16,7 +16,7 @@ use super::password_file::PasswordFile;
 use super::sources::{Conflict, Setting, Sources};
 use super::url::Url;
 use super::{session, timeouts};
-use beamline_util::ServiceError;
+use beamline_util::ExternalError;
 use beamline_util::tls::SslOptions;
 
 const DEFAULT_PORT: u16 = 5432;
@@ -69,7 +69,7 @@ impl Server {
         keys: &Keys<'_>,
         variable: &dyn Fn(&str) -> Option<String>,
         lookup: Lookup,
-    ) -> Result<Self, ServiceError> {
+    ) -> Result<Self, ExternalError> {
         let url = match keys.url {
             Some(url) => Some(url.to_owned()),
             None => variable("DATABASE_URL").filter(|_| keys.host.is_none()),
@@ -118,7 +118,7 @@ impl Server {
     }
 }
 
-fn hosts(keys: &Keys<'_>, sources: &mut Sources<'_>) -> Result<Vec<(String, u16)>, ServiceError> {
+fn hosts(keys: &Keys<'_>, sources: &mut Sources<'_>) -> Result<Vec<(String, u16)>, ExternalError> {
     let url = sources.url;
     let socket = match url.get("socket").filter(|_| keys.host.is_none()) {
         Some(path) => Some(split_socket(path).ok_or_else(|| invalid("url", SOCKET_FORM))?),
@@ -137,7 +137,7 @@ fn hosts(keys: &Keys<'_>, sources: &mut Sources<'_>) -> Result<Vec<(String, u16)
     pair_with_ports(host.as_ref().map_or("localhost", |host| host.value.as_str()), &ports)
 }
 
-fn ports(keys: &Keys<'_>, socket_port: Option<u16>, sources: &mut Sources<'_>) -> Result<Vec<u16>, ServiceError> {
+fn ports(keys: &Keys<'_>, socket_port: Option<u16>, sources: &mut Sources<'_>) -> Result<Vec<u16>, ExternalError> {
     let url = sources.url;
     let in_main = Vec::from_iter(url.main.get_ports().iter().map(u16::to_string)).join(",");
     let candidates = [
@@ -197,7 +197,7 @@ fn set_account(config: &mut Config, keys: &Keys<'_>, sources: &mut Sources<'_>) 
 }
 
 /// Splits a list of hosts. As in libpq, there is one port for all or one for each.
-fn pair_with_ports(hosts: &str, ports: &[u16]) -> Result<Vec<(String, u16)>, ServiceError> {
+fn pair_with_ports(hosts: &str, ports: &[u16]) -> Result<Vec<(String, u16)>, ExternalError> {
     let hosts: Vec<String> = hosts.split(',').map(|host| host.trim().to_owned()).collect();
     if hosts.len() > 1 && ports.len() > 1 && hosts.len() != ports.len() {
         return Err(invalid("port", "there must be one for all hosts, or one for each"));
@@ -215,6 +215,6 @@ pub fn split_socket(path: &str) -> Option<(&str, u16)> {
     Some((folder, port.parse().ok()?))
 }
 
-pub(super) fn invalid(key: &'static str, reason: &str) -> ServiceError {
-    ServiceError::Setting { key, reason: reason.to_owned() }
+pub(super) fn invalid(key: &'static str, reason: &str) -> ExternalError {
+    ExternalError::Setting { key, reason: reason.to_owned() }
 }

@@ -3,7 +3,7 @@
 use tokio_postgres::{Config, config::Host};
 
 use super::server::invalid;
-use beamline_util::ServiceError;
+use beamline_util::ExternalError;
 
 /// A parsed URL. This does not implement `Debug`, because it holds a password.
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub(super) struct Url {
 }
 
 impl Url {
-    pub(super) fn parse(url: &str) -> Result<Url, ServiceError> {
+    pub(super) fn parse(url: &str) -> Result<Url, ExternalError> {
         let malformed = || invalid("url", "it or DATABASE_URL is not postgres://USER:PASSWORD@HOST/DATABASE");
         let (url, query) = url.trim().split_once('?').unwrap_or((url.trim(), ""));
         let (_scheme, rest) = url.split_once("://").ok_or_else(malformed)?;

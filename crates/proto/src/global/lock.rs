@@ -28,7 +28,7 @@ pub(super) enum LockResult {
     Set,
     AlreadyHeld,
     /// Another requester holds the lock.
-    Refused,
+    Rejected,
 }
 
 impl Locks {
@@ -39,7 +39,7 @@ impl Locks {
 
     pub(super) fn set(&mut self, lock: &LockId, pid: &Pid) -> LockResult {
         if !self.can_set(lock) {
-            return LockResult::Refused;
+            return LockResult::Rejected;
         }
         let fresh = || Lock { requester: lock.requester.clone(), holders: Vec::new() };
         let held = self.table.entry(lock.resource.clone()).or_insert_with(fresh);

@@ -313,7 +313,7 @@ impl Global {
     pub(super) fn lock_set(&mut self, node: &NodeName, locker: &Pid, set: bool, tag: Option<&Tag>) {
         let Some(session) = self.sessions.get(node) else {
             if set && tag.is_none() {
-                self.refuse_invitation(locker);
+                self.reject_invitation(locker);
             }
             return;
         };
@@ -355,12 +355,12 @@ impl Global {
             other => self.locker.state = other,
         }
         if let (true, Some(peer)) = (is_peer_waiting && self.up.contains(node), &session.peer) {
-            self.refuse_invitation(&peer.locker);
+            self.reject_invitation(&peer.locker);
         }
     }
 
     /// Sends a refusal without a tag, because the session no longer exists.
-    fn refuse_invitation(&mut self, locker: &Pid) {
+    fn reject_invitation(&mut self, locker: &Pid) {
         let known = self.known.keys().map(Term::from).collect();
         let message = message::untagged_lock_set(&self.config.locker, false, known);
         self.effects.push_back(Effect::SendPid { pid: locker.clone(), message });

@@ -362,7 +362,7 @@ impl Global {
         if result == LockResult::Set {
             self.monitor(pid);
         }
-        result != LockResult::Refused
+        result != LockResult::Rejected
     }
 
     fn release_local(&mut self, lock: &LockId, pid: &Pid, died: bool) {

@@ -191,7 +191,7 @@ impl Acceptor {
         }
         let missing = peer.flags.missing();
         if !missing.is_empty() {
-            return Ok(Progress::Refused(NOT_ALLOWED.to_vec(), missing));
+            return Ok(Progress::Rejected(NOT_ALLOWED.to_vec(), missing));
         }
         let mut ack = vec![b'a'];
         ack.extend_from_slice(&digest::digest(&peer.cookie, challenge));

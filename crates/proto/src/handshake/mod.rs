@@ -56,7 +56,7 @@ pub enum Progress {
     /// Acceptor only: a hello has arrived. Reply with [`Acceptor::answer`].
     Hello(Hello),
     /// Acceptor only: the peer knows the cookie but lacks these flags. Send the packet and close the connection.
-    Refused(Vec<u8>, Flags),
+    Rejected(Vec<u8>, Flags),
     /// Initiator only: the peer assigned us this name and creation. Wait for the next packet.
     Named(NodeName, Creation),
     /// Initiator only: the peer already has a connection to us. Reply with [`Initiator::answer_alive`].

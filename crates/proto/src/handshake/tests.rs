@@ -27,7 +27,7 @@ fn run_handshake((mut initiator, first): (Initiator, Vec<u8>), status: &Status, 
         for packet in std::mem::take(&mut to_acceptor) {
             match acceptor.packet(&packet) {
                 Ok(Progress::Hello(_)) => to_initiator.extend(acceptor.answer(status, &cookie.into())),
-                Ok(Progress::Send(packet) | Progress::Refused(packet, _)) => to_initiator.push(packet),
+                Ok(Progress::Send(packet) | Progress::Rejected(packet, _)) => to_initiator.push(packet),
                 Ok(Progress::Done(peer, last)) => {
                     to_initiator.extend(last);
                     b = Ok(Some(peer));
@@ -202,7 +202,7 @@ mod old_hello {
         assert!(Acceptor::new(local("b@h"), 1).packet(&unnamed).is_err());
         assert_eq!(acceptor.answer(&Status::NotAllowed, &"c".into()), [b"snot_allowed".to_vec()]);
         let late = finish(Flags::OFFERED.without(Flags::V4_NC), &Status::Ok).unwrap();
-        assert!(matches!(late, Progress::Refused(packet, Flags::V4_NC) if packet == b"snot_allowed"));
+        assert!(matches!(late, Progress::Rejected(packet, Flags::V4_NC) if packet == b"snot_allowed"));
     }
 
     #[test]

@@ -112,7 +112,7 @@ fn carry_out(host: &Host, kinds: &Kinds, effects: Vec<Effect<Output>>) {
                     None => error!(kind, shard, "{error}"),
                 }
             }
-            Effect::Refused(count) => {
+            Effect::Rejected(count) => {
                 warn!(kind, "the store has rejected the writes of {count} shards, so their entities load again");
                 lock(&kinds.recovery).suspect_restore();
             }

@@ -132,7 +132,7 @@ impl Unknown {
         for (name, below) in &self.in_fields {
             if let (Some(old), Some(new)) = (old.field(name), new.field(name)) {
                 if !below.own.is_empty() && new.changed_fields(old) > 1 {
-                    return below.refuse_loss();
+                    return below.reject_loss();
                 }
                 below.check_identity(old, new)?;
             }
@@ -160,7 +160,7 @@ impl Unknown {
                     let is_unclear =
                         (1..twins.len()).contains(&places.len()) && twins.iter().any(|twin| *twin != twins[0]);
                     if is_unclear {
-                        twins.iter().try_for_each(Unknown::refuse_loss)?;
+                        twins.iter().try_for_each(Unknown::reject_loss)?;
                     }
                     let mut remaining = Vec::new();
                     for (index, twin) in twins.iter().enumerate() {
@@ -170,13 +170,13 @@ impl Unknown {
                     kept.in_elements.insert(item.clone(), remaining);
                 }
             }
-            _ if may_have_moved => self.refuse_loss()?,
+            _ if may_have_moved => self.reject_loss()?,
             _ => {}
         }
         Ok(kept)
     }
 
-    fn refuse_loss(&self) -> Result<(), ValueError> {
+    fn reject_loss(&self) -> Result<(), ValueError> {
         self.first_name().map_or(Ok(()), |name| Err(ValueError::WouldDrop(name.clone())))
     }
 

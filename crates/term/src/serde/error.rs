@@ -107,7 +107,7 @@ impl Error {
     }
 
     /// Returns the offset of the atom `null`, if that is what did not fit.
-    pub(super) fn refused_null(&self) -> Option<usize> {
+    pub(super) fn rejected_null(&self) -> Option<usize> {
         self.0.at.filter(|_| matches!(&self.0.kind, ErrorKind::Mismatch { found, .. } if found == FOUND_NULL))
     }
 

@@ -43,12 +43,12 @@ pub(super) fn retry<'de, T: Deserialize<'de>>(
 /// Tries each refused atom in turn, and returns the last error on the way. It is not generic, so that each type adds little code.
 fn search(input: &Decoder<'_>, mut error: Error, read: Read<'_>) -> Error {
     let everywhere = NullNames { before: usize::MAX, misspelt: None };
-    if error.refused_null().is_none() || read(everywhere, false).is_err() {
+    if error.rejected_null().is_none() || read(everywhere, false).is_err() {
         return error;
     }
     let mut before = 0;
     let mut checks = 0;
-    while let Some(offset) = error.refused_null().filter(|offset| *offset >= before) {
+    while let Some(offset) = error.rejected_null().filter(|offset| *offset >= before) {
         checks += 1;
         if !can_check_nulls(checks, input) || read(NullNames { misspelt: Some(offset), ..everywhere }, false).is_ok() {
             break;

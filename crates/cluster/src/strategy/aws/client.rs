@@ -11,7 +11,7 @@ use tracing::warn;
 
 use super::{AwsOptions, context, credentials::CredentialSources, failure, settings};
 use crate::strategy::service::{
-    ServiceError, SslOptions,
+    ExternalError, SslOptions,
     http::{Attempts, HttpClient},
     variable,
 };
@@ -72,13 +72,13 @@ impl AwsClient {
     }
 
     /// Calls `action`, with retries, and returns the body of the response.
-    pub(crate) async fn call(&mut self, action: &str, body: Bytes) -> Result<Bytes, ServiceError> {
+    pub(crate) async fn call(&mut self, action: &str, body: Bytes) -> Result<Bytes, ExternalError> {
         let mut attempts = Attempts::default();
         loop {
             let had_credential = self.credential.is_some();
             match self.call_once(action, body.clone()).await {
                 Ok(body) => return Ok(body),
-                Err(error @ ServiceError::Credentials { .. }) => {
+                Err(error @ ExternalError::Credentials { .. }) => {
                     // Credentials can be revoked or replaced before they expire, so try once with fresh ones.
                     self.credential = None;
                     if !had_credential {
@@ -96,7 +96,7 @@ impl AwsClient {
         self.last_code.as_deref() == Some(code)
     }
 
-    async fn call_once(&mut self, action: &str, body: Bytes) -> Result<Bytes, ServiceError> {
+    async fn call_once(&mut self, action: &str, body: Bytes) -> Result<Bytes, ExternalError> {
         self.last_code = None;
         let region = self.region().await?;
         let endpoint = self.endpoint(&region)?;
@@ -134,12 +134,12 @@ impl AwsClient {
     }
 
     /// Returns the region, which is looked up only once.
-    pub(crate) async fn region(&mut self) -> Result<String, ServiceError> {
+    pub(crate) async fn region(&mut self) -> Result<String, ExternalError> {
         if self.options.region.is_none() {
             let config = SharedConfig::new().with_imds(IMDSv2RegionProvider::new());
             self.options.region = config.resolve_region(&self.context).await.ok().flatten();
         }
-        let invalid = |reason| ServiceError::Setting { key: "region", reason };
+        let invalid = |reason| ExternalError::Setting { key: "region", reason };
         match self.options.region.clone() {
             Some(region) if !region.is_empty() && region.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') => {
                 Ok(region)
@@ -149,16 +149,16 @@ impl AwsClient {
         }
     }
 
-    fn endpoint(&self, region: &str) -> Result<Uri, ServiceError> {
+    fn endpoint(&self, region: &str) -> Result<Uri, ExternalError> {
         let url = (self.options.endpoint_url.clone())
             .or_else(|| settings::endpoint(self.api.service, &variable))
             .unwrap_or_else(|| default_endpoint(self.api.id, region));
         url.parse().ok().filter(|uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https"))).ok_or_else(|| {
-            ServiceError::Setting { key: "endpoint_url", reason: "it is not an http or https URL".into() }
+            ExternalError::Setting { key: "endpoint_url", reason: "it is not an http or https URL".into() }
         })
     }
 
-    async fn credential(&mut self) -> Result<Credential, ServiceError> {
+    async fn credential(&mut self) -> Result<Credential, ExternalError> {
         if let Some(credential) = self.credential.clone().filter(Credential::is_valid) {
             return Ok(credential);
         }
@@ -171,8 +171,8 @@ impl AwsClient {
         self.credential.clone().ok_or_else(|| self.credentials_error(&problem))
     }
 
-    fn credentials_error(&self, reason: &str) -> ServiceError {
-        ServiceError::Credentials { service: self.api.service, reason: reason.to_owned() }
+    fn credentials_error(&self, reason: &str) -> ExternalError {
+        ExternalError::Credentials { service: self.api.service, reason: reason.to_owned() }
     }
 
     /// Reads an item of the instance's metadata through IMDSv2. Returns `None` if that fails.
@@ -212,12 +212,12 @@ pub(crate) struct Pages {
 
 impl Pages {
     /// Takes the token of the latest page, and returns whether another page follows.
-    pub(crate) fn advance(&mut self, api: &Api, token: Option<String>) -> Result<bool, ServiceError> {
+    pub(crate) fn advance(&mut self, api: &Api, token: Option<String>) -> Result<bool, ExternalError> {
         self.token = token.filter(|token| !token.is_empty());
         self.count += 1;
         if self.token.is_some() && self.count >= MAX_PAGES {
             let reason = format!("the listing has more than {MAX_PAGES} pages");
-            return Err(ServiceError::Query { service: api.service, reason });
+            return Err(ExternalError::Query { service: api.service, reason });
         }
         Ok(self.token.is_some())
     }

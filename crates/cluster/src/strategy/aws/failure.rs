@@ -5,19 +5,19 @@ use http::{Response, StatusCode};
 
 use super::Api;
 use crate::strategy::service::{
-    ServiceError,
+    ExternalError,
     http::{status_error, throttled},
 };
 
 /// Converts the failed response to `action`, which has this error code and message.
 ///
 /// The messages of authentication errors are left out. They can quote the session token, and differ each time.
-pub(super) fn classify(api: &Api, action: &str, response: &Response<Bytes>, code: &str, message: &str) -> ServiceError {
+pub(super) fn classify(api: &Api, action: &str, response: &Response<Bytes>, code: &str, message: &str) -> ExternalError {
     let service = api.service;
-    let credentials = |problem: &str| ServiceError::Credentials { service, reason: format!("{problem} ({code})") };
+    let credentials = |problem: &str| ExternalError::Credentials { service, reason: format!("{problem} ({code})") };
     match code.strip_suffix("Exception").unwrap_or(code) {
         "UnauthorizedOperation" | "AccessDenied" => {
-            ServiceError::Forbidden { service, permission: format!("{}:{action}", api.id) }
+            ExternalError::Forbidden { service, permission: format!("{}:{action}", api.id) }
         }
         "RequestLimitExceeded" | "Throttling" | "RequestThrottled" | "TooManyRequests" => throttled(service, response),
         "ExpiredToken" => credentials("the credentials have expired"),
@@ -31,7 +31,7 @@ pub(super) fn classify(api: &Api, action: &str, response: &Response<Bytes>, code
         _ if matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
             let reason =
                 format!("it rejected the request; check the credentials and the permission {}:{action}", api.id);
-            ServiceError::Credentials { service, reason }
+            ExternalError::Credentials { service, reason }
         }
         "" => status_error(service, response, ""),
         _ => status_error(service, response, &format!("{code}: {message}")),

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     reports::Answer,
     strategy::service::{
-        ServiceError,
+        ExternalError,
         http::{Attempts, HttpClient, parse_json, status_error},
         poll::Directory,
         variable,
@@ -36,7 +36,7 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    pub(super) fn new(config: &Consul, own: &NodeName) -> Result<Self, ServiceError> {
+    pub(super) fn new(config: &Consul, own: &NodeName) -> Result<Self, ExternalError> {
         let Settings { base_url, tls, warnings, overridden } = Settings::new(config, &variable)?;
         for warning in warnings {
             warn!("connecting to {SERVICE}: {warning}");
@@ -53,7 +53,7 @@ impl Catalog {
     }
 
     /// Returns the instances that one endpoint lists in `dc`. An empty `dc` means the agent's datacenter.
-    async fn instances(&self, endpoint: Endpoint, dc: &str) -> Result<Vec<Instance>, ServiceError> {
+    async fn instances(&self, endpoint: Endpoint, dc: &str) -> Result<Vec<Instance>, ExternalError> {
         let name = utf8_percent_encode(&self.config.service_name, RESERVED);
         let query = self.query(dc);
         let by_name = self.config.key == ServiceKey::Name;
@@ -97,7 +97,7 @@ impl Catalog {
         pairs.join("&")
     }
 
-    async fn get_list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ServiceError> {
+    async fn get_list<T: DeserializeOwned>(&self, path: &str) -> Result<Vec<T>, ExternalError> {
         let response = self.get(path).await?;
         let list: Vec<T> = self.parse(&response)?;
         // Consul hides the entries that a token cannot read, instead of refusing the query.
@@ -106,7 +106,7 @@ impl Catalog {
     }
 
     /// Sends a request, with retries. Returns a response whose status is a success or a client error other than 429.
-    async fn get(&self, path: &str) -> Result<Response<Bytes>, ServiceError> {
+    async fn get(&self, path: &str) -> Result<Response<Bytes>, ExternalError> {
         let mut attempts = Attempts::default();
         loop {
             let mut request = Request::get(format!("{}/v1/{path}", self.base_url));
@@ -120,7 +120,7 @@ impl Catalog {
                     return Ok(response);
                 }
                 Ok(response) => match status_error(SERVICE, &response, &String::from_utf8_lossy(response.body())) {
-                    ServiceError::Query { .. } => return Ok(response),
+                    ExternalError::Query { .. } => return Ok(response),
                     error => error,
                 },
                 Err(error) => error,
@@ -129,7 +129,7 @@ impl Catalog {
         }
     }
 
-    fn parse<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T, ServiceError> {
+    fn parse<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T, ExternalError> {
         let message = || String::from_utf8_lossy(response.body());
         match response.status() {
             status if status.is_success() => parse_json(SERVICE, response.body()),
@@ -143,7 +143,7 @@ impl Catalog {
 
     /// Returns the ACL token. As in Consul's own tools, a file that is not empty overrides `CONSUL_HTTP_TOKEN`. It is read
     /// each time, because tokens are rotated.
-    async fn token(&self) -> Result<Option<HeaderValue>, ServiceError> {
+    async fn token(&self) -> Result<Option<HeaderValue>, ExternalError> {
         let token = match (&self.config.access_token, variable("CONSUL_HTTP_TOKEN_FILE")) {
             (Some(token), _) => Some(clean_token(token.expose())),
             (None, Some(path)) => {
@@ -164,8 +164,8 @@ impl Catalog {
         Ok(Some(header))
     }
 
-    fn forbidden(&self) -> ServiceError {
-        ServiceError::Forbidden { service: SERVICE, permission: self.permissions() }
+    fn forbidden(&self) -> ExternalError {
+        ExternalError::Forbidden { service: SERVICE, permission: self.permissions() }
     }
 
     fn permissions(&self) -> String {
@@ -174,7 +174,7 @@ impl Catalog {
 }
 
 impl Directory for Catalog {
-    async fn list(&mut self) -> Result<Answer, ServiceError> {
+    async fn list(&mut self) -> Result<Answer, ExternalError> {
         let datacenters = match self.config.datacenters.as_slice() {
             [] => vec![String::new()],
             [name] if name == "all" => self.get_list("catalog/datacenters").await?,
@@ -201,7 +201,7 @@ impl Directory for Catalog {
             self.config.service_name,
             self.permissions()
         );
-        Err(ServiceError::Empty { service: SERVICE, reason })
+        Err(ExternalError::Empty { service: SERVICE, reason })
     }
 }
 
@@ -210,8 +210,8 @@ fn is_health_report(response: &Response<Bytes>) -> bool {
         && response.body().trim_ascii_start().starts_with(b"[")
 }
 
-fn invalid_token(reason: &str) -> ServiceError {
-    ServiceError::Credentials { service: SERVICE, reason: reason.to_owned() }
+fn invalid_token(reason: &str) -> ExternalError {
+    ExternalError::Credentials { service: SERVICE, reason: reason.to_owned() }
 }
 
 #[cfg(test)]

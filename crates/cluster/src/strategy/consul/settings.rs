@@ -7,7 +7,7 @@ use beamline_util::text::decode;
 use http::{Uri, uri::Authority};
 
 use super::Consul;
-use crate::strategy::service::{ServiceError, SslOptions};
+use crate::strategy::service::{ExternalError, SslOptions};
 use crate::strategy::settings_file;
 
 const VERIFY: &str = "CONSUL_HTTP_SSL_VERIFY";
@@ -31,7 +31,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn new(config: &Consul, variable: Variables<'_>) -> Result<Settings, ServiceError> {
+    pub(super) fn new(config: &Consul, variable: Variables<'_>) -> Result<Settings, ExternalError> {
         let base_url = base_url(config.base_url.as_deref(), variable)?;
         let mut warnings = Vec::new();
         let mut ignore = |name: &str, advice: &str| {
@@ -138,10 +138,10 @@ fn tls_from_variables(variable: Variables<'_>) -> SslOptions {
 const URL_RULE: &str = "it must be an http or https URL without a query";
 
 /// As in Consul's client, the scheme is optional, and either it or `CONSUL_HTTP_SSL` is enough to turn TLS on.
-fn base_url(given: Option<&str>, variable: Variables<'_>) -> Result<String, ServiceError> {
+fn base_url(given: Option<&str>, variable: Variables<'_>) -> Result<String, ExternalError> {
     let address = given.map(str::to_owned).or_else(|| variable("CONSUL_HTTP_ADDR"));
     let key = if given.is_some() { "base_url" } else { "CONSUL_HTTP_ADDR" };
-    let invalid_url = || ServiceError::Setting { key, reason: URL_RULE.to_owned() };
+    let invalid_url = || ExternalError::Setting { key, reason: URL_RULE.to_owned() };
     let address = address.as_deref().unwrap_or("localhost:8500");
     let (scheme, rest) = address.split_once("://").unwrap_or(("http", address));
     let wants_tls = variable("CONSUL_HTTP_SSL").as_deref().map_or(Some(false), parse_boolean);
@@ -149,7 +149,7 @@ fn base_url(given: Option<&str>, variable: Variables<'_>) -> Result<String, Serv
         ("https", _) | ("http", Some(true)) => "https",
         ("http", Some(false)) => "http",
         ("http", None) => {
-            return Err(ServiceError::Setting { key: "CONSUL_HTTP_SSL", reason: "it must be true or false".into() });
+            return Err(ExternalError::Setting { key: "CONSUL_HTTP_SSL", reason: "it must be true or false".into() });
         }
         _ => return Err(invalid_url()),
     };
@@ -169,15 +169,15 @@ fn parse_boolean(text: &str) -> Option<bool> {
     }
 }
 
-pub(super) fn invalid_url() -> ServiceError {
-    ServiceError::Setting { key: "base_url", reason: URL_RULE.to_owned() }
+pub(super) fn invalid_url() -> ExternalError {
+    ExternalError::Setting { key: "base_url", reason: URL_RULE.to_owned() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn resolve(config: &Consul, variables: &[(&str, &str)]) -> Result<Settings, ServiceError> {
+    fn resolve(config: &Consul, variables: &[(&str, &str)]) -> Result<Settings, ExternalError> {
         Settings::new(config, &|name| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned()))
     }
 

@@ -3,7 +3,7 @@
 use beamline_proto::NodeName;
 
 use super::Consul;
-use crate::strategy::service::{ServiceError, poll::check_basename};
+use crate::strategy::service::{ExternalError, poll::check_basename};
 
 pub(super) struct NameTemplate {
     text: String,
@@ -12,13 +12,13 @@ pub(super) struct NameTemplate {
 
 impl NameTemplate {
     /// Checks the template. `own_basename` is the default for `node_basename`.
-    pub(super) fn new(config: &Consul, own_basename: &str) -> Result<Self, ServiceError> {
+    pub(super) fn new(config: &Consul, own_basename: &str) -> Result<Self, ExternalError> {
         let basename = config.node_basename.as_deref().unwrap_or(own_basename).to_owned();
         check_basename("node_basename", &basename)?;
         let template = Self { text: config.node_name_template.clone(), basename };
         match template.name("127.0.0.1", "dc1") {
             Some(_) => Ok(template),
-            None => Err(ServiceError::Setting {
+            None => Err(ExternalError::Setting {
                 key: "node_name_template",
                 reason: "it must form a node name from text, <%= node_basename %>, <%= ip %> and <%= dc %>".to_owned(),
             }),

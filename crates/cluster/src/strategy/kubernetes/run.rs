@@ -157,7 +157,7 @@ impl Watcher {
             KubernetesError::Status { code: 410, .. } => WatchEnd::Gone,
             error if error.is_busy() => WatchEnd::Busy,
             KubernetesError::Answer { .. } => WatchEnd::InvalidResponse,
-            KubernetesError::Forbidden { .. } | KubernetesError::Status { .. } => WatchEnd::Refused,
+            KubernetesError::Forbidden { .. } | KubernetesError::Status { .. } => WatchEnd::Rejected,
             _ => WatchEnd::Unreachable,
         };
         match end {

@@ -45,7 +45,7 @@ pub(super) enum WatchEnd {
     /// The resource version is too old.
     Gone,
     /// The server forbids watching (403) or does not support it.
-    Refused,
+    Rejected,
     /// The server cannot be reached or rejects our credentials.
     Unreachable,
     /// The server is temporarily unable to serve the request.
@@ -145,7 +145,7 @@ impl WatchState {
                 self.version = None;
                 self.on_failed_watch()
             }
-            WatchEnd::Refused => {
+            WatchEnd::Rejected => {
                 self.start_polling();
                 self.interval
             }
@@ -242,10 +242,10 @@ mod tests {
     }
 
     #[test]
-    fn refused_watch_falls_back_to_polling_and_retries() {
+    fn rejected_watch_falls_back_to_polling_and_retries() {
         let mut state = watching();
         for lists in [1, 2, 4, 8, 12, 12] {
-            assert_eq!(state.on_watch_end(&WatchEnd::Refused), INTERVAL);
+            assert_eq!(state.on_watch_end(&WatchEnd::Rejected), INTERVAL);
             assert_eq!(state.is_polling(), lists > 1);
             for _ in 0..lists {
                 assert_eq!(state.step(), Step::List);

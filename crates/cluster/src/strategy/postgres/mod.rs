@@ -117,7 +117,7 @@ use tracing::info;
 
 use super::{
     Running, StartFailure, Strategy,
-    service::{DEFAULT_DEADLINE, Probe, ProbeContext, SecretText, ServiceError, SslOptions, variable},
+    service::{DEFAULT_DEADLINE, Probe, ProbeContext, SecretText, ExternalError, SslOptions, variable},
 };
 use crate::{Reports, reports::clamp_interval, toml_file::Section};
 use session::{Channel, Session};
@@ -245,7 +245,7 @@ impl Postgres {
         }
     }
 
-    fn channel(&self, cookie: Option<&Cookie>) -> Result<Channel, ServiceError> {
+    fn channel(&self, cookie: Option<&Cookie>) -> Result<Channel, ExternalError> {
         let from_cookie = cookie.map(Cookie::to_identifier);
         let reason = match self.channel_name.as_ref().or(from_cookie.as_ref()) {
             Some(name) if !name.is_empty() && !name.contains('\0') => {
@@ -254,7 +254,7 @@ impl Postgres {
             Some(_) => "it is empty or contains a NUL character",
             None => "it is not set, and the cookie is not known; set it to the channel of the other nodes",
         };
-        Err(ServiceError::Setting { key: "channel_name", reason: reason.to_owned() })
+        Err(ExternalError::Setting { key: "channel_name", reason: reason.to_owned() })
     }
 
     /// Returns the other ways to name a server that lose to the one in use. [`Server`] reports the remaining settings.
@@ -278,7 +278,7 @@ impl Postgres {
         ignored
     }
 
-    fn listener(&self, cookie: Option<&Cookie>) -> Result<Listener, ServiceError> {
+    fn listener(&self, cookie: Option<&Cookie>) -> Result<Listener, ExternalError> {
         let server = Server::new(&self.keys(), &variable, lookup_service)?;
         for setting in self.overridden(&server) {
             setting.log();
@@ -329,7 +329,7 @@ impl Listener {
     }
 
     /// Connects, and runs until the connection fails. Each heartbeat also shows that the server is still there.
-    async fn exchange_heartbeats(&self, reports: &Reports) -> Result<Infallible, ServiceError> {
+    async fn exchange_heartbeats(&self, reports: &Reports) -> Result<Infallible, ExternalError> {
         let mut session = Session::listen(&self.server, &self.channel).await?;
         self.check_delivery(&mut session, reports).await?;
         info!("[libcluster:{}] Connected to Postgres database", reports.topology());
@@ -353,7 +353,7 @@ impl Listener {
     /// Checks that notifications reach an idle session, which they do not behind a pooler in transaction mode.
     ///
     /// The heartbeat uses a second connection, because such a pooler often returns a session's own notification.
-    async fn check_delivery(&self, session: &mut Session<'_>, reports: &Reports) -> Result<(), ServiceError> {
+    async fn check_delivery(&self, session: &mut Session<'_>, reports: &Reports) -> Result<(), ExternalError> {
         let announce =
             async { Session::connect(&self.server, &self.channel).await?.announce(reports.own_name()).await };
         // The server may have no connection to spare, which says nothing about delivery.
@@ -367,11 +367,11 @@ impl Listener {
         }
         let reason = "this node's heartbeat did not come back, as happens behind a pooler in transaction mode; connect \
                       to the server directly, or use session mode";
-        Err(ServiceError::Query { service: SERVICE, reason: reason.to_owned() })
+        Err(ExternalError::Query { service: SERVICE, reason: reason.to_owned() })
     }
 
     /// Listens for one heartbeat interval, or until the target announces itself. Sends nothing.
-    async fn overhear(self, context: ProbeContext) -> Result<Vec<NodeName>, ServiceError> {
+    async fn overhear(self, context: ProbeContext) -> Result<Vec<NodeName>, ExternalError> {
         let mut session = Session::listen(&self.server, &self.channel).await?;
         let wait = self.heartbeat_interval + PROBE_MARGIN;
         let deadline = Instant::now() + wait;
@@ -384,7 +384,7 @@ impl Listener {
         if !session.hears_all_nodes() && !nodes.contains(&context.target) {
             let reason = "the node was not heard, and nodes of libcluster_postgres cannot be, because listening to them would \
                           show the cookie while pg_stat_statements.track is `all`; set `channel_name` on all nodes";
-            return Err(ServiceError::Empty { service: SERVICE, reason: reason.to_owned() });
+            return Err(ExternalError::Empty { service: SERVICE, reason: reason.to_owned() });
         }
         if nodes.is_empty() {
             let reason = format!(
@@ -392,7 +392,7 @@ impl Listener {
                  in transaction mode",
                 wait.as_secs_f32()
             );
-            return Err(ServiceError::Empty { service: SERVICE, reason });
+            return Err(ExternalError::Empty { service: SERVICE, reason });
         }
         Ok(nodes.into_iter().collect())
     }

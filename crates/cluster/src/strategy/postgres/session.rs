@@ -12,7 +12,7 @@ use tokio_postgres::{
     types::{ToSql, Type},
 };
 
-use crate::strategy::service::{SecretText, ServiceError};
+use crate::strategy::service::{SecretText, ExternalError};
 
 /// The number of announcements that can wait. Further ones are dropped, and repeat with the next heartbeat.
 const BACKLOG: usize = 1024;
@@ -49,7 +49,7 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     /// Connects and starts to listen.
-    pub(super) async fn listen(server: &'a Server, channel: &'a Channel) -> Result<Self, ServiceError> {
+    pub(super) async fn listen(server: &'a Server, channel: &'a Channel) -> Result<Self, ExternalError> {
         let session = Self::connect(server, channel).await?;
         let name = session.hashed_channel.as_deref().unwrap_or(channel.name.expose());
         if channel.is_cookie && session.hears_all_nodes() {
@@ -64,7 +64,7 @@ impl<'a> Session<'a> {
     }
 
     /// Connects without listening.
-    pub(super) async fn connect(server: &'a Server, channel: &'a Channel) -> Result<Self, ServiceError> {
+    pub(super) async fn connect(server: &'a Server, channel: &'a Channel) -> Result<Self, ExternalError> {
         let (client, mut connection) = open(server).await?;
         let (sender, announcements) = mpsc::channel(BACKLOG);
         let mut reader = JoinSet::new();
@@ -96,7 +96,7 @@ impl<'a> Session<'a> {
         self.hashed_channel.is_none()
     }
 
-    pub(super) async fn announce(&self, node: &NodeName) -> Result<(), ServiceError> {
+    pub(super) async fn announce(&self, node: &NodeName) -> Result<(), ExternalError> {
         for channel in self.hashed_channel.as_deref().into_iter().chain([self.channel.name.expose()]) {
             self.query(NOTIFY, &[channel, node.as_str()]).await?;
         }
@@ -104,14 +104,14 @@ impl<'a> Session<'a> {
     }
 
     /// Waits for the next announcement. This is cancel safe.
-    pub(super) async fn next(&mut self) -> Result<NodeName, ServiceError> {
+    pub(super) async fn next(&mut self) -> Result<NodeName, ExternalError> {
         match self.announcements.recv().await {
             Some(result) => result.map_err(|error| classify(self.server, &error)),
             None => Err(unreachable(self.server, "connection closed".to_owned())),
         }
     }
 
-    async fn query(&self, statement: &str, texts: &[&str]) -> Result<Vec<Row>, ServiceError> {
+    async fn query(&self, statement: &str, texts: &[&str]) -> Result<Vec<Row>, ExternalError> {
         let parameters = Vec::from_iter(texts.iter().map(|text| (text as &(dyn ToSql + Sync), Type::TEXT)));
         // The client's untyped methods log the statement and its parameters.
         with_deadline(self.server, self.client.query_typed(statement, &parameters)).await

@@ -12,7 +12,7 @@ use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
-use super::{ServiceError, SslOptions};
+use super::{ExternalError, SslOptions};
 use crate::strategy::connector::{TcpConnector, tcp_connector};
 use crate::strategy::describe::{display_address, root_cause};
 
@@ -44,7 +44,7 @@ impl HttpClient {
     }
 
     /// Sends a request and reads the whole response, whatever its status.
-    pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, ServiceError> {
+    pub(crate) async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, ExternalError> {
         let service = self.service;
         let address = display_address(request.uri());
         let kept = lock(&self.pool).take();
@@ -64,20 +64,20 @@ impl HttpClient {
             }
             Ok(Err(error)) if error.is::<LengthLimitError>() => {
                 let reason = format!("the response exceeds {} MiB", MAX_RESPONSE_BYTES >> 20);
-                Err(ServiceError::Query { service, reason })
+                Err(ExternalError::Query { service, reason })
             }
-            Ok(Err(error)) => Err(ServiceError::Unreachable { service, address, reason: root_cause(&*error) }),
-            Err(_) => Err(ServiceError::TimedOut { service, address, after: self.deadline }),
+            Ok(Err(error)) => Err(ExternalError::Unreachable { service, address, reason: root_cause(&*error) }),
+            Err(_) => Err(ExternalError::TimedOut { service, address, after: self.deadline }),
         }
     }
 
-    async fn new_pool(&self) -> Result<Pool, ServiceError> {
+    async fn new_pool(&self) -> Result<Pool, ExternalError> {
         let mut tcp = tcp_connector();
         tcp.set_connect_timeout(Some(self.deadline / 3));
         let mut builder =
             HttpsConnectorBuilder::new().with_tls_config(beamline_util::tls::load(&self.tls).await?).https_or_http();
         if let Some(name) = beamline_util::tls::server_name(&self.tls) {
-            let invalid = |_| ServiceError::Setting { key: "ssl_opts", reason: format!("{name:?} is not a host name") };
+            let invalid = |_| ExternalError::Setting { key: "ssl_opts", reason: format!("{name:?} is not a host name") };
             builder = builder
                 .with_server_name_resolver(FixedServerNameResolver::new(name.to_owned().try_into().map_err(invalid)?));
         }
@@ -86,7 +86,7 @@ impl HttpClient {
 }
 
 /// Classifies a failed response by its status alone. `message` is the service's explanation.
-pub(crate) fn status_error(service: &'static str, response: &Response<Bytes>, message: &str) -> ServiceError {
+pub(crate) fn status_error(service: &'static str, response: &Response<Bytes>, message: &str) -> ExternalError {
     let status = response.status();
     let reason = match message.trim() {
         "" => status.to_string(),
@@ -94,20 +94,20 @@ pub(crate) fn status_error(service: &'static str, response: &Response<Bytes>, me
     };
     match status {
         StatusCode::TOO_MANY_REQUESTS => throttled(service, response),
-        _ if status.is_server_error() => ServiceError::Unavailable { service, reason },
-        _ => ServiceError::Query { service, reason },
+        _ if status.is_server_error() => ExternalError::Unavailable { service, reason },
+        _ => ExternalError::Query { service, reason },
     }
 }
 
-pub(crate) fn throttled(service: &'static str, response: &Response<Bytes>) -> ServiceError {
+pub(crate) fn throttled(service: &'static str, response: &Response<Bytes>) -> ExternalError {
     let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    ServiceError::Throttled { service, retry_after: seconds.map(Duration::from_secs) }
+    ExternalError::Throttled { service, retry_after: seconds.map(Duration::from_secs) }
 }
 
 #[cfg_attr(not(any(feature = "consul", feature = "ecs")), expect(dead_code))]
-pub(crate) fn parse_json<T: DeserializeOwned>(service: &'static str, body: &[u8]) -> Result<T, ServiceError> {
+pub(crate) fn parse_json<T: DeserializeOwned>(service: &'static str, body: &[u8]) -> Result<T, ExternalError> {
     serde_json::from_slice(body)
-        .map_err(|error| ServiceError::Query { service, reason: format!("unexpected response: {error}") })
+        .map_err(|error| ExternalError::Query { service, reason: format!("unexpected response: {error}") })
 }
 
 /// The failed attempts of one request.
@@ -120,13 +120,13 @@ pub(crate) struct Attempts {
 
 impl Attempts {
     /// Waits before the next attempt, or returns `error` if there should be none.
-    pub(crate) async fn back_off(&mut self, error: ServiceError) -> Result<(), ServiceError> {
+    pub(crate) async fn back_off(&mut self, error: ExternalError) -> Result<(), ExternalError> {
         self.failures += 1;
         let delay = match &error {
             _ if self.failures >= MAX_ATTEMPTS => None,
-            ServiceError::Throttled { retry_after: None, .. } => Some(self.next_delay(THROTTLE_DELAY)),
-            ServiceError::Throttled { retry_after, .. } => retry_after.filter(|delay| *delay <= MAX_RETRY_AFTER),
-            ServiceError::Unavailable { .. } | ServiceError::Unreachable { .. } => Some(self.next_delay(FAILURE_DELAY)),
+            ExternalError::Throttled { retry_after: None, .. } => Some(self.next_delay(THROTTLE_DELAY)),
+            ExternalError::Throttled { retry_after, .. } => retry_after.filter(|delay| *delay <= MAX_RETRY_AFTER),
+            ExternalError::Unavailable { .. } | ExternalError::Unreachable { .. } => Some(self.next_delay(FAILURE_DELAY)),
             _ => None,
         };
         sleep(delay.ok_or(error)?).await;

@@ -23,7 +23,7 @@ mod probe;
 mod secret;
 
 #[doc(inline)]
-pub use beamline_util::ServiceError;
+pub use beamline_util::ExternalError;
 #[cfg(feature = "__tls")]
 #[doc(inline)]
 pub use beamline_util::tls::SslOptions;
@@ -53,9 +53,9 @@ pub(super) fn read_ssl_options(parent: &mut crate::toml_file::Section<'_>, key: 
 
 /// Reports the error of a check at the configuration key that it names.
 #[cfg(any(feature = "consul", feature = "ec2", feature = "ecs", feature = "postgres"))]
-pub(crate) fn check<T>(section: &crate::toml_file::Section<'_>, result: Result<T, ServiceError>) -> Option<T> {
+pub(crate) fn check<T>(section: &crate::toml_file::Section<'_>, result: Result<T, ExternalError>) -> Option<T> {
     if let Err(error) = &result {
-        let key = if let ServiceError::Setting { key, .. } = error { key } else { "" };
+        let key = if let ExternalError::Setting { key, .. } = error { key } else { "" };
         section.invalid(key, &error.to_string());
     }
     result.ok()

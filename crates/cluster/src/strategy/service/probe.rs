@@ -7,10 +7,10 @@ use std::pin::Pin;
 
 use beamline_proto::{Cookie, NodeName};
 
-use super::ServiceError;
+use super::ExternalError;
 
 /// The future that [`Strategy::probe`](crate::Strategy::probe) returns. It resolves to the nodes that were found.
-pub type Probe = Pin<Box<dyn Future<Output = Result<Vec<NodeName>, ServiceError>> + Send>>;
+pub type Probe = Pin<Box<dyn Future<Output = Result<Vec<NodeName>, ExternalError>> + Send>>;
 
 /// The inputs of a [probe](crate::Strategy::probe).
 #[derive(Debug, Clone)]

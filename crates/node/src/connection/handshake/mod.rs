@@ -81,7 +81,7 @@ impl OutgoingHandshake {
                 Progress::Send(reply) => return Ok(Response::Challenge { reply }),
                 Progress::Alive => return Ok(Response::Alive),
                 Progress::Named(name, creation) => self.assigned = Some((name, creation)),
-                Progress::Wait | Progress::Done(..) | Progress::Hello(_) | Progress::Refused(..) => {}
+                Progress::Wait | Progress::Done(..) | Progress::Hello(_) | Progress::Rejected(..) => {}
             }
         }
     }

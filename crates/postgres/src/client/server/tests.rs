@@ -4,7 +4,7 @@ use tokio_postgres::config::SslMode;
 
 use super::*;
 
-fn resolve(keys: &Keys<'_>, variables: &[(&str, &str)]) -> Result<Server, ServiceError> {
+fn resolve(keys: &Keys<'_>, variables: &[(&str, &str)]) -> Result<Server, ExternalError> {
     let variable = |name: &str| variables.iter().find(|(found, _)| *found == name).map(|(_, it)| (*it).to_owned());
     Server::new(keys, &variable, |host, _| panic!("reading the settings should not look up {host}"))
 }

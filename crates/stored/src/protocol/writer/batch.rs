@@ -168,7 +168,7 @@ impl<Output> Writer<Output> {
         let unfinished = BTreeSet::from_iter(unfinished.map(|(shard, _)| *shard));
         if let count @ 1.. = writes.len().saturating_sub(owned.len()) {
             self.doubts_fences = true;
-            self.effects.push(Effect::Refused(count));
+            self.effects.push(Effect::Rejected(count));
         }
         for refused in writes.extract_if(.., |write| owned.binary_search(&write.shard).is_err()) {
             self.close(refused.shard, LOST);

@@ -53,8 +53,8 @@ pub(crate) enum Effect<Output> {
     Dropped(Box<EntityWrite>, String),
     /// The store cannot take the changes of this entity, or even a new stamp for this shard.
     Blamed { shard: Shard, id: Option<Id>, error: String },
-    /// The store has refused the writes of this many shards. They may be the only ones that show a restore.
-    Refused(usize),
+    /// The store has rejected the writes of this many shards. They may be the only ones that show a restore.
+    Rejected(usize),
     /// This many shards have other stamps, although no later owner has taken them.
     Restored(usize),
     /// Each shard of a batch is confirmed or closed.

@@ -86,7 +86,7 @@ impl Bench {
                 Effect::Release(outputs, _) => texts.extend(outputs.iter().map(|output| format!("release {output}"))),
                 Effect::Fail(outputs, _) => texts.extend(outputs.iter().map(|output| format!("fail {output}"))),
                 Effect::Dropped(write, _) => texts.push(format!("drop {}", write.id)),
-                Effect::Refused(_) => texts.push("refused".to_owned()),
+                Effect::Rejected(_) => texts.push("rejected".to_owned()),
                 Effect::Restored(_) => texts.push("restored".to_owned()),
                 Effect::Blamed { .. } | Effect::Finished { .. } => {}
             }
@@ -122,7 +122,7 @@ fn answer_is_lost_then_the_probe_succeeds_then_the_database_is_restored() {
 
     // The backup is from before the earlier commit, so it has neither stamp.
     assert_eq!(bench.commit(&["a"], other_stamp()), (old, new));
-    assert_eq!(bench.effects(), ["refused", "fail a"]);
+    assert_eq!(bench.effects(), ["rejected", "fail a"]);
     assert_eq!(bench.writer.journal.progress(position), Progress::Lost);
     assert!(matches!(bench.request(), Some(Request::ReadFences)));
     bench.answer(Answer::Fences(Ok(vec![FENCE])));

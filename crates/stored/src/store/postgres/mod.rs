@@ -27,7 +27,7 @@ use beamline_entities::internal::{LeaseTable, postgres_leases};
 use beamline_node::internal::activity::recent_hold_up;
 use beamline_node::internal::lookup_service;
 use beamline_postgres::client::{Database, Failure, Limits, Pool, Statement, may_be_starting};
-use beamline_util::{ServiceError, lock};
+use beamline_util::{ExternalError, lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -100,21 +100,21 @@ impl From<Failure> for StoreError {
     fn from(failure: Failure) -> StoreError {
         let is_among = |classes: &[&str]| classes.iter().any(|class| failure.code().starts_with(class));
         let cause = match &failure {
-            Failure::Refused { code, constraint, .. } if is_among(&REJECTIONS) => {
+            Failure::Rejected { code, constraint, .. } if is_among(&REJECTIONS) => {
                 // The message can quote a stored value.
                 let constraint = constraint.as_ref().map(|name| format!(" in {name}")).unwrap_or_default();
                 return StoreError::new(Problem::Rejected(format!("SQLSTATE {code}{constraint}")));
             }
-            Failure::Refused { .. } if is_among(&OUTAGES) => Cause::Outage,
-            Failure::Refused { .. } if failure.is_collision() => Cause::Interrupted,
-            Failure::Refused { .. } | Failure::NoAnswer(ServiceError::TimedOut { .. }) => Cause::Stuck,
+            Failure::Rejected { .. } if is_among(&OUTAGES) => Cause::Outage,
+            Failure::Rejected { .. } if failure.is_collision() => Cause::Interrupted,
+            Failure::Rejected { .. } | Failure::NoAnswer(ExternalError::TimedOut { .. }) => Cause::Stuck,
             Failure::NoAnswer(_) => Cause::Interrupted,
             Failure::NoServer(error) if !may_be_starting(error) => Cause::Settings,
             Failure::NoServer(_) | Failure::Unreplicated | Failure::ServerChanged => Cause::Outage,
         };
         let has_timed_out = matches!(
             failure,
-            Failure::NoAnswer(ServiceError::TimedOut { .. }) | Failure::NoServer(ServiceError::TimedOut { .. })
+            Failure::NoAnswer(ExternalError::TimedOut { .. }) | Failure::NoServer(ExternalError::TimedOut { .. })
         );
         match recent_hold_up().filter(|_| has_timed_out) {
             Some(hold_up) => StoreError::with_cause(cause, HeldUp { hold_up, failure }),

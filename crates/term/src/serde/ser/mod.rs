@@ -150,7 +150,7 @@ fn long_atom(out: &mut Vec<u8>, text: &str) -> Result<(), Error> {
 
 /// Fails for a record's name on a struct without field names, which would be written without its tag.
 #[inline]
-fn refuse_record(name: &str) -> Result<(), Error> {
+fn reject_record(name: &str) -> Result<(), Error> {
     match record::tag(name) {
         Some(_) => {
             Err(Error::message(format_args!("cannot serialize the record {name}: use a struct with named fields")))
@@ -312,7 +312,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_unit_struct(self, name: &'static str) -> Result<(), Error> {
-        refuse_record(name)?;
+        reject_record(name)?;
         match StructModule::from_type_name(name) {
             Some(module) => self.fields(Some(module), 0)?.finish(),
             None => Serializer { is_some_unit: self.is_in_some, ..self }.serialize_unit(),
@@ -329,7 +329,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     #[inline]
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Error> {
         if !name.starts_with(marker::PREFIX) {
-            refuse_record(name)?;
+            reject_record(name)?;
             return value.serialize(self);
         }
         match name {
@@ -403,7 +403,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     }
 
     fn serialize_tuple_struct(self, name: &'static str, length: usize) -> Result<Compound<'a>, Error> {
-        refuse_record(name)?;
+        reject_record(name)?;
         self.serialize_tuple(length)
     }
 

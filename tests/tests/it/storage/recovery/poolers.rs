@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use beamline_node::internal::lookup_service;
 use beamline_postgres::client::{Database, Failure, Limits, Pool, Statement};
-use beamline_util::ServiceError;
+use beamline_util::ExternalError;
 use test_support::{until, until_async, until_ok};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -87,7 +87,7 @@ fn wait_for_count(server: &Postgres, rows: &str, count: usize) {
 
 #[track_caller]
 fn assert_timed_out(outcome: &Result<String, Failure>) {
-    assert!(matches!(outcome, Err(Failure::NoAnswer(ServiceError::TimedOut { .. }))), "{outcome:?}");
+    assert!(matches!(outcome, Err(Failure::NoAnswer(ExternalError::TimedOut { .. }))), "{outcome:?}");
 }
 
 fn start_small_pooler(server: &Postgres, test: &str, mode: &str, size: usize) -> Option<(Program, u16)> {

@@ -107,7 +107,7 @@ async fn heavy_slow_primary_gets_no_probe_and_is_not_left_for_another_server() {
 
     slow.execute(&["SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"]);
     let outcome = result(request).await;
-    assert!(matches!(outcome, Err(Failure::Refused { .. })), "{outcome:?}");
+    assert!(matches!(outcome, Err(Failure::Rejected { .. })), "{outcome:?}");
     assert_uses(&pool, &slow).await;
 }
 
