@@ -5,7 +5,9 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use beamline_macro_runtime::internal::{Environment, Handled, Incoming, StateType, must_stop, new_context, storage_mut};
+use beamline_macro_runtime::internal::{
+    Environment, Handled, Incoming, StateType, must_stop, new_context, storage_mut,
+};
 use beamline_macro_runtime::{Context, Outcome};
 use beamline_term::Term;
 use beamline_term::serde::{Error, from_term};

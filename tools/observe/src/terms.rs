@@ -2,6 +2,7 @@
 
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Inspect, Pid, Term, escape_controls};
+use beamline_util::shorten;
 
 /// The maximum length of text from a peer, in characters.
 pub(crate) const MAX_TEXT_CHARS: usize = 200;
@@ -103,10 +104,7 @@ fn is_printable(text: &str) -> bool {
 
 /// Truncates text with an ellipsis, and escapes control characters.
 pub(crate) fn truncate(text: String, limit: usize) -> String {
-    match text.char_indices().nth(limit) {
-        Some((end, _)) => format!("{}…", escape_controls(&text[..end])),
-        None => escape_controls(&text).into_owned(),
-    }
+    escape_controls(&shorten(&text, limit)).into_owned()
 }
 
 /// Formats a pid the way its node prints it, such as `<0.100.0>`.

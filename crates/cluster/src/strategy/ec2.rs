@@ -33,7 +33,7 @@ use super::{
     Running, StartFailure, Strategy,
     aws::{Api, AwsClient, AwsOptions, Pages},
     service::{
-        Probe, ProbeContext, ExternalError,
+        ExternalError, Probe, ProbeContext,
         poll::{self, DEFAULT_INTERVAL, Directory, check_basename},
     },
 };

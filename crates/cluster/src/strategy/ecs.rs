@@ -40,7 +40,7 @@ use super::{
     Running, StartFailure, Strategy,
     aws::{Api, AwsClient, AwsOptions, Pages},
     service::{
-        Probe, ProbeContext, ExternalError,
+        ExternalError, Probe, ProbeContext,
         http::parse_json,
         poll::{self, DEFAULT_INTERVAL, Directory, check_basename},
     },

@@ -272,8 +272,9 @@ mod tests {
 
     #[test]
     fn server_that_is_down_does_not_hide_a_read_only_one() {
-        let [read_only, down] = ["database does not allow writes", "Connection refused"]
-            .map(|reason| ExternalError::Unreachable { service: SERVICE, address: "a,b".into(), reason: reason.into() });
+        let [read_only, down] = ["database does not allow writes", "Connection refused"].map(|reason| {
+            ExternalError::Unreachable { service: SERVICE, address: "a,b".into(), reason: reason.into() }
+        });
         let text = more_telling(read_only, down).to_string();
         assert!(text.contains("does not allow writes, and another has failed: Connection refused"), "{text}");
     }

@@ -4,11 +4,6 @@ use crate::chart::data::{Datum, time};
 use crate::chart::error::Result;
 use crate::chart::json::unsupported;
 
-/// Cuts `text` to `max` characters, and marks the cut.
-pub(crate) fn shorten(text: &str, max: usize) -> String {
-    text.char_indices().nth(max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
-}
-
 /// How to print the values of one field.
 #[derive(Clone)]
 pub(crate) enum Format {

@@ -1,9 +1,9 @@
 //! Helpers for reading a specification. Each object passes through [`allow`], so no property goes unnoticed.
 
+use beamline_util::shorten;
 use serde_json::Value;
 
 use crate::chart::error::{Result, Unsupported};
-use crate::chart::format::shorten;
 
 /// Fails if `object` has a property that is not in `known`, or one that depends on a parameter.
 ///

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use beamline_term::elixir::{Date, NaiveDateTime, Range, Time};
 use beamline_term::serde::from_term;
 use beamline_term::{Inspect, Term};
+use beamline_util::shorten;
 
 use crate::kino::error::{Result, expected};
 use crate::kino::widget::WidgetId;
@@ -119,13 +120,4 @@ pub(crate) fn label(term: &Term) -> String {
 /// Inspects a term on one line of limited length.
 pub(crate) fn summary(term: &Term) -> String {
     shorten(&Inspect::new(term).limit(20).to_string(), MAX_LABEL_CHARS)
-}
-
-/// Cuts text after `chars` characters, and marks the cut.
-pub(crate) fn shorten(text: &str, chars: usize) -> String {
-    if text.len() <= chars {
-        return text.to_owned();
-    }
-    let start = text.char_indices().nth(chars).and_then(|(end, _)| text.get(..end));
-    start.map_or_else(|| text.to_owned(), |start| format!("{start}…"))
 }

@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use beamline_term::{Inspect, Term};
+use beamline_util::shorten;
 use data_encoding::BASE64;
 
 use crate::kino::error::{CallError, Result, expected};
 use crate::kino::secrets::Secrets;
-use crate::kino::terms::{NOTHING, WIDTH, field, label, shorten, struct_name};
+use crate::kino::terms::{NOTHING, WIDTH, field, label, struct_name};
 use crate::kino::widget::{Image, Shared, Widget, WidgetId};
 use crate::kino::{size, table, tree, vega_lite};
 

@@ -12,7 +12,13 @@ use crate::strategy::service::{
 /// Converts the failed response to `action`, which has this error code and message.
 ///
 /// The messages of authentication errors are left out. They can quote the session token, and differ each time.
-pub(super) fn classify(api: &Api, action: &str, response: &Response<Bytes>, code: &str, message: &str) -> ExternalError {
+pub(super) fn classify(
+    api: &Api,
+    action: &str,
+    response: &Response<Bytes>,
+    code: &str,
+    message: &str,
+) -> ExternalError {
     let service = api.service;
     let credentials = |problem: &str| ExternalError::Credentials { service, reason: format!("{problem} ({code})") };
     match code.strip_suffix("Exception").unwrap_or(code) {

@@ -117,7 +117,7 @@ use tracing::info;
 
 use super::{
     Running, StartFailure, Strategy,
-    service::{DEFAULT_DEADLINE, Probe, ProbeContext, SecretText, ExternalError, SslOptions, variable},
+    service::{DEFAULT_DEADLINE, ExternalError, Probe, ProbeContext, SecretText, SslOptions, variable},
 };
 use crate::{Reports, reports::clamp_interval, toml_file::Section};
 use session::{Channel, Session};

@@ -12,7 +12,7 @@ use tokio_postgres::{
     types::{ToSql, Type},
 };
 
-use crate::strategy::service::{SecretText, ExternalError};
+use crate::strategy::service::{ExternalError, SecretText};
 
 /// The number of announcements that can wait. Further ones are dropped, and repeat with the next heartbeat.
 const BACKLOG: usize = 1024;

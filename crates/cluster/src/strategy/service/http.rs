@@ -77,7 +77,8 @@ impl HttpClient {
         let mut builder =
             HttpsConnectorBuilder::new().with_tls_config(beamline_util::tls::load(&self.tls).await?).https_or_http();
         if let Some(name) = beamline_util::tls::server_name(&self.tls) {
-            let invalid = |_| ExternalError::Setting { key: "ssl_opts", reason: format!("{name:?} is not a host name") };
+            let invalid =
+                |_| ExternalError::Setting { key: "ssl_opts", reason: format!("{name:?} is not a host name") };
             builder = builder
                 .with_server_name_resolver(FixedServerNameResolver::new(name.to_owned().try_into().map_err(invalid)?));
         }
@@ -126,7 +127,9 @@ impl Attempts {
             _ if self.failures >= MAX_ATTEMPTS => None,
             ExternalError::Throttled { retry_after: None, .. } => Some(self.next_delay(THROTTLE_DELAY)),
             ExternalError::Throttled { retry_after, .. } => retry_after.filter(|delay| *delay <= MAX_RETRY_AFTER),
-            ExternalError::Unavailable { .. } | ExternalError::Unreachable { .. } => Some(self.next_delay(FAILURE_DELAY)),
+            ExternalError::Unavailable { .. } | ExternalError::Unreachable { .. } => {
+                Some(self.next_delay(FAILURE_DELAY))
+            }
             _ => None,
         };
         sleep(delay.ok_or(error)?).await;

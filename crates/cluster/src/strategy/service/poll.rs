@@ -6,7 +6,7 @@ use beamline_proto::NodeName;
 use beamline_util::backoff::Backoff;
 use tokio::time::sleep;
 
-use super::{Probe, ExternalError};
+use super::{ExternalError, Probe};
 use crate::{
     Reports, Running,
     reports::{Answer, clamp_interval},

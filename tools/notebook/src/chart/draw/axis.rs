@@ -1,9 +1,10 @@
 //! Axes: grid lines, ticks, labels and a title.
 
+use beamline_util::shorten;
+
 use super::canvas::{Anchor, Canvas, Font, Path, Point};
 use super::frame::{Frame, orient};
 use crate::chart::error::Result;
-use crate::chart::format::shorten;
 use crate::chart::scale::{Scale, ticks};
 use crate::chart::spec::Channel;
 

@@ -2,10 +2,11 @@
 
 use std::rc::Rc;
 
+use beamline_util::shorten;
+
 use super::canvas::{Anchor, Canvas, Font, Path};
 use super::style::Style;
 use crate::chart::error::Result;
-use crate::chart::format::shorten;
 use crate::chart::scale::{Scale, Tick, ticks};
 use crate::chart::spec::Channel;
 

@@ -11,10 +11,11 @@ mod style;
 
 use std::rc::Rc;
 
+use beamline_util::shorten;
+
 use self::canvas::{Bounds, Canvas, Font};
 use self::frame::Frame;
 use crate::chart::error::Result;
-use crate::chart::format::shorten;
 use crate::chart::json::unsupported;
 use crate::chart::limits;
 use crate::chart::scale::{Scale, Scales};

@@ -1,12 +1,13 @@
 //! The round values that an axis or a legend labels.
 
+use beamline_util::shorten;
 use jiff::civil::Date;
 
 use super::{Curve, Domain, Interval, Scale};
 use crate::chart::data::Datum;
 use crate::chart::data::time::{self, DAY};
 use crate::chart::error::Result;
-use crate::chart::format::{Format, shorten};
+use crate::chart::format::Format;
 
 const MAX_TICKS: usize = 200;
 const MAX_LABEL: usize = 40;

@@ -1,5 +1,6 @@
 //! One mark with its encoded data, after binning, aggregation and stacking.
 
+use beamline_util::shorten;
 use serde_json::{Value, json};
 
 use super::scope::Scope;
@@ -8,7 +9,6 @@ use super::stack::Stack;
 use super::{Channel, Mark, MarkType, Series};
 use crate::chart::data::{Column, Dataset, Datum, SortKey, group, pick};
 use crate::chart::error::Result;
-use crate::chart::format::shorten;
 use crate::chart::json::{allow, is_on, list, merge, unsupported};
 use crate::chart::limits::Budget;
 
