@@ -43,7 +43,7 @@ pub mod gate {
 
 /// Resolves a node's settings, and reports those that lose to others.
 pub mod precedence {
-    pub use crate::settings::environment::precedence::{Given, IgnoredSetting, Resolved};
+    pub use crate::settings::environment::precedence::{Given, IgnoredSetting, Resolved, first_value};
 }
 
 /// The series that are dropped once their subject is gone.

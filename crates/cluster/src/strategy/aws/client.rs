@@ -55,7 +55,7 @@ pub(crate) struct AwsClient {
 }
 
 impl AwsClient {
-    pub(crate) fn new(api: &'static Api, options: AwsOptions) -> Self {
+    pub(crate) fn new(api: &'static Api, mut options: AwsOptions) -> Self {
         let mut tls = SslOptions::default();
         tls.cacertfile = variable("AWS_CA_BUNDLE").map(Into::into);
         let http = Arc::new(HttpClient::new(api.service, tls, options.deadline));
@@ -65,7 +65,7 @@ impl AwsClient {
         for warning in settings::warnings(&config, &variable) {
             warn!("connecting to {}: {warning}", api.service);
         }
-        for setting in settings::overridden(api.service, &options, &variable) {
+        for setting in settings::resolve(api.service, &mut options, &variable) {
             setting.log();
         }
         Self { api, options, http, context, sources: CredentialSources::new(), credential: None, last_code: None }
@@ -150,9 +150,7 @@ impl AwsClient {
     }
 
     fn endpoint(&self, region: &str) -> Result<Uri, ExternalError> {
-        let url = (self.options.endpoint_url.clone())
-            .or_else(|| settings::endpoint(self.api.service, &variable))
-            .unwrap_or_else(|| default_endpoint(self.api.id, region));
+        let url = self.options.endpoint_url.clone().unwrap_or_else(|| default_endpoint(self.api.id, region));
         url.parse().ok().filter(|uri: &Uri| matches!(uri.scheme_str(), Some("http" | "https"))).ok_or_else(|| {
             ExternalError::Setting { key: "endpoint_url", reason: "it is not an http or https URL".into() }
         })

@@ -1,6 +1,6 @@
 //! The AWS SDKs' settings: those that apply, those that lose to another source, and those that only get a warning.
 
-use beamline_node::internal::precedence::IgnoredSetting;
+use beamline_node::internal::precedence::{IgnoredSetting, first_value};
 
 use super::AwsOptions;
 
@@ -22,21 +22,13 @@ fn is_true(name: &str, variable: Variables<'_>) -> bool {
     variable(name).is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
 
-/// Returns the address that the variables give for a service such as `EC2`.
-pub(super) fn endpoint(service: &str, variable: Variables<'_>) -> Option<String> {
-    endpoint_variable(service, variable).map(|(_, address)| address)
-}
+/// An endpoint's URL. A trailing slash does not make it another one.
+struct Endpoint(String);
 
-fn endpoint_variable(service: &str, variable: Variables<'_>) -> Option<(String, String)> {
-    if is_true("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", variable) {
-        return None;
+impl PartialEq for Endpoint {
+    fn eq(&self, other: &Endpoint) -> bool {
+        self.0.trim_end_matches('/') == other.0.trim_end_matches('/')
     }
-    first_set([&format!("AWS_ENDPOINT_URL_{service}"), "AWS_ENDPOINT_URL"], variable)
-}
-
-/// Returns the name and the value of the first variable that is set.
-fn first_set(names: [&str; 2], variable: Variables<'_>) -> Option<(String, String)> {
-    names.into_iter().find_map(|name| Some((name.to_owned(), variable(name)?)))
 }
 
 /// The variables that select an identity, and lose to `AWS_ACCESS_KEY_ID`.
@@ -47,19 +39,24 @@ const IDENTITY_VARIABLES: [&str; 4] = [
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
 ];
 
-/// Returns the variables that lose to a key or to another variable.
-pub(super) fn overridden(service: &str, options: &AwsOptions, variable: Variables<'_>) -> Vec<IgnoredSetting> {
+/// Completes the options for a service such as `EC2` from the variables, and returns the variables that lose.
+pub(super) fn resolve(service: &str, options: &mut AwsOptions, variable: Variables<'_>) -> Vec<IgnoredSetting> {
     let mut ignored = Vec::new();
-    for (key, used, other) in [
-        ("region", &options.region, first_set(["AWS_REGION", "AWS_DEFAULT_REGION"], variable)),
-        ("endpoint_url", &options.endpoint_url, endpoint_variable(service, variable)),
-    ] {
-        if let (Some(used), Some((name, value))) = (used, other)
-            && used.trim_end_matches('/') != value.trim_end_matches('/')
-        {
-            ignored.push(IgnoredSetting::new(&name, &format!("the strategy's `{key}`")));
-        }
-    }
+    let regions = [
+        ("the strategy's `region`", options.region.take()),
+        ("AWS_REGION", variable("AWS_REGION")),
+        ("AWS_DEFAULT_REGION", variable("AWS_DEFAULT_REGION")),
+    ];
+    options.region = first_value(regions, &mut ignored);
+    let is_turned_off = is_true("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", variable);
+    let endpoint = |name| (name, variable(name).filter(|_| !is_turned_off).map(Endpoint));
+    let for_service = format!("AWS_ENDPOINT_URL_{service}");
+    let endpoints = [
+        ("the strategy's `endpoint_url`", options.endpoint_url.take().map(Endpoint)),
+        endpoint(for_service.as_str()),
+        endpoint("AWS_ENDPOINT_URL"),
+    ];
+    options.endpoint_url = first_value(endpoints, &mut ignored).map(|Endpoint(url)| url);
     if variable("AWS_ACCESS_KEY_ID").is_some() {
         // These are no warnings, because the keys may have been exported from that very source.
         for name in IDENTITY_VARIABLES.into_iter().filter(|name| variable(name).is_some()) {
@@ -102,7 +99,9 @@ mod tests {
     fn configured_endpoint_can_be_turned_off() {
         for (ignores, expected) in [("True", None), ("false", Some("AWS_ENDPOINT_URL_EC2"))] {
             let variable = |name: &str| Some(if name.contains("IGNORE") { ignores } else { name }.to_owned());
-            assert_eq!(endpoint("EC2", &variable).as_deref(), expected);
+            let mut options = AwsOptions::default();
+            resolve("EC2", &mut options, &variable);
+            assert_eq!(options.endpoint_url.as_deref(), expected);
         }
     }
 

@@ -11,7 +11,7 @@ use tracing::warn;
 use super::{
     Consul, Endpoint, NameTemplate, ServiceKey,
     entry::{CatalogEntry, HealthEntry, Instance, Located},
-    settings::{Settings, clean_token, invalid_url},
+    settings::{Settings, TOKEN_FILE, invalid_url, tokens},
 };
 use crate::{
     reports::Answer,
@@ -141,21 +141,15 @@ impl Catalog {
         }
     }
 
-    /// Returns the ACL token. As in Consul's own tools, a file that is not empty overrides `CONSUL_HTTP_TOKEN`. It is read
-    /// each time, because tokens are rotated.
+    /// Returns the ACL token. Its file is read each time, because tokens are rotated.
     async fn token(&self) -> Result<Option<HeaderValue>, ExternalError> {
-        let token = match (&self.config.access_token, variable("CONSUL_HTTP_TOKEN_FILE")) {
-            (Some(token), _) => Some(clean_token(token.expose())),
-            (None, Some(path)) => {
-                let text = settings_file::load(&path)
-                    .await
-                    .and_then(|bytes| decode(&bytes).exact())
-                    .map_err(|error| invalid_token(&format!("cannot read the token file {path:?}: {error}")))?;
-                Some(clean_token(&text)).filter(|token| !token.is_empty())
-            }
-            (None, None) => None,
-        };
-        let Some(token) = token.or_else(|| variable("CONSUL_HTTP_TOKEN").as_deref().map(clean_token)) else {
+        let mut in_file = None;
+        if let Some(path) = variable(TOKEN_FILE).filter(|_| self.config.access_token.is_none()) {
+            let text = settings_file::load(&path).await.and_then(|bytes| decode(&bytes).exact());
+            in_file =
+                Some(text.map_err(|error| invalid_token(&format!("cannot read the token file {path:?}: {error}")))?);
+        }
+        let Some((_, token)) = tokens(&self.config, in_file.as_deref(), &variable).into_iter().next() else {
             return Ok(None);
         };
         let mut header = HeaderValue::from_bytes(token.as_bytes())

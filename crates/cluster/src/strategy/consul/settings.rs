@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use beamline_node::internal::precedence::IgnoredSetting;
+use beamline_node::internal::precedence::{IgnoredSetting, first_value};
 use beamline_util::text::decode;
 use http::{Uri, uri::Authority};
 
@@ -10,6 +10,8 @@ use super::Consul;
 use crate::strategy::service::{ExternalError, SslOptions};
 use crate::strategy::settings_file;
 
+pub(super) const TOKEN_FILE: &str = "CONSUL_HTTP_TOKEN_FILE";
+const ADDRESS: &str = "CONSUL_HTTP_ADDR";
 const VERIFY: &str = "CONSUL_HTTP_SSL_VERIFY";
 const TLS_VARIABLES: [&str; 4] = ["CONSUL_CACERT", "CONSUL_CLIENT_CERT", "CONSUL_CLIENT_KEY", "CONSUL_TLS_SERVER_NAME"];
 const UNSUPPORTED: [(&str, &str); 2] = [
@@ -32,7 +34,14 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn new(config: &Consul, variable: Variables<'_>) -> Result<Settings, ExternalError> {
-        let base_url = base_url(config.base_url.as_deref(), variable)?;
+        let mut overridden = Vec::new();
+        let addresses = [
+            ("the strategy's `base_url`", config.base_url.as_deref().map(|url| base_url("base_url", url, variable))),
+            (ADDRESS, variable(ADDRESS).map(|address| base_url(ADDRESS, &address, variable))),
+        ];
+        let address = first_value(addresses, &mut overridden);
+        let base_url = address.unwrap_or_else(|| base_url(ADDRESS, "localhost:8500", variable))?;
+        let has_other_agent = !overridden.is_empty();
         let mut warnings = Vec::new();
         let mut ignore = |name: &str, advice: &str| {
             if variable(name).is_some() {
@@ -71,52 +80,51 @@ impl Settings {
             warnings.push("the client's key is ignored; set `certfile` or CONSUL_CLIENT_CERT too".into());
         }
         tls.verify_none |= config.disable_verify_ssl;
-        let mut overridden = overridden_connection(config, &base_url, variable);
-        overridden.extend(overridden_tokens(config, &base_url, variable));
+        if base_url.starts_with("https://") {
+            overridden.extend(overridden_tls(config, variable));
+        }
+        overridden.extend(overridden_tokens(config, has_other_agent, variable));
         Ok(Settings { base_url, tls, warnings, overridden })
     }
 }
 
-fn names_another_agent(used: &str, variable: Variables<'_>) -> bool {
-    variable("CONSUL_HTTP_ADDR").is_some() && base_url(None, variable).ok().as_deref() != Some(used)
-}
-
-fn overridden_connection(config: &Consul, used: &str, variable: Variables<'_>) -> Vec<IgnoredSetting> {
+/// Returns the variables that lose to a request for TLS, or to one not to verify it.
+fn overridden_tls(config: &Consul, variable: Variables<'_>) -> Vec<IgnoredSetting> {
     let mut ignored = Vec::new();
-    if names_another_agent(used, variable) {
-        ignored.push(IgnoredSetting::new("CONSUL_HTTP_ADDR", "the strategy's `base_url`"));
+    let boolean = |name| variable(name).as_deref().and_then(parse_boolean);
+    if boolean("CONSUL_HTTP_SSL") == Some(false) {
+        ignored.push(IgnoredSetting::new("CONSUL_HTTP_SSL", "the https address"));
     }
-    if used.starts_with("https://") {
-        let boolean = |name| variable(name).as_deref().and_then(parse_boolean);
-        if boolean("CONSUL_HTTP_SSL") == Some(false) {
-            ignored.push(IgnoredSetting::new("CONSUL_HTTP_SSL", "the https address"));
-        }
-        if config.disable_verify_ssl && boolean(VERIFY) == Some(true) {
-            ignored.push(IgnoredSetting::new(VERIFY, "the strategy's `disable_verify_ssl?`"));
-        }
+    if config.disable_verify_ssl && boolean(VERIFY) == Some(true) {
+        ignored.push(IgnoredSetting::new(VERIFY, "the strategy's `disable_verify_ssl?`"));
     }
     ignored
 }
 
-fn overridden_tokens(config: &Consul, address: &str, variable: Variables<'_>) -> Vec<IgnoredSetting> {
-    // A pipe cannot be read twice.
-    let file = variable("CONSUL_HTTP_TOKEN_FILE").filter(|path| Path::new(path).is_file());
-    let in_file = file.and_then(|path| settings_file::read_text(path.as_ref()).ok());
+/// Returns the tokens that are set, each with its source. The first one wins, as in Consul's own tools. `in_file` is the text of the token file.
+pub(super) fn tokens(config: &Consul, in_file: Option<&str>, variable: Variables<'_>) -> Vec<(&'static str, String)> {
     let sources = [
         ("the strategy's `access_token`", config.access_token.as_ref().map(|token| clean_token(token.expose()))),
-        ("CONSUL_HTTP_TOKEN_FILE", in_file.as_deref().map(clean_token).filter(|token| !token.is_empty())),
+        (TOKEN_FILE, in_file.map(clean_token).filter(|token| !token.is_empty())),
         ("CONSUL_HTTP_TOKEN", variable("CONSUL_HTTP_TOKEN").as_deref().map(clean_token)),
     ];
-    let mut set = sources.into_iter().filter_map(|(source, token)| Some((source, token?)));
-    let Some((winner, used)) = set.next() else { return Vec::new() };
-    let losers = set.filter(|(_, token)| *token != used);
+    sources.into_iter().filter_map(|(source, token)| Some((source, token?))).collect()
+}
+
+fn overridden_tokens(config: &Consul, has_other_agent: bool, variable: Variables<'_>) -> Vec<IgnoredSetting> {
+    // A pipe cannot be read twice.
+    let file = variable(TOKEN_FILE).filter(|path| Path::new(path).is_file());
+    let in_file = file.and_then(|path| settings_file::read_text(path.as_ref()).ok());
+    let tokens = tokens(config, in_file.as_deref(), variable);
+    let Some(((winner, used), others)) = tokens.split_first() else { return Vec::new() };
+    let losers = others.iter().filter(|(_, token)| token != used);
     // Another agent is expected to have another token.
-    let report = if names_another_agent(address, variable) { IgnoredSetting::new } else { IgnoredSetting::secret };
+    let report = if has_other_agent { IgnoredSetting::new } else { IgnoredSetting::secret };
     losers.map(|(source, _)| report(&format!("the token in {source}"), winner)).collect()
 }
 
 /// Removes what an editor or a shell adds to a token. A variable that was filled from a file still has its byte order mark.
-pub(super) fn clean_token(text: &str) -> String {
+fn clean_token(text: &str) -> String {
     decode(text.as_bytes()).lossy().trim().to_owned()
 }
 
@@ -138,11 +146,8 @@ fn tls_from_variables(variable: Variables<'_>) -> SslOptions {
 const URL_RULE: &str = "it must be an http or https URL without a query";
 
 /// As in Consul's client, the scheme is optional, and either it or `CONSUL_HTTP_SSL` is enough to turn TLS on.
-fn base_url(given: Option<&str>, variable: Variables<'_>) -> Result<String, ExternalError> {
-    let address = given.map(str::to_owned).or_else(|| variable("CONSUL_HTTP_ADDR"));
-    let key = if given.is_some() { "base_url" } else { "CONSUL_HTTP_ADDR" };
+fn base_url(key: &'static str, address: &str, variable: Variables<'_>) -> Result<String, ExternalError> {
     let invalid_url = || ExternalError::Setting { key, reason: URL_RULE.to_owned() };
-    let address = address.as_deref().unwrap_or("localhost:8500");
     let (scheme, rest) = address.split_once("://").unwrap_or(("http", address));
     let wants_tls = variable("CONSUL_HTTP_SSL").as_deref().map_or(Some(false), parse_boolean);
     let scheme = match (scheme.to_ascii_lowercase().as_str(), wants_tls) {

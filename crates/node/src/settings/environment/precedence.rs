@@ -177,6 +177,14 @@ struct Setting<T> {
 }
 
 /// Returns the first candidate that is set, and adds the others that differ from it to `losers`.
+pub fn first_value<T: PartialEq, const N: usize>(
+    candidates: [(&str, Option<T>); N],
+    losers: &mut Vec<IgnoredSetting>,
+) -> Option<T> {
+    first_set(candidates, losers).map(|setting| setting.value)
+}
+
+/// Like [`first_value`], with the source that wins.
 fn first_set<T: PartialEq, const N: usize>(
     candidates: [(&str, Option<T>); N],
     losers: &mut Vec<IgnoredSetting>,
