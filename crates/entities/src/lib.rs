@@ -64,7 +64,7 @@ pub mod internal {
     pub use crate::clock::{Cadence, Clock};
     pub use crate::host::saver::*;
     pub use crate::host::storage::*;
-    pub use crate::host::{PatienceGuard, set_solitude_check, unready_kinds};
+    pub use crate::host::{set_solitude_check, unready_kinds};
     pub use crate::lease::{Fenced, Fencer, Renewed, Renewer, renewing_leases};
     #[cfg(feature = "postgres")]
     pub use crate::lease::{LeaseTable, postgres_leases};

@@ -85,6 +85,7 @@ pub enum Cause {
 }
 
 /// Returns the error of a backend of our own tests.
+#[cfg(feature = "contract")]
 pub fn store_error(cause: Cause, message: &str) -> StoreError {
     match cause {
         Cause::Rejected => StoreError(Problem::Rejected(message.to_owned())),

@@ -42,7 +42,6 @@ pub use self::builder::EntitiesBuilder;
 pub use self::entity::{EntityContext, IntoEntity};
 use self::entity::{Exit, Launcher};
 pub use self::exports::unready_kinds;
-pub use self::patience::PatienceGuard;
 use self::patience::PatienceRequests;
 use self::reply::Client;
 pub use self::solitude::set_solitude_check;

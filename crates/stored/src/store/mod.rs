@@ -339,11 +339,6 @@ pub fn custom_store(backend: impl Backend + 'static, leases: Leases) -> Store {
     }
 }
 
-/// Returns a store's backend, for our own tests.
-pub fn backend(store: &Store) -> &dyn Backend {
-    &*store.backend
-}
-
 impl Store {
     /// Uses the database in `DATABASE_URL`. Without that, a node on loopback uses the SQLite file `beamline.db` in the
     /// current directory or the one in `BEAMLINE_SQLITE_FILE`, and any other node cannot host. An `App` that was given a

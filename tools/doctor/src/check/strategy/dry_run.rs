@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline_cluster::strategy::service::{ProbeContext, ServiceError};
+use beamline_cluster::strategy::service::{ExternalError, ProbeContext};
 use beamline_cluster::{Cluster, Connector, LocalEpmd, Topologies, Topology};
 #[cfg(feature = "kubernetes")]
 use beamline_cluster::{Kubernetes, strategy::kubernetes::KubernetesError};
@@ -76,15 +76,15 @@ fn probe_context(context: &Context<'_>) -> ProbeContext {
     probe
 }
 
-fn service_finding(topology: &str, error: &ServiceError) -> Finding {
+fn service_finding(topology: &str, error: &ExternalError) -> Finding {
     let finding = |code| Finding::new(code, format!("{topology}: {error}"));
     match error {
-        ServiceError::Forbidden { permission, .. } => finding("BL622").fix(format!("grant {permission}")),
-        ServiceError::Credentials { .. } => {
+        ExternalError::Forbidden { permission, .. } => finding("BL622").fix(format!("grant {permission}")),
+        ExternalError::Credentials { .. } => {
             finding("BL622").fix("run the doctor on the node's machine, as its user and with its environment")
         }
-        ServiceError::Empty { .. } => finding("BL624").fix("compare the topology with that of the running nodes"),
-        ServiceError::Setting { key, .. } => finding("BL626").fix(format!("correct `{key}` in the topology")),
+        ExternalError::Empty { .. } => finding("BL624").fix("compare the topology with that of the running nodes"),
+        ExternalError::Setting { key, .. } => finding("BL626").fix(format!("correct `{key}` in the topology")),
         _ => finding("BL623").fix("check the service's address and health, and that this machine can reach it"),
     }
 }
