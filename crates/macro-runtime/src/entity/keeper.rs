@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::codec::{self, Codec, Contents, NO_STATE};
-use super::outline::Outline;
+use super::outline::{Outline, Release};
 use super::server::{EntityServer, Signal};
 use super::timers::{self, SavedTimer, Stay, Timers, UnreadableTimer};
 use super::{Context, EntityType};
@@ -40,6 +40,8 @@ pub(super) struct Keeper<E> {
     threads: Arc<Semaphore>,
     /// Who waits for a copy of which entity's state.
     copies: Mutex<Vec<(Pid, oneshot::Sender<Bytes>)>>,
+    /// The releases that its peers ran or remembered when this host joined.
+    earlier: Mutex<Vec<Release>>,
 }
 
 /// What an entity has inherited besides its state. It only counts once the entity has started, because a failed start is repeated.
@@ -62,7 +64,7 @@ impl Arrival {
 impl<E: EntityType> Keeper<E> {
     pub(super) fn new(node: &Node, codec: Codec<E>, has_state: bool) -> Keeper<E> {
         let threads = Arc::new(Semaphore::new(THREADS));
-        Keeper { node: node.weak(), codec, has_state, threads, copies: Mutex::default() }
+        Keeper { node: node.weak(), codec, has_state, threads, copies: Mutex::default(), earlier: Mutex::default() }
     }
 
     /// Returns the state that an entity starts with.
@@ -199,7 +201,8 @@ impl<E: EntityType> Format for Keeper<E> {
     }
 
     fn outline(&self) -> Bytes {
-        Outline::of(&self.codec, &Outline::default()).encode()
+        let release = Release::of(&self.codec);
+        Outline { release, earlier: lock(&self.earlier).clone() }.encode()
     }
 
     fn can_read(self: Arc<Self>, saved: Bytes) -> StateFuture<bool> {
@@ -210,17 +213,16 @@ impl<E: EntityType> Format for Keeper<E> {
     fn try_sample(self: Arc<Self>, outline: Bytes, mut states: Vec<Bytes>) -> StateFuture<Result<(), String>> {
         states.retain(|saved| codec::split_header(saved).0 <= self.codec.version);
         Box::pin(async move {
+            let outline = Outline::decode(&outline);
+            outline.add_to(&mut lock(&self.earlier));
             if states.is_empty() {
                 return Ok(());
             }
-            let former = Outline::decode(&outline);
-            let own = Outline::of(&self.codec, &former);
+            let mut timers = Vec::new();
             for saved in states {
-                for timer in self.unreadable_timers(saved).await? {
-                    own.check_timer(&former, &timer)?;
-                }
+                timers.extend(self.unreadable_timers(saved).await?);
             }
-            own.check_fields(&former)
+            outline.check(&self.codec, &timers)
         })
     }
 

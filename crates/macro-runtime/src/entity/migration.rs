@@ -21,10 +21,9 @@ use crate::failure::Outcome;
 /// | a map whose keys are not strings, numbers or unit variants | an array of pairs |
 /// | a tuple that starts with a unit variant | a variant with values |
 /// | an infinite float or a NaN | `"$infinity"`, `"$-infinity"` or `"$nan"` |
-/// | `Some(None)` | `{"$some": null}` |
 /// | a `Result` | `{"ok": ..}` or `{"error": ..}` |
 ///
-/// A migration fails for a state with more than 128 levels.
+/// As in JSON, `Some(None)` becomes `None`. A migration fails for a state with more than 128 levels.
 pub type Json = serde_json::Value;
 
 /// Converts a state of this version to the next.

@@ -1,6 +1,7 @@
 //! Finds the changes in a release that can read its peers' states, and would still lose a part of them.
 //!
-//! Dropping a field or a timer's method passes, because a rollback does that too. Dropping one and adding another counts as a rename.
+//! Dropping a field or a timer's method passes, because a rollback does that too. Dropping one and adding another counts as a
+//! rename, unless the release has run before. So each host passes on which releases it has followed.
 
 use std::collections::BTreeSet;
 
@@ -13,21 +14,26 @@ use super::codec::Codec;
 use super::timers::UnreadableTimer;
 use crate::fields::Fields;
 
-/// The names that a release knows. Other releases read this.
-#[derive(Default, Deserialize, Serialize)]
-pub(super) struct Outline {
+/// How many earlier releases a host remembers.
+const MAX_EARLIER: usize = 8;
+
+/// The names that a release knows.
+#[derive(Clone, Default, PartialEq, Deserialize, Serialize)]
+pub(super) struct Release {
     version: u16,
     fields: Fields,
     timers: BTreeSet<String>,
 }
 
-impl Outline {
-    /// Describes this release. A flattened struct can only confirm names, so it is also asked for those in `former`.
-    pub(super) fn of<E: EntityType>(codec: &Codec<E>, former: &Outline) -> Outline {
-        let fields = codec.fields(E::beamline_new, &former.fields);
-        Outline { version: codec.version, fields, timers: E::TIMERS.iter().map(|name| (*name).to_owned()).collect() }
-    }
+/// What a host tells a new one about its release. Other releases read this.
+#[derive(Default, Deserialize, Serialize)]
+pub(super) struct Outline {
+    pub(super) release: Release,
+    /// The releases that ran before it, the latest last.
+    pub(super) earlier: Vec<Release>,
+}
 
+impl Outline {
     pub(super) fn encode(&self) -> Bytes {
         to_bytes(self).expect("an outline holds only numbers and strings").into()
     }
@@ -37,21 +43,45 @@ impl Outline {
         from_bytes(encoded).unwrap_or_default()
     }
 
-    /// Fails if this release has renamed a field, and has no migration from the former one.
-    pub(super) fn check_fields(&self, former: &Outline) -> Result<(), String> {
-        if self.version != former.version {
-            return Ok(());
+    /// Adds its releases to those that a new host remembers.
+    pub(super) fn add_to(&self, earlier: &mut Vec<Release>) {
+        for release in self.earlier.iter().chain([&self.release]) {
+            earlier.retain(|other| other != release);
+            earlier.push(release.clone());
         }
-        self.fields.check_against(&former.fields).map_err(|rename| rename.to_string())
+        earlier.drain(..earlier.len().saturating_sub(MAX_EARLIER));
     }
 
-    /// Fails for a pending timer of the former release, unless this one has only dropped its method.
-    pub(super) fn check_timer(&self, former: &Outline, timer: &UnreadableTimer) -> Result<(), String> {
-        let UnreadableTimer { method, cause } = timer;
+    /// Fails if this release has renamed a field, or the method of one of these timers, or has changed its parameters.
+    pub(super) fn check<E: EntityType>(&self, codec: &Codec<E>, timers: &[UnreadableTimer]) -> Result<(), String> {
+        let former = &self.release;
+        let mut own = Release::of(codec);
+        if own != *former && self.earlier.contains(&own) {
+            return Ok(());
+        }
+        for timer in timers {
+            own.check_timer(former, timer)?;
+        }
+        if own.version != former.version {
+            return Ok(());
+        }
+        // A flattened struct can only confirm names.
+        own.fields = codec.fields(E::beamline_new, &former.fields);
+        own.fields.check_against(&former.fields).map_err(|rename| rename.to_string())
+    }
+}
+
+impl Release {
+    pub(super) fn of<E: EntityType>(codec: &Codec<E>) -> Release {
+        let fields = codec.fields(E::beamline_new, &Fields::default());
+        Release { version: codec.version, fields, timers: E::TIMERS.iter().map(|name| (*name).to_owned()).collect() }
+    }
+
+    fn check_timer(&self, former: &Release, UnreadableTimer { method, cause }: &UnreadableTimer) -> Result<(), String> {
         if self.timers.contains(method) {
             return Err(format!(
                 "a timer for `{method}` is pending, and its arguments do not fit: {cause}. No migration converts those, so \
-                 keep the method's parameters, and add another method"
+                 give a new parameter a `#[default]` and a renamed one an `#[alias]`, or add another method"
             ));
         }
         match self.timers.difference(&former.timers).next() {

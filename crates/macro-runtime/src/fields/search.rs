@@ -16,6 +16,9 @@ const MAX_PLACES: usize = 2000;
 /// It also ends at this depth, since a list of lists of itself has no end.
 const MAX_DEPTH: usize = 16;
 
+/// It only looks at this many elements of a tuple. An array with thousands can ask for one.
+const MAX_ELEMENTS: usize = 32;
+
 /// The search for a tagged variant's fields ends after this many positions in a row have shown no name.
 const MAX_GAP: u64 = 8;
 
@@ -119,7 +122,7 @@ impl StateType {
             |before: &[Sample]| tuple.child(join(&tuple.name, &before.len().to_string()), Step::Element(before.into()));
         let mut before = Vec::new();
         let mut elements = vec![element(&before)];
-        while elements.len() < length {
+        while elements.len() < length.min(MAX_ELEMENTS) {
             let mut longer = SAMPLES.iter().map(|sample| [&before[..], &[*sample]].concat());
             let Some(next) = longer.find(|next| !matches!(self.ask(&element(next)), Found::Nothing)) else { break };
             before = next;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use beamline_term::Term;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Deserializer, SeqAccess, Visitor};
 use serde_json::{Value, json};
 
 use super::*;
@@ -81,4 +81,31 @@ fn flattened_struct_has_the_names_that_it_writes_or_confirms() {
     assert_eq!(json!(fields::<Flat>(&Fields::default())), json!({"": ["own"], "own": ["note"]}));
     let former = serde_json::from_value(json!({"": ["gone", "note"]})).expect("fields");
     assert_eq!(json!(fields::<Flat>(&former))[""], json!(["note", "own"]));
+}
+
+#[test]
+fn long_array_takes_a_bounded_search() {
+    #[derive(Default, Serialize)]
+    struct Board;
+
+    impl<'de> Deserialize<'de> for Board {
+        fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Board, D::Error> {
+            input.deserialize_tuple(1000, Board)
+        }
+    }
+
+    impl<'de> Visitor<'de> for Board {
+        type Value = Board;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a board")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut cells: A) -> Result<Board, A::Error> {
+            while cells.next_element::<Item>()?.is_some() {}
+            Ok(Board)
+        }
+    }
+
+    assert_eq!(fields::<Board>(&Fields::default()).0.len(), 32);
 }

@@ -3,20 +3,20 @@
 //! | value | term |
 //! | --- | --- |
 //! | an infinite float or a NaN | `:"$infinity"`, `:"$-infinity"` or `:"$nan"` |
-//! | `Some` of a value that would read back as `None` | `{:"$some", value}` |
+//! | `Some` of a value that is written like `None` | the same atom, with a length of two bytes |
+//! | a variant with the name `nil` or `undefined` | its atom, in Latin-1 |
+//!
+//! The last two are the terms that they always were, so a reader without these forms takes them as it did before.
 
 use serde::{Deserialize, Serialize};
 
 use super::Error;
 use super::ser::{Serializer, Style};
-use crate::codec::{Decoder, encode};
+use crate::codec::{Decoder, encode, tag};
 
 const INFINITY: &str = "$infinity";
 const NEG_INFINITY: &str = "$-infinity";
 const NAN: &str = "$nan";
-
-/// The encoded start of `{:"$some", value}`.
-const SOME: &[u8] = b"h\x02w\x05$some";
 
 /// Works like [`write`](super::write()), with these forms.
 ///
@@ -54,17 +54,31 @@ pub(super) fn take_float(decoder: &mut Decoder<'_>) -> Option<f64> {
     Some(number)
 }
 
-/// Wraps the content of a `Some`, which begins at `start`, if it needs that. `has_null` says whether `:null` stands for `None` there.
+/// Marks the content of a `Some`, which begins at `start`, if it looks like `None`. `has_null` says whether `:null` does.
 pub(super) fn mark_some(out: &mut Vec<u8>, start: usize, has_null: bool) {
     let mut content = Decoder::from_slice(&out[start..]);
-    let is_none = content.take_atom("nil") || content.take_atom("undefined") || (has_null && content.take_atom("null"));
-    if is_none || content.skip_prefix(SOME) {
-        out.splice(start..start, SOME.iter().copied());
+    if content.take_atom("nil") || content.take_atom("undefined") || (has_null && content.take_atom("null")) {
+        out[start] = tag::ATOM_UTF8;
+        out.insert(start + 1, 0);
     }
 }
 
-/// Enters such a `Some`, if it is next.
-#[inline]
-pub(super) fn take_some(decoder: &mut Decoder<'_>) -> bool {
-    decoder.is_lossless && decoder.skip_prefix(SOME)
+/// Returns whether such a `Some` is next. No other atom below 256 bytes is written in that way.
+pub(super) fn is_some(decoder: &Decoder<'_>) -> bool {
+    decoder.is_lossless && decoder.fork().skip_prefix(&[tag::ATOM_UTF8, 0])
+}
+
+/// Writes a variant's name if it looks like `None`, and returns whether it does.
+pub(super) fn write_name(out: &mut Vec<u8>, name: &str) -> bool {
+    let looks_like_none = matches!(name, "nil" | "undefined");
+    if looks_like_none {
+        out.extend([tag::SMALL_ATOM, name.len() as u8]);
+        out.extend(name.bytes());
+    }
+    looks_like_none
+}
+
+/// Returns whether such a name is next.
+pub(super) fn is_name(decoder: &Decoder<'_>) -> bool {
+    decoder.is_lossless && decoder.peek_tag() == Ok(tag::SMALL_ATOM)
 }

@@ -1,6 +1,8 @@
 //! Values that an ordinary term cannot hold, or cannot tell from `None`.
 
 use beamline::methods::Json;
+use beamline::term::serde::{from_bytes, from_term};
+use beamline_term::internal::lossless;
 
 use super::*;
 
@@ -14,14 +16,14 @@ enum Verdict {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(tag = "type")]
 enum Reading {
-    Gap { width: f64, cause: Option<Option<u8>> },
+    Gap { width: f64, cause: Option<Option<u8>>, verdict: Option<Verdict> },
 }
 
 #[derive(Debug, Default, Deserialize, Serialize)]
 struct Survey {
     lowest: f64,
     ratios: Vec<f32>,
-    lookups: Vec<Option<Option<Option<u8>>>>,
+    lookups: Vec<Option<Option<u8>>>,
     document: Option<Json>,
     verdict: Option<Verdict>,
     reading: Option<Reading>,
@@ -32,10 +34,11 @@ impl Survey {
     pub async fn fill(&mut self) {
         self.lowest = f64::INFINITY;
         self.ratios = vec![0.5, f32::NAN, f32::NEG_INFINITY];
-        self.lookups = vec![None, Some(None), Some(Some(None)), Some(Some(Some(1)))];
+        self.lookups = vec![None, Some(None), Some(Some(1))];
         self.document = Some(Json::Null);
         self.verdict = Some(Verdict::Undefined);
-        self.reading = Some(Reading::Gap { width: f64::NEG_INFINITY, cause: Some(None) });
+        self.reading =
+            Some(Reading::Gap { width: f64::NEG_INFINITY, cause: Some(None), verdict: Some(Verdict::Undefined) });
     }
 
     pub async fn show(&self) -> String {
@@ -58,7 +61,7 @@ fn nest(_: u16, state: &mut Json) -> Outcome {
 #[beamline::entity(kind = "survey", version = 2, migrate = nest)]
 impl SurveyV2 {
     pub async fn show(&self) -> String {
-        format!("{} {:?}", self.minimum, self.inner)
+        format!("{} {:?}", self.minimum, self.inner.ratios)
     }
 }
 
@@ -79,15 +82,22 @@ async fn infinite_floats_and_nested_options_rest_move_and_migrate() -> Outcome {
     cluster.add_node(3).await.host::<SurveyV2>().shards(SHARDS).start().await?;
     sleep(10 * SECOND).await;
     cluster.drain(2).await;
-    assert_eq!(survey.show().await?, format!("inf {expected}"));
+    assert_eq!(survey.show().await?, "inf [0.5, NaN, -inf]");
     metrics.assert_no_loss();
     Ok(())
 }
 
 #[test]
 fn message_cannot_use_their_forms() {
-    use beamline::term::serde::from_term;
-
     assert!(from_term::<f64>(&Term::atom("$nan")).is_err());
-    assert!(from_term::<Option<u8>>(&Term::tuple([Term::atom("$some"), 1.into()])).is_err());
+    let marked_nil = b"\x83v\0\x03nil".as_slice().into();
+    assert_eq!(from_bytes::<Option<Option<u8>>>(&marked_nil), Ok(None));
+}
+
+#[test]
+fn host_without_those_forms_reads_none() -> Outcome {
+    let mut saved = vec![131];
+    lossless::write(&(Some(None::<u8>), Some(Json::Null)), &mut saved)?;
+    assert_eq!(from_bytes::<(Option<Option<u8>>, Option<Json>)>(&saved.into())?, (None, None));
+    Ok(())
 }

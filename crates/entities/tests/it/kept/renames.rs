@@ -171,3 +171,52 @@ async fn state_that_has_rested_since_an_earlier_release_stops_no_rollout() -> Ou
     assert!(is_admitted!(cluster, RenamedField));
     Ok(())
 }
+
+#[tokio::test(start_paused = true)]
+async fn release_that_has_run_before_comes_back() -> Outcome {
+    let mut cluster = Cluster::new();
+    cluster.add_node(0).await.host::<RenamedField>().shards(SHARDS).start().await?.get("1").add().await?;
+    cluster.add_node(3).await.host::<WithoutCoupon>().shards(SHARDS).start().await?;
+    sleep(10 * SECOND).await;
+    cluster.drain(0).await;
+    cluster.add_node(1).await.host::<RenamedTimer>().shards(SHARDS).start().await?;
+    sleep(10 * SECOND).await;
+    cluster.drain(3).await;
+    cluster.nodes[&1].entity_set::<OrderClient>()?.get("1").add_later().await?;
+    assert!(is_admitted!(cluster, RenamedField));
+    Ok(())
+}
+
+/// Declares a release whose timer has these parameters.
+macro_rules! reminder {
+    ($name:ident($($parameters:tt)*) with ($($arguments:tt)*)) => {
+        #[derive(Default, Deserialize, Serialize)]
+        struct $name;
+
+        #[beamline::entity(kind = "reminder")]
+        impl $name {
+            pub async fn set(&mut self, cx: &mut Context<Self>) {
+                cx.after(10 * MINUTE).ring($($arguments)*);
+            }
+
+            #[timer]
+            async fn ring(&mut self, $($parameters)*) {}
+        }
+    };
+}
+
+reminder!(Reminder(_seat: u8, #[default(0)] _row: u8) with (1, 2));
+reminder!(WithoutRow(_seat: u8) with (1));
+reminder!(WithPlace(_place: u8, #[default(0)] _row: u8) with (1, 2));
+
+#[tokio::test(start_paused = true)]
+async fn renamed_parameter_of_a_timer_stops_its_rollout_and_a_dropped_one_does_not() -> Outcome {
+    let start = async || {
+        let mut cluster = Cluster::new();
+        cluster.add_node(1).await.host::<Reminder>().shards(SHARDS).start().await?.get("1").set().await?;
+        Outcome::<Cluster>::Ok(cluster)
+    };
+    assert!(!is_admitted!(start().await?, WithPlace));
+    assert!(is_admitted!(start().await?, WithoutRow));
+    Ok(())
+}

@@ -65,6 +65,8 @@ pub(super) enum Place {
     Buffered,
     /// An `Ipv4Addr` or `Ipv6Addr`, which asks for an array of bytes.
     Address,
+    /// The content of a `Some` that [`lossless`] has marked.
+    InSome,
 }
 
 impl Place {
@@ -145,11 +147,11 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             if let Some(number) = lossless::take_float(self.decoder) {
                 return visitor.visit_f64(number);
             }
-            if lossless::take_some(self.decoder) {
-                let pending_elements = self.decoder.descend()?;
-                let value = visitor.visit_some(Deserializer::at(self.decoder, self.place));
-                self.decoder.ascend(pending_elements);
-                return value;
+            if lossless::is_name(self.decoder) {
+                return self.deserialize_any_text(visitor);
+            }
+            if self.place != Place::InSome && lossless::is_some(self.decoder) {
+                return visitor.visit_some(Deserializer::at(self.decoder, Place::InSome));
             }
         }
         if is_buffer && let Some(view) = self.note_buffered() {
@@ -343,11 +345,15 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
     }
 
     #[inline]
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+    fn deserialize_option<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Error> {
         let is_none = match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 if self.decoder.take_atom("nil") => true,
+            tag::SMALL_ATOM if lossless::is_name(self.decoder) => false,
+            tag::ATOM_UTF8 if self.place != Place::InSome && lossless::is_some(self.decoder) => {
+                self.place = Place::InSome;
+                false
+            }
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => consume_none(self.decoder)?,
-            tag::SMALL_TUPLE if lossless::take_some(self.decoder) => false,
             _ => false,
         };
         if is_none { visitor.visit_none() } else { visitor.visit_some(self) }

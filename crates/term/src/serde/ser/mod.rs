@@ -322,6 +322,7 @@ impl<'a> ser::Serializer for Serializer<'a> {
     fn serialize_unit_variant(self, _: &'static str, _: u32, variant: &'static str) -> Result<(), Error> {
         match StructModule::from_variant_name(variant) {
             Some(module) => self.fields(Some(module), 0)?.finish(),
+            None if self.style.is_lossless && lossless::write_name(self.out, variant) => Ok(()),
             None => atom(self.out, variant),
         }
     }
