@@ -23,7 +23,7 @@ pub mod lossless {
 /// The reuse of large buffers.
 pub mod spare_buffers {
     pub use crate::message_buffer::MessageBuffer;
-    pub use crate::spare_buffers::{Keeper, MIN_SIZE, freeze_vec, reserve, take};
+    pub use crate::spare_buffers::{Keeper, MIN_SIZE, copy, freeze_vec, reserve, take};
 }
 
 /// Deserializes the reply to a call.

@@ -82,7 +82,7 @@ pub fn freeze_vec(buffer: Vec<u8>) -> Bytes {
 
 /// Works like [`Bytes::copy_from_slice`], but uses a spare buffer if there is one.
 #[inline]
-pub(crate) fn copy(bytes: &[u8]) -> Bytes {
+pub fn copy(bytes: &[u8]) -> Bytes {
     if bytes.len() < MIN_SIZE {
         return Bytes::copy_from_slice(bytes);
     }

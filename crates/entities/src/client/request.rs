@@ -6,6 +6,7 @@ use std::task::Waker;
 use std::time::Duration;
 
 use beamline_service::internal::{MAX_INLINE_SIZE, hint_for};
+use beamline_term::internal::spare_buffers::MessageBuffer;
 use bytes::Bytes;
 use tokio::task;
 use tokio::time::Instant;
@@ -25,7 +26,7 @@ const HURRIED_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Request {
     pub(super) kind: Kind,
     pub(super) hash: u64,
-    pub(super) body: Vec<u8>,
+    pub(super) body: MessageBuffer,
     pub(super) started: Instant,
     pub(super) timeout: Duration,
     /// The end of the timeout, during which the request no longer starts.
@@ -64,7 +65,7 @@ impl Request {
         Request {
             kind,
             hash,
-            body,
+            body: body.into(),
             started,
             timeout,
             margin_millis: 0,

@@ -7,6 +7,7 @@ use beamline_entities::internal::{in_method, record_fault};
 use beamline_node::internal::activity::MethodName;
 use beamline_node::internal::hosting;
 use beamline_node::{Answer, Caller, GenServer, Next, Process};
+use beamline_term::internal::spare_buffers::MessageBuffer;
 use beamline_term::{Term, escape_controls};
 use serde::{Deserialize, Serialize};
 use tracing::{error, warn};
@@ -113,7 +114,7 @@ impl<E: EntityType> GenServer for EntityServer<E> {
         }
         let handled = hosting::catch_payload(pin!(self.handle(call.request))).await;
         match handled {
-            Ok(Handled::Done(reply) | Handled::Refused(reply)) => caller.reply(&reply),
+            Ok(Handled::Done(reply) | Handled::Refused(reply)) => caller.reply(&MessageBuffer::from(reply)),
             Ok(Handled::Fault(fault)) => {
                 self.log_fault(call.method, &fault.message);
                 caller.fail(&fault.into_reason());

@@ -82,7 +82,7 @@ impl Outbox {
 
     /// Adds a frame whose payload is a copy of `head` and `body`. Returns the number of queued bytes.
     pub fn push_slice(&self, kind: u8, call: u64, head: &[u8], body: &[u8]) -> usize {
-        self.push_with(kind, call, &[head], body, Bytes::copy_from_slice)
+        self.push_with(kind, call, &[head], body, spare_buffers::copy)
     }
 
     /// Adds a frame whose payload is `head` and then `body`. A closed outbox drops it.

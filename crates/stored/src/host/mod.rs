@@ -27,6 +27,7 @@ use beamline_node::internal::Fault;
 use beamline_node::internal::hosting::ReplyTo;
 use beamline_node::{ErrorChain, Node};
 use beamline_term::Term;
+use beamline_term::internal::spare_buffers::MessageBuffer;
 use beamline_term::serde::write;
 use beamline_util::lock;
 use serde::Serialize;
@@ -266,7 +267,7 @@ impl Host {
 
     fn release(&self, output: Output) {
         match output {
-            Output::Reply(caller, reply) => caller.reply(&reply),
+            Output::Reply(caller, reply) => caller.reply(&MessageBuffer::from(reply)),
             Output::Fault(caller, fault) => caller.fail(&fault.into_reason()),
             Output::Signal(signal) => signal.send(()).unwrap_or_default(),
         }
