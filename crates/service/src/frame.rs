@@ -156,8 +156,10 @@ pub(crate) fn append(out: &mut Vec<u8>, kind: u8, call: u64, term: &[u8]) {
 /// Reads `{Function, Arguments}`. The arguments stay encoded.
 pub fn read_request(mut term: Bytes) -> Result<(Atom, Bytes), DecodeError> {
     let mut decoder = Decoder::new(&term);
-    decoder.version()?;
-    decoder.tuple_header()?;
+    if !decoder.skip_prefix(&[tag::VERSION, tag::SMALL_TUPLE, 2]) {
+        decoder.version()?;
+        decoder.tuple_header()?;
+    }
     let function = decoder.atom()?;
     let position = decoder.position();
     term.advance(position);
@@ -165,7 +167,11 @@ pub fn read_request(mut term: Bytes) -> Result<(Atom, Bytes), DecodeError> {
 }
 
 /// Returns the function that a call names, and whether the call has a source.
+#[inline]
 pub(crate) fn split_source(name: Atom) -> (Atom, bool) {
+    if !name.as_bytes().ends_with(SOURCE_SUFFIX.as_bytes()) {
+        return (name, false);
+    }
     let function = name.as_str().strip_suffix(SOURCE_SUFFIX).and_then(|function| Atom::new(function).ok());
     match function {
         Some(function) => (function, true),

@@ -142,6 +142,10 @@ pub(crate) fn length(list: &Bytes) -> Result<usize, DecodeError> {
         [tag::STRING, high, low, ref bytes @ ..] if bytes.len() == usize::from(u16::from_be_bytes([high, low])) => {
             Ok(bytes.len())
         }
+        // Each element takes at least a byte.
+        [tag::LIST, 0, 0, 0, count @ 1..=u8::MAX, ref elements @ ..] if elements.len() >= usize::from(count) => {
+            Ok(count.into())
+        }
         _ => Decoder::new(list).list_header(),
     }
 }

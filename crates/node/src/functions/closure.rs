@@ -113,7 +113,7 @@ fn read_arguments<Arguments: ArgumentList>(mfa: Mfa, arguments: &Bytes) -> Resul
         Raise::bad_argument(mfa, arguments.clone(), explain::bad_argument(mfa, position, &error))
     })?;
     // An improper list such as `[1 | x]` can only be detected at its tail.
-    if Arguments::LENGTH > 0 && decoder.list_header() != Ok(0) {
+    if Arguments::LENGTH > 0 && !decoder.skip_prefix(&[tag::NIL]) && decoder.list_header() != Ok(0) {
         return Err(Raise::error(atom("badarg")));
     }
     Ok(values)

@@ -46,10 +46,29 @@ struct Batch<'a> {
     arrived: Instant,
     exports: &'a Exports,
     undefined: &'a Arc<FunctionStatistics>,
-    /// The name and arity in the previous call, which the next one often repeats.
-    last_function: Option<((Atom, usize), &'a Arc<FunctionStatistics>)>,
+    /// The function of the previous call, which the next one often repeats.
+    last_function: Option<Function<'a>>,
     finished: Option<FinishedJob>,
     unpacker: &'a mut Unpacker,
+}
+
+/// An exported function.
+#[derive(Clone, Copy)]
+struct Function<'a> {
+    key: &'a (Atom, usize),
+    /// The atom's text, which takes a check of its UTF-8 to get.
+    name: &'a str,
+    statistics: &'a Arc<FunctionStatistics>,
+}
+
+impl<'a> Batch<'a> {
+    fn find(&mut self, key: &(Atom, usize)) -> Option<Function<'a>> {
+        if self.last_function.is_none_or(|last| last.key != key) {
+            let found = self.exports.functions.get_key_value(key);
+            self.last_function = found.map(|(key, statistics)| Function { key, name: key.0.as_str(), statistics });
+        }
+        self.last_function
+    }
 }
 
 impl Session {
@@ -131,11 +150,10 @@ impl Session {
         let size = size.max(arguments.len());
         let started = batch.arrived;
         let key = (function, hosting::arity(&arguments));
-        let statistics = match &batch.last_function {
-            Some((last, statistics)) if *last == key => *statistics,
-            _ => batch.exports.functions.get(&key).unwrap_or(batch.undefined),
+        let (function, statistics) = match batch.find(&key) {
+            Some(Function { name, statistics, .. }) => (name, statistics),
+            None => (key.0.as_str(), batch.undefined),
         };
-        let (key, _) = batch.last_function.insert((key, statistics));
 
         if let Some(reason) = hosting::node_rejection(node, &self.client) {
             let why = if reason == "draining" { reason } else { "overloaded" };
@@ -143,7 +161,7 @@ impl Session {
             return Ok(());
         }
         let is_stream = kind == frame::STREAM;
-        let call = hosting::dispatch(node, self.client.node(), (module, key.0.as_str()), arguments, header.trace);
+        let call = hosting::dispatch(node, self.client.node(), (module, function), arguments, header.trace);
         let time = CallTime { arrived: started, timeout: header.timeout, hint: header.hint };
         let streams = Streams { items: is_stream.then(|| form.clone()), has_source };
         let mut job = self.calls.prepare_after(batch.finished.take(), id, call, streams, time);

@@ -87,20 +87,24 @@ pub(crate) enum TailCheck {
 
 impl<'a> Decoder<'a> {
     /// Creates a decoder for `input` with the default limits.
+    #[inline]
     pub fn new(input: &'a Bytes) -> Decoder<'a> {
         Decoder::with_limits(input, Limits::default())
     }
 
     /// Creates a decoder for `input` with the given limits.
+    #[inline]
     pub fn with_limits(input: &'a Bytes, limits: Limits) -> Decoder<'a> {
         Decoder::from_parts(input, Some(input), limits)
     }
 
     /// Creates a decoder for a borrowed slice, with the default limits. Decoded binaries are copied.
+    #[inline]
     pub fn from_slice(input: &'a [u8]) -> Decoder<'a> {
         Decoder::from_parts(input, None, Limits::default())
     }
 
+    #[inline]
     fn from_parts(input: &'a [u8], buffer: Option<&'a Bytes>, limits: Limits) -> Decoder<'a> {
         let end = input.len().min(limits.input_bytes);
         Decoder {
@@ -205,6 +209,7 @@ impl<'a> Decoder<'a> {
     ///
     /// # Errors
     /// Fails if the next byte is missing or is not 131.
+    #[inline]
     pub fn version(&mut self) -> Result<()> {
         match self.u8()? {
             tag::VERSION => Ok(()),
