@@ -17,7 +17,7 @@ pub use crate::serde::shape::rule::{FieldRule, Rule, VariantRule};
 
 /// The terms of entities' states.
 pub mod lossless {
-    pub use crate::serde::lossless::{read, write};
+    pub use crate::serde::lossless::{read, read_term, write, write_term};
 }
 
 /// The reuse of large buffers.

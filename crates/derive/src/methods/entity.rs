@@ -218,6 +218,10 @@ fn entity_impl(block: &Block, implementor: &Type, options: &Options) -> Result<T
     let exported = block.exported().flat_map(|method| &method.names);
     let reads = block.exported().filter(|method| method.attributes.has("idempotent")).flat_map(|method| &method.names);
     let timer_names = requests(block).filter(is_callback).flat_map(|method| &method.names);
+    let timer_parameters = requests(block).filter(is_callback).flat_map(|method| {
+        let names = method.parameters.iter().flat_map(|parameter| &parameter.names);
+        vec![quote!(&[#(#names),*]); method.names.len()]
+    });
     let timers = block.helper("Timers");
     let timer_methods = requests(block).filter(|method| method.attributes.has("timer")).map(timer_method);
     let decoders = requests(block).map(decoder);
@@ -261,6 +265,7 @@ fn entity_impl(block: &Block, implementor: &Type, options: &Options) -> Result<T
             const METHODS: &[&str] = &[#(#exported),*];
             const IDEMPOTENT: &[&str] = &[#(#reads),*];
             const TIMERS: &[&str] = &[#(#timer_names),*];
+            const TIMER_PARAMETERS: &[&[&str]] = &[#(#timer_parameters),*];
             const HAS_HOOKS: bool = #has_hooks;
             #(const CODEC: ::core::option::Option<__support::Codec<Self>> = ::core::option::Option::Some(#codec);)*
 

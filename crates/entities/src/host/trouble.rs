@@ -101,9 +101,8 @@ pub(super) fn describe(notice: &Notice, own: Layout) -> Option<(Cause, String)> 
         Notice::Unreadable { node, cause } => (
             Cause::Unreadable,
             format!(
-                "this node takes no shards and is not ready, because it cannot read a state that {node} has: {cause}; \
-                 roll back, or deploy a release that raises `version` and has a `migrate` function; to give up such \
-                 states, stop the other hosts"
+                "this node takes no shards and is not ready, because it would lose data that {node} has: {cause}. \
+                 You can also roll back, or accept the loss by stopping the other hosts"
             ),
         ),
         Notice::LeaseLapsed => (

@@ -140,7 +140,7 @@ async fn release_that_cannot_read_the_states_stays_out_until_no_other_host_is_le
         let status = status(&new).await;
         assert_eq!((status.status.as_str(), status.shards, status.moves_in), ("standby", 0, 0));
         let trouble = status.trouble.unwrap();
-        assert!(trouble.contains("cannot read a state that n") && trouble.contains("count"), "{trouble}");
+        assert!(trouble.contains("would lose data that n") && trouble.contains("count"), "{trouble}");
     };
     assert_stays_out().await;
     add_to_all(&tallies, 2).await;

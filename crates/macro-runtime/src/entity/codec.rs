@@ -148,9 +148,9 @@ impl<E> Codec<E> {
         let Some(upgrade) = self.upgrade.as_ref().filter(|_| version < current) else {
             return (self.read)(decoder).map_err(describe);
         };
-        let (term, json) = migrate(&decoder.term().map_err(describe)?, version..current, upgrade.migration)?;
-        let mut encoded = Vec::new();
-        write(&term, &mut encoded).map_err(describe)?;
+        let old = lossless::read_term(decoder).map_err(describe)?;
+        let (term, json) = migrate(&old, version..current, upgrade.migration)?;
+        let encoded = lossless::write_term(&term).map_err(describe)?;
         // Only the type knows what a part that the migration has made stands for, such as a variant or a map with numbers as keys.
         (self.read)(&mut Decoder::new(&encoded.into())).or_else(|error| {
             (upgrade.from_json)(json)
@@ -173,7 +173,8 @@ pub(super) fn split_header(saved: &Bytes) -> (u16, Bytes) {
 
 /// Returns whether two saved forms without timers have the same state. A `HashMap` writes its entries in any order.
 pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
-    let term = |saved: &[u8]| Decoder::new(&split_header(&Bytes::copy_from_slice(saved)).1).term().ok();
+    let term =
+        |saved: &[u8]| lossless::read_term(&mut Decoder::new(&split_header(&Bytes::copy_from_slice(saved)).1)).ok();
     one == other || (one.len() == other.len() && term(one).is_some_and(|one| Some(one) == term(other)))
 }
 

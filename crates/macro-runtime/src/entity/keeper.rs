@@ -220,7 +220,9 @@ impl<E: EntityType> Format for Keeper<E> {
             }
             let mut timers = Vec::new();
             for saved in states {
-                timers.extend(self.unreadable_timers(saved).await?);
+                timers.extend(self.unreadable_timers(saved).await.map_err(|cause| {
+                    format!("it cannot read a state: {cause}; raise `version`, and write a `migrate` function")
+                })?);
             }
             outline.check(&self.codec, &timers)
         })

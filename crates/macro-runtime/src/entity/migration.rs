@@ -23,7 +23,7 @@ use crate::failure::Outcome;
 /// | an infinite float or a NaN | `"$infinity"`, `"$-infinity"` or `"$nan"` |
 /// | a `Result` | `{"ok": ..}` or `{"error": ..}` |
 ///
-/// As in JSON, `Some(None)` becomes `None`. A migration fails for a state with more than 128 levels.
+/// `Some(None)` is `null`, and becomes `None` if the migration moves it. A migration fails for a state with more than 128 levels.
 pub type Json = serde_json::Value;
 
 /// Converts a state of this version to the next.
@@ -68,7 +68,7 @@ impl Originals {
                 let pairs = map.iter().map(|(key, value)| Some(vec![self.show(key, inner)?, self.show(value, inner)?]));
                 pairs.collect::<Option<_>>()?
             }
-            Term::Atom(atom) if atom.as_str().starts_with('$') => scalar(term),
+            Term::Atom(_) if scalar(term).as_str().is_some_and(|text| text.starts_with('$')) => scalar(term),
             Term::Integer(_) | Term::Float(_) | Term::Atom(_) => return Some(scalar(term)),
             Term::Binary(bytes) if text(bytes).is_some() => return Some(scalar(term)),
             _ => scalar(term),
@@ -171,7 +171,7 @@ fn is_object(map: &Map) -> bool {
 
 fn key_text(key: &Term) -> Option<String> {
     match key {
-        Term::Atom(atom) => Some(atom.as_str().to_owned()),
+        Term::Atom(atom) => Some(atom.as_str().trim_start_matches("$name ").to_owned()),
         Term::Integer(number) => Some(number.to_string()),
         Term::BigInteger(number) => Some(number.to_string()),
         Term::Binary(_) => scalar(key).as_str().map(str::to_owned),
@@ -188,8 +188,9 @@ fn scalar(term: &Term) -> Json {
         Term::Atom(atom) => match atom.as_str() {
             "true" => true.into(),
             "false" => false.into(),
-            "nil" | "undefined" => Json::Null,
-            text => text.into(),
+            "nil" | "undefined" | "$some nil" | "$some undefined" => Json::Null,
+            "$some null" => "null".into(),
+            text => text.strip_prefix("$name ").unwrap_or(text).into(),
         },
         Term::Binary(bytes) => match (text(bytes), <[u8; 16]>::try_from(&**bytes)) {
             (Some(text), _) => text.into(),

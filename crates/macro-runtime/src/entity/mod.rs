@@ -59,7 +59,11 @@ pub trait EntityType: Sized + Send + 'static {
     #[doc(hidden)]
     const TIMERS: &[&str];
 
-    /// The same for the `#[idempotent]` methods.
+    /// The names and aliases of the parameters of each of those.
+    #[doc(hidden)]
+    const TIMER_PARAMETERS: &[&[&str]];
+
+    /// The names and aliases of the `#[idempotent]` methods.
     #[doc(hidden)]
     const IDEMPOTENT: &[&str] = &[];
 

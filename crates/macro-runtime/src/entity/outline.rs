@@ -1,9 +1,9 @@
 //! Finds the changes in a release that can read its peers' states, and would still lose a part of them.
 //!
-//! Dropping a field or a timer's method passes, because a rollback does that too. Dropping one and adding another counts as a
-//! rename, unless the release has run before. So each host passes on which releases it has followed.
+//! Dropping a field, a timer's method or its parameter passes, because a rollback does that too. Dropping one and adding another
+//! counts as a rename, unless the release has run before. So each host passes on which releases it has followed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use beamline_term::serde::{from_bytes, to_bytes};
 use bytes::Bytes;
@@ -22,7 +22,8 @@ const MAX_EARLIER: usize = 8;
 pub(super) struct Release {
     version: u16,
     fields: Fields,
-    timers: BTreeSet<String>,
+    /// The parameters of each timer's method.
+    timers: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// What a host tells a new one about its release. Other releases read this.
@@ -73,20 +74,26 @@ impl Outline {
 
 impl Release {
     pub(super) fn of<E: EntityType>(codec: &Codec<E>) -> Release {
-        let fields = codec.fields(E::beamline_new, &Fields::default());
-        Release { version: codec.version, fields, timers: E::TIMERS.iter().map(|name| (*name).to_owned()).collect() }
+        let mut timers = BTreeMap::new();
+        for (method, parameters) in E::TIMERS.iter().zip(E::TIMER_PARAMETERS) {
+            timers.insert((*method).to_owned(), parameters.iter().map(|name| (*name).to_owned()).collect());
+        }
+        Release { version: codec.version, fields: codec.fields(E::beamline_new, &Fields::default()), timers }
     }
 
     fn check_timer(&self, former: &Release, UnreadableTimer { method, cause }: &UnreadableTimer) -> Result<(), String> {
-        if self.timers.contains(method) {
+        if let Some(parameters) = self.timers.get(method) {
+            if former.timers.get(method).is_some_and(|theirs| theirs != parameters && theirs.is_superset(parameters)) {
+                return Ok(());
+            }
             return Err(format!(
-                "a timer for `{method}` is pending, and its arguments do not fit: {cause}. No migration converts those, so \
-                 give a new parameter a `#[default]` and a renamed one an `#[alias]`, or add another method"
+                "it cannot read a pending timer for `{method}`: {cause}; give a new parameter a `#[default]` and a renamed one \
+                 an `#[alias]`, or leave the method as it was and add another"
             ));
         }
-        match self.timers.difference(&former.timers).next() {
+        match self.timers.keys().find(|name| !former.timers.contains_key(*name)) {
             Some(added) => Err(format!(
-                "a timer for `{method}` is pending, and this release drops that method and adds `{added}`. If you have renamed \
+                "a timer for `{method}` is pending, and this release drops that method and adds `{added}`; if you have renamed \
                  it, add `#[alias = \"{method}\"]`, and otherwise keep it in this release"
             )),
             None => Ok(()),

@@ -9,7 +9,7 @@ use beamline_node::internal::hosting::TimerWatch;
 use beamline_node::{ErrorChain, Node, Timer};
 use beamline_term::codec::Decoder;
 use beamline_term::serde::{read, write};
-use beamline_term::{Atom, Binary, Pid, Term};
+use beamline_term::{Binary, Pid, Term};
 use beamline_util::lock;
 use beamline_util::warning_limit::WarningLimit;
 use serde::{Deserialize, Serialize};
@@ -267,33 +267,17 @@ pub(super) struct UnreadableTimer {
     pub(super) cause: String,
 }
 
-/// Returns the awaited timers that this release cannot run. It leaves out those that only have an argument too many, as after a rollback.
 pub(super) fn unreadable<E: EntityType>(saved: &[SavedTimer]) -> Vec<UnreadableTimer> {
     let mut unreadable = Vec::new();
     for timer in saved.iter().filter(|timer| is_awaited(timer.stay, timer.is_held)) {
         let Err(cause) = decode::<E>(&timer.request) else { continue };
-        let Ok((method, arguments)) = read::<(Atom, BTreeMap<Atom, Term>)>(&mut Decoder::from_slice(&timer.request))
-        else {
-            continue;
-        };
-        if !fits_without_unknown::<E>(&method, arguments) {
+        // A request is the method's name, or a tuple that starts with it.
+        let Ok(request) = Decoder::from_slice(&timer.request).term() else { continue };
+        if let Some(method) = request.as_tuple().and_then(<[Term]>::first).unwrap_or(&request).as_atom() {
             unreadable.push(UnreadableTimer { method: method.as_str().to_owned(), cause });
         }
     }
     unreadable
-}
-
-fn fits_without_unknown<E: EntityType>(method: &Atom, mut arguments: BTreeMap<Atom, Term>) -> bool {
-    loop {
-        let mut request = Vec::new();
-        let Ok(()) = write(&(method, &arguments), &mut request) else { return false };
-        let Err(cause) = decode::<E>(&request.into()) else { return true };
-        let count = arguments.len();
-        arguments.retain(|name, _| !cause.contains(&format!("unknown field `{}`", name.as_str())));
-        if arguments.len() == count {
-            return false;
-        }
-    }
 }
 
 /// Sets the timers of an entity's predecessor, apart from those that `#[on_start]` has just set again.

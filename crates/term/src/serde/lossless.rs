@@ -13,10 +13,20 @@ use serde::{Deserialize, Serialize};
 use super::Error;
 use super::ser::{Serializer, Style};
 use crate::codec::{Decoder, encode, tag};
+use crate::{DecodeError, Term};
 
 const INFINITY: &str = "$infinity";
 const NEG_INFINITY: &str = "$-infinity";
 const NAN: &str = "$nan";
+
+/// Each marked atom, and the one that stands for it in a [`Term`], which has only one form for an atom.
+const MARKS: [[&[u8]; 2]; 5] = [
+    [b"v\0\x03nil", b"w\x09$some nil"],
+    [b"v\0\x09undefined", b"w\x0f$some undefined"],
+    [b"v\0\x04null", b"w\x0a$some null"],
+    [b"s\x03nil", b"w\x09$name nil"],
+    [b"s\x09undefined", b"w\x0f$name undefined"],
+];
 
 /// Works like [`write`](super::write()), with these forms.
 ///
@@ -35,6 +45,46 @@ pub fn read<'de, T: Deserialize<'de>>(decoder: &mut Decoder<'de>) -> Result<T, E
     let value = super::read(decoder);
     decoder.is_lossless = false;
     value
+}
+
+/// Reads the next term. A marked atom becomes one such as `:"$some nil"` or `:"$name undefined"`.
+///
+/// # Errors
+/// Fails if the term is invalid.
+pub fn read_term(decoder: &mut Decoder<'_>) -> Result<Term, DecodeError> {
+    let replaced = replace_atoms(&decoder.skip()?, MARKS)?;
+    Decoder::new(&replaced.into()).term()
+}
+
+/// Encodes a term from [`read_term`] with its marks.
+///
+/// # Errors
+/// Fails if the encoded term is beyond a decoder's limits.
+pub fn write_term(term: &Term) -> Result<Vec<u8>, DecodeError> {
+    let mut encoded = Vec::new();
+    encode::term(&mut encoded, term);
+    replace_atoms(&encoded, MARKS.map(|[marked, plain]| [plain, marked]))
+}
+
+/// A container's elements follow its header, so this needs no recursion.
+fn replace_atoms(encoded: &[u8], pairs: [[&[u8]; 2]; 5]) -> Result<Vec<u8>, DecodeError> {
+    let mut out = Vec::with_capacity(encoded.len());
+    let mut decoder = Decoder::from_slice(encoded);
+    while decoder.finish().is_err() {
+        if let Some([_, new]) = pairs.iter().find(|[old, _]| decoder.skip_prefix(old)) {
+            out.extend_from_slice(new);
+            continue;
+        }
+        let start = decoder.position();
+        match decoder.peek_tag()? {
+            tag::SMALL_TUPLE | tag::LARGE_TUPLE => _ = decoder.tuple_header()?,
+            tag::LIST => _ = decoder.list_header()?,
+            tag::MAP => _ = decoder.map_header()?,
+            _ => decoder.discard()?,
+        }
+        out.extend_from_slice(&encoded[start..decoder.position()]);
+    }
+    Ok(out)
 }
 
 /// Writes a float that is not finite.

@@ -71,7 +71,7 @@ pub(crate) enum Notice {
     },
     /// This node does not see what the host writes to its lease store.
     OtherStore(String),
-    /// This release cannot read a state that the host on `node` has.
+    /// This release would lose a state or a timer that the host on `node` has.
     Unreadable {
         node: String,
         cause: String,

@@ -10,6 +10,7 @@ use super::*;
 #[serde(rename_all = "snake_case")]
 enum Verdict {
     Undefined,
+    Nil,
 }
 
 /// Serde buffers its fields.
@@ -41,27 +42,36 @@ impl Survey {
             Some(Reading::Gap { width: f64::NEG_INFINITY, cause: Some(None), verdict: Some(Verdict::Undefined) });
     }
 
+    pub async fn judge(&mut self) {
+        self.verdict = Some(Verdict::Nil);
+    }
+
     pub async fn show(&self) -> String {
         format!("{self:?}")
     }
 }
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 struct SurveyV2 {
     minimum: f64,
-    inner: Survey,
+    ratios: Vec<f32>,
+    lookups: Vec<Option<Option<u8>>>,
+    document: Option<Json>,
+    verdict: Option<Verdict>,
+    reading: Option<Reading>,
 }
 
-fn nest(_: u16, state: &mut Json) -> Outcome {
-    let minimum = state["lowest"].clone();
-    *state = Json::from_iter([("minimum", minimum), ("inner", state.take())]);
+fn rename(_: u16, state: &mut Json) -> Outcome {
+    assert_eq!(state["lookups"].to_string(), "[null,null,1]");
+    assert_eq!(state["verdict"], "undefined");
+    state["minimum"] = state["lowest"].take();
     Ok(())
 }
 
-#[beamline::entity(kind = "survey", version = 2, migrate = nest)]
+#[beamline::entity(kind = "survey", version = 2, migrate = rename)]
 impl SurveyV2 {
     pub async fn show(&self) -> String {
-        format!("{} {:?}", self.minimum, self.inner.ratios)
+        format!("{self:?}")
     }
 }
 
@@ -82,8 +92,18 @@ async fn infinite_floats_and_nested_options_rest_move_and_migrate() -> Outcome {
     cluster.add_node(3).await.host::<SurveyV2>().shards(SHARDS).start().await?;
     sleep(10 * SECOND).await;
     cluster.drain(2).await;
-    assert_eq!(survey.show().await?, "inf [0.5, NaN, -inf]");
+    assert_eq!(survey.show().await?, expected.replace("Survey { lowest", "SurveyV2 { minimum"));
     metrics.assert_no_loss();
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn variant_that_is_named_like_none_is_not_the_default() -> Outcome {
+    let mut cluster = Cluster::new();
+    let survey = cluster.add_node(1).await.host::<Survey>().shards(SHARDS).start().await?.get("1");
+    survey.judge().await?;
+    sleep(10 * MINUTE).await;
+    assert!(survey.show().await?.contains("Some(Nil)"));
     Ok(())
 }
 

@@ -99,7 +99,8 @@ async fn start() -> Outcome<Cluster> {
 /// Adds a host of a release, and returns whether it becomes ready.
 macro_rules! is_admitted {
     ($cluster:expr, $release:ty) => {{
-        let node = $cluster.add_node(2).await;
+        let cluster = &mut $cluster;
+        let node = cluster.add_node(2).await;
         node.host::<$release>().shards(SHARDS).start().await?;
         sleep(10 * SECOND).await;
         unready_kinds(&node).is_empty()
@@ -189,7 +190,7 @@ async fn release_that_has_run_before_comes_back() -> Outcome {
 
 /// Declares a release whose timer has these parameters.
 macro_rules! reminder {
-    ($name:ident($($parameters:tt)*) with ($($arguments:tt)*)) => {
+    ($(#[$attribute:meta])* $name:ident($($parameters:tt)*) with ($($arguments:tt)*)) => {
         #[derive(Default, Deserialize, Serialize)]
         struct $name;
 
@@ -200,12 +201,16 @@ macro_rules! reminder {
             }
 
             #[timer]
+            $(#[$attribute])*
             async fn ring(&mut self, $($parameters)*) {}
         }
     };
 }
 
 reminder!(Reminder(_seat: u8, #[default(0)] _row: u8) with (1, 2));
+reminder!(WithLine(_seat: u8, #[default(0)] _line: u8) with (1, 2));
+reminder!(#[positional] Positional(_seat: u8) with (1));
+reminder!(#[positional] PositionalFlag(_seat: bool) with (true));
 reminder!(WithoutRow(_seat: u8) with (1));
 reminder!(WithPlace(_place: u8, #[default(0)] _row: u8) with (1, 2));
 
@@ -217,6 +222,10 @@ async fn renamed_parameter_of_a_timer_stops_its_rollout_and_a_dropped_one_does_n
         Outcome::<Cluster>::Ok(cluster)
     };
     assert!(!is_admitted!(start().await?, WithPlace));
+    assert!(!is_admitted!(start().await?, WithLine));
     assert!(is_admitted!(start().await?, WithoutRow));
+    let mut cluster = Cluster::new();
+    cluster.add_node(1).await.host::<Positional>().shards(SHARDS).start().await?.get("1").set().await?;
+    assert!(!is_admitted!(cluster, PositionalFlag));
     Ok(())
 }

@@ -76,7 +76,7 @@ fn write_key<T: Serialize + ?Sized>(key: &T, out: &mut Vec<u8>, style: Style) ->
     let start = out.len();
     key.serialize(Serializer::new(out, style))?;
     match out.get(start) {
-        Some(&(tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8)) => Ok(()),
+        Some(&(tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM)) => Ok(()),
         _ => Err(ser::Error::custom("keyword list keys must be atoms")),
     }
 }
