@@ -108,6 +108,14 @@ impl PendingReply {
         self.answer(Kind::Return, &self.number.to_be_bytes(), reply);
     }
 
+    /// Sends a part of some states. A spare buffer would outlast it, and take a hand-over beyond its budget of memory.
+    pub(super) fn send_part(&self, part: &[u8]) {
+        if self.mark_answered() {
+            let head = self.number.to_be_bytes();
+            self.client.outbox.push(Kind::Return as u8, self.shard.into(), &head, Bytes::copy_from_slice(part));
+        }
+    }
+
     /// Confirms a cast. On the shortcut, its router is further up the stack, and gets no frame.
     pub(super) fn confirm(&self) {
         if self.took_shortcut {

@@ -71,7 +71,7 @@ impl Session {
         let position = Position::read(&payload)?;
         let reply = PendingReply::new(&self.client, shard, number);
         match self.host.part_for(self.client.pid.node().as_str(), shard, token, position) {
-            Some(part) => reply.send(&part),
+            Some(part) => reply.send_part(&part),
             None => reply.send_failure(FailureCode::Moved, ""),
         }
         Ok(())

@@ -107,6 +107,6 @@ impl Progress {
         if part.is_empty() {
             *self = Progress::Idle;
         }
-        reply.send(&part);
+        reply.send_part(&part);
     }
 }

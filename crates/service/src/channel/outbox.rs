@@ -80,13 +80,13 @@ impl Outbox {
         self.push_with(kind, call, &[TERM_VERSION], term, spare_buffers::freeze_vec);
     }
 
-    /// Adds a frame whose payload is a copy of `head` and `body`. Returns the number of queued bytes.
+    /// Adds a frame whose payload is a copy of `head` and `body`, in a spare buffer if it is large. Returns the number of queued bytes.
     pub fn push_slice(&self, kind: u8, call: u64, head: &[u8], body: &[u8]) -> usize {
         self.push_with(kind, call, &[head], body, spare_buffers::copy)
     }
 
     /// Adds a frame whose payload is `head` and then `body`. A closed outbox drops it.
-    pub(crate) fn push(&self, kind: u8, call: u64, head: &[u8], body: impl AsRef<[u8]> + Into<Bytes>) {
+    pub fn push(&self, kind: u8, call: u64, head: &[u8], body: impl AsRef<[u8]> + Into<Bytes>) {
         self.push_with(kind, call, &[head], body, Into::into);
     }
 
