@@ -31,6 +31,7 @@ use std::{
 };
 
 use beamline_node::epmd;
+use beamline_util::boxed;
 use tokio::task::JoinSet;
 pub(crate) use topology::DEFAULT_GRACE;
 use tracing::{info, warn};
@@ -240,17 +241,17 @@ impl<C: Connector> ClusterBuilder<C> {
             })?;
             let reconciler = Reconciler::new(state.clone(), all.clone(), node.clone(), publisher.clone());
             let strategy = supervisor::run(topology.clone(), reports, strategy);
-            tasks.spawn(run_until(node.leaving(), reconciler.run(receiver), strategy));
+            tasks.spawn(boxed(run_until(node.leaving(), reconciler.run(receiver), strategy)));
             shared.push(state);
         }
         // This is the only writer, so it cannot fail.
         let _ = all.set(shared.clone());
         node.export(module::module(shared.iter().map(Arc::downgrade).collect(), topologies.notice()));
         let progress = JoinProgress::new(shared.clone());
-        tasks.spawn(progress.clone().record(node.first_peer()));
+        tasks.spawn(boxed(progress.clone().record(node.first_peer())));
         if let Some(node) = node.as_node().filter(|_| !topologies.is_empty()) {
-            tasks.spawn(progress.clone().hold_while_searching(beamline_node::internal::discovery::begin(node)));
-            tasks.spawn(Admission::start(node, progress.clone()));
+            tasks.spawn(boxed(progress.clone().hold_while_searching(beamline_node::internal::discovery::begin(node))));
+            tasks.spawn(boxed(Admission::start(node, progress.clone())));
         }
         Ok(Cluster { topologies, shared, publisher, progress, _tasks: tasks })
     }

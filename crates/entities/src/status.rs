@@ -54,16 +54,22 @@ pub struct Location {
 }
 
 /// Returns the kinds that `peer` hosts.
-pub async fn hosts_on(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Vec<HostStatus>, CallError> {
-    empty_if_missing(node.call(peer, (MODULE, "list"), ()).timeout(timeout).await)
+#[inline]
+pub fn hosts_on(
+    node: &Node,
+    peer: &NodeName,
+    timeout: Duration,
+) -> impl Future<Output = Result<Vec<HostStatus>, CallError>> {
+    empty_if_missing(node.call(peer, (MODULE, "list"), ()).timeout(timeout))
 }
 
 /// Asks `peer` where an entity runs. Returns `None` if `peer` does not host that kind.
-pub async fn locate_on(
+#[inline]
+pub fn locate_on(
     node: &Node,
     peer: &NodeName,
     (kind, id): (&str, &str),
     timeout: Duration,
-) -> Result<Option<Location>, CallError> {
-    empty_if_missing(node.call(peer, (MODULE, "locate"), (kind, id)).timeout(timeout).await)
+) -> impl Future<Output = Result<Option<Location>, CallError>> {
+    empty_if_missing(node.call(peer, (MODULE, "locate"), (kind, id)).timeout(timeout))
 }

@@ -10,7 +10,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 
 use beamline_term::{Atom, Pid};
-use beamline_util::lock;
+use beamline_util::{boxed, lock};
 use serde::{Deserialize, Serialize, Serializer, ser};
 use tokio::runtime::Handle as Runtime;
 
@@ -175,12 +175,15 @@ impl Holder {
 
 /// Removes values from the table at once. Dropping them can flush files, so that happens on the blocking pool.
 fn drop_values(ids: impl IntoIterator<Item = u64>, done: impl FnOnce() + Send + 'static) {
-    let values: Vec<Value> = ids.into_iter().filter_map(|id| lock(&VALUES).remove(&id)).collect();
+    drop_on_pool(ids.into_iter().filter_map(|id| lock(&VALUES).remove(&id)).collect(), Box::new(done));
+}
+
+fn drop_on_pool(values: Vec<Value>, done: Box<dyn FnOnce() + Send>) {
     let Ok(runtime) = Runtime::try_current() else { return };
     let dropping = runtime.spawn_blocking(move || drop(values));
-    runtime.spawn(async move {
+    runtime.spawn(boxed(async move {
         // A value that panics in `drop` is closed all the same.
         let _ = dropping.await;
         done();
-    });
+    }));
 }

@@ -14,7 +14,7 @@ use beamline_node::internal::hosting::{CALL_CONTEXT, CallRules, count_abandoned_
 use beamline_node::{Node, Raise};
 use beamline_term::atom;
 use beamline_term::codec::Rope;
-use beamline_util::lock;
+use beamline_util::{boxed, lock};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -166,7 +166,7 @@ impl RunningCalls {
         let entry = RunningCall { context: Arc::clone(&context), label, rules: port_rules, cancel: Some(cancel) };
         lock(&self.table).insert(id, entry);
         if let Some(producer) = &context.producer {
-            tokio::spawn(Arc::clone(producer).flush_when_idle());
+            tokio::spawn(boxed(Arc::clone(producer).flush_when_idle()));
         }
         let table = Arc::clone(&self.table);
         async move {

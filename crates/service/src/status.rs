@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use beamline_node::{CallError, Node, NodeName};
+use beamline_node::{Call, CallError, Node, NodeName};
 use beamline_term::Atom;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const MODULE: &str = "Elixir.Beamline.Replica";
@@ -72,13 +73,18 @@ impl ReplicaRow {
 }
 
 /// Returns the replicas that run on `peer`.
-pub async fn replicas_on(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Vec<ReplicaStatus>, CallError> {
-    empty_if_missing(node.call(peer, (MODULE, "list"), ()).timeout(timeout).await)
+#[inline]
+pub fn replicas_on(
+    node: &Node,
+    peer: &NodeName,
+    timeout: Duration,
+) -> impl Future<Output = Result<Vec<ReplicaStatus>, CallError>> {
+    empty_if_missing(node.call(peer, (MODULE, "list"), ()).timeout(timeout))
 }
 
 /// Turns the failure of a node that lacks a status function into an empty result.
-pub fn empty_if_missing<T: Default>(result: Result<T, CallError>) -> Result<T, CallError> {
-    match result {
+pub async fn empty_if_missing<T: Default + DeserializeOwned + Send + 'static>(call: Call<T>) -> Result<T, CallError> {
+    match call.await {
         // The node serves nothing, or is a C or Java node.
         Err(error) if error.is_not_understood() => Ok(T::default()),
         Err(CallError::Rejected { reason, .. }) if reason == "notsup" => Ok(T::default()),

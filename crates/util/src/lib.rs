@@ -36,6 +36,11 @@ pub const MAX_FILE_SIZE: u64 = 4 << 20;
 /// A boxed future for a public `async fn` whose future must stay `Sync`.
 pub type SyncBoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + Sync + 'a>>;
 
+/// Boxes a future that is about to be spawned. Tokio's task code is compiled for each type of future, and these share one.
+pub fn boxed(task: impl Future<Output = ()> + Send + 'static) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    Box::pin(task)
+}
+
 /// Returns an environment variable, unless it is empty.
 pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())

@@ -32,7 +32,7 @@ use beamline_node::internal::hosting::{self, Participant};
 use beamline_node::{Node, NodeSet, Pg, TickTime, tool_name};
 use beamline_postgres::primaries::Primaries;
 use beamline_service::internal::listen;
-use beamline_util::lock;
+use beamline_util::{boxed, lock};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -313,8 +313,10 @@ impl Host {
                 Effect::Suspend(shard) => self.table.suspend(shard),
                 Effect::Discard(shard, loss) => self.table.discard(shard, loss),
                 Effect::Store(shard, states) => self.table.set_states(shard, states),
-                Effect::Fetch { from, shard, token } => drop(fetches.spawn(Arc::clone(self).fetch(from, shard, token))),
-                Effect::Sample(from) => drop(fetches.spawn(Arc::clone(self).try_sample(from))),
+                Effect::Fetch { from, shard, token } => {
+                    drop(fetches.spawn(boxed(Arc::clone(self).fetch(from, shard, token))))
+                }
+                Effect::Sample(from) => drop(fetches.spawn(boxed(Arc::clone(self).try_sample(from)))),
                 Effect::Extend(end) => self.table.extend_lease(end),
                 Effect::Report(notice) => self.table.metrics.report(notice, member.announcement().layout),
             }

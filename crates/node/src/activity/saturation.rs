@@ -6,8 +6,8 @@
 use std::sync::{Mutex, mpsc};
 use std::time::{Duration, Instant};
 
-use beamline_util::lock;
 use beamline_util::warning_limit::WarningLimit;
+use beamline_util::{boxed, lock};
 use tokio::runtime::Handle;
 use tokio::task::yield_now;
 use tracing::{info, warn};
@@ -118,11 +118,11 @@ impl Probe {
     fn start(runtime: &Handle) -> Probe {
         let (result_tx, result) = mpsc::channel();
         let spawned = Instant::now();
-        runtime.spawn(async move {
+        runtime.spawn(boxed(async move {
             let started = Instant::now();
             yield_now().await;
             let _ = result_tx.send(started.elapsed().max(started - spawned));
-        });
+        }));
         Probe { result, age: Duration::ZERO }
     }
 }

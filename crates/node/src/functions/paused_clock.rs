@@ -7,6 +7,7 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
+use beamline_util::boxed;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -42,10 +43,10 @@ impl ClockHold {
 
 fn stand_still(released: Receiver<()>, time: Duration) {
     if released.recv_timeout(time) == Err(RecvTimeoutError::Timeout) {
-        tokio::spawn(async move {
+        tokio::spawn(boxed(async move {
             sleep(STEP).await;
             spawn_blocking(move || stand_still(released, STEP));
-        });
+        }));
     }
 }
 

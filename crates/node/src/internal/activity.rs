@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use beamline_proto::NodeName;
+use serde::de::DeserializeOwned;
 
 use crate::activity::report::Report;
 pub use crate::activity::{
@@ -10,13 +11,23 @@ pub use crate::activity::{
     recent_hold_up, record_count, record_failed_call, record_function_metrics, without_tokens,
 };
 pub use crate::builtin::resources::open_files;
+use crate::call::Call;
 use crate::failure::error::CallError;
 use crate::node::Node;
 pub use crate::process::install_panic_hook;
 
 /// Returns what `peer` is doing, or `None` if it is no Rust node.
-pub async fn report_of(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Option<Report>, CallError> {
-    match node.call(peer, ("net_kernel", "beamline_activity"), ()).timeout(timeout).await {
+#[inline]
+pub fn report_of(
+    node: &Node,
+    peer: &NodeName,
+    timeout: Duration,
+) -> impl Future<Output = Result<Option<Report>, CallError>> {
+    none_if_missing(node.call(peer, ("net_kernel", "beamline_activity"), ()).timeout(timeout))
+}
+
+async fn none_if_missing<T: DeserializeOwned + Send + 'static>(call: Call<T>) -> Result<Option<T>, CallError> {
+    match call.await {
         Ok(report) => Ok(Some(report)),
         Err(error) if error.is_not_understood() => Ok(None),
         Err(CallError::Rejected { reason, .. }) if reason == "notsup" => Ok(None),

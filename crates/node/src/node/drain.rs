@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use beamline_term::{Pid, Term};
+use beamline_util::boxed;
 use beamline_util::signal::shutdown_signal;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -356,7 +357,7 @@ async fn wait_until_received(node: &Node) {
     let mut pings = JoinSet::new();
     for connection in node.connections().all() {
         let node = node.weak();
-        pings.spawn(async move {
+        pings.spawn(boxed(async move {
             for _ in 0..2 {
                 // Small messages such as a ping can overtake large ones.
                 while connection.queued() > 0 && !connection.is_closed() {
@@ -371,7 +372,7 @@ async fn wait_until_received(node: &Node) {
                     return;
                 }
             }
-        });
+        }));
     }
     while pings.join_next().await.is_some() {}
 }

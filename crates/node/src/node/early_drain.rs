@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard};
 
-use beamline_util::lock;
+use beamline_util::{boxed, lock};
 use tokio::sync::oneshot;
 
 use super::Node;
@@ -31,7 +31,7 @@ pub fn drain_on_early_signal(node: &Node, watchdog: Watchdog) {
     early.lock().watchdog = Some(watchdog.clone());
     let node = node.weak();
     // A task of the node would be cancelled at the end of the drain.
-    tokio::spawn(async move {
+    tokio::spawn(boxed(async move {
         tokio::select! {
             biased;
             () = watchdog.first_signal() => {}
@@ -47,7 +47,7 @@ pub fn drain_on_early_signal(node: &Node, watchdog: Watchdog) {
         }
         let _ = finished.send(node.run_drain(watchdog.time_left()).await);
         watchdog.drained();
-    });
+    }));
 }
 
 /// Takes over the watchdog, with the signals that it has already seen.

@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwapOption;
 use beamline_proto::control::Message;
+use beamline_util::boxed;
 
 use super::extensions::Extensions;
 use super::{dispatch, renewal};
@@ -94,10 +95,10 @@ impl RunningNode {
         // Take the guard first, so that a concurrent `stop` sees either the registration or this guard.
         let guard = context.release_guard();
         if let Some(registration) = self.registration.swap(None).and_then(Arc::into_inner) {
-            context.runtime().spawn(async move {
+            context.runtime().spawn(boxed(async move {
                 registration.unregister().await;
                 drop(guard);
-            });
+            }));
         }
         // Exported functions may hold references to the node.
         self.calls.functions().clear();

@@ -8,6 +8,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use beamline_util::boxed;
 use beamline_util::signal::shutdown_signal;
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
@@ -56,7 +57,7 @@ impl Watchdog {
         let (program, program_rx) = watch::channel(Program { limit, has_drained: false, is_released: false });
         let (mut runtime_tx, runtime_rx) = oneshot::channel::<()>();
         // The runtime drops this task when it begins to shut down.
-        tokio::spawn(async move { runtime_tx.closed().await });
+        tokio::spawn(boxed(async move { runtime_tx.closed().await }));
         let (listening_tx, listening) = mpsc::channel::<()>();
         let run = move || {
             let Ok(runtime) = Builder::new_current_thread().enable_all().build() else { return };
@@ -118,10 +119,10 @@ impl Watchdog {
     pub fn abandon_blocking_calls(&self) {
         if *self.signals.borrow() == Signals::None && blocking_jobs() > 0 {
             let guard = ExitIfBlocked;
-            tokio::spawn(async move {
+            tokio::spawn(boxed(async move {
                 let _guard = guard;
                 pending::<()>().await
-            });
+            }));
         }
     }
 }

@@ -36,6 +36,7 @@ pub struct FunctionDocs {
 
 impl Docs {
     /// Parses the reply of `code:get_doc/1`.
+    #[inline]
     pub fn parse(reply: &Term) -> Option<Docs> {
         let [_, _, _, _, about, metadata, entries] = reply.as_tuple()?.get(1)?.as_tuple()? else { return None };
         // OTP makes up empty documentation from the debug info if a module has none.
@@ -49,6 +50,7 @@ impl Docs {
         Some(docs)
     }
 
+    #[inline]
     fn add(&mut self, entry: &Term) -> Option<()> {
         let [key, _, signatures, text, metadata] = entry.as_tuple()? else { return None };
         let (_, name, arity) = from_term::<(Atom, Atom, u8)>(key).ok().filter(|(kind, ..)| *kind == "function")?;

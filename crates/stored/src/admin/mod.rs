@@ -58,7 +58,7 @@ pub struct EntityReport {
 
 /// Returns the stored kinds that `peer` hosts.
 pub async fn statuses_on(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Vec<Status>, CallError> {
-    empty_if_missing(node.call(peer, (MODULE, "statuses"), ()).timeout(timeout).await)
+    empty_if_missing(node.call(peer, (MODULE, "statuses"), ()).timeout(timeout)).await
 }
 
 /// Returns the jobs of a kind that the hosts other than `peer` hold back.
@@ -74,7 +74,7 @@ pub async fn held_jobs_on(
 
 /// Returns who has access to the store of `peer`, unless it has none with roles.
 pub async fn roles_on(node: &Node, peer: &NodeName, timeout: Duration) -> Result<Option<Roles>, CallError> {
-    empty_if_missing(node.call(peer, (MODULE, "roles"), ()).timeout(timeout).await)
+    empty_if_missing(node.call(peer, (MODULE, "roles"), ()).timeout(timeout)).await
 }
 
 pub(crate) fn register(host: &Arc<Host>) {

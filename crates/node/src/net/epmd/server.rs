@@ -15,7 +15,7 @@ use std::{
 use beamline_proto::epmd::{
     ConnectionId, DEFAULT_PORT, NextAction, NodeInfo, Registry, Request, RequestError, RequestParser,
 };
-use beamline_util::lock;
+use beamline_util::{boxed, lock};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -117,7 +117,7 @@ impl Server {
         let addresses = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
         let mut tasks = JoinSet::new();
         for listener in listeners {
-            tasks.spawn(accept(listener, shared.clone()));
+            tasks.spawn(boxed(accept(listener, shared.clone())));
         }
         Ok(Self { addresses, killed, _listeners: tasks })
     }
@@ -241,7 +241,7 @@ fn admit(stream: TcpStream, shared: &Arc<Shared>, connections: &mut JoinSet<()>)
     let shared = Arc::clone(shared);
     // The task needs the lock, so it cannot run before the entry is inserted. `Connection` takes the lock on drop and
     // must be created inside the task, because a runtime that is shutting down drops the future right here.
-    let task = connections.spawn(async move { Connection { id, shared }.serve(stream).await });
+    let task = connections.spawn(boxed(async move { Connection { id, shared }.serve(stream).await }));
     state.pending.insert(id, task);
 }
 
