@@ -79,6 +79,7 @@ pub enum Cause {
     /// Its connection was lost, or it has collided with another. Data rarely causes that.
     Interrupted,
     /// The store takes no requests for now, whatever their data.
+    #[cfg_attr(not(any(feature = "postgres", feature = "sqlite")), allow(dead_code))]
     Outage,
     /// Waiting does not help.
     Settings,

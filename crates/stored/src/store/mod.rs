@@ -42,6 +42,7 @@ pub type StoreFuture<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 #[derive(Clone, Debug)]
 pub enum IfMissing {
     /// Create one with this identity.
+    #[cfg_attr(not(any(feature = "postgres", feature = "sqlite")), allow(dead_code))]
     Create(String),
     /// Leave it as it is.
     Fail,
