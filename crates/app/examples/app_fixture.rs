@@ -18,7 +18,7 @@ use beamline::node::NodeBuilder;
 use beamline::prelude::*;
 use beamline::stored::{Job, JobError, Json, Store};
 use beamline::{App, EntitySet};
-use beamline_stored::contract::{
+use beamline_stored::internal::{
     Backend, Claim, Fence, IfMissing, Memory, Question, ShardWrite, StoreFuture, Time, custom_store,
 };
 use futures_util::{StreamExt, stream};

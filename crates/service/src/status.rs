@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use beamline_node::internal::activity::none_if_missing;
 use beamline_node::{Call, CallError, Node, NodeName};
 use beamline_term::Atom;
 use serde::de::DeserializeOwned;
@@ -84,10 +85,5 @@ pub fn replicas_on(
 
 /// Turns the failure of a node that lacks a status function into an empty result.
 pub async fn empty_if_missing<T: Default + DeserializeOwned + Send + 'static>(call: Call<T>) -> Result<T, CallError> {
-    match call.await {
-        // The node serves nothing, or is a C or Java node.
-        Err(error) if error.is_not_understood() => Ok(T::default()),
-        Err(CallError::Rejected { reason, .. }) if reason == "notsup" => Ok(T::default()),
-        result => result,
-    }
+    Ok(none_if_missing(call).await?.unwrap_or_default())
 }

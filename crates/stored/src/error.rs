@@ -79,14 +79,12 @@ pub enum Cause {
     /// Its connection was lost, or it has collided with another. Data rarely causes that.
     Interrupted,
     /// The store takes no requests for now, whatever their data.
-    #[cfg_attr(not(any(feature = "postgres", feature = "sqlite")), allow(dead_code))]
     Outage,
     /// Waiting does not help.
     Settings,
 }
 
 /// Returns the error of a backend of our own tests.
-#[cfg(feature = "contract")]
 pub fn store_error(cause: Cause, message: &str) -> StoreError {
     match cause {
         Cause::Rejected => StoreError(Problem::Rejected(message.to_owned())),

@@ -31,9 +31,6 @@
 // `protocol/search` finds due alarms and messages, `host/turns` wakes their entities, and `server/tasks` runs them.
 // `crates/stored/internals.md` explains the fences.
 
-// Only that feature exports what a store consists of.
-#![cfg_attr(not(feature = "contract"), allow(unreachable_pub))]
-
 pub mod admin;
 mod any_entity;
 mod builder;
@@ -67,9 +64,6 @@ pub use statement::{Statement, StatementError};
 /// The form in which a migration gets a state.
 pub type Json = serde_json::Value;
 pub use store::Store;
-#[cfg(feature = "contract")]
-#[doc(hidden)]
-pub use store::contract;
 
 /// Items for generated code and for Beamline's other crates. They are not part of the API, and can change in any release.
 #[doc(hidden)]
@@ -79,12 +73,19 @@ pub mod internal {
     pub use crate::client::request;
     pub use crate::context::{AlarmSetter, Effects, JobStarter, MessageSender, Refused, refusal_handler};
     pub use crate::entity::AlarmMethod;
+    pub use crate::error::{Cause, store_error};
     pub use crate::event_type::{EventType, Pinned, Unpinned};
     pub use crate::job::{Finished, JobMethod, result_handler, run_job};
     pub use crate::protocol::columns::JobLists;
-    pub use crate::protocol::rows::Time;
+    pub use crate::protocol::event_batch::EventBatch;
+    pub use crate::protocol::queries::{Place, Query, Question, QueueStart};
+    pub use crate::protocol::rows::{Claim, EventRange, Fence, PAGE, ShardWrite, Stamp, Time};
     pub use crate::protocol::task::Limits;
     pub use crate::statement::StatementBuilder;
-    pub use crate::store::{POSTGRES_STEPS, SQLITE_STEPS, postgres_schema};
+    #[cfg(feature = "contract")]
+    pub use crate::store::contract;
+    pub use crate::store::{
+        Backend, IfMissing, Memory, POSTGRES_STEPS, SQLITE_STEPS, StoreFuture, backend, custom_store, postgres_schema,
+    };
     pub use crate::stored_call::{Arguments, check_argument};
 }

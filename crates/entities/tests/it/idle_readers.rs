@@ -4,7 +4,7 @@ use beamline::prelude::*;
 use beamline::stored::{EventStream, Store};
 use beamline::term::{Atom, term};
 use beamline::{Context, EntitySet};
-use beamline_stored::contract::{Memory, custom_store};
+use beamline_stored::internal::{Memory, custom_store};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};

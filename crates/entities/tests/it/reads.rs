@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use beamline::prelude::*;
 use beamline::{Context, FailureKind, Outcome};
-use beamline_stored::contract::{Memory, custom_store};
+use beamline_stored::internal::{Memory, custom_store};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 

@@ -39,7 +39,7 @@ impl Outline {
         to_bytes(self).expect("an outline holds only numbers and strings").into()
     }
 
-    /// One that cannot be read has no version, and so stops no release for its fields.
+    /// Returns an empty outline if it cannot read this one. The check for renamed fields then passes.
     pub(super) fn decode(encoded: &Bytes) -> Outline {
         from_bytes(encoded).unwrap_or_default()
     }

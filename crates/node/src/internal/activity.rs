@@ -26,9 +26,11 @@ pub fn report_of(
     none_if_missing(node.call(peer, ("net_kernel", "beamline_activity"), ()).timeout(timeout))
 }
 
-async fn none_if_missing<T: DeserializeOwned + Send + 'static>(call: Call<T>) -> Result<Option<T>, CallError> {
+/// Turns the failure of a node that lacks a status function into `None`.
+pub async fn none_if_missing<T: DeserializeOwned + Send + 'static>(call: Call<T>) -> Result<Option<T>, CallError> {
     match call.await {
-        Ok(report) => Ok(Some(report)),
+        Ok(status) => Ok(Some(status)),
+        // The node serves nothing, or is a C or Java node.
         Err(error) if error.is_not_understood() => Ok(None),
         Err(CallError::Rejected { reason, .. }) if reason == "notsup" => Ok(None),
         Err(error) => Err(error),

@@ -341,7 +341,7 @@ impl Global {
         }
     }
 
-    /// Releases the lock of a session that has ended, and sends a refusal if the peer is waiting for us.
+    /// Releases the lock of a session that has ended, and rejects the peer's invitation if it is waiting for us.
     pub(super) fn cancel_locking(&mut self, node: &NodeName, session: &Session) {
         let mut is_peer_waiting = self.locker.invitations.contains(&(node.clone(), session.tag.clone()));
         self.locker.invitations.retain(|(from, _)| from != node);
@@ -359,7 +359,7 @@ impl Global {
         }
     }
 
-    /// Sends a refusal without a tag, because the session no longer exists.
+    /// Sends the rejection without a tag, because the session no longer exists.
     fn reject_invitation(&mut self, locker: &Pid) {
         let known = self.known.keys().map(Term::from).collect();
         let message = message::untagged_lock_set(&self.config.locker, false, known);

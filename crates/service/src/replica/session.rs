@@ -56,7 +56,7 @@ struct Batch<'a> {
 #[derive(Clone, Copy)]
 struct Function<'a> {
     key: &'a (Atom, usize),
-    /// The atom's text, which takes a check of its UTF-8 to get.
+    /// The atom's text. It is kept here because `Atom::as_str` checks the UTF-8 each time.
     name: &'a str,
     statistics: &'a Arc<FunctionStatistics>,
 }

@@ -42,7 +42,6 @@ pub type StoreFuture<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
 #[derive(Clone, Debug)]
 pub enum IfMissing {
     /// Create one with this identity.
-    #[cfg_attr(not(any(feature = "postgres", feature = "sqlite")), allow(dead_code))]
     Create(String),
     /// Leave it as it is.
     Fail,
@@ -338,6 +337,11 @@ pub fn custom_store(backend: impl Backend + 'static, leases: Leases) -> Store {
         source: None,
         memory: None,
     }
+}
+
+/// Returns a store's backend, for our own tests.
+pub fn backend(store: &Store) -> &dyn Backend {
+    &*store.backend
 }
 
 impl Store {

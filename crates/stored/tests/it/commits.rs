@@ -7,7 +7,7 @@ use beamline::prelude::*;
 use beamline::pubsub::PubSub;
 use beamline::stored::Store;
 use beamline::{Context, EntitySet, FailureKind, Outcome, Ran, testing};
-use beamline_stored::contract::{Backend, Claim, Query};
+use beamline_stored::internal::{Backend, Claim, Query};
 use futures_util::FutureExt;
 use tokio::time::sleep;
 

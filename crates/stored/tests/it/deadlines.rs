@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use beamline::prelude::*;
 use beamline::stored::{Statement, Store};
 use beamline::{Context, EntitySet, Outcome, testing};
-use beamline_stored::contract::{Backend, Query, Time};
+use beamline_stored::internal::{Backend, Query, Time};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 

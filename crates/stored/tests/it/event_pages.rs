@@ -4,7 +4,7 @@ use beamline::node::{Limits, Listen};
 use beamline::prelude::*;
 use beamline::stored::{EventError, EventStream, Store};
 use beamline::{Context, EntitySet, Outcome, testing};
-use beamline_stored::contract::{Backend, Query, Time};
+use beamline_stored::internal::{Backend, Query, Time};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 

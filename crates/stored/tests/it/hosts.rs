@@ -6,7 +6,7 @@ use beamline::prelude::*;
 use beamline::stored::Store;
 use beamline::testing::{self, LocalCluster};
 use beamline_entities::status::hosts_on;
-use beamline_stored::contract::{Query, custom_store};
+use beamline_stored::internal::{Query, custom_store};
 use test_support::{DEADLINE, until_async};
 
 use crate::valve::{Panic, valve};

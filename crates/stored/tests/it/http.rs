@@ -9,7 +9,7 @@ use axum::response::IntoResponse;
 use beamline::prelude::*;
 use beamline::stored::{Cursor, EventStream, NamedEvent, Store};
 use beamline::{Context, EntitySet, Outcome, testing};
-use beamline_stored::contract::Query;
+use beamline_stored::internal::Query;
 use futures_util::{FutureExt, StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use test_support::DEADLINE;

@@ -9,7 +9,7 @@ use beamline::stored::{Job, JobError, Store};
 use beamline::testing::{self, LocalCluster};
 use beamline::{Context, EntitySet, Outcome};
 use beamline_stored::admin::{Operator, Selection, Verdict, WorkState, concerns_on, held_jobs_on};
-use beamline_stored::contract::custom_store;
+use beamline_stored::internal::custom_store;
 use serde::{Deserialize, Serialize};
 use test_support::{DEADLINE, until, until_async};
 use tokio::sync::{Notify, watch};

@@ -9,7 +9,7 @@ use beamline::{Context, EntitySet, Outcome, testing};
 use beamline_stored::admin::Decision::*;
 use beamline_stored::admin::Verdict::{Discard, Retry};
 use beamline_stored::admin::{MODULE, Operator, Selection, Tally, TaskReport, WALK, WorkState, concerns_on};
-use beamline_stored::contract::{Backend, Query};
+use beamline_stored::internal::{Backend, Query};
 use serde::{Deserialize, Serialize};
 use test_support::DEADLINE;
 use tokio::sync::{Notify, watch};

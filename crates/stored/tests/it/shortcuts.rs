@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use beamline::prelude::*;
 use beamline::stored::{EventError, EventStream, Job, JobError, Store};
 use beamline::{Context, EntitySet, Outcome, testing};
-use beamline_stored::contract::{Backend, Claim, Fence, Query, Question};
+use beamline_stored::internal::{Backend, Claim, Fence, Query, Question};
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize, Serializer};
 use tokio::time::{Instant, sleep, timeout};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use beamline::prelude::*;
 use beamline::stored::{Job, JobError};
 use beamline::{Context, EntitySet, Outcome, testing};
-use beamline_stored::contract::{Backend, Claim};
+use beamline_stored::internal::{Backend, Claim};
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, advance, sleep};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use beamline::entities::Leases;
 use beamline::stored::{Json, Store};
-use beamline_stored::contract::{
+use beamline_stored::internal::{
     Backend, Claim, EventBatch, EventRange, Fence, IfMissing, Memory, Query, Question, ShardWrite, StoreFuture, Time,
     custom_store,
 };

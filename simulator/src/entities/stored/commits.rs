@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use beamline::prelude::*;
 use beamline::stored::{Cursor, EventError};
 use beamline::{ClientError, EntitySet};
-use beamline_stored::contract::Query;
+use beamline_stored::internal::Query;
 use beamline_util::lock;
 use tokio::time::sleep;
 use tracing::info;

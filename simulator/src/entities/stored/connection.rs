@@ -9,7 +9,7 @@ use beamline::entities::LeaseStore;
 use beamline::stored::{Json, Store, StoreError};
 use beamline_entities::internal::{Renewed, Renewer, renewing_leases};
 use beamline_postgres::primaries::Primaries;
-use beamline_stored::contract::{
+use beamline_stored::internal::{
     Backend, Cause, Claim, Fence, IfMissing, PAGE, Query, Question, ShardWrite, StoreFuture, Time, custom_store,
     store_error,
 };

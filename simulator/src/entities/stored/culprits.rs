@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use beamline::prelude::*;
 use beamline::{EntitySet, ErrorChain};
-use beamline_stored::contract::{Cause, Query};
+use beamline_stored::internal::{Cause, Query};
 use beamline_util::lock;
 use serde::Deserialize;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use beamline::entities::LeaseStore;
 use beamline::stored::Json;
 use beamline_postgres::primaries::Timeline;
-use beamline_stored::contract::{Backend, Claim, Memory, Query, Question, ShardWrite, Stamp};
+use beamline_stored::internal::{Backend, Claim, Memory, Query, Question, ShardWrite, Stamp};
 use beamline_util::lock;
 use serde::de::DeserializeOwned;
 use tracing::info;

@@ -1,6 +1,6 @@
 //! The defects that can be planted in the simulated store, to show that the checks find them.
 
-use beamline_stored::contract::Damage;
+use beamline_stored::internal::contract::Damage;
 
 /// A way in which a store breaks its contract. Each must fail one of the checks.
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use beamline::prelude::*;
 use beamline::{Context, FailureKind, Ran};
-use beamline_stored::contract::Query;
+use beamline_stored::internal::Query;
 use beamline_util::lock;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use beamline::stored::StoreError;
-use beamline_stored::contract::{Cause, ShardWrite, store_error};
+use beamline_stored::internal::{Cause, ShardWrite, store_error};
 use beamline_util::lock;
 use tokio::time::sleep;
 

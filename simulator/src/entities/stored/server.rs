@@ -10,7 +10,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use beamline_postgres::primaries::{Primary, Timeline};
-use beamline_stored::contract::Memory;
+use beamline_stored::internal::Memory;
 use beamline_util::lock;
 
 use crate::random_millis;

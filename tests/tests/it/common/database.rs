@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use beamline::entities::Leases;
 use beamline::stored::Store;
-use beamline_stored::contract::{Memory, custom_store};
+use beamline_stored::internal::{Memory, custom_store};
 use rusqlite::Connection;
 use rusqlite::types::Value;
 use tempfile::TempDir;

@@ -88,7 +88,7 @@ impl Settings {
     }
 }
 
-/// Returns the variables that lose to a request for TLS, or to one not to verify it.
+/// Returns the TLS variables that an https address or `disable_verify_ssl?` overrides.
 fn overridden_tls(config: &Consul, variable: Variables<'_>) -> Vec<IgnoredSetting> {
     let mut ignored = Vec::new();
     let boolean = |name| variable(name).as_deref().and_then(parse_boolean);
@@ -101,7 +101,8 @@ fn overridden_tls(config: &Consul, variable: Variables<'_>) -> Vec<IgnoredSettin
     ignored
 }
 
-/// Returns the tokens that are set, each with its source. The first one wins, as in Consul's own tools. `in_file` is the text of the token file.
+/// Returns the tokens that are set, each with its source. The first one wins, as in Consul's own tools.
+/// `in_file` is the text of the token file.
 pub(super) fn tokens(config: &Consul, in_file: Option<&str>, variable: Variables<'_>) -> Vec<(&'static str, String)> {
     let sources = [
         ("the strategy's `access_token`", config.access_token.as_ref().map(|token| clean_token(token.expose()))),

@@ -7,13 +7,12 @@ use std::ops::Range;
 use beamline_entities::Leases;
 use serde_json::from_value;
 
-use super::backend;
 use super::history::{Action, History, KINDS, NAMES, Size};
 use super::queries;
 use crate::error::StoreError;
 use crate::protocol::queries::{Query, Question};
 use crate::protocol::rows::{EventRange, Fence, Shard, ShardWrite, Stamp};
-use crate::store::{Backend, IfMissing, Memory, Store, custom_store};
+use crate::store::{Backend, IfMissing, Memory, Store, backend, custom_store};
 
 /// A store, and what a host would know of it. Each store draws its own stamps.
 struct Subject {

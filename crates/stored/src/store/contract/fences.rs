@@ -1,10 +1,9 @@
 //! Checks the writes that a store itself must reject.
 
-use super::backend;
 use crate::error::StoreError;
 use crate::protocol::queries::{Query, Question};
 use crate::protocol::rows::{Claim, EntityWrite, Queue, ShardWrite, Stamp, StateRow, TaskStep};
-use crate::store::Store;
+use crate::store::{Store, backend};
 
 /// Takes and writes shards of the kind `fenced`.
 pub async fn late_and_repeated_writes_change_nothing(store: &Store) -> Result<(), StoreError> {

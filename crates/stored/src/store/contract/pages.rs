@@ -2,11 +2,10 @@
 
 use serde_json::{from_value, json};
 
-use super::backend;
 use crate::error::StoreError;
 use crate::protocol::queries::{Query, Question, QueueStart};
 use crate::protocol::rows::{Claim, EntityWrite, MAX_PAGE, PAGE, ShardWrite, Stamp, TaskRow, TaskStep};
-use crate::store::Store;
+use crate::store::{Store, backend};
 
 const KIND: &str = "pages";
 

@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use beamline::prelude::*;
-use beamline_stored::contract::Query;
+use beamline_stored::internal::Query;
 use beamline_util::lock;
 use tracing::info;
 

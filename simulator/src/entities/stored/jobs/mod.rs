@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use beamline::prelude::*;
 use beamline::stored::Statement;
-use beamline_stored::contract::Time;
+use beamline_stored::internal::Time;
 use beamline_util::lock;
 use tokio::time::sleep;
 

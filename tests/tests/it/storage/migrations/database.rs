@@ -6,8 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use beamline::ErrorChain;
 use beamline::stored::Store;
-use beamline_stored::contract::{IfMissing, backend};
-use beamline_stored::internal::{POSTGRES_STEPS, SQLITE_STEPS};
+use beamline_stored::internal::{IfMissing, POSTGRES_STEPS, SQLITE_STEPS, backend};
 use whole_clusters::{Postgres, Program};
 
 use crate::common::database::{Database, Route};

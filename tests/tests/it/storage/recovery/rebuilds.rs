@@ -2,7 +2,7 @@
 
 use beamline::Outcome;
 use beamline::stored::{Store, StoreError};
-use beamline_stored::contract::{self, Claim, IfMissing, Query, Question, Stamp, backend};
+use beamline_stored::internal::{Claim, IfMissing, Query, Question, Stamp, backend, contract};
 use tokio::runtime::Runtime;
 use whole_clusters::{DEADLINE, Postgres, wait_until};
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use beamline::Outcome;
-use beamline_stored::contract;
+use beamline_stored::internal::contract;
 
 use super::Database;
 

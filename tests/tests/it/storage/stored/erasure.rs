@@ -3,7 +3,7 @@
 use beamline::prelude::*;
 use beamline::stored::{EraseErrorKind, EventError};
 use beamline::{FailureKind, Outcome};
-use beamline_stored::contract::{self, Query, Question, backend};
+use beamline_stored::internal::{Query, Question, backend, contract};
 use serde_json::Value;
 use whole_clusters::{DEADLINE, Epmd};
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use beamline::Outcome;
 use beamline::prelude::*;
-use beamline_stored::contract;
+use beamline_stored::internal::contract;
 use test_support::until_ok;
 use whole_clusters::Program;
 

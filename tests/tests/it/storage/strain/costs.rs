@@ -4,8 +4,7 @@ use std::time::Instant;
 
 use beamline::prelude::*;
 use beamline::{ErrorChain, Outcome, testing};
-use beamline_stored::contract::{IfMissing, Query, Question, Time, backend};
-use beamline_stored::internal::POSTGRES_STEPS;
+use beamline_stored::internal::{IfMissing, POSTGRES_STEPS, Query, Question, Time, backend};
 use test_support::{until, until_async};
 use whole_clusters::{DEADLINE, Postgres};
 

@@ -7,7 +7,7 @@ use beamline::prelude::*;
 use beamline::stored::Store;
 use beamline::{EntitySet, Outcome, testing};
 use beamline_entities::internal::shard_of_id;
-use beamline_stored::contract::{Query, Question, backend};
+use beamline_stored::internal::{Query, Question, backend};
 use test_support::{until_async, until_ok};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

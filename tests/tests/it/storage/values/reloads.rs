@@ -5,7 +5,7 @@ use std::cell::Cell;
 use beamline::prelude::*;
 use beamline::stored::Json;
 use beamline::{Context, Outcome};
-use beamline_stored::contract::{Query, Question, backend};
+use beamline_stored::internal::{Query, Question, backend};
 use proptest::prelude::{ProptestConfig, any, proptest};
 use serde::{Deserialize, Serialize};
 
