@@ -84,7 +84,7 @@ fn flattened_struct_has_the_names_that_it_writes_or_confirms() {
 }
 
 #[test]
-fn long_array_takes_a_bounded_search() {
+fn large_array_takes_a_bounded_search() {
     #[derive(Default, Serialize)]
     struct Board;
 
