@@ -7,6 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use beamline_node::ErrorChain;
 use beamline_node::internal::hosting::describe_panic;
+use beamline_term::Term;
 use beamline_term::codec::Decoder;
 use beamline_term::internal::lossless;
 use beamline_term::serde::{Error, read, write};
@@ -14,7 +15,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::migration::{Json, Migration, migrate};
+use super::migration::{Json, Mark, Migrated, Migration, migrate};
 use super::timers::SavedTimer;
 use super::weight;
 use crate::fields::{Fields, StateType};
@@ -149,13 +150,36 @@ impl<E> Codec<E> {
             return (self.read)(decoder).map_err(describe);
         };
         let old = lossless::read_term(decoder).map_err(describe)?;
-        let (term, json) = migrate(&old, version..current, upgrade.migration)?;
-        let encoded = lossless::write_term(&term).map_err(describe)?;
-        // Only the type knows what a part that the migration has made stands for, such as a variant or a map with numbers as keys.
-        (self.read)(&mut Decoder::new(&encoded.into())).or_else(|error| {
-            (upgrade.from_json)(json)
-                .ok_or_else(|| format!("after its migration from version {version}: {}", describe(error)))
+        let migrated = migrate(&old, version..current, upgrade.migration)?;
+        self.read_term(&migrated.to_term(&old)).or_else(|cause| {
+            self.read_json(&migrated, upgrade)
+                .ok_or_else(|| format!("after its migration from version {version}: {cause}"))
         })
+    }
+
+    fn read_term(&self, term: &Term) -> Result<E, String> {
+        let encoded = lossless::write_term(term).map_err(describe)?;
+        (self.read)(&mut Decoder::new(&encoded.into())).map_err(describe)
+    }
+
+    /// Only the type knows what a part that the migration has made stands for, such as a variant or a map with numbers as keys.
+    fn read_json(&self, migrated: &Migrated, upgrade: &Upgrade<E>) -> Option<E> {
+        let state = (upgrade.from_json)(migrated.to_plain_json())?;
+        if migrated.has(Mark::Float) {
+            self.with_marks(&state, migrated)
+        } else if migrated.has(Mark::Some) {
+            self.with_marks(&state, migrated).or(Some(state))
+        } else {
+            Some(state)
+        }
+    }
+
+    /// `plain` lacks the marked values, but its term shows the types of all parts.
+    fn with_marks(&self, plain: &E, migrated: &Migrated) -> Option<E> {
+        let mut encoded = Vec::new();
+        (self.write)(plain, &mut encoded).ok()?;
+        let model = lossless::read_term(&mut Decoder::new(&encoded.into())).ok()?;
+        self.read_term(&migrated.to_term(&model)).ok()
     }
 }
 

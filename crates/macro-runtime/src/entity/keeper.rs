@@ -13,12 +13,13 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use tracing::warn;
 
 use super::codec::{self, Codec, Contents, NO_STATE};
 use super::outline::{Outline, Release};
 use super::server::{EntityServer, Signal};
 use super::timers::{self, SavedTimer, Stay, Timers, UnreadableTimer};
-use super::{Context, EntityType};
+use super::{Context, EntityClient, EntityType};
 
 /// A state with more bytes is encoded and decoded on another thread.
 const LARGE: usize = 64 << 10;
@@ -202,7 +203,7 @@ impl<E: EntityType> Format for Keeper<E> {
 
     fn outline(&self) -> Bytes {
         let release = Release::of(&self.codec);
-        Outline { release, earlier: lock(&self.earlier).clone() }.encode()
+        Outline::encode(release, lock(&self.earlier).clone())
     }
 
     fn can_read(self: Arc<Self>, saved: Bytes) -> StateFuture<bool> {
@@ -214,7 +215,10 @@ impl<E: EntityType> Format for Keeper<E> {
         states.retain(|saved| codec::split_header(saved).0 <= self.codec.version);
         Box::pin(async move {
             let outline = Outline::decode(&outline);
-            outline.add_to(&mut lock(&self.earlier));
+            match &outline {
+                Some(outline) => outline.add_to(&mut lock(&self.earlier)),
+                None => warn!(kind = E::Client::KIND, "cannot check for renamed fields: a peer runs a later Beamline"),
+            }
             if states.is_empty() {
                 return Ok(());
             }
@@ -224,7 +228,7 @@ impl<E: EntityType> Format for Keeper<E> {
                     format!("it cannot read a state: {cause}; raise `version`, and write a `migrate` function")
                 })?);
             }
-            outline.check(&self.codec, &timers)
+            outline.map_or(Ok(()), |outline| outline.check(&self.codec, &timers))
         })
     }
 

@@ -7,6 +7,7 @@ use std::ops::Range;
 
 use beamline_term::{Atom, Map, Term};
 
+use super::codec::catch;
 use crate::failure::Outcome;
 
 /// The form in which a migration gets a state.
@@ -21,9 +22,11 @@ use crate::failure::Outcome;
 /// | a map whose keys are not strings, numbers or unit variants | an array of pairs |
 /// | a tuple that starts with a unit variant | a variant with values |
 /// | an infinite float or a NaN | `"$infinity"`, `"$-infinity"` or `"$nan"` |
+/// | `Some(None)`, or `Some` of a JSON `null` | `null` |
 /// | a `Result` | `{"ok": ..}` or `{"error": ..}` |
 ///
-/// `Some(None)` is `null`, and becomes `None` if the migration moves it. A migration fails for a state with more than 128 levels.
+/// For a state with such a `Some`, the migration runs a second time with a string in its place, to find out where it goes.
+/// A migration fails for a state with more than 128 levels.
 pub type Json = serde_json::Value;
 
 /// Converts a state of this version to the next.
@@ -35,18 +38,121 @@ const MAX_DEPTH: usize = 128;
 #[derive(Default)]
 struct Originals(HashMap<Json, Term>);
 
-/// Returns the migrated state in both forms.
-pub(super) fn migrate(old: &Term, versions: Range<u16>, migration: Migration) -> Result<(Term, Json), String> {
-    let mut originals = Originals::default();
-    let mut json = originals.show(old, MAX_DEPTH).ok_or("it is nested too deeply for a migration")?;
-    for version in versions {
-        migration(version, &mut json)
-            .map_err(|error| format!("the migration from version {version} failed: {error}"))?;
+/// A value that JSON lacks. Its atom begins with `$`.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Mark {
+    Some,
+    Float,
+}
+
+impl Mark {
+    fn of(term: &Term) -> Option<Mark> {
+        match term.as_atom()?.as_str() {
+            "$infinity" | "$-infinity" | "$nan" => Some(Mark::Float),
+            text => text.starts_with("$some ").then_some(Mark::Some),
+        }
     }
-    Ok((originals.restore(&json, Some(old)), json))
+}
+
+/// What a migration has left.
+pub(super) struct Migrated {
+    json: Json,
+    originals: Originals,
+}
+
+pub(super) fn migrate(old: &Term, versions: Range<u16>, migration: Migration) -> Result<Migrated, String> {
+    let run = |mut json: Json| {
+        for version in versions.clone() {
+            migration(version, &mut json)
+                .map_err(|error| format!("the migration from version {version} failed: {error}"))?;
+        }
+        Ok(json)
+    };
+    let mut originals = Originals::default();
+    let marked = originals.show(old, MAX_DEPTH).ok_or("it is nested too deeply for a migration")?;
+    if !originals.contains(&marked, Mark::Some) {
+        return Ok(Migrated { json: run(marked)?, originals });
+    }
+    let mut shown = marked.clone();
+    originals.replace(&mut shown, Mark::Some, &Json::Null);
+    let mut json = run(shown)?;
+    // One `null` is like another, so only a second run with the marks shows where each has gone. Nothing else of it is used.
+    let traced = catch(|| run(marked.clone())).ok();
+    originals.mark_again(&mut json, traced.as_ref(), Some(&marked));
+    Ok(Migrated { json, originals })
+}
+
+impl Migrated {
+    /// Returns it as a term, whose parts have the types that they have in `model`.
+    pub(super) fn to_term(&self, model: &Term) -> Term {
+        self.originals.restore(&self.json, Some(model))
+    }
+
+    /// Returns it with `null` and zero for the marked values.
+    pub(super) fn to_plain_json(&self) -> Json {
+        let mut json = self.json.clone();
+        self.originals.replace(&mut json, Mark::Some, &Json::Null);
+        self.originals.replace(&mut json, Mark::Float, &0.0.into());
+        json
+    }
+
+    pub(super) fn has(&self, mark: Mark) -> bool {
+        self.originals.contains(&self.json, mark)
+    }
 }
 
 impl Originals {
+    fn contains(&self, json: &Json, mark: Mark) -> bool {
+        match json {
+            Json::Array(items) => items.iter().any(|item| self.contains(item, mark)),
+            Json::Object(fields) => fields.values().any(|value| self.contains(value, mark)),
+            _ => self.is(json, mark),
+        }
+    }
+
+    fn is(&self, json: &Json, mark: Mark) -> bool {
+        json.as_str().is_some_and(|text| text.starts_with('$')) && self.0.get(json).and_then(Mark::of) == Some(mark)
+    }
+
+    fn replace(&self, json: &mut Json, mark: Mark, plain: &Json) {
+        match json {
+            Json::Array(items) => {
+                for item in items {
+                    self.replace(item, mark, plain);
+                }
+            }
+            Json::Object(fields) => {
+                for value in fields.values_mut() {
+                    self.replace(value, mark, plain);
+                }
+            }
+            _ if self.is(json, mark) => *json = plain.clone(),
+            _ => {}
+        }
+    }
+
+    /// Marks each `null` that stands for a `Some`. `traced` and `before` are the same place after the second run, and before it.
+    fn mark_again(&self, json: &mut Json, traced: Option<&Json>, before: Option<&Json>) {
+        match json {
+            Json::Array(items) => {
+                for (place, item) in items.iter_mut().enumerate() {
+                    self.mark_again(item, part(traced, place), part(before, place));
+                }
+            }
+            Json::Object(fields) => {
+                for (name, value) in fields {
+                    self.mark_again(value, part(traced, name), part(before, name));
+                }
+            }
+            Json::Null if traced != Some(&Json::Null) => {
+                if let Some(mark) = [traced, before].into_iter().flatten().find(|other| self.is(other, Mark::Some)) {
+                    *json = mark.clone();
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn show(&mut self, term: &Term, depth: usize) -> Option<Json> {
         let inner = depth.checked_sub(1)?;
         let json = match term {
@@ -158,6 +264,10 @@ impl Originals {
     }
 }
 
+fn part(json: Option<&Json>, index: impl serde_json::value::Index) -> Option<&Json> {
+    json?.get(index)
+}
+
 /// Returns the name and the values of a tuple that stands for an enum's variant.
 fn variant(tuple: &[Term]) -> Option<(&str, &[Term])> {
     let (tag, values) = tuple.split_first()?;
@@ -188,8 +298,8 @@ fn scalar(term: &Term) -> Json {
         Term::Atom(atom) => match atom.as_str() {
             "true" => true.into(),
             "false" => false.into(),
-            "nil" | "undefined" | "$some nil" | "$some undefined" => Json::Null,
-            "$some null" => "null".into(),
+            "nil" | "undefined" => Json::Null,
+            "$some null" | "$some some null" => "null".into(),
             text => text.strip_prefix("$name ").unwrap_or(text).into(),
         },
         Term::Binary(bytes) => match (text(bytes), <[u8; 16]>::try_from(&**bytes)) {

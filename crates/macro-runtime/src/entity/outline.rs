@@ -14,11 +14,14 @@ use super::codec::Codec;
 use super::timers::UnreadableTimer;
 use crate::fields::Fields;
 
+/// The version of an outline's own form.
+const FORMAT: u32 = 1;
+
 /// How many earlier releases a host remembers.
 const MAX_EARLIER: usize = 8;
 
 /// The names that a release knows.
-#[derive(Clone, Default, PartialEq, Deserialize, Serialize)]
+#[derive(Clone, PartialEq, Deserialize, Serialize)]
 pub(super) struct Release {
     version: u16,
     fields: Fields,
@@ -27,21 +30,23 @@ pub(super) struct Release {
 }
 
 /// What a host tells a new one about its release. Other releases read this.
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Deserialize, Serialize)]
 pub(super) struct Outline {
-    pub(super) release: Release,
+    format: u32,
+    release: Release,
     /// The releases that ran before it, the latest last.
-    pub(super) earlier: Vec<Release>,
+    earlier: Vec<Release>,
 }
 
 impl Outline {
-    pub(super) fn encode(&self) -> Bytes {
-        to_bytes(self).expect("an outline holds only numbers and strings").into()
+    pub(super) fn encode(release: Release, earlier: Vec<Release>) -> Bytes {
+        let outline = Outline { format: FORMAT, release, earlier };
+        to_bytes(&outline).expect("an outline holds only numbers and strings").into()
     }
 
-    /// Returns an empty outline if it cannot read this one. The check for renamed fields then passes.
-    pub(super) fn decode(encoded: &Bytes) -> Outline {
-        from_bytes(encoded).unwrap_or_default()
+    /// Returns `None` for a later form, which a host only meets in a rollback.
+    pub(super) fn decode(encoded: &Bytes) -> Option<Outline> {
+        from_bytes(encoded).ok().filter(|outline: &Outline| outline.format == FORMAT)
     }
 
     /// Adds its releases to those that a new host remembers.

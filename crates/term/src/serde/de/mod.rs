@@ -67,6 +67,8 @@ pub(super) enum Place {
     Address,
     /// The content of a `Some` that [`lossless`] has marked.
     InSome,
+    /// The content of a `Some` in such a `Some`.
+    InSecondSome,
 }
 
 impl Place {
@@ -150,8 +152,8 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
             if lossless::is_name(self.decoder) {
                 return self.deserialize_any_text(visitor);
             }
-            if self.place != Place::InSome && lossless::is_some(self.decoder) {
-                return visitor.visit_some(Deserializer::at(self.decoder, Place::InSome));
+            if let Some(place) = lossless::enter_some(self.decoder, self.place) {
+                return visitor.visit_some(Deserializer::at(self.decoder, place));
             }
         }
         if is_buffer && let Some(view) = self.note_buffered() {
@@ -349,8 +351,8 @@ impl<'de> de::Deserializer<'de> for Deserializer<'_, 'de> {
         let is_none = match self.decoder.peek_tag()? {
             tag::SMALL_ATOM_UTF8 if self.decoder.take_atom("nil") => true,
             tag::SMALL_ATOM if lossless::is_name(self.decoder) => false,
-            tag::ATOM_UTF8 if self.place != Place::InSome && lossless::is_some(self.decoder) => {
-                self.place = Place::InSome;
+            tag::ATOM_UTF8 | tag::ATOM if let Some(place) = lossless::enter_some(self.decoder, self.place) => {
+                self.place = place;
                 false
             }
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::ATOM | tag::SMALL_ATOM => consume_none(self.decoder)?,
