@@ -158,7 +158,7 @@ pub use crate::{
     term::{Atom, Pid, atom},
 };
 
-/// The path under which the released docs show [`remsh::Limits`].
+/// Another path of [`remsh::Limits`].
 #[cfg(feature = "remsh")]
 #[doc(hidden)]
 pub mod elixir {

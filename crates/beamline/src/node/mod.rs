@@ -130,7 +130,7 @@ pub mod tls {
     pub use beamline_node::tls::{TlsError, TlsFailure};
 }
 
-// The released docs show these here. Each is documented in its topic's module.
+// Programs also use these paths. Each is documented in its topic's module.
 #[doc(hidden)]
 pub use self::environment::{Environment, EnvironmentError, ErlFlags};
 #[doc(hidden)]

@@ -77,11 +77,11 @@ pub enum HandshakeError {
     },
     /// The peer is keeping its simultaneous attempt to connect to us, or it has the same name as this node.
     #[error(
-        "the peer refused the connection: it is already connecting to a node with this name, or has this name itself"
+        "the peer rejected the connection: it is already connecting to a node with this name, or has this name itself"
     )]
     Nok,
     /// The peer does not allow the connection, usually because of missing flags.
-    #[error("the peer refused the connection with status `not_allowed`")]
+    #[error("the peer rejected the connection with status `not_allowed`")]
     NotAllowed,
     /// The peer sent an unknown status.
     #[error("the peer replied with an unknown status")]

@@ -7,7 +7,7 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `region` | `AWS_REGION`, else the profile's, else the instance's | the region to query |
+//! | `region` | `AWS_REGION`, else `AWS_DEFAULT_REGION`, else the profile's, else the instance's | the region to query |
 //! | `endpoint_url` | `AWS_ENDPOINT_URL_EC2` or `_ECS`, else `AWS_ENDPOINT_URL`, else the region's | the API's address, such as a VPC endpoint |
 //! | `deadline` | 10000 | timeout in ms for one request |
 //!

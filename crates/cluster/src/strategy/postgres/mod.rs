@@ -230,10 +230,17 @@ impl Postgres {
         Some(Arc::new(config))
     }
 
+    /// Returns the hosts that are set, each with its source. The first one wins, also against the URL's.
+    fn hosts(&self) -> impl Iterator<Item = (&'static str, String)> {
+        let socket = self.socket_dir.as_ref().map(|folder| ("the strategy's socket", folder.display().to_string()));
+        let hostname = self.hostname.clone().map(|hostname| ("the strategy's `hostname`", hostname));
+        socket.into_iter().chain(hostname)
+    }
+
     fn keys(&self) -> Keys<'_> {
         Keys {
             url: self.url.as_ref().map(SecretText::expose),
-            host: self.socket_dir.as_ref().map(|folder| folder.display().to_string()).or(self.hostname.clone()),
+            host: self.hosts().next().map(|(_, host)| host),
             port: self.port,
             username: self.username.as_deref(),
             password: self.password.as_ref().map(SecretText::expose),
@@ -259,16 +266,10 @@ impl Postgres {
 
     /// Returns the other ways to name a server that lose to the one in use. [`Server`] reports the remaining settings.
     fn overridden(&self, server: &Server) -> Vec<IgnoredSetting> {
-        let winner = match (&self.socket_dir, &self.hostname, &self.url) {
-            (Some(_), _, _) => "the strategy's socket",
-            (None, Some(_), _) => "the strategy's `hostname`",
-            (None, None, Some(_)) => "the strategy's `url`",
-            (None, None, None) => return Vec::new(),
-        };
-        let mut ignored = Vec::new();
-        if self.socket_dir.is_some() && self.hostname.is_some() {
-            ignored.push(IgnoredSetting::new("the strategy's `hostname`", winner));
-        }
+        let mut sources = self.hosts().map(|(source, _)| source);
+        let url = self.url.as_ref().map(|_| "the strategy's `url`");
+        let Some(winner) = sources.next().or(url) else { return Vec::new() };
+        let mut ignored = Vec::from_iter(sources.map(|source| IgnoredSetting::new(source, winner)));
         // A store can still use the variable, and its URL can be for SQLite.
         if variable("DATABASE_URL").is_some_and(|url| !url.trim().starts_with("sqlite:"))
             && Server::new(&Keys::default(), &variable, lookup_service).is_ok_and(|other| !other.has_same_login(server))
