@@ -69,6 +69,31 @@ async fn lost_epmd_is_a_warning_only_if_it_stays_away() {
 }
 
 #[tokio::test]
+async fn node_that_has_just_registered_does_so_again_without_a_pause() {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+    let epmd = Epmd::External(listener.local_addr().unwrap());
+    let accept = async || {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let length = stream.read_u16().await.unwrap();
+        stream.read_exact(&mut vec![0; length.into()]).await.unwrap();
+        stream.write_all(&[118, 0, 0, 0, 0, 7]).await.unwrap();
+        stream
+    };
+    let node = node("a", 1);
+    let (_registration, first) = tokio::join!(register(&epmd, &node), accept());
+    // A paused clock stands still while a blocking task runs, so no pause can end before that task gives up.
+    tokio::time::pause();
+    let (_done, finished) = std::sync::mpsc::channel::<()>();
+    let limit = tokio::task::spawn_blocking(move || finished.recv_timeout(crate::common::DEADLINE));
+    drop(first);
+    tokio::select! {
+        biased;
+        _ = limit => panic!("the node waits for a timer"),
+        _ = accept() => {}
+    }
+}
+
+#[tokio::test]
 async fn epmd_that_drops_each_registration_is_a_warning() {
     let log = capture_log();
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();

@@ -325,8 +325,10 @@ impl RegistrationTask {
                 debug!(%name, "lost the connection to epmd, registering again");
             }
             let reregister = async {
-                // Retry immediately for a quick takeover, unless epmd keeps closing the connection.
-                sleep(RETRY_INTERVAL.saturating_sub(since.elapsed())).await;
+                // While this node is not registered, a program that starts can take its name.
+                if brief_registrations > QUIET_FAILURES {
+                    sleep(RETRY_INTERVAL.saturating_sub(since.elapsed())).await;
+                }
                 self.reregister().await
             };
             stream = tokio::select! {
