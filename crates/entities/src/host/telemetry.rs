@@ -123,6 +123,9 @@ impl HostMetrics {
                 warn!(kind, "this node crashed recently, so it takes no shards for the first {time:.0?}")
             }
             Notice::Thawed => warn!(kind, "this node was paused, so it checks whether others have taken its shards"),
+            Notice::TakingOverWithLoss(cause) => {
+                error!(kind, "no other host stays, so this node takes over and loses data: {}", escape_controls(cause))
+            }
             Notice::AwaitingSuccessor => info!(
                 kind,
                 "waiting for a host that can take the entities' states; without one, they are lost in a few seconds"

@@ -11,6 +11,7 @@ use beamline::node::transport::Memory;
 use beamline::node::{Epmd, Listen, Route, Visibility};
 use beamline::prelude::*;
 use beamline::term::Binary;
+pub(crate) use beamline_util::lock;
 use serde::{Deserialize, Serialize};
 pub(crate) use test_support::until as eventually;
 use tokio::time::sleep;
@@ -402,10 +403,6 @@ impl LeaseStore for StoreClient {
         }
         Ok(is_current)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no test panics under a lock")
 }
 
 pub(crate) async fn call(lists: &Lists, id: &str, command: Command) -> Result<Vec<u64>, EntityError> {

@@ -224,9 +224,14 @@ impl<E: EntityType> Format for Keeper<E> {
             }
             let mut timers = Vec::new();
             for saved in states {
-                timers.extend(self.unreadable_timers(saved).await.map_err(|cause| {
-                    format!("it cannot read a state: {cause}; raise `version`, and write a `migrate` function")
-                })?);
+                let is_migrated = codec::split_header(&saved).0 < self.codec.version;
+                let advice = if is_migrated {
+                    "mend the `migrate` function"
+                } else {
+                    "raise `version`, and write a `migrate` function"
+                };
+                let unreadable = self.unreadable_timers(saved).await;
+                timers.extend(unreadable.map_err(|cause| format!("it cannot read a state: {cause}; {advice}"))?);
             }
             outline.map_or(Ok(()), |outline| outline.check(&self.codec, &timers))
         })

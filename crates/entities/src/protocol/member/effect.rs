@@ -87,6 +87,8 @@ pub(crate) enum Notice {
     Probation(Duration),
     /// The program was paused for so long that others may have taken its shards.
     Thawed,
+    /// The host has found that it would lose data, for this reason. It goes on, because no other host stays.
+    TakingOverWithLoss(String),
     AwaitingSuccessor,
     /// The only program on a developer's machine stops, and its states end with it.
     StoppingAlone,

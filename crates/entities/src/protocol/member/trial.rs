@@ -86,6 +86,12 @@ impl Member {
             }
         }
         let has_alternative = self.view().any(|peer| stays(&peer.announcement));
+        if trial.keeps_host_out
+            && !has_alternative
+            && let Some(Notice::Unreadable { cause, .. }) = &trial.failure
+        {
+            self.effects.push_back(Effect::Report(Notice::TakingOverWithLoss(cause.clone())));
+        }
         trial.keeps_host_out = has_alternative && (is_waiting || trial.has(Verdict::Unreadable));
         if trial.keeps_host_out {
             trial.verdicts.extend(requests.iter().map(|id| (*id, Verdict::Pending)));

@@ -62,6 +62,10 @@ fn rename_coupon(_: u16, state: &mut Json) -> Outcome {
     Ok(())
 }
 
+fn fail(_: u16, _: &mut Json) -> Outcome {
+    Err("no coupon".into())
+}
+
 release!(Order { coupon: Option<String>, lines: Vec<Line> } expire, tick);
 release!(RenamedField { voucher: Option<String>, lines: Vec<Line> } expire, tick);
 release!(RenamedInnerField { coupon: Option<String>, lines: Vec<RenamedLine> } expire, tick);
@@ -72,6 +76,7 @@ release!(KeptName { #[serde(rename = "coupon")] voucher: Option<String>, lines: 
 release!(WithoutCoupon { #[serde(default)] lines: Vec<Line> } expire, tick);
 release!(WithGift { coupon: Option<String>, gift: Option<String>, lines: Vec<Line> } expire, tick);
 release!(Migrated { voucher: Option<String>, lines: Vec<Line> } expire, tick, version = 2, migrate = rename_coupon);
+release!(Unmigrated { voucher: Option<String> } expire, tick, version = 2, migrate = fail);
 
 /// The release before any timer was added.
 #[derive(Default, Deserialize, Serialize)]
@@ -112,6 +117,24 @@ async fn renamed_field_stops_its_rollout() -> Outcome {
     let mut cluster = start().await?;
     assert!(!is_admitted!(cluster, RenamedField));
     assert!(cluster.log().contains("drops `coupon` from the state and adds `voucher`"));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_that_takes_over_in_spite_of_a_rename_reports_the_loss() -> Outcome {
+    let mut cluster = start().await?;
+    assert!(!is_admitted!(cluster, RenamedField));
+    assert!(!cluster.log().contains("loses data"));
+    cluster.drain(1).await;
+    assert_eq!(cluster.log().matches("takes over and loses data: this release drops `coupon`").count(), 1);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_migration_is_not_told_to_raise_its_version() -> Outcome {
+    let mut cluster = start().await?;
+    assert!(!is_admitted!(cluster, Unmigrated));
+    assert!(cluster.log().contains("failed: no coupon; mend the `migrate` function"));
     Ok(())
 }
 
