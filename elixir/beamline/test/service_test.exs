@@ -60,6 +60,17 @@ defmodule Beamline.ServiceTest do
     assert [{_, {:error, {:error, :undef}}}, {_, {:error, {:error, :undef}}}] = Service.call_all(Fixture, :missing, [])
   end
 
+  test "a call to all leaves no message for a caller that traps exits" do
+    caller =
+      Task.async(fn ->
+        Process.flag(:trap_exit, true)
+        assert [{_node, {:ok, 1}}] = Service.call_all(Fixture, :echo, [1])
+        refute_receive _message, 100
+      end)
+
+    Task.await(caller, :infinity)
+  end
+
   test "the first call to all reaches every connected replica", %{first: first} do
     nodes = Enum.sort(for replica <- [first, start_replica(), start_replica()], do: replica.node)
     :ok = stop_supervised(Fixture)

@@ -3,7 +3,6 @@
 //! Most calls get a quick result from the first replica, so they need no timer and no boxed future. A slow or failed
 //! call moves into a boxed future, which applies the retry rules in `request`.
 
-use std::collections::HashSet;
 use std::fmt::{self, Display};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -14,8 +13,8 @@ use std::time::Duration;
 use beamline_node::NodeName;
 use beamline_node::internal::hosting::blocking::UnseenWait;
 use beamline_node::internal::{gate, hosting, overload};
+use foldhash::HashSet;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
@@ -98,34 +97,27 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
         let State::New(request) = self.0 else { panic!("`Call::all` needs a call that has not been polled") };
         consume_budget().await;
         gate::opened().await;
-        let mut request = request?;
+        let request = request?;
         if request.feed.is_some() {
             return Err(Failure::SharedSource { callee: request.callee() }.into());
         }
-        request.trace = hosting::current_trace();
-        request.needed_by = overload::call_deadline();
         let started = Instant::now();
         let mut deadline = pin!(sleep(request.timeout));
         let mut search = pin!(request.pool.find_all_replicas());
         let mut has_found_all = false;
         let mut changes = request.pool.changes();
-        let mut called = HashSet::new();
-        let mut calls = JoinSet::new();
+        let mut called = HashSet::default();
+        let mut calls = Calls { running: Vec::new(), results: Vec::new() };
         loop {
             if called.is_empty() {
                 request.check_pool()?;
             }
             for link in request.pool.links().iter().filter(|link| !link.has_left()) {
                 if called.insert(link.replica.clone()) {
-                    let node = link.node.clone();
                     let mut request = request.clone();
                     request.timeout = request.timeout.saturating_sub(started.elapsed());
                     request.target = Target::Only(Arc::clone(link));
-                    calls.spawn(async move {
-                        let started = Instant::now();
-                        let first = request.start(started);
-                        (node, run(request, first, started).await)
-                    });
+                    calls.running.push((link.node.clone(), Call(start(request), UnseenWait::default())));
                 }
             }
             if has_found_all && !called.is_empty() {
@@ -136,14 +128,33 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
                 () = &mut deadline => break,
                 () = &mut search, if !has_found_all => has_found_all = true,
                 _ = changes.changed() => {}
+                () = poll_fn(|context| calls.poll(context)), if !calls.running.is_empty() => {}
             }
         }
         if called.is_empty() {
             return Err(request.no_replica());
         }
-        let mut results = calls.join_all().await;
-        results.sort_by(|(one, _), (other, _)| one.cmp(other));
-        Ok(results)
+        poll_fn(|context| calls.poll(context)).await;
+        calls.results.sort_by(|(one, _), (other, _)| one.cmp(other));
+        Ok(calls.results)
+    }
+}
+
+/// The calls of [`Call::all`]. They share the caller's task, because a task for each would wake other threads.
+struct Calls<T> {
+    running: Vec<(NodeName, Call<T>)>,
+    results: Vec<(NodeName, Result<T, ServiceError>)>,
+}
+
+impl<T: DeserializeOwned + Send + 'static> Calls<T> {
+    /// Is ready once no call is running.
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        self.running.retain_mut(|(node, call)| {
+            let Poll::Ready(result) = Pin::new(call).poll(context) else { return true };
+            self.results.push((node.clone(), result));
+            false
+        });
+        if self.running.is_empty() { Poll::Ready(()) } else { Poll::Pending }
     }
 }
 

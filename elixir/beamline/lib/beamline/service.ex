@@ -133,10 +133,18 @@ defmodule Beamline.Service do
     end
   end
 
+  # `Task.async_stream/3` would pass each result through one more process. A task unlinks itself at its end, so that a
+  # caller that traps exits gets no message.
   defp concurrently(items, work) do
-    items
-    |> Task.async_stream(work, max_concurrency: max(length(items), 1), timeout: :infinity)
-    |> Enum.map(fn {:ok, result} -> result end)
+    caller = self()
+
+    run = fn item ->
+      result = work.(item)
+      Process.unlink(caller)
+      result
+    end
+
+    Task.await_many(for(item <- items, do: Task.async(fn -> run.(item) end)), :infinity)
   end
 
   defp remaining(:infinity), do: :infinity
