@@ -26,6 +26,9 @@ const FORMAT: u8 = 1;
 /// The version in the header of an entity that has only saved its timers.
 pub(super) const NO_STATE: u16 = 0;
 
+/// Most states fit into a buffer of this size, so it need not grow.
+const USUAL_SIZE: usize = 512;
+
 /// The end of the saved form of an entity that must start at once. A state that happens to end like this only starts early.
 const START_MARK: &[u8] = b"\0start\0\x01";
 
@@ -121,6 +124,7 @@ impl<E> Codec<E> {
     /// Returns the saved form of a state, without timers.
     pub(super) fn encode(&self, state: &E) -> Result<Vec<u8>, String> {
         let mut saved = header(self.version);
+        saved.reserve(USUAL_SIZE);
         catch(|| (self.write)(state, &mut saved).map_err(describe))?;
         Ok(saved)
     }

@@ -326,9 +326,12 @@ fn idle(node: &Node) -> Option<u64> {
     if !node.calls().is_idle() {
         return None;
     }
-    let processes = node.processes().table().all();
-    let mut users = processes.iter().filter(|process| !process.entry_point.is_service());
-    users.try_fold(0, |received, process| process.is_idle().then(|| received + process.message_counts().received))
+    node.processes().table().try_sum(|process| {
+        if process.entry_point.is_service() {
+            return Some(0);
+        }
+        process.is_idle().then(|| process.message_counts().received)
+    })
 }
 
 /// Shuts down servers and supervisors like a stopping Elixir application. Supervisors shut down their own children.

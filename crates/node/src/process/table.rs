@@ -86,6 +86,11 @@ impl ProcessTable {
         self.processes.pin().values().map(|process| process.memory()).sum()
     }
 
+    /// Adds up a number of each process. It stops at the first one that has none.
+    pub(crate) fn try_sum(&self, number: impl Fn(&ProcessState) -> Option<u64>) -> Option<u64> {
+        self.processes.pin().values().map(|process| number(process)).sum()
+    }
+
     pub(crate) fn all(&self) -> Vec<Arc<ProcessState>> {
         self.processes.pin().values().cloned().collect()
     }

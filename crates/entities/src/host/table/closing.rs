@@ -8,7 +8,7 @@
 //! so the host runs it. Beyond 64 it rejects it as a cycle. If an entity is still busy after 1 s, the shard's other
 //! entities work as usual until it has caught up. That time doubles with each repeat.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -41,7 +41,7 @@ enum Round {
     Stopping(Duration),
     /// The other entities work as usual until these have caught up. They may be waiting for one of the others in a way that
     /// the host cannot see, such as through a service.
-    WaitingFor(BTreeSet<Arc<str>>),
+    WaitingFor(HashSet<Arc<str>>),
 }
 
 impl Closing {
@@ -181,10 +181,12 @@ impl Table {
             return self.stop_all(table, now);
         }
         let may_wait = closing.reason == StopReason::Moved && elapsed < limit / 3;
-        let slow = || table.slots.values().filter(|slot| slot.state().is_behind).map(|slot| Arc::clone(&slot.id));
-        match closing.round {
+        let slow = || table.slots.values().filter(|slot| slot.state().is_behind).map(|slot| &slot.id);
+        match &closing.round {
             Round::Stopping(since) if now < since.saturating_add(closing.patience) => {}
-            _ if may_wait && slow().next().is_some() => closing.round = Round::WaitingFor(slow().collect()),
+            // No entity falls behind during this round, so the same number means the same entities.
+            Round::WaitingFor(known) if may_wait && slow().count() == known.len() => {}
+            _ if may_wait && slow().next().is_some() => closing.round = Round::WaitingFor(slow().cloned().collect()),
             Round::Stopping(_) => {}
             Round::WaitingFor(_) => {
                 closing.patience = closing.patience.saturating_mul(2);
