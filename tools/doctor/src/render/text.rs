@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use beamline_util::duration;
+
 use super::counts;
 use crate::check::config::LOCAL_DISCOVERY;
 use crate::check::entities::ROLES;
@@ -124,7 +126,7 @@ fn flush_passed(out: &mut String, passed: &mut Vec<&CheckResult>, style: TextSty
     let names: Vec<_> = passed.iter().map(|check_result| check_result.check.name()).collect();
     let took: std::time::Duration = passed.iter().map(|check_result| check_result.took).sum();
     let plural = if names.len() == 1 { "" } else { "s" };
-    let checks = format!("{} check{plural}, {} ms", names.len(), took.as_millis());
+    let checks = format!("{} check{plural}, {}", names.len(), duration::brief(took));
     let _ = writeln!(out, "{} {} ({checks})", style.mark(None), names.join(", "));
     if style.verbose {
         for check_result in passed.iter() {
