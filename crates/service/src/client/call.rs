@@ -13,8 +13,10 @@ use std::time::Duration;
 use beamline_node::NodeName;
 use beamline_node::internal::hosting::blocking::UnseenWait;
 use beamline_node::internal::{gate, hosting, overload};
+use bytes::Bytes;
 use foldhash::HashSet;
 use serde::de::{DeserializeOwned, IgnoredAny};
+use tokio::task::JoinSet;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep};
 
@@ -26,6 +28,9 @@ use super::upload::Feed;
 
 /// A call with at least this timeout only starts its timer at the link's next tick. A shorter one starts it at once.
 const MIN_LAZY_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// In a call to all replicas, larger results are decoded in parallel.
+const MAX_SMALL_RESULT: usize = 16 << 10;
 
 /// A future for the result of a call to a service. The request is sent when you `.await` it, and a function that has begun
 /// runs to its end even if you drop the future, unless it is [cancellable](beamline_node::Module::cancellable).
@@ -107,7 +112,7 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
         let mut has_found_all = false;
         let mut changes = request.pool.changes();
         let mut called = HashSet::default();
-        let mut calls = Calls { running: Vec::new(), results: Vec::new() };
+        let mut calls = Calls { sent: Vec::new(), tasks: JoinSet::new(), results: Vec::new() };
         loop {
             if called.is_empty() {
                 request.check_pool()?;
@@ -117,7 +122,7 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
                     let mut request = request.clone();
                     request.timeout = request.timeout.saturating_sub(started.elapsed());
                     request.target = Target::Only(Arc::clone(link));
-                    calls.running.push((link.node.clone(), Call(start(request), UnseenWait::default())));
+                    calls.add(link.node.clone(), request);
                 }
             }
             if has_found_all && !called.is_empty() {
@@ -128,34 +133,70 @@ impl<T: DeserializeOwned + Send + 'static> Call<T> {
                 () = &mut deadline => break,
                 () = &mut search, if !has_found_all => has_found_all = true,
                 _ = changes.changed() => {}
-                () = poll_fn(|context| calls.poll(context)), if !calls.running.is_empty() => {}
+                () = poll_fn(|context| calls.poll_sent(context)), if !calls.sent.is_empty() => {}
             }
         }
         if called.is_empty() {
             return Err(request.no_replica());
         }
-        poll_fn(|context| calls.poll(context)).await;
-        calls.results.sort_by(|(one, _), (other, _)| one.cmp(other));
-        Ok(calls.results)
+        Ok(calls.finish().await)
     }
 }
 
-/// The calls of [`Call::all`]. They share the caller's task, because a task for each would wake other threads.
+type NodeResult<T> = (NodeName, Result<T, ServiceError>);
+
+/// The calls of [`Call::all`]. A task would wake another thread, so only a slow or failed call, or a large result, gets one.
 struct Calls<T> {
-    running: Vec<(NodeName, Call<T>)>,
-    results: Vec<(NodeName, Result<T, ServiceError>)>,
+    sent: Vec<(Request, Attempt, Instant)>,
+    tasks: JoinSet<NodeResult<T>>,
+    results: Vec<NodeResult<T>>,
 }
 
 impl<T: DeserializeOwned + Send + 'static> Calls<T> {
-    /// Is ready once no call is running.
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        self.running.retain_mut(|(node, call)| {
-            let Poll::Ready(result) = Pin::new(call).poll(context) else { return true };
-            self.results.push((node.clone(), result));
-            false
-        });
-        if self.running.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    fn add(&mut self, node: NodeName, request: Request) {
+        match start(request) {
+            State::Sent(request, attempt, started) => self.sent.push((request, attempt, started)),
+            state => _ = self.tasks.spawn(async move { (node, Call(state, UnseenWait::default()).await) }),
+        }
     }
+
+    /// Is ready once each call has a result or a task.
+    fn poll_sent(&mut self, context: &Context<'_>) -> Poll<()> {
+        for index in (0..self.sent.len()).rev() {
+            let (_, attempt, _) = &mut self.sent[index];
+            let Poll::Ready(term) = attempt.poll_result(context) else { continue };
+            let (request, attempt, started) = self.sent.swap_remove(index);
+            let node = attempt.link.node.clone();
+            match term {
+                Some(term) if term.len() <= MAX_SMALL_RESULT => {
+                    self.results.push((node, read(&request, &attempt, term, started)));
+                }
+                Some(term) => _ = self.tasks.spawn(async move { (node, read(&request, &attempt, term, started)) }),
+                None => _ = self.tasks.spawn(async move { (node, run(request, Some(attempt), started).await) }),
+            }
+        }
+        if self.sent.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+    }
+
+    async fn finish(mut self) -> Vec<NodeResult<T>> {
+        poll_fn(|context| self.poll_sent(context)).await;
+        self.results.extend(self.tasks.join_all().await);
+        self.results.sort_by(|(one, _), (other, _)| one.cmp(other));
+        self.results
+    }
+}
+
+/// Ends a call whose first replica has returned this term.
+#[inline]
+fn read<T: DeserializeOwned>(
+    request: &Request,
+    attempt: &Attempt,
+    term: Bytes,
+    started: Instant,
+) -> Result<T, ServiceError> {
+    let result = request.value(&attempt.link, Event::Returned(term));
+    request.record(result.as_ref().err(), started);
+    result
 }
 
 async fn run<T: DeserializeOwned>(
@@ -187,11 +228,9 @@ impl<T: DeserializeOwned + Send + 'static> Future for Call<T> {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         loop {
             let result = match &mut self.0 {
-                State::Sent(request, attempt, started) => ready!(attempt.poll_result(context)).map(|term| {
-                    let result = request.value(&attempt.link, Event::Returned(term));
-                    request.record(result.as_ref().err(), *started);
-                    result
-                }),
+                State::Sent(request, attempt, started) => {
+                    ready!(attempt.poll_result(context)).map(|term| read(request, attempt, term, *started))
+                }
                 State::Running(call) => Some(ready!(call.as_mut().poll(context))),
                 State::New(_) | State::Done => {
                     ready!(gate::poll_opened(context));

@@ -78,6 +78,28 @@ async fn all_calls_each_replica_once() -> beamline::Result<()> {
 }
 
 #[tokio::test(start_paused = true)]
+async fn all_sorts_quick_slow_and_large_results_by_node() -> beamline::Result<()> {
+    let cluster = Cluster::start().await;
+    let mut replicas = Vec::new();
+    let mut expected = Vec::new();
+    for (number, delay, size) in [(1, 2 * SECOND, 10), (2, Duration::ZERO, 100_000), (3, Duration::ZERO, 20)] {
+        let text = move || async move {
+            sleep(delay).await;
+            Ok("x".repeat(size))
+        };
+        let replica = cluster.add_with(number, 1, |module| module.function("text", text)).await;
+        expected.push((replica.node.name().clone(), size));
+        replicas.push(replica);
+    }
+    let mut sizes = Vec::new();
+    for (node, text) in cluster.client.call::<String>("text", ()).all().await? {
+        sizes.push((node, text?.len()));
+    }
+    assert_eq!(sizes, expected);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn all_reaches_connected_replicas_that_the_client_has_not_found_yet() -> beamline::Result<()> {
     let cluster = Cluster::start().await;
     let _known = cluster.add(1).await;
