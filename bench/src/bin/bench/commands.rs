@@ -65,8 +65,8 @@ impl Timings<'_, '_> {
         let node = self.testbed.start(Program::Elixir, &["serve"], None, Network::Loopback)?;
         let line = r#""order #{&1} has been shipped\n""#;
         for (label, code, lines, recorded) in [
-            ("`rpc`, one line", "IO.puts(node())".to_owned(), 1, 7.0),
-            ("`rpc`, 10 000 lines one by one", format!("Enum.each(1..10_000, &IO.write({line}))"), 10_000, 1.2),
+            ("`rpc`, one line", "IO.puts(node())".to_owned(), 1, 17.0),
+            ("`rpc`, 10 000 lines one by one", format!("Enum.each(1..10_000, &IO.write({line}))"), 10_000, 1.8),
         ] {
             let ours = self.beamline(&["rpc", &node.address, &code, "--timeout", "1m"]);
             let baseline = ("`elixir --rpc-eval`", self.elixir(&["--rpc-eval", &node.address, &code]));
@@ -76,13 +76,13 @@ impl Timings<'_, '_> {
         let code = format!("IO.write(Enum.map(1..100_000, &{line}))");
         let ours = self.beamline(&["rpc", "@all", &code, "--via", &node.address, "--timeout", "1m"]);
         let baseline = ("`elixir --rpc-eval`", self.elixir(&["--rpc-eval", &node.address, &code]));
-        self.compare("`rpc @all`, 100 000 lines at once", ours, baseline, Done::Exit(100_000), 0.95)
+        self.compare("`rpc @all`, 100 000 lines at once", ours, baseline, Done::Exit(100_000), 1.2)
     }
 
     fn logs(&mut self) -> Result<(), Error> {
         let node = self.testbed.start(Program::Elixir, &["serve"], None, Network::Loopback)?;
         run(&mut self.elixir(&["--rpc-eval", &node.address, "Bench.Logs.start()"]), Done::Exit(0))?;
-        for (label, lines, recorded) in [("`logs`, the first event", 10, 1.0), ("`logs`, 1000 events", 1000, 0.6)] {
+        for (label, lines, recorded) in [("`logs`, the first event", 10, 2.0), ("`logs`, 1000 events", 1000, 0.6)] {
             let ours = self.beamline(&["logs", &node.address, "--follow", "--rate", "2000"]);
             let baseline = ("a handler in Elixir", self.elixir(&["--rpc-eval", &node.address, "Bench.Logs.follow()"]));
             self.compare(label, ours, baseline, Done::Lines(lines), recorded)?;
@@ -91,7 +91,7 @@ impl Timings<'_, '_> {
     }
 
     fn services(&mut self) -> Result<(), Error> {
-        for (size, services, recorded) in [(1, 1, 7.0), (30, 50, 3.0)] {
+        for (size, services, recorded) in [(1, 1, 28.0), (30, 50, 12.0)] {
             let nodes = start_serving(self.testbed, size, services)?;
             let names = Vec::from_iter(nodes.iter().map(|node| node.address.as_str())).join(" ");
             let code = format!(
@@ -107,7 +107,7 @@ impl Timings<'_, '_> {
     }
 
     fn stored_list(&mut self) -> Result<(), Error> {
-        for (count, recorded) in [(100, 0.9), (30_000, 0.3)] {
+        for (count, recorded) in [(100, 2.4), (30_000, 0.9)] {
             let database = Database::start().map_err(|error| error.to_string())?;
             let mut host = start_synced(self.testbed, Program::Beamline, 1)?.remove(0);
             host.numbers::<0>(&format!("store {} {count}", database.url))?;
@@ -122,7 +122,7 @@ impl Timings<'_, '_> {
     fn k8s_check(&mut self) -> Result<(), Error> {
         let driver = std::env::current_exe()?;
         let path = driver.with_file_name("applications.yaml").display().to_string();
-        for (count, recorded) in [(10, 0.15), (2000, 0.3)] {
+        for (count, recorded) in [(10, 0.23), (2000, 0.5)] {
             std::fs::write(&path, String::from_iter((0..count).map(|id| APPLICATION.replace('#', &id.to_string()))))?;
             let ours = self.beamline(&["k8s", "check", &path]);
             let baseline = ("parsing the YAML", self.command(&driver, &["parse-yaml", &path]));
