@@ -26,7 +26,7 @@ const FORMAT: u8 = 1;
 /// The version in the header of an entity that has only saved its timers.
 pub(super) const NO_STATE: u16 = 0;
 
-/// Most states fit into a buffer of this size, so it need not grow.
+/// A state's buffer starts with this much room, so that a small state needs no reallocation.
 const USUAL_SIZE: usize = 512;
 
 /// The end of the saved form of an entity that must start at once. A state that happens to end like this only starts early.

@@ -86,7 +86,7 @@ impl ProcessTable {
         self.processes.pin().values().map(|process| process.memory()).sum()
     }
 
-    /// Adds up a number of each process. It stops at the first one that has none.
+    /// Sums `number` over all processes without copying the table. Returns `None` as soon as `number` does.
     pub(crate) fn try_sum(&self, number: impl Fn(&ProcessState) -> Option<u64>) -> Option<u64> {
         self.processes.pin().values().map(|process| number(process)).sum()
     }

@@ -160,7 +160,7 @@ impl<T: DeserializeOwned + Send + 'static> Calls<T> {
         }
     }
 
-    /// Is ready once each call has a result or a task.
+    /// Returns `Ready` once each call has a result or a task.
     fn poll_sent(&mut self, context: &Context<'_>) -> Poll<()> {
         for index in (0..self.sent.len()).rev() {
             let (_, attempt, _) = &mut self.sent[index];
