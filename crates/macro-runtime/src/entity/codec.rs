@@ -141,8 +141,7 @@ impl<E> Codec<E> {
             decoder.discard().map_err(describe)?;
             None
         };
-        let timers = if decoder.finish().is_ok() { Ok(Vec::new()) } else { read(&mut decoder).map_err(describe) };
-        Ok(Contents { state, timers })
+        Ok(Contents { state, timers: read_timers(&mut decoder) })
     }
 
     fn read_state(&self, decoder: &mut Decoder<'_>, version: u16) -> Result<E, String> {
@@ -204,6 +203,11 @@ pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
     let term =
         |saved: &[u8]| lossless::read_term(&mut Decoder::new(&split_header(&Bytes::copy_from_slice(saved)).1)).ok();
     one == other || (one.len() == other.len() && term(one).is_some_and(|one| Some(one) == term(other)))
+}
+
+/// This is not generic, so that its decoder is not compiled in the user's crate.
+fn read_timers(decoder: &mut Decoder<'_>) -> Result<Vec<SavedTimer>, String> {
+    if decoder.finish().is_ok() { Ok(Vec::new()) } else { read(decoder).map_err(describe) }
 }
 
 pub(super) fn append_timers(saved: &mut Vec<u8>, timers: &[SavedTimer], must_start: bool) -> Result<(), String> {

@@ -1,5 +1,6 @@
 //! Saves the entities of a kind when they move or rest, and restores them. Large states never hold a worker of the runtime.
 
+use std::any::Any;
 use std::future::pending;
 use std::panic::resume_unwind;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -131,17 +132,8 @@ impl<E: EntityType> Keeper<E> {
             return work(self);
         }
         let keeper = Arc::clone(self);
-        let permit = Arc::clone(&self.threads).acquire_owned().await;
-        let finished = spawn_blocking(move || {
-            let _permit = permit;
-            work(&keeper)
-        });
-        match finished.await {
-            Ok(result) => result,
-            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
-            // The runtime is shutting down.
-            Err(_) => pending().await,
-        }
+        let result = on_thread(Arc::clone(&self.threads), Box::new(move || Box::new(work(&keeper)))).await;
+        *result.downcast().expect("the thread returns the result of this work")
     }
 
     fn encode_default(&self) -> Option<Vec<u8>> {
@@ -182,6 +174,26 @@ impl<E: EntityType> Keeper<E> {
         }
         Ok(Some(saved))
     }
+}
+
+/// Does the work on one of these threads. It takes boxes, so that Tokio's task code is not compiled in the user's crate.
+fn on_thread(
+    threads: Arc<Semaphore>,
+    work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>,
+) -> StateFuture<Box<dyn Any + Send>> {
+    Box::pin(async move {
+        let permit = threads.acquire_owned().await;
+        let finished = spawn_blocking(move || {
+            let _permit = permit;
+            work()
+        });
+        match finished.await {
+            Ok(result) => result,
+            Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+            // The runtime is shutting down.
+            Err(_) => pending().await,
+        }
+    })
 }
 
 impl<E: EntityType> Format for Keeper<E> {

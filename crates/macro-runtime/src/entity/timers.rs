@@ -289,12 +289,22 @@ pub(super) fn restore<E: EntityType>(cx: &Context<E>, saved: Vec<SavedTimer>, lo
             Err(cause) => losses.timer(&format!("this release cannot read it: {cause}")),
         }
     }
+    resume(cx.scheduler(Duration::ZERO), E::TIMERS, inherited, losses);
+}
+
+/// Does the part of [`restore`] that does not depend on the entity's type. `known` has that type's timer methods.
+fn resume(
+    scheduler: Scheduler<'_>,
+    known: &[&'static str],
+    inherited: Vec<(&'static str, SavedTimer)>,
+    losses: &Losses,
+) {
     let methods = BTreeSet::from_iter(inherited.iter().map(|(method, _)| *method));
     let set_again =
-        BTreeSet::from_iter(lock(&cx.timers.0).iter().flat_map(|table| table.live()).map(|timer| timer.method));
+        BTreeSet::from_iter(lock(&scheduler.timers.0).iter().flat_map(|table| table.live()).map(|timer| timer.method));
     let mut requested = BTreeSet::new();
     for (method, timer) in inherited {
-        let first = E::TIMERS.iter().copied().find(|name| *name == timer.first).unwrap_or(method);
+        let first = known.iter().copied().find(|name| *name == timer.first).unwrap_or(method);
         // If the loop's first method is pending too, this timer is only something that the loop has set on its way.
         let stands_for_loop = timer.is_loop && !methods.contains(first);
         let successor = set_again.get(method).or_else(|| set_again.get(first).filter(|_| stands_for_loop));
@@ -307,10 +317,10 @@ pub(super) fn restore<E: EntityType>(cx: &Context<E>, saved: Vec<SavedTimer>, lo
         } else {
             let lineage =
                 Lineage { first, is_loop: timer.is_loop, stay: timer.stay, moves: timer.moves.saturating_add(1) };
-            cx.scheduler(Duration::from_micros(timer.micros)).arm(method, timer.request, lineage);
+            Scheduler { delay: Duration::from_micros(timer.micros), ..scheduler }.arm(method, timer.request, lineage);
         }
     }
-    for timer in lock(&cx.timers.0).iter_mut().flat_map(|table| table.pending.values_mut()) {
+    for timer in lock(&scheduler.timers.0).iter_mut().flat_map(|table| table.pending.values_mut()) {
         if requested.contains(timer.method) {
             timer.lineage.stay = Stay::Always;
         }

@@ -156,8 +156,13 @@ impl<T: DeserializeOwned + Send + 'static> Calls<T> {
     fn add(&mut self, node: NodeName, request: Request) {
         match start(request) {
             State::Sent(request, attempt, started) => self.sent.push((request, attempt, started)),
-            state => _ = self.tasks.spawn(async move { (node, Call(state, UnseenWait::default()).await) }),
+            state => self.spawn(Box::pin(async move { (node, Call(state, UnseenWait::default()).await) })),
         }
+    }
+
+    /// It takes a box, because Tokio's task code is compiled for each type of future.
+    fn spawn(&mut self, call: Pin<Box<dyn Future<Output = NodeResult<T>> + Send>>) {
+        self.tasks.spawn(call);
     }
 
     /// Returns `Ready` once each call has a result or a task.
@@ -171,8 +176,8 @@ impl<T: DeserializeOwned + Send + 'static> Calls<T> {
                 Some(term) if term.len() <= MAX_SMALL_RESULT => {
                     self.results.push((node, read(&request, &attempt, term, started)));
                 }
-                Some(term) => _ = self.tasks.spawn(async move { (node, read(&request, &attempt, term, started)) }),
-                None => _ = self.tasks.spawn(async move { (node, run(request, Some(attempt), started).await) }),
+                Some(term) => self.spawn(Box::pin(async move { (node, read(&request, &attempt, term, started)) })),
+                None => self.spawn(Box::pin(async move { (node, run(request, Some(attempt), started).await) })),
             }
         }
         if self.sent.is_empty() { Poll::Ready(()) } else { Poll::Pending }
