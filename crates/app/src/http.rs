@@ -105,7 +105,7 @@ impl Http {
         let listener = match shared_port {
             Some(port) => {
                 port.probes.stop_listening();
-                log_address("HTTP", &port.listener);
+                log_address("HTTP", &port.listener, "/");
                 port.listener
             }
             None => self.ports.open_for_routes(node).await?,

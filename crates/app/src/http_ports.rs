@@ -80,7 +80,7 @@ impl HttpPorts {
         let is_shared = self.metrics_place() == MetricsPlace::WithRoutes;
         let interface = if is_shared { self.routes_interface() } else { self.interface(true) };
         let listener = listen(node, interface, port, port).await?;
-        log_address("metrics", &listener);
+        log_address("metrics", &listener, "/metrics");
         Ok(Some(listener))
     }
 
@@ -90,7 +90,7 @@ impl HttpPorts {
             Some(port) => listen(node, interface, port, port).await?,
             None => listen(node, interface, DEFAULT_PORT, DEFAULT_PORT + MAX_COPIES).await?,
         };
-        log_address("HTTP", &listener);
+        log_address("HTTP", &listener, "/");
         if self.reach == Reach::IfDeployed && self.flags.http_address.is_none() && interface != Interface::All {
             info!("HTTP stays on loopback, because the cookie is only in ~/.erlang.cookie; to open it, set PORT");
         }
@@ -137,9 +137,9 @@ async fn listen(node: &Node, interface: Interface, first: u16, last: u16) -> Res
     }
 }
 
-pub(crate) fn log_address(purpose: &str, listener: &TcpListener) {
+pub(crate) fn log_address(purpose: &str, listener: &TcpListener, path: &str) {
     if let Ok(address) = listener.local_addr() {
-        info!("serving {purpose} on http://{address}/");
+        info!("serving {purpose} on http://{address}{path}");
     }
 }
 

@@ -10,7 +10,9 @@ use test_support::{DEADLINE, wait_until};
 use crate::fixture::{FIXED_PORT, Fixture, read_all};
 
 pub(crate) fn request(app: &mut Fixture, port: &str, path: &str) -> io::Result<TcpStream> {
-    let mut stream = TcpStream::connect(app.wait_for(&format!("serving {port} on http://")).trim_end_matches('/'))?;
+    let url = app.wait_for(&format!("serving {port} on http://"));
+    let (address, _) = url.split_once('/').expect("the URL has a path");
+    let mut stream = TcpStream::connect(address)?;
     stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").as_bytes())?;
     Ok(stream)
 }
@@ -21,6 +23,16 @@ fn metrics_port_answers_during_the_set_up() -> io::Result<()> {
     app.wait_for("set up");
     assert!(read_all(request(&mut app, "metrics", "/metrics")?).starts_with("HTTP/1.1 200"));
     assert!(read_all(request(&mut app, "metrics", "/readyz")?).starts_with("HTTP/1.1 503"));
+    Ok(())
+}
+
+#[test]
+fn logged_url_of_the_metrics_serves_them() -> io::Result<()> {
+    let mut app = Fixture::start(&[("BEAMLINE_METRICS_PORT", "0")]);
+    let url = app.wait_for("serving metrics on http://");
+    let (_, path) = url.split_once('/').expect("the URL has a path");
+    let response = read_all(request(&mut app, "metrics", &format!("/{path}"))?);
+    assert!(response.starts_with("HTTP/1.1 200"), "{url}: {response}");
     Ok(())
 }
 
