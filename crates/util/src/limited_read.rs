@@ -30,7 +30,8 @@ pub fn stream(reader: impl Read, max_mib: u64) -> io::Result<Vec<u8>> {
 
 /// Converts what was read into text, byte for byte, for a format that prescribes UTF-8. Other files need `text::decode`.
 pub fn utf8(bytes: Vec<u8>) -> io::Result<String> {
-    String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the file is not valid UTF-8"))
+    let advice = "the file is not valid UTF-8; save it as UTF-8";
+    String::from_utf8(bytes).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, advice))
 }
 
 fn check_size(bytes: u64, max_mib: u64) -> io::Result<()> {

@@ -39,7 +39,10 @@ pub enum CookieError {
         mode: u32,
     },
     /// The cookie file contains invalid characters.
-    #[error("cookie file {} contains invalid characters; use one line of printable ASCII", .0.display())]
+    #[error(
+        "cookie file {} contains invalid characters; use one line of printable ASCII, without a byte order mark",
+        .0.display()
+    )]
     Characters(PathBuf),
     /// The cookie file is empty.
     #[error("cookie file {} is empty", .0.display())]
