@@ -71,7 +71,7 @@ pub(super) enum Failure {
     #[error("cannot send a stream of items to all replicas of {callee}")]
     SharedSource { callee: String },
     #[error("cannot decode the reply from {callee} on {node}")]
-    Reply { callee: String, node: NodeName, source: serde::Error },
+    InvalidReply { callee: String, node: NodeName, source: serde::Error },
 }
 
 /// `{Class, Reason, Stack}`.
@@ -134,7 +134,7 @@ impl CallFailure for ServiceError {
             Failure::Timeout { .. } => FailureKind::Timeout,
             Failure::ReplicaDown { .. } | Failure::Interrupted { .. } => FailureKind::NodeDown,
             Failure::Raised { .. } | Failure::Source { .. } => FailureKind::Fault,
-            Failure::Reply { .. } | Failure::OversizedReply { .. } => FailureKind::InvalidReply,
+            Failure::InvalidReply { .. } | Failure::OversizedReply { .. } => FailureKind::InvalidReply,
         }
     }
 

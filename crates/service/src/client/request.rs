@@ -355,7 +355,7 @@ impl Request {
     }
 
     pub(super) fn wrong_reply(&self, link: &Link, source: serde::Error) -> ServiceError {
-        Failure::Reply { callee: self.callee(), node: link.node.clone(), source }.into()
+        Failure::InvalidReply { callee: self.callee(), node: link.node.clone(), source }.into()
     }
 
     pub(super) fn timed_out(&self, link: &Link) -> ServiceError {
