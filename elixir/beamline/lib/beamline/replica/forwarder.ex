@@ -11,8 +11,9 @@ defmodule Beamline.Replica.Forwarder do
   # The last items of a burst wait for this many milliseconds.
   @hold_time 1
 
-  # `next` is the number of the first item that has not been passed on.
-  defstruct [:session, :id, :pace, :journal, :tables?, :must_announce?, next: 0]
+  # `next` is the number of the first item that has not been passed on. With `gap?`, the journal has items that must wait
+  # for a frame on its way here. The worker may have paused since, so the timer goes on.
+  defstruct [:session, :id, :pace, :journal, :tables?, :must_announce?, next: 0, gap?: false]
 
   @typedoc "A frame's kind, its number of items, and its term."
   @type message :: {:produced, id :: integer(), :item | :items, count :: non_neg_integer(), term :: iodata()}
@@ -43,7 +44,7 @@ defmodule Beamline.Replica.Forwarder do
   end
 
   defp await(forwarder) do
-    timeout = if Pace.read(forwarder.pace) == :holding, do: @hold_time, else: :infinity
+    timeout = if forwarder.gap? or Pace.read(forwarder.pace) == :holding, do: @hold_time, else: :infinity
 
     receive do
       message -> handle(message, forwarder)
@@ -89,7 +90,10 @@ defmodule Beamline.Replica.Forwarder do
     await(forwarder)
   end
 
-  defp recover(forwarder), do: forwarder.journal |> Journal.read(forwarder.next) |> pass_on_held(forwarder)
+  defp recover(forwarder) do
+    {held, gap?} = Journal.read(forwarder.journal, forwarder.next)
+    pass_on_held(held, %{forwarder | gap?: gap?})
+  end
 
   defp pass_on_held([], forwarder), do: forwarder
 

@@ -18,8 +18,8 @@ defmodule Beamline.Replica.Journal do
   @spec put(t(), non_neg_integer(), non_neg_integer(), term()) :: true
   def put(journal, place, number, item), do: :ets.insert(journal, {place, number, item})
 
-  @doc "Returns the items from this number up to the first gap, in reverse."
-  @spec read(t(), non_neg_integer()) :: list()
+  @doc "Returns the items from this number up to the first gap, in reverse, and whether any lie beyond that gap."
+  @spec read(t(), non_neg_integer()) :: {list(), boolean()}
   def read(journal, first) do
     journal
     |> :ets.select([{{:_, :"$1", :"$2"}, [{:>=, :"$1", first}], [{{:"$1", :"$2"}}]}])
@@ -28,5 +28,5 @@ defmodule Beamline.Replica.Journal do
   end
 
   defp until_gap([{number, item} | entries], number, items), do: until_gap(entries, number + 1, [item | items])
-  defp until_gap(_entries, _number, items), do: items
+  defp until_gap(entries, _number, items), do: {items, entries != []}
 end
