@@ -22,6 +22,8 @@ struct State {
     outages: BTreeMap<Host, Duration>,
     /// The writes that are stuck in the network. They arrive during later requests, long after their senders gave up.
     stuck: Vec<Write>,
+    /// How long each request and each response travels, unless that is random.
+    steady_delay: Option<Duration>,
 }
 
 struct Write {
@@ -36,6 +38,11 @@ pub(super) struct StoreClient(pub(super) Store, pub(super) Host);
 impl Store {
     pub(super) fn cut_off(&self, host: Host, duration: Duration) {
         lock(&self.0).outages.insert(host, now() + duration);
+    }
+
+    #[cfg(test)]
+    pub(super) fn set_steady_delay(&self, delay: Duration) {
+        lock(&self.0).steady_delay = Some(delay);
     }
 
     pub(super) fn had_outage_within(&self, time: Duration) -> bool {
@@ -62,7 +69,8 @@ impl State {
 impl StoreClient {
     /// Waits for a request or a response to travel, and returns whether it arrived.
     pub(super) async fn travel(&self) -> bool {
-        sleep(random_millis(0..=5)).await;
+        let steady_delay = lock(&self.0.0).steady_delay;
+        sleep(steady_delay.unwrap_or_else(|| random_millis(0..=5))).await;
         let mut state = lock(&self.0.0);
         if let Some(write) = state.stuck.pop_if(|_| rand::random_ratio(1, 10)) {
             state.apply(write);
