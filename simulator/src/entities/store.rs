@@ -22,7 +22,7 @@ struct State {
     outages: BTreeMap<Host, Duration>,
     /// The writes that are stuck in the network. They arrive during later requests, long after their senders gave up.
     stuck: Vec<Write>,
-    /// How long each request and each response travels, unless that is random.
+    /// How long each request and each response travels. Without it, each takes a random 0 to 5 ms.
     steady_delay: Option<Duration>,
 }
 
