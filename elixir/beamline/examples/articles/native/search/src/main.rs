@@ -62,7 +62,7 @@ impl Search {
         let query = index.parser.parse_query(&query)?;
         let searcher = index.reader.searcher();
         let mut texts = Vec::new();
-        for (_score, address) in searcher.search(&query, &TopDocs::with_limit(MAX_RESULTS))? {
+        for (_score, address) in searcher.search(&query, &TopDocs::with_limit(MAX_RESULTS).order_by_score())? {
             let document: TantivyDocument = searcher.doc(address)?;
             texts.extend(document.get_first(index.text).and_then(|value| value.as_str()).map(str::to_owned));
         }
