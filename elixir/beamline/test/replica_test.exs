@@ -17,7 +17,12 @@ defmodule Beamline.ReplicaTest do
       |> Stream.each(fn {number, text} -> if byte_size(text) > 1000, do: send(observer, {:made, number}) end)
     end
 
-    def bursts(observer), do: Stream.flat_map([1, 3, 100, 5000, 1], &(wait(observer) && List.duplicate(&1, &1)))
+    def bursts(observer) do
+      Stream.flat_map([1, 3, 100, 5000, 1], fn count ->
+        wait(observer)
+        List.duplicate(count, count)
+      end)
+    end
 
     def hesitant(count), do: Stream.each(1..count, &if(rem(&1, 23) == 0, do: Process.sleep(rem(&1, 5))))
     def broken(count, ending), do: Stream.each(1..(count + 1), &if(&1 > count, do: break(ending)))

@@ -98,7 +98,10 @@ defmodule Beamline.ServiceTest do
 
     pausing =
       Stream.each(1..100, fn number ->
-        if number == 50, do: send(me, :halfway) && assert_receive(:continue)
+        if number == 50 do
+          send(me, :halfway)
+          assert_receive :continue
+        end
       end)
 
     Enum.reduce(1..2, first, fn _, old ->
