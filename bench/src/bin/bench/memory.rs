@@ -33,7 +33,7 @@ pub fn stable_rss(id: u32) -> Option<f64> {
 pub fn memory(testbed: &Testbed, options: &Options, results: &mut ResultsSection) -> Result<(), Error> {
     let count = if options.quick { 50 } else { 200 };
     let rivals = [
-        ("Beamline", Program::Beamline),
+        ("Beamline", Program::Node),
         ("OTP", Program::Otp),
         ("tonic, server", Program::Tonic),
         ("ractor_cluster", Program::Ractor),
@@ -50,7 +50,7 @@ pub fn memory(testbed: &Testbed, options: &Options, results: &mut ResultsSection
         let threads = status(node.id(), "Threads:");
         let mut per_connection = None;
         // Connect hidden nodes from one Beamline process, so that both servers handle the same clients.
-        if matches!(program, Program::Beamline | Program::Otp) {
+        if matches!(program, Program::Node | Program::Otp) {
             let arguments = ["many", &count.to_string(), &node.address];
             let many = testbed.start(Program::Beamline, &arguments, None, Network::Loopback)?;
             per_connection =
@@ -58,7 +58,7 @@ pub fn memory(testbed: &Testbed, options: &Options, results: &mut ResultsSection
             drop(many);
         }
         match program {
-            Program::Beamline => ours = [before, per_connection],
+            Program::Node => ours = [before, per_connection],
             Program::Otp => otp = [before, per_connection],
             _ => {}
         }

@@ -25,6 +25,8 @@ const REPLY_PREFIXES: [&str; 7] = ["ready", "calls", "oneway", "connect", "full"
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Program {
     Beamline,
+    /// A Beamline node without the code of the workloads.
+    Node,
     Otp,
     /// An OTP node with the Mix package and the workloads, whose schedulers do not spin.
     Elixir,
@@ -163,6 +165,7 @@ impl Testbed {
             Program::Beamline | Program::Otp | Program::Elixir | Program::GenStage | Program::Phoenix => {
                 "rival_beamline"
             }
+            Program::Node => "rival_node",
             Program::Std => "rival_std",
             Program::Tokio => "rival_tokio",
             Program::Tonic => "rival_tonic",
