@@ -34,7 +34,7 @@ defmodule Beamline.ExampleTest do
     for path <- ~w(native/search/src test), do: File.cp_r!("#{example}/#{path}", "#{app}/#{path}")
 
     File.rename!("#{folder}/old", "#{folder}/new")
-    assert run("#{folder}/new", "mix", ~w(test), "test") =~ "4 tests, 0 failures"
+    assert run("#{folder}/new", "mix", ~w(test), "test") =~ ~r/4 tests, 0 failures|Result: 4 passed/
     run("#{folder}/new", "mix", ~w(release), "prod")
     File.rename!("#{folder}/new/_build/prod/rel/all", "#{folder}/release")
     File.rm_rf!("#{folder}/new")
