@@ -1,4 +1,4 @@
-//! The line protocol that all rivals implement on stdin and stdout, so that one driver can measure programs in any
+//! The line protocol that the rivals implement on stdin and stdout, so that one driver can measure programs in any
 //! language.
 //!
 //! `RIVAL serve` prints `ready ADDRESS` and serves until its stdin closes. `RIVAL client ADDRESS` connects, prints

@@ -72,7 +72,7 @@ pub fn memory(testbed: &Testbed, options: &Options, results: &mut ResultsSection
     }
     results.append(&format!("{count} idle connections.\n\n{}", table.finish()));
     let [node, connection] = [0, 1].map(|column| Some(otp[column]? / ours[column]?));
-    results.check("OTP's idle node vs ours", node, 6.0);
+    results.check("OTP's idle node vs ours", node, 6.2);
     results.check("OTP's idle connection vs ours", connection, 3.1);
     Ok(())
 }
