@@ -9,7 +9,7 @@ mod sql;
 mod tables;
 mod transfers;
 
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use beamline::node::Epmd;
 use beamline::node::epmd::{Auto, Daemon};
@@ -47,6 +47,12 @@ fn median(values: impl IntoIterator<Item = f64>) -> f64 {
     values[values.len() / 2]
 }
 
+/// Runs a part that reports the memory of its whole process, which earlier parts would have raised.
+fn run_in_own_process(part: &str) -> Result<(), Error> {
+    let status = Command::new(std::env::current_exe()?).arg(part).status()?;
+    if status.success() { Ok(()) } else { Err(format!("the part `{part}` failed with {status}").into()) }
+}
+
 #[tokio::main]
 async fn main() -> Result<ExitCode, Error> {
     let mut parts = Vec::from_iter(std::env::args().skip(1));
@@ -60,12 +66,13 @@ async fn main() -> Result<ExitCode, Error> {
         parts = ["transfers", "costs", "tables", "jobs", "backlog", "alarms"].map(str::to_owned).into();
     }
     let mut floors = Floors::default();
-    for part in parts {
+    for part in &parts {
         match part.as_str() {
             "transfers" => transfers::run(&Database::start()?, &mut floors).await?,
             "costs" => costs::run(&Database::start()?, &mut floors).await?,
             "tables" => tables::run(&Database::start()?, &mut floors).await?,
             "jobs" => jobs::run(&Database::start()?, &mut floors).await?,
+            "backlog" if parts.len() > 1 => run_in_own_process(part)?,
             "backlog" => jobs::backlog(&Database::start()?).await?,
             "alarms" => alarms::run(&Database::start()?).await?,
             _ => {
