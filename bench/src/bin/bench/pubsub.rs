@@ -49,7 +49,7 @@ pub fn pubsub(testbed: &Testbed, options: &Options, results: &mut ResultsSection
     table.row(&["Phoenix.PubSub".to_owned(), rate(median_of(|round| round.1))]);
     results.append(&table.finish());
     let ratio = median_of(|(ours, theirs)| Some(ours / (*theirs)?));
-    results.check("vs Phoenix.PubSub", ratio, 3.2);
+    results.check("vs Phoenix.PubSub", ratio, 4.4);
     beamline.iter_mut().chain(phoenix.iter_mut().flatten()).for_each(Peer::kill);
     Ok(())
 }
