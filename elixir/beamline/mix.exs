@@ -4,7 +4,7 @@ defmodule Beamline.MixProject do
   def project do
     [
       app: :beamline,
-      version: "0.1.7",
+      version: "0.1.8",
       elixir: "~> 1.14",
       xref: xref(),
       test_ignore_filters: [&String.starts_with?(&1, "test/activity/")],
