@@ -12,7 +12,7 @@ mod parts;
 mod protocol;
 
 use bytes::Bytes;
-use frame::{Body, FailureFrame, Headers, Kind, RequestHead, Wait};
+use frame::{Body, FailureFrame, Headers, RequestHead, Wait};
 use parts::{Assembly, Position};
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
@@ -23,7 +23,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         assert_eq!([&head.encode()[..], &Body::start(body.id, body.trace.as_deref()), &body.term].concat(), data);
     }
     let _ = Headers::split(&mut payload);
-    let _ = [Kind::Fail, Kind::Failure].map(|kind| FailureFrame::read(kind, data));
+    let _ = FailureFrame::read(data);
     if let Ok((number, id, wait)) = Wait::read(data) {
         assert!(data.starts_with(&wait.encode(number, &Body::start(id, None))));
     }

@@ -57,8 +57,7 @@ pub(crate) enum Kind {
     Fetch = 4,
     /// A request's number as 64 bits, and its reply.
     Return = 5,
-    /// A `Failure` with only a code and a text, with which a host of 0.1.6 answers a `Fetch`.
-    Fail = 6,
+    // Earlier releases have used the code 6.
     /// No payload. The host answers with the same frame, after all its rejections in that lane.
     Flush = 7,
     /// No payload. The host answers with the same frame.
@@ -81,8 +80,8 @@ impl Kind {
     pub(crate) fn from_code(code: u8) -> Option<Kind> {
         use Kind::*;
         let kinds =
-            [Announce, Call, Cast, Fetch, Return, Fail, Flush, Probe, Request, Failure, Unknown, Wait, Detach, Sample];
-        kinds.get(usize::from(code).checked_sub(1)?).copied()
+            [Announce, Call, Cast, Fetch, Return, Flush, Probe, Request, Failure, Unknown, Wait, Detach, Sample];
+        kinds.into_iter().find(|kind| *kind as u8 == code)
     }
 
     /// Tells an outbox which frames it can drop when their caller has given up.
@@ -115,8 +114,8 @@ pub(crate) enum FailureCode {
     TooLarge = 8,
 }
 
-/// `<<number::64, code::8, may_have_run::8, size::16, text::binary-size(size), details::binary>>`, or in a `Fail`
-/// `<<number::64, code::8, text::binary>>`. The details can start with `<<size::16, cause::binary-size(size)>>`.
+/// `<<number::64, code::8, may_have_run::8, size::16, text::binary-size(size), details::binary>>`.
+/// The details can start with `<<size::16, cause::binary-size(size)>>`.
 #[derive(Debug, PartialEq)]
 pub(crate) struct FailureFrame {
     pub(crate) number: u64,
@@ -140,21 +139,16 @@ impl FailureFrame {
     }
 
     /// A code from a later release becomes the closest one that agrees on whether the request may have run.
-    pub(crate) fn read(kind: Kind, mut payload: &[u8]) -> Result<FailureFrame, ProtocolError> {
+    pub(crate) fn read(mut payload: &[u8]) -> Result<FailureFrame, ProtocolError> {
         use FailureCode::*;
         let number = split_number(&mut payload)?;
         let code = split_byte(&mut payload)?;
-        let mut fallback = Exited;
-        let mut cause = String::new();
-        if kind == Kind::Failure {
-            fallback = if split_byte(&mut payload)? == 0 { NotUnderstood } else { Exited };
-            let text = split_short(&mut payload)?;
-            cause = String::from_utf8_lossy(split_short(&mut payload).unwrap_or_default()).into_owned();
-            payload = text;
-        }
+        let fallback = if split_byte(&mut payload)? == 0 { NotUnderstood } else { Exited };
+        let text = String::from_utf8_lossy(split_short(&mut payload)?).into_owned();
+        let cause = String::from_utf8_lossy(split_short(&mut payload).unwrap_or_default()).into_owned();
         let known = [Moved, Overloaded, NotUnderstood, StartFailed, Exited, Expired, Cycle, TooLarge];
         let code = known.into_iter().find(|known| *known as u8 == code).unwrap_or(fallback);
-        Ok(FailureFrame { number, code, text: String::from_utf8_lossy(payload).into_owned(), cause })
+        Ok(FailureFrame { number, code, text, cause })
     }
 }
 
@@ -364,7 +358,7 @@ mod tests {
             let mut payload = Bytes::from(payload);
             let _ = Body::read(&payload);
             let _ = Wait::read(&payload);
-            let _ = FailureFrame::read(Kind::Failure, &payload);
+            let _ = FailureFrame::read(&payload);
             let _ = Headers::split(&mut payload);
             let _ = RequestHead::split(&mut payload);
         }
@@ -380,22 +374,15 @@ mod tests {
         fn failure_round_trips(number: u64, text: String, cause: String) {
             let encoded = FailureFrame::encode(number, FailureCode::Moved, &text, &cause);
             let expected = FailureFrame { number, code: FailureCode::Moved, text, cause };
-            assert_eq!(FailureFrame::read(Kind::Failure, &encoded), Ok(expected));
+            assert_eq!(FailureFrame::read(&encoded), Ok(expected));
         }
-    }
-
-    #[test]
-    fn fail_has_only_a_code_and_a_text() {
-        let expected =
-            FailureFrame { number: 5, code: FailureCode::Moved, text: "no".to_owned(), cause: String::new() };
-        assert_eq!(FailureFrame::read(Kind::Fail, b"\0\0\0\0\0\0\0\x05\x01no"), Ok(expected));
     }
 
     #[test]
     fn unknown_failure_still_says_whether_the_request_ran() {
         for (may_have_run, expected) in [(0, FailureCode::NotUnderstood), (1, FailureCode::Exited)] {
             let payload = [&[0; 8][..], &[99, may_have_run, 0, 2], b"no", b"details"].concat();
-            let failure = FailureFrame::read(Kind::Failure, &payload).unwrap();
+            let failure = FailureFrame::read(&payload).unwrap();
             assert_eq!((failure.code, failure.text.as_str()), (expected, "no"));
         }
     }

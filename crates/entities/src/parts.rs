@@ -16,20 +16,19 @@ use crate::protocol::States;
 pub(crate) struct Position {
     /// The number of whole states that the receiver has.
     states: u64,
-    /// The bytes that it has of the next one. A receiver that leaves this out only gets whole states, and a sender that
-    /// ignores it only sends such.
-    offset: Option<u64>,
+    /// The bytes that it has of the next one.
+    offset: u64,
 }
 
 impl Position {
-    pub(crate) const START: Position = Position { states: 0, offset: Some(0) };
+    pub(crate) const START: Position = Position { states: 0, offset: 0 };
 
     pub(crate) fn encode(self) -> Vec<u8> {
-        [self.states].into_iter().chain(self.offset).flat_map(u64::to_be_bytes).collect()
+        [self.states, self.offset].into_iter().flat_map(u64::to_be_bytes).collect()
     }
 
     pub(crate) fn read(mut payload: &[u8]) -> Result<Position, ProtocolError> {
-        Ok(Position { states: split_number(&mut payload)?, offset: payload.try_get_u64().ok() })
+        Ok(Position { states: split_number(&mut payload)?, offset: split_number(&mut payload)? })
     }
 
     /// Returns the part of about `size` bytes that begins here, or `None` if the states have no such position.
@@ -38,10 +37,10 @@ impl Position {
         states: impl Iterator<Item = (&'a Arc<str>, &'a Bytes)>,
         size: usize,
     ) -> Option<Vec<u8>> {
-        let mut offset = usize::try_from(self.offset.unwrap_or(0)).ok()?;
+        let mut offset = usize::try_from(self.offset).ok()?;
         let mut part = Vec::new();
         for (id, state) in states.skip(usize::try_from(self.states).ok()?) {
-            let mut rest = state.get(offset..).filter(|rest| offset == 0 || !rest.is_empty())?;
+            let rest = state.get(offset..).filter(|rest| offset == 0 || !rest.is_empty())?;
             let room = size.saturating_sub(part.len());
             if rest.len() >= room && !part.is_empty() {
                 break;
@@ -50,10 +49,7 @@ impl Position {
                 put_short(&mut part, id.as_bytes());
                 part.put_u32(state.len() as u32);
             }
-            if self.offset.is_some() {
-                rest = &rest[..rest.len().min(room.max(1))];
-            }
-            part.put_slice(rest);
+            part.put_slice(&rest[..rest.len().min(room.max(1))]);
             offset = 0;
         }
         Some(part)
@@ -76,7 +72,7 @@ struct Unfinished {
 impl Assembly {
     pub(crate) fn position(&self) -> Position {
         let offset = self.unfinished.as_ref().map_or(0, |state| state.bytes.len());
-        Position { states: self.states.len() as u64, offset: Some(offset as u64) }
+        Position { states: self.states.len() as u64, offset: offset as u64 }
     }
 
     pub(crate) fn add(&mut self, mut part: &[u8]) -> Result<(), ProtocolError> {
@@ -157,13 +153,6 @@ mod tests {
             let states = states_of([("a".to_owned(), vec![1, 2])].into());
             let _ = Position::read(&bytes).map(|position| position.part(states.iter(), 10));
         }
-    }
-
-    #[test]
-    fn receiver_without_an_offset_gets_whole_states() {
-        let states = states_of([("a".to_owned(), b"12345".into()), ("b".to_owned(), b"6".into())].into());
-        let part = |skipped: u64| Position::read(&skipped.to_be_bytes()).unwrap().part(states.iter(), 2).unwrap();
-        assert_eq!([0, 1, 2].map(part), [&b"\0\x01a\0\0\0\x0512345"[..], b"\0\x01b\0\0\0\x016", b""]);
     }
 
     #[test]

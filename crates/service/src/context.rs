@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::flow::{Intake, Producer};
 use crate::frame;
+use crate::level::Level;
 use crate::resource::Holder;
 
 /// The way from running functions to their callers: the pipe of a port, or the channel of a session.
@@ -28,11 +29,6 @@ pub(crate) trait Output: Send + Sync + 'static {
 
     /// Returns whether the other end is still there.
     fn is_open(&self) -> bool;
-
-    /// Returns whether the other end passes `ITEMS` frames on to a caller that asks for them.
-    fn carries_lists(&self) -> bool {
-        true
-    }
 }
 
 /// A port or a node that can deliver the messages that are sent outside a call.
@@ -54,6 +50,8 @@ pub(crate) fn add_messenger(messenger: Weak<dyn Messenger>) {
 /// The other end of a port or a session.
 pub(crate) struct Caller {
     pub(crate) output: Arc<dyn Output>,
+    /// The level of the client or the VM.
+    pub(crate) level: Level,
     /// `None` if it cannot receive resources.
     pub(crate) holder: Option<Holder>,
     /// The node that runs its calls, or `None` in a port.

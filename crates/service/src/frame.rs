@@ -7,10 +7,10 @@
 //!
 //! | kind | from | payload |
 //! | --- | --- | --- |
-//! | 2 `CALL`, 3 `STREAM` | client | `<<Milliseconds:32, Size:16, Trace:Size/binary, Term/binary>>`. The term is `{Function, Arguments}`, and 0 ms means no deadline. The trace is empty or an encoded carrier. A stream's last argument is `#{beamline_sink => Integer}`, with `lists => true` if the client reads `ITEMS`. If `READY` has `hints => true`, a call can have a [hint](split_hint) before its term. |
-//! | 4 `DEMAND` | client | how many more items the stream may send, up to 255. After an `ITEMS` frame, it is `{Items, Bytes}`, without that limit. |
+//! | 2 `CALL`, 3 `STREAM` | client | `<<Milliseconds:32, Size:16, Trace:Size/binary, Term/binary>>`. The term is `{Function, Arguments}`, and 0 ms means no deadline. The trace is empty or an encoded carrier. A stream's last argument is `#{beamline_sink => Integer, lists => true}`. A call can have a [hint](split_hint) before its term. |
+//! | 4 `DEMAND` | client | how much more the stream may send, as `{Items, Bytes}`. A stream's first demand is only the number of items, up to 255. |
 //! | 5 `CANCEL` | client | ignored. A cancelled or expired call gets no reply, even if it runs on. |
-//! | 7 `READY` | replica | `#{idempotent => [{Function, Arity}]}`, where a stream's arity includes its last argument. It is sent again if the functions change. An Elixir replica lists its functions' own arities, and repeats them under `idempotent_without_sink`, which takes precedence. |
+//! | 7 `READY` | replica | `#{idempotent => [{Function, Arity}], hints => true}`, where a stream's arity includes its last argument. It is sent again if the functions change. An Elixir replica lists its functions' own arities, and repeats them under `idempotent_without_sink`, which takes precedence. |
 //! | 9 `RETURN`, 11 `ITEM` | replica | the value |
 //! | 10 `RAISE` | replica | `{Class, Reason, Stack}` |
 //! | 12 `MESSAGE` | replica | `{Pid, Message}`, which the client delivers |
@@ -22,7 +22,7 @@
 //! | 22 `ITEMS` | replica | a list of items, which can be packed like a reply. Only a stream's first frame can have an empty one. If the placeholder has `tables => true`, an Elixir replica can send maps with the same keys in the form of `Beamline.Table`. |
 //! | 23 `END` | both | ignored. From a client, it follows the last item for a source. From a replica, it says that the method has waited too long for one. |
 //!
-//! A call with a source has [`SOURCE_SUFFIX`] after its function's name, which a replica without sources does not understand. One argument is
+//! A call with a source has [`SOURCE_SUFFIX`] after its function's name, which an Elixir replica does not understand. One argument is
 //! `#{beamline_source => 0}`, and the time in its header is how long the method waits for each item. `DEMAND` then also goes to the client, and
 //! `ITEM` and `ITEMS` to the replica. A demand for nothing shows that the method makes progress.
 //!

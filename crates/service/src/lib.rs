@@ -10,6 +10,7 @@
 // | `flow` | the windows and batches of streams |
 // | `channel` | batches of frames between two processes |
 // | `frame` | the frames themselves |
+// | `level` | which of them a peer knows |
 //
 // # How a service is called
 //
@@ -39,6 +40,7 @@ mod client;
 mod context;
 mod flow;
 mod frame;
+mod level;
 mod packing;
 #[cfg(all(feature = "port", unix))]
 pub mod port;
@@ -62,11 +64,14 @@ pub use source::{ItemSource, SourceError};
 #[doc(hidden)]
 pub mod internal {
 
-    pub use crate::channel::{Channel, Endpoint, Inbox, Outbox, Oversized, ProtocolError, Role, listen, set_listed};
+    pub use crate::channel::{
+        Channel, Endpoint, Inbox, Outbox, Oversized, Peer, ProtocolError, Role, listen, set_listed,
+    };
     pub use crate::client::chance::seed_choices;
     pub use crate::client::round_trip::{RoundTrip, hint_for};
     pub use crate::client::upload::Feed;
     pub use crate::context::{call_timeout, mark_service};
+    pub use crate::level::{LEVEL_NAMED, Level, OUTDATED, report_outdated};
     pub use crate::packing::{Unpacked, Unpacker};
     pub use crate::replica::{MAX_INLINE_SIZE, serve_forwarder};
     pub use crate::source::SourcePlaceholder;

@@ -22,6 +22,7 @@ use crate::channel::ProtocolError;
 use crate::context::{CallContext, CallTime, Caller, Output};
 use crate::flow::{Batch, Demand, Direction, Intake, Producer};
 use crate::frame::Frame;
+use crate::level::Level;
 use crate::packing::ReplyForm;
 use crate::resource::Holder;
 use crate::{HashMap, frame};
@@ -104,8 +105,13 @@ impl Job {
 
 impl RunningCalls {
     /// Creates the table. Items and messages go to `output`, and resources to `holder`. A port has no `node`.
-    pub(crate) fn new(output: Arc<dyn Output>, holder: Option<Holder>, node: Option<Node>) -> RunningCalls {
-        RunningCalls { caller: Arc::new(Caller { output, holder, node }), table: Arc::default() }
+    pub(crate) fn new(
+        output: Arc<dyn Output>,
+        level: Level,
+        holder: Option<Holder>,
+        node: Option<Node>,
+    ) -> RunningCalls {
+        RunningCalls { caller: Arc::new(Caller { output, level, holder, node }), table: Arc::default() }
     }
 
     /// Gives a call its context. A stream starts without demand. With a source, the `time` applies to each item.

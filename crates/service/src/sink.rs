@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
 use crate::context::CallContext;
+use crate::level::{LEVEL_NAMED, OUTDATED};
 
 /// The sending end of a stream. A function that takes it as its last argument is a lazy stream in Elixir, and a
 /// [`CallStream`](crate::CallStream) in Rust. The stream ends when the function returns, with an error if it returns
@@ -25,7 +26,7 @@ use crate::context::CallContext;
 /// });
 /// ```
 #[derive(Clone, Deserialize)]
-#[serde(from = "Placeholder")]
+#[serde(try_from = "Placeholder")]
 pub struct Sink {
     call: Option<Arc<CallContext>>,
 }
@@ -35,20 +36,23 @@ pub struct Sink {
 #[serde(rename = "Sink")]
 pub(crate) struct Placeholder {
     pub(crate) beamline_sink: u64,
-    /// Whether the caller reads `ITEMS` frames.
+    /// A replica or a program of 0.1.7 only sends `ITEMS` frames if this is set.
     #[serde(default)]
     pub(crate) lists: bool,
 }
 
-impl From<Placeholder> for Sink {
-    fn from(placeholder: Placeholder) -> Sink {
+impl TryFrom<Placeholder> for Sink {
+    type Error = String;
+
+    fn try_from(placeholder: Placeholder) -> Result<Sink, String> {
         let call = CallContext::current();
-        if placeholder.lists
-            && let Some(producer) = call.as_ref().and_then(|call| call.producer.as_ref())
-        {
-            producer.use_lists();
+        let may_be_outdated =
+            call.as_ref().is_some_and(|call| call.producer.is_some() && call.caller.level < LEVEL_NAMED);
+        // Such a caller would ignore the `ITEMS` frames, and take the stream for an empty one.
+        if may_be_outdated && !placeholder.lists {
+            return Err(format!("the caller {OUTDATED}"));
         }
-        Sink { call }
+        Ok(Sink { call })
     }
 }
 

@@ -208,14 +208,14 @@ defmodule BeamlineTest do
 
     lone = %{1 => {:cancelled, 0}}
     both = Map.put(lone, 2, {self(), make_ref()})
-    assert {:ok, stall} = Stall.check(Stall.new(nil, 5), lone, 60_000)
+    assert {:ok, stall} = Stall.check(Stall.new(nil), lone, 60_000)
     assert Stall.check(stall, lone, 300_001) == :stuck
     assert {:ok, stall} = Stall.check(stall, both, 61_000)
     assert {:ok, stall} = Stall.check(stall, both, 66_000)
     assert Stall.check(stall, both, 66_001) == :stuck
 
-    for stall <- [Stall.new(nil, 4), Stall.new(5000, 5)], do: assert(Stall.check(stall, lone, 5001) == :stuck)
-    for limit <- [:infinity, 600_000], do: assert({:ok, _} = Stall.check(Stall.new(limit, 5), both, 400_000))
+    assert Stall.check(Stall.new(5000), lone, 5001) == :stuck
+    for limit <- [:infinity, 600_000], do: assert({:ok, _} = Stall.check(Stall.new(limit), both, 400_000))
   end
 
   test "a program that is stopped finishes its abandoned calls", %{me: me, server: server} do
@@ -252,20 +252,6 @@ defmodule BeamlineTest do
     assert_receive :started
     Process.exit(server, :kill)
     wait_until(fn -> not signal(os_pid, 0) end)
-  end
-
-  @tag :tmp_dir
-  test "turns away a program of a release before 0.1.6", %{tmp_dir: folder} do
-    stop_supervised!(Fixture)
-    program = Path.join(folder, "program")
-    File.write!(program, ~s(#!/bin/sh\ncat "$0.output"\nexec sleep 1\n))
-    File.chmod!(program, 0o755)
-
-    for ready <- [nil, %{protocol: 3, packing: 1, newest_packing: 2, modules: [Fixture]}] do
-      File.write!(program <> ".output", ["\0beamline\0", 1, Beamline.Frame.encode(:ready, 0, ready)])
-      assert {:error, {{:program_failed, message}, _child}} = start_supervised(spec(program: program))
-      assert message =~ "its release is too old; use the same Beamline version"
-    end
   end
 
   test "explains why a program cannot start" do

@@ -9,7 +9,7 @@ defmodule Beamline.ForwarderTest do
   # The test is both the worker and the session.
   test "held items follow a frame that was on its way when the timer fired" do
     pace = Pace.new()
-    {forwarder, journal} = Forwarder.start(%{session: self(), id: 7, pace: pace}, %{lists: true})
+    {forwarder, journal} = Forwarder.start(%{session: self(), id: 7, pace: pace}, %{beamline_sink: 7})
     Journal.put(journal, 0, 2, :held)
     Pace.hold(pace)
     send(forwarder, {:list, 0, 1, Table.encode_reversed([:first], false)})

@@ -28,12 +28,10 @@ defmodule Beamline.OldProgramTest do
     assert Beamline.call(Fixture, :divide, [6, 3]) == 2
   end
 
-  test "it streams to a generated module, and does not understand a call with a source" do
+  test "it streams to and from a generated module" do
     start([])
     assert [%Fixture.Order{id: 1}] = Enum.to_list(Fixture.Orders.once(%Fixture.Order{id: 1}))
-    numbers = Beamline.SourceTests.numbers(self())
-    assert {:error, %{kind: :not_understood, did_run: :no}} = Fixture.Orders.sum_slowly(numbers, on_failure: :return)
-    refute_received {:cleaned_up, _taken}
+    assert Fixture.Orders.sum_slowly(1..100) == 5050
   end
 
   test "it refuses calls that cannot finish in time, and recovers" do
@@ -46,6 +44,6 @@ defmodule Beamline.OldProgramTest do
     start_node(:"parent@127.0.0.1")
     start(name: :old, module: Fixture, pool_size: 2, node: :rust)
     assert Beamline.call(Fixture, :divide, [6, 3], to: :old) == 2
-    wait_until(fn -> Enum.sort(Node.list()) == [:"rust_1@127.0.0.1", :"rust_2@127.0.0.1"] end)
+    wait_until(fn -> Enum.sort(Node.list(:connected)) == [:"rust_1@127.0.0.1", :"rust_2@127.0.0.1"] end)
   end
 end

@@ -54,14 +54,13 @@ defmodule Beamline.RulesTest do
   end
 
   defp read({:first, time}, reader), do: %{reader | window: Window.new(0, time), now: time}
-  defp read({:lists, _one}, reader), do: %{reader | window: Window.record_frame(reader.window, :items, 2)}
   defp read({setting, value}, reader) when setting in [:size, :gap], do: %{reader | setting => value}
   defp read({_how, 0}, reader), do: reader
 
   defp read({how, count}, reader) do
     now = reader.now + reader.gap
     window = if how == :await, do: Window.record_wait(reader.window), else: reader.window
-    {_demand, window} = window |> Window.record_frame(:item, reader.size) |> Window.record_items(1, fn -> now end)
+    {_demand, window} = window |> Window.record_frame(reader.size) |> Window.record_items(1, fn -> now end)
     read({how, count - 1}, %{reader | window: window, now: now})
   end
 
@@ -289,7 +288,7 @@ defmodule Beamline.RulesTest do
   end
 
   defp open(description, next, delay \\ 0) do
-    assert_receive {:beamline_open, 1, client}
+    assert_receive {:beamline_open, _level, client}
     send(client, {:beamline_session, 1, self(), 7})
     send(client, {7, Frame.encode(:ready, 0, description)})
     serve(client, next, delay)

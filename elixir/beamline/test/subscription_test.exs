@@ -15,11 +15,7 @@ defmodule Beamline.SubscriptionTest do
 
     def call(_id, {:beamline_stored_v1, {:many_events, cursor, :terms, count}}) do
       send(Beamline.SubscriptionTest, {:asked, {cursor, count}, self()})
-
-      receive do
-        {:answer, :rejection} -> :erlang.error({:entity, :not_understood, "an unknown request"})
-        {:answer, answer} -> answer
-      end
+      receive do: ({:answer, answer} -> answer)
     end
   end
 
@@ -107,7 +103,7 @@ defmodule Beamline.SubscriptionTest do
     assert_receive {:asked, "64-a", _worker}
   end
 
-  test "a quick reader asks for more, and for an ordinary page if its host rejects that" do
+  test "a quick reader asks for more, and a slow one for an ordinary page" do
     page = fn place -> Task.async(fn -> EventPages.next(place, {Host, "1"}, :terms, []) end) end
     # A time in the future makes the reader quick, however slow the machine is.
     quick = &%{&1 | arrived: &1.arrived + 600_000}
@@ -119,8 +115,7 @@ defmodule Beamline.SubscriptionTest do
     answer({"64-a", 128}, {:ok, events(65..192)})
     {_events, place} = Task.await(task, :infinity)
     task = page.(quick.(place))
-    answer({"192-a", 256}, :rejection)
-    answer("192-a", {:ok, events(193..256)})
+    answer({"192-a", 256}, {:ok, events(193..256)})
     {events, place} = Task.await(task, :infinity)
     assert events == events(193..256)
 

@@ -75,10 +75,8 @@ impl Link {
                 Some(Kind::Return) => {
                     wakers.extend(routes.returned(self.id, frame::split_number(&mut payload)?, payload))
                 }
-                Some(kind @ (Kind::Fail | Kind::Failure)) => {
-                    routes.on_failure(self.id, FailureFrame::read(kind, &payload)?)
-                }
-                Some(Kind::Unknown) => return Err(ProtocolError("capabilities that it does not have")),
+                Some(Kind::Failure) => routes.on_failure(self.id, FailureFrame::read(&payload)?),
+                Some(Kind::Unknown) => return Err(ProtocolError("a level that it does not have")),
                 Some(Kind::Flush) => routes.flushed(self.id, lane),
                 Some(Kind::Announce) => {
                     drop(routes);

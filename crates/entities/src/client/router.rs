@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use beamline_node::internal::hosting;
 use beamline_node::{Node, Pg};
-use beamline_service::internal::ProtocolError;
+use beamline_service::internal::{OUTDATED, ProtocolError};
 use beamline_term::{Pid, Term};
 use beamline_util::lock;
 use metrics::{Gauge, Histogram, gauge, histogram};
@@ -25,7 +25,7 @@ use crate::error::{Failure, SetupError};
 use crate::frame::Kind;
 use crate::parts::Assembly;
 use crate::protocol::times::SILENCE_TIME;
-use crate::protocol::{Announcement, HostId, OUTDATED, Shard, States, Status, Token, hash};
+use crate::protocol::{Announcement, HostId, Shard, States, Status, Token, hash};
 use crate::status::Location;
 use crate::{SCOPE, frame};
 

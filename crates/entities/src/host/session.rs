@@ -5,8 +5,9 @@ use std::sync::{Arc, Weak};
 
 use beamline_node::Process;
 use beamline_service::internal::frame::{Frame, MAX_SMALL_SIZE, OVERSIZED};
-use beamline_service::internal::{Channel, Endpoint, Outbox, Oversized, ProtocolError};
-use beamline_term::Pid;
+use beamline_service::internal::{
+    Channel, Endpoint, LEVEL_NAMED, Level, OUTDATED, Outbox, Oversized, Peer, ProtocolError, report_outdated,
+};
 use bytes::Bytes;
 
 use super::Host;
@@ -18,31 +19,56 @@ use crate::frame::{self, Body, FailureCode, Headers, Kind, RequestHead, Wait};
 use crate::parts::Position;
 use crate::protocol::Shard;
 
+/// The size of a `Fetch` frame that has no offset in its position.
+const OUTDATED_FETCH_SIZE: usize = 24;
+
 struct Session {
     host: Arc<Host>,
+    /// The level that the router and this host share.
+    level: Level,
     client: Arc<Client>,
     sample: OutgoingSample,
 }
 
-pub(super) async fn run(host: Arc<Host>, me: Process, router: Pid) {
+/// An outdated router gets a session too. If its host saw no announcement, it would take all shards.
+pub(super) async fn run(host: Arc<Host>, me: Process, router: Peer) {
     let Some(channel) = Channel::accept(me, router.clone()).await else { return };
     let session = Arc::new_cyclic(|session: &Weak<Session>| {
         let client = Arc::new(Client {
-            shortcut: Shortcut::open(&host.router, &router, session.clone()),
-            pid: router,
+            shortcut: Shortcut::open(&host.router, &router.pid, session.clone()),
+            pid: router.pid,
             outbox: Outbox::with_roles(Some(host.node.clone()), Kind::role),
             clock: host.clock,
             unanswered: AtomicUsize::new(0),
             max_reply_size: crate::max_term_size(&host.node),
             idle_timeout: host.table.settings.idle_timeout,
         });
-        Session { host, client, sample: OutgoingSample::default() }
+        Session { host, level: router.level, client, sample: OutgoingSample::default() }
     });
     session.host.subscribe(&session.client);
     channel.run(&session.host.node, &*session).await;
 }
 
 impl Session {
+    /// Returns whether a frame is a request from a release that is older than the last one.
+    fn is_outdated(&self, kind: Kind, payload: &[u8]) -> bool {
+        match kind {
+            Kind::Call | Kind::Cast => self.level < LEVEL_NAMED,
+            Kind::Fetch if payload.len() == OUTDATED_FETCH_SIZE => self.level < LEVEL_NAMED,
+            Kind::Request | Kind::Fetch | Kind::Sample => self.level.is_outdated(),
+            _ => false,
+        }
+    }
+
+    #[cold]
+    fn turn_away(&self, lane: Shard, mut payload: Bytes) -> Result<(), ProtocolError> {
+        let RequestHead { number, .. } = RequestHead::split(&mut payload)?;
+        report_outdated(&self.host.node, "a caller of entities", &self.client.pid);
+        let reply = PendingReply::new(&self.client, lane, number);
+        reply.send_failure(FailureCode::NotUnderstood, &format!("the caller {OUTDATED}"));
+        Ok(())
+    }
+
     fn take_request(&self, shard: Shard, mut payload: Bytes, now: u64) -> Result<(), ProtocolError> {
         let RequestHead { number, token } = RequestHead::split(&mut payload)?;
         let headers = Headers::split(&mut payload)?;
@@ -147,6 +173,7 @@ impl Endpoint for Session {
         for Frame { kind: code, call: lane, payload } in frames {
             let shard = Shard::try_from(lane).map_err(|_| ProtocolError("an invalid shard"));
             match Kind::from_code(code) {
+                Some(kind) if self.is_outdated(kind, &payload) => self.turn_away(shard?, payload)?,
                 Some(Kind::Request) => self.take_request(shard?, payload, now)?,
                 Some(Kind::Fetch) => self.take_fetch(shard?, payload)?,
                 Some(Kind::Sample) => self.take_sample(shard?, payload)?,

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use beamline_node::internal::activity::recent_hold_up;
+use beamline_service::internal::OUTDATED;
 use metrics::gauge;
 
 use crate::lease::Failure;
-use crate::protocol::{Layout, Notice, OUTDATED};
+use crate::protocol::{Layout, Notice};
 
 /// The first cause that applies explains the others, so only that is shown.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -136,6 +137,9 @@ pub(super) fn describe(notice: &Notice, own: Layout) -> Option<(Cause, String)> 
 mod tests {
     use std::time::Duration;
 
+    use beamline_service::internal::Level;
+    use beamline_term::{Term, term};
+
     use super::*;
     use crate::protocol::{Announcement, HostId, Member, Status};
 
@@ -149,11 +153,24 @@ mod tests {
         member
     }
 
+    /// Returns what a peer reads if these keys of an announcement have other values, or are missing.
+    fn changed<const N: usize>(
+        announcement: &Announcement,
+        changes: [(&'static str, Option<Term>); N],
+    ) -> Announcement {
+        let term = Term::decode(&announcement.encode().into()).unwrap();
+        let mut entries: Vec<_> =
+            term.as_map().unwrap().iter().map(|(key, value)| (key.clone(), value.clone())).collect();
+        for (name, value) in changes {
+            entries.retain(|(key, _)| !key.is_atom(name));
+            entries.extend(value.map(|value| (Term::atom(name), value)));
+        }
+        Announcement::decode(&Term::map(entries).encode().into()).unwrap()
+    }
+
     #[test]
     fn host_of_an_earlier_release_is_turned_away() {
-        let mut old = lone_member(1, "old@h").announcement().clone();
-        old.capabilities.remove("hints");
-        let mut old = Announcement::decode(&old.encode().into()).unwrap();
+        let mut old = changed(lone_member(1, "old@h").announcement(), [("level", None), ("capabilities", None)]);
         let shards = std::mem::take(&mut old.holdings);
         assert_eq!(shards.len(), 4);
 
@@ -170,6 +187,43 @@ mod tests {
         member.step(now);
         assert_eq!(member.announcement().status, Status::Standby);
         let (_, text) = describe(member.obstacle().unwrap(), LAYOUT).unwrap();
-        assert!(text.contains("old@h runs a release of Beamline before 0.1.6"), "{text}");
+        assert!(text.contains("old@h runs a release of Beamline before 0.1.7"), "{text}");
+    }
+
+    #[test]
+    fn level_decides_whether_a_host_is_outdated() {
+        let own = lone_member(1, "other@h");
+        let unnamed = changed(own.announcement(), [("level", None)]);
+        assert_eq!(unnamed.level, Level::unnamed());
+        assert!(!unnamed.layout.is_outdated);
+        for (level, is_outdated) in [(0, true), (2, false), (99, false)] {
+            let named = changed(own.announcement(), [("level", Some(level.into()))]);
+            assert_eq!(named.layout.is_outdated, is_outdated, "level {level}");
+        }
+        let without_hints = changed(own.announcement(), [("capabilities", None)]);
+        assert_eq!(without_hints.level, Level::CURRENT);
+        assert!(!without_hints.layout.is_outdated);
+    }
+
+    #[test]
+    fn stored_host_of_0_1_6_only_prevails_if_it_was_there_first() {
+        for (id, expected) in [(1, Status::Standby), (3, Status::Up)] {
+            let mut old = lone_member(id, "old@h").announcement().clone();
+            let actual = Term::binary(old.encode());
+            old.holdings.clear();
+            let layout = term!(%{shards: 4093, is_leased: false});
+            let old = changed(&old, [("level", None), ("layout", Some(layout)), ("actual", Some(actual))]);
+            assert!(old.layout.is_outdated);
+
+            let now = Duration::from_secs(10);
+            let mut member = lone_member(2, "new@h");
+            member.observe(old, now);
+            member.step(now);
+            assert_eq!(member.announcement().status, expected);
+            if expected == Status::Standby {
+                let (_, text) = describe(member.obstacle().unwrap(), LAYOUT).unwrap();
+                assert!(text.contains("old@h runs a release of Beamline before 0.1.7"), "{text}");
+            }
+        }
     }
 }

@@ -37,7 +37,7 @@ const SWAP: &str = ", swaps AS (
 ), replaced AS (
     UPDATE beamline_leases_v1 lease SET record = replacement FROM locked WHERE lease.name = locked.name RETURNING lease.name
 ), added AS (
-    INSERT INTO beamline_leases_v1 SELECT name, replacement FROM swaps WHERE expected IS NULL ORDER BY name
+    INSERT INTO beamline_leases_v1 (name, record) SELECT name, replacement FROM swaps WHERE expected IS NULL ORDER BY name
     ON CONFLICT DO NOTHING RETURNING name
 ) SELECT (SELECT coalesce(json_object_agg(name, ''::text), '{}') FROM (TABLE replaced UNION ALL TABLE added) swapped)::text FROM server";
 

@@ -10,6 +10,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use beamline_service::internal::{LEVEL_NAMED, Level};
 use beamline_term::Binary;
 use beamline_term::serde::{from_bytes, to_bytes};
 use bytes::Bytes;
@@ -17,21 +18,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{HostId, MAX_SHARDS, Shard, Token};
 
-/// What every host can do. A router of 0.1.6 uses none of it unless it is announced.
-const CAPABILITIES: [&str; 3] = ["requests", "waits", HINTS];
-/// The capability that a host before 0.1.6 lacks. A later release must still announce it, or this one turns it away.
+/// Every host announces this capability, because 0.1.7 turns away one that does not.
 const HINTS: &str = "hints";
 /// The capability of a host that answers `SAMPLE` frames.
 pub(crate) const SAMPLES: &str = "samples";
-
-/// Why a host with an outdated [`Layout`] is turned away.
-pub(crate) const OUTDATED: &str =
-    "runs a release of Beamline before 0.1.6, which cannot share a cluster with this one; upgrade it to 0.1.6 first";
 
 /// The whole public state of one host. The defaults keep an outdated host's announcement readable, so that a log can name it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Announcement {
     pub(crate) id: HostId,
+    /// What its release knows of the protocol.
+    #[serde(default = "Level::unnamed")]
+    pub(crate) level: Level,
     pub(crate) node: String,
     /// When the host started, in microseconds since 1970.
     pub(crate) started: u64,
@@ -50,7 +48,7 @@ pub(crate) struct Announcement {
     pub(crate) round: u64,
     /// The latest round that it has seen from each host with claims.
     pub(crate) seen: BTreeMap<HostId, u64>,
-    /// The parts of the protocol that it takes.
+    /// What the settings of its kind let it do. What its release can do follows from its level.
     #[serde(default)]
     pub(crate) capabilities: BTreeSet<String>,
     /// The hosts that do not respond, and still keep their shards. A new host cannot ask them itself.
@@ -89,7 +87,7 @@ pub(crate) struct Announcement {
     /// For a shard without an owner, the version of its last one, if some host has a lower version.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) orphan_versions: BTreeMap<Shard, u16>,
-    /// The encoded announcement that this one is a decoy for. A host of 0.1.6 wraps those of its stored kinds in one.
+    /// Only the host of a stored kind before 0.1.7 has this key. It has the real announcement, which is not read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     actual: Option<Binary>,
 }
@@ -110,7 +108,7 @@ pub(crate) struct Layout {
     /// The hash of whatever else a host must provide.
     #[serde(default)]
     pub(crate) requirement: Option<u64>,
-    /// Whether the host lacks [`HINTS`]. It then shares no kind with this release, and gets no requests.
+    /// Whether the host is older than the last release. It then shares no kind with this release, and gets no requests.
     #[serde(skip)]
     pub(crate) is_outdated: bool,
 }
@@ -157,6 +155,7 @@ impl Announcement {
     pub(super) fn new(id: HostId, node: String, started: u64, layout: Layout) -> Announcement {
         Announcement {
             id,
+            level: Level::CURRENT,
             node,
             started,
             layout,
@@ -168,7 +167,7 @@ impl Announcement {
             claims: BTreeSet::new(),
             round: 0,
             seen: BTreeMap::new(),
-            capabilities: CAPABILITIES.map(str::to_owned).into(),
+            capabilities: [HINTS.to_owned()].into(),
             absent: BTreeMap::new(),
             probation: BTreeMap::new(),
             unused: BTreeMap::new(),
@@ -192,11 +191,15 @@ impl Announcement {
     /// Returns `None` if the announcement is invalid.
     pub(crate) fn decode(payload: &Bytes) -> Option<Announcement> {
         let mut announcement: Announcement = from_bytes(payload).ok()?;
-        if let Some(actual) = &announcement.actual {
-            announcement = from_bytes(&Bytes::copy_from_slice(actual)).ok()?;
-        }
-        announcement.layout.is_outdated = !announcement.capabilities.contains(HINTS);
-        Some(announcement).filter(|announcement| announcement.is_valid() && announcement.actual.is_none())
+        let is_before_0_1_7 = announcement.hides_holdings() || !announcement.capabilities.contains(HINTS);
+        let level = announcement.level;
+        announcement.layout.is_outdated = level.is_outdated() || (level < LEVEL_NAMED && is_before_0_1_7);
+        Some(announcement).filter(Announcement::is_valid)
+    }
+
+    /// Returns whether the host may have shards although it announces none.
+    pub(super) fn hides_holdings(&self) -> bool {
+        self.actual.is_some()
     }
 
     /// Returns whether both hosts get responses from the same members.
@@ -308,21 +311,6 @@ mod tests {
         let layout = Layout { shards: 1, is_leased: true, requirement: None, is_outdated: false };
         let holdings = BTreeMap::from([(0, Holding { stage, token: Token::new(token), origin: None })]);
         Announcement { status: Status::Up, holdings, ..Announcement::new(HostId(id), format!("n{id}"), 0, layout) }
-    }
-
-    #[test]
-    fn later_host_only_needs_to_announce_hints() {
-        let later = Announcement { capabilities: [HINTS.to_owned()].into(), ..host(1, Stage::Running, 5) };
-        assert_eq!(Announcement::decode(&later.encode().into()), Some(later));
-    }
-
-    #[test]
-    fn decoy_is_unwrapped() {
-        let actual = host(1, Stage::Running, 5);
-        let layout = Layout { shards: 4093, is_leased: false, ..actual.layout };
-        let decoy = Announcement::new(actual.id, actual.node.clone(), 0, layout);
-        let decoy = Announcement { actual: Some(actual.encode().into()), ..decoy };
-        assert_eq!(Announcement::decode(&decoy.encode().into()), Some(actual));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::announcement::{Announcement, Layout, OUTDATED, SAMPLES, Stage, Status};
+pub(crate) use self::announcement::{Announcement, Layout, SAMPLES, Stage, Status};
 pub(crate) use self::eviction::Evidence;
 pub(crate) use self::member::{Effect, Loss, MAX_PART_SIZE, Member, Notice, StopReason, Surroundings};
 pub(crate) use self::record::{Record, RecordError};

@@ -13,12 +13,16 @@ const NUMBER: &[u8] = &5_u64.to_be_bytes();
 
 /// Sends one frame in a new session. Returns the host's announcement, and the kind and payload of its answer.
 async fn exchange(node: &Node, kind: u8, payload: &[u8]) -> (Term, u8, Vec<u8>) {
+    exchange_at_level(1, node, kind, payload).await
+}
+
+async fn exchange_at_level(level: u64, node: &Node, kind: u8, payload: &[u8]) -> (Term, u8, Vec<u8>) {
     let members = node.pg("beamline_entities").unwrap().members(&Term::atom(KIND));
     let host = members.iter().next().unwrap().clone();
     let frame = [&(payload.len() as u32).to_be_bytes()[..], &[kind], &[0; 8], payload].concat();
     let (done, result) = oneshot::channel();
-    node.spawn(|mut me| async move {
-        me.send(&host, &(atom("beamline_open"), 1, me.pid())).await.unwrap();
+    node.spawn(move |mut me| async move {
+        me.send(&host, &(atom("beamline_open"), level, me.pid())).await.unwrap();
         let (_, _, session, token): (Atom, u64, Pid, u64) = me.receive().await.unwrap().decode().unwrap();
         let (_, first): (u64, Binary) = me.receive().await.unwrap().decode().unwrap();
         me.send(&session, &(token, Binary::from(frame))).await.unwrap();
@@ -51,6 +55,33 @@ async fn host_answers_known_and_unknown_frames() {
     }
     let (_, kind, answer) = exchange(&cluster.nodes[&1], 99, &[NUMBER, BODY].concat()).await;
     assert_eq!((kind, answer), (11, [&[99], NUMBER].concat()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn host_announces_its_level_and_turns_an_outdated_router_away() {
+    let mut cluster = Cluster::new();
+    let lists = cluster.add_with(1, |builder| builder.shards(1)).await;
+    call(&lists, "a", Command::Get).await.unwrap();
+    let Event::Starting { token, .. } = cluster.journal.of("a")[0] else { panic!("the entity has not started") };
+    let head = [NUMBER, &token.to_be_bytes()].concat();
+    let request = [&head, &b"\x02\0"[..], BODY].concat();
+    for level in [1, 2, 99] {
+        let (announcement, kind, _) = exchange_at_level(level, &cluster.nodes[&1], 9, &request).await;
+        assert_eq!(kind, 5, "level {level}");
+        let announced = |key| announcement.as_map().unwrap().get_atom(key).map(Term::to_string);
+        assert_eq!(announced("level").as_deref(), Some("2"));
+        assert!(announced("capabilities").unwrap().contains("hints"), "a host of 0.1.7 turns this one away");
+    }
+    // After the first come the call, the cast and the request for states of 0.1.6.
+    let old_call = [&head, BODY].concat();
+    let old_fetch = [&head, &[0; 8][..]].concat();
+    for (level, kind, payload) in [(0, 9, &request), (1, 2, &old_call), (1, 3, &old_call), (1, 4, &old_fetch)] {
+        let (_, answer_kind, answer) = exchange_at_level(level, &cluster.nodes[&1], kind, payload).await;
+        let text = answer.escape_ascii().to_string();
+        assert_eq!(answer_kind, 10, "{kind}: {text}");
+        assert!(answer.starts_with(&[NUMBER, b"\x03\0"].concat()), "{kind}: {text}");
+        assert!(text.contains("runs a release of Beamline before 0.1.7"), "{kind}: {text}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

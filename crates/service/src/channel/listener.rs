@@ -11,7 +11,7 @@ use beamline_util::lock;
 use tokio::sync::{oneshot, watch};
 use tracing::error;
 
-use super::Channel;
+use super::{Channel, Peer};
 
 /// How long a group lacks its process after that was killed.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
@@ -32,13 +32,13 @@ fn listing(node: &Node, name: &'static str, group: &'static str) -> watch::Sende
 
 /// Keeps a process in `group` until the node stops, and returns its pid once it has joined. Tools show it under `name`.
 ///
-/// `accept` receives each client. It starts a session, or returns `false` if there is no room.
+/// `accept` receives each client. It starts a session, or returns `false` to reject the client.
 pub async fn listen(
     node: &Node,
     pg: Pg,
     group: &'static str,
     name: &'static str,
-    accept: impl Fn(Pid) -> bool + Send + Sync + 'static,
+    accept: impl Fn(Peer) -> bool + Send + Sync + 'static,
 ) -> Option<Pid> {
     let (joined, has_joined) = oneshot::channel();
     let mut joined = Some(joined);
@@ -54,7 +54,7 @@ pub async fn listen(
                 let _is_alive = is_alive;
                 while let Some(message) = me.receive().await {
                     if let Some(client) = Channel::read_open(&message).filter(|client| !accept(client.clone())) {
-                        Channel::reject(&node, me.pid(), client);
+                        Channel::reject(&node, me.pid(), client.pid);
                     }
                 }
             });

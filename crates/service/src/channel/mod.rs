@@ -1,8 +1,9 @@
 //! Frames between a client's process and its session on a replica.
 //!
-//! The client sends `{beamline_open, Version, Pid}` to the replica, and the session answers with
-//! `{beamline_session, Version, Pid, Token}`. From then on, both send `{Token, Frames}`. A message does not prove who
-//! sent it, but only the client's node learns the token, so the session can apply that node's access rules.
+//! The client sends `{beamline_open, Level, Pid}` to the replica, and the session answers with
+//! `{beamline_session, Level, Pid, Token}`, which has the lower of their two [levels](Level). From then on, both send
+//! `{Token, Frames}`. A message does not prove who sent it, but only the client's node learns the token, so the session can
+//! apply that node's access rules.
 
 mod heartbeat;
 mod inbox;
@@ -28,9 +29,10 @@ pub use self::outbox::Outbox;
 pub(crate) use self::transfer::Transfer;
 pub use self::withdrawals::Role;
 use crate::frame::{Frame, MAX_SMALL_SIZE, encoded};
+use crate::level::Level;
 
-/// The newest version of the protocol that this crate speaks. A replica answers with the lower of both ends' versions.
-const VERSION: u64 = 1;
+/// What a replica answers in the place of a level if it gives the client no session.
+const REJECTED: u64 = 0;
 
 /// The number of calls whose large frames can be in transit at once.
 const MAX_TRANSFERS: usize = 8;
@@ -66,10 +68,25 @@ pub trait Endpoint: Sync {
     fn is_busy(&self) -> bool;
 }
 
+/// The other end of a channel.
+#[derive(Clone)]
+pub struct Peer {
+    /// Its process.
+    pub pid: Pid,
+    /// The level that both ends have.
+    pub level: Level,
+}
+
+impl Peer {
+    fn new(pid: Pid, level: u64) -> Peer {
+        Peer { pid, level: Level(level).min(Level::CURRENT) }
+    }
+}
+
 /// One end of an open channel. It monitors the other end.
 pub struct Channel {
     me: Process,
-    peer: Pid,
+    peer: Peer,
     token: u64,
     end: End,
 }
@@ -84,46 +101,54 @@ impl Channel {
     /// Asks a replica for a session. Returns `None` if the replica rejects this client, or exits first.
     pub async fn open(mut me: Process, replica: &Pid) -> Option<Channel> {
         me.monitor(replica);
-        let request = encoded(&(atom("beamline_open"), VERSION, me.pid().clone()).into());
+        let request = encoded(&(atom("beamline_open"), Level::CURRENT.0, me.pid().clone()).into());
         if !Sender::new(&me).send(replica, request).await {
             return None;
         }
         let is_answer = |message: &Message| message.is_tagged("beamline_session", 4) || message.is_tagged("DOWN", 5);
         let answer = me.receive_matching(is_answer).await?;
-        let (_, VERSION, peer, token) = answer.decode::<(Atom, u64, Pid, u64)>().ok()? else { return None };
-        me.monitor(&peer);
-        Some(Channel { me, peer, token, end: End::Client })
+        let (_, level, session, token) = answer.decode::<(Atom, u64, Pid, u64)>().ok()?;
+        if level == REJECTED {
+            return None;
+        }
+        me.monitor(&session);
+        Some(Channel { me, peer: Peer::new(session, level), token, end: End::Client })
+    }
+
+    /// Returns the level that both ends have.
+    pub fn level(&self) -> Level {
+        self.peer.level
     }
 
     /// Returns the client, if this message asks for a session.
-    fn read_open(message: &Message) -> Option<Pid> {
-        let (tag, version, client): (Atom, u64, Pid) = message.decode().ok()?;
-        (tag == "beamline_open" && version >= VERSION).then_some(client)
+    fn read_open(message: &Message) -> Option<Peer> {
+        let (tag, level, client): (Atom, u64, Pid) = message.decode().ok()?;
+        (tag == "beamline_open").then(|| Peer::new(client, level))
     }
 
     /// Answers a client's request. Returns `None` if its node is not connected.
-    pub async fn accept(me: Process, client: Pid) -> Option<Channel> {
+    pub async fn accept(me: Process, client: Peer) -> Option<Channel> {
         // A larger integer would be slower to match on the BEAM.
         let token = rand::random::<u64>() >> 6;
-        let answer = encoded(&(atom("beamline_session"), VERSION, me.pid().clone(), token).into());
-        if !Sender::new(&me).send(&client, answer).await {
+        let answer = encoded(&(atom("beamline_session"), client.level.0, me.pid().clone(), token).into());
+        if !Sender::new(&me).send(&client.pid, answer).await {
             return None;
         }
-        me.monitor(&client);
+        me.monitor(&client.pid);
         Some(Channel { me, peer: client, token, end: End::Session })
     }
 
     /// Tells a client that it gets no session.
     fn reject(node: &Node, replica: &Pid, client: Pid) {
         if node.can_reach(&client) {
-            let answer = encoded(&(atom("beamline_session"), 0, replica.clone(), 0).into());
+            let answer = encoded(&(atom("beamline_session"), REJECTED, replica.clone(), 0).into());
             hosting::send_now(node, client, answer.into());
         }
     }
 
     /// Exchanges frames until the other end exits, disconnects or breaks the protocol.
     pub async fn run(self, node: &Node, endpoint: &impl Endpoint) {
-        let Channel { mut me, peer, token, end } = self;
+        let Channel { mut me, peer: Peer { pid: peer, .. }, token, end } = self;
         let mut inbox = Inbox::new(node.limits().max_message);
         let heartbeat = (end == End::Session).then(|| Heartbeat::new(node, &peer));
         let mut writer = pin!(write(Sender::new(&me), &peer, token, endpoint, heartbeat));

@@ -191,7 +191,7 @@ impl Request {
             header.with_pieces(&name, |head| link.start(kind, true, head, &self.arguments, now))?
         } else {
             let left = self.needed_by.filter(|time| *time > now).map(|time| time - now);
-            let hint = hint_for(remaining, left, timeout.and(link.round_trip())).filter(|_| link.takes_hints());
+            let hint = hint_for(remaining, left, timeout.and(link.round_trip()));
             let header = CallHeader { timeout, hint, trace: self.trace.clone() };
             header.with_pieces(self.function, |head| link.start(kind, false, head, &self.arguments, now))?
         };

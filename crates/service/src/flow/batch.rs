@@ -17,7 +17,6 @@ pub(crate) struct Batch {
     terms: Bytes,
     left: u32,
     size: u32,
-    is_list: bool,
     /// Whether an item had a binary that shared a buffer.
     has_binaries: bool,
 }
@@ -26,9 +25,8 @@ impl Batch {
     /// Reads the payload of an `ITEM` or `ITEMS` frame.
     pub(crate) fn read(kind: u8, payload: Bytes) -> Option<Batch> {
         let size = payload.len();
-        let is_list = kind == frame::ITEMS;
         let (left, terms) = match &payload[..] {
-            [tag::VERSION, ..] if !is_list => (1, payload.slice(1..)),
+            [tag::VERSION, ..] if kind != frame::ITEMS => (1, payload.slice(1..)),
             [tag::VERSION, tag::NIL] => (0, Bytes::new()),
             [tag::VERSION, tag::LIST, a, b, c, d, .., tag::NIL] => {
                 (u32::from_be_bytes([*a, *b, *c, *d]), payload.slice(6..size - 1))
@@ -40,7 +38,7 @@ impl Batch {
             _ => return None,
         };
         let terms = if size < MAX_COPIED_SIZE { Bytes::copy_from_slice(&terms) } else { terms };
-        Some(Batch { terms, left, size: u32::try_from(size).ok()?, is_list, has_binaries: false })
+        Some(Batch { terms, left, size: u32::try_from(size).ok()?, has_binaries: false })
     }
 
     /// Returns the number of unread items.
@@ -51,10 +49,6 @@ impl Batch {
     /// Returns the size of the frame's payload.
     pub(crate) fn size(&self) -> usize {
         self.size as usize
-    }
-
-    pub(super) fn is_list(&self) -> bool {
-        self.is_list
     }
 
     pub(crate) fn next_item<T: DeserializeOwned>(&mut self) -> Option<Result<T, serde::Error>> {

@@ -1,9 +1,6 @@
 //! The flow of a stream's items from its producer to its reader. `Beamline.Credit` has the same rules.
 //!
 //! A producer needs credit in items and in bytes. The reader gives both back in a `DEMAND`, and its [`Window`] says when.
-//!
-//! A caller that reads `ITEMS` says so in the placeholder of its sink. The producer's first frame then has that kind, which
-//! shows the reader that it can use a larger window.
 
 mod batch;
 mod budget;
@@ -51,7 +48,7 @@ impl Direction {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Demand {
     items: u32,
-    /// `None` gives back all bytes. The reader then stays within the first window.
+    /// `None` gives back all bytes, as the first demand of a stream does.
     bytes: Option<u32>,
 }
 

@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
@@ -54,7 +54,8 @@ pub(crate) struct Producer {
 #[derive(Default)]
 struct State {
     credit: Credit,
-    format: Format,
+    /// The first frame is `ITEMS`, even if it is empty. A reader of 0.1.7 only lets its window grow after one.
+    has_sent_list: bool,
     /// A list without its length and its end.
     batch: Vec<u8>,
     count: u32,
@@ -66,16 +67,6 @@ struct State {
     sender: Option<Waker>,
     flusher: Option<Waker>,
     is_closed: bool,
-}
-
-#[derive(Clone, Copy, Default, PartialEq)]
-enum Format {
-    /// The reader only knows `ITEM`.
-    #[default]
-    Single,
-    /// The next frame must be `ITEMS`, even if it is empty.
-    FirstList,
-    Lists,
 }
 
 /// Why an item was not taken.
@@ -97,14 +88,6 @@ impl Producer {
             turn: tokio::sync::Mutex::new(()),
             sending: Mutex::default(),
             state: Mutex::new(State { credit: Credit::new(direction), ..State::default() }),
-        }
-    }
-
-    /// Lets items share frames, unless the way to the reader cannot carry those.
-    pub(crate) fn use_lists(&self) {
-        let mut state = lock(&self.state);
-        if state.format == Format::Single && self.output.carries_lists() {
-            state.format = Format::FirstList;
         }
     }
 
@@ -177,17 +160,16 @@ impl Producer {
         }
         let mut state = lock(&self.state);
         state.take_turn()?;
-        self.send_single(state, std::mem::take(term));
+        state.credit.charge(1 + term.len());
+        state.check_clock();
+        drop(state);
+        self.send_frames(Some(std::mem::take(term)));
         Ok(())
     }
 
     fn offer_small(&self, term: &[u8]) -> Result<(), Obstacle> {
         let mut state = lock(&self.state);
         state.take_turn()?;
-        if state.format == Format::Single {
-            self.send_single(state, term.to_vec().into());
-            return Ok(());
-        }
         state.add(term);
         let count = state.count;
         let is_overdue = (count.is_power_of_two() || count.is_multiple_of(CLOCK_INTERVAL)) && state.check_clock();
@@ -199,13 +181,6 @@ impl Producer {
             flusher.wake();
         }
         Ok(())
-    }
-
-    fn send_single(&self, mut state: MutexGuard<'_, State>, term: Rope) {
-        state.credit.charge(1 + term.len());
-        state.check_clock();
-        drop(state);
-        self.send_frames(Some(term));
     }
 
     fn poll_credit(&self, context: &Context<'_>) -> Poll<()> {
@@ -357,11 +332,11 @@ impl State {
 
     fn take_list(&mut self, has_single: bool) -> Option<Vec<u8>> {
         let count = std::mem::take(&mut self.count);
-        let is_announcement = has_single && self.format == Format::FirstList;
+        let is_announcement = has_single && !self.has_sent_list;
         if count == 0 && !is_announcement {
             return None;
         }
-        self.format = Format::Lists;
+        self.has_sent_list = true;
         let mut list = std::mem::take(&mut self.batch);
         if let Some(length) = list.get_mut(1..5) {
             length.copy_from_slice(&count.to_be_bytes());

@@ -28,8 +28,8 @@ pub(crate) struct Window {
     pub(crate) limit: Option<u32>,
     /// The items that were asked for, but not read yet.
     ahead: u32,
-    /// The bytes to give back, or `None` while the producer may only know the first window.
-    bytes: Option<u32>,
+    /// The bytes to give back.
+    bytes: u32,
     /// Whether the reader has run out of items since the last renewal.
     pub(crate) has_waited: bool,
     renewed_at: Instant,
@@ -44,37 +44,35 @@ impl Window {
             size: FIRST_WINDOW,
             limit: None,
             ahead: FIRST_WINDOW,
-            bytes: None,
+            bytes: 0,
             has_waited: false,
             renewed_at: now,
             quick_time: (now - asked_at).saturating_mul(2).clamp(MIN_QUICK_TIME, MAX_QUICK_TIME),
         }
     }
 
-    /// Makes this the window of a source, whose producer always knows that it can grow.
+    /// Makes this the window of a source.
     pub(crate) fn for_source(self) -> Window {
-        Window { direction: Direction::ToMethod, bytes: Some(0), ..self }
+        Window { direction: Direction::ToMethod, ..self }
     }
 
     /// Records that the reader begins a frame.
     pub(crate) fn record_frame(&mut self, batch: &Batch) {
-        if batch.is_list() || self.bytes.is_some() {
-            self.bytes = Some(self.bytes.unwrap_or(0).saturating_add(self.direction.charge(batch.size())));
-        }
+        self.bytes = self.bytes.saturating_add(self.direction.charge(batch.size()));
     }
 
     /// Records that an item was read, and returns the demand to send, if one is due.
     #[inline]
     pub(crate) fn record_item(&mut self, now: impl FnOnce() -> Instant) -> Option<Demand> {
         self.ahead = self.ahead.saturating_sub(1);
-        let is_due = self.is_half_read() || self.bytes.is_some_and(|bytes| bytes >= MAX_BYTES / 4);
+        let is_due = self.is_half_read() || self.bytes >= MAX_BYTES / 4;
         is_due.then(|| self.renew(now()))
     }
 
     fn renew(&mut self, now: Instant) -> Demand {
         let elapsed = now - std::mem::replace(&mut self.renewed_at, now);
         let has_waited = std::mem::take(&mut self.has_waited);
-        let can_grow = self.bytes.is_some() && self.is_half_read() && self.current_size() == self.size;
+        let can_grow = self.is_half_read() && self.current_size() == self.size;
         if can_grow && has_waited && elapsed <= self.quick_time {
             let growth = if self.size < BULK_WINDOW { 2 } else { BULK_GROWTH };
             self.size = MAX_WINDOW.min(growth * self.size);
@@ -83,7 +81,7 @@ impl Window {
         }
         let items = self.current_size().saturating_sub(self.ahead);
         self.ahead += items;
-        Demand { items, bytes: self.bytes.as_mut().map(std::mem::take) }
+        Demand { items, bytes: Some(std::mem::take(&mut self.bytes)) }
     }
 
     #[inline]
@@ -102,7 +100,7 @@ mod tests {
     use beamline_term::codec::tag;
 
     use super::*;
-    use crate::frame::{ITEM, ITEMS};
+    use crate::frame::ITEM;
 
     #[test]
     fn follows_the_table_that_the_mix_package_follows() {
@@ -120,7 +118,6 @@ mod tests {
                         now += Duration::from_millis(count.into());
                         window = Window::new(asked_at, now);
                     }
-                    "lists" => window.record_frame(&Batch::read(ITEMS, vec![tag::VERSION, tag::NIL].into()).unwrap()),
                     "size" => item = Batch::read(ITEM, vec![tag::VERSION; count as usize].into()).unwrap(),
                     "gap" => gap = Duration::from_millis(count.into()),
                     _ => {

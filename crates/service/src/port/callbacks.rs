@@ -55,7 +55,7 @@ pub(crate) fn request(name: &FunctionName, arguments: &impl Serialize) -> Result
 }
 
 pub(crate) async fn call<T: DeserializeOwned>(request: Vec<u8>) -> Result<T, Raise> {
-    if pipes::protocol() == 0 {
+    if !pipes::is_open() {
         return Err(Raise::runtime_error("cannot call Elixir: `beamline::port::serve` is not running"));
     }
     if IN_INIT.try_with(|()| ()).is_ok() {

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::channel::Inbox;
 use crate::context::CallTime;
 use crate::flow::Demand;
+use crate::level::Level;
 use crate::packing::{OUTDATED, Unpacked, Unpacker};
 use crate::port::abandoned::AbandonedCalls;
 use crate::port::frame::{self, Frame};
@@ -39,12 +40,13 @@ const SHORT_DRAIN_TIME: Duration = Duration::from_millis(800);
 pub(crate) fn serve(
     input: &mut Input,
     modules: &[Dispatcher],
+    level: Level,
     holder: Option<Holder>,
     abandoned: Arc<AbandonedCalls>,
 ) -> Result<(Duration, RunningCalls), BoxError> {
     let mut server = Server {
         modules,
-        calls: RunningCalls::new(Arc::new(Pipe), holder, None),
+        calls: RunningCalls::new(Arc::new(Pipe), level, holder, None),
         abandoned,
         unpacker: Unpacker::default(),
         replies: Vec::new(),

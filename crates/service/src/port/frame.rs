@@ -2,9 +2,9 @@
 //!
 //! # How a pipe differs from a service
 //!
-//! A call is only the term, and `{Module, Function, Arguments}` selects another module than the child's. The program
-//! first writes `\0beamline\0\x01`. Each end then names its newest version under the key `protocol`, in `START` and
-//! `READY`. Each turns away an end with a version below 4. A pipe has these frames too:
+//! A call is only the term `{Module, Function, Arguments}`. The Mix package of 0.1.7 leaves out the child's own module. The
+//! program first writes `\0beamline\0\x01`. Each end then names its [level](crate::level) under the key `level`, in `START` and
+//! `READY`, and turns the other away if that is outdated. A pipe has these frames too:
 //!
 //! | kind | from | payload |
 //! | --- | --- | --- |
@@ -18,10 +18,8 @@
 //!
 //! A call can have its timeout before its term, in the form of a service's hint. The VM still cancels the call.
 //!
-//! In version 5, `START` has `reports_stuck`. If that is `true`, the program confirms each `CANCEL` at once, and sends 21 `STUCK` when
+//! `START` has `reports_stuck`. If that is `true`, the program confirms each `CANCEL` at once, and sends 21 `STUCK` when
 //! abandoned calls starve the others. Otherwise it only confirms a blocking call that holds a scarce place once that has ended.
-//!
-//! Version 6 has `ITEMS`, and calls with a source.
 
 use std::io::{self, Read};
 
@@ -31,11 +29,8 @@ use bytes::{Buf, Bytes};
 
 pub(crate) use crate::frame::*;
 
-/// The version that both ends name in `START` and `READY`.
+/// What 0.1.7 sends and expects under the key `protocol`, in the place of a level. Earlier releases have less.
 pub(crate) const PROTOCOL: u32 = 6;
-
-/// The version of 0.1.6, which is the oldest that the VM may have.
-pub(crate) const OLDEST_PROTOCOL: u32 = 4;
 
 /// Separates the frames from anything that the program printed earlier. The last byte is the version of the frames' header.
 pub(crate) const GREETING: &[u8] = b"\0beamline\0\x01";

@@ -9,8 +9,6 @@ use crate::port::BoxError;
 
 #[derive(Deserialize)]
 pub(crate) struct NodeSettings {
-    /// The Mix package of 0.1.6 uses the second key if it sets a visibility.
-    #[serde(alias = "node")]
     name: String,
     /// The name to use if the program of another VM on this host has the first.
     other_name: Option<String>,

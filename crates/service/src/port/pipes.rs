@@ -5,7 +5,7 @@
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, IoSlice, Write};
 use std::os::fd::AsFd;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, Once, OnceLock};
 use std::time::Duration;
 use std::{process, thread};
@@ -33,8 +33,6 @@ const YIELD_TIME: Duration = Duration::from_micros(20);
 
 static OUTPUT: OnceLock<Mutex<File>> = OnceLock::new();
 static MESSENGER: LazyLock<Arc<Pipe>> = LazyLock::new(|| Arc::new(Pipe));
-/// The newest version that the VM speaks, or 0 before its settings have arrived.
-static VM_PROTOCOL: AtomicU32 = AtomicU32::new(0);
 /// The number of threads that wait to write small frames.
 static SMALL_WRITERS: AtomicUsize = AtomicUsize::new(0);
 static LAST_TRANSFER: AtomicU64 = AtomicU64::new(0);
@@ -104,12 +102,9 @@ fn watch() {
     }
 }
 
-pub(crate) fn set_protocol(version: u32) {
-    VM_PROTOCOL.store(version, Ordering::Relaxed);
-}
-
-pub(crate) fn protocol() -> u32 {
-    VM_PROTOCOL.load(Ordering::Relaxed)
+/// Returns whether the program serves a VM.
+pub(crate) fn is_open() -> bool {
+    OUTPUT.get().is_some()
 }
 
 /// Writes whole frames. This blocks only briefly, because the VM reads a port without waiting for its owner.
@@ -155,7 +150,7 @@ fn write_slices(mut slices: &mut [IoSlice<'_>]) {
 
 /// Encodes and writes one frame.
 pub(crate) fn send(kind: u8, call: u64, value: &impl Serialize) -> Result<(), Raise> {
-    if OUTPUT.get().is_none() {
+    if !is_open() {
         return Err(Raise::runtime_error("cannot send to Elixir: `beamline::port::serve` is not running"));
     }
     let mut term = Vec::new();
@@ -179,10 +174,6 @@ impl Output for Pipe {
 
     fn is_open(&self) -> bool {
         true
-    }
-
-    fn carries_lists(&self) -> bool {
-        protocol() >= 6
     }
 }
 

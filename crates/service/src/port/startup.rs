@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crate::Services;
 use crate::bindings::docs::Docs;
 use crate::bindings::{Interface, elixir};
+use crate::level::{LEVEL_NAMED, Level};
 use crate::packing::NEWEST_VERSION;
 use crate::resource::Holder;
 use beamline_node::dispatcher::Dispatcher;
@@ -29,15 +30,25 @@ struct Settings {
     name: Atom,
     log_level: String,
     node: Option<NodeSettings>,
+    #[serde(default = "Level::unnamed")]
+    level: Level,
     #[serde(default)]
     protocol: u32,
     server: Option<Pid>,
     /// Whether the program decides when abandoned calls need a restart.
-    reports_stuck: Option<bool>,
+    #[serde(default)]
+    reports_stuck: bool,
+}
+
+impl Settings {
+    fn is_outdated(&self) -> bool {
+        self.level.is_outdated() || (self.level < LEVEL_NAMED && self.protocol < frame::PROTOCOL)
+    }
 }
 
 #[derive(Serialize)]
 struct Ready {
+    level: Level,
     protocol: u32,
     newest_packing: u32,
     modules: Vec<Atom>,
@@ -82,10 +93,9 @@ fn serve(modules: Vec<Module>, init: impl AsyncFnOnce(Option<Node>) -> Result<()
     let (frame::START, Ok(settings)) = (first.kind, from_bytes::<Settings>(&first.payload)) else {
         return Err("cannot read the settings; use the same Beamline version in mix.exs and Cargo.toml".into());
     };
-    if settings.protocol < frame::OLDEST_PROTOCOL {
+    if settings.is_outdated() {
         return Err("the Mix package is too old; use the same Beamline version in mix.exs and Cargo.toml".into());
     }
-    pipes::set_protocol(settings.protocol);
     let mut dispatchers = dispatchers(&modules)?;
     let names: Vec<Atom> = dispatchers.iter().map(Dispatcher::module).collect();
     let Some(position) = names.iter().position(|name| *name == settings.name) else {
@@ -111,11 +121,12 @@ fn serve(modules: Vec<Module>, init: impl AsyncFnOnce(Option<Node>) -> Result<()
             runtime.block_on(node.serve(module))?;
         }
     }
-    let ready = Ready { protocol: frame::PROTOCOL, newest_packing: NEWEST_VERSION, modules: names };
+    let ready =
+        Ready { level: Level::CURRENT, protocol: frame::PROTOCOL, newest_packing: NEWEST_VERSION, modules: names };
     pipes::send(frame::READY, 0, &ready).map_err(|raise| raise.reason.to_string())?;
     let holder = settings.server.map(|server| Holder::new(server, None));
-    let abandoned = AbandonedCalls::new(settings.reports_stuck == Some(true));
-    let (drain_time, calls) = calls::serve(&mut input, &dispatchers, holder, abandoned)?;
+    let abandoned = AbandonedCalls::new(settings.reports_stuck);
+    let (drain_time, calls) = calls::serve(&mut input, &dispatchers, settings.level, holder, abandoned)?;
     let stopped_at = Instant::now();
     let has_running_calls = calls.abandon_all();
     if let Some(node) = node {
@@ -126,4 +137,26 @@ fn serve(modules: Vec<Module>, init: impl AsyncFnOnce(Option<Node>) -> Result<()
         std::thread::sleep(Duration::from_millis(5));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use beamline_term::term;
+
+    use super::*;
+
+    #[test]
+    fn vm_is_outdated_unless_it_names_a_level_or_has_the_protocol_of_0_1_7() {
+        for (start, level) in [
+            (term!(%{name: :m, log_level: "info", protocol: 6}), Some(1)),
+            (term!(%{name: :m, log_level: "info", protocol: 6, level: 2}), Some(2)),
+            (term!(%{name: :m, log_level: "info", level: 99}), Some(99)),
+            (term!(%{name: :m, log_level: "info"}), None),
+            (term!(%{name: :m, log_level: "info", protocol: 5}), None),
+            (term!(%{name: :m, log_level: "info", protocol: 6, level: 0}), None),
+        ] {
+            let settings: Settings = from_bytes(&start.encode().into()).unwrap();
+            assert_eq!((!settings.is_outdated()).then_some(settings.level), level.map(Level), "{start}");
+        }
+    }
 }

@@ -20,8 +20,9 @@ use tokio::sync::OnceCell;
 pub use self::lone_call::MAX_INLINE_SIZE;
 use self::session::Session;
 use self::statistics::FunctionStatistics;
-use crate::channel::listen;
+use crate::channel::{Peer, listen};
 use crate::context::{Messenger, add_messenger};
+use crate::level::report_outdated;
 use crate::running::CallTable;
 use crate::status::{self, ReplicaStatus};
 use crate::{HashMap, SCOPE, frame, packing};
@@ -140,13 +141,18 @@ impl Replica {
         }
         let description = frame::encoded(&Term::map([
             (Term::atom("idempotent"), Term::list(idempotent)),
+            // A client of 0.1.7 sends no hints without this key.
             (Term::atom("hints"), true.into()),
             (Term::atom("newest_packing"), packing::NEWEST_VERSION.into()),
         ]));
         self.exports.store(Arc::new(Exports { functions, description, work }));
     }
 
-    fn accept(self: &Arc<Self>, client: Pid) -> bool {
+    fn accept(self: &Arc<Self>, client: Peer) -> bool {
+        if client.level.is_outdated() {
+            report_outdated(&self.node, "a client", &client.pid);
+            return false;
+        }
         if self.clients.load(Ordering::Relaxed) >= MAX_CLIENTS {
             return false;
         }

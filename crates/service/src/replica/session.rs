@@ -11,14 +11,14 @@ use beamline_node::internal::hosting::{self, DrainGuard, Rejection};
 use beamline_node::{Process, Raise};
 use beamline_term::codec::Rope;
 use beamline_term::serde::from_bytes;
-use beamline_term::{Atom, Pid, Term, atom};
+use beamline_term::{Atom, Term, atom};
 use beamline_util::lock;
 use tokio::time::Instant;
 
 use super::lone_call::{LoneCall, MAX_INLINE_SIZE};
 use super::statistics::{Ending, FunctionStatistics};
 use super::{Exports, Replica, Work};
-use crate::channel::{Channel, Endpoint, Outbox, Oversized, ProtocolError};
+use crate::channel::{Channel, Endpoint, Outbox, Oversized, Peer, ProtocolError};
 use crate::context::{CallTime, Output};
 use crate::flow::Demand;
 use crate::frame::{self, CallHeader, Frame};
@@ -32,7 +32,7 @@ const MAX_MESSAGE_BACKLOG: usize = 512 << 20;
 pub(super) struct Session {
     replica: Arc<Replica>,
     /// The access rules for this process's node apply.
-    client: Pid,
+    client: Peer,
     outbox: Arc<Outbox>,
     calls: RunningCalls,
     lone_call: LoneCall,
@@ -72,12 +72,12 @@ impl<'a> Batch<'a> {
 }
 
 impl Session {
-    pub(super) fn new(replica: Arc<Replica>, client: Pid) -> Session {
+    pub(super) fn new(replica: Arc<Replica>, client: Peer) -> Session {
         replica.clients.fetch_add(1, Ordering::Relaxed);
         let outbox = Arc::new(Outbox::new(Some(replica.node.clone())));
-        let holder = Holder::new(client.clone(), Some(replica.node.name().to_atom()));
-        let calls = RunningCalls::new(Arc::clone(&outbox) as _, Some(holder), Some(replica.node.clone()));
-        replica.add_calls(client.node(), calls.table());
+        let holder = Holder::new(client.pid.clone(), Some(replica.node.name().to_atom()));
+        let calls = RunningCalls::new(Arc::clone(&outbox) as _, client.level, Some(holder), Some(replica.node.clone()));
+        replica.add_calls(client.pid.node(), calls.table());
         Session {
             replica,
             client,
@@ -155,13 +155,13 @@ impl Session {
             None => (key.0.as_str(), batch.undefined),
         };
 
-        if let Some(reason) = hosting::node_rejection(node, &self.client) {
+        if let Some(reason) = hosting::node_rejection(node, &self.client.pid) {
             let why = if reason == "draining" { reason } else { "overloaded" };
             statistics.record(reject(&self.outbox, id, why, Raise::error(atom(reason))), started);
             return Ok(());
         }
         let is_stream = kind == frame::STREAM;
-        let call = hosting::dispatch(node, self.client.node(), (module, function), arguments, header.trace);
+        let call = hosting::dispatch(node, self.client.pid.node(), (module, function), arguments, header.trace);
         let time = CallTime { arrived: started, timeout: header.timeout, hint: header.hint };
         let streams = Streams { items: is_stream.then(|| form.clone()), has_source };
         let mut job = self.calls.prepare_after(batch.finished.take(), id, call, streams, time);
@@ -170,7 +170,7 @@ impl Session {
             statistics.record(reply(&self.outbox, id, form.apply(outcome)), started);
             return Ok(());
         }
-        let drain_guard = DrainGuard::for_call(node, &self.client);
+        let drain_guard = DrainGuard::for_call(node, &self.client.pid);
         let permit = hosting::count_call(node, size);
         let running = statistics.start();
         let outbox = Arc::clone(&self.outbox);
@@ -242,7 +242,7 @@ impl Endpoint for Session {
             unpacker,
         };
         // Take the guard first, so that a drain either waits for a call or has already rejected it.
-        let _drain_guard = DrainGuard::for_call(node, &self.client);
+        let _drain_guard = DrainGuard::for_call(node, &self.client.pid);
         for frame in frames {
             match frame.kind {
                 frame::CALL | frame::STREAM => self.start_call(frame, &mut batch)?,

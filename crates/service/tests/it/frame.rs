@@ -8,7 +8,6 @@ pub(crate) const DEMAND: u8 = 4;
 pub(crate) const READY: u8 = 7;
 pub(crate) const RETURN: u8 = 9;
 pub(crate) const RAISE: u8 = 10;
-pub(crate) const ITEM: u8 = 11;
 pub(crate) const PROBE: u8 = 14;
 pub(crate) const REJECTED: u8 = 15;
 pub(crate) const ITEMS: u8 = 22;

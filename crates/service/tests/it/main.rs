@@ -7,6 +7,7 @@ mod distance;
 mod failures;
 mod frame;
 mod idle;
+mod level;
 mod limits;
 mod metrics;
 mod overload;

@@ -86,7 +86,7 @@ pub(crate) fn register(host: &Arc<Host>) {
         let all = all.clone();
         move |kind: String| all().remove(kind.as_str()).ok_or_else(|| not_hosted(&kind))
     };
-    let [for_ids, for_show, for_erase, for_liveness, for_stop, for_held] = [(); 6].map(|()| finder());
+    let [for_ids, for_show, for_erase, for_liveness, for_held] = [(); 5].map(|()| finder());
     let [for_decide, for_select, for_tasks] = [(); 3].map(|()| finder());
     // Any host can read the work of a kind that is gone.
     let [for_parked, for_count] = [(); 2].map(|()| {
@@ -117,7 +117,6 @@ pub(crate) fn register(host: &Arc<Host>) {
         .function("decide_tasks", move |kind, order, tasks| decide_tasks(for_tasks(kind), order, tasks))
         .function("held_elsewhere", move |kind| held_elsewhere(for_held(kind)))
         .function("job_liveness", move |kind, incarnation, id| job_liveness(for_liveness(kind), incarnation, id))
-        .function("stop_job", move |kind, id| stop_job(for_stop(kind), id))
         .function("erase", move |kind, id, is_forced, timeout_ms| erase(for_erase(kind), id, is_forced, timeout_ms));
     host.node.export(module.built_in());
 }
@@ -228,12 +227,6 @@ async fn read_tasks(
 
 async fn job_liveness(host: Found, incarnation: u64, id: String) -> Result<Liveness, Raise> {
     Ok(host.map_or(Liveness::Dead, |host| host.jobs.liveness(incarnation, &id)))
-}
-
-/// Only a host of 0.1.6 calls this, and it tries again if the call fails.
-async fn stop_job(host: Found, id: String) -> Result<bool, Raise> {
-    host?.jobs.stop(&id);
-    Ok(true)
 }
 
 async fn erase(host: Found, id: String, is_forced: bool, timeout_ms: u32) -> Result<Erasure, Raise> {

@@ -102,7 +102,7 @@ impl Operator {
 
     /// Lists the tasks that a verdict is for.
     pub async fn select(&self, selection: &Selection, verdict: Verdict) -> Result<Selected, CallError> {
-        let order = (Selection { is_listed: true, ..selection.clone() }, verdict);
+        let order = (selection.clone(), verdict);
         let mut tasks: Vec<TaskEntry> = Vec::new();
         let mut seen = HashSet::new();
         let mut running = HashSet::new();

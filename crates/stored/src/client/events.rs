@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use beamline_entities::{Entity, EntityError};
 use beamline_macro_runtime::{EntityClient, EntitySet, HasId};
-use beamline_node::{CallFailure, FailureKind};
 use futures_util::stream::{self, BoxStream, Stream, StreamExt, TryStreamExt};
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -163,7 +162,7 @@ impl EventStream {
     fn new(entity: Entity<()>, cursor: Cursor) -> EventStream {
         let queue = ReaderQueue::of(&entity);
         let size = PageSize::after(0, 0);
-        let reader = Reader { queue, entity, cursor, size, has_old_host: false, activity: Activity::New };
+        let reader = Reader { queue, entity, cursor, size, activity: Activity::New };
         EventStream {
             #[cfg(feature = "axum")]
             node: reader.entity.weak_node(),
@@ -201,8 +200,6 @@ struct Reader {
     entity: Entity<()>,
     cursor: Cursor,
     size: PageSize,
-    /// Whether a host has rejected a request for a large page, as one of 0.1.6 does.
-    has_old_host: bool,
     activity: Activity,
     queue: Arc<ReaderQueue>,
 }
@@ -294,27 +291,16 @@ impl Reader {
 
     /// Reads a page of the size that suits this reader.
     async fn read(&mut self, cursor: Cursor) -> Result<Events, EventError> {
-        let page = match self.ask_for_many(cursor).await? {
-            Some(page) => page,
-            None => self.ask(cursor).await?,
-        };
+        let count = self.size.get();
+        let page = if count == PAGE { self.ask(cursor).await? } else { self.ask_for_many(cursor, count).await? };
         self.size = page.as_ref().map_or_else(|_| PageSize::after(0, 0), |page| page.next_size);
         Ok(page)
     }
 
-    /// Returns `None` if an ordinary page has to do.
-    async fn ask_for_many(&mut self, cursor: Cursor) -> Result<Option<Events>, EventError> {
-        let count = self.size.get();
-        if count == PAGE || self.has_old_host {
-            return Ok(None);
-        }
+    async fn ask_for_many(&self, cursor: Cursor, count: usize) -> Result<Events, EventError> {
         let request = Builtin::ManyEvents(cursor.to_string(), EventForm::Compact, count as u32);
-        let result = repeat::<CompactPage>(&self.entity, &request, DEFAULT_TIMEOUT).await;
-        self.has_old_host = result.as_ref().is_err_and(|error| error.failure_kind() == FailureKind::NotUnderstood);
-        if self.has_old_host {
-            return Ok(None);
-        }
-        result.map(from_compact_page).map(Some).map_err(EventError::Unavailable)
+        let page = repeat::<CompactPage>(&self.entity, &request, DEFAULT_TIMEOUT).await;
+        page.map(from_compact_page).map_err(EventError::Unavailable)
     }
 
     async fn ask(&self, cursor: Cursor) -> Result<Events, EventError> {

@@ -24,7 +24,7 @@ pub(crate) enum Builtin {
     Keyed(String, Term),
     /// Asks for the events after a cursor. The reply is a [`Page`], which is empty if none comes for a while.
     Events(String, EventForm),
-    /// Like `Events`, for up to this many. A host of 0.1.6 rejects this.
+    /// Like `Events`, for up to this many.
     ManyEvents(String, EventForm, u32),
     /// Asks for the cursor of the last event, as text.
     LastEvent,
@@ -155,7 +155,7 @@ pub(crate) enum EventForm {
     Terms,
     /// The term that the event's declared type has in a reply.
     Typed,
-    /// The reply is a [`CompactPage`]. Only a host that takes [`Builtin::ManyEvents`] has this form.
+    /// The reply is a [`CompactPage`].
     Compact,
 }
 

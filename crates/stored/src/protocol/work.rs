@@ -86,9 +86,6 @@ pub struct Selection {
     pub states: Vec<WorkState>,
     /// Whether a discard removes any work for good, including a series or a result.
     pub purges: bool,
-    /// Always set in a request. Only a host of 0.1.6 reads it, and otherwise reports a task that has left the selection as gone.
-    #[serde(default)]
-    pub is_listed: bool,
 }
 
 impl Selection {

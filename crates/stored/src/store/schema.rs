@@ -11,7 +11,8 @@
 //!   needs a new function, and a new table would keep rows from after the backup.
 //! - Nothing may depend on an older table, as a view or a foreign key would: `pg_restore --clean` of an older backup
 //!   must be able to drop it.
-//! - SQLite's tables get no new columns, because the first release inserts by position.
+//! - An insert names its columns. Hosts of 0.1.7 insert by position in SQLite, so its tables get no new columns while that
+//!   release is supported.
 //!
 //! Hosts of earlier releases keep running on a newer schema, so a step only adds. The tables, the functions and the
 //! requests in `protocol/wire` end in a version; add another version next to one instead of changing it.

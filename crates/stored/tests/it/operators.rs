@@ -251,7 +251,7 @@ async fn bulk_retry_ends_keeps_its_limit_and_can_be_interrupted() -> Outcome {
 }
 
 fn purge(method: &str) -> Selection {
-    Selection { method: method.to_owned(), states: WorkState::ALL.into(), purges: true, ..Selection::default() }
+    Selection { method: method.to_owned(), states: WorkState::ALL.into(), purges: true }
 }
 
 #[tokio::test(start_paused = true)]

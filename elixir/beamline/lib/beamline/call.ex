@@ -127,11 +127,6 @@ defmodule Beamline.Call do
     end
   end
 
-  # A program of 0.1.6 does not know the name under which a method with a source is called.
-  defp program_source({:error, :undef, [{name, other, arguments, _info}]}, {name, function, _arity})
-       when is_list(arguments),
-       do: if(other == Source.wire_name(function, %Source{}), do: :not_understood, else: {:function, node()})
-
   defp program_source(_exception, _location), do: {:function, node()}
 
   # Sends a call, and returns its handle and its first event.
@@ -150,10 +145,9 @@ defmodule Beamline.Call do
     request = program_request(config, location, {arguments, options[:source]}, resource?)
     # A resource can be in another program than the one that `config` describes.
     term = Packing.request(request, codec, if(resource?, do: 0, else: config.packing))
-    # A stream's timeout applies to each item, and a server on another node may be too old for a hint.
-    hint? = kind == :call and is_pid(server) and node(server) == node()
     time = if options[:source], do: timeout, else: Deadline.limit(timeout)
-    frame = if hint?, do: Frame.program_call(id, time, term), else: Frame.wrap(kind, id, term)
+    # A stream's timeout applies to each item, so it has no hint.
+    frame = if kind == :call, do: Frame.program_call(id, time, term), else: Frame.wrap(kind, id, term)
 
     case Reply.request(server, id, if(demand == [], do: frame, else: [frame, demand]), timeout) do
       {_handle, {:down, reason}} when resource? and (reason == :noproc or elem(reason, 0) == :program_down) ->
@@ -186,18 +180,15 @@ defmodule Beamline.Call do
     )
   end
 
-  # A program with one module may be too old to read a module's name.
-  defp program_request(%{module: name}, {name, function, _arity}, {arguments, source}, false),
-    do: {Source.wire_name(function, source), arguments}
-
   defp program_request(config, {name, function, _arity} = location, {arguments, source}, resource?) do
-    if resource? or name in config.modules,
+    if resource? or name == config.module or name in config.modules,
       do: {name, Source.wire_name(function, source), arguments},
       else: exit({:noproc, location})
   end
 
   defp with_sink(:call, _id, arguments), do: {arguments, []}
 
+  # A replica or a program of 0.1.7 only sends `ITEMS` frames if `:lists` is set.
   defp with_sink(:stream, id, arguments),
     do:
       {arguments ++ [%{beamline_sink: id, lists: true, tables: true}], Frame.encode(:demand, id, Credit.first_window())}

@@ -51,8 +51,7 @@ defmodule Beamline.Cause do
   defp of({:throw, _value, _stack}), do: nil
   defp of({_class, reason, stack}), do: known(note(stack, :beamline_cause)) || of_reason(reason)
 
-  # An error of 0.1.6 has no `:cause`.
-  defp of_reason(%{__struct__: Error, kind: kind} = error), do: known(Map.get(error, :cause)) || known(kind)
+  defp of_reason(%{__struct__: Error, kind: kind, cause: cause}), do: known(cause) || known(kind)
   defp of_reason(%ErlangError{original: reason}), do: of_reason(reason)
   defp of_reason({:entity, :start_failed, _message}), do: :unavailable
   defp of_reason({:entity, kind, _message}), do: known(kind)

@@ -5,7 +5,6 @@ defmodule Beamline.Channel do
 
   alias Beamline.{Frame, Transfers}
 
-  @version 1
   @max_small_size 32 * 1024
   @max_transfers 8
   # A part joins the queue after this many bytes of small frames. Streams can keep that queue from ever being empty.
@@ -27,10 +26,6 @@ defmodule Beamline.Channel do
               [unsent: :queue.new(), transfers: [], delay: 0, incoming: %{}, withdrawn: %{}, swept_at: nil]
 
   @type t :: %__MODULE__{}
-
-  @doc "Returns the version of the protocol."
-  @spec version() :: pos_integer()
-  def version, do: @version
 
   @doc "Adds the frames of one call. They stay behind its earlier frames."
   @spec push(t(), non_neg_integer(), iodata()) :: t()

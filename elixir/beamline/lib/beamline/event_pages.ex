@@ -84,12 +84,8 @@ defmodule Beamline.EventPages do
 
   defp read(entity, request, @page_size, options), do: StoredCall.ask(entity, request, options)
 
-  defp read(entity, {:events, cursor, form} = request, size, options) do
-    StoredCall.ask(entity, {:many_events, cursor, form, size}, options)
-  catch
-    # A host of 0.1.6 only has small pages.
-    :error, {:entity, :not_understood, _message} -> StoredCall.ask(entity, request, options)
-  end
+  defp read(entity, {:events, cursor, form}, size, options),
+    do: StoredCall.ask(entity, {:many_events, cursor, form, size}, options)
 
   defp size(%{size: @page_size}), do: @page_size
   defp size(place), do: if(now() - place.arrived < @quick_ms, do: place.size, else: @page_size)

@@ -19,7 +19,7 @@ defmodule Beamline.Inflow do
   def put(inflow, kind, term) do
     value = Packing.reply(term, inflow.codec)
     items = if kind == :item, do: [value], else: to_list(value, inflow.codec)
-    window = Window.record_frame(inflow.window, kind, IO.iodata_length(term))
+    window = Window.record_frame(inflow.window, IO.iodata_length(term))
     %{inflow | items: items, left: length(items), window: window}
   end
 

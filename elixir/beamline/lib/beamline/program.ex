@@ -2,14 +2,15 @@ defmodule Beamline.Program do
   @moduledoc false
   # Starts and stops the OS process. Failures are thrown as `{:stop, reason}`, which `Beamline.Server` handles.
 
-  alias Beamline.{Frame, NodeSettings, ProgramWatch}
+  alias Beamline.{Frame, Level, NodeSettings, ProgramWatch}
 
-  # The greeting ends in the version of the frames' header. Both ends name their protocol in `:start` and `:ready`.
+  # The greeting ends in the version of the frames' header. Both ends name their level in `:start` and `:ready`.
   @greeting "\0beamline\0"
   @version 1
+  # What 0.1.7 sends and expects in the place of a level. Earlier releases have less.
   @protocol 6
-  # That of 0.1.6.
-  @oldest_protocol 4
+  @level_named Level.since!(2)
+  @too_old "its release is too old; use the same Beamline version in mix.exs and Cargo.toml"
   @max_early_output 64 * 1024
   @stop_timeout 1000
   # As for an `App`.
@@ -21,8 +22,11 @@ defmodule Beamline.Program do
     path = path(options)
     File.regular?(path) || fail("#{path} does not exist; " <> advice(options))
     node = with {:error, reason} <- NodeSettings.read(options), do: fail(reason)
-    settings = %{name: options.module, log_level: log_level(), node: node, protocol: @protocol, server: self()}
-    settings = Map.put(settings, :reports_stuck, options[:cancel_timeout] == nil)
+    settings = %{name: options.module, log_level: log_level(), node: node, server: self()}
+
+    settings =
+      Map.merge(settings, %{level: Level.current(), protocol: @protocol, reports_stuck: options[:cancel_timeout] == nil})
+
     port = open(path, options.env)
     ProgramWatch.start(port)
     write(port, Frame.encode(:start, 0, settings))
@@ -80,10 +84,15 @@ defmodule Beamline.Program do
     end
   end
 
-  @doc "Returns the protocol that a `:ready` frame names, unless it is too old."
-  @spec protocol(term()) :: pos_integer()
-  def protocol(%{protocol: protocol}) when protocol >= @oldest_protocol, do: protocol
-  def protocol(_ready), do: fail("its release is too old; use the same Beamline version in mix.exs and Cargo.toml")
+  @doc "Returns the level that a `:ready` frame names, unless the program is too old."
+  @spec level!(term()) :: Level.t()
+  def level!(%{} = ready) do
+    level = Map.get(ready, :level, Level.unnamed())
+    outdated? = Level.outdated?(level) or (level < @level_named and Map.get(ready, :protocol, 0) < @protocol)
+    if outdated?, do: fail(@too_old), else: level
+  end
+
+  def level!(_ready), do: fail(@too_old)
 
   @doc "Waits for output from a program that is starting. The exit of the caller's supervisor ends the wait."
   @spec read(port(), reference() | nil) :: binary()

@@ -18,7 +18,7 @@ defmodule Beamline.Replica do
 
   use GenServer
 
-  alias Beamline.{Channel, Config, Options, Scope}
+  alias Beamline.{Config, Level, Options, Scope}
   alias Beamline.Replica.{Abandoned, Limiter, Rejection, Session, Statistics}
 
   @max_clients 10_000
@@ -116,12 +116,13 @@ defmodule Beamline.Replica do
         {{Atom.to_string(name), arity}, function}
       end)
 
+    # A client of 0.1.7 sends no hints without that key.
     description = %{idempotent: idempotent, idempotent_without_sink: idempotent, hints: true}
 
     exports = %{module: module, functions: offered, description: description, undefined: Statistics.new()}
     exports = Map.merge(exports, %{config: Config.detect(), evidence: Rejection.evidence(module)})
     exports = Map.merge(exports, %{cancellable: cancellable ++ idempotent, abandoned: Abandoned.new_table()})
-    {:ok, join(%{exports: exports, limiter: limiter, sessions: MapSet.new()})}
+    {:ok, join(%{exports: exports, limiter: limiter, sessions: MapSet.new(), warned_at: nil})}
   end
 
   @impl true
@@ -144,13 +145,17 @@ defmodule Beamline.Replica do
   end
 
   @impl true
-  def handle_info({:beamline_open, version, client}, state) when is_integer(version) and is_pid(client) do
-    if MapSet.size(state.sessions) < @max_clients do
-      {:ok, session} = GenServer.start_link(Session, {state.exports, client, min(version, Channel.version())})
-      {:noreply, %{state | sessions: MapSet.put(state.sessions, session)}}
-    else
-      :erlang.send(client, {:beamline_session, 0, self(), 0}, [:noconnect])
-      {:noreply, state}
+  def handle_info({:beamline_open, level, client}, state) when is_integer(level) and is_pid(client) do
+    cond do
+      Level.outdated?(level) ->
+        reject(client, %{state | warned_at: Level.report_outdated(state.warned_at, "a client", node(client))})
+
+      MapSet.size(state.sessions) >= @max_clients ->
+        reject(client, state)
+
+      true ->
+        {:ok, session} = GenServer.start_link(Session, {state.exports, client, min(level, Level.current())})
+        {:noreply, %{state | sessions: MapSet.put(state.sessions, session)}}
     end
   end
 
@@ -172,6 +177,11 @@ defmodule Beamline.Replica do
     end
 
     Process.exit(state.limiter, :shutdown)
+  end
+
+  defp reject(client, state) do
+    :erlang.send(client, {:beamline_session, 0, self(), 0}, [:noconnect])
+    {:noreply, state}
   end
 
   defp join(state) do

@@ -156,10 +156,10 @@ defmodule Beamline.Server do
     try do
       {ready, state} = await_ready(%{state | port: port, pipe: Pipe.new(port), failure: nil}, output, timer)
       if timer, do: :erlang.cancel_timer(timer)
-      protocol = Program.protocol(ready)
+      Program.level!(ready)
       publish(options, ready.modules, Packing.version(ready))
       if options.name == options.module, do: Config.forget_modules(options.name, ready.modules)
-      {:ok, put_load(%{state | stall: Stall.new(options[:cancel_timeout], protocol)})}
+      {:ok, put_load(%{state | stall: Stall.new(options[:cancel_timeout])})}
     catch
       {:stop, reason} ->
         Program.stop(port)

@@ -28,7 +28,7 @@ defmodule Beamline.Source do
     {%__MODULE__{next: {:new, enumerable}}, List.replace_at(arguments, position, %{beamline_source: 0})}
   end
 
-  @doc "Returns the name under which a function is called. A replica that knows no sources has no such function."
+  @doc "Returns the name under which a function is called. An Elixir replica knows no sources, and has no such function."
   @spec wire_name(atom(), t() | nil) :: atom()
   def wire_name(function, nil), do: function
   def wire_name(function, _source), do: :"#{function} with a source"

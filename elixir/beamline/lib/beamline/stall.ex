@@ -3,7 +3,7 @@ defmodule Beamline.Stall do
   # Decides whether a program that does not confirm a cancellation is stuck. It reads no clock, and times are in milliseconds.
   #
   # A program that reports starved calls itself confirms at once, unless its reader or all its workers are blocked. That only
-  # needs a restart if another call waits too, or if it never ends. Any other program simply gets `:cancel_timeout`.
+  # needs a restart if another call waits too, or if it never ends. With a `:cancel_timeout`, it reports nothing, and gets that time.
 
   @default_limit 5000
   @max_time 300_000
@@ -13,10 +13,10 @@ defmodule Beamline.Stall do
 
   @type t :: %__MODULE__{}
 
-  @doc "Returns the rule for a `:cancel_timeout`, which can be `nil`, and the version of the program's protocol."
-  @spec new(timeout() | nil, pos_integer()) :: t()
-  def new(nil, protocol), do: %__MODULE__{reports_stuck?: protocol >= 5}
-  def new(limit, _protocol), do: %__MODULE__{limit: limit}
+  @doc "Returns the rule for a `:cancel_timeout`, which can be `nil`."
+  @spec new(timeout() | nil) :: t()
+  def new(nil), do: %__MODULE__{reports_stuck?: true}
+  def new(limit), do: %__MODULE__{limit: limit}
 
   @doc "Checks the pending calls of `Beamline.Server`."
   @spec check(t(), map(), integer()) :: {:ok, t()} | :stuck

@@ -13,9 +13,8 @@ defmodule Beamline.Window do
   @min_quick_time 50
   @max_quick_time 500
 
-  # `ahead` counts the items that were asked for, but not read yet. `bytes` is what to give back, or `nil` while the
-  # producer may only know the first window.
-  defstruct [:renewed_at, :quick_time, :bytes, size: @first_size, ahead: @first_size, waited?: false]
+  # `ahead` counts the items that were asked for, but not read yet. `bytes` is what to give back.
+  defstruct [:renewed_at, :quick_time, bytes: 0, size: @first_size, ahead: @first_size, waited?: false]
 
   @type t :: %__MODULE__{}
 
@@ -29,9 +28,8 @@ defmodule Beamline.Window do
   def record_wait(window), do: %{window | waited?: true}
 
   @doc "Records that the reader begins a frame."
-  @spec record_frame(t(), :item | :items, non_neg_integer()) :: t()
-  def record_frame(%{bytes: nil} = window, :item, _size), do: window
-  def record_frame(window, _kind, size), do: %{window | bytes: (window.bytes || 0) + Credit.charge(size)}
+  @spec record_frame(t(), non_neg_integer()) :: t()
+  def record_frame(window, size), do: %{window | bytes: window.bytes + Credit.charge(size)}
 
   @doc "Returns the number of items after which the next demand is due at the latest."
   @spec until_due(t()) :: pos_integer()
@@ -41,21 +39,18 @@ defmodule Beamline.Window do
   @spec record_items(t(), non_neg_integer(), (() -> integer())) :: {Credit.demand() | nil, t()}
   def record_items(window, count, now) do
     window = %{window | ahead: window.ahead - count}
-    if half_read?(window) or (window.bytes || 0) >= @returned_bytes, do: renew(window, now.()), else: {nil, window}
+    if half_read?(window) or window.bytes >= @returned_bytes, do: renew(window, now.()), else: {nil, window}
   end
 
   defp renew(%{bytes: bytes} = window, now) do
     size = next_size(window, now - window.renewed_at)
     items = max(size - window.ahead, 0)
-    window = %{window | size: size, ahead: window.ahead + items, waited?: false, renewed_at: now}
-    if bytes, do: {{items, bytes}, %{window | bytes: 0}}, else: {items, window}
+    {{items, bytes}, %{window | size: size, ahead: window.ahead + items, bytes: 0, waited?: false, renewed_at: now}}
   end
 
   defp next_size(window, elapsed) do
-    can_grow? = window.bytes != nil and half_read?(window)
-
     cond do
-      can_grow? and window.waited? and elapsed <= window.quick_time -> min(grow(window.size), @max_size)
+      half_read?(window) and window.waited? and elapsed <= window.quick_time -> min(grow(window.size), @max_size)
       elapsed > 4 * window.quick_time -> max(div(window.size, 2), @first_size)
       true -> window.size
     end

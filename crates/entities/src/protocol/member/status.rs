@@ -148,11 +148,12 @@ impl Member {
     }
 
     /// An outdated host takes this one for its equal, and never stands by. So it prevails exactly while it has shards.
+    /// If it does not show them, its seniority decides.
     fn other_layout(&self) -> Option<Notice> {
         let hosts = self.peers.values().map(|peer| &peer.announcement).chain([&self.own]);
-        let hosts = hosts.filter(|host| !host.layout.is_outdated || !host.holdings.is_empty());
+        let hosts = hosts.filter(|host| !host.layout.is_outdated || !host.holdings.is_empty() || host.hides_holdings());
         let senior = hosts
-            .max_by_key(|host| (host.layout.is_outdated, host.seniority()))
+            .max_by_key(|host| (host.layout.is_outdated && !host.holdings.is_empty(), host.seniority()))
             .filter(|host| host.layout != self.own.layout)?;
         Some(Notice::OtherLayout { layout: senior.layout, node: senior.node.clone() })
     }

@@ -89,9 +89,7 @@ impl Attempt {
 
     /// Returns the sender of the items for the call's source.
     pub(in crate::client) fn producer(&self) -> Producer {
-        let producer = Producer::new(Arc::clone(&self.link) as _, self.id, ReplyForm::default(), Direction::ToMethod);
-        producer.use_lists();
-        producer
+        Producer::new(Arc::clone(&self.link) as _, self.id, ReplyForm::default(), Direction::ToMethod)
     }
 
     /// Tells the method that its source is whole.

@@ -19,6 +19,7 @@ use crate::client::failures::is_failure;
 use crate::context::Output;
 use crate::flow::{Batch, Demand};
 use crate::frame::{self, Frame};
+use crate::level::{LEVEL_NAMED, report_outdated};
 
 impl Link {
     /// Returns the waker of the call that the frame belongs to.
@@ -76,6 +77,10 @@ impl Link {
         match kind {
             frame::READY => {
                 state.description = from_bytes(&payload).map_err(|_| ProtocolError("an invalid description"))?;
+                if state.level.is_outdated() || (state.level < LEVEL_NAMED && state.description.packing.is_some()) {
+                    report_outdated(&self.local, "a replica", &self.replica);
+                    self.set_status(state, Status::Retiring);
+                }
             }
             frame::MESSAGE => {
                 self.deliver_message(&payload).map_err(|_| ProtocolError("a message without a recipient"))?

@@ -17,6 +17,7 @@ use beamline_term::{Atom, Pid, Term, term};
 use beamline_util::lock;
 use bytes::Bytes;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -33,6 +34,7 @@ use super::options::ClientOptions;
 use super::round_trip::RoundTrip;
 use crate::channel::{Channel, Outbox};
 use crate::flow::{Batch, Credit, Demand};
+use crate::level::Level;
 use crate::{HashMap, frame};
 
 /// Silence is counted in ticks instead of time, so that a pause of this program does not count against the replica.
@@ -56,7 +58,7 @@ enum Status {
     Ready,
     /// The replica gets no new calls until it sends anything.
     Frozen,
-    /// The replica has left. The link closes when its calls have ended.
+    /// The replica has left, or is turned away. The link closes when its calls have ended.
     Retiring,
     Closed,
 }
@@ -96,6 +98,8 @@ pub(super) struct Link {
 
 struct State {
     status: Status,
+    /// The level that both ends have, once the channel is open.
+    level: Level,
     silent_ticks: u32,
     /// The silent ticks after which the replica counts as frozen. It only changes when a silence begins.
     frozen_ticks: u32,
@@ -147,8 +151,8 @@ struct Description {
     idempotent: Vec<(Atom, usize)>,
     /// The marked functions of an Elixir replica, whose arities have no sink. It takes precedence.
     idempotent_without_sink: Option<Vec<(Atom, usize)>>,
-    #[serde(default)]
-    hints: bool,
+    /// Only a Rust replica before 0.1.7 has this key.
+    packing: Option<IgnoredAny>,
 }
 
 impl PendingCall {
@@ -218,6 +222,7 @@ impl Link {
         let node = NodeName::from_atom(replica.node()).ok().filter(|_| local.can_reach(replica))?;
         let state = State {
             status: Status::Opening,
+            level: Level::OLDEST,
             silent_ticks: 0,
             frozen_ticks: MIN_FROZEN_TICKS,
             linger_ticks: Some(0),
@@ -256,6 +261,7 @@ impl Link {
     async fn run(self: &Arc<Self>, me: Process) {
         let exchange = async {
             if let Some(channel) = Channel::open(me, &self.replica).await {
+                lock(&self.state).level = channel.level();
                 channel.run(&self.local, &**self).await;
             }
         };
@@ -430,11 +436,6 @@ impl Link {
             None => (&description.idempotent, arity),
         };
         marks.iter().any(|marked| marked.0 == function && marked.1 == arity)
-    }
-
-    /// Returns whether the replica reads a [hint](frame::split_hint) in a call.
-    pub(super) fn takes_hints(&self) -> bool {
-        lock(&self.state).description.hints
     }
 
     /// Sends a `CALL` or `STREAM` frame. Returns `None`, without sending, if the link is not ready.

@@ -155,7 +155,7 @@ impl Jobs {
     }
 
     /// Ends any attempt at a job that has its result.
-    pub(crate) fn stop(&self, id: &str) {
+    fn stop(&self, id: &str) {
         if let Some(taken) = lock(&self.taken).get(id) {
             taken.stop(Stop::HasResult);
         }

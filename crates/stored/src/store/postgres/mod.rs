@@ -59,7 +59,7 @@ const READ_FIELDS: &str =
     "SELECT coalesce((SELECT to_json(record) FROM beamline_leases_v1 WHERE name = $1), 'null')::text FROM server";
 
 const WRITE_FIELDS: &str = ", written AS (
-    INSERT INTO beamline_leases_v1 SELECT $1, $2 FROM server ON CONFLICT (name) DO UPDATE SET record = excluded.record
+    INSERT INTO beamline_leases_v1 (name, record) SELECT $1, $2 FROM server ON CONFLICT (name) DO UPDATE SET record = excluded.record
 ) SELECT 'null'::text FROM server";
 
 /// The order keeps the planner on the primary key.

@@ -85,7 +85,7 @@ pub(super) async fn open(pool: &Arc<Pool>, if_missing: IfMissing) -> Result<Stri
     let identity = identity.replace(|character: char| !character.is_ascii_alphanumeric() && character != '-', "");
     let create = format!(
         "SELECT pg_advisory_xact_lock(hashtext('beamline_store_v1'));
-        INSERT INTO beamline_store_v1 SELECT '{identity}' WHERE NOT EXISTS (TABLE beamline_store_v1)"
+        INSERT INTO beamline_store_v1 (identity) SELECT '{identity}' WHERE NOT EXISTS (TABLE beamline_store_v1)"
     );
     pool.run(script(&create)).await.map_err(describe)?;
     read_identity(pool).await?.ok_or(StoreError::new(Problem::Missing))

@@ -13,12 +13,16 @@ const FIND_MESSAGE: &str = "SELECT 1 FROM beamline_tasks_v1
     WHERE (kind, id, sender_kind, name, number) = (:kind, :id, :sender_kind, :name, :number) AND delivery_id = :delivery_id";
 
 /// REPLACE would delete another entity that a user's unique index finds.
-const PUT_STATE: &str = "INSERT INTO beamline_states_v1 VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
+const PUT_STATE: &str = "INSERT INTO beamline_states_v1 (kind, id, version, encoding, state, last_event, last_tag, last_message)
+    VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
     ON CONFLICT (kind, id) DO UPDATE SET (version, encoding, state, last_event, last_tag, last_message) = (?3, ?4, ?5, ?6, ?7, ?8)";
 
-const PUT_EVENT: &str = "INSERT INTO beamline_events_v1 VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)";
+const PUT_EVENT: &str =
+    "INSERT INTO beamline_events_v1 (kind, id, number, tag, previous_tag, name, encoding, event, created, expires)
+    VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)";
 
-const PUT_KEY: &str = "REPLACE INTO beamline_keys_v1 VALUES (:kind, :id, :key, :request, :reply, :expires)";
+const PUT_KEY: &str = "REPLACE INTO beamline_keys_v1 (kind, id, key, request, reply, expires)
+    VALUES (:kind, :id, :key, :request, :reply, :expires)";
 
 const ERASE: [&str; 3] = [
     "DELETE FROM beamline_events_v1 WHERE rowid IN (SELECT rowid FROM beamline_events_v1 WHERE (kind, id) = (:kind, :id) LIMIT 5000)",
@@ -100,7 +104,9 @@ fn put_events(db: &Connection, kind: &str, rows: &[EventRow]) -> rusqlite::Resul
 fn step_sql(step: &TaskStep) -> &'static str {
     match step {
         TaskStep::Put(_) => {
-            "REPLACE INTO beamline_tasks_v1 VALUES (:kind, :id, :sender_kind, :name, :number, :shard,
+            "REPLACE INTO beamline_tasks_v1 (kind, id, sender_kind, name, number, shard,
+                delivery_id, method, request, on_refusal, trace, due, attempts, error)
+            VALUES (:kind, :id, :sender_kind, :name, :number, :shard,
                 :delivery_id, :method, :request, :on_refusal, :trace, :due, :attempts, :error)"
         }
         TaskStep::Finish { .. } | TaskStep::Cancel { .. } => {

@@ -20,7 +20,7 @@ use crate::protocol::event_batch::EventBatch;
 use crate::protocol::queries::{Query, Question, ask};
 use crate::protocol::rows::{Claim, EventRange, Fence, LIST, Shard, ShardWrite, Time};
 
-const TAKE: &str = "INSERT INTO beamline_fences_v1
+const TAKE: &str = "INSERT INTO beamline_fences_v1 (kind, shard, token, stamp)
     SELECT :kind, value ->> 'shard', value ->> 'token', random() FROM json_each(:claims) WHERE EXISTS (SELECT 1 FROM beamline_store_v1)
     ON CONFLICT DO UPDATE SET (token, stamp) = (excluded.token, excluded.stamp) WHERE token <= excluded.token
     RETURNING shard, token, stamp";
@@ -96,7 +96,7 @@ fn open(db: &Connection, if_missing: IfMissing) -> rusqlite::Result<Option<Strin
     }
     if let IfMissing::Create(identity) = if_missing {
         db.execute(
-            "INSERT INTO beamline_store_v1 SELECT ?1 WHERE NOT EXISTS (SELECT 1 FROM beamline_store_v1)",
+            "INSERT INTO beamline_store_v1 (identity) SELECT ?1 WHERE NOT EXISTS (SELECT 1 FROM beamline_store_v1)",
             [identity],
         )?;
     }
@@ -158,7 +158,7 @@ impl Backend for File {
     }
 
     fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()> {
-        let sql = "REPLACE INTO beamline_leases_v1 VALUES (:name, :record)";
+        let sql = "REPLACE INTO beamline_leases_v1 (name, record) VALUES (:name, :record)";
         let values = json!({ "name": fields_name(kind), "record": record });
         Box::pin(self.transaction(Access::Write, move |db| run(db, sql, "", &values).map(drop)))
     }
@@ -182,7 +182,10 @@ impl LeaseStore for File {
     async fn swap(&self, name: &str, old: Option<&str>, new: &str) -> Result<bool, StoreError> {
         let sql = match old {
             Some(_) => "UPDATE beamline_leases_v1 SET record = :new WHERE name = :name AND record = :old RETURNING 1",
-            None => "INSERT INTO beamline_leases_v1 VALUES (:name, :new) ON CONFLICT DO NOTHING RETURNING 1",
+            None => {
+                "INSERT INTO beamline_leases_v1 (name, record) VALUES (:name, :new)
+                ON CONFLICT DO NOTHING RETURNING 1"
+            }
         };
         let values = json!({ "name": name, "old": old, "new": new });
         Ok(!self.transaction(Access::Write, move |db| run(db, sql, "", &values)).await?.is_empty())
@@ -216,6 +219,29 @@ mod tests {
         };
         let file = File::new(":memory:").unwrap();
         assert_eq!(file.transaction(Access::Create, count_steps).await.unwrap(), 0);
+    }
+
+    #[cfg(feature = "contract")]
+    #[tokio::test]
+    async fn writes_to_tables_to_which_a_later_release_has_added_a_column() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("store.db");
+        let location = path.to_str().unwrap();
+        let db = Connection::open(&path).unwrap();
+        db.execute_batch(&SQLITE_STEPS.concat()).unwrap();
+        let rows = ["fences", "states", "events", "keys", "tasks"];
+        for table in rows.into_iter().chain(["leases", "store"]) {
+            db.execute_batch(&format!("ALTER TABLE beamline_{table}_v1 ADD COLUMN later text")).unwrap();
+        }
+
+        let file = File::new(location).unwrap();
+        assert_eq!(file.open(IfMissing::Create("test".to_owned())).await.unwrap(), "test");
+        assert!(file.swap("lease", None, "record").await.unwrap());
+        file.write_fields("kind", "fields".to_owned()).await.unwrap();
+        assert_eq!(file.read_fields("kind").await.unwrap().as_deref(), Some("fields"));
+        let clear = rows.map(|table| format!("DELETE FROM beamline_{table}_v1;")).concat();
+        let clear = || db.execute_batch(&clear).unwrap();
+        crate::store::contract::compare_with_memory(|| store(location).unwrap(), clear, 0..1).await.unwrap();
     }
 
     #[tokio::test]

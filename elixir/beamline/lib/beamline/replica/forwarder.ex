@@ -13,12 +13,12 @@ defmodule Beamline.Replica.Forwarder do
 
   # `next` is the number of the first item that has not been passed on. With `gap?`, the journal has items that must wait
   # for a frame on its way here. The worker may have paused since, so the timer goes on.
-  defstruct [:session, :id, :pace, :journal, :tables?, :must_announce?, next: 0, gap?: false]
+  defstruct [:session, :id, :pace, :journal, :tables?, must_announce?: true, next: 0, gap?: false]
 
   @typedoc "A frame's kind, its number of items, and its term."
   @type message :: {:produced, id :: integer(), :item | :items, count :: non_neg_integer(), term :: iodata()}
 
-  @doc "Starts the forwarder of the calling worker. The placeholder of the sink says which frames the reader knows."
+  @doc "Starts the forwarder of the calling worker. The placeholder of the sink says whether the reader knows tables."
   @spec start(map(), term()) :: {pid(), Journal.t()}
   def start(%{session: session, id: id, pace: pace}, sink) do
     worker = self()
@@ -28,8 +28,7 @@ defmodule Beamline.Replica.Forwarder do
       id: id,
       pace: pace,
       journal: Journal.new(),
-      tables?: match?(%{tables: true}, sink),
-      must_announce?: match?(%{lists: true}, sink)
+      tables?: match?(%{tables: true}, sink)
     }
 
     pid =
@@ -65,7 +64,7 @@ defmodule Beamline.Replica.Forwarder do
   end
 
   defp handle({:alone, term}, forwarder) do
-    # The first frame shows the reader that its window can grow.
+    # A reader of 0.1.7 only lets its window grow after an `ITEMS` frame.
     forwarder =
       if forwarder.must_announce?, do: pass_on(forwarder, :items, 0, :erlang.term_to_binary([])), else: forwarder
 

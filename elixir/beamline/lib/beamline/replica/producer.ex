@@ -16,8 +16,7 @@ defmodule Beamline.Replica.Producer do
 
   # Items have numbers. The credit ends before `limit`, and the batch starts at `first` and has `room` in bytes. `tick` has a
   # recent millisecond, and the number of the next item at that time.
-  defstruct [:forwarder, :id, :pace, :journal, :tables?, :max_size] ++
-              [first: 0, limit: 0, bytes: 0, room: 0, tick: {nil, 0}]
+  defstruct [:forwarder, :id, :pace, :journal, :tables?, first: 0, limit: 0, bytes: 0, room: 0, tick: {nil, 0}]
 
   @doc "Sends the items until they end or the stream is halted. The call's `:session` is its forwarder."
   @spec run(Enumerable.t(), map()) :: :ok
@@ -28,8 +27,7 @@ defmodule Beamline.Replica.Producer do
       pace: call.pace,
       # These run none of the function's code, so nothing can happen between their items.
       journal: if(is_list(items) or is_struct(items, Range), do: nil, else: call.journal),
-      tables?: match?(%{tables: true}, sink),
-      max_size: if(match?(%{lists: true}, sink), do: @max_listed_size, else: 0)
+      tables?: match?(%{tables: true}, sink)
     }
 
     {_ending, {held, next, _size, producer}} = Enumerable.reduce(items, {:cont, {[], 0, 0, producer}}, &offer/2)
@@ -38,9 +36,12 @@ defmodule Beamline.Replica.Producer do
   end
 
   # A batch has the held items in reverse, the number of the next item, and their size.
-  defp offer(item, {held, number, size, %{first: first, limit: limit, room: room, max_size: max} = producer} = batch) do
+  defp offer(item, {held, number, size, %{first: first, limit: limit, room: room} = producer} = batch) do
     item_size = :erlang.external_size(item)
-    fits? = item_size <= max and size + item_size < room and number + 1 < limit and number + 1 < first + @max_count
+
+    fits? =
+      item_size <= @max_listed_size and size + item_size < room and number + 1 < limit and
+        number + 1 < first + @max_count
 
     if fits? and hold?(producer, number - first, number, item),
       do: {:cont, {[item | held], number + 1, size + item_size, producer}},
@@ -65,7 +66,7 @@ defmodule Beamline.Replica.Producer do
     end
   end
 
-  defp send_now(item, item_size, {held, number, size, producer}) when item_size <= producer.max_size do
+  defp send_now(item, item_size, {held, number, size, producer}) when item_size <= @max_listed_size do
     producer = notice_burst(producer, number + 1)
     send_list([item | held], number + 1, producer)
     next_batch(number + 1, producer.bytes - size - item_size, producer)
@@ -91,7 +92,7 @@ defmodule Beamline.Replica.Producer do
 
   defp next_batch(number, bytes, producer) do
     pace = Pace.read(producer.pace)
-    room = if pace == :holding or producer.journal == nil, do: min(bytes, 2 * producer.max_size), else: 0
+    room = if pace == :holding or producer.journal == nil, do: min(bytes, 2 * @max_listed_size), else: 0
     producer = %{producer | first: number, bytes: bytes, room: room}
     {if(pace == :halted, do: :halt, else: :cont), {[], number, 0, producer}}
   end

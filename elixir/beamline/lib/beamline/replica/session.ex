@@ -18,22 +18,23 @@ defmodule Beamline.Replica.Session do
   @halt_time 1000
 
   # `calls` maps an id to its worker, deadline and statistics. A stream also has its outflow.
-  # `client` is `nil` once it has left.
+  # `client` is `nil` once it has left. `level` is the one that both ends have.
   @derive {Inspect, only: [:client]}
-  defstruct [:exports, :client, :channel, :abandoned, calls: %{}, sweeping: false]
+  defstruct [:exports, :client, :level, :channel, :abandoned, calls: %{}, sweeping: false]
 
   @impl true
-  def init({exports, client, version}) do
+  def init({exports, client, level}) do
     Process.flag(:trap_exit, true)
     channel = %Channel{peer: client, token: :rand.uniform(2 ** 58)}
     abandoned = %Abandoned{module: exports.module, table: exports.abandoned}
-    {:ok, %__MODULE__{exports: exports, client: client, channel: channel, abandoned: abandoned}, {:continue, version}}
+    state = %__MODULE__{exports: exports, client: client, level: level, channel: channel, abandoned: abandoned}
+    {:ok, state, {:continue, :accept}}
   end
 
   # A busy connection suspends both signals, which must not hold up the replica.
   @impl true
-  def handle_continue(version, state) do
-    case :erlang.send(state.client, {:beamline_session, version, self(), state.channel.token}, [:noconnect]) do
+  def handle_continue(:accept, state) do
+    case :erlang.send(state.client, {:beamline_session, state.level, self(), state.channel.token}, [:noconnect]) do
       :ok ->
         Process.monitor(state.client)
         state |> push(0, Frame.encode(:ready, 0, state.exports.description)) |> Channel.continue()
@@ -125,6 +126,7 @@ defmodule Beamline.Replica.Session do
           session: self(),
           id: id,
           kind: kind,
+          level: state.level,
           pace: if(kind == :stream, do: Pace.new()),
           module: state.exports.module,
           name: function.name,

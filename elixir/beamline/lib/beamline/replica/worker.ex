@@ -4,8 +4,10 @@ defmodule Beamline.Replica.Worker do
 
   require Logger
 
-  alias Beamline.{Cause, Deadline, Frame, Reply, Telemetry}
+  alias Beamline.{Cause, Deadline, Frame, Level, Reply, Telemetry}
   alias Beamline.Replica.{Abandoned, Forwarder, Limiter, Producer, Rejection}
+
+  @level_named Level.since!(2)
 
   @doc "Runs the call, and sends its last frame to the session."
   @spec run(map()) :: no_return()
@@ -16,10 +18,7 @@ defmodule Beamline.Replica.Worker do
     {_name, arguments} = :erlang.binary_to_term(call.term)
     {call, arguments} = split_sink(call, arguments)
 
-    {ending, frame} =
-      with :overloaded <- Limiter.run(call.limiter, call.name, call.deadline, fn -> begin(call, arguments) end) do
-        {:rejected, rejection(call.id, :overloaded, :overloaded, [])}
-      end
+    {ending, frame} = run_in_turn(call, arguments)
 
     send(call.session, {:done, call.id, ending, frame})
     # With `:normal`, the tasks and agents that the function has linked would live on.
@@ -36,6 +35,19 @@ defmodule Beamline.Replica.Worker do
     {sink, arguments} = List.pop_at(arguments, -1)
     {forwarder, journal} = Forwarder.start(call, sink)
     {Map.merge(call, %{sink: sink, session: forwarder, journal: journal}), arguments}
+  end
+
+  # Such a client would ignore the `ITEMS` frames, and take the stream for an empty one.
+  defp run_in_turn(%{level: level, sink: sink} = call, _arguments)
+       when level < @level_named and not is_map_key(sink, :lists) do
+    error = %ArgumentError{message: "the caller " <> Level.outdated_reason()}
+    {:rejected, rejection(call.id, :not_understood, error, [])}
+  end
+
+  defp run_in_turn(call, arguments) do
+    with :overloaded <- Limiter.run(call.limiter, call.name, call.deadline, fn -> begin(call, arguments) end) do
+      {:rejected, rejection(call.id, :overloaded, :overloaded, [])}
+    end
   end
 
   defp begin(call, arguments),

@@ -10,9 +10,10 @@ defmodule Beamline.Service.Link do
 
   require Logger
 
-  alias Beamline.{Callers, Channel, Frame, Owners, Packing}
+  alias Beamline.{Callers, Channel, Frame, Level, Owners, Packing}
   alias Beamline.Service.{Choice, Failures, Headroom, LongPolls, Lookout, Readiness, RoundTrip, Survey}
 
+  @level_named Level.since!(2)
   @tick 100
   # The silence that ends long polls, whatever `:freeze_time` is. An ordinary request for events times out about then.
   @poll_ticks 15
@@ -23,10 +24,11 @@ defmodule Beamline.Service.Link do
 
   # `pending` maps a call's id to `{caller, alias, phase}`. The phase is `{start time, calls ahead}` for a plain call,
   # `:stream`, or `:streaming` after the first item or demand. `linger_ticks` is `nil` while the link rests, and a scout alerts its
-  # `Lookout` if its probe is late.
+  # `Lookout` if its probe is late. `level` is the one that both ends have, once the session has answered.
   @derive {Inspect, only: [:replica, :status]}
   defstruct [:pool, :replica, :load, :channel, :options, status: :opening, pending: %{}, description: %{idempotent: []}] ++
               [
+                level: nil,
                 long_polls: %{},
                 owners: Owners.new(),
                 silent_ticks: 0,
@@ -60,7 +62,7 @@ defmodule Beamline.Service.Link do
   @impl true
   def handle_continue(:open, state) do
     Process.monitor(state.replica)
-    :erlang.send(state.replica, {:beamline_open, Channel.version(), self()}, [:noconnect])
+    :erlang.send(state.replica, {:beamline_open, Level.current(), self()}, [:noconnect])
     {:noreply, tick_later(state)}
   end
 
@@ -142,9 +144,9 @@ defmodule Beamline.Service.Link do
   def handle_info({{:owner_down, resource}, ref, _, _, _}, state),
     do: state.owners |> Owners.owner_down(resource, ref) |> put_owners(state) |> Channel.continue()
 
-  def handle_info({:beamline_session, 1, session, token}, %{channel: %{peer: nil}} = state) do
+  def handle_info({:beamline_session, level, session, token}, %{channel: %{peer: nil}} = state) when level > 0 do
     Process.monitor(session)
-    Channel.continue(%{state | channel: %{state.channel | peer: session, token: token}})
+    Channel.continue(%{state | level: level, channel: %{state.channel | peer: session, token: token}})
   end
 
   def handle_info({:beamline_session, _rejected, _pid, _token}, state), do: {:stop, :normal, state}
@@ -301,8 +303,14 @@ defmodule Beamline.Service.Link do
     send(state.pool, {:packing, self(), Packing.version(description)})
     send(state.pool, {:readiness, self(), Readiness.new(description)})
     send(state.pool, {:long_polls?, self(), LongPolls.offered?(description)})
-    send(state.pool, {:hints?, self(), description[:hints] == true})
-    %{state | description: description}
+
+    # Only a Rust replica before 0.1.7 has that key.
+    if Level.outdated?(state.level) or (state.level < @level_named and is_map_key(description, :packing)) do
+      send(state.pool, {:outdated, node(state.replica)})
+      put_status(state, :retiring)
+    else
+      %{state | description: description}
+    end
   end
 
   defp handle_frame(_unknown, state), do: state

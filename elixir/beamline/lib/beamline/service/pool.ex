@@ -5,7 +5,7 @@ defmodule Beamline.Service.Pool do
 
   use GenServer
 
-  alias Beamline.{Config, Scope}
+  alias Beamline.{Config, Level, Scope}
   alias Beamline.Service.{Choice, Distance, Headroom, Link, Readiness}
 
   @compile {:no_warn_undefined, {:pg, :monitor, 2}}
@@ -27,8 +27,7 @@ defmodule Beamline.Service.Pool do
           round_trip: non_neg_integer() | nil,
           packing: Beamline.Packing.version(),
           readiness: Readiness.t(),
-          long_polls?: boolean(),
-          hints?: boolean()
+          long_polls?: boolean()
         }
 
   @doc "Returns the links, sorted by node, with a number that grows when they change."
@@ -87,7 +86,7 @@ defmodule Beamline.Service.Pool do
     # `links` maps each member to its link. A link that is retiring is in neither that map nor the table.
     # `asked` has the connected nodes that have answered an inquiry, and the deadlines of those that have not.
     state = %{name: options.group, options: options, table: table, scope: nil, links: %{}, version: 0, waiting: []}
-    state = publish(Map.merge(state, %{asked: %{}, ticking?: false}))
+    state = publish(Map.merge(state, %{asked: %{}, ticking?: false, warned_at: nil}))
     :ok = :net_kernel.monitor_nodes(true, node_type: :all)
 
     Config.forget_modules(name, [])
@@ -129,8 +128,13 @@ defmodule Beamline.Service.Pool do
   def handle_info({:status, pid, :retiring}, state), do: {:noreply, remove(state, pid)}
   def handle_info({:EXIT, pid, _reason}, state), do: {:noreply, remove(state, pid)}
 
+  def handle_info({:outdated, node}, state),
+    do:
+      {:noreply,
+       %{state | warned_at: Level.report_outdated(state.warned_at, "a replica of #{inspect(state.name)}", node)}}
+
   def handle_info({key, pid, value}, state)
-      when key in [:status, :packing, :readiness, :long_polls?, :hints?, :round_trip],
+      when key in [:status, :packing, :readiness, :long_polls?, :round_trip],
       do: {:noreply, update_link(state, pid, key, value)}
 
   def handle_info(_other, state), do: {:noreply, state}
@@ -186,8 +190,7 @@ defmodule Beamline.Service.Pool do
       round_trip: nil,
       packing: 0,
       readiness: nil,
-      long_polls?: false,
-      hints?: false
+      long_polls?: false
     }
   end
 
@@ -206,7 +209,7 @@ defmodule Beamline.Service.Pool do
     links = Enum.sort_by(Map.values(state.links), & &1.node)
     any_far? = Distance.any_far?(links)
     for link <- links, do: Headroom.put_wanted(link.load, any_far?)
-    ready = for %{status: :ready} = link <- links, do: Map.take(link, [:pid, :load, :round_trip, :packing, :hints?])
+    ready = for %{status: :ready} = link <- links, do: Map.take(link, [:pid, :load, :round_trip, :packing])
     :ets.insert(state.table, links: {state.version, links}, ready_links: {state.version, ready})
     wake_callers(state)
   end

@@ -87,7 +87,7 @@ defmodule Beamline.Service.Request do
   defp attempt(request, link, version, now) do
     timeout = remaining(request, now)
     term = encode(request.term, link)
-    hint = if request.kind == :call and link.hints?, do: minus_round_trip(Deadline.limit(timeout), link), else: timeout
+    hint = if request.kind == :call, do: minus_round_trip(Deadline.limit(timeout), link), else: timeout
     term = if hint < timeout, do: Frame.hint(term, hint), else: term
 
     frame =

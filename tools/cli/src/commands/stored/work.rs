@@ -91,7 +91,7 @@ pub(super) async fn decide(arguments: &TaskArguments, verdict: Verdict) -> Resul
         ));
     }
     let method = method.clone().unwrap_or_default();
-    let selection = Selection { method, states: state.clone(), purges: arguments.purge, ..Selection::default() };
+    let selection = Selection { method, states: state.clone(), purges: arguments.purge };
     let command = async |operator| decide_all(&operator, &selection, verdict, arguments.yes).await;
     let tally = kind.operate(Needs::Host, command).await?;
     if kind.output.is_json() {
