@@ -19,6 +19,8 @@ use tracing::trace;
 
 use crate::reconciler::{SEARCH_INTERVAL, TopologyState};
 use crate::status_report::{SkipKind, Skipped};
+#[cfg(any(feature = "__http", feature = "kubernetes"))]
+use crate::strategy::service::Listing;
 
 /// What the status says when one DNS query fails and others work.
 const FAILED_QUERY: &str = "its DNS query fails; the node's log has the error";
@@ -42,8 +44,9 @@ pub(crate) struct Answer {
     pub(crate) addresses: BTreeMap<NodeName, IpAddr>,
     /// The nodes' ports, if the strategy lists whatever an epmd has, which can include nodes of other clusters.
     pub(crate) ports: BTreeMap<NodeName, u16>,
-    /// What the strategy found but left out of `nodes`, by name, with the reason.
-    pub(crate) skipped: BTreeMap<String, &'static str>,
+    /// What the strategy found but left out of `nodes`, by name, with the reason. The status and the doctor show these,
+    /// and the reconciler logs them if no peer is left.
+    pub(crate) skipped: BTreeMap<String, String>,
     /// The DNS queries that fail while others work.
     pub(crate) failed_queries: BTreeSet<String>,
 }
@@ -56,9 +59,14 @@ impl Answer {
             all.push(Skipped { name: name.clone(), reason: FAILED_QUERY.to_owned(), kind: SkipKind::FailedQuery });
         }
         for (name, reason) in &self.skipped {
-            all.push(Skipped { name: name.clone(), reason: (*reason).to_owned(), kind: SkipKind::Other });
+            all.push(Skipped { name: name.clone(), reason: reason.clone(), kind: SkipKind::Other });
         }
         all
+    }
+
+    #[cfg(any(feature = "__http", feature = "kubernetes"))]
+    pub(crate) fn into_listing(self) -> Listing {
+        Listing { skipped: self.omissions(), nodes: self.nodes.into_iter().collect() }
     }
 
     #[cfg(feature = "__http")]

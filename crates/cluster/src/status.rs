@@ -38,7 +38,8 @@ pub struct TopologyStatus {
     /// All nodes that the topology tracks, sorted by name.
     pub peers: Vec<PeerStatus>,
     /// What the latest answer left out.
-    pub(crate) skipped: Vec<Skipped>,
+    #[doc(hidden)]
+    pub skipped: Vec<Skipped>,
 }
 
 /// A snapshot of one node that a topology tracks.

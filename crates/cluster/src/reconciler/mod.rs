@@ -33,12 +33,13 @@
 //! This module owns the tasks, the clock and the logging. The rules are in `planner` and `peer`, the order of dials is
 //! in `dial_queue`, and the rate limits are in `dial_limits`. `actual_names` corrects names that a strategy has guessed.
 //! `review` asks the other members about an unlisted node, and `disconnect` acts on the result.
-//! `strangers` notices when a node with another cookie restarts.
+//! `strangers` notices when a node with another cookie restarts. `omissions` explains a list without peers.
 
 mod actual_names;
 mod dial_limits;
 mod dial_queue;
 mod disconnect;
+mod omissions;
 mod peer;
 mod planner;
 mod restarts;
@@ -72,6 +73,7 @@ pub use self::dial_limits::{
 pub use self::planner::{MAX_DIALS, MAX_UNVERIFIED_PEERS, RECONNECT_WINDOW};
 
 use self::actual_names::ActualNames;
+use self::omissions::Omissions;
 use self::planner::{Action, DialFailure, FailureClass, FailureKind, Incarnation, Planner, Pruning};
 use self::restarts::Restarts;
 pub(crate) use self::restarts::SEARCH_INTERVAL;
@@ -165,6 +167,7 @@ pub(crate) struct Reconciler<C: Connector> {
     dials: JoinSet<DialOutcome<C::Error>>,
     dial_targets: HashMap<Id, NodeName>,
     actual_names: ActualNames,
+    omissions: Omissions,
     disconnects: JoinSet<DisconnectOutcome<C::Error>>,
     /// The running review of unlisted nodes. There is at most one.
     reviews: JoinSet<Verdicts>,
@@ -198,6 +201,7 @@ impl<C: Connector> Reconciler<C> {
             dials: JoinSet::new(),
             dial_targets: HashMap::new(),
             actual_names: ActualNames::default(),
+            omissions: Omissions::default(),
             disconnects: JoinSet::new(),
             reviews: JoinSet::new(),
             last_verdicts: Verdicts::new(),
@@ -311,14 +315,23 @@ impl<C: Connector> Reconciler<C> {
                 }
                 let mut state = self.shared.lock();
                 let discovered = state.planner.on_answer(now, &answer);
+                let omitted = if state.planner.peers.values().any(|peer| peer.is_listed() || peer.is_up()) {
+                    self.omissions = Omissions::default();
+                    None
+                } else {
+                    self.omissions.explain(&answer.skipped, self.connector.name())
+                };
                 let skipped = state.planner.take_skipped();
                 for node in &skipped {
-                    answer.skipped.insert(node.to_string(), "long and short names cannot connect");
+                    answer.skipped.insert(node.to_string(), "long and short names cannot connect".to_owned());
                 }
                 let nodes = answer.nodes.iter().cloned().collect();
                 state.answer = Some(LastAnswer { nodes, skipped: answer.omissions(), at: Instant::now() });
                 state.error = None;
                 drop(state);
+                if let Some(problem) = omitted {
+                    self.report_problem(&problem);
+                }
                 self.report_skipped(&skipped);
                 self.metrics.answers_ok.increment(1);
                 for node in discovered {

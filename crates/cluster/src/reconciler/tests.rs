@@ -882,3 +882,23 @@ async fn skipped_names_are_logged_once() {
     assert_eq!(log.matches("skipping").count(), 1, "{log}");
     assert!(log.contains("a long name but this node (me@here) has a short name"), "{log}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn list_without_peers_says_once_what_it_left_out() {
+    let answer = |nodes: &[&str], skipped: &[&str]| Answer {
+        nodes: nodes.iter().map(|node| name(node)).collect(),
+        skipped: skipped.iter().map(|name| ((*name).to_owned(), "it is not Ready".to_owned())).collect(),
+        ..Answer::default()
+    };
+    let log = log_of(async |reports| {
+        reports.answer_with(answer(&[], &["me@here"])).await;
+        reports.answer_with(answer(&["me@here"], &["shop-1", "shop-2"])).await;
+        reports.answer_with(answer(&["me@here"], &["shop-3"])).await;
+        reports.answer_with(answer(&["a@there"], &["shop-4"])).await;
+        reports.answer_with(answer(&[], &["shop-5"])).await;
+    });
+    let log = log.await;
+    let said: Vec<_> = log.lines().filter_map(|line| line.split_once("found no node to connect to. ")).collect();
+    let said: Vec<_> = said.into_iter().map(|(_, reasons)| reasons).collect();
+    assert_eq!(said, ["Skipped shop-1 (and 1 more): it is not Ready", "Skipped shop-5: it is not Ready"]);
+}

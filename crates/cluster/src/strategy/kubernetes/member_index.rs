@@ -101,7 +101,7 @@ impl MemberIndex {
         if self.is_self_deleted {
             let nodes = mem::take(&mut self.last.nodes);
             self.last.draining.extend(nodes);
-            self.last.skipped = BTreeMap::from([("all pods".to_owned(), "this node's own pod is leaving")]);
+            self.last.skipped = BTreeMap::from([("all pods".to_owned(), "this node's own pod is leaving".to_owned())]);
             return Ok(self.last.clone());
         }
         let members: Vec<_> = running.into_iter().filter(|member| self.counts_as_ready(member)).collect();
@@ -134,11 +134,11 @@ impl MemberIndex {
     }
 
     /// Returns the pods that are not dialed, each with the reason.
-    fn skipped(&self) -> BTreeMap<String, &'static str> {
+    fn skipped(&self) -> BTreeMap<String, String> {
         let mut skipped = BTreeMap::new();
         for (object, members) in &self.objects {
             if members.is_empty() && self.config.ip_lookup_mode == Lookup::Pods {
-                skipped.insert(object.clone(), "it is not running, or has no address");
+                skipped.insert(object.clone(), "it is not running, or has no address".to_owned());
             }
             for member in members {
                 let reason = if member.state == PodState::Terminating {
@@ -150,7 +150,7 @@ impl MemberIndex {
                 } else {
                     continue;
                 };
-                skipped.insert(member.name.clone(), reason);
+                skipped.insert(member.name.clone(), reason.to_owned());
             }
         }
         skipped

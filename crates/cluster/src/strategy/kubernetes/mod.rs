@@ -128,7 +128,7 @@ use beamline_proto::NodeName;
 
 pub use error::KubernetesError;
 
-use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy};
+use super::{Running, SHORT_RESTART_DELAY, StartFailure, Strategy, service::Listing};
 use crate::{Reports, toml_file::Section};
 
 /// The directory where Kubernetes mounts a pod's service account.
@@ -235,6 +235,12 @@ impl Kubernetes {
     /// Returns the error that a running node would log, for example if the API is unreachable, permission is denied, or
     /// the selector matches nothing.
     pub async fn list_nodes(&self, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
+        Ok(self.listing(own).await?.nodes.into_iter().collect())
+    }
+
+    /// Queries the API once for `beamline doctor`, which also shows the pods that are left out.
+    #[doc(hidden)]
+    pub async fn listing(&self, own: &NodeName) -> Result<Listing, KubernetesError> {
         run::list_nodes(self, own).await
     }
 

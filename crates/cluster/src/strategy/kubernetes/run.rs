@@ -1,6 +1,6 @@
 //! The Kubernetes strategy's main loop: lists, watches and reports the results.
 
-use std::{collections::BTreeSet, fmt::Display, mem, time::Duration};
+use std::{fmt::Display, mem, time::Duration};
 
 use beamline_node::ErrorChain;
 use beamline_proto::NodeName;
@@ -15,7 +15,7 @@ use super::{
     stream::Event,
     watch_state::{Step, WatchEnd, WatchState},
 };
-use crate::Reports;
+use crate::{Reports, strategy::service::Listing};
 
 pub(super) async fn run(config: Kubernetes, reports: Reports) {
     let mut watcher = Watcher {
@@ -35,7 +35,7 @@ pub(super) async fn run(config: Kubernetes, reports: Reports) {
 }
 
 /// Lists the nodes once, without watching.
-pub(super) async fn list_nodes(config: &Kubernetes, own: &NodeName) -> Result<BTreeSet<NodeName>, KubernetesError> {
+pub(super) async fn list_nodes(config: &Kubernetes, own: &NodeName) -> Result<Listing, KubernetesError> {
     let mut api = Api::new(config.clone());
     api.refresh().await?;
     let list = api.list().await?;
@@ -52,7 +52,7 @@ pub(super) async fn list_nodes(config: &Kubernetes, own: &NodeName) -> Result<BT
     let mut index = MemberIndex::new(config.clone(), own.clone());
     index.set_lookup(api.lookup());
     index.replace_all(&list.items);
-    Ok(index.answer()?.nodes)
+    Ok(index.answer()?.into_listing())
 }
 
 struct Watcher {

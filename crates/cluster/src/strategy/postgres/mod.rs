@@ -110,14 +110,14 @@ use std::{collections::BTreeSet, convert::Infallible, path::PathBuf, sync::Arc, 
 
 use beamline_node::internal::{lookup_service, precedence::IgnoredSetting};
 use beamline_postgres::client::{Keys, SERVICE, SOCKET_FORM, Server, split_socket};
-use beamline_proto::{Cookie, NodeName};
+use beamline_proto::Cookie;
 use beamline_util::backoff::{Backoff, jittered};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout, timeout_at};
 use tracing::info;
 
 use super::{
     Running, StartFailure, Strategy,
-    service::{DEFAULT_DEADLINE, ExternalError, Probe, ProbeContext, SecretText, SslOptions, variable},
+    service::{DEFAULT_DEADLINE, ExternalError, Listing, Probe, ProbeContext, SecretText, SslOptions, variable},
 };
 use crate::{Reports, reports::clamp_interval, toml_file::Section};
 use session::{Channel, Session};
@@ -372,7 +372,7 @@ impl Listener {
     }
 
     /// Listens for one heartbeat interval, or until the target announces itself. Sends nothing.
-    async fn overhear(self, context: ProbeContext) -> Result<Vec<NodeName>, ExternalError> {
+    async fn overhear(self, context: ProbeContext) -> Result<Listing, ExternalError> {
         let mut session = Session::listen(&self.server, &self.channel).await?;
         let wait = self.heartbeat_interval + PROBE_MARGIN;
         let deadline = Instant::now() + wait;
@@ -395,6 +395,6 @@ impl Listener {
             );
             return Err(ExternalError::Empty { service: SERVICE, reason });
         }
-        Ok(nodes.into_iter().collect())
+        Ok(Listing { nodes: nodes.into_iter().collect(), skipped: Vec::new() })
     }
 }

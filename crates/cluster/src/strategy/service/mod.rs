@@ -29,7 +29,7 @@ pub use beamline_util::ExternalError;
 pub use beamline_util::tls::SslOptions;
 #[cfg(feature = "__tls")]
 pub(super) use beamline_util::variable;
-pub use probe::{Probe, ProbeContext};
+pub use probe::{Listing, Probe, ProbeContext};
 #[cfg(any(feature = "consul", feature = "postgres"))]
 pub use secret::SecretText;
 

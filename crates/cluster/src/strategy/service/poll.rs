@@ -54,7 +54,7 @@ fn next_delay(last: Duration, interval: Duration, error: Option<&ExternalError>)
 }
 
 pub(crate) fn probe(directory: Result<impl Directory, ExternalError>) -> Probe {
-    Box::pin(async move { Ok(directory?.list().await?.nodes.into_iter().collect()) })
+    Box::pin(async move { Ok(directory?.list().await?.into_listing()) })
 }
 
 /// Checks that the value of `key` can be the part of a node name before the `@`.

@@ -8,9 +8,19 @@ use std::pin::Pin;
 use beamline_proto::{Cookie, NodeName};
 
 use super::ExternalError;
+use crate::status_report::Skipped;
 
-/// The future that [`Strategy::probe`](crate::Strategy::probe) returns. It resolves to the nodes that were found.
-pub type Probe = Pin<Box<dyn Future<Output = Result<Vec<NodeName>, ExternalError>> + Send>>;
+/// The future that [`Strategy::probe`](crate::Strategy::probe) returns.
+pub type Probe = Pin<Box<dyn Future<Output = Result<Listing, ExternalError>> + Send>>;
+
+/// The result of a single query.
+#[derive(Debug)]
+pub struct Listing {
+    /// The nodes that the strategy would dial.
+    pub nodes: Vec<NodeName>,
+    /// What it found but left out.
+    pub skipped: Vec<Skipped>,
+}
 
 /// The inputs of a [probe](crate::Strategy::probe).
 #[derive(Debug, Clone)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use beamline_cluster::strategy::service::{ExternalError, ProbeContext};
+use beamline_cluster::strategy::service::{ExternalError, Listing, ProbeContext};
 use beamline_cluster::{Cluster, Connector, LocalEpmd, Topologies, Topology};
 #[cfg(feature = "kubernetes")]
 use beamline_cluster::{Kubernetes, strategy::kubernetes::KubernetesError};
@@ -19,15 +19,15 @@ pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
     let local_name = local_name(context);
     if let Some(probe) = topology.strategy().probe(probe_context(context)) {
         return match probe.await {
-            Ok(names) => check_discovered(topology.name(), context, names),
+            Ok(listing) => check_discovered(topology.name(), context, &listing),
             Err(error) => service_finding(topology.name(), &error).into(),
         };
     }
     #[cfg(feature = "kubernetes")]
     if let Some(kubernetes) = (topology.strategy() as &dyn std::any::Any).downcast_ref::<Kubernetes>() {
-        let result = tokio::time::timeout(context.options.step_timeout(), kubernetes.list_nodes(&local_name)).await;
+        let result = tokio::time::timeout(context.options.step_timeout(), kubernetes.listing(&local_name)).await;
         return match result {
-            Ok(Ok(names)) => check_discovered(topology.name(), context, names),
+            Ok(Ok(listing)) => check_discovered(topology.name(), context, &listing),
             Ok(Err(error)) => kubernetes_finding(topology.name(), &error).into(),
             Err(_) => {
                 let message = format!("{}: the Kubernetes API request timed out", topology.name());
@@ -51,8 +51,8 @@ pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
             if let Some((reason, _)) = status.last_error {
                 return Finding::new("BL623", format!("{}: {reason}", topology.name())).into();
             }
-            if let Some((names, _)) = status.last_answer {
-                return check_discovered(topology.name(), context, names);
+            if let Some((nodes, _)) = status.last_answer {
+                return check_discovered(topology.name(), context, &Listing { nodes, skipped: status.skipped });
             }
             if status.last_sighting.is_some() {
                 return Outcome::default().fact(format!("{}: the strategy is finding nodes", topology.name()));
@@ -89,14 +89,18 @@ fn service_finding(topology: &str, error: &ExternalError) -> Finding {
     }
 }
 
-fn check_discovered(topology: &str, context: &Context<'_>, names: impl IntoIterator<Item = NodeName>) -> Outcome {
-    let names: Vec<_> = names.into_iter().collect();
+fn check_discovered(topology: &str, context: &Context<'_>, listing: &Listing) -> Outcome {
+    let names = &listing.nodes;
     let shown: Vec<String> = names.iter().take(super::MAX_SHOWN).map(ToString::to_string).collect();
     if names.contains(context.target) {
         let plural = if names.len() == 1 { "" } else { "s" };
         return Outcome::default().fact(format!("{topology}: found {} node{plural}, including this one", names.len()));
     }
-    super::not_discovered(topology, context, &shown).into()
+    if names.is_empty() && !listing.skipped.is_empty() {
+        let finding = Finding::new("BL624", format!("the topology {topology:?} skips all that it has found"));
+        return super::with_skipped(finding, &listing.skipped).fix(super::FIX_SKIPPED).into();
+    }
+    super::with_skipped(super::not_discovered(topology, context, &shown), &listing.skipped).into()
 }
 
 #[cfg(feature = "kubernetes")]

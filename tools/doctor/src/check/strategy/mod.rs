@@ -4,7 +4,7 @@ mod dry_run;
 mod gossip;
 mod status;
 
-use beamline_cluster::Gossip;
+use beamline_cluster::{Gossip, status_report::Skipped};
 
 use super::{Context, Outcome};
 use crate::Finding;
@@ -45,4 +45,13 @@ fn not_discovered(topology: &str, context: &Context<'_>, discovered: &[String]) 
     finding.fix("check the topology's basename, mode and host, and that its selector, if any, matches the labels")
 }
 
+/// Adds what a strategy has left out, and why, to a finding.
+fn with_skipped<'a>(mut finding: Finding, skipped: impl IntoIterator<Item = &'a Skipped>) -> Finding {
+    for skipped in skipped.into_iter().take(MAX_SHOWN) {
+        finding = finding.evidence("skipped", format!("{}: {}", skipped.name, skipped.reason));
+    }
+    finding
+}
+
+const FIX_SKIPPED: &str = "remove the cause that is shown for each skipped entry";
 const MAX_SHOWN: usize = 12;
