@@ -138,16 +138,18 @@ pub(super) async fn open_address(
     }
     let saved_password = match &server.password_file {
         Some(file) => file.find(&config, host, *port).await,
-        None => None,
+        None => Ok(None),
     };
-    if let Some(password) = &saved_password {
+    if let Ok(Some(password)) = &saved_password {
         config.password(password);
     }
     let mut result = Target { server, config: &config, host, address }.open().await;
-    if let Err(ExternalError::Credentials { reason, .. }) = &mut result
-        && saved_password.is_some()
-    {
-        reason.push_str(" (the password is from the password file)");
+    if let Err(ExternalError::Credentials { reason, .. }) = &mut result {
+        match saved_password {
+            Ok(Some(_)) => reason.push_str(" (the password is from the password file)"),
+            Ok(None) => {}
+            Err(ignored) => reason.push_str(&format!(" ({ignored})")),
+        }
     }
     result
 }

@@ -38,14 +38,15 @@ impl PasswordFile {
         Some(PasswordFile { path, is_named: named.is_some() })
     }
 
-    /// Returns the password in the first line that matches.
-    pub(super) async fn find(&self, config: &Config, host: &str, port: u16) -> Option<Vec<u8>> {
+    /// Returns the password in the first line that matches, or why the file is ignored.
+    pub(super) async fn find(&self, config: &Config, host: &str, port: u16) -> Result<Option<Vec<u8>>, Ignored> {
         let file = self.clone();
-        match beamline_util::threads::spawn_blocking(move || file.read()).await.ok()? {
-            Ok(content) => Self::find_in(&content, config, host, port),
+        match beamline_util::threads::spawn_blocking(move || file.read()).await.unwrap_or(Err("it cannot be read")) {
+            Ok(content) => Ok(Self::find_in(&content, config, host, port)),
             Err(advice) => {
-                Ignored::new("the password file (`passfile`, PGPASSFILE or ~/.pgpass)", advice).log();
-                None
+                let ignored = Ignored::new("the password file (`passfile`, PGPASSFILE or ~/.pgpass)", advice);
+                ignored.log();
+                Err(ignored)
             }
         }
     }

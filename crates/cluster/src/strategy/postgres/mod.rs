@@ -38,8 +38,9 @@
 //! used, and `target_session_attrs` must not ask for a standby. The section "Database URLs" in
 //! `docs/reference/configuration.md` has the common keys and variables, and the others are below.
 //!
-//! The default channel travels as a parameter, so the cookie is in no statement's text. A server that logs parameters
-//! still shows it, and so do the statements of `libcluster_postgres`. Set `channel_name` on all nodes to avoid that.
+//! The default channel travels as a parameter, so the cookie is in no statement's text, and a statement that fails does not
+//! write it to the server's log. A server that logs successful statements with their parameters still shows it, and so do
+//! the statements of `libcluster_postgres`. Set `channel_name` on all nodes to avoid that.
 //!
 //! With `pg_stat_statements.track = all`, the server would record even a nested `LISTEN`. The strategy then listens on a
 //! hash of the default channel, and announces itself on both at least every second, so Elixir nodes connect to it.
@@ -256,7 +257,9 @@ impl Postgres {
         let from_cookie = cookie.map(Cookie::to_identifier);
         let reason = match self.channel_name.as_ref().or(from_cookie.as_ref()) {
             Some(name) if !name.is_empty() && !name.contains('\0') => {
-                return Ok(Channel { name: name.clone().into(), is_cookie: from_cookie.as_ref() == Some(name) });
+                // `channel_name` can be the cookie too, in either form.
+                let is_cookie = from_cookie == Some(Cookie::from(name.as_str()).to_identifier());
+                return Ok(Channel { name: name.clone().into(), is_cookie });
             }
             Some(_) => "it is empty or contains a NUL character",
             None => "it is not set, and the cookie is not known; set it to the channel of the other nodes",

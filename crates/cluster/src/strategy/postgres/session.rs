@@ -27,7 +27,14 @@ const NOTIFY: &str = "SELECT pg_notify($1::name::text, $2)";
 
 /// `LISTEN` takes no parameter, so its channel waits in a setting that ends with the transaction.
 const SET_CHANNEL: &str = "SELECT set_config('beamline.channel', $1::name::text, true)";
-const LISTEN: &str = "DO $$ BEGIN EXECUTE format('LISTEN %I', current_setting('beamline.channel')); END $$";
+/// The server logs the text of a nested statement that fails, so the error is raised again without it. `OTHERS` does not
+/// include a cancellation or a timeout.
+const LISTEN: &str = "DO $$ BEGIN EXECUTE format('LISTEN %I', current_setting('beamline.channel'));
+    EXCEPTION WHEN OTHERS OR query_canceled THEN RAISE USING ERRCODE = SQLSTATE, MESSAGE = SQLERRM; END $$";
+
+/// Keeps the server from logging the parameters of a statement that fails. Any user can change this setting.
+const HIDE_PARAMETERS: &str = "SELECT set_config('log_parameter_max_length_on_error', '0', false)
+    WHERE current_setting('log_parameter_max_length_on_error', true) <> '0'";
 
 /// The channel on which nodes announce themselves.
 pub(super) struct Channel {
@@ -85,6 +92,7 @@ impl<'a> Session<'a> {
         });
         let mut session = Self { server, channel, hashed_channel: None, client, announcements, _reader: reader };
         if channel.is_cookie {
+            session.query(HIDE_PARAMETERS, &[]).await?;
             let rows = session.query(FIND_HASHED_CHANNEL, &[channel.name.expose()]).await?;
             session.hashed_channel = rows.first().and_then(|row| row.try_get(0).ok());
         }

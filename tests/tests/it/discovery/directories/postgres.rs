@@ -258,6 +258,62 @@ fn no_statement_shows_the_cookie() {
     }
 }
 
+/// Runs a node until it logs `error`, and checks that the server has logged that error without the cookie.
+#[track_caller]
+fn assert_fails_without_the_cookie(server: &Postgres, config: &str, error: &str) {
+    let server_log = || std::fs::read_to_string(server.folder().join("log")).expect("the server's log");
+    let before = server_log().len();
+    let url = format!("postgres://shop@localhost/shop?host={}&port={}", server.folder().display(), server.port());
+    let node = Setup::new("postgres", config, &[("DATABASE_URL", &url)]).node(10);
+    wait_for_log(&node, error, 1);
+    let log = server_log().split_off(before);
+    assert!(log.contains(error), "{log}");
+    assert!(!log.contains(SECRET), "{log}");
+}
+
+#[test]
+fn standby_does_not_log_the_cookie() {
+    let Some(server) = start("directories::postgres::standby_does_not_log_the_cookie") else { return };
+    let standby = server.start_standby();
+    for config in [String::new(), format!("channel_name = {COOKIE:?}")] {
+        assert_fails_without_the_cookie(&standby, &config, "cannot execute LISTEN during recovery");
+    }
+}
+
+#[test]
+fn interrupted_statement_does_not_log_the_cookie() {
+    let Some(server) = start("directories::postgres::interrupted_statement_does_not_log_the_cookie") else { return };
+    // The strategy's statements are too quick to interrupt, so slow functions take the place of the built-in ones.
+    server.execute(&[
+        "ALTER ROLE shop SET search_path = public, pg_catalog",
+        "ALTER ROLE shop SET statement_timeout = '2s'",
+        "ALTER ROLE shop SET log_parameter_max_length_on_error = -1",
+    ]);
+    let timeout = "canceling statement due to statement timeout";
+    let cancel = "pg_cancel_backend(pg_backend_pid()), pg_sleep(60)";
+    for (function, result, error) in [
+        ("format", "'SELECT pg_sleep(60); LISTEN ' || $2".to_owned(), timeout),
+        ("format", format!("'SELECT {cancel}; LISTEN ' || $2"), "canceling statement due to user request"),
+        ("pg_notify", "pg_sleep(60)::text".to_owned(), timeout),
+    ] {
+        let create = format!("CREATE FUNCTION {function}(text, text) RETURNS text AS $$SELECT {result}$$ LANGUAGE sql");
+        server.execute_in("shop", &[&create]);
+        assert_fails_without_the_cookie(&server, "", error);
+        server.execute_in("shop", &[&format!("DROP FUNCTION public.{function}")]);
+    }
+}
+
+#[test]
+fn doctor_names_a_password_file_that_cannot_be_used() {
+    let Some(server) = start("directories::postgres::doctor_names_a_password_file_that_cannot_be_used") else { return };
+    let url = format!("postgres://shop@{HOST}:{}/shop", server.port());
+    Setup::new("postgres", "", &[("DATABASE_URL", &url), ("PGPASSFILE", "/nonexistent")]).assert_doctor(&[
+        "BL622",
+        "or the password file (the password file (`passfile`",
+        "it does not exist)",
+    ]);
+}
+
 #[test]
 fn logs_the_settings_that_lose() {
     // The strategy logs them before it connects, so the server never has to respond.
