@@ -1,13 +1,13 @@
 //! Reads the settings and credentials of strategies, up to a size limit.
 
-use std::{io, path::Path};
+use std::io;
 
 use beamline_util::limited_read;
 use beamline_util::limited_read::MAX_SETTINGS_MIB;
-use beamline_util::text::decode;
 
-pub(super) fn read_text(path: &Path) -> io::Result<String> {
-    limited_read::file(path, MAX_SETTINGS_MIB).and_then(|bytes| decode(&bytes).exact())
+#[cfg(feature = "consul")]
+pub(super) fn read_text(path: &std::path::Path) -> io::Result<String> {
+    limited_read::file(path, MAX_SETTINGS_MIB).and_then(|bytes| beamline_util::text::decode(&bytes).exact())
 }
 
 /// Reads a file on a blocking thread.
@@ -25,6 +25,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         for (size, error) in [(4 << 20, None), ((4 << 20) + 1, Some(io::ErrorKind::FileTooLarge))] {
             std::fs::write(file.path(), " ".repeat(size)).unwrap();
+            #[cfg(feature = "consul")]
             assert_eq!(read_text(file.path()).err().map(|error| error.kind()), error);
             assert_eq!(load(file.path().to_str().unwrap()).await.err().map(|error| error.kind()), error);
         }

@@ -1,21 +1,20 @@
 //! Sends signed requests to an AWS API, and keeps its credentials fresh.
 
-use std::sync::Arc;
+use std::{mem, sync::Arc};
 
 use bytes::Bytes;
 use http::{Request, Uri, header::CONTENT_TYPE};
-use reqsign_aws_v4::{Credential, IMDSv2RegionProvider, RequestSigner, SharedConfig};
+use reqsign_aws_v4::{Credential, IMDSv2RegionProvider, RequestSigner};
 use reqsign_core::{Context, SignRequest, SigningCredential, hash::hex_sha256};
 use tokio::time::timeout;
 use tracing::warn;
 
-use super::{AwsOptions, context, credentials::CredentialSources, failure, settings};
+use super::{AwsOptions, context, credentials::CredentialSources, failure, profile, settings};
 use crate::strategy::service::{
     ExternalError, SslOptions,
     http::{Attempts, HttpClient},
     variable,
 };
-use crate::strategy::settings_file;
 
 const MAX_PAGES: usize = 1000;
 
@@ -52,6 +51,8 @@ pub(crate) struct AwsClient {
     credential: Option<Credential>,
     /// The code of the latest error response.
     last_code: Option<String>,
+    /// Whether the profile's ignored keys have been looked for.
+    has_checked_profile: bool,
 }
 
 impl AwsClient {
@@ -60,19 +61,26 @@ impl AwsClient {
         tls.cacertfile = variable("AWS_CA_BUNDLE").map(Into::into);
         let http = Arc::new(HttpClient::new(api.service, tls, options.deadline));
         let context = context::new(http.clone());
-        let path = context.expand_home_dir(variable("AWS_CONFIG_FILE").as_deref().unwrap_or("~/.aws/config"));
-        let config = path.and_then(|path| settings_file::read_text(path.as_ref()).ok()).unwrap_or_default();
-        for warning in settings::warnings(&config, &variable) {
+        for warning in settings::ignored_variables(&variable) {
             warn!("connecting to {}: {warning}", api.service);
         }
         for setting in settings::resolve(api.service, &mut options, &variable) {
             setting.log();
         }
-        Self { api, options, http, context, sources: CredentialSources::new(), credential: None, last_code: None }
+        let sources = CredentialSources::default();
+        Self { api, options, http, context, sources, credential: None, last_code: None, has_checked_profile: false }
     }
 
     /// Calls `action`, with retries, and returns the body of the response.
     pub(crate) async fn call(&mut self, action: &str, body: Bytes) -> Result<Bytes, ExternalError> {
+        // A file that cannot be read is reported where the region or the credentials depend on it.
+        if !mem::replace(&mut self.has_checked_profile, true)
+            && let Ok(profile) = profile::load(&self.context).await
+        {
+            for warning in settings::ignored_keys(&|key| profile.get(key).map(str::to_owned)) {
+                warn!("connecting to {}: {warning}", self.api.service);
+            }
+        }
         let mut attempts = Attempts::default();
         loop {
             let had_credential = self.credential.is_some();
@@ -135,17 +143,26 @@ impl AwsClient {
 
     /// Returns the region, which is looked up only once.
     pub(crate) async fn region(&mut self) -> Result<String, ExternalError> {
-        if self.options.region.is_none() {
-            let config = SharedConfig::new().with_imds(IMDSv2RegionProvider::new());
-            self.options.region = config.resolve_region(&self.context).await.ok().flatten();
-        }
         let invalid = |reason| ExternalError::Setting { key: "region", reason };
+        if self.options.region.is_none() {
+            let profile = profile::load(&self.context).await.map_err(|problem| self.credentials_error(&problem))?;
+            self.options.region = profile.region().map(str::to_owned);
+        }
+        if self.options.region.is_none() {
+            self.options.region = IMDSv2RegionProvider::new().resolve_region(&self.context).await.map_err(|error| {
+                invalid(format!(
+                    "it is not set, and the instance's metadata is unavailable ({error}); set it or AWS_REGION"
+                ))
+            })?;
+        }
         match self.options.region.clone() {
             Some(region) if !region.is_empty() && region.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') => {
                 Ok(region)
             }
             Some(other) => Err(invalid(format!("{other:?} is not a region such as \"eu-central-1\""))),
-            None => Err(invalid("it is not set, and no instance metadata was found; set it or AWS_REGION".into())),
+            None => {
+                Err(invalid("it is not set, and the instance's metadata is turned off; set it or AWS_REGION".into()))
+            }
         }
     }
 

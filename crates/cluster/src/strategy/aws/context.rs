@@ -1,12 +1,11 @@
 //! Gives `reqsign`, which finds credentials and signs requests, access to variables, files, programs, HTTP, timers and hashes.
 
-use std::{collections::HashMap, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
+use std::{collections::HashMap, env, path::PathBuf, process::Stdio, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{Request, Response};
 use reqsign_core::{
-    CommandExecute, CommandOutput, Context, Env, Error, FileRead, HttpSend, OsEnv, Result, Sleep,
-    crypto::CryptoProvider,
+    CommandExecute, CommandOutput, Context, Env, Error, FileRead, HttpSend, Result, Sleep, crypto::CryptoProvider,
 };
 use ring::{digest, hmac};
 use tokio::process::Command;
@@ -27,14 +26,20 @@ impl HttpSend for HttpClient {
 #[derive(Debug)]
 struct Os;
 
-/// An empty variable counts as unset.
+/// An empty variable counts as unset. One that is not UTF-8 does not, because another identity would take its place.
 impl Env for Os {
     fn var(&self, key: &str) -> Option<String> {
-        OsEnv.var(key).filter(|value| !value.is_empty())
+        match env::var_os(key).filter(|value| !value.is_empty()) {
+            Some(value) => Some(value.to_string_lossy().into_owned()),
+            // The AWS CLI also selects its profile with this variable.
+            None if key == "AWS_PROFILE" => self.var("AWS_DEFAULT_PROFILE"),
+            None => None,
+        }
     }
 
     fn vars(&self) -> HashMap<String, String> {
-        OsEnv.vars().into_iter().filter(|(_, value)| !value.is_empty()).collect()
+        let names = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        names.filter_map(|name| self.var(&name).map(|value| (name, value))).collect()
     }
 
     fn home_dir(&self) -> Option<PathBuf> {

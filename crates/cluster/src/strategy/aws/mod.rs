@@ -2,8 +2,14 @@
 //!
 //! Credentials come from the same places as in the AWS SDKs: `AWS_ACCESS_KEY_ID` and its companions, the profile in
 //! `~/.aws` (keys, a role, SSO or a credential process), a web identity token, the container's role, or the instance's
-//! role. They are loaded again two minutes before they expire, and whenever AWS rejects them. If a source is configured
-//! but fails, that is an error, and no later source is tried.
+//! role. They are loaded again two minutes before they expire, and whenever AWS rejects them.
+//!
+//! The first source that has any setting decides. If it is incomplete or fails, that is an error, and no later source is
+//! tried. This includes half a pair of keys, `AWS_ROLE_ARN` without a token file, a file that cannot be read, and a
+//! profile with `login_session`, which is not supported. A profile that `AWS_PROFILE` or `AWS_DEFAULT_PROFILE` names can
+//! leave the credentials to the container or the instance if it sets `region` or `output`.
+//!
+//! The files are read more strictly than by the AWS CLI. Each setting must have the form `key = value`, and start its line.
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
@@ -20,6 +26,7 @@ mod client;
 mod context;
 mod credentials;
 mod failure;
+mod profile;
 mod settings;
 
 use std::time::Duration;

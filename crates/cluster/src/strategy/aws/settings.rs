@@ -66,25 +66,17 @@ pub(super) fn resolve(service: &str, options: &mut AwsOptions, variable: Variabl
     ignored
 }
 
-/// Returns a warning for each ignored setting. `config` is the text of `~/.aws/config`.
-pub(super) fn warnings(config: &str, variable: Variables<'_>) -> Vec<String> {
+/// Returns a warning for each variable that has no effect.
+pub(super) fn ignored_variables(variable: Variables<'_>) -> Vec<String> {
+    let names = ["AWS_USE_DUALSTACK_ENDPOINT", "AWS_USE_FIPS_ENDPOINT"].into_iter();
+    names.filter(|name| is_true(name, variable)).map(|name| format!("{name} is ignored; {NAME_THE_ENDPOINT}")).collect()
+}
+
+/// Returns a warning for each key of the profile that has no effect.
+pub(super) fn ignored_keys(profile: Variables<'_>) -> Vec<String> {
     let mut warnings = Vec::new();
-    for name in ["AWS_USE_DUALSTACK_ENDPOINT", "AWS_USE_FIPS_ENDPOINT"] {
-        if is_true(name, variable) {
-            warnings.push(format!("{name} is ignored; {NAME_THE_ENDPOINT}"));
-        }
-    }
-    let profile = variable("AWS_PROFILE").unwrap_or_else(|| "default".to_owned());
-    let mut is_in_profile = false;
-    for line in config.lines() {
-        if let Some((header, _)) = line.trim().strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            is_in_profile = header.trim().trim_start_matches("profile ").trim() == profile;
-        } else if is_in_profile
-            && let Some((key, value)) = line.split_once('=')
-            // An indented key belongs to another service, such as `s3`.
-            && let Some((key, advice)) = IGNORED_KEYS.iter().find(|(found, _)| *found == key.trim_end())
-            && !value.trim().eq_ignore_ascii_case("false")
-        {
+    for (key, advice) in IGNORED_KEYS {
+        if profile(key).is_some_and(|value| !value.eq_ignore_ascii_case("false")) {
             warnings.push(format!("the profile's `{key}` is ignored for queries; {advice}"));
         }
     }
@@ -103,17 +95,5 @@ mod tests {
             resolve("EC2", &mut options, &variable);
             assert_eq!(options.endpoint_url.as_deref(), expected);
         }
-    }
-
-    #[test]
-    fn warns_about_variables_and_the_selected_profile() {
-        let config = "[default]\nca_bundle = a\nuse_fips_endpoint = False\n[profile other]\nendpoint_url = b";
-        assert_eq!(
-            warnings(config, &|name| (name == "AWS_USE_FIPS_ENDPOINT").then(|| "TRUE".to_owned())),
-            [
-                "AWS_USE_FIPS_ENDPOINT is ignored; set the strategy's `endpoint_url`",
-                "the profile's `ca_bundle` is ignored for queries; set AWS_CA_BUNDLE"
-            ]
-        );
     }
 }

@@ -1,11 +1,11 @@
-//! The `ec2` strategy, and the credentials that it shares with `ecs`.
+//! The `ec2` strategy, and the settings that it shares with `ecs`.
 
 use std::collections::HashMap;
 
 use serde_json::json;
 
-use super::Setup;
 use super::mock::{MockServer, Request, Response, State};
+use super::{Setup, wait_for_log};
 
 pub(super) const KEYS: [(&str, &str); 3] =
     [("AWS_ACCESS_KEY_ID", "KEY"), ("AWS_SECRET_ACCESS_KEY", "hush"), ("AWS_REGION", "eu-west-1")];
@@ -31,7 +31,7 @@ fn reservation(number: u8, state: &str) -> String {
 }
 
 /// Responds to `DescribeInstances` with an empty page, and then one instance on each page.
-fn describe_instances(request: &Request, state: &State) -> Response {
+pub(super) fn describe_instances(request: &Request, state: &State) -> Response {
     let form: HashMap<_, _> = url::form_urlencoded::parse(request.body.as_bytes()).into_owned().collect();
     let get = |name: &str| form.get(name).map_or("", String::as_str);
     if get("Action") != "DescribeInstances" || !request.header("authorization").contains("/eu-west-1/ec2/aws4_request")
@@ -57,7 +57,7 @@ fn describe_instances(request: &Request, state: &State) -> Response {
 }
 
 /// Responds like IMDSv2. Each request for credentials gets a new key.
-fn instance_metadata(request: &Request, state: &State) -> Response {
+pub(super) fn instance_metadata(request: &Request, state: &State) -> Response {
     if request.line == "PUT /latest/api/token" {
         return Response::new(200, "hush-token");
     }
@@ -76,7 +76,7 @@ fn instance_metadata(request: &Request, state: &State) -> Response {
     }
 }
 
-fn setup(server: &MockServer, config: &str, variables: &[(&str, &str)]) -> Setup {
+pub(super) fn setup(server: &MockServer, config: &str, variables: &[(&str, &str)]) -> Setup {
     let common =
         format!("ec2_tagname = 'cluster'\napp_prefix = 'shop'\npolling_interval = 20\nendpoint_url = {:?}", server.url);
     Setup::new("ClusterEC2.Strategy.Tags", &format!("{common}\n{config}"), variables)
@@ -121,28 +121,6 @@ fn uses_the_instances_region_tag_and_role_and_replaces_expired_credentials() {
 }
 
 #[test]
-fn failed_credential_source_does_not_fall_through_to_the_instances_role() {
-    let metadata = MockServer::start(instance_metadata);
-    let server = MockServer::start(describe_instances);
-    let broken = MockServer::start(|_, _| Response::new(404, ""));
-    let profiles = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(&profiles, "[default]\ncredential_process = /bin/false\n").unwrap();
-    let profiles = profiles.path().to_str().unwrap();
-    let role = ("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/shop");
-    for (source, expected) in [
-        (&[role, ("AWS_WEB_IDENTITY_TOKEN_FILE", "/nonexistent")][..], "the web identity"),
-        (&[("AWS_CONFIG_FILE", profiles)], "the profile's credential_process"),
-        (&[("AWS_CONTAINER_CREDENTIALS_FULL_URI", &broken.url)], "the container's role"),
-        (&[("AWS_ACCESS_KEY_ID", "KEY")], "AWS_SECRET_ACCESS_KEY"),
-        (&[("AWS_PROFILE", "missing")], "missing"),
-    ] {
-        let variables = [source, &[KEYS[2], ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata.url)]].concat();
-        setup(&server, "ec2_tagvalue = 'a & b'", &variables).assert_doctor(&["BL622", expected]);
-    }
-    assert!(metadata.state().requests.is_empty());
-}
-
-#[test]
 fn keeps_the_node_of_an_instance_that_is_shutting_down() {
     if !test_support::has_loopback_range() {
         return;
@@ -154,7 +132,18 @@ fn keeps_the_node_of_an_instance_that_is_shutting_down() {
     server.state().stopping = vec![11];
     server.wait_for_requests(15);
     setup.wait_for_peers(&[11, 12]);
-    setup.assert_doctor(&["BL624"]);
+    setup.assert_doctor(&["BL624", "its instance is in the state `shutting-down`"]);
+}
+
+#[test]
+fn says_that_all_instances_are_stopping() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
+    let server = MockServer::start(describe_instances);
+    server.state().stopping = vec![11, 12];
+    let node = setup(&server, "ec2_tagvalue = 'a & b'", &KEYS).node(10);
+    wait_for_log(&node, "Skipped shop@127.0.0.11 (and 1 more): its instance is in the state `shutting-down`", 1);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests the strategies that ask a service, with `beamline node` and `beamline doctor`. PostgreSQL is real. EC2, ECS
 //! and Consul are local servers that respond as the API references describe.
 
+mod aws_credentials;
 mod consul;
 mod ec2;
 mod ecs;
