@@ -69,6 +69,13 @@ impl Answer {
         Listing { skipped: self.omissions(), nodes: self.nodes.into_iter().collect() }
     }
 
+    /// Adds a node that is neither dialed nor disconnected, with the reason.
+    #[cfg(feature = "__http")]
+    pub(crate) fn hold(&mut self, node: NodeName, reason: String) {
+        self.skipped.insert(node.to_string(), reason);
+        self.draining.insert(node);
+    }
+
     #[cfg(feature = "__http")]
     pub(crate) fn is_empty(&self) -> bool {
         self.nodes.is_empty() && self.draining.is_empty()

@@ -33,12 +33,14 @@
 //! This module owns the tasks, the clock and the logging. The rules are in `planner` and `peer`, the order of dials is
 //! in `dial_queue`, and the rate limits are in `dial_limits`. `actual_names` corrects names that a strategy has guessed.
 //! `review` asks the other members about an unlisted node, and `disconnect` acts on the result.
-//! `strangers` notices when a node with another cookie restarts. `omissions` explains a list without peers.
+//! `strangers` notices when a node with another cookie restarts. `omissions` explains a list without peers, and
+//! `name_kinds` a mix of long and short names.
 
 mod actual_names;
 mod dial_limits;
 mod dial_queue;
 mod disconnect;
+mod name_kinds;
 mod omissions;
 mod peer;
 mod planner;
@@ -282,7 +284,7 @@ impl<C: Connector> Reconciler<C> {
             let is_new = state.planner.on_announcement(now, node, is_connected);
             (state.planner.poll_peer(now, node, is_new), state.planner.take_skipped())
         };
-        self.report_skipped(&skipped);
+        self.report_skipped(&skipped, name_kinds::announced);
         self.metrics.announcements.increment(1);
         if let Some(action) = action {
             self.execute(action);
@@ -291,15 +293,11 @@ impl<C: Connector> Reconciler<C> {
     }
 
     /// Warns, once, that nodes with long names and nodes with short names cannot connect.
-    fn report_skipped(&self, skipped: &[NodeName]) {
+    fn report_skipped(&self, skipped: &[NodeName], explain: fn(&NodeName, &NodeName) -> String) {
         let Some(node) = skipped.first() else { return };
         self.first_skip.call_once(|| {
-            let own = self.connector.name();
-            let (kind, other) = if own.is_long() { ("long", "short") } else { ("short", "long") };
-            self.report_problem(&format!(
-                "skipping {node:?}: it has a {other} name but this node ({own}) has a {kind} name, \
-                 so they cannot connect (other nodes with {other} names are skipped silently)"
-            ));
+            let reason = explain(node, self.connector.name());
+            self.report_problem(&format!("skipping {node:?}: {reason} (further such names are skipped silently)"));
         });
     }
 
@@ -323,7 +321,7 @@ impl<C: Connector> Reconciler<C> {
                 };
                 let skipped = state.planner.take_skipped();
                 for node in &skipped {
-                    answer.skipped.insert(node.to_string(), "long and short names cannot connect".to_owned());
+                    answer.skipped.insert(node.to_string(), name_kinds::listed(node, self.connector.name()));
                 }
                 let nodes = answer.nodes.iter().cloned().collect();
                 state.answer = Some(LastAnswer { nodes, skipped: answer.omissions(), at: Instant::now() });
@@ -332,7 +330,7 @@ impl<C: Connector> Reconciler<C> {
                 if let Some(problem) = omitted {
                     self.report_problem(&problem);
                 }
-                self.report_skipped(&skipped);
+                self.report_skipped(&skipped, name_kinds::listed);
                 self.metrics.answers_ok.increment(1);
                 for node in discovered {
                     debug!("[libcluster:{}] discovered {node:?}", self.name);
@@ -469,7 +467,8 @@ impl<C: Connector> Reconciler<C> {
                 if matches!(kind, FailureKind::Unreachable | FailureKind::Unregistered) {
                     self.actual_names.forget(&node);
                 }
-                Err(DialFailure { reason: ErrorChain(&error).to_string().into(), code: C::code(&error), kind })
+                let reason = name_kinds::dialed(&error).unwrap_or_else(|| ErrorChain(&error).to_string());
+                Err(DialFailure { reason: reason.into(), code: C::code(&error), kind })
             }
             // Treat a panic as a failure, or the peer would stay in the dialing state forever.
             None => {

@@ -880,7 +880,14 @@ async fn skipped_names_are_logged_once() {
     });
     let log = log.await;
     assert_eq!(log.matches("skipping").count(), 1, "{log}");
-    assert!(log.contains("a long name but this node (me@here) has a short name"), "{log}");
+    assert!(log.contains("this node (me@here) has a short name, and the strategy lists a long one"), "{log}");
+    assert!(log.contains("RELEASE_DISTRIBUTION=name"), "{log}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn announced_name_is_reported_as_the_peers_own() {
+    let log = log_of(async |reports| reports.announce(name("c@10.0.0.3"))).await;
+    assert!(log.contains("it has a long name but this node (me@here) has a short name"), "{log}");
 }
 
 #[tokio::test(start_paused = true)]

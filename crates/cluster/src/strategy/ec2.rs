@@ -158,9 +158,14 @@ impl Directory for Instances {
                 IpType::Public => &instance.ip_address,
                 IpType::PrivateDns => &instance.private_dns_name,
             };
-            let nodes =
-                if instance.instance_state.name == "running" { &mut answer.nodes } else { &mut answer.draining };
-            nodes.extend(format!("{}@{host}", self.config.app_prefix).parse().ok());
+            match (format!("{}@{host}", self.config.app_prefix).parse(), instance.instance_state.name.as_str()) {
+                (Ok(node), "running") => drop(answer.nodes.insert(node)),
+                (Ok(node), state) => answer.hold(node, format!("its instance is in the state `{state}`")),
+                (Err(_), _) => {
+                    let reason = "it lacks the address that `ip_type` selects".to_owned();
+                    answer.skipped.insert(instance.instance_id.clone(), reason);
+                }
+            }
         }
         if !answer.is_empty() {
             return Ok(answer);
@@ -251,6 +256,7 @@ struct Reservation {
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
 struct Instance {
+    instance_id: String,
     instance_state: State,
     private_ip_address: String,
     ip_address: String,

@@ -32,6 +32,7 @@ use std::{
     time::Duration,
 };
 
+use beamline_proto::NodeName;
 use regex_lite::Regex;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -57,6 +58,8 @@ const API: Api = Api {
 
 /// The most items that ECS lists or describes in one call.
 const PAGE_SIZE: usize = 100;
+
+const STOPPING: &str = "its task is stopping";
 
 /// The `ecs` strategy. The fields match `libcluster_ecs`'s keys. See the [module documentation](self) for details.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -155,12 +158,17 @@ impl Directory for Tasks {
         self.describe(&listed).await?;
         let mut answer = Answer::default();
         for task in self.known.values() {
-            let nodes = match (task.desired_status.as_str(), task.last_status.as_str()) {
-                ("RUNNING", "RUNNING") => &mut answer.nodes,
-                ("RUNNING", _) => continue,
-                _ => &mut answer.draining,
-            };
-            nodes.extend(task.address().and_then(|ip| format!("{}@{ip}", self.config.app_prefix).parse().ok()));
+            let node =
+                task.address().and_then(|ip| format!("{}@{ip}", self.config.app_prefix).parse::<NodeName>().ok());
+            let name = node.as_ref().map_or_else(|| task.task_arn.clone(), NodeName::to_string);
+            let mut skip = |reason: &str| drop(answer.skipped.insert(name.clone(), reason.to_owned()));
+            match (task.desired_status.as_str(), task.last_status.as_str(), node) {
+                ("RUNNING", "RUNNING", Some(node)) => drop(answer.nodes.insert(node)),
+                ("RUNNING", "RUNNING", None) => skip("it has no IPv4 address; use the network mode awsvpc"),
+                ("RUNNING", ..) => skip("its task is still starting"),
+                (.., Some(node)) => answer.hold(node, STOPPING.to_owned()),
+                (.., None) => skip(STOPPING),
+            }
         }
         if !answer.is_empty() {
             return Ok(answer);
@@ -168,6 +176,8 @@ impl Directory for Tasks {
         let services = self.config.service_names.join(", ");
         let reason = if self.known.values().any(|task| task.last_status == "RUNNING") {
             format!("the tasks of {services} have no IPv4 address; use the network mode awsvpc")
+        } else if !self.known.is_empty() {
+            format!("the tasks of {services} are still starting, or are stopping")
         } else {
             format!("no task of {services} is running in the cluster {}", self.config.cluster)
         };

@@ -192,8 +192,32 @@ fn node_with_a_short_name_says_why_it_has_no_peers() {
     let Some(dns) = DnsServer::dnsmasq(test, &[&format!("127.0.0.1 {QUERY}")], &[]) else { return };
     let epmd = Epmd::beamline();
     let name = "prices@localhost";
-    let _node = start_with_queries(&dns, &epmd, ["--sname", name], "");
+    let node = start_with_queries(&dns, &epmd, ["--sname", name], "");
+    node.wait_for_log("skipping");
+    assert!(node.log().contains("which may not be the peer's own; give every node a long name"), "{}", node.log());
     wait_for_output(&epmd, &["cluster", "status", name], &["skipped shop@127.0.0.1: long and short names"]);
     let finding = ["BL629", "shop@127.0.0.1: long and short names", "give every node a long name"];
     wait_for_output(&epmd, &["doctor", name], &finding);
+}
+
+#[test]
+fn says_why_it_joins_none_of_the_nodes_that_it_finds() {
+    let test = "says_why_it_joins_none_of_the_nodes_that_it_finds";
+    let Some(dns) = DnsServer::dnsmasq(test, &[&format!("127.0.0.1 {QUERY}")], &[]) else { return };
+    let epmd = Epmd::beamline();
+    let _short =
+        Program::start("beamline", epmd.port(), &["node", "--sname", "shop@localhost", "--cookie", "secret"], &[]);
+    for (name, prefix, reason) in [
+        ("prices@127.0.0.1", "shop", "the node there has the short name shop@localhost"),
+        ("stock@127.0.0.1", "shpo", "the part before the @ does not match `node_prefix`"),
+    ] {
+        let settings = format!("query = {QUERY:?}, node_prefix = {prefix:?}, nameserver = \"{}\"", dns.address());
+        let text =
+            format!("[topologies.shop]\nstrategy = \"dns_cluster\"\nconfig = {{ interval = 100, {settings} }}\n");
+        let config = dns.file("beamline.toml", &text);
+        let arguments = ["node", "--name", name, "--cookie", "secret", "--config", &config.to_string_lossy()];
+        let node = Program::start("beamline", epmd.port(), &arguments, &[]);
+        node.wait_for_log(reason);
+        wait_for_output(&epmd, &["cluster", "status", name], &[reason]);
+    }
 }

@@ -228,8 +228,10 @@ pub(super) const CODES: &[Code] = &[
         "BL624",
         Strategy,
         "discovery did not find the node",
-        "The discovery query succeeded, but this node is not in the result.",
-        "Check that the node names match exactly and that the labels match the selector.",
+        "The discovery query succeeded, but this node is not in the result. Most strategies build each name from an \
+         address, so the result can have the node under a name that is not its own.",
+        "Fix the reason that the report shows for a skipped entry. Otherwise, check that the node names match exactly \
+         and that the labels match the selector.",
     ),
     warning(
         "BL625",

@@ -146,8 +146,12 @@ impl Catalog {
         let mut in_file = None;
         if let Some(path) = variable(TOKEN_FILE).filter(|_| self.config.access_token.is_none()) {
             let text = settings_file::load(&path).await.and_then(|bytes| decode(&bytes).exact());
-            in_file =
-                Some(text.map_err(|error| invalid_token(&format!("cannot read the token file {path:?}: {error}")))?);
+            let text = text.map_err(|error| invalid_token(&format!("cannot read the token file {path:?}: {error}")))?;
+            // The variable's token, or the agent's default one, would be another identity.
+            if text.trim().is_empty() {
+                return Err(invalid_token(&format!("the token file {path:?} is empty; fill it or unset {TOKEN_FILE}")));
+            }
+            in_file = Some(text);
         }
         let Some((_, token)) = tokens(&self.config, in_file.as_deref(), &variable).into_iter().next() else {
             return Ok(None);
@@ -177,15 +181,23 @@ impl Directory for Catalog {
         let mut answer = Answer::default();
         for dc in &datacenters {
             for endpoint in &self.config.list_using {
-                for Instance { host, is_passing } in self.instances(*endpoint, dc).await? {
-                    // A failing check often means that a database is down, and the node itself is still needed.
-                    let nodes =
-                        if is_passing || !self.config.passing { &mut answer.nodes } else { &mut answer.draining };
-                    nodes.extend(self.template.name(&host, dc));
+                for Instance { host, failing_check } in self.instances(*endpoint, dc).await? {
+                    match (self.template.name(&host, dc), failing_check.filter(|_| self.config.passing)) {
+                        (Some(node), None) => drop(answer.nodes.insert(node)),
+                        // A failing check often means that a database is down, and the node itself is still needed.
+                        (Some(node), Some(check)) => answer.hold(node, check.reason()),
+                        (None, _) => {
+                            let reason = "its address does not form a node name".to_owned();
+                            answer.skipped.insert(format!("the instance at {host:?}"), reason);
+                        }
+                    }
                 }
             }
         }
-        answer.draining.retain(|node| !answer.nodes.contains(node));
+        for node in &answer.nodes {
+            answer.draining.remove(node);
+            answer.skipped.remove(node.as_str());
+        }
         if !answer.is_empty() {
             return Ok(answer);
         }

@@ -8,7 +8,8 @@ use super::Expected;
 pub(super) struct Instance {
     /// The part of its node name after the `@`.
     pub(super) host: String,
-    pub(super) is_passing: bool,
+    /// The first of its checks that does not pass.
+    pub(super) failing_check: Option<Check>,
 }
 
 #[derive(Default, Deserialize)]
@@ -43,7 +44,20 @@ pub(super) struct Located {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Check {
+    #[serde(default)]
+    name: String,
     status: String,
+}
+
+impl Check {
+    /// Says why an instance with this check is not dialed.
+    pub(super) fn reason(&self) -> String {
+        let name = if self.name.is_empty() { String::new() } else { format!(" {:?}", self.name) };
+        format!(
+            "its health check{name} is in the state `{}`; if that check waits for the cluster, set `passing = false`",
+            self.status
+        )
+    }
 }
 
 impl HealthEntry {
@@ -54,6 +68,6 @@ impl HealthEntry {
             Expected::Ip => self.node.address,
             Expected::Host => self.node.node,
         };
-        Instance { host, is_passing: self.checks.iter().flatten().all(|check| check.status == "passing") }
+        Instance { host, failing_check: self.checks.into_iter().flatten().find(|check| check.status != "passing") }
     }
 }

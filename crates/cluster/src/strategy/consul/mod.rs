@@ -32,8 +32,10 @@
 //! `CONSUL_HTTP_SSL` turns TLS on if it is `true`, `t` or `1`, in either case, even for an `http://` address. An unclear
 //! value, such as `yes`, stops the start. `CONSUL_CAPATH` and `CONSUL_HTTP_AUTH` are ignored with a warning.
 //!
+//! A token file that is empty or cannot be read is an error, and no other token is tried.
+//!
 //! An instance with a check in the state `warning` or `critical` is not dialed, but keeps its connection until it is
-//! deregistered. The `catalog` endpoint and a lookup by ID report no checks. `CONSUL_NAMESPACE` and `CONSUL_PARTITION`
+//! deregistered. If that leaves no peer, the log names the check. The `catalog` endpoint and a lookup by ID report no checks. `CONSUL_NAMESPACE` and `CONSUL_PARTITION`
 //! select where to look.
 //!
 //! `health` uses the service's address, or its node's if it has none. So does `catalog` with `service_name`. With

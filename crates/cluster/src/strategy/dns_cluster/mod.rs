@@ -36,7 +36,8 @@
 //! `billing` is joined at the addresses of the second name, regardless of the `node_` keys.
 //!
 //! A node can also be named by host, such as `shop@shop-0.internal`. The strategy learns that name from the first
-//! handshake at the node's address, or from an existing connection with that address.
+//! handshake at the node's address, or from an existing connection with that address. This node needs a long name itself,
+//! because it first dials the address. In a release, set `RELEASE_DISTRIBUTION=name`.
 //!
 //! Nodes that are missing from an answer stay connected unless the topology sets `prune = true`. If an epmd does not
 //! respond, its last reply is used. The strategy queries up to 128 epmds at once and resolves up to 1024 SRV targets.
@@ -56,8 +57,11 @@ use std::{
     time::Duration,
 };
 
-use beamline_node::{ErrorChain, dns::DnsOptions, epmd::Client};
-use beamline_proto::NodeName;
+use beamline_node::{
+    ErrorChain,
+    dns::DnsOptions,
+    epmd::{Client, Listed},
+};
 use tokio::time::Instant;
 
 pub use selection::NodeSelection;
@@ -195,17 +199,7 @@ impl Strategy for DnsCluster {
             loop {
                 let started = Instant::now();
                 match poller.poll().await {
-                    Ok(nodes) => {
-                        let failed_queries = poller.queries.failing().map(str::to_owned).collect();
-                        let answer = Answer {
-                            nodes,
-                            failed_queries,
-                            is_polled: true,
-                            names_are_guessed: true,
-                            ..Answer::default()
-                        };
-                        reports.answer_with(answer).await;
-                    }
+                    Ok(answer) => reports.answer_with(answer).await,
                     Err(error) => reports.failed_with(&error).await,
                 }
                 reports.pause(clamp_interval(poller.config.interval).saturating_sub(started.elapsed())).await;
@@ -225,7 +219,7 @@ struct Poller {
     epmd_port: u16,
     queries: Queries,
     /// The nodes last listed by the epmd at each address.
-    nodes: LastAnswers<IpAddr, Vec<NodeName>>,
+    nodes: LastAnswers<IpAddr, Vec<Listed>>,
 }
 
 impl Poller {
@@ -239,36 +233,42 @@ impl Poller {
     }
 
     /// Returns the nodes that belong to the cluster.
-    async fn poll(&mut self) -> Result<BTreeSet<NodeName>, LookupError> {
+    async fn poll(&mut self) -> Result<Answer, LookupError> {
         let default_base = match &self.config.nodes {
             NodeSelection::Basename(base) => Some(base),
             _ => None,
         };
-        let mut nodes = BTreeSet::new();
+        let mut answer = Answer { is_polled: true, names_are_guessed: true, ..Answer::default() };
         let mut addresses = BTreeSet::new();
         for (base, address) in self.queries.poll().await? {
             match base.as_ref().or(default_base) {
-                Some(base) => nodes.extend(dns::name(base, &dns::erlang_address(address))),
+                Some(base) => answer.nodes.extend(dns::name(base, &dns::erlang_address(address))),
                 None => drop(addresses.insert(address)),
             }
         }
         let port = self.epmd_port;
         let time_limit = self.config.epmd_timeout;
-        let selection = self.config.nodes.clone();
         let query = |address: IpAddr| {
             let client = Client::new(SocketAddr::new(address, port)).deadline(time_limit);
-            let selection = selection.clone();
-            async move {
-                let listed = client.names().await.map_err(|error| ErrorChain(&error).to_string());
-                listed.map(|listed| selection.nodes_at(address, &listed))
-            }
+            async move { client.names().await.map_err(|error| ErrorChain(&error).to_string()) }
         };
         let any_replied = self.nodes.refresh(&addresses, time_limit, query).await;
-        if !any_replied && nodes.is_empty() {
+        if !any_replied && answer.nodes.is_empty() {
             let hosts = addresses.into_iter().map(dns::erlang_address).collect();
             return Err(LookupError::NoEpmd { hosts, port });
         }
-        nodes.extend(self.nodes.iter().flat_map(|(_, nodes)| nodes).cloned());
-        Ok(nodes)
+        for (address, listed) in self.nodes.iter() {
+            addresses.remove(address);
+            self.config.nodes.add_nodes(&mut answer, &dns::erlang_address(*address), listed);
+        }
+        for address in addresses {
+            answer.skipped.insert(dns::erlang_address(address), format!("no epmd responds there on port {port}"));
+        }
+        // A pair can name a node that the filter leaves out.
+        for node in &answer.nodes {
+            answer.skipped.remove(node.as_str());
+        }
+        answer.failed_queries = self.queries.failing().map(str::to_owned).collect();
+        Ok(answer)
     }
 }

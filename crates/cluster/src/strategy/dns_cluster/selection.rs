@@ -1,11 +1,8 @@
 //! Selects which of the nodes at an address to connect to.
 
-use std::net::IpAddr;
-
 use beamline_node::epmd::Listed;
-use beamline_proto::NodeName;
 
-use crate::{strategy::dns, toml_file::Section};
+use crate::{reports::Answer, strategy::dns, toml_file::Section};
 
 /// A filter on the part of a node's name before the `@`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -44,16 +41,24 @@ impl NodeSelection {
         }
     }
 
-    /// Returns the full names of the listed nodes that pass the filter.
-    pub(super) fn nodes_at(&self, address: IpAddr, listed: &[Listed]) -> Vec<NodeName> {
-        let host = dns::erlang_address(address);
-        let names = listed.iter().map(|node| node.name.to_string());
-        names.filter(|name| self.selects(name)).filter_map(|name| dns::name(&name, &host)).collect()
+    /// Adds the nodes that the epmd at `host` lists to an answer, or the reasons why they are left out.
+    pub(super) fn add_nodes(&self, answer: &mut Answer, host: &str, listed: &[Listed]) {
+        if listed.is_empty() {
+            answer.skipped.insert(host.to_owned(), "its epmd lists no nodes".to_owned());
+        }
+        for name in listed.iter().map(|node| node.name.to_string()).filter(|name| !is_release_command(name)) {
+            let Some(node) = dns::name(&name, host) else { continue };
+            if self.selects(&name) {
+                answer.nodes.insert(node);
+            } else {
+                let key = if matches!(self, Self::Prefix(_)) { "node_prefix" } else { "node_pattern" };
+                answer.skipped.insert(node.to_string(), format!("the part before the @ does not match `{key}`"));
+            }
+        }
     }
 
     fn selects(&self, name: &str) -> bool {
         match self {
-            _ if is_release_command(name) => false,
             Self::All => true,
             Self::Prefix(prefix) => name.starts_with(prefix),
             Self::Pattern(pattern) => matches(pattern, name),
@@ -104,10 +109,10 @@ mod tests {
     #[test]
     fn skips_release_command_nodes() {
         for name in ["rpc-1f3a-shop", "rem-1f3a-shop-01HQ", "rpc-0-a"] {
-            assert!(!NodeSelection::All.selects(name), "{name}");
+            assert!(is_release_command(name), "{name}");
         }
         for name in ["rpc", "rpc-server", "rem-shop-1", "rpc--a", "shop-rpc-1f3a-b"] {
-            assert!(NodeSelection::All.selects(name), "{name}");
+            assert!(!is_release_command(name), "{name}");
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::Setup;
 use super::mock::{MockServer, Request, Response, State};
+use super::{Setup, wait_for_log};
 
 /// Responds for two datacenters, in the shapes of Consul 1.7. The agent's is `eu`, and `us` has the member 13. The members
 /// that are stopping have a check in the state `warning`.
@@ -18,7 +18,7 @@ fn api(request: &Request, state: &State) -> Response {
             // Member 11 is registered without an address.
             let address = if *number == 11 { String::new() } else { format!("127.0.0.{number}") };
             let check = if state.stopping.contains(number) { "warning" } else { "passing" };
-            entry(address, json!([{"Status": "passing"}, {"Status": check}]))
+            entry(address, json!([{"Status": "passing"}, {"Name": "ready", "Status": check}]))
         });
         Response::new(status, entries.collect::<Value>())
     };
@@ -124,18 +124,55 @@ fn names_nodes_like_libcluster_consul_1_3() {
 fn sends_the_filter_the_namespace_and_the_token_from_the_file() {
     let server = MockServer::start(api);
     let token_file = tempfile::NamedTempFile::new().unwrap();
-    for (in_file, in_variable) in [("hush\n", "stale"), ("\n", "hush")] {
-        std::fs::write(&token_file, in_file).unwrap();
-        let variables = [
-            ("CONSUL_HTTP_TOKEN_FILE", token_file.path().to_str().unwrap()),
-            ("CONSUL_HTTP_TOKEN", in_variable),
-            ("CONSUL_NAMESPACE", "team a"),
-        ];
-        setup(&server, "", &variables).assert_doctor(&["found 2 nodes"]);
-        assert!(server.state().requests.last().unwrap().line.contains("ns=team%20a"));
-    }
+    std::fs::write(&token_file, "hush\n").unwrap();
+    let variables = [
+        ("CONSUL_HTTP_TOKEN_FILE", token_file.path().to_str().unwrap()),
+        ("CONSUL_HTTP_TOKEN", "stale"),
+        ("CONSUL_NAMESPACE", "team a"),
+    ];
+    setup(&server, "", &variables).assert_doctor(&["found 2 nodes"]);
+    assert!(server.state().requests.last().unwrap().line.contains("ns=team%20a"));
     setup(&server, "access_token = 'hush'\nfilter = '\"a&b\" in Service.Tags'", &[]).assert_doctor(&["found 2 nodes"]);
     assert!(server.state().requests.last().unwrap().line.contains("filter=%22a%26b%22%20in%20Service.Tags"));
+}
+
+#[test]
+fn broken_token_file_does_not_fall_through() {
+    let server = MockServer::start(api);
+    let empty = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&empty, "\n").unwrap();
+    for (file, expected) in
+        [("/nonexistent", "cannot read the token file"), (empty.path().to_str().unwrap(), "is empty")]
+    {
+        let variables = [("CONSUL_HTTP_TOKEN_FILE", file), ("CONSUL_HTTP_TOKEN", "hush")];
+        setup(&server, "", &variables).assert_doctor(&["BL622", expected]);
+    }
+    assert!(server.state().requests.is_empty());
+}
+
+#[test]
+fn names_the_check_that_leaves_no_peer() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
+    let server = MockServer::start(api);
+    server.state().stopping = vec![11, 12];
+    let setup = setup(&server, "access_token = 'hush'", &[]);
+    let reason = "its health check \"ready\" is in the state `warning`";
+    let node = setup.node(10);
+    wait_for_log(&node, reason, 1);
+    server.wait_for_requests(5);
+    assert_eq!(node.log().matches(reason).count(), 1, "{}", node.log());
+    setup.assert_doctor(&["BL624", "skips shop@127.0.0.11", reason]);
+    setup.assert_doctor_on("shop@127.0.0.10", &["BL624", "skips all that it has found", reason]);
+}
+
+#[test]
+fn doctor_tells_a_built_name_from_the_nodes_own() {
+    let server = MockServer::start(api);
+    server.state().members = vec![1];
+    let setup = setup(&server, "access_token = 'hush'", &[]);
+    setup.assert_doctor_on("shop@localhost", &["BL624", "only lists long names", "RELEASE_DISTRIBUTION=name"]);
 }
 
 #[test]

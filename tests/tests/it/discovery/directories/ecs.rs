@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::Setup;
 use super::ec2::KEYS;
 use super::mock::{MockServer, Request, Response, State};
+use super::{Setup, wait_for_log};
 
 const ARN: &str = "arn:aws:ecs:eu-west-1:123456789012";
 
@@ -106,6 +106,19 @@ fn keeps_the_node_of_a_task_until_it_has_stopped() {
     setup.wait_for_peers(&[11, 12]);
     server.state().members = vec![12];
     setup.wait_for_peers(&[12]);
+}
+
+#[test]
+fn says_that_the_only_peers_task_is_stopping() {
+    if !test_support::has_loopback_range() {
+        return;
+    }
+    let server = MockServer::start(api);
+    server.state().members = vec![10, 11];
+    let node = setup(&server, "main", "stack-shop-1A2B").node(10);
+    wait_for_log(&node, "discovered", 1);
+    server.state().stopping = vec![11];
+    wait_for_log(&node, "Skipped shop@127.0.0.11: its task is stopping", 1);
 }
 
 #[test]

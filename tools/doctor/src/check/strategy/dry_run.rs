@@ -10,6 +10,7 @@ use beamline_node::{ConnectError, ErrorChain, NodeName};
 use tokio::time::{Instant, sleep};
 
 use super::super::{Context, Outcome, is_local_address};
+use super::listing;
 use crate::Finding;
 
 /// The interval at which to poll for the strategy's first result.
@@ -19,7 +20,7 @@ pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
     let local_name = local_name(context);
     if let Some(probe) = topology.strategy().probe(probe_context(context)) {
         return match probe.await {
-            Ok(listing) => check_discovered(topology.name(), context, &listing),
+            Ok(listing) => listing::check(topology, context, &listing).await,
             Err(error) => service_finding(topology.name(), &error).into(),
         };
     }
@@ -27,7 +28,7 @@ pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
     if let Some(kubernetes) = (topology.strategy() as &dyn std::any::Any).downcast_ref::<Kubernetes>() {
         let result = tokio::time::timeout(context.options.step_timeout(), kubernetes.listing(&local_name)).await;
         return match result {
-            Ok(Ok(listing)) => check_discovered(topology.name(), context, &listing),
+            Ok(Ok(listing)) => listing::check(topology, context, &listing).await,
             Ok(Err(error)) => kubernetes_finding(topology.name(), &error).into(),
             Err(_) => {
                 let message = format!("{}: the Kubernetes API request timed out", topology.name());
@@ -52,7 +53,7 @@ pub(super) async fn run(topology: &Topology, context: &Context<'_>) -> Outcome {
                 return Finding::new("BL623", format!("{}: {reason}", topology.name())).into();
             }
             if let Some((nodes, _)) = status.last_answer {
-                return check_discovered(topology.name(), context, &Listing { nodes, skipped: status.skipped });
+                return listing::check(topology, context, &Listing { nodes, skipped: status.skipped }).await;
             }
             if status.last_sighting.is_some() {
                 return Outcome::default().fact(format!("{}: the strategy is finding nodes", topology.name()));
@@ -87,20 +88,6 @@ fn service_finding(topology: &str, error: &ExternalError) -> Finding {
         ExternalError::Setting { key, .. } => finding("BL626").fix(format!("correct `{key}` in the topology")),
         _ => finding("BL623").fix("check the service's address and health, and that this machine can reach it"),
     }
-}
-
-fn check_discovered(topology: &str, context: &Context<'_>, listing: &Listing) -> Outcome {
-    let names = &listing.nodes;
-    let shown: Vec<String> = names.iter().take(super::MAX_SHOWN).map(ToString::to_string).collect();
-    if names.contains(context.target) {
-        let plural = if names.len() == 1 { "" } else { "s" };
-        return Outcome::default().fact(format!("{topology}: found {} node{plural}, including this one", names.len()));
-    }
-    if names.is_empty() && !listing.skipped.is_empty() {
-        let finding = Finding::new("BL624", format!("the topology {topology:?} skips all that it has found"));
-        return super::with_skipped(finding, &listing.skipped).fix(super::FIX_SKIPPED).into();
-    }
-    super::with_skipped(super::not_discovered(topology, context, &shown), &listing.skipped).into()
 }
 
 #[cfg(feature = "kubernetes")]

@@ -2,6 +2,7 @@
 
 mod dry_run;
 mod gossip;
+mod listing;
 mod status;
 
 use beamline_cluster::{Gossip, status_report::Skipped};
@@ -53,5 +54,6 @@ fn with_skipped<'a>(mut finding: Finding, skipped: impl IntoIterator<Item = &'a 
     finding
 }
 
+const FIX_SHORT_NAME: &str = "give every node a long name, with --name or RELEASE_DISTRIBUTION=name";
 const FIX_SKIPPED: &str = "remove the cause that is shown for each skipped entry";
 const MAX_SHOWN: usize = 12;

@@ -4,7 +4,7 @@ use beamline_cluster::status_report::{ReportedState, SkipKind, TopologyReport};
 use beamline_node::NodeName;
 
 use super::super::{Context, Outcome};
-use super::MAX_SHOWN;
+use super::{FIX_SHORT_NAME, FIX_SKIPPED, MAX_SHOWN, with_skipped};
 use crate::{Finding, Severity};
 
 /// Queries the target's status. `explained` is true if an earlier finding already explains why it has no peers.
@@ -67,13 +67,14 @@ fn no_peers_finding(context: &Context<'_>, topologies: &[TopologyReport]) -> Fin
     }
     if finding.evidence.is_empty() {
         let mut fix = "check that other nodes are running with the same strategy and settings";
-        for skipped in topologies.iter().flat_map(|topology| &topology.skipped).take(MAX_SHOWN) {
-            finding = finding.evidence("skipped", format!("{}: {}", skipped.name, skipped.reason));
-            if skipped.name.parse::<NodeName>().is_ok_and(|peer| peer.is_long() != context.target.is_long()) {
-                fix = "give every node a long name, with --name or RELEASE_DISTRIBUTION=name";
-            }
+        let skipped: Vec<_> = topologies.iter().flat_map(|topology| &topology.skipped).collect();
+        let is_long = |name: &str| name.parse::<NodeName>().is_ok_and(|peer| peer.is_long());
+        if !context.target.is_long() && skipped.iter().any(|skipped| is_long(&skipped.name)) {
+            fix = FIX_SHORT_NAME;
+        } else if skipped.iter().any(|skipped| skipped.name != context.target.as_str()) {
+            fix = FIX_SKIPPED;
         }
-        return finding.fix(fix);
+        return with_skipped(finding, skipped).fix(fix);
     }
     finding.evidence.truncate(MAX_SHOWN);
     finding.severity = Severity::Error;
