@@ -89,19 +89,27 @@ fn no_file_gives_a_printed_secret_to_a_node_on_a_network() {
 #[test]
 fn platform_files_configure_a_rust_only_node() {
     let read = |name: &str| fs::read_to_string(folder("bank").join(name)).expect("a file");
-    let fly =
-        format!("FLY_APP_NAME=bank FLY_IMAGE_REF=bank:deployment-01 FLY_PRIVATE_IP=fdaa::3\n{}", read("fly/env.sh"));
+    let fly = |image| format!("FLY_APP_NAME=bank FLY_IMAGE_REF={image} FLY_PRIVATE_IP=fdaa::3\n{}", read("fly/env.sh"));
     let unit = read("systemd/bank.service");
     let systemd =
         read("systemd/beam.env") + unit.lines().find_map(|line| line.strip_prefix("Environment=")).expect("a line");
     let task: serde_json::Value = serde_json::from_str(&read("ecs/bank.json")).expect("JSON");
     let container = &task["containerDefinitions"][0];
-    let mut ecs = "hostname() { echo 10.0.0.7; }\n".to_owned();
+    let mut ecs = String::new();
     for variable in container["environment"].as_array().expect("a list") {
         ecs += &format!("export {}={}\n", variable["name"], variable["value"]);
     }
     ecs += container["command"][2].as_str().expect("a script").trim_end_matches("exec /bin/bank");
-    for (script, name) in [(fly, "bank-01@fdaa::3"), (systemd, "bank@10.0.0.3"), (ecs, "bank@10.0.0.7")] {
+    let ecs = |addresses| format!("hostname() {{ echo '{addresses}'; }}\n{ecs}");
+    for (script, name) in [
+        (fly("registry.example/bank:deployment-01"), "bank-01@fdaa::3"),
+        (fly("registry.example/bank:1.2.0-slim"), "bank-1_2_0-slim@fdaa::3"),
+        (fly("registry.example:5000/my-team/bank"), "bank-bank@fdaa::3"),
+        (fly("registry.example/bank:latest@sha256:0a1b"), "bank-0a1b@fdaa::3"),
+        (systemd, "bank@10.0.0.3"),
+        (ecs("10.0.0.7"), "bank@10.0.0.7"),
+        (ecs("fe80::1%eth0 127.0.1.1 10.0.0.7 10.0.1.8"), "bank@10.0.0.7"),
+    ] {
         let mut shell = Command::new("/bin/sh");
         shell.env_clear().args(["-aec", &format!("{script}\n\"$0\" env")]).arg(path("beamline"));
         let output = shell.output().expect("a shell");
