@@ -5,8 +5,8 @@
 //! curl http://localhost:5001/
 //! ```
 //!
-//! Environment: `LIBCLUSTER_STRATEGY` (gossip, local_epmd, kubernetes, kubernetes.dns), `START_SERVER=true`, `PORT`
-//! (default 5001), `POSTFIX` (the suffix of the registered name).
+//! Environment: `LIBCLUSTER_STRATEGY` (authenticated_gossip, gossip, local_epmd, kubernetes, kubernetes.dns),
+//! `START_SERVER=true`, `PORT` (default 5001), `POSTFIX` (the suffix of the registered name).
 
 use beamline::console::Shell;
 use beamline::flags::{NodeFlags, TopologyFlags};

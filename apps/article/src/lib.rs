@@ -25,7 +25,8 @@ Environment:
   PORT=4001              port of the web page
   BEAMLINE_HTTP_ADDRESS  address of the web page, such as 127.0.0.1 [default: all addresses]
   POSTFIX=1              register as app_a_1 or app_b_1 [default: 8 random characters]
-  LIBCLUSTER_STRATEGY    discovery strategy: local_epmd, gossip, kubernetes, kubernetes.dns
+  LIBCLUSTER_STRATEGY    discovery strategy: local_epmd, authenticated_gossip, gossip,
+                         kubernetes, kubernetes.dns
   DNS_CLUSTER_QUERY      DNS name that resolves to all nodes, as an alternative to a strategy";
 
 /// How long running calls get to finish during shutdown. Docker kills a container 10 s after SIGTERM.

@@ -71,7 +71,8 @@ pub trait Connector: Clone + Send + Sync + 'static {
         None
     }
 
-    /// Returns the local node's cookie. The `postgres` strategy needs it, unless `channel_name` is set.
+    /// Returns the local node's cookie. `postgres` needs it without a `channel_name`, and `authenticated_gossip` without
+    /// a `secret`.
     fn cookie(&self) -> Option<Cookie> {
         None
     }

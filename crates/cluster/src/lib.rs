@@ -54,9 +54,9 @@ pub use strategy::Ecs;
 pub use strategy::Kubernetes;
 #[cfg(feature = "postgres")]
 pub use strategy::Postgres;
+pub use strategy::{AuthenticatedGossip, Epmd, ErlangHosts, Gossip, LocalEpmd, Running, StartFailure, Strategy};
 #[cfg(feature = "dns")]
 pub use strategy::{DnsCluster, DnsPoll, KubernetesDns, KubernetesDnsSrv};
-pub use strategy::{Epmd, ErlangHosts, Gossip, LocalEpmd, Running, StartFailure, Strategy};
 pub use topology::{Topologies, Topology};
 
 use admission::Admission;
@@ -235,6 +235,7 @@ impl<C: Connector> ClusterBuilder<C> {
         for topology in topologies.iter() {
             let state = Arc::new(TopologyState::new(topology.clone(), node.name().clone()));
             let (reports, receiver) = Reports::new(node.name().clone(), node.cookie(), epmd_port, state.clone());
+            let reports = reports.in_cluster(node.as_node(), &topologies);
             let strategy = topology.strategy().start(reports.clone()).map_err(|source| ClusterError::Strategy {
                 topology: topology.name().to_owned(),
                 source: source.into(),

@@ -81,6 +81,7 @@ impl fmt::Display for StrategyNotice {
 
 /// The values of [`STRATEGY_VARIABLE`] that have a preset topology in this build.
 pub(crate) const PRESET_NAMES: &[&str] = &[
+    "authenticated_gossip",
     "gossip",
     "local_epmd",
     #[cfg(feature = "kubernetes")]

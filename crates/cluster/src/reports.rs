@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use beamline_node::ErrorChain;
+use beamline_node::{ErrorChain, Node};
 use beamline_proto::{Cookie, NodeName};
 use tokio::{
     sync::mpsc,
@@ -21,6 +21,7 @@ use crate::reconciler::{SEARCH_INTERVAL, TopologyState};
 use crate::status_report::{SkipKind, Skipped};
 #[cfg(any(feature = "__http", feature = "kubernetes"))]
 use crate::strategy::service::Listing;
+use crate::{Topologies, Topology};
 
 /// What the status says when one DNS query fails and others work.
 const FAILED_QUERY: &str = "its DNS query fails; the node's log has the error";
@@ -103,6 +104,9 @@ pub struct Reports {
     epmd_port: u16,
     shared: Arc<TopologyState>,
     sender: mpsc::Sender<Report>,
+    /// A weak handle, if the connector is a node.
+    node: Option<Node>,
+    topologies: Arc<[Topology]>,
 }
 
 impl Reports {
@@ -113,7 +117,25 @@ impl Reports {
         shared: Arc<TopologyState>,
     ) -> (Self, mpsc::Receiver<Report>) {
         let (sender, receiver) = mpsc::channel(BACKLOG);
-        (Self { own, cookie, epmd_port, shared, sender }, receiver)
+        (Self { own, cookie, epmd_port, shared, sender, node: None, topologies: Arc::default() }, receiver)
+    }
+
+    /// Adds the local node and all topologies that it runs.
+    pub(crate) fn in_cluster(self, node: Option<&Node>, topologies: &Topologies) -> Self {
+        Self { node: node.map(Node::weak), topologies: topologies.iter().cloned().collect(), ..self }
+    }
+
+    /// Returns the node's default cookie, which can have changed since the start.
+    pub(crate) fn current_cookie(&self) -> Option<Cookie> {
+        self.node.as_ref().map(Node::default_cookie).or_else(|| self.cookie.clone())
+    }
+
+    pub(crate) fn is_connected(&self, peer: &NodeName) -> bool {
+        self.node.as_ref().is_some_and(|node| node.is_connected(peer))
+    }
+
+    pub(crate) fn other_topologies(&self) -> impl Iterator<Item = &Topology> {
+        self.topologies.iter().filter(|other| other.name() != self.topology())
     }
 
     /// Returns the local node's name.

@@ -3,7 +3,10 @@
 //! A heartbeat is `heartbeat::` followed by a map in the external term format, with the sender's name under the key
 //! `node`. Heartbeats are encoded as in OTP 26 and later, and any encoding that an Erlang node can send is accepted.
 //! Other datagrams are discarded, usually after checking only the first few bytes.
+//!
+//! The strategy AuthenticatedGossip has other datagrams: see [`authenticated`].
 
+pub mod authenticated;
 mod secret;
 
 use beamline_term::{
@@ -13,7 +16,40 @@ use beamline_term::{
 use bytes::Bytes;
 
 use crate::NodeName;
-pub use secret::{Rejection, Secret};
+pub use secret::Secret;
+
+/// The reason that a packet was rejected as a heartbeat.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Rejection {
+    /// The heartbeat is not encrypted, but we have a secret.
+    Plain,
+    /// The packet looks encrypted, but our secret does not decrypt it.
+    OtherSecret,
+    /// The packet looks encrypted, but we have no secret.
+    Encrypted,
+    /// The packet is from AuthenticatedGossip, but we use Gossip.
+    Authenticated,
+    /// The packet is a plain heartbeat of Gossip or looks like an encrypted one, but we use AuthenticatedGossip.
+    Unauthenticated,
+    /// The packet is from AuthenticatedGossip, but was sealed with another key or has been changed.
+    OtherKey,
+    /// The packet is from a version of AuthenticatedGossip that we do not know.
+    OtherVersion,
+    /// The heartbeat is authentic, but its time is too far from ours.
+    Skewed {
+        /// The sender.
+        node: NodeName,
+        /// The distance between the heartbeat's time and ours, in milliseconds.
+        millis: u64,
+        /// Whether the heartbeat's time is the later one.
+        is_ahead: bool,
+    },
+    /// The heartbeat is authentic, but no newer than one that we have accepted.
+    Replayed,
+    /// The packet is not a heartbeat.
+    Junk,
+}
 
 /// The prefix of every heartbeat.
 const PREFIX: &[u8] = b"heartbeat::";
@@ -46,6 +82,9 @@ pub fn encode(node: &NodeName) -> Vec<u8> {
 /// Fails if the packet is not a plain heartbeat. A packet that looks encrypted is reported as such, although junk can
 /// look the same.
 pub fn decode_plain(packet: &[u8]) -> Result<NodeName, Rejection> {
+    if authenticated::has_header(packet) {
+        return Err(Rejection::Authenticated);
+    }
     decode(packet).ok_or(if secret::looks_encrypted(packet) { Rejection::Encrypted } else { Rejection::Junk })
 }
 

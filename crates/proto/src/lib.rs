@@ -11,7 +11,7 @@
 //! | [`flags`] | the capabilities that two nodes negotiate | "Distribution Protocol", distribution flags |
 //! | [`handshake`] | name exchange and cookie authentication | "Distribution Protocol", handshake |
 //! | [`frame`] | frames, ticks, headers and fragments | "Distribution Protocol", protocol between connected nodes |
-//! | [`gossip`] | the heartbeats of libcluster's Gossip | none; libcluster's `Cluster.Strategy.Gossip` |
+//! | [`gossip`] | the heartbeats of libcluster's two kinds of gossip | none; libcluster's `Cluster.Strategy.Gossip` and `AuthenticatedGossip` |
 //! | [`global`] | cluster-wide names and locks | module `global` |
 //! | [`pg`] | distributed process groups | module `pg` |
 //! | [`control`] | signals between processes | "Distribution Protocol", control messages |

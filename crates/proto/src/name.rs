@@ -181,7 +181,7 @@ impl From<&NodeName> for Term {
 pub struct Cookie(Box<[u8]>);
 
 impl Cookie {
-    /// Returns the secret bytes. Only the handshake digest should use them.
+    /// Returns the secret bytes. Only the handshake digest and the key of authenticated gossip should use them.
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.0
     }

@@ -10,7 +10,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use whole_clusters::{DEADLINE, Epmd, Otp, Terminal, compose_program, path, skip, wait_until};
+use whole_clusters::{
+    Beam, DEADLINE, Epmd, Otp, Terminal, compose_program, elixir_libraries, path, run_on_machine, skip, wait_until,
+};
 
 struct Block {
     section: String,
@@ -24,9 +26,11 @@ struct Step {
     expected_output: String,
 }
 
-fn blocks() -> Vec<Block> {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/start/walkthrough.md");
-    let page = fs::read_to_string(page).expect("the page");
+fn page() -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/start/walkthrough.md")).expect("the page")
+}
+
+fn blocks(page: &str) -> Vec<Block> {
     let (mut blocks, mut section, mut open) = (Vec::new(), String::new(), false);
     for line in page.lines() {
         if let Some(title) = line.strip_prefix("## ") {
@@ -213,7 +217,7 @@ impl Drop for Reader {
 }
 
 fn run_sections(reader: &mut Reader, is_selected: impl Fn(&str) -> bool) {
-    let blocks: Vec<Block> = blocks().into_iter().filter(|block| is_selected(&block.section)).collect();
+    let blocks: Vec<Block> = blocks(&page()).into_iter().filter(|block| is_selected(&block.section)).collect();
     assert!(!blocks.is_empty());
     let mut section = String::new();
     for block in &blocks {
@@ -228,7 +232,64 @@ fn run_sections(reader: &mut Reader, is_selected: impl Fn(&str) -> bool) {
 
 #[test]
 fn local_sections_match_their_output() {
-    run_sections(&mut Reader::new("article", String::new()), |section| section != "Docker Compose");
+    run_sections(&mut Reader::new("article", String::new()), |section| {
+        !["Docker Compose", "Gossip"].contains(&section)
+    });
+}
+
+/// Is set in a test that has been started again on a simulated machine.
+const ON_MACHINE: &str = "BEAMLINE_TEST_ON_MACHINE";
+
+/// Runs the section on gossip with this kind, and lets two Elixir nodes join as the page shows.
+fn elixir_nodes_join(test: &str, strategy: &str, module: &str) {
+    // The page uses the default interface, so the test runs on a machine whose heartbeats cannot reach a real network.
+    if std::env::var_os(ON_MACHINE).is_none() {
+        let program = std::env::current_exe().expect("this program");
+        let script = format!(
+            "/usr/sbin/ip route add 224.0.0.0/4 dev lo src 127.0.0.1 && {ON_MACHINE}=1 {program:?} --exact {test} --nocapture"
+        );
+        if let Some(printed) = run_on_machine(test, "lan", "127.0.0.1 localhost lan\n", &script) {
+            assert!(printed.contains("ok. 1 passed"), "{printed}");
+        }
+        return;
+    }
+    let page = page().replace("authenticated_gossip", strategy).replace("AuthenticatedGossip", module);
+    let mut reader = Reader::new(&format!("article-{strategy}"), String::new());
+    for block in blocks(&page).iter().filter(|block| block.section == "Gossip") {
+        reader.run_block(block);
+    }
+    let Some(libraries) = elixir_libraries(test, "libcluster").filter(|_| Otp::Host.is_installed(test)) else { return };
+    if !libraries.join(format!("libcluster/ebin/Elixir.Cluster.Strategy.{module}.beam")).is_file() {
+        return skip(test, "libcluster 3.6.1 or later in BEAMLINE_ELIXIR_LIBS");
+    }
+    // The libraries take the place of the line before it, which is `Mix.install`.
+    let topology = page.lines().find(|line| line.starts_with("Cluster.Supervisor")).expect("the Elixir topology");
+    let mut nodes = ["me@127.0.0.1", "you@127.0.0.1"].map(|name| {
+        let mut command = Otp::Host.command("elixir");
+        command.env("ERL_EPMD_PORT", reader.epmd.port().to_string()).env("ERL_LIBS", &libraries);
+        let mut beam = Beam::from_command(command, name, "secret", "-start_epmd false");
+        beam.eval(&format!("{{:ok, _}} = Application.ensure_all_started(:libcluster); {{:ok, _}} = {topology}; :ok"));
+        beam
+    });
+    for beam in &mut nodes {
+        beam.eval_until("length(Node.list())", "3");
+        assert_eq!(beam.eval(":rpc.call(:\"app_a@127.0.0.1\", AppA, :hello, [])"), ":world");
+        assert_eq!(beam.eval(":rpc.call(:\"app_b@127.0.0.1\", AppB, :hello, [])"), ":world");
+    }
+}
+
+#[test]
+fn elixir_nodes_join_by_gossip() {
+    elixir_nodes_join("walkthrough::elixir_nodes_join_by_gossip", "gossip", "Gossip");
+}
+
+#[test]
+fn elixir_nodes_join_by_authenticated_gossip() {
+    elixir_nodes_join(
+        "walkthrough::elixir_nodes_join_by_authenticated_gossip",
+        "authenticated_gossip",
+        "AuthenticatedGossip",
+    );
 }
 
 #[test]

@@ -47,10 +47,13 @@ pub use self::strategy::kubernetes::Kubernetes;
 #[cfg(feature = "postgres")]
 #[doc(no_inline)]
 pub use self::strategy::postgres::Postgres;
+#[doc(no_inline)]
+pub use self::strategy::{
+    authenticated_gossip::AuthenticatedGossip, epmd::Epmd, erlang_hosts::ErlangHosts, gossip::Gossip,
+    local_epmd::LocalEpmd,
+};
 #[cfg(feature = "dns")]
 #[doc(no_inline)]
 pub use self::strategy::{
     dns_cluster::DnsCluster, dns_poll::DnsPoll, kubernetes_dns::KubernetesDns, kubernetes_dns_srv::KubernetesDnsSrv,
 };
-#[doc(no_inline)]
-pub use self::strategy::{epmd::Epmd, erlang_hosts::ErlangHosts, gossip::Gossip, local_epmd::LocalEpmd};

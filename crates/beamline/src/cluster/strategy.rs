@@ -49,9 +49,9 @@ pub use beamline_cluster::strategy::ecs;
 pub use beamline_cluster::strategy::kubernetes;
 #[cfg(feature = "postgres")]
 pub use beamline_cluster::strategy::postgres;
+pub use beamline_cluster::strategy::{authenticated_gossip, epmd, erlang_hosts, gossip, local_epmd};
 #[cfg(feature = "dns")]
 pub use beamline_cluster::strategy::{dns_cluster, dns_poll, kubernetes_dns, kubernetes_dns_srv};
-pub use beamline_cluster::strategy::{epmd, erlang_hosts, gossip, local_epmd};
 
 /// The settings that the strategies for Consul and PostgreSQL share.
 ///

@@ -1,7 +1,7 @@
 //! Loads topologies from `beamline.toml` or from environment variables.
 //!
-//! Strategy names and keys are the same as in libcluster. You can refer to a strategy by its Elixir module or by its
-//! short name.
+//! Strategy names and keys are the same as in libcluster 3.6.1. You can refer to a strategy by its Elixir module or by
+//! its short name.
 //!
 //! ```toml
 //! [topologies.lan]                      # any name; it appears in log lines
@@ -44,7 +44,7 @@ use self::sources::Selection;
 pub use crate::notice::{CONFIG_VARIABLE, QUERY_VARIABLE, STRATEGY_VARIABLE, StrategyNotice};
 pub use crate::toml_file::{ConfigError, Problem};
 use crate::{
-    DEFAULT_GRACE, Gossip, LocalEpmd, Topologies, Topology,
+    AuthenticatedGossip, DEFAULT_GRACE, Gossip, LocalEpmd, Topologies, Topology,
     notice::{DEFAULT_FILE, needs_feature},
     strategy::{BUILT_IN, BuiltIn},
     toml_file::{Section, SourceFile, closest_match},
@@ -63,6 +63,7 @@ fn preset(short: &str, variables: Variables<'_>) -> Option<Topology> {
     match short {
         #[cfg(feature = "dns")]
         "dns_cluster" => dns_cluster(variables),
+        "authenticated_gossip" => Some(Topology::new("authenticated_gossip", AuthenticatedGossip::default())),
         "gossip" => Some(Topology::new("gossip", Gossip::default())),
         "local_epmd" => Some(Topology::new("local_epmd", LocalEpmd::default())),
         #[cfg(feature = "kubernetes")]
@@ -232,6 +233,15 @@ fn read_topology(name: &str, section: &mut Section<'_>) -> Option<Topology> {
     };
     let mut config = section.section_or_empty("config");
     let strategy = read(&mut config);
+    // libcluster only has this key for DNSPoll, and has it in `config`.
+    if built_in.short != "dns_poll" {
+        config.reject("prune", "belongs next to `strategy`, not in `config`");
+    } else if let (Some(outer), Some(strategy)) = (prune, &strategy)
+        && outer != strategy.prunes()
+        && config.keys().iter().any(|key| key == "prune")
+    {
+        config.invalid("prune", "`prune` has another value next to `strategy`; remove one of the two");
+    }
     config.finish();
     let mut topology = Topology::shared(name, strategy?).grace(grace);
     if let Some(delay) = restart_delay {

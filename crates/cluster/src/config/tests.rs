@@ -206,7 +206,7 @@ fn reports_problems_with_their_location() {
             &[
                 "b.toml:3:19: `port` must be an integer from 1 to 65535, not this string",
                 "b.toml:3:28: unknown key `ttl`; use one of: port, if_addr, multicast_addr, multicast_if, multicast_ttl, \
-                 broadcast_only, secret",
+                 broadcast_only, secret, max_new_node_names",
             ],
         ),
         (
@@ -290,4 +290,83 @@ fn stops_after_a_hundred_problems() {
     let found = problems(&keys(100));
     assert_eq!(found.len(), 100);
     assert!(!found[99].contains("only the first"), "{}", found[99]);
+}
+
+/// Each topology has all keys that libcluster 3.6.1 reads for its strategy, except for functions.
+#[cfg(all(feature = "dns", feature = "kubernetes"))]
+#[test]
+fn accepts_every_key_of_libcluster_3_6_1() {
+    let socket = "port = 1, if_addr = [0, 0, 0, 0], multicast_addr = '233.252.1.32', multicast_if = '127.0.0.1', \
+                  multicast_ttl = 0, broadcast_only = false, secret = 's'";
+    let api = "kubernetes_node_basename = 'a', kubernetes_selector = '', kubernetes_service_name = 's', \
+               kubernetes_namespace = 'n', kubernetes_cluster_name = 'c', kubernetes_master = 'api.', \
+               kubernetes_service_account_path = '/sa', kubernetes_use_cached_resources = true, \
+               kubernetes_trusted_peer_cert_file = '/api.pem', polling_interval = 1";
+    let mut refused = Vec::new();
+    for (module, config) in [
+        ("Epmd", "hosts = [], timeout = 'infinity'".to_owned()),
+        ("LocalEpmd", String::new()),
+        ("ErlangHosts", "timeout = 'infinity'".to_owned()),
+        ("Gossip", format!("{socket}, max_new_node_names = 0")),
+        ("AuthenticatedGossip", format!("{socket}, max_clock_skew = 1")),
+        ("Kubernetes", format!("{api}, mode = 'ip', kubernetes_ip_lookup_mode = 'endpoints'")),
+        ("Kubernetes", format!("{api}, mode = 'dns', kubernetes_ip_lookup_mode = 'pods'")),
+        ("Kubernetes", format!("{api}, mode = 'hostname', kubernetes_ip_lookup_mode = 'endpoint_slices'")),
+        ("Kubernetes.DNS", "service = 's', application_name = 'a', polling_interval = 1".to_owned()),
+        (
+            "Kubernetes.DNSSRV",
+            "service = '_web._tcp.s', namespace = 'n', application_name = 'a', polling_interval = 1".to_owned(),
+        ),
+        ("DNSPoll", "query = 'q', node_basename = 'a', polling_interval = 1, prune = false".to_owned()),
+    ] {
+        let text = format!("[topologies.a]\nstrategy = 'Cluster.Strategy.{module}'\nconfig = {{ {config} }}");
+        refused.extend(Topologies::from_toml(&text, module).err().map(|error| error.to_string()));
+    }
+    assert_eq!(refused, [""; 0]);
+}
+
+#[cfg(feature = "dns")]
+#[test]
+fn dns_poll_takes_prune_from_its_config() {
+    let file = |keys: &str| {
+        format!("[topologies.a]\nstrategy = 'dns_poll'\nconfig.query = 'q'\nconfig.node_basename = 'a'\n{keys}")
+    };
+    for (keys, prunes) in [
+        ("", false),
+        ("config.prune = false", false),
+        ("config.prune = true", true),
+        ("prune = true", true),
+        ("prune = true\nconfig.prune = true", true),
+    ] {
+        let topologies = Topologies::from_toml(&file(keys), "b.toml").unwrap();
+        assert_eq!(topologies.iter().next().unwrap().prunes(), prunes, "{keys}");
+    }
+    let contradiction = "b.toml:6:16: `prune` has another value next to `strategy`; remove one of the two";
+    assert_eq!(problems(&file("prune = true\nconfig.prune = false")), [contradiction]);
+    let misplaced = "b.toml:3:8: `prune` belongs next to `strategy`, not in `config`";
+    assert_eq!(problems("[topologies.a]\nstrategy = 'local_epmd'\nconfig.prune = true"), [misplaced]);
+}
+
+#[test]
+fn authenticated_gossip_has_a_preset() {
+    for name in ["authenticated_gossip", "Cluster.Strategy.AuthenticatedGossip"] {
+        let expected = "[authenticated_gossip: [strategy: Cluster.Strategy.AuthenticatedGossip]]";
+        assert_eq!(Topologies::from_strategy(name, None).to_string(), expected);
+    }
+}
+
+#[test]
+fn gossip_refuses_the_values_that_libcluster_refuses() {
+    for (strategy, setting, expected) in [
+        ("gossip", "secret = 4711", "`secret` must be a string, not an integer"),
+        ("gossip", "max_new_node_names = -1", "`max_new_node_names` must be an integer from 0"),
+        ("authenticated_gossip", "secret = 4711", "`secret` must be a string, not an integer"),
+        ("authenticated_gossip", "secret = ''", "the secret is empty"),
+        ("authenticated_gossip", "max_clock_skew = 0", "`max_clock_skew` must be an integer from 1"),
+        ("authenticated_gossip", "multicast_addr = '10.0.0.255'", "set `broadcast_only = true`"),
+    ] {
+        let found = problems(&format!("[topologies.a]\nstrategy = '{strategy}'\nconfig.{setting}"));
+        assert_eq!(found.len(), 1, "{found:?}");
+        assert!(found[0].contains(expected), "{found:?}");
+    }
 }

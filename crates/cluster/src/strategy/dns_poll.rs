@@ -16,12 +16,13 @@
 //! | `query` | none, required | the DNS name to query |
 //! | `node_basename` | none, required | the part of the node names before the `@` |
 //! | `polling_interval` | 5000 | ms between an answer and the next query; the TTL is ignored, because Docker's is ten minutes |
+//! | `prune` | false | disconnect the nodes that answers no longer list, like the topology's own `prune`; libcluster's default is true |
 //! | `nameserver`, `search`, `ndots`, `deadline`, `family` | | see [`dns`] |
 //!
 //! Like libcluster, the strategy uses both A and AAAA records (`my-app@fdaa::3`) and leaves out the local node. It
 //! first queries the name unchanged, however few dots it has, and only tries the search domains if that name does not
 //! exist (`ndots` defaults to 0). Unlike libcluster, it keeps the last list when a lookup fails. Nodes that are missing
-//! from an answer stay connected unless the topology sets `prune = true`.
+//! from an answer stay connected unless you set `prune`.
 //!
 //! In Rust: `DnsPoll::new("my-app", "my-app.internal")`.
 
@@ -45,6 +46,8 @@ pub struct DnsPoll {
     pub query: String,
     /// The delay between an answer and the next query.
     pub polling_interval: Duration,
+    /// Whether to disconnect the nodes that answers no longer list. [`Topology::prune`](crate::Topology::prune) overrides it.
+    pub prune: bool,
     /// The address family to query. `None` queries both.
     pub family: Option<Family>,
     /// The DNS resolver settings.
@@ -62,6 +65,7 @@ impl DnsPoll {
             node_basename: node_basename.into(),
             query: query.into(),
             polling_interval: dns::DEFAULT_INTERVAL,
+            prune: false,
             family: None,
             options,
         }
@@ -72,6 +76,7 @@ impl DnsPoll {
         let node_basename = dns::read_basename(section, "node_basename");
         let mut config = Self::new("", "");
         config.polling_interval = section.milliseconds("polling_interval").unwrap_or(dns::DEFAULT_INTERVAL);
+        config.prune = section.boolean("prune").unwrap_or(config.prune);
         config.family = dns::read_family(section);
         dns::read_servers(section, &mut config.options);
         dns::read_search(section, &mut config.options);
@@ -99,6 +104,6 @@ impl Strategy for DnsPoll {
     }
 
     fn prunes(&self) -> bool {
-        false
+        self.prune
     }
 }

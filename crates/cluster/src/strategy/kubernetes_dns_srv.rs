@@ -15,7 +15,7 @@
 //!
 //! | key | default | meaning |
 //! | --- | --- | --- |
-//! | `service` | none, required | the service's name |
+//! | `service` | none, required | the service's name, or `_PORT._tcp.SERVICE` for the records of one named port |
 //! | `namespace` | none, required | the service's namespace |
 //! | `application_name` | none, required | the part of the node names before the `@` |
 //! | `polling_interval` | 5000 | ms between an answer and the next query, or the answer's TTL if that is longer, up to 30 s |

@@ -2,6 +2,7 @@
 //!
 //! The guide for users is the documentation of `beamline::cluster::strategy`.
 
+pub mod authenticated_gossip;
 #[cfg(feature = "__aws")]
 pub mod aws;
 mod batched_socket;
@@ -40,6 +41,7 @@ mod settings_file;
 
 use std::{any::Any, error::Error, fmt, pin::Pin, sync::Arc, time::Duration};
 
+pub use authenticated_gossip::AuthenticatedGossip;
 #[cfg(feature = "consul")]
 pub use consul::Consul;
 #[cfg(feature = "dns")]
@@ -106,7 +108,7 @@ pub trait Strategy: Any + fmt::Debug + Send + Sync {
     /// | `epmd`, `local_epmd`, `erlang_hosts` | 10 s: some nodes may run without discovery and rely on being dialed |
     /// | `kubernetes` | 10 s: a pod is listed once it is ready |
     /// | DNS, `ec2`, `ecs`, `consul` and custom strategies | 30 s |
-    /// | `gossip`, `postgres` | none: nodes announce themselves |
+    /// | `authenticated_gossip`, `gossip`, `postgres` | none: nodes announce themselves |
     fn restart_delay(&self) -> Duration {
         DEFAULT_RESTART_DELAY
     }
@@ -155,11 +157,12 @@ macro_rules! with_feature {
 }
 
 /// libcluster's strategies except Rancher, whose platform is discontinued, and those of other Elixir packages.
-pub(crate) const BUILT_IN: [BuiltIn; 13] = [
+pub(crate) const BUILT_IN: [BuiltIn; 14] = [
     built_in("epmd", Epmd::MODULE, Ok(Epmd::read)),
     built_in("local_epmd", LocalEpmd::MODULE, Ok(LocalEpmd::read)),
     built_in("erlang_hosts", ErlangHosts::MODULE, Ok(ErlangHosts::read)),
     built_in("gossip", Gossip::MODULE, Ok(Gossip::read)),
+    built_in("authenticated_gossip", AuthenticatedGossip::MODULE, Ok(AuthenticatedGossip::read)),
     built_in("kubernetes", "Cluster.Strategy.Kubernetes", with_feature!("kubernetes", Kubernetes)),
     built_in("kubernetes.dns", "Cluster.Strategy.Kubernetes.DNS", with_feature!("dns", KubernetesDns)),
     built_in("kubernetes.dns_srv", "Cluster.Strategy.Kubernetes.DNSSRV", with_feature!("dns", KubernetesDnsSrv)),

@@ -158,6 +158,21 @@ async fn dns_poll_ignores_ttl() {
     until("three questions", || server.questions().len() >= 3).await;
 }
 
+#[tokio::test]
+async fn srv_service_can_name_a_port() {
+    let server = NameServer::start(|question| match &*question.name {
+        "_web._tcp.shop.default.svc.cluster.local." => Reply::Targets(vec!["shop-0.shop".to_owned()]),
+        _ => Reply::Error(NXDOMAIN),
+    });
+    let server = server.await;
+    let mut strategy = KubernetesDnsSrv::new("app", "_web._tcp.shop", "default");
+    strategy.options = NameServer::options(&[&server]);
+    let node = FakeNode::new("a@127.0.0.1");
+    let cluster =
+        Cluster::builder(&node, Topologies::new()).topology(Topology::new("srv", strategy)).start().await.unwrap();
+    wait_for_answer(&cluster, &["app@shop-0.shop"]).await;
+}
+
 #[test]
 fn dns_strategies_do_not_prune_by_default() {
     let topologies = || {

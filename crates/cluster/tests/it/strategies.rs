@@ -10,6 +10,7 @@ use std::{
 
 use beamline_cluster::{
     Cluster, ClusterEvent, Connector, ErlangHosts, Gossip, LocalEpmd, Secret, Topologies, Topology,
+    strategy::gossip::HeartbeatStream,
 };
 use beamline_node::ErrorChain;
 use beamline_node::epmd::{Client, Epmd, Registrant, Registration, Server, ServerOptions, register};
@@ -24,7 +25,7 @@ pub(crate) struct FakeNode {
     name: NodeName,
     dialed: Arc<Mutex<Vec<NodeName>>>,
     /// The address hints received from discovery.
-    hints: Arc<Mutex<Vec<(String, IpAddr)>>>,
+    pub(crate) hints: Arc<Mutex<Vec<(String, IpAddr)>>>,
 }
 
 impl FakeNode {
@@ -66,12 +67,12 @@ impl Connector for FakeNode {
     }
 }
 
-fn free_udp_port() -> u16 {
+pub(crate) fn free_udp_port() -> u16 {
     std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
 }
 
 /// Returns a gossip configuration whose heartbeats stay on this machine.
-fn on_loopback(port: u16) -> Gossip {
+pub(crate) fn on_loopback(port: u16) -> Gossip {
     let mut gossip = Gossip::default();
     gossip.port = port;
     gossip.multicast_if = Some(Ipv4Addr::LOCALHOST);
@@ -84,7 +85,7 @@ async fn start(node: &FakeNode, topology: Topology) -> Cluster {
 }
 
 /// Opens a socket that joins the group and shares the port like an Erlang node.
-fn neighbour(config: &Gossip) -> std::net::UdpSocket {
+pub(crate) fn neighbour(config: &Gossip) -> std::net::UdpSocket {
     let socket = Socket::new(Domain::IPV4, Type::DGRAM, None).unwrap();
     socket.set_reuse_address(true).unwrap();
     #[cfg(target_vendor = "apple")]
@@ -101,8 +102,9 @@ async fn node_bound_to_the_group_sends_from_another_loopback_socket() {
     let mut config = on_loopback(free_udp_port());
     config.if_addr = config.multicast_addr;
     config.multicast_ttl = 0;
-    let heartbeats = config.listen().unwrap();
-    let _cluster = start(&FakeNode::new("me@here"), Topology::new("gossip", config.clone())).await;
+    let topology = Topology::new("gossip", config.clone());
+    let mut heartbeats = HeartbeatStream::open(&topology, &Topologies::new(), None).unwrap().unwrap();
+    let _cluster = start(&FakeNode::new("me@here"), topology).await;
     let (from, node) = tokio::time::timeout(DEADLINE, heartbeats.next()).await.unwrap().unwrap();
     assert_eq!(node.unwrap().as_str(), "me@here");
     assert_eq!(from.ip(), Ipv4Addr::LOCALHOST);

@@ -12,31 +12,19 @@ use aes::{
 };
 use sha2::{Digest, Sha256};
 
-use super::{MAX_PACKET, PREFIX, decode, encode};
+use super::{MAX_PACKET, PREFIX, Rejection, authenticated, decode, encode};
 use crate::NodeName;
 
 /// The size of a block and of the initialisation vector.
 const BLOCK: usize = 16;
 
-/// The gossip encryption key that a cluster's nodes share. Its `Debug` output is redacted.
+/// The secret that a cluster's nodes share, for either kind of gossip. Its `Debug` output is redacted.
 #[derive(Clone)]
 pub struct Secret {
     encryptor: Aes256Enc,
     decryptor: Aes256Dec,
-}
-
-/// The reason that a packet was rejected as a heartbeat.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Rejection {
-    /// The heartbeat is not encrypted, but we have a secret.
-    Plain,
-    /// The packet looks encrypted, but our secret does not decrypt it.
-    OtherSecret,
-    /// The packet looks encrypted, but we have no secret.
-    Encrypted,
-    /// The packet is not a heartbeat.
-    Junk,
+    authenticated: authenticated::Key,
+    is_empty: bool,
 }
 
 /// The size of the smallest packet: the initialisation vector plus the padded heartbeat of `a@b`.
@@ -52,10 +40,27 @@ pub(super) fn looks_encrypted(packet: &[u8]) -> bool {
 }
 
 impl Secret {
-    /// Derives the key from a secret, such as `secret: "somepassword"` in libcluster's configuration.
+    /// Derives the keys from a secret, such as `secret: "somepassword"` in libcluster's configuration.
     pub fn new(secret: &[u8]) -> Self {
         let key = Sha256::digest(secret);
-        Self { encryptor: Aes256Enc::new(&key), decryptor: Aes256Dec::new(&key) }
+        Self {
+            encryptor: Aes256Enc::new(&key),
+            decryptor: Aes256Dec::new(&key),
+            authenticated: authenticated::Key::derive(secret),
+            is_empty: secret.is_empty(),
+        }
+    }
+
+    /// Returns whether the secret has no bytes.
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        self.is_empty
+    }
+
+    /// Returns the key for authenticated heartbeats.
+    #[doc(hidden)]
+    pub fn authenticated_key(&self) -> &authenticated::Key {
+        &self.authenticated
     }
 
     /// Encodes and encrypts a heartbeat for `node`. Use a fresh random `vector` for each packet.
@@ -73,6 +78,9 @@ impl Secret {
     /// Fails if the packet is not a heartbeat encrypted with this secret.
     #[doc(hidden)]
     pub fn decode(&self, packet: &[u8]) -> Result<NodeName, Rejection> {
+        if authenticated::has_header(packet) {
+            return Err(Rejection::Authenticated);
+        }
         if packet.starts_with(PREFIX) {
             return Err(if decode(packet).is_some() { Rejection::Plain } else { Rejection::Junk });
         }

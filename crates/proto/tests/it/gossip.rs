@@ -21,7 +21,7 @@ fn recorded(part: &str) -> Vec<(Vec<u8>, &'static str)> {
     packets.collect()
 }
 
-fn hex(text: &str) -> Vec<u8> {
+pub(crate) fn hex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).unwrap()).collect()
 }
 

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests should panic when a step fails")]
 
+mod authenticated_gossip;
 mod control;
 mod epmd;
 mod frames;

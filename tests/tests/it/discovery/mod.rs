@@ -7,4 +7,5 @@ mod dns_pods;
 mod dns_strategies;
 mod gossip_and_epmd;
 mod kubernetes;
+mod libcluster_gossip;
 mod namespaces;

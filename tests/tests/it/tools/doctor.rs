@@ -465,6 +465,29 @@ fn reports_gossip_secret_mismatch() {
     });
 }
 
+#[test]
+fn checks_authenticated_gossip() {
+    let epmd = Epmd::beamline();
+    let folder = Folder::new();
+    let port = free_port();
+    let config = |name: &str, strategy: &str, secret: &str| {
+        let socket = format!("config.port = {port}\nconfig.multicast_if = \"127.0.0.1\"");
+        folder.file(name, &format!("[topologies.lan]\nstrategy = {strategy:?}\n{socket}\n{secret}\n"))
+    };
+    let theirs = config("theirs.toml", "authenticated_gossip", "");
+    let name = unique("app_b");
+    let _app = app_b(&name, &epmd, &["--config", &theirs]);
+    for (strategy, secret, expected) in [
+        ("gossip", "", "heartbeats of `authenticated_gossip`"),
+        ("authenticated_gossip", "config.secret = \"hush_ours\"", "a different key"),
+    ] {
+        let ours = config("ours.toml", strategy, secret);
+        assert_finds(&diagnose(epmd.port(), &name, &["--config", &ours]), "BL621", expected);
+    }
+    let report = diagnose(epmd.port(), &name, &["--config", &theirs]);
+    assert_eq!((report.codes(), report.exit), (vec!["BL629".to_owned()], 0), "{}", report.printed);
+}
+
 /// Starts a mock Kubernetes API that authenticates the account but forbids every request. Returns its port.
 fn forbidding_api() -> u16 {
     let listener = TcpListener::bind((HOST, 0)).expect("a port");

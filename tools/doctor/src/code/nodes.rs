@@ -203,10 +203,11 @@ pub(super) const CODES: &[Code] = &[
     error(
         "BL621",
         Strategy,
-        "the gossip secrets do not match",
-        "Heartbeats are arriving that cannot be decoded with the local configuration. The sender uses a different \
-         secret, or only one side has a secret. These nodes cannot discover each other.",
-        "Set the same `secret` on every node, or on none. Give each cluster on a network a separate port.",
+        "gossip heartbeats are rejected",
+        "Heartbeats are arriving that cannot be decoded with the local configuration. The sender uses the other \
+         kind of gossip or a different secret, or its clock is too far off. These nodes cannot discover each other.",
+        "Use the same strategy and `secret` on every node, and synchronise their clocks. \
+         Give each cluster on a network a separate port.",
     ),
     error(
         "BL622",

@@ -1,14 +1,15 @@
-//! Checks gossip by listening for heartbeats and decoding them with the local secret. The doctor sends no heartbeats.
+//! Checks both kinds of gossip by listening for heartbeats and decoding them as the local topologies would. The doctor sends none.
 //!
 //! Nodes send heartbeats at random intervals of up to five seconds, so the listener starts before the first check. It
 //! does not wait if the target has already sent a heartbeat or has peers.
 
 use std::collections::BTreeSet;
+use std::mem::discriminant;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use beamline_cluster::{Gossip, Topology};
+use beamline_cluster::strategy::gossip::HeartbeatStream;
 use beamline_node::{ErrorChain, NodeName};
 use beamline_proto::gossip::Rejection;
 use beamline_util::lock;
@@ -51,10 +52,10 @@ impl GossipListener {
     /// Starts listening on every gossip topology in `options`.
     pub(crate) fn start(options: &Options) -> GossipListener {
         let mut tasks = JoinSet::new();
+        let cookie = options.cookies.used.as_ref().map(|source| &source.cookie);
         let topologies = options.topologies.iter().filter_map(|topology| {
-            let gossip = gossip_of(topology)?;
-            let log = match gossip.listen() {
-                Ok(heartbeats) => {
+            let log = match HeartbeatStream::open(topology, &options.topologies, cookie)? {
+                Ok(mut heartbeats) => {
                     let log = Arc::new(HeartbeatLog::default());
                     let task_log = Arc::clone(&log);
                     tasks.spawn(async move {
@@ -100,21 +101,48 @@ impl HeartbeatLog {
         let mut state = lock(&self.state);
         match heartbeat {
             Ok(node) if state.nodes.len() < MAX_NODES => drop(state.nodes.insert(node)),
-            Err(Rejection::Junk) | Ok(_) => return,
-            Err(rejection)
-                if state.rejected.len() < MAX_REJECTED_SENDERS && !state.rejected.contains(&(from.ip(), rejection)) =>
-            {
+            Err(Rejection::Junk | Rejection::Replayed) | Ok(_) => return,
+            Err(rejection) => {
+                let is_known = |(address, known): &(IpAddr, Rejection)| {
+                    *address == from.ip() && discriminant(known) == discriminant(&rejection)
+                };
+                if state.rejected.len() >= MAX_REJECTED_SENDERS || state.rejected.iter().any(is_known) {
+                    return;
+                }
                 state.rejected.push((from.ip(), rejection));
             }
-            Err(_) => return,
         }
         drop(state);
         self.changed.notify_one();
     }
 }
 
-fn gossip_of(topology: &Topology) -> Option<&Gossip> {
-    (topology.strategy() as &dyn std::any::Any).downcast_ref()
+/// Returns what is wrong with the heartbeats, and what to do about it.
+fn explain(rejection: &Rejection) -> (String, &'static str) {
+    const SAME_SECRET: &str = "set the same gossip `secret` on every node in the cluster, or on none";
+    const SAME_STRATEGY: &str = "use the same kind of gossip on every node in the cluster";
+    let (problem, fix) = match rejection {
+        Rejection::Plain => ("unencrypted heartbeats, but the local configuration has a `secret`", SAME_SECRET),
+        Rejection::Encrypted => ("encrypted heartbeats, but the local configuration has no `secret`", SAME_SECRET),
+        Rejection::Authenticated => {
+            ("heartbeats of `authenticated_gossip`, but the local configuration uses `gossip`", SAME_STRATEGY)
+        }
+        Rejection::Unauthenticated => {
+            ("heartbeats of `gossip`, but the local configuration uses `authenticated_gossip`", SAME_STRATEGY)
+        }
+        Rejection::OtherKey => (
+            "heartbeats that are authenticated with a different key",
+            "set the same gossip `secret` on every node in the cluster, or none and the same cookie",
+        ),
+        Rejection::OtherVersion => ("heartbeats in an unknown version of `authenticated_gossip`", "upgrade Beamline"),
+        Rejection::Skewed { node, millis, is_ahead } => {
+            let direction = if *is_ahead { "ahead of" } else { "behind" };
+            let problem = format!("a heartbeat of {node} whose time is {millis} ms {direction} this machine's clock");
+            return (problem, "synchronise the clocks of the machines, or raise `max_clock_skew`");
+        }
+        _ => ("heartbeats encrypted with a different `secret`", SAME_SECRET),
+    };
+    (problem.to_owned(), fix)
 }
 
 fn diagnose(name: &str, context: &Context<'_>, state: &State, elapsed: Duration) -> Outcome {
@@ -127,19 +155,20 @@ fn diagnose(name: &str, context: &Context<'_>, state: &State, elapsed: Duration)
     let is_local = context.addresses.iter().any(|address| is_local_address(*address));
     // The target's heartbeats come from its address, or from any local address if it runs on this machine.
     let is_from_target = |from: &IpAddr| context.addresses.contains(from) || (is_local && is_local_address(*from));
-    if let Some((from, rejection)) =
-        state.rejected.iter().find(|(from, _)| is_from_target(from)).or(state.rejected.first())
-    {
-        let message = match rejection {
-            Rejection::Plain => "received unencrypted heartbeats, but the local configuration has a `secret`",
-            Rejection::Encrypted => "received encrypted heartbeats, but the local configuration has no `secret`",
-            _ => "received heartbeats encrypted with a different `secret`",
-        };
-        let finding = Finding::new("BL621", format!("{name}: {message}"))
+    let is_about_target = |(from, rejection): &&(IpAddr, Rejection)| match rejection {
+        Rejection::Skewed { node, .. } => node == context.target,
+        _ => is_from_target(from),
+    };
+    let of_target = state.rejected.iter().filter(is_about_target);
+    // Only a skewed heartbeat names its sender, so it is better evidence than an address.
+    let of_target = of_target.min_by_key(|(_, rejection)| !matches!(rejection, Rejection::Skewed { .. }));
+    if let Some((from, rejection)) = of_target.or(state.rejected.first()) {
+        let (problem, fix) = explain(rejection);
+        let finding = Finding::new("BL621", format!("{name}: received {problem}"))
             .evidence("from", from.to_string())
-            .fix("set the same gossip `secret` on every node in the cluster, or on none")
+            .fix(fix)
             .fix("if the sender is in another cluster, use a different `port` or `multicast_addr` for this one");
-        let is_unrelated = has_heartbeat || context.peer_count > 0 || !is_from_target(from);
+        let is_unrelated = has_heartbeat || context.peer_count > 0 || of_target.is_none();
         outcome.findings.push(if is_unrelated { finding.warning() } else { finding });
     } else if !has_heartbeat && context.peer_count == 0 {
         let message = format!("{name}: no heartbeat from {} within {elapsed:.1?}", context.target);

@@ -5,7 +5,7 @@ mod gossip;
 mod listing;
 mod status;
 
-use beamline_cluster::{Gossip, status_report::Skipped};
+use beamline_cluster::{AuthenticatedGossip, Gossip, status_report::Skipped};
 
 use super::{Context, Outcome};
 use crate::Finding;
@@ -18,12 +18,11 @@ pub(crate) async fn run(context: &mut Context<'_>, listener: Option<&GossipListe
     for topology in topologies.iter() {
         outcome.empty = false;
         let name = topology.name();
-        let found = match (topology.strategy() as &dyn std::any::Any).downcast_ref::<Gossip>() {
-            Some(_) => match listener {
-                Some(listener) => listener.check(name, context).await,
-                None => Outcome::default(),
-            },
-            None => dry_run::run(topology, context).await,
+        let strategy: &dyn std::any::Any = topology.strategy();
+        let found = match (strategy.is::<Gossip>() || strategy.is::<AuthenticatedGossip>(), listener) {
+            (true, Some(listener)) => listener.check(name, context).await,
+            (true, None) => Outcome::default(),
+            (false, _) => dry_run::run(topology, context).await,
         };
         outcome.facts.extend(found.facts);
         outcome.findings.extend(found.findings);

@@ -78,5 +78,5 @@ fn no_peers_finding(context: &Context<'_>, topologies: &[TopologyReport]) -> Fin
     }
     finding.evidence.truncate(MAX_SHOWN);
     finding.severity = Severity::Error;
-    finding.fix("use the same secret and cookie on every node in the cluster")
+    finding.fix("use the same strategy, secret and cookie on every node in the cluster, and keep their clocks in step")
 }

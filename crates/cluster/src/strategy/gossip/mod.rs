@@ -1,7 +1,8 @@
 //! Finds nodes through UDP multicast heartbeats. Byte-compatible with `Cluster.Strategy.Gossip`.
 //!
-//! Use it when the nodes share a network that supports multicast, such as a single host, a LAN or a Docker Compose
-//! network. Most clouds do not support multicast. No configuration is required:
+//! Use it to join a cluster that already uses this strategy. For a new cluster, prefer
+//! [`authenticated_gossip`](super::authenticated_gossip), whose heartbeats cannot be forged. Both need a network that
+//! supports multicast, such as a single host, a LAN or a Docker Compose network. No configuration is required:
 //!
 //! ```sh
 //! LIBCLUSTER_STRATEGY=gossip app_a --name app_a@127.0.0.1 --cookie secret
@@ -25,6 +26,7 @@
 //! | `multicast_ttl` | 1 | the number of networks a heartbeat can cross |
 //! | `broadcast_only` | false | do not join a group; use with `multicast_addr = "255.255.255.255"` on networks without multicast |
 //! | `secret` | none | encrypts heartbeats; must be the same on all nodes |
+//! | `max_new_node_names` | no limit | how many names the strategy accepts in its lifetime, besides those of nodes that it hears while they are connected; libcluster needs its default of 10000 to protect the atom table, which a Rust node does not have |
 //!
 //! The first heartbeat is sent immediately, the second after 1 s, and later ones at intervals of up to 5 s. A node that receives a
 //! heartbeat from an unconnected node dials it, first at the heartbeat's source address and then by name. Every node
@@ -34,46 +36,28 @@
 //! Datagrams are easy to forge, and can be replayed even with a `secret`. Only the cookie keeps an intruder out, and
 //! the [`reconciler`](crate::reconciler) limits the work that datagrams can cause. Malformed datagrams are discarded.
 //! Each sign of another cluster is reported once: heartbeats that are not encrypted with our secret, heartbeats that
-//! look encrypted when we have no secret, and a cookie mismatch.
+//! look encrypted when we have no secret, heartbeats of `authenticated_gossip`, and a cookie mismatch.
+
+pub(super) mod codec;
+pub(super) mod run;
 
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
     sync::Arc,
-    time::Duration,
 };
 
 use beamline_proto::{
-    NodeName,
-    gossip::{self, Rejection, Secret},
+    Cookie, NodeName,
+    gossip::{MAX_PACKET, Rejection, Secret},
 };
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
-use tokio::{
-    net::UdpSocket,
-    time::{Instant, sleep, sleep_until},
-};
-use tracing::{debug, trace, warn};
+use tokio::net::UdpSocket;
+use tracing::{debug, warn};
 
+use self::codec::Codec;
 use super::{Running, StartFailure, Strategy, batched_socket::BatchedSocket};
-use crate::{Reports, toml_file::Section};
-
-const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5000);
-
-/// The minimum time between the previous heartbeat and an early one triggered by a failed dial.
-const EARLY_HEARTBEAT_GAP: Duration = Duration::from_secs(1);
-
-/// A node that has received more datagrams than this since its last heartbeat waits for at least [`CROWDED_HEARTBEAT_GAP`].
-///
-/// Every node reads every heartbeat. Among hundreds of nodes that are short of CPU, dials time out, and the early heartbeats that answer those
-/// failures would take the CPU that the next dials need.
-const CROWD: usize = 64;
-const CROWDED_HEARTBEAT_GAP: Duration = Duration::from_secs(4);
-
-const SEND_ADVICE: &str = if cfg!(target_os = "macos") {
-    "give this program or its terminal the Local Network permission, and check `multicast_if`"
-} else {
-    "check the network, the firewall and `multicast_if`"
-};
+use crate::{Reports, Topologies, Topology, toml_file::Section};
 
 /// The `gossip` strategy. The fields match libcluster's keys. See the [module documentation](self) for details.
 #[derive(Debug, Clone)]
@@ -93,6 +77,8 @@ pub struct Gossip {
     pub broadcast_only: bool,
     /// The secret that encrypts heartbeats. If it is set, heartbeats without it are rejected.
     pub secret: Option<Secret>,
+    /// How many names the strategy accepts in its lifetime, besides those of connected nodes. `None` sets no limit.
+    pub max_new_node_names: Option<usize>,
 }
 
 impl Default for Gossip {
@@ -105,11 +91,12 @@ impl Default for Gossip {
             multicast_ttl: 1,
             broadcast_only: false,
             secret: None,
+            max_new_node_names: None,
         }
     }
 }
 
-/// An error from starting the gossip strategy.
+/// An error from starting either gossip strategy.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum GossipError {
@@ -145,6 +132,14 @@ impl Gossip {
     pub(crate) const MODULE: &str = "Cluster.Strategy.Gossip";
 
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
+        let mut config = Self::read_shared_keys(section);
+        let limit = section.integer("max_new_node_names", 0..=i64::MAX as u64);
+        config.max_new_node_names = limit.map(|limit| limit.try_into().unwrap_or(usize::MAX));
+        Some(Arc::new(config))
+    }
+
+    /// Reads the keys that both kinds of gossip have.
+    pub(super) fn read_shared_keys(section: &mut Section<'_>) -> Self {
         let default = Self::default();
         let config = Self {
             port: section.port("port").unwrap_or(default.port),
@@ -153,15 +148,13 @@ impl Gossip {
             multicast_if: section.ipv4("multicast_if"),
             multicast_ttl: section.integer("multicast_ttl", 0..=255).map_or(default.multicast_ttl, |ttl| ttl as u32),
             broadcast_only: section.boolean("broadcast_only").unwrap_or(default.broadcast_only),
-            secret: section.string("secret").map(|secret| Secret::new(secret.as_bytes())),
+            secret: section.secret("secret").map(|secret| Secret::new(secret.as_bytes())),
+            max_new_node_names: None,
         };
-        match config.check() {
-            Ok(()) => Some(Arc::new(config)),
-            Err((key, reason)) => {
-                section.invalid(key, &reason);
-                None
-            }
+        if let Err((key, reason)) = config.check() {
+            section.invalid(key, &reason);
         }
+        config
     }
 
     /// Rejects settings that cannot work. The error holds the key to change and a message.
@@ -177,7 +170,7 @@ impl Gossip {
     }
 
     /// Returns warnings about settings that only partly work or are misleading.
-    fn warnings(&self, own: &NodeName) -> Vec<String> {
+    fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if !self.if_addr.is_unspecified() && self.if_addr != self.multicast_addr {
             warnings.push(format!(
@@ -193,7 +186,7 @@ impl Gossip {
                 self.multicast_addr
             ));
         }
-        if self.secret.is_some() && Secret::new(b"").decode(&self.packet(own)).is_ok() {
+        if self.secret.as_ref().is_some_and(Secret::is_empty) {
             warnings.push("`secret` is empty, which is easy to guess; set a real secret or remove the key".to_owned());
         }
         warnings
@@ -282,55 +275,53 @@ impl Gossip {
         sender.send_to(packet, &SocketAddrV4::new(self.multicast_addr, self.port).into()).map(drop)
     }
 
-    /// Listens for heartbeats without sending any. This is meant for tools that do not run a node.
-    ///
-    /// # Errors
-    /// Fails if the socket cannot be opened or the multicast group cannot be joined.
-    #[doc(hidden)]
-    pub fn listen(&self) -> Result<HeartbeatStream, GossipError> {
-        let socket =
-            UdpSocket::from_std(self.open()?).map_err(|source| GossipError::Socket { port: self.port, source })?;
-        Ok(HeartbeatStream { socket, config: self.clone() })
+    /// Checks the settings, and opens the socket of a strategy that starts.
+    pub(super) fn start_socket(&self, reports: &Reports) -> Result<Multicast, GossipError> {
+        self.check().map_err(|(key, reason)| GossipError::Setting { key, reason })?;
+        for warning in self.warnings() {
+            warn!("[libcluster:{}] {warning}", reports.topology());
+        }
+        Ok(Multicast { socket: BatchedSocket::new(self.open()?), config: self.clone() })
     }
 
     /// Runs the gossip protocol on a custom socket, such as a simulated one. Call it from [`Strategy::start`].
     pub fn run_on(&self, socket: impl GossipSocket, reports: Reports) -> Running {
-        Box::pin(run(self.clone(), socket, reports))
-    }
-
-    fn packet(&self, own: &NodeName) -> Vec<u8> {
-        match &self.secret {
-            Some(secret) => secret.encode(own, rand::random()),
-            None => gossip::encode(own),
-        }
-    }
-
-    fn decode(&self, packet: &[u8]) -> Result<NodeName, Rejection> {
-        match &self.secret {
-            Some(secret) => secret.decode(packet),
-            None => gossip::decode_plain(packet),
-        }
+        Box::pin(run::run(Codec::gossip(self), socket, reports))
     }
 }
 
-/// A receiver of gossip heartbeats, returned by [`Gossip::listen`].
+/// A receiver of heartbeats that sends none. It is meant for tools that do not run a node.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct HeartbeatStream {
-    config: Gossip,
+    codec: Codec,
     socket: UdpSocket,
 }
 
 impl HeartbeatStream {
+    /// Listens like a node that runs `all` topologies and has this cookie. Returns `None` if `topology` uses no gossip.
+    ///
+    /// # Errors
+    /// Fails if there is no key, the socket cannot be opened or the multicast group cannot be joined.
+    pub fn open(topology: &Topology, all: &Topologies, cookie: Option<&Cookie>) -> Option<Result<Self, GossipError>> {
+        Some(Codec::of(topology, cookie)?.and_then(|mut codec| {
+            codec.share_port_with(all.iter().filter(|other| other.name() != topology.name()), cookie);
+            let port = codec.settings.port;
+            let socket =
+                UdpSocket::from_std(codec.settings.open()?).map_err(|source| GossipError::Socket { port, source })?;
+            Ok(Self { codec, socket })
+        }))
+    }
+
     /// Waits for the next datagram. Returns its source address, and either the announced node or the reason it was
     /// rejected.
     ///
     /// # Errors
     /// Fails if reading from the socket fails.
-    pub async fn next(&self) -> io::Result<(SocketAddr, Result<NodeName, Rejection>)> {
-        let mut packet = [0; gossip::MAX_PACKET + 1];
+    pub async fn next(&mut self) -> io::Result<(SocketAddr, Result<NodeName, Rejection>)> {
+        let mut packet = [0; MAX_PACKET + 1];
         let (length, from) = self.socket.recv_from(&mut packet).await?;
-        Ok((from, self.config.decode(&packet[..length])))
+        Ok((from, self.codec.decode(&packet[..length])))
     }
 }
 
@@ -340,11 +331,7 @@ impl Strategy for Gossip {
     }
 
     fn start(&self, reports: Reports) -> Result<Running, StartFailure> {
-        self.check().map_err(|(key, reason)| GossipError::Setting { key, reason })?;
-        for warning in self.warnings(reports.own_name()) {
-            warn!("[libcluster:{}] {warning}", reports.topology());
-        }
-        Ok(self.run_on(Multicast { socket: BatchedSocket::new(self.open()?), config: self.clone() }, reports))
+        Ok(self.run_on(self.start_socket(&reports)?, reports))
     }
 }
 
@@ -361,7 +348,7 @@ pub trait GossipSocket: Send + 'static {
     fn receive(&mut self, buffer: &mut [u8]) -> impl Future<Output = io::Result<(usize, SocketAddr)>> + Send;
 }
 
-struct Multicast {
+pub(super) struct Multicast {
     socket: BatchedSocket,
     config: Gossip,
 }
@@ -378,93 +365,6 @@ impl GossipSocket for Multicast {
 
     async fn receive(&mut self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         self.socket.receive(buffer).await
-    }
-}
-
-/// Sends and receives heartbeats until cancelled.
-async fn run(config: Gossip, mut socket: impl GossipSocket, reports: Reports) {
-    reports.recovered().await;
-    let topology = reports.topology().to_owned();
-    let mut listener =
-        Listener { config: &config, reports: &reports, plaintext_reported: false, secret_mismatch_reported: false };
-    let mut packet = [0; gossip::MAX_PACKET + 1];
-    let mut next = Instant::now();
-    let mut last: Option<Instant> = None;
-    let mut heard = 0_usize;
-    let mut send_failure_reported = false;
-    loop {
-        tokio::select! {
-            () = sleep_until(next) => {
-                if let Some(last) = last.filter(|last| heard > CROWD && last.elapsed() < CROWDED_HEARTBEAT_GAP) {
-                    next = last + rand::random_range(CROWDED_HEARTBEAT_GAP..=MAX_HEARTBEAT_INTERVAL);
-                    continue;
-                }
-                heard = 0;
-                trace!("[libcluster:{topology}] heartbeat");
-                if let Err(error) = socket.send(&config.packet(reports.own_name())).await {
-                    if std::mem::replace(&mut send_failure_reported, true) {
-                        debug!("[libcluster:{topology}] cannot send a heartbeat: {error}");
-                    } else {
-                        warn!("[libcluster:{topology}] cannot send a heartbeat: {error}; {SEND_ADVICE}");
-                    }
-                }
-                let now = Instant::now();
-                // After a quick restart, the peers take the first heartbeat for a late one from the node that has stopped.
-                let pause = MAX_HEARTBEAT_INTERVAL.mul_f64(rand::random_range(0.0002..=1.0));
-                next = now + if last.replace(now).is_none() { EARLY_HEARTBEAT_GAP } else { pause };
-            }
-            received = socket.receive(&mut packet) => match received {
-                Ok((length, from)) => {
-                    heard = heard.saturating_add(1);
-                    listener.handle(&packet[..length], from).await;
-                }
-                Err(error) => {
-                    // An undeliverable earlier send shows up as a receive error. Sleep so that a persistent error
-                    // cannot cause a busy loop.
-                    debug!("[libcluster:{topology}] cannot receive heartbeats: {error}");
-                    sleep(Duration::from_millis(10)).await;
-                }
-            },
-            () = reports.unreachable() => {
-                // The peer we failed to dial may be able to dial us, so send the next heartbeat early.
-                let soonest = last.map_or_else(Instant::now, |last| last + EARLY_HEARTBEAT_GAP);
-                next = next.min(soonest.max(Instant::now()));
-            }
-        }
-    }
-}
-
-/// The receiving half of the strategy.
-struct Listener<'a> {
-    config: &'a Gossip,
-    reports: &'a Reports,
-    plaintext_reported: bool,
-    secret_mismatch_reported: bool,
-}
-
-impl Listener<'_> {
-    async fn handle(&mut self, packet: &[u8], from: SocketAddr) {
-        match self.config.decode(packet) {
-            // An Elixir node without distribution also sends heartbeats, under a name that cannot be dialed.
-            Ok(node) if node == *self.reports.own_name() || node.as_str() == "nonode@nohost" => {}
-            Ok(node) => {
-                trace!("[libcluster:{}] received heartbeat from {node}", self.reports.topology());
-                self.reports.announce_at(node, from.ip());
-            }
-            Err(Rejection::Plain) if !std::mem::replace(&mut self.plaintext_reported, true) => {
-                let reason = format!("heartbeats without encryption from {from}; check that node's `secret`");
-                self.reports.foreign(reason).await;
-            }
-            Err(Rejection::Encrypted) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
-                let reason = format!("traffic from {from} looks encrypted; check if that node has a `secret`");
-                self.reports.foreign(reason).await;
-            }
-            Err(Rejection::OtherSecret) if !std::mem::replace(&mut self.secret_mismatch_reported, true) => {
-                let reason = format!("decryption failed: {from} uses a different `secret` or is sending junk");
-                self.reports.foreign(reason).await;
-            }
-            Err(_) => {}
-        }
     }
 }
 
@@ -495,11 +395,10 @@ mod tests {
 
     #[test]
     fn warns_about_misleading_settings() {
-        let own = "a@b".parse().unwrap();
         let warnings = |change: fn(&mut Gossip)| {
             let mut gossip = Gossip::default();
             change(&mut gossip);
-            gossip.warnings(&own).join(" ")
+            gossip.warnings().join(" ")
         };
         assert_eq!(warnings(|_| {}), "");
         assert_eq!(warnings(|gossip| gossip.if_addr = gossip.multicast_addr), "");
