@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "tests panic on failure")]
 
 mod admission;
+mod authenticated_gossip;
 #[cfg(feature = "dns")]
 mod dns;
 #[cfg(feature = "dns")]
@@ -12,6 +13,8 @@ mod kubernetes;
 #[cfg(feature = "dns")]
 mod name_server;
 mod nodes;
+#[cfg(feature = "kubernetes")]
+mod pinned_api;
 mod reconciling;
 mod strategies;
 mod unlogged;

@@ -17,7 +17,7 @@ use beamline_util::limited_read::MAX_DOCUMENT_MIB;
 use beamline_util::text::decode;
 use http::Uri;
 use hyper_util::{
-    client::legacy::{Client as Http, connect::Connect},
+    client::legacy::{Builder, Client as Http, connect::Connect},
     rt::TokioExecutor,
 };
 use kube::{
@@ -31,7 +31,10 @@ use rustls::{
 };
 use tower::ServiceBuilder;
 
-use super::{Kubernetes, KubernetesError, kubeconfig::CurrentContext, plugin, proxy::Proxy, tls};
+use super::{
+    Kubernetes, KubernetesError, SERVICE_ACCOUNT, kubeconfig::CurrentContext, pinned::PinnedCertificates, plugin,
+    proxy::Proxy, tls,
+};
 use crate::strategy::connector::tcp_connector;
 use crate::strategy::describe::{display_address, root_cause};
 
@@ -41,17 +44,15 @@ const KEEPALIVE: Duration = Duration::from_secs(10);
 /// The contents of the credential files. This does not implement `Debug`, because it holds a token.
 #[derive(PartialEq, Eq)]
 pub(super) enum CredentialFiles {
-    ServiceAccount {
-        token_path: PathBuf,
-        token: String,
-        authority_path: PathBuf,
-        authority: Vec<u8>,
-        namespace: Option<String>,
-    },
-    Kubeconfig {
-        paths: Vec<PathBuf>,
-        context: CurrentContext,
-    },
+    ServiceAccount { token_path: PathBuf, token: String, trust: Trust, namespace: Option<String> },
+    Kubeconfig { paths: Vec<PathBuf>, context: CurrentContext },
+}
+
+/// The certificates that decide whether a server is the API.
+#[derive(PartialEq, Eq)]
+pub(super) enum Trust {
+    Authority { path: PathBuf, pem: Vec<u8> },
+    Pinned(PinnedCertificates),
 }
 
 /// An authenticated API client.
@@ -78,16 +79,24 @@ impl CredentialFiles {
     pub(super) fn read(config: &Kubernetes) -> Result<CredentialFiles, KubernetesError> {
         let folder = &config.service_account_path;
         let token_path = folder.join("token");
-        if config.kubeconfig.is_none() && (config.master.is_some() || token_path.is_file()) {
-            let authority_path = folder.join("ca.crt");
-            return Ok(CredentialFiles::ServiceAccount {
-                token: read_trimmed(&token_path)?,
-                authority: read(&authority_path)?,
-                // Manually assembled service account directories can lack this file.
-                namespace: read_trimmed(&folder.join("namespace")).ok().filter(|namespace| !namespace.is_empty()),
-                token_path,
-                authority_path,
-            });
+        config.check_trust()?;
+        // A service account that is broken must not yield to a kubeconfig, which is another identity.
+        let has_account = config.master.is_some()
+            || config.trusted_peer_cert_file.is_some()
+            || folder != Path::new(SERVICE_ACCOUNT)
+            || folder.symlink_metadata().is_ok();
+        if config.kubeconfig.is_none() && has_account {
+            let token = read_token_file(&token_path)?;
+            let trust = match &config.trusted_peer_cert_file {
+                Some(path) => Trust::Pinned(PinnedCertificates::read(path)?),
+                None => {
+                    let path = folder.join("ca.crt");
+                    Trust::Authority { pem: read(&path)?, path }
+                }
+            };
+            // Manually assembled service account directories can lack this file.
+            let namespace = read_trimmed(&folder.join("namespace")).ok().filter(|namespace| !namespace.is_empty());
+            return Ok(CredentialFiles::ServiceAccount { token_path, token, trust, namespace });
         }
         let paths = match &config.kubeconfig {
             Some(path) => vec![path.clone()],
@@ -111,19 +120,22 @@ impl CredentialFiles {
     /// Builds the client. This blocks, because a kubeconfig can run a credential plugin to get the token.
     pub(super) fn open(&self, config: &Kubernetes) -> Result<Session, KubernetesError> {
         let ((mut access, proxy), credentials) = match self {
-            CredentialFiles::ServiceAccount { token_path, token, authority_path, authority, .. } => {
+            CredentialFiles::ServiceAccount { token_path, token, trust, .. } => {
                 check_token(token).map_err(|reason| KubernetesError::File {
                     path: token_path.clone(),
                     source: io::Error::other(reason),
                 })?;
-                let server = server(config, env::var("CLUSTER_DOMAIN").ok(), in_cluster_server())?;
-                let authorities: Vec<_> =
-                    CertificateDer::pem_slice_iter(authority).collect::<Result<_, _>>().unwrap_or_default();
-                if authorities.is_empty() {
-                    return Err(KubernetesError::NoCertificate { path: authority_path.clone() });
+                // A pinned certificate may only have the name that libcluster dials.
+                let address = in_cluster_server().filter(|_| config.trusted_peer_cert_file.is_none());
+                let mut access = Config::new(server(config, env::var("CLUSTER_DOMAIN").ok(), address)?);
+                if let Trust::Authority { path, pem } = trust {
+                    let authorities: Vec<_> =
+                        CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().unwrap_or_default();
+                    if authorities.is_empty() {
+                        return Err(KubernetesError::NoCertificate { path: path.clone() });
+                    }
+                    access.root_cert = Some(authorities.iter().map(|certificate| certificate.to_vec()).collect());
                 }
-                let mut access = Config::new(server);
-                access.root_cert = Some(authorities.iter().map(|certificate| certificate.to_vec()).collect());
                 access.auth_info.token = Some(token.clone().into());
                 ((access, None), format!("the token in {token_path:?}"))
             }
@@ -145,7 +157,11 @@ impl CredentialFiles {
                 plugin::replace(&mut access.auth_info, program.as_deref().unwrap_or("the credential plugin"));
             expires = replaced.map_err(|reason| KubernetesError::Kubeconfig { reason })?;
         }
-        let client = client(&access, proxy.as_ref(), program.as_deref())?;
+        let pinned = match self {
+            CredentialFiles::ServiceAccount { trust: Trust::Pinned(pinned), .. } => Some(pinned),
+            _ => None,
+        };
+        let client = client(&access, proxy.as_ref(), pinned, program.as_deref())?;
         let default_namespace = match self {
             CredentialFiles::ServiceAccount { namespace, .. } => namespace.clone(),
             CredentialFiles::Kubeconfig { .. } => Some(access.default_namespace.clone()),
@@ -159,10 +175,19 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, KubernetesError> {
     limited_read::file(path, MAX_DOCUMENT_MIB).map_err(|source| KubernetesError::File { path: path.to_owned(), source })
 }
 
-pub(super) fn read_trimmed(path: &Path) -> Result<String, KubernetesError> {
+fn read_trimmed(path: &Path) -> Result<String, KubernetesError> {
     let text =
         decode(&read(path)?).exact().map_err(|source| KubernetesError::File { path: path.to_owned(), source })?;
     Ok(text.trim().to_owned())
+}
+
+/// Reads a token. With an empty one, the API would treat the requests as anonymous.
+pub(super) fn read_token_file(path: &Path) -> Result<String, KubernetesError> {
+    let token = read_trimmed(path)?;
+    if token.is_empty() {
+        return Err(KubernetesError::File { path: path.to_owned(), source: io::Error::other("it is empty") });
+    }
+    Ok(token)
 }
 
 /// Rejects a token that is not valid in a header, because `kube` would panic.
@@ -210,7 +235,12 @@ fn require_verified_server(access: &Config, server: &str) -> Result<(), Kubernet
 }
 
 /// Builds `kube`'s default client stack, without its logging and retry layers.
-fn client(access: &Config, proxy: Option<&Proxy>, program: Option<&str>) -> Result<Client, KubernetesError> {
+fn client(
+    access: &Config,
+    proxy: Option<&Proxy>,
+    pinned: Option<&PinnedCertificates>,
+    program: Option<&str>,
+) -> Result<Client, KubernetesError> {
     if CryptoProvider::get_default().is_none() {
         // This only fails if another thread has just installed a provider, which is fine.
         #[expect(deprecated, reason = "the other provider, AWS-LC, is much larger and slower to build")]
@@ -222,25 +252,36 @@ fn client(access: &Config, proxy: Option<&Proxy>, program: Option<&str>) -> Resu
     tcp.set_keepalive(Some(KEEPALIVE));
     tcp.set_keepalive_interval(Some(KEEPALIVE));
     tcp.set_keepalive_retries(Some(3));
+    let invalid = |error| KubernetesError::Kubeconfig { reason: describe_error(&error, program) };
+    let mut http = Http::builder(TokioExecutor::new());
+    if let Some(pinned) = pinned {
+        // Each request checks the certificate again, because it can have expired.
+        http.pool_max_idle_per_host(0);
+        return client_with(access, &http, pinned.connector(tcp)).map_err(invalid);
+    }
     let connect = || match proxy {
-        None => client_with(access, tls::connector(access, tcp)?),
-        Some(proxy) if proxy.is_socks() => client_with(access, tls::connector(access, proxy.socks(tcp))?),
+        None => client_with(access, &http, tls::connector(access, tcp)?),
+        Some(proxy) if proxy.is_socks() => client_with(access, &http, tls::connector(access, proxy.socks(tcp))?),
         Some(proxy) => {
             // Like kubectl, reach an `https` proxy with the cluster's TLS settings.
             let tunnel = proxy.tunnel(tls::connector(access, tcp)?);
-            client_with(access, tls::connector(access, tunnel)?)
+            client_with(access, &http, tls::connector(access, tunnel)?)
         }
     };
-    connect().map_err(|error| KubernetesError::Kubeconfig { reason: describe_error(&error, program) })
+    connect().map_err(invalid)
 }
 
-fn client_with(access: &Config, connector: impl Connect + Clone + Send + Sync + 'static) -> kube::Result<Client> {
+fn client_with(
+    access: &Config,
+    http: &Builder,
+    connector: impl Connect + Clone + Send + Sync + 'static,
+) -> kube::Result<Client> {
     let service = ServiceBuilder::new()
         .layer(access.base_uri_layer())
         .option_layer(access.auth_layer()?)
         .layer(access.extra_headers_layer()?)
         .map_err(tower::BoxError::from)
-        .service(Http::builder(TokioExecutor::new()).build(connector));
+        .service(http.build(connector));
     Ok(Client::new(service, access.default_namespace.clone()))
 }
 
@@ -402,5 +443,22 @@ mod tests {
         fs::write(path("present"), "").unwrap();
         assert_eq!(without_missing(vec![path("missing"), path("present")]), [path("present")]);
         assert_eq!(without_missing(vec![path("missing")]), [path("missing")]);
+    }
+
+    #[test]
+    fn broken_service_account_does_not_yield_to_a_kubeconfig() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["no token", "folder/token", "empty"] {
+            fs::create_dir_all(folder.path().join(name)).unwrap();
+        }
+        fs::write(folder.path().join("empty/token"), "\n").unwrap();
+        fs::write(folder.path().join("empty/ca.crt"), "").unwrap();
+        for account in ["missing", "no token", "folder", "empty"] {
+            let mut config = Kubernetes::new("app", "");
+            config.service_account_path = folder.path().join(account);
+            let error = CredentialFiles::read(&config).err();
+            let token = config.service_account_path.join("token");
+            std::assert_matches!(error, Some(KubernetesError::File { path, .. }) if path == token, "{account}");
+        }
     }
 }

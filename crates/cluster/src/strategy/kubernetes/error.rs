@@ -35,6 +35,20 @@ pub enum KubernetesError {
         /// The path of the file.
         path: PathBuf,
     },
+    /// The file of trusted certificates cannot be used.
+    #[error("cannot verify the Kubernetes API with kubernetes_trusted_peer_cert_file {path:?}: {reason}")]
+    TrustedCertificates {
+        /// The path of the file.
+        path: PathBuf,
+        /// A description of the problem.
+        reason: String,
+    },
+    /// Both trusted certificates and a kubeconfig are configured.
+    #[error(
+        "kubernetes_trusted_peer_cert_file only applies to the service account; remove `kubeconfig`, or set \
+         certificate-authority in that file instead"
+    )]
+    TrustWithKubeconfig,
     /// The kubeconfig, or something it refers to, is invalid.
     #[error("cannot access the Kubernetes API with this kubeconfig: {reason}")]
     Kubeconfig {

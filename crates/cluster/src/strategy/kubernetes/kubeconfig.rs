@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     KubernetesError,
-    access::{check_token, read, read_trimmed},
+    access::{check_token, read, read_token_file},
     proxy::Proxy,
 };
 use crate::strategy::describe::root_cause;
@@ -61,6 +61,10 @@ impl CurrentContext {
             is_plain = text(cluster, "server").is_some_and(|server| server.starts_with("http://"));
             current.read_pem(cluster, "certificate-authority")?;
         }
+        // `kube` would send anonymous requests. A server without TLS is `kubectl proxy`, which needs no user.
+        if let Some(user) = context.user.filter(|_| merged.auth_infos.is_empty() && !is_plain) {
+            return Err(invalid(&format!("it has no user {user:?}")));
+        }
         if let Some(Value::Object(user)) = document.pointer_mut("/users/0/user") {
             current.read_identity(user)?;
             read_token(user)?;
@@ -105,9 +109,17 @@ impl CurrentContext {
     }
 
     fn read_identity(&mut self, user: &mut Settings) -> Result<(), KubernetesError> {
-        if user.contains_key("client-certificate") || user.contains_key("client-certificate-data") {
+        let has_any = |keys: &[&str]| keys.iter().any(|key| user.contains_key(*key));
+        let has_key = has_any(&["client-key", "client-key-data"]);
+        if has_any(&["client-certificate", "client-certificate-data"]) {
+            if !has_key {
+                return Err(invalid("the user has a client-certificate, but client-key is not set"));
+            }
             self.read_pem(user, "client-certificate")?;
             return self.read_pem(user, "client-key");
+        }
+        if has_key && !has_any(&["token", "tokenFile", "exec", "auth-provider", "username"]) {
+            return Err(invalid("the user has a client-key, but client-certificate is not set"));
         }
         for key in ["client-key", "client-key-data"] {
             if user.remove(key).is_some() {
@@ -156,13 +168,7 @@ fn read_file(path: &Path) -> Result<Kubeconfig, KubernetesError> {
 /// Replaces `tokenFile` with its token.
 fn read_token(user: &mut Settings) -> Result<(), KubernetesError> {
     if let Some(Value::String(path)) = user.remove("tokenFile") {
-        match read_trimmed(path.as_ref()) {
-            Ok(token) if !token.is_empty() => {
-                user.insert("token".to_owned(), token.into());
-            }
-            Err(error) if !user.contains_key("token") => return Err(error),
-            _ => {}
-        }
+        user.insert("token".to_owned(), read_token_file(path.as_ref())?.into());
     }
     check_token(text(user, "token").unwrap_or_default()).map_err(invalid)
 }
@@ -254,16 +260,41 @@ mod tests {
     }
 
     #[test]
-    fn token_file_wins_if_it_has_a_token() {
-        for (file, token) in [("full", "stored"), ("empty", "inline"), ("missing", "inline")] {
-            let access = access("", &format!("token: inline, tokenFile: {file}")).unwrap();
-            assert_eq!(json!(access.auth_info), json!({"token": token}));
+    fn token_file_wins_over_a_token() {
+        let access = access("", "token: inline, tokenFile: full").unwrap();
+        assert_eq!(json!(access.auth_info), json!({"token": "stored"}));
+    }
+
+    #[test]
+    fn broken_credentials_do_not_yield_to_other_ones_or_to_none() {
+        let mut accepted = Vec::new();
+        for (user, reason) in [
+            ("token: inline, tokenFile: missing", "missing"),
+            ("token: inline, tokenFile: empty", "it is empty"),
+            ("tokenFile: empty", "it is empty"),
+            ("client-certificate: full, token: inline", "client-key is not set"),
+            ("client-key: full", "client-certificate is not set"),
+        ] {
+            match access("", user) {
+                Ok(_) => accepted.push(user),
+                Err(error) => assert!(error.contains(reason), "{error}"),
+            }
         }
+        assert_eq!(accepted, [""; 0]);
+    }
+
+    #[test]
+    fn user_of_the_context_must_exist() {
+        let folder = Folder::new("", "token: inline");
+        let text = fs::read_to_string(folder.path("config")).unwrap();
+        fs::write(folder.path("config"), text.replace("user: x", "user: typo")).unwrap();
+        let error = folder.read().err().expect("an error").to_string();
+        assert!(error.ends_with("it has no user \"typo\""), "{error}");
     }
 
     #[test]
     fn accepts_wrapped_base64() {
-        let access = access("", r#"client-certificate-data: "AAAA\nBBBB\n""#).unwrap();
+        let access = access("", r#"client-key: full, client-certificate-data: "AAAA\nBBBB\n""#).unwrap();
         assert_eq!(access.auth_info.client_certificate_data.as_deref(), Some("AAAABBBB"));
     }
 
@@ -298,7 +329,7 @@ mod tests {
     #[test]
     fn warns_about_ignored_keys_without_their_values() {
         let cluster = "certificate-authority: missing, certificate-authority-data: AAAA, ca: hunter2";
-        let context = Folder::new(cluster, "client-key-data: hunter2, token:hunter2").read().unwrap();
+        let context = Folder::new(cluster, "client-key-data: hunter2, token:hunter2, tokenFile: full").read().unwrap();
         let expected = [
             "ignoring the unknown key \"ca\"",
             "ignoring the unknown key without a value",

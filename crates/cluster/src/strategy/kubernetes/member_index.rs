@@ -136,9 +136,13 @@ impl MemberIndex {
     /// Returns the pods that are not dialed, each with the reason.
     fn skipped(&self) -> BTreeMap<String, String> {
         let mut skipped = BTreeMap::new();
+        let has_members = self.objects.values().any(|members| !members.is_empty());
         for (object, members) in &self.objects {
             if members.is_empty() && self.config.ip_lookup_mode == Lookup::Pods {
                 skipped.insert(object.clone(), "it is not running, or has no address".to_owned());
+            } else if !has_members {
+                let reason = "it lists no pod with an address; if that lasts, check the selector of its service";
+                skipped.insert(object.clone(), reason.to_owned());
             }
             for member in members {
                 let reason = if member.state == PodState::Terminating {
@@ -150,7 +154,9 @@ impl MemberIndex {
                 } else {
                     continue;
                 };
-                skipped.insert(member.name.clone(), reason.to_owned());
+                // The reconciler recognises the local pod by its node's name, and does not warn about it.
+                let own = names::name(&self.config, &self.domain, member).filter(|name| *name == self.own);
+                skipped.insert(own.map_or_else(|| member.name.clone(), |own| own.to_string()), reason.to_owned());
             }
         }
         skipped
@@ -345,6 +351,24 @@ mod tests {
             assert!(skipped[name].contains(reason), "{skipped:?}");
         }
         index.replace_all(&[pod("p1", "False", None), pod("p2", "True", None)]);
+        assert_eq!(index.answer().unwrap().skipped, BTreeMap::new());
+    }
+
+    #[test]
+    fn own_pod_is_skipped_under_the_name_of_its_node() {
+        let mut index = index("app@10.0.0.1");
+        index.set_lookup(Lookup::Pods);
+        index.replace_all(&[pod("p1", "False", None), pod("p2", "False", None)]);
+        assert_eq!(Vec::from_iter(index.answer().unwrap().skipped.into_keys()), ["app@10.0.0.1", "p2"]);
+    }
+
+    #[test]
+    fn says_so_if_the_service_has_no_endpoints() {
+        let mut index = index("app@10.0.0.9");
+        index.replace_all(&[slice("a", "IPv4", &[])]);
+        let skipped = index.answer().unwrap().skipped;
+        assert!(skipped.get("a").is_some_and(|reason| reason.contains("lists no pod")), "{skipped:?}");
+        index.upsert(&slice("b", "IPv4", &["10.0.0.1"]));
         assert_eq!(index.answer().unwrap().skipped, BTreeMap::new());
     }
 }

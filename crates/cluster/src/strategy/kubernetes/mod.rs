@@ -40,14 +40,15 @@
 //! | key | default | meaning |
 //! | --- | --- | --- |
 //! | `kubernetes_node_basename` | none, required | the part of the node names before the `@` |
-//! | `kubernetes_selector` | none, required | the label selector; it matches pods in lookup mode `pods`, and services otherwise |
+//! | `kubernetes_selector` | none, required | the label selector; it matches pods in lookup mode `pods`, and services otherwise; slices also have the label `kubernetes.io/service-name`; `""` selects all |
 //! | `mode` | `"ip"` | `"ip"`: `BASE@10.0.0.1`; `"hostname"`: `BASE@POD.SERVICE.NAMESPACE.svc.CLUSTER.local`; `"dns"`: `BASE@10-0-0-1.NAMESPACE.pod.CLUSTER.local` |
-//! | `kubernetes_ip_lookup_mode` | `"endpoints"` | the resource to list: `"endpoints"`, `"pods"` or `"endpointslices"` (not in libcluster; its API version is detected) |
+//! | `kubernetes_ip_lookup_mode` | `"endpoints"` | the resource to list: `"endpoints"`, `"pods"` or `"endpoint_slices"`, which can also be spelt `"endpointslices"` here |
 //! | `kubernetes_service_name` | none; required by `hostname` | the headless service |
 //! | `kubernetes_cluster_name` | `"cluster"` | the cluster's domain without `.local` |
 //! | `kubernetes_namespace` | from the service account or the kubeconfig context | the namespace to search |
 //! | `kubernetes_master` | `KUBERNETES_SERVICE_HOST`, else `"kubernetes.default.svc"` | the API host; the cluster domain (`CLUSTER_DOMAIN`, or derived from the cluster name) is appended unless the host already ends with it, ends with a dot, or is an IP address |
 //! | `kubernetes_service_account_path` | `"/var/run/secrets/kubernetes.io/serviceaccount"` | the directory with `token`, `ca.crt` and `namespace`; reread before every request |
+//! | `kubernetes_trusted_peer_cert_file` | none | a PEM file of self-signed certificates, one of which the API must present; it replaces `ca.crt` |
 //! | `wait_for_ready` | true | `false` also lists pods that are not Ready yet, as libcluster does with `pods`; use it if a readiness probe waits for the cluster (not in libcluster) |
 //! | `kubernetes_use_cached_resources` | false | allow lists from the API server's cache (`resourceVersion=0`), which reduces its load |
 //! | `polling_interval` | 5000 | ms between requests, with 10% jitter; when watching, the delay after a failure |
@@ -57,18 +58,19 @@
 //! `CLUSTER_DOMAIN` replaces `cluster.local` in node names, unless you change `kubernetes_cluster_name` or the local node's
 //! own name has the domain `cluster.local`.
 //!
-//! Outside a pod there is no service account token, so the strategy uses `KUBECONFIG` or `~/.kube/config`. Like
-//! `kubectl`, it skips the files in `KUBECONFIG` that are missing.
+//! Outside a pod there is no service account directory, so the strategy uses `KUBECONFIG` or `~/.kube/config`. Like
+//! `kubectl`, it skips the files in `KUBECONFIG` that are missing. If the directory exists or is configured, a missing or
+//! empty token is an error, and no kubeconfig replaces it.
 //! A cluster's `proxy-url` can be `http`, `https` or `socks5`, with a user and password. `HTTPS_PROXY` is not used.
 //! The kubeconfig and the files that it names are reread before every request. Each can have 64 MiB.
 //!
 //! | kubeconfig key | treatment |
 //! | --- | --- |
-//! | `certificate-authority`, `client-certificate`, `client-key` | They apply. If the `-data` key is also set, it wins, with a warning. A private key without a certificate is ignored with a warning. |
+//! | `certificate-authority`, `client-certificate`, `client-key` | They apply. If the `-data` key is also set, it wins, with a warning. A certificate needs its key. A key without a certificate is ignored with a warning if the user has other credentials. |
 //! | `tls-server-name`, `provideClusterInfo` | They apply. |
 //! | `insecure-skip-tls-verify` | It is refused if it is true. |
 //! | `disable-compression` | Compression is off with either value. |
-//! | `tokenFile` | It wins over `token`, unless the file is empty or unreadable. |
+//! | `tokenFile` | It wins over `token`. Unlike with `kubectl`, an empty or unreadable file is an error. |
 //! | `server` with `http://` | It must be on this machine. Unlike `kubectl`, the strategy sends it the credentials, with a warning. |
 //! | an empty value | It counts as unset. |
 //! | an unknown key of the cluster or the user | It is ignored with a warning. |
@@ -81,14 +83,14 @@
 //! finish.
 //!
 //! A pod that leaves the list stays connected unless the topology sets `prune = true`. Endpoints omit terminating pods,
-//! so with that setting, use `pods` or `endpointslices` if your pods take a long time to stop.
+//! so with that setting, use `pods` or `endpoint_slices` if your pods take a long time to stop.
 //!
 //! If endpoints are forbidden, gone or match nothing, the lookup mode `endpoints` tries endpoint slices. A Role needs
 //! only one of the two.
 //!
-//! For dual-stack pods, `pods` and `endpointslices` use the address family in the local node's name. If that name has no
-//! address, `pods` uses a pod's first address, and `endpointslices` IPv4. In `hostname` mode, pods without a hostname are
-//! skipped. `beamline cluster status` names the skipped pods, with the reasons.
+//! For dual-stack pods, `pods` and `endpoint_slices` use the address family in the local node's name. If that name has no
+//! address, `pods` uses a pod's first address, and `endpoint_slices` IPv4. In `hostname` mode, pods without a hostname are
+//! skipped. `beamline cluster status` names the skipped pods, with the reasons. A node without peers also logs them.
 //!
 //! # Watching and polling
 //!
@@ -102,6 +104,11 @@
 //! the reason is logged once. The API's certificate is always verified. No key turns this off, and a kubeconfig that
 //! does is rejected. Plain HTTP is only allowed to the local machine, for `kubectl proxy`.
 //!
+//! With `kubernetes_trusted_peer_cert_file`, the API's certificate must equal one in that file. It must also be within its
+//! dates, have the API's host as an alternative name, and allow a server to sign. The file is reread before every request,
+//! and no connection is reused, so two entries allow a rotation. If the file is missing or holds anything but certificates,
+//! no token is sent. The API's host then defaults to `kubernetes.default.svc.cluster.local`, as in libcluster.
+//!
 //! # Using `k8s-openapi` in your program
 //!
 //! Select its `earliest` feature, because a build can only enable one of its version features.
@@ -114,6 +121,7 @@ mod member_index;
 mod names;
 pub(crate) mod namespaced;
 mod objects;
+mod pinned;
 mod plugin;
 mod proxy;
 mod run;
@@ -183,6 +191,8 @@ pub struct Kubernetes {
     pub master: Option<String>,
     /// The directory that contains `token`, `ca.crt` and `namespace`.
     pub service_account_path: PathBuf,
+    /// A PEM file of self-signed certificates, one of which the API must present. It replaces `ca.crt`.
+    pub trusted_peer_cert_file: Option<PathBuf>,
     /// Whether a pod is only listed once it has been Ready.
     pub wait_for_ready: bool,
     /// Whether lists may come from the API server's cache.
@@ -211,6 +221,7 @@ impl Kubernetes {
             namespace: None,
             master: None,
             service_account_path: SERVICE_ACCOUNT.into(),
+            trusted_peer_cert_file: None,
             wait_for_ready: true,
             use_cached_resources: false,
             polling_interval: Duration::from_secs(5),
@@ -244,13 +255,27 @@ impl Kubernetes {
         run::list_nodes(self, own).await
     }
 
+    /// Refuses trusted certificates that would have no effect.
+    fn check_trust(&self) -> Result<(), KubernetesError> {
+        match (&self.trusted_peer_cert_file, &self.kubeconfig) {
+            (Some(_), Some(_)) => Err(KubernetesError::TrustWithKubeconfig),
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn read(section: &mut Section<'_>) -> Option<Arc<dyn Strategy>> {
         let basename = section.required_string("kubernetes_node_basename", "the part of a node name before the `@`");
-        let selector = section.required_string("kubernetes_selector", "a label selector such as \"cluster=beam\"");
+        let selector = section.required("kubernetes_selector", "a label selector such as \"cluster=beam\"", |value| {
+            value.as_str().map(str::to_owned)
+        });
         let modes = [("ip", Mode::Ip), ("hostname", Mode::Hostname), ("dns", Mode::Dns)];
         let mode = section.choice("mode", &modes).unwrap_or_default();
-        let lookups =
-            [("endpoints", Lookup::Endpoints), ("pods", Lookup::Pods), ("endpointslices", Lookup::EndpointSlices)];
+        let lookups = [
+            ("endpoints", Lookup::Endpoints),
+            ("pods", Lookup::Pods),
+            ("endpoint_slices", Lookup::EndpointSlices),
+            ("endpointslices", Lookup::EndpointSlices),
+        ];
         let ip_lookup_mode = section.choice("kubernetes_ip_lookup_mode", &lookups).unwrap_or_default();
         let service_name = match mode {
             Mode::Hostname => {
@@ -269,6 +294,7 @@ impl Kubernetes {
             service_account_path: section
                 .string("kubernetes_service_account_path")
                 .map_or(default.service_account_path, PathBuf::from),
+            trusted_peer_cert_file: section.string("kubernetes_trusted_peer_cert_file").map(PathBuf::from),
             wait_for_ready: section.boolean("wait_for_ready").unwrap_or(default.wait_for_ready),
             use_cached_resources: section.boolean("kubernetes_use_cached_resources").unwrap_or_default(),
             polling_interval: section.milliseconds("polling_interval").unwrap_or(default.polling_interval),
@@ -277,6 +303,9 @@ impl Kubernetes {
             service_name: service_name.clone().flatten(),
             ..default
         };
+        if let Err(error) = config.check_trust() {
+            section.invalid("kubernetes_trusted_peer_cert_file", &error.to_string());
+        }
         if basename.is_some() && !names::is_basename(&config.node_basename) {
             section.invalid(
                 "kubernetes_node_basename",
@@ -308,6 +337,7 @@ impl Strategy for Kubernetes {
         if !names::is_basename(&self.node_basename) {
             return Err(KubernetesError::Basename { basename: self.node_basename.clone() }.into());
         }
+        self.check_trust()?;
         let config = self.clone();
         Ok(Box::pin(run::run(config, reports)))
     }

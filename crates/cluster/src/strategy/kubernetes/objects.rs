@@ -166,7 +166,7 @@ impl Object {
                 };
                 self.subsets.iter().flat_map(both).collect()
             }
-            Lookup::EndpointSlices => self.endpoints.iter().filter_map(|endpoint| self.endpoint(endpoint)).collect(),
+            Lookup::EndpointSlices => self.endpoints.iter().flat_map(|endpoint| self.endpoint(endpoint)).collect(),
         }
     }
 
@@ -180,27 +180,30 @@ impl Object {
         let ready = |condition: &Condition| condition.kind == "Ready" && condition.status == "True";
         let state = if self.metadata.deletion_timestamp.is_some() {
             PodState::Terminating
-        } else if self.status.conditions.iter().any(ready) {
+        } else if self.status.phase == "Running" && self.status.conditions.iter().any(ready) {
             PodState::Ready
         } else {
             PodState::Unready
         };
-        // A pod keeps its address after it has stopped.
-        let address = self.status.pod_ip.as_ref().filter(|_| self.status.phase == "Running")?;
+        // A pod keeps its address after it has stopped. It is `Pending` until the last of its containers has started.
+        let address = self.status.pod_ip.as_ref().filter(|_| !matches!(&*self.status.phase, "Succeeded" | "Failed"))?;
         self.member(address, self.spec.hostname.as_ref(), None, state)
     }
 
-    fn endpoint(&self, endpoint: &Endpoint) -> Option<Member> {
+    fn endpoint(&self, endpoint: &Endpoint) -> Vec<Member> {
         // With `publishNotReadyAddresses`, every endpoint is marked ready, but `terminating` is still accurate.
         let state = match endpoint.conditions {
             Conditions { terminating: Some(true), .. } => PodState::Terminating,
             Conditions { ready: Some(false), .. } => PodState::Unready,
             Conditions { .. } => PodState::Ready,
         };
-        // All addresses belong to the same pod, and consumers use the first. FQDN slices describe services outside the
-        // cluster, so they are skipped.
-        let address = endpoint.addresses.first().filter(|_| self.address_type != "FQDN")?;
-        self.member(address, endpoint.hostname.as_ref(), Some(&endpoint.target_ref), state)
+        // FQDN slices describe services outside the cluster.
+        if !matches!(&*self.address_type, "IPv4" | "IPv6" | "") {
+            return Vec::new();
+        }
+        let member =
+            |address: &String| self.member(address, endpoint.hostname.as_ref(), Some(&endpoint.target_ref), state);
+        endpoint.addresses.iter().filter_map(member).collect()
     }
 
     /// Builds a member for the pod that `target` refers to, or for this object if there is no target.
@@ -323,5 +326,21 @@ mod tests {
         assert_eq!(members(Lookup::EndpointSlices, json!({"addressType": "IPv6", "endpoints": null})), []);
         let names = json!({"addressType": "FQDN", "endpoints": [{"addresses": ["10.0.0.1"]}]});
         assert_eq!(members(Lookup::EndpointSlices, names), []);
+    }
+
+    #[test]
+    fn pod_with_an_address_is_a_member_until_it_has_ended() {
+        for (phase, count) in [("Pending", 1), ("Running", 1), ("Unknown", 1), ("Succeeded", 0), ("Failed", 0)] {
+            let object: Object = serde_json::from_value(pod(phase, "False")).unwrap();
+            assert_eq!(object.members(Lookup::Pods).len(), count, "{phase}");
+        }
+    }
+
+    #[test]
+    fn slices_yield_all_addresses_of_the_ip_types() {
+        for (kind, count) in [("IPv4", 2), ("FQDN", 0), ("Future", 0)] {
+            let object = json!({"addressType": kind, "endpoints": [{"addresses": ["10.0.0.1", "10.0.0.2"]}]});
+            assert_eq!(members(Lookup::EndpointSlices, object).len(), count, "{kind}");
+        }
     }
 }

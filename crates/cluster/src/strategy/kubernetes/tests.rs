@@ -101,3 +101,26 @@ fn reports_missing_and_invalid_keys() {
         assert!(found.iter().zip(*expected).all(|(found, expected)| found.starts_with(expected)), "{found:#?}");
     }
 }
+
+#[test]
+fn endpoint_slices_have_two_spellings() {
+    for spelling in ["endpoint_slices", "endpointslices"] {
+        let text = format!(
+            "[topologies.a]\nstrategy = 'kubernetes'\nconfig = {{ kubernetes_node_basename = 'a', \
+             kubernetes_selector = 'b', kubernetes_ip_lookup_mode = '{spelling}' }}"
+        );
+        let topologies = Topologies::from_toml(&text, "b.toml").unwrap();
+        let strategy: &dyn std::any::Any = topologies.iter().next().unwrap().strategy();
+        assert_eq!(strategy.downcast_ref::<Kubernetes>().unwrap().ip_lookup_mode, Lookup::EndpointSlices);
+    }
+}
+
+#[test]
+fn trusted_certificates_cannot_be_combined_with_a_kubeconfig() {
+    let found = problems(
+        "[topologies.a]\nstrategy = 'kubernetes'\nconfig = { kubernetes_node_basename = 'a', \
+         kubernetes_selector = 'b', kubernetes_trusted_peer_cert_file = 'api.pem', kubeconfig = 'k' }",
+    );
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert!(found[0].contains("only applies to the service account"), "{found:?}");
+}
