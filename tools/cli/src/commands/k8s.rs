@@ -25,7 +25,8 @@ Errors:
   K09, K10  The service account has no role, the pods do not get its token, or
             the role does not allow `list`
   K11       Namespaces differ
-  K17       The strategy is missing or unsuitable
+  K17       The strategy is missing or unsuitable, or libcluster does not accept
+            one of its values
   K18       A cookie is missing, or cookies differ
   K19       The strategy's selector does not match the pods or, for endpoints,
             their service's labels

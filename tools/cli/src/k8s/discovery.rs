@@ -7,6 +7,7 @@ use beamline_cluster::{ConfigError, Topologies};
 use beamline_node::ErrorChain;
 use toml::de::DeTable;
 
+use super::finding::Finding;
 use super::source::Source;
 use super::variables::{Variables, is_known};
 use super::yaml::{Located, Location};
@@ -28,6 +29,8 @@ pub(crate) struct Topology {
     pub(crate) location: Location,
     pub(crate) strategy: Strategy,
     pub(crate) options: BTreeMap<String, Located<String>>,
+    /// The settings in Elixir code that libcluster does not accept. Their options count as unknown.
+    pub(crate) rejected: Vec<Finding>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,6 +43,7 @@ pub(crate) enum Strategy {
     DnsSrv,
     /// Looks up the addresses of any DNS name.
     DnsCluster,
+    /// Either kind of gossip.
     Gossip,
     LocalEpmd,
     /// Only running the project's code would reveal the strategy, or what it does.
@@ -55,6 +59,7 @@ impl Strategy {
             "kubernetes.dns_srv" | "Cluster.Strategy.Kubernetes.DNSSRV" => Self::DnsSrv,
             "dns_cluster" | "DNSCluster" | "dns_poll" | "Cluster.Strategy.DNSPoll" => Self::DnsCluster,
             "gossip" | "Cluster.Strategy.Gossip" => Self::Gossip,
+            "authenticated_gossip" | "Cluster.Strategy.AuthenticatedGossip" => Self::Gossip,
             "local_epmd" | "Cluster.Strategy.LocalEpmd" => Self::LocalEpmd,
             _ => return None,
         })
@@ -70,13 +75,13 @@ impl Topology {
     /// Returns the topology for a `LIBCLUSTER_STRATEGY` value.
     pub(crate) fn preset(strategy: Strategy, location: &Location) -> Self {
         let options = PRESET.map(|(key, value)| (key.to_owned(), location.with(value.to_owned())));
-        Self { location: location.clone(), strategy, options: options.into() }
+        Self { location: location.clone(), strategy, options: options.into(), rejected: Vec::new() }
     }
 
     /// Returns the topology for a `DNS_CLUSTER_QUERY` value.
     pub(crate) fn from_query(query: &Located<String>) -> Self {
         let options = [("query".to_owned(), query.clone())].into();
-        Self { location: query.location.clone(), strategy: Strategy::DnsCluster, options }
+        Self { location: query.location.clone(), strategy: Strategy::DnsCluster, options, rejected: Vec::new() }
     }
 
     /// Reads the topologies from a Beamline configuration file.
@@ -98,7 +103,12 @@ impl Topology {
                 let text = value.get_ref().as_str()?.to_owned();
                 Some((key.get_ref().to_string(), file.location(value.span().start).with(text)))
             });
-            Some(Self { location: file.location(name.span().start), strategy, options: options.collect() })
+            Some(Self {
+                location: file.location(name.span().start),
+                strategy,
+                options: options.collect(),
+                rejected: Vec::new(),
+            })
         });
         Ok(topologies.collect())
     }

@@ -48,7 +48,7 @@ pub(crate) enum Code {
     NoPorts,
     /// Gossip needs a network that supports multicast.
     Multicast,
-    /// The strategy is missing, unknown or unsuitable.
+    /// The strategy is missing, unknown or unsuitable, or has a value that libcluster does not accept.
     Strategy,
     /// The cookie is missing or differs between nodes.
     Cookie,

@@ -1,12 +1,11 @@
 //! Parses manifests into YAML trees that record the line number of every value.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::path::Path;
 use std::rc::Rc;
 
-use saphyr::{MarkedYamlOwned, ScalarOwned, ScanError, YamlDataOwned, YamlLoader};
-use saphyr_parser::SpannedEventReceiver;
+use granit_parser::{Event, ScalarStyle, Span};
 
 use super::source::{Source, has_extension, list_folder};
 use super::yaml_limits;
@@ -141,51 +140,90 @@ pub(crate) fn read_manifests(path: &Path) -> Result<Vec<Yaml>, String> {
 }
 
 fn parse(Source { name, text, .. }: &Source) -> Result<Vec<Yaml>, String> {
-    let documents = load(text).or_else(|_| load(&indent_closing_marks(text)));
-    let documents = documents.map_err(|error| {
+    let mut builder =
+        TreeBuilder { file: name.clone(), open: Vec::new(), anchors: HashMap::new(), documents: Vec::new() };
+    yaml_limits::read(text, |event, span| builder.receive(event, span)).map_err(|error| {
         let advice =
             if text.contains("{{") { "; for a chart, run: helm template CHART | beamline k8s check -" } else { "" };
         format!("{name}:{}: invalid YAML: {}{advice}", error.marker().line(), error.info())
     })?;
-    Ok(documents.into_iter().map(|document| convert(document, name)).collect())
+    Ok(builder.documents)
 }
 
-fn load(text: &str) -> Result<Vec<MarkedYamlOwned>, ScanError> {
-    let mut loader = YamlLoader::default();
-    // YAML forbids duplicate keys, but kubectl uses the last one.
-    loader.allow_duplicate_keys(true);
-    yaml_limits::read(text, |event, span| loader.on_event(event, span))?;
-    loader.error().cloned().map_or_else(|| Ok(loader.into_documents()), Err)
+/// Builds the documents from the parser's events.
+struct TreeBuilder {
+    file: Rc<str>,
+    open: Vec<OpenCollection>,
+    anchors: HashMap<usize, Yaml>,
+    documents: Vec<Yaml>,
 }
 
-/// Indents closing brackets and quotes without changing line numbers. YAML requires the indent, but the Kubernetes parser
-/// also accepts them directly below their key or dash.
-fn indent_closing_marks(text: &str) -> String {
-    let is_closing = |line: &str| line.starts_with([']', '}']) || matches!(line, "\"" | "'");
-    let lines = text.lines().map(|line| if is_closing(line.trim()) { ["  ", line] } else { ["", line] });
-    lines.flat_map(|[indent, line]| [indent, line, "\n"]).collect()
+/// A list or map that has not ended yet. In a map, keys and values alternate.
+struct OpenCollection {
+    location: Location,
+    /// The id is 0 if the collection has no anchor.
+    anchor_id: usize,
+    items: Vec<Yaml>,
 }
 
-fn convert(yaml: MarkedYamlOwned, file: &Rc<str>) -> Yaml {
-    let location = Location { file: file.clone(), line: yaml.span.start.line() };
-    let value = match yaml.data {
-        YamlDataOwned::Value(scalar) => text(scalar),
-        YamlDataOwned::Representation(text, ..) => Value::Text(text),
-        YamlDataOwned::Sequence(list) => Value::List(list.into_iter().map(|yaml| convert(yaml, file)).collect()),
-        YamlDataOwned::Mapping(map) => {
-            let entries = map.into_iter().map(|(key, value)| {
-                let line = key.span.start.line();
-                let mut value = convert(value, file);
-                // A block starts on the line after its key, but findings should point to the key.
-                value.location.line = line;
-                (convert(key, file).text().unwrap_or_default().to_owned(), value)
-            });
-            Value::Map(merge(entries.collect()))
+impl TreeBuilder {
+    fn receive(&mut self, event: Event<'_>, span: Span) {
+        let location = Location { file: self.file.clone(), line: span.start.line() };
+        match event {
+            Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. } => {
+                self.open.push(OpenCollection { location, anchor_id, items: Vec::new() });
+            }
+            Event::SequenceEnd { .. } => self.close(Value::List),
+            Event::MappingEnd { .. } => self.close(|items| Value::Map(merge(pair_up(items)))),
+            Event::Scalar { value, style, anchor_id, tag, .. } => {
+                let is_text = !matches!(style, ScalarStyle::Plain { .. })
+                    || tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
+                let value = match &*value {
+                    "" | "~" | "null" | "Null" | "NULL" if !is_text => Value::Null,
+                    "True" | "TRUE" | "False" | "FALSE" if !is_text => Value::Text(value.to_lowercase()),
+                    _ => Value::Text(value.into_owned()),
+                };
+                self.add(Yaml { location, value }, anchor_id);
+            }
+            Event::Alias { anchor_id, .. } => {
+                let value = self.anchors.get(&anchor_id).map_or(Value::Null, |yaml| yaml.value.clone());
+                self.add(Yaml { location, value }, 0);
+            }
+            _ => {}
         }
-        YamlDataOwned::Tagged(_, inner) => return convert(*inner, file),
-        YamlDataOwned::Alias(_) | YamlDataOwned::BadValue => Value::Null,
-    };
-    Yaml { location, value }
+    }
+
+    fn close(&mut self, value: impl FnOnce(Vec<Yaml>) -> Value) {
+        if let Some(OpenCollection { location, anchor_id, items }) = self.open.pop() {
+            self.add(Yaml { location, value: value(items) }, anchor_id);
+        }
+    }
+
+    fn add(&mut self, yaml: Yaml, anchor_id: usize) {
+        if anchor_id != 0 {
+            self.anchors.insert(anchor_id, yaml.clone());
+        }
+        match self.open.last_mut() {
+            Some(parent) => parent.items.push(yaml),
+            None => self.documents.push(yaml),
+        }
+    }
+}
+
+/// Turns alternating keys and values into entries. YAML forbids duplicate keys, but kubectl uses the last one.
+fn pair_up(mut items: Vec<Yaml>) -> Vec<(String, Yaml)> {
+    let mut keys = HashSet::new();
+    let mut entries = Vec::new();
+    while let (Some(mut value), Some(key)) = (items.pop(), items.pop()) {
+        // A block starts on the line after its key, but findings should point to the key.
+        value.location.line = key.location.line;
+        let key = key.text().unwrap_or_default().to_owned();
+        if keys.insert(key.clone()) {
+            entries.push((key, value));
+        }
+    }
+    entries.reverse();
+    entries
 }
 
 /// Replaces the merge key `<<` with the entries of the maps that it refers to. Existing keys take precedence.
@@ -201,14 +239,4 @@ fn merge(mut entries: Vec<(String, Yaml)>) -> Vec<(String, Yaml)> {
         }
     }
     entries
-}
-
-fn text(scalar: ScalarOwned) -> Value {
-    match scalar {
-        ScalarOwned::Null => Value::Null,
-        ScalarOwned::Boolean(boolean) => Value::Text(boolean.to_string()),
-        ScalarOwned::Integer(number) => Value::Text(number.to_string()),
-        ScalarOwned::FloatingPoint(number) => Value::Text(number.to_string()),
-        ScalarOwned::String(text) => Value::Text(text),
-    }
 }

@@ -2,8 +2,7 @@
 
 use std::collections::HashMap;
 
-use saphyr::ScanError;
-use saphyr_parser::{Event, Parser, Span};
+use granit_parser::{Event, Parser, ScanError, Span};
 
 const MAX_DEPTH: usize = 100;
 /// The limit for the copies that anchors and aliases cause.
@@ -24,19 +23,23 @@ pub(crate) fn read<'t>(text: &'t str, mut receive: impl FnMut(Event<'t>, Span)) 
     let mut open: Vec<(usize, Size)> = Vec::new();
     let mut anchors: HashMap<usize, Size> = HashMap::new();
     let mut copied = 0;
-    for event in Parser::new_from_iter(text.chars()) {
+    for event in Parser::new_from_str(text) {
         let (event, span) = event?;
         let (anchor, size) = match event {
-            Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) if open.len() < MAX_DEPTH => {
-                open.push((anchor, Size { bytes: VALUE_BYTES, depth: 1 }));
+            Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. }
+                if open.len() < MAX_DEPTH =>
+            {
+                open.push((anchor_id, Size { bytes: VALUE_BYTES, depth: 1 }));
                 receive(event, span);
                 continue;
             }
-            Event::SequenceStart(..) | Event::MappingStart(..) => (0, Size { bytes: 0, depth: 1 }),
-            Event::SequenceEnd | Event::MappingEnd => open.pop().unwrap_or_default(),
-            Event::Scalar(ref text, _, anchor, _) => (anchor, Size { bytes: VALUE_BYTES + text.len(), depth: 0 }),
-            Event::Alias(anchor) => {
-                let size = anchors.get(&anchor).copied().unwrap_or_default();
+            Event::SequenceStart { .. } | Event::MappingStart { .. } => (0, Size { bytes: 0, depth: 1 }),
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => open.pop().unwrap_or_default(),
+            Event::Scalar { ref value, anchor_id, .. } => {
+                (anchor_id, Size { bytes: VALUE_BYTES + value.len(), depth: 0 })
+            }
+            Event::Alias { anchor_id, .. } => {
+                let size = anchors.get(&anchor_id).copied().unwrap_or_default();
                 copied += size.bytes;
                 (0, size)
             }

@@ -8,6 +8,9 @@ use crate::k8s::resource::{Service, Workload};
 use crate::k8s::variables::is_known;
 use crate::k8s::yaml::Location;
 
+/// The label that names the service of an endpoint slice.
+const SERVICE_LABEL: &str = "kubernetes.io/service-name";
+
 impl NodeCheck<'_> {
     /// Checks the topology that fits the node best. One is enough, because the others may find other applications.
     pub(super) fn discovery(&mut self, topologies: &[Topology]) {
@@ -17,6 +20,9 @@ impl NodeCheck<'_> {
             (topology, attempt)
         });
         let attempts: Vec<_> = attempts.collect();
+        // These are mistakes in any topology, but only certain to matter in the one that the node uses.
+        let rejected = topologies.iter().flat_map(|topology| &topology.rejected);
+        self.findings.extend(rejected.map(|finding| finding.clone().warning_if(true)));
         if !self.is_assumed {
             let findings = attempts.iter().flat_map(|(_, attempt)| &attempt.findings);
             self.findings.extend(findings.filter(|finding| finding.code.affects_whole_topology()).cloned());
@@ -36,6 +42,7 @@ impl NodeCheck<'_> {
     }
 
     fn strategy(&mut self, topology: &Topology) {
+        self.findings.extend_from_slice(&topology.rejected);
         match topology.strategy {
             Strategy::Kubernetes => self.api_lookup(topology),
             Strategy::Dns => self.service_lookup(topology, "ip"),
@@ -68,6 +75,11 @@ impl NodeCheck<'_> {
         if mode == Some("hostname") {
             if let Some(service) = topology.option("kubernetes_service_name") {
                 self.subdomain(&service.value, &service.location);
+            } else if !topology.options.contains_key("kubernetes_service_name") {
+                let text = "in the mode hostname, the strategy finds no nodes without kubernetes_service_name";
+                let fix = "set kubernetes_service_name to the name of the headless service";
+                // Another configuration file can add the key.
+                self.findings.push(Finding::new(Code::Mode, &topology.location, text, fix).warning_if(true));
             }
             if let Some(cluster_name) = topology.option_or("kubernetes_cluster_name", "cluster") {
                 self.domain(topology, cluster_name);
@@ -85,7 +97,7 @@ impl NodeCheck<'_> {
             && self.runs_in_beamline(topology)
             && self.manifests.permissions.can_list(namespace, &account.value, &queried, "endpointslices");
         // Slices have their service's labels too, so the fallback finds whatever the endpoints would.
-        let resource = if falls_back { "endpointslices" } else { resource };
+        let resource = if falls_back || resource == "endpoint_slices" { "endpointslices" } else { resource };
         self.access(&queried, resource);
         match topology.target().and_then(|selector| parse_selector(&selector.value)) {
             Some(selector) if resource == "pods" => self.pod_selector(selector),
@@ -138,7 +150,11 @@ impl NodeCheck<'_> {
         let matches = |service: &&Service| {
             let mut labels = service.labels.value.clone();
             if resource == "endpointslices" {
-                labels.insert("kubernetes.io/service-name".to_owned(), service.name.clone());
+                labels.insert(SERVICE_LABEL.to_owned(), service.name.clone());
+                labels.insert(
+                    "endpointslice.kubernetes.io/managed-by".to_owned(),
+                    "endpointslice-controller.k8s.io".to_owned(),
+                );
             }
             selects(selector, &labels)
         };
@@ -147,10 +163,18 @@ impl NodeCheck<'_> {
         if !self.discovered.is_empty() {
             return;
         }
+        let selected_service = selector.get(SERVICE_LABEL);
         let (name, selector) = (&workload.name, format_labels(selector));
         let text =
             format!("the strategy lists {resource} labelled {selector}, but no service of {name} has these labels");
         let (location, fix) = match manifests.services_of(workload).min_by_key(|service| !service.is_headless) {
+            Some(service) if selected_service.is_some() && resource == "endpoints" => {
+                let fix = "only slices have that label, so set kubernetes_ip_lookup_mode to endpoint_slices";
+                (&service.labels.location, fix.to_owned())
+            }
+            Some(service) if selected_service.is_some_and(|selected| *selected != service.name) => {
+                (&service.labels.location, format!("select {SERVICE_LABEL}={}", service.name))
+            }
             Some(service) => (&service.labels.location, format!("add {selector} to the service's metadata.labels")),
             None => (&workload.labels.location, format!("add a Service labelled {selector} that selects the pods")),
         };
@@ -161,8 +185,16 @@ impl NodeCheck<'_> {
     fn service_lookup(&mut self, topology: &Topology, mode: &str) {
         self.generated_name(topology, Some(mode));
         let namespace = &self.workload.namespace;
-        if let Some(target) = topology.target()
-            && let Some((name, namespace)) = self.service_name(&target.value, namespace, &target.location)
+        let Some(target) = topology.target() else { return };
+        let mut query = target.value.as_str();
+        // An SRV query can ask for one named port, as in `_web._tcp.shop`.
+        if topology.strategy == Strategy::DnsSrv
+            && let Some((port, service)) = query.strip_prefix('_').and_then(|rest| rest.split_once("._tcp."))
+        {
+            self.unchecked.push(format!("the service's port {port}"));
+            query = service;
+        }
+        if let Some((name, namespace)) = self.service_name(query, namespace, &target.location)
             && let Some(service) = self.own_service(name, namespace, &target.location)
         {
             self.discovered.push(service.selector.value.clone());

@@ -10,7 +10,7 @@ use crate::k8s::project::Project;
 use crate::k8s::variables::{is_known, manifest_syntax};
 use crate::k8s::yaml::Located;
 
-const CHOICES: &str = "set LIBCLUSTER_STRATEGY to gossip, kubernetes or kubernetes.dns";
+const CHOICES: &str = "set LIBCLUSTER_STRATEGY to kubernetes.dns, kubernetes or authenticated_gossip";
 
 impl NodeCheck<'_> {
     pub(super) fn ports(&mut self) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use beamline_elixir::{Callee, Expr, Kind, Part, parse};
 
+use super::libcluster;
 use crate::k8s::discovery::{Strategy, Topology};
 use crate::k8s::source::Source;
 use crate::k8s::variables::UNKNOWN;
@@ -13,7 +14,7 @@ const OPTIONS_WITH_DEFAULTS: [&str; 4] =
     ["mode", "kubernetes_ip_lookup_mode", "kubernetes_cluster_name", "kubernetes_service_account_path"];
 
 /// The strategies of libcluster that a project usually has for development, next to the one for its pods.
-const FOR_DEVELOPMENT: [&str; 4] = ["Epmd", "LocalEpmd", "ErlangHosts", "Gossip"];
+const FOR_DEVELOPMENT: [&str; 5] = ["Epmd", "LocalEpmd", "ErlangHosts", "Gossip", "AuthenticatedGossip"];
 
 /// Returns the topologies that are written as `[strategy: .., config: [..]]`, except for those for development.
 pub(super) fn topologies(source: &Source) -> Result<Vec<Topology>, String> {
@@ -35,15 +36,25 @@ fn topology(list: &Expr, source: &Source) -> Option<Topology> {
         _ => None,
     };
     let Some(strategy) = strategy else {
-        return Some(Topology { location, strategy: Strategy::Computed, options: BTreeMap::new() });
+        return Some(Topology {
+            location,
+            strategy: Strategy::Computed,
+            options: BTreeMap::new(),
+            rejected: Vec::new(),
+        });
     };
-    let options = match keywords(config) {
-        Some(options) => options
-            .map(|(key, value)| (key.to_owned(), source.location(value.span.start).with(template(value))))
-            .collect(),
-        None => OPTIONS_WITH_DEFAULTS.map(|key| (key.to_owned(), location.with(UNKNOWN.to_owned()))).into(),
+    let Some(settings) = keywords(config) else {
+        let options = OPTIONS_WITH_DEFAULTS.map(|key| (key.to_owned(), location.with(UNKNOWN.to_owned()))).into();
+        return Some(Topology { location, strategy, options, rejected: Vec::new() });
     };
-    Some(Topology { location, strategy, options })
+    let mut topology = Topology { location, strategy, options: BTreeMap::new(), rejected: Vec::new() };
+    for (key, value) in settings {
+        let rejection = libcluster::reject(strategy, key, value, source);
+        let text = if rejection.is_some() { UNKNOWN.to_owned() } else { template(value) };
+        topology.options.insert(key.to_owned(), source.location(value.span.start).with(text));
+        topology.rejected.extend(rejection);
+    }
+    Some(topology)
 }
 
 /// Returns the name of the release that a `mix.exs` builds, if there is only one.
@@ -126,7 +137,7 @@ fn template(value: &Expr) -> String {
 }
 
 /// Returns the arguments of a call to `System.get_env` or `System.fetch_env!`, or nothing for any other expression.
-fn environment_arguments(call: &Expr) -> &[Expr] {
+pub(super) fn environment_arguments(call: &Expr) -> &[Expr] {
     let Kind::Call(Callee::Remote(module, function), arguments) = &call.kind else {
         return &[];
     };

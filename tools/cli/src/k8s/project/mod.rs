@@ -3,6 +3,7 @@
 //! The project's code is only parsed, never run.
 
 mod elixir;
+mod libcluster;
 mod release;
 
 use std::path::{Path, PathBuf};

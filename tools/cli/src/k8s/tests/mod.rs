@@ -1,5 +1,6 @@
 //! Runs the checks on the manifests in `deploy/`, on the article's manifests, and on deliberately broken copies.
 
+mod libcluster;
 mod release;
 mod scale;
 

@@ -59,7 +59,7 @@ const SUBJECT: &str = "kind: Group, name: 'system:serviceaccounts:default'";
 const QUERY: Edit = ("# variable", "- {name: DNS_CLUSTER_QUERY, value: shop-nodes.default.svc.cluster.local}");
 
 /// A text in the project and its replacement.
-type Edit<'e> = (&'e str, &'e str);
+pub(super) type Edit<'e> = (&'e str, &'e str);
 
 fn project(edits: &[Edit]) -> tempfile::TempDir {
     let files = [
@@ -84,13 +84,13 @@ fn project(edits: &[Edit]) -> tempfile::TempDir {
     root
 }
 
-fn run(edits: &[Edit]) -> Report {
+pub(super) fn run(edits: &[Edit]) -> Report {
     report(&project(edits).path().join("k8s"), None).unwrap()
 }
 
 /// Asserts the codes of the findings. Those of warnings are in lower case.
 #[track_caller]
-fn expect(edits: &[Edit], expected: &str) {
+pub(super) fn expect(edits: &[Edit], expected: &str) {
     let report = run(edits);
     let code = |found: &Finding| {
         if found.is_error() { found.code.id().into() } else { found.code.id().to_lowercase() }
@@ -232,6 +232,13 @@ fn closing_quote_can_stand_below_its_dash() {
     for quote in ['"', '\''] {
         let annotated = format!("kind: Role\nnotes:\n- {quote}\n  text\n{quote}\nmetadata");
         expect(&[("kind: Role\nmetadata", &annotated)], "");
+    }
+}
+
+#[test]
+fn quotes_and_brackets_can_continue_without_an_indent() {
+    for notes in ["- \"one &&\ntwo\"", "- 'one\ntwo'", "- [one,\ntwo\n]", "- {one: 1,\ntwo: 2\n}"] {
+        expect(&[("kind: Role\nmetadata", &format!("kind: Role\nnotes:\n{notes}\nmetadata"))], "");
     }
 }
 
@@ -468,7 +475,7 @@ fn strategy_of_another_package_may_be_the_one_in_use() {
     expect(&[without_role, postgres], "");
     assert!(!run(&[without_role, postgres]).is_complete);
     // These are usually meant for development.
-    for strategy in ["Epmd", "LocalEpmd", "ErlangHosts", "Gossip"] {
+    for strategy in ["Epmd", "LocalEpmd", "ErlangHosts", "Gossip", "AuthenticatedGossip"] {
         let topology = format!("other: [strategy: Elixir.Cluster.Strategy.{strategy}, config: []],");
         expect(&[without_role, ("# topology", &topology)], "K09");
     }
