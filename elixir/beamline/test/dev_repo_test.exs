@@ -7,9 +7,10 @@ defmodule Beamline.DevRepoTest do
 
   @moduletag :tmp_dir
 
-  # As in Ecto 3.14, the pool's options are nested in the spec of the supervisor's only child.
+  # As in Ecto 3.14 and 3.15, the pool's options are nested in the spec of the supervisor's only child.
   defmodule Repo do
     def __adapter__, do: Ecto.Adapters.Postgres
+    def config, do: [hostname: "configured"]
     def get_dynamic_repo, do: Process.get(__MODULE__, __MODULE__)
     def put_dynamic_repo(name), do: Process.put(__MODULE__, name)
     def query!(_sql, [], _options), do: %{rows: [["search_path", ~S("a b\", c)], ["role", "shop"]]}
@@ -36,6 +37,13 @@ defmodule Beamline.DevRepoTest do
     assert {:ok, url} = Beamline.Dev.Repo.database_url(Repo, ".")
     assert "postgres:///?host=db&port=5&user=me&password=a%20b%26%25&dbname=shop&" <> rest = url
     assert URI.decode_query(rest) == %{"options" => ~S(-c search_path="a\ b\\",\ c -c role=shop), "ssl" => "false"}
+  end
+
+  test "warns if it cannot find the options of the running pool" do
+    start_supervised!(%{id: Repo, start: {Supervisor, :start_link, [[], [strategy: :one_for_one, name: Repo]]}})
+    {{:ok, url}, log} = with_log(fn -> Beamline.Dev.Repo.database_url(Repo, ".") end)
+    assert url =~ "host=configured"
+    assert log =~ "cannot find the options that Beamline.DevRepoTest.Repo runs with"
   end
 
   test "the node gets the repo's URL, unless it is given one" do

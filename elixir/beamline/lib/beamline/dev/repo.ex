@@ -2,6 +2,8 @@ defmodule Beamline.Dev.Repo do
   @moduledoc false
   # Asks an Ecto repo how it connects, and its database which schema and role that leads to.
 
+  require Logger
+
   alias Beamline.Dev.DatabaseUrl
 
   @compile {:no_warn_undefined, Ecto.Adapters.SQL.Sandbox}
@@ -35,7 +37,7 @@ defmodule Beamline.Dev.Repo do
   @spec database_url(module(), Path.t()) :: {:ok, String.t()} | {:error, String.t()}
   def database_url(repo, folder) do
     with_supervisor(repo, fn supervisor ->
-      options = configure(pool_options(supervisor, repo) || repo.config())
+      options = configure(pool_options(supervisor, repo) || static_options(repo))
 
       case repo.__adapter__() do
         Ecto.Adapters.Postgres -> {:ok, DatabaseUrl.postgres(options, session(repo, options), folder)}
@@ -82,6 +84,15 @@ defmodule Beamline.Dev.Repo do
   defp find_options(tuple, repo) when is_tuple(tuple), do: find_options(Tuple.to_list(tuple), repo)
   defp find_options(map, repo) when is_map(map), do: find_options(Map.values(map), repo)
   defp find_options(_other, _repo), do: nil
+
+  defp static_options(repo) do
+    Logger.warning(
+      "Beamline.Dev cannot find the options that #{inspect(repo)} runs with, and uses its config/0; " <>
+        "if that is another database, set DATABASE_URL in the option :env"
+    )
+
+    repo.config()
+  end
 
   defp configure(options) do
     options = Keyword.put_new(options, :pool_index, 1)
