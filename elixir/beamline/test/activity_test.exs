@@ -7,7 +7,7 @@ defmodule Beamline.ActivityTest do
   import Beamline.TestHelper, only: [wait_until: 1]
 
   alias Beamline.Activity
-  alias Beamline.Activity.{Keeper, Libraries, Requests, Running, Tally}
+  alias Beamline.Activity.{Keeper, Libraries, Requests, Responses, Running, Tally, Unreadable}
 
   @spans [[:shop, :checkout]]
   @conn %{method: "GET", status: 200}
@@ -41,8 +41,8 @@ defmodule Beamline.ActivityTest do
   defp table_bytes, do: Enum.sum(for table <- tables(), do: :ets.info(table, :memory)) * 8
 
   describe "the real libraries' events" do
-    for {title, expected, events} <- recorded() do
-      test title do
+    for file <- ["recorded.txt", "recorded_older.txt"], {title, expected, events} <- recorded(file) do
+      test "#{title} in #{file}" do
         for prefix <- [[:shop, :repo], [:early]], do: emit([:ecto, :repo, :init], %{opts: [telemetry_prefix: prefix]})
         tick()
         agents = for _ <- 1..10, do: elem(Agent.start_link(fn -> nil end), 1)
@@ -56,13 +56,14 @@ defmodule Beamline.ActivityTest do
         tick()
         tick()
         assert outcomes() == expand(unquote(Macro.escape(expected)))
-        assert :ets.tab2list(Running) ++ :ets.tab2list(Requests) == []
+        assert :ets.tab2list(Running) ++ :ets.tab2list(Requests) ++ :ets.tab2list(Responses) == []
+        assert Unreadable.all() == []
       end
     end
   end
 
   defp with_pids({:pid, number}, pids) when is_integer(number), do: Enum.at(pids, number)
-  defp with_pids(list, pids) when is_list(list), do: Enum.map(list, &with_pids(&1, pids))
+  defp with_pids([head | tail], pids), do: [with_pids(head, pids) | with_pids(tail, pids)]
   defp with_pids(map, pids) when is_map(map), do: :maps.map(fn _key, value -> with_pids(value, pids) end, map)
   defp with_pids(tuple, pids) when is_tuple(tuple), do: tuple |> Tuple.to_list() |> with_pids(pids) |> List.to_tuple()
   defp with_pids(other, _pids), do: other
@@ -387,6 +388,7 @@ defmodule Beamline.ActivityTest do
     defp spoil({first, second}), do: [odd(), {odd(), second} | for(spoilt <- spoil(second), do: {first, spoilt})]
     defp spoil(_other), do: [odd()]
 
+    @tag :capture_log
     test "keeps its handlers, sends nothing and stays readable, whatever the metadata" do
       emit([:ecto, :repo, :init], %{opts: [telemetry_prefix: [:shop, :repo]]})
       tick()

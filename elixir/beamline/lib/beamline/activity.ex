@@ -26,6 +26,9 @@ defmodule Beamline.Activity do
   A failure names the last step that failed in the same process or in a task that it awaits. A step is an Ecto query,
   a request through Finch or Req, a Redix command, a call through this package, or one of your spans.
   Redix does not tell when Redis replies with an error, so only a timeout or a lost connection fails that step.
+  Finch does not report a request with Req's `into: :self`. With HTTP/2, equal requests that overlap can swap their statuses.
+
+  If a library changes an event so that it cannot be read, one warning in the log names that event.
 
   ## What it keeps
 
@@ -38,6 +41,7 @@ defmodule Beamline.Activity do
   | 128 bytes of a name | the name is cut |
   | 8 ways to fail for each name, and 256 logged errors | a new one replaces one that has not occurred for 10 s |
   | 20 000 processes at work | further work is counted without its step, and a request without its route |
+  | 20 000 HTTP requests at a time | a further HTTP/2 request through Req is counted without its status |
   | 100 telemetry prefixes of Ecto repos | further repos' queries are not steps |
 
   If it crashes, it starts counting from zero a second later. Its supervisor never restarts it, so it cannot use up that

@@ -34,7 +34,7 @@ defmodule Beamline.Activity.Helper do
     end)
   end
 
-  def recorded, do: elem(Code.eval_file("recorded.txt", __DIR__), 0)
+  def recorded(file \\ "recorded.txt"), do: elem(Code.eval_file(file, __DIR__), 0)
   def emit(name, metadata, measurements \\ %{}), do: apply(:telemetry, :execute, [name, measurements, metadata])
   def handlers, do: apply(:telemetry, :list_handlers, [[]])
   def row(name), do: Enum.find(Beamline.Activity.report().work, &(&1.name == name))

@@ -60,7 +60,8 @@ defmodule Recorder do
 
   defp prune(%{} = map), do: map |> Map.take(@keys) |> :maps.to_list() |> Map.new(&prune/1)
   defp prune([{module, _name, _arity, _place} | _]) when is_atom(module), do: [{module, :function, 0, []}]
-  defp prune(list) when is_list(list), do: Enum.map(list, &prune/1)
+  defp prune([head | tail]), do: [prune(head) | prune(tail)]
+  defp prune([]), do: []
   defp prune(tuple) when is_tuple(tuple), do: tuple |> Tuple.to_list() |> prune() |> List.to_tuple()
   defp prune(text) when is_binary(text), do: String.slice(text, 0, 40)
   defp prune(other) when is_atom(other) or is_number(other), do: other
@@ -69,6 +70,7 @@ end
 
 route = "GET /steps/:step"
 refused = {"a request to localhost", "econnrefused"}
+unauthorized = {"a request to 127.0.0.1", "HTTP 401"}
 table = {"a query of the table oban_jobs", "undefined_column"}
 
 requests =
@@ -92,7 +94,12 @@ steps =
         {"table", [{route, {:panic, "Postgrex.Error", table}}]},
         {"early", [{route, {:fault, "502", {"a query through Shop.EarlyRepo", "undefined_column"}}}]},
         {"redis", [{route, {:fault, "502", {"a Redix command to :cache", "closed"}}}]},
-        {"status", [{route, {:fault, "502", {"a request to 127.0.0.1", "HTTP 401"}}}]},
+        {"status", [{route, {:fault, "502", unauthorized}}]},
+        {"status2", [{route, {:fault, "502", unauthorized}}]},
+        {"stream", [{route, {:fault, "502", unauthorized}}]},
+        {"finch", [{route, {:fault, "502", unauthorized}}]},
+        {"retry", [{route, {:fault, "502", nil}}]},
+        {"retry2", [{route, {:fault, "502", nil}}]},
         {"span",
          [
            {route, {:fault, "502", {"the span shop.checkout", "sold_out"}}},
@@ -110,7 +117,7 @@ jobs =
   for {step, outcome} <- [
         {"fine", :ok},
         {"cancel", :ok},
-        {"refused", {:fault, "Finch.TransportError", refused}},
+        {"refused", {:fault, "Req.TransportError", refused}},
         {"raise", {:panic, "KeyError", nil}},
         {"exit", {:panic, "timeout", nil}},
         {"slow", {:panic, "Oban.TimeoutError", nil}},
@@ -152,13 +159,12 @@ end
 
 crashed = {"Shop.Live", {:panic, "KeyError", nil}}
 
-killed = [{route, {:fault, "killed", nil}}]
-
 # These depend on more than events, so a replay cannot show them.
 live_only = [
-  {"bandit killed", fn -> Shop.request(:bandit, "/steps/killed") end, killed},
-  {"cowboy killed", fn -> Shop.open(:cowboy, "/steps/killed", "") end, killed},
+  {"bandit killed", fn -> Shop.request(:bandit, "/steps/killed") end, [{route, {:fault, "killed", nil}}]},
+  {"cowboy killed", fn -> Shop.open(:cowboy, "/steps/killed", "") end, [{route, {:fault, "500", nil}}]},
   {"task", fn -> Shop.request(:bandit, "/steps/task") end, [{route, {:fault, "502", refused}}]},
+  {"HTTP/2 in a task", fn -> Shop.request(:bandit, "/steps/task2") end, [{route, {:fault, "502", unauthorized}}]},
   {"LiveView handle_info", crash_views, [crashed, crashed | opened]},
   {"channel crash", fn -> push.(:bandit, "table") end, [{"Shop.Channel", {:panic, "Postgrex.Error", table}} | joined]}
 ]
@@ -180,10 +186,14 @@ viewers =
 probes = for server <- [:bandit, :cowboy], do: {"#{server} /ready", fn -> Shop.request(server, "/ready") end, []}
 leaving = [{"cowboy client leaves", leave, [{route, :abandoned}]} | viewers ++ probes]
 recorded = Enum.map(requests ++ leaving ++ steps ++ jobs ++ messages ++ pages, &Recorder.record/1)
+# A route keeps 8 ways to fail, and only replaces one that is 10 s old.
+Process.sleep(10_000)
 results = recorded ++ Enum.map(live_only, &Recorder.record/1)
 wrong = Enum.count(results, &(not elem(&1, 0)))
 IO.puts("#{length(results)} scenarios, #{wrong} wrong")
 if wrong > 0 or inspect(Beamline.Activity.report().work, limit: :infinity) =~ "secret", do: System.halt(1)
+
+if (unreadable = Beamline.Activity.Unreadable.all()) != [], do: raise("cannot read #{inspect(unreadable)}")
 
 show = &inspect(&1, limit: :infinity, structs: false, custom_options: [sort_maps: true])
 versions = for name <- libraries, do: "#   #{name} #{Application.spec(name, :vsn)}\n"

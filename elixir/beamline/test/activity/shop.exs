@@ -25,7 +25,16 @@ defmodule Shop.Steps do
   def run("refused"), do: Req.get("http://localhost:1/secret", retry: false)
   def run("task"), do: Task.await(Task.async(fn -> run("refused") end))
   def run("redis"), do: Redix.command(:cache, ["GET", "secret"])
-  def run("status"), do: {:error, Req.get!("http://127.0.0.1:#{Shop.port(:provider)}/secret").status}
+  def run("status"), do: {:error, Req.get!(Shop.provider("401")).status}
+  def run("status2"), do: {:error, Req.get!(Shop.provider("401"), connect_options: [protocols: [:http2]]).status}
+  def run("stream"), do: {:error, Req.get!(Shop.provider("401"), into: []).status}
+  def run("finch"), do: {:error, Finch.request!(Finch.build(:get, Shop.provider("401")), Req.Finch).status}
+  def run("task2"), do: Task.await(Task.async(fn -> run("status2") end))
+  def run("retry"), do: run("status") && {:error, Req.get!(Shop.provider("200")).status}
+
+  def run("retry2"),
+    do: run("status2") && {:error, Req.get!(Shop.provider("200"), connect_options: [protocols: [:http2]]).status}
+
   def run("span"), do: :telemetry.span([:shop, :checkout], %{}, fn -> {{:error, 1}, %{error: :sold_out}} end)
   def run("call"), do: Beamline.call(Shop.Stock, :run, ["raise"])
 end
@@ -43,9 +52,13 @@ defmodule Shop.Pipeline do
   use Broadway
 
   def start_link(_options) do
-    stages = [producer: [module: {Broadway.DummyProducer, []}], processors: [default: []], batchers: [default: []]]
+    # nimble_options 1.2.0 rejects Broadway's default for the transformer.
+    producer = [module: {Broadway.DummyProducer, []}, transformer: {__MODULE__, :transform, []}]
+    stages = [producer: producer, processors: [default: []], batchers: [default: []]]
     Broadway.start_link(__MODULE__, [name: __MODULE__] ++ stages)
   end
+
+  def transform(message, _options), do: message
 
   def handle_message(_processor, %{data: "batch"} = message, _context), do: message
 
@@ -134,6 +147,13 @@ defmodule Shop.Router do
   end
 end
 
+defmodule Shop.Provider do
+  def init(options), do: options
+
+  def call(%{path_info: ["secret", status]} = conn, _),
+    do: Plug.Conn.send_resp(conn, String.to_integer(status), "secret")
+end
+
 defmodule Shop.Errors, do: def(render(_template, _assigns), do: %{})
 
 for endpoint <- [Shop.Bandit, Shop.Cowboy] do
@@ -153,6 +173,7 @@ end
 defmodule Shop do
   @ports %{bandit: 4701, cowboy: 4702, provider: 4703}
   def port(server), do: @ports[server]
+  def provider(status), do: "http://127.0.0.1:#{port(:provider)}/secret/#{status}"
 
   def start do
     repo = [url: System.fetch_env!("DATABASE_URL"), pool_size: 2, log: false]
@@ -173,15 +194,13 @@ defmodule Shop do
     ]
 
     {:ok, _} = Supervisor.start_link(children, strategy: :one_for_one)
-    {:ok, provider} = :gen_tcp.listen(port(:provider), ip: {127, 0, 0, 1}, active: false, reuseaddr: true)
-    spawn_link(fn -> refuse(provider) end)
-  end
 
-  defp refuse(provider) do
-    {:ok, socket} = :gen_tcp.accept(provider)
-    {:ok, _request} = :gen_tcp.recv(socket, 0)
-    :gen_tcp.send(socket, "HTTP/1.1 401 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n")
-    refuse(provider)
+    # Without Cowboy's telemetry, the provider's requests are no work of this node. It speaks HTTP/1 and HTTP/2.
+    {:ok, _} =
+      Plug.Cowboy.http(Shop.Provider, [], ip: {127, 0, 0, 1}, port: port(:provider), stream_handlers: [:cowboy_stream_h])
+
+    # An HTTP/2 pool rejects requests until it has connected.
+    Req.get!(provider("200"), connect_options: [protocols: [:http2]], retry: fn _, reply -> is_exception(reply) end)
   end
 
   defp endpoint(module, adapter, server) do

@@ -3,7 +3,7 @@ defmodule Beamline.Activity.Handler do
   # Handles the `:telemetry` events, in the processes that emit them. It reads and writes ETS tables, and sends no message.
   # The package does not depend on `:telemetry`, so it calls it through `apply/3`.
 
-  alias Beamline.Activity.{Counts, Libraries, Requests, Running}
+  alias Beamline.Activity.{Counts, Libraries, Requests, Responses, Running, Unreadable}
 
   @typedoc "What an event means. A start has the outcome for a process that dies. A step has why it failed, or `nil`."
   @type action ::
@@ -53,14 +53,18 @@ defmodule Beamline.Activity.Handler do
 
   @doc "Handles one event. `:telemetry` would detach it if it raised, as it does for odd metadata or without its tables."
   @spec handle([atom()], map(), map(), {term(), atom()}) :: term()
-  def handle(_name, measurements, metadata, {source, ending}) do
-    act(Libraries.read(source, ending, metadata), measurements)
+  def handle(name, measurements, metadata, {source, ending}) do
+    case Libraries.read(source, ending, metadata) do
+      :unreadable -> Unreadable.add(name)
+      action -> act(action, measurements)
+    end
   catch
-    _class, _reason -> :ok
+    _class, _reason -> Unreadable.add(name)
   end
 
   defp act(nil, _measurements), do: :ok
   defp act({:request, action}, measurements), do: Requests.act(action, duration(measurements))
+  defp act({:response, action}, _measurements), do: Responses.act(action, Libraries.page() != nil)
   defp act({:start, slot, unit, if_lost}, _measurements), do: Running.put(slot, Running.run(unit, if_lost))
   defp act({:step, step, nil}, _measurements), do: Running.step_succeeded(step)
   defp act({:step, step, reason}, _measurements), do: Running.step_failed(step, reason, Libraries.page() != nil)

@@ -1,9 +1,10 @@
 defmodule Beamline.Activity.Libraries do
   @moduledoc false
   # The table of the libraries' events: their names, and the keys that we read. No other module knows a library's metadata.
-  # `test/activity/recorded.txt` has these events as the real libraries emit them, with the versions.
+  # `test/activity/recorded.txt` has these events as the real libraries emit them, with the versions, and
+  # `recorded_older.txt` those of older releases.
 
-  alias Beamline.Activity.{Counts, Handler, Reason, Requests, RouteName}
+  alias Beamline.Activity.{Counts, Handler, Reason, Requests, Responses, RouteName}
 
   @span [:start, :stop, :exception]
 
@@ -27,13 +28,17 @@ defmodule Beamline.Activity.Libraries do
     {:broadway_batch, [:broadway, :batch_processor], @span},
     {:replica, [:beamline, :serve], @span},
     {:beamline, [:beamline, :call], [:stop, :exception]},
-    {:finch, [:finch, :request], [:stop, :exception]},
+    {:finch, [:finch, :request], @span},
+    {:finch_recv, [:finch, :recv], [:stop]},
     {:redix, [:redix, :pipeline], [:stop]},
     # Each repo has its own prefix for its queries.
     {:ecto, [:ecto, :repo], [:init]}
   ]
 
   @methods ~w(GET POST PUT PATCH DELETE HEAD OPTIONS)
+
+  # A larger body is left out of a request's hash.
+  @max_hashed_bytes 16_384
 
   @protocol_errors [
     Bandit.HTTPError,
@@ -67,14 +72,17 @@ defmodule Beamline.Activity.Libraries do
   @spec called_modules() :: [module()]
   def called_modules, do: [Plug.Exception, Plug.Conn.Status]
 
-  @doc "Returns the prefixes of the repos that have started before us."
-  @spec running_repos() :: [[atom()]]
+  @doc "Returns the repos that have started before us, each with its prefix. That is private to the adapter, and may be `nil`."
+  @spec running_repos() :: [{atom() | pid(), [atom()] | nil}]
   def running_repos do
     repos = if function_exported?(Ecto.Repo.Registry, :all_running, 0), do: apply(Ecto.Repo, :all_running, []), else: []
 
-    for repo <- repos,
-        %{telemetry: {_repo, _log, event}} <- [apply(Ecto.Adapter, :lookup_meta, [repo])],
-        do: Enum.drop(event, -1)
+    for repo <- repos do
+      case apply(Ecto.Adapter, :lookup_meta, [repo]) do
+        %{telemetry: {_repo, _log, [_ | _] = event}} -> {repo, Enum.drop(event, -1)}
+        _other -> {repo, nil}
+      end
+    end
   catch
     _class, _stopping -> []
   end
@@ -100,8 +108,8 @@ defmodule Beamline.Activity.Libraries do
 
   def blames_client?(_reason, _meta), do: false
 
-  @doc "Translates an event. Whatever it returns is small, and refers to no part of the metadata."
-  @spec read(term(), atom(), map()) :: Handler.action() | Requests.action() | nil
+  @doc "Translates an event. Whatever it returns is small, and refers to no part of the metadata. `nil` is an event that does not count."
+  @spec read(term(), atom(), map()) :: Handler.action() | Requests.action() | Responses.action() | :unreadable | nil
 
   # With HTTP/2, a request dies with its connection. Before 1.4.1, Bandit has no `conn` at the start.
   def read(:bandit, :start, metadata),
@@ -113,7 +121,7 @@ defmodule Beamline.Activity.Libraries do
 
   def read(:bandit, :stop, %{conn: %{status: _} = conn}), do: {:request, {:finish, response_of(conn)}}
   # It has no `conn` for a request that it could not parse.
-  def read(:bandit, :stop, _metadata), do: {:request, {:finish, :ignored}}
+  def read(:bandit, :stop, %{error: _}), do: {:request, {:finish, :ignored}}
   def read(:bandit, :exception, %{exception: reason}), do: {:request, {:finish, raised(reason)}}
 
   def read(:cowboy, ending, %{pid: pid, streamid: id} = metadata),
@@ -139,6 +147,8 @@ defmodule Beamline.Activity.Libraries do
     end
   end
 
+  def read(source, _ending, %{socket: %{transport_pid: nil}}) when source in [:live_mount, :live_event], do: nil
+
   def read(:channel, _ending, %{socket: %{channel: channel}}), do: {:stop, :page, {:page, atom(channel)}, :ok}
 
   # If a job's process dies, Oban emits the exception from another process.
@@ -156,6 +166,8 @@ defmodule Beamline.Activity.Libraries do
 
   def read(:oban_insert, :stop, %{job: job}), do: inserted([job])
   def read(:oban_insert, :stop, %{jobs: jobs}), do: inserted(jobs)
+  # An insert that has failed has no job.
+  def read(:oban_insert, :stop, %{changeset: _}), do: nil
 
   def read(:broadway, ending, %{topology_name: name} = metadata),
     do: span(:message, {:message, atom(name)}, ending, metadata, &message(&1[:message]))
@@ -179,7 +191,16 @@ defmodule Beamline.Activity.Libraries do
   def read(:beamline, ending, %{name: name, function: function} = metadata),
     do: {:step, {:call, {atom(name), atom(function)}}, if(ending == :exception, do: Reason.cause(metadata[:reason]))}
 
-  def read(:finch, _ending, %{request: %{host: host}} = metadata), do: {:step, {:request, text(host)}, finch(metadata)}
+  def read(:finch, :start, %{request: request}), do: {:response, {:start, hash(request)}}
+
+  def read(:finch, _ending, %{request: %{host: host}} = metadata),
+    do: {:response, {:stop, {:request, text(host)}, finch(metadata)}}
+
+  # The end of the request has the same error.
+  def read(:finch_recv, :stop, %{error: error}) when error != nil, do: nil
+
+  def read(:finch_recv, :stop, %{request: %{host: host} = request, status: status}) when is_integer(status),
+    do: {:response, {:receive, hash(request), {:request, text(host)}, failing(status)}}
 
   def read(:redix, :stop, %{connection: _} = metadata),
     do: {:step, {:redis, atom(metadata[:connection_name])}, metadata[:reason] && Reason.cause(metadata[:reason])}
@@ -189,9 +210,9 @@ defmodule Beamline.Activity.Libraries do
   # A rollback follows the query that has failed, and must not take its place.
   def read(:ecto, :query, %{query: "rollback"}), do: nil
   def read(:ecto, :query, %{result: {:error, reason}} = metadata), do: {:step, query(metadata), Reason.cause(reason)}
-  def read(:ecto, :query, metadata), do: {:step, query(metadata), nil}
+  def read(:ecto, :query, %{result: _} = metadata), do: {:step, query(metadata), nil}
 
-  def read(_source, _ending, _metadata), do: nil
+  def read(_source, _ending, _metadata), do: :unreadable
 
   defp span(slot, unit, :start, _metadata, _outcome), do: {:start, slot, unit, {:fault, :killed}}
   defp span(slot, unit, :stop, metadata, outcome), do: {:stop, slot, unit, outcome.(metadata)}
@@ -215,11 +236,19 @@ defmodule Beamline.Activity.Libraries do
   defp batch(%{successful_messages: [], failed_messages: [first | _]}), do: message(first)
   defp batch(_metadata), do: :ok
 
-  defp finch(%{result: {:ok, %{status: status}}}) when status in 400..999, do: status
+  defp finch(%{result: {:ok, %{status: status}}}) when is_integer(status), do: failing(status)
+  defp finch(%{result: {:ok, _accumulator}}), do: :unknown_status
   defp finch(%{result: {:error, reason}}), do: Reason.cause(reason)
   defp finch(%{result: {:error, reason, _accumulator}}), do: Reason.cause(reason)
   defp finch(%{reason: reason}), do: Reason.cause(reason)
-  defp finch(_metadata), do: nil
+
+  defp failing(status), do: if(status in 400..999, do: status)
+
+  defp hash(request) do
+    body = Map.get(request, :body)
+    small? = (is_binary(body) or is_list(body)) and :erlang.iolist_size(body) <= @max_hashed_bytes
+    :erlang.phash2(if(small?, do: request, else: Map.delete(request, :body)), 0x100000000)
+  end
 
   defp query(%{source: table}) when is_binary(table), do: {:table, text(table)}
   defp query(metadata), do: {:repo, atom(metadata[:repo])}

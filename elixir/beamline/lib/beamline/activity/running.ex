@@ -21,6 +21,8 @@ defmodule Beamline.Activity.Running do
           earlier: [pid()]
         }
   @type ended :: {run() | nil, duration :: non_neg_integer(), Counts.failed_step() | nil}
+  @typedoc "A process that has begun a step, the callers that awaited it then, whether it is a page, and the time."
+  @type origin :: {pid(), [pid()], boolean(), integer()}
 
   @table __MODULE__
   @max_processes 20_000
@@ -60,7 +62,7 @@ defmodule Beamline.Activity.Running do
   def put(slot, run) do
     case :ets.lookup(@table, self()) do
       [{pid, runs, _failure}] -> :ets.update_element(@table, pid, {2, Map.put(runs, slot, run)})
-      [] -> insert(%{slot => run}, nil, @max_processes)
+      [] -> room?(@max_processes) and :ets.insert(@table, {self(), %{slot => run}, nil})
     end
   end
 
@@ -103,18 +105,36 @@ defmodule Beamline.Activity.Running do
 
   @doc "Notes a failure for this process's work and for that of the callers that await it. A page keeps it even outside a run."
   @spec step_failed(Counts.step(), Counts.reason(), boolean()) :: term()
-  def step_failed(step, reason, page?) do
-    failure = {step, reason, :erlang.monotonic_time(), self()}
-    for pid <- with_awaiting_callers(), do: :ets.update_element(@table, pid, {3, failure})
-    if page? and not :ets.member(@table, self()), do: insert(%{}, failure, @max_for_idle_pages)
-  end
+  def step_failed(step, reason, page?), do: note_step(origin(page?), step, reason)
 
   @doc "Forgets an earlier failure of the same step, since a retry has worked. Another task's failure stays."
   @spec step_succeeded(Counts.step()) :: term()
-  def step_succeeded(step) do
-    for pid <- with_callers(),
+  def step_succeeded(step), do: forget_failure(with_callers(), step)
+
+  @doc "Returns what another process needs to report the end of a step that this one begins now."
+  @spec origin(boolean()) :: origin()
+  def origin(page?), do: {self(), tl(with_awaiting_callers()), page?, :erlang.monotonic_time()}
+
+  @doc "Returns whether a failure of this origin's step would be kept."
+  @spec at_work?(origin()) :: boolean()
+  def at_work?({pid, callers, page?, _time}), do: page? or Enum.any?([pid | callers], &:ets.member(@table, &1))
+
+  @doc "Notes that a step has failed, or with the reason `nil` that it has worked."
+  @spec note_step(origin(), Counts.step(), Counts.reason() | nil) :: term()
+  def note_step({pid, callers, _page?, _time}, step, nil), do: forget_failure([pid | callers], step)
+
+  def note_step({pid, callers, page?, time}, step, reason) do
+    failure = {step, reason, :erlang.monotonic_time(), pid}
+    # A caller may have gone on to other work since that time.
+    for caller <- callers, do: :ets.update_element(@table, caller, {3, {step, reason, time, pid}})
+    kept? = :ets.update_element(@table, pid, {3, failure})
+    if page? and not kept? and room?(@max_for_idle_pages), do: :ets.insert_new(@table, {pid, %{}, failure})
+  end
+
+  defp forget_failure([own | _callers] = pids, step) do
+    for pid <- pids,
         {_pid, _runs, {^step, _reason, _time, failed_in}} <- :ets.lookup(@table, pid),
-        self() in [pid, failed_in],
+        own in [pid, failed_in],
         do: :ets.update_element(@table, pid, {3, nil})
   end
 
@@ -169,8 +189,7 @@ defmodule Beamline.Activity.Running do
 
   defp info(_other, _item), do: nil
 
-  defp insert(runs, failure, limit),
-    do: :ets.info(@table, :size) < limit and :ets.insert(@table, {self(), runs, failure})
+  defp room?(limit), do: :ets.info(@table, :size) < limit
 
   @doc "Removes the rows that only hold a page's failed step, once no crash has followed. Idle pages could fill the table."
   @spec forget_old_steps() :: non_neg_integer()

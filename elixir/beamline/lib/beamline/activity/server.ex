@@ -4,7 +4,22 @@ defmodule Beamline.Activity.Server do
 
   use GenServer
 
-  alias Beamline.Activity.{Counts, Errors, Handler, Libraries, LogFilter, Reason, Requests, RouteName, Running, Tally}
+  require Logger
+
+  alias Beamline.Activity.{
+    Counts,
+    Errors,
+    Handler,
+    Libraries,
+    LogFilter,
+    Reason,
+    Requests,
+    Responses,
+    RouteName,
+    Running
+  }
+
+  alias Beamline.Activity.{Tally, Unreadable}
 
   @interval 1000
 
@@ -12,12 +27,24 @@ defmodule Beamline.Activity.Server do
   def init(spans) do
     Process.flag(:trap_exit, true)
     # Otherwise the first request would wait for the code server.
-    :code.ensure_modules_loaded([Counts, Errors, Handler, Libraries, Reason, Requests, RouteName, Running, Tally])
+    :code.ensure_modules_loaded([
+      Counts,
+      Errors,
+      Handler,
+      Libraries,
+      Reason,
+      Requests,
+      Responses,
+      RouteName,
+      Running,
+      Tally
+    ])
+
     :code.ensure_modules_loaded(Libraries.called_modules())
     # The processes of an earlier start may both have been killed.
     detach()
-    Enum.each([Counts, Errors, Handler, Requests, Running], & &1.create())
-    Enum.each(Libraries.running_repos(), &Handler.add_repo/1)
+    Enum.each([Counts, Errors, Handler, Requests, Responses, Running, Unreadable], & &1.create())
+    Enum.each(Libraries.running_repos(), &add_running_repo/1)
 
     {:ok,
      tick(%{spans: spans, telemetry?: Code.ensure_loaded?(:telemetry), attached: [], dead: MapSet.new(), timer: nil})}
@@ -37,10 +64,21 @@ defmodule Beamline.Activity.Server do
     LogFilter.detach()
   end
 
+  defp add_running_repo({repo, nil}) do
+    Logger.warning(
+      "Beamline.Activity cannot find the telemetry prefix of #{inspect(repo)}, so its queries are no steps; " <>
+        "start Beamline.Activity before the repo"
+    )
+  end
+
+  defp add_running_repo({_repo, prefix}), do: Handler.add_repo(prefix)
+
   defp tick(state) do
     if state.timer, do: Process.cancel_timer(state.timer)
     LogFilter.attach()
     Running.forget_old_steps()
+    Responses.forget_old()
+    Unreadable.log_new()
     attached = if state.telemetry?, do: Handler.attach(state.spans, state.attached), else: []
     dead = Handler.count_lost(state.dead)
     %{state | attached: attached, dead: dead, timer: Process.send_after(self(), :tick, @interval)}
