@@ -75,6 +75,15 @@ fn phoenix_answers_an_overload_with_503() {
 }
 
 #[test]
+fn tutorial_release_accepts_the_socket_of_its_page() {
+    const NAME: &str = "tutorial_release_accepts_the_socket_of_its_page";
+    if ["phoenix_live_view", "bandit"].iter().any(|library| elixir_libraries(NAME, library).is_none()) {
+        return;
+    }
+    Otp::Host.run(NAME, |otp| mix_test(otp, &["phoenix/release_test.exs"], false, 2));
+}
+
+#[test]
 fn heavy_ecto_migrates_sends_and_queries() {
     const NAME: &str = "heavy_ecto_migrates_sends_and_queries";
     if ["ecto_sql", "phoenix_live_view"].iter().any(|library| elixir_libraries(NAME, library).is_none()) {
