@@ -38,7 +38,8 @@
 //! read nothing for 100 ms, its messages are buffered, up to half of `Limits::queue_reserve` (large ones: half of
 //! `max_message`). Once that is full too and the node has read nothing for 2.5 s, it misses them.
 //! `beamline_pubsub_missed_total` counts those. An event that is not plain JSON needs a check on each node. A node
-//! whose check times out misses such events until it responds.
+//! whose check times out misses such events until it responds. If a channel's subscription has a form that Beamline
+//! does not know, such an event is an error. For other unknown subscribers it is sent, with one warning.
 //!
 //! A subscriber that reads slowly has a [queue](Subscription#slow-subscribers).
 

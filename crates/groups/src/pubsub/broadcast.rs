@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::future::poll_fn;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
 use std::task::Poll;
 
 use beamline_node::internal::gate;
@@ -17,8 +18,10 @@ use tokio::task::JoinSet;
 
 use crate::pubsub::channel::{self, CHANNEL_DISPATCHER};
 use crate::pubsub::handle::{Broadcast, PubSub, PubSubError};
+use crate::pubsub::serializers::{Trial, Verdict};
 
-/// The default dispatcher module on Elixir nodes, which sends the message unchanged to each subscriber.
+/// The default dispatcher module on Elixir nodes. It sends the message unchanged to each subscriber, except that from Phoenix
+/// 1.8.16 on, it encodes an event for a channel.
 pub(crate) const DISPATCHER: Atom = atom("Elixir.Phoenix.PubSub");
 
 impl PubSub {
@@ -82,7 +85,8 @@ impl PubSub {
     }
 
     /// Sends a message like [`broadcast`](PubSub::broadcast), with a custom dispatcher. Elixir nodes deliver the
-    /// message by calling that module's `dispatch/3`.
+    /// message by calling that module's `dispatch/3`. A channel event is only checked if that is one of Phoenix's own,
+    /// `Phoenix.PubSub` or `Phoenix.Channel.Server`.
     ///
     /// # Errors
     /// See [`broadcast`](PubSub::broadcast).
@@ -115,25 +119,36 @@ impl PubSub {
         message: &Term,
         dispatcher: &Atom,
     ) -> Result<Vec<NodeName>, PubSubError> {
-        if *dispatcher != CHANNEL_DISPATCHER || !channel::is_event(message) {
+        if ![CHANNEL_DISPATCHER, DISPATCHER].contains(dispatcher) || !channel::is_event(message) {
             return Ok(Vec::new());
         }
         let Err(reason) = channel::check(message) else { return Ok(Vec::new()) };
         let Some(name) = &self.inner.name else { return Ok(Vec::new()) };
         let (mut silent, responding): (Vec<_>, Vec<_>) = nodes.partition(|peer| self.inner.silent.contains(peer));
+        let trial = Arc::new(Trial {
+            pubsub: name.clone(),
+            topic: topic.to_owned(),
+            event: message.clone(),
+            dispatcher: dispatcher.clone(),
+        });
         let mut checks = JoinSet::new();
         for peer in responding {
             let node = self.inner.node.clone();
-            let name = name.clone();
-            let topic = topic.to_owned();
-            let message = message.clone();
-            checks.spawn(async move { (channel::is_rejected_by(&node, &peer, &name, &topic, &message).await, peer) });
+            let trial = Arc::clone(&trial);
+            checks.spawn(async move { (trial.run(&node, &peer).await, peer) });
         }
-        for (is_rejected, peer) in checks.join_all().await {
-            match is_rejected {
-                Some(true) => return Err(PubSubError::Payload { reason }),
-                Some(false) => {}
-                None => silent.push(peer),
+        for (verdict, peer) in checks.join_all().await {
+            match verdict {
+                Verdict::Safe => {}
+                Verdict::Unsafe => return Err(PubSubError::Payload { reason }),
+                Verdict::Unknown => self.inner.unchecked_warning.call_once(|| {
+                    tracing::warn!(
+                        %peer,
+                        "cannot tell which subscribers are channels, so an event that is not plain JSON is sent \
+                         unchecked; use broadcast_event for channels"
+                    );
+                }),
+                Verdict::NoAnswer => silent.push(peer),
             }
         }
         for peer in &silent {

@@ -1,25 +1,20 @@
 //! Events for Phoenix channels: `%Phoenix.Socket.Broadcast{}` structs, which need their own dispatcher.
 //!
-//! An Elixir node encodes an event inside its PubSub worker. If that raises, the worker loses its queued broadcasts for
-//! all topics, so no event may be sent that a channel's serializer would reject.
+//! An Elixir node encodes an event inside its PubSub worker. If that raises, Phoenix stops the topic's channels, and older
+//! releases lose the worker's queued broadcasts for all topics. So no event may be sent that a channel's serializer would reject.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
-use beamline_node::{CallError, Node};
-use beamline_proto::NodeName;
-use beamline_term::{Atom, Pid, Term, atom, term};
+use beamline_term::{Atom, Term, atom};
 
-/// The dispatcher that writes an event to the sockets. With any other, each channel calls its optional `handle_out/3`.
+/// The dispatcher that writes an event to the sockets. Before Phoenix 1.8.16, any other one makes each channel call its
+/// optional `handle_out/3`. Phoenix 1.8.19 still sends this one, and plans to remove it in 1.10.
 pub(crate) const CHANNEL_DISPATCHER: Atom = atom("Elixir.Phoenix.Channel.Server");
 
 const STRUCT: Atom = atom("Elixir.Phoenix.Socket.Broadcast");
 
 /// The longest topic or event name of a binary event, in bytes. The frame stores each length in one byte.
 const MAX_BINARY_NAME: usize = 255;
-
-/// The metadata of a channel's subscription: `{:fastlane, socket, serializer, intercepted_events}`.
-type Fastlane = (Atom, Term, Atom, Vec<Term>);
 
 /// Builds the struct of an event.
 pub(crate) fn event(topic: &str, event: &str, payload: Term) -> Term {
@@ -35,7 +30,7 @@ pub(crate) fn is_event(message: &Term) -> bool {
     message.as_map().and_then(|map| map.struct_name()) == Some(&STRUCT)
 }
 
-fn field<'a>(event: &'a Term, name: &str) -> Option<&'a Term> {
+pub(crate) fn field<'a>(event: &'a Term, name: &str) -> Option<&'a Term> {
     event.as_map()?.get_atom(name)
 }
 
@@ -94,41 +89,10 @@ pub(crate) fn check_json(term: &Term, name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns whether the channels that have joined `topic` on `peer` would fail to encode an event.
-///
-/// This runs their serializers in a temporary process. It reports no failure if the peer has no such channels or is not
-/// an Elixir node. Returns `None` if the peer does not answer the lookup of its channels.
-pub(crate) async fn is_rejected_by(
-    node: &Node,
-    peer: &NodeName,
-    pubsub: &Atom,
-    topic: &str,
-    event: &Term,
-) -> Option<bool> {
-    let pattern = term!({:fastlane, :"_", :"_", :"_"});
-    let lookup = node.call(peer, ("Elixir.Registry", "match"), (pubsub, topic, pattern));
-    let channels: Vec<(Pid, Fastlane)> = match lookup.await {
-        Err(CallError::Timeout { .. } | CallError::NotSent { .. }) => return None,
-        answer => answer.unwrap_or_default(),
-    };
-    let mut serializers = BTreeSet::new();
-    for (_channel, (_tag, _socket, serializer, intercepted)) in channels {
-        // A channel that intercepts the event receives the struct itself.
-        if !field(event, "event").is_some_and(|name| intercepted.contains(name)) {
-            serializers.insert(serializer);
-        }
-    }
-    for serializer in serializers {
-        let encoded = node.call::<Term>(peer, (serializer, atom("fastlane!")), (event,)).await;
-        if matches!(encoded, Err(CallError::Raised { .. } | CallError::Thrown { .. })) {
-            return Some(true);
-        }
-    }
-    Some(false)
-}
-
 #[cfg(test)]
 mod tests {
+    use beamline_term::term;
+
     use super::*;
 
     fn check_field(value: Term) -> Result<(), String> {

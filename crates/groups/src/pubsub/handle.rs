@@ -1,7 +1,7 @@
 //! The [`PubSub`] handle, its builder, its errors and the messages that it delivers.
 
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Once};
 
 use beamline_node::{Node, Pg, PgError, SendError};
 use beamline_term::codec::Decoder;
@@ -39,6 +39,8 @@ pub(crate) struct PubSubState {
     processes: Mutex<Vec<Pid>>,
     topics: Arc<Topics>,
     pub(crate) silent: Arc<SilentPeers>,
+    /// Guards the warning about subscribers that may be channels.
+    pub(crate) unchecked_warning: Once,
 }
 
 impl Drop for PubSubState {
@@ -225,6 +227,7 @@ impl PubSubBuilder {
             processes: Mutex::default(),
             topics,
             silent: Arc::default(),
+            unchecked_warning: Once::new(),
         });
         let mut workers = Vec::new();
         for group in &inner.pool {

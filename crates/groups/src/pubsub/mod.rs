@@ -8,6 +8,7 @@ mod handle;
 mod inbox;
 mod names;
 mod pool;
+mod serializers;
 mod silence;
 mod topics;
 

@@ -21,7 +21,7 @@ pub(crate) fn adapter(name: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Each name is the group that phoenix_pubsub 2.2.0 joins.
+    /// Each name is the group that phoenix_pubsub 2.2.0 and 2.4.1 join.
     #[test]
     fn derives_adapter_name_like_module_concat() {
         assert_eq!(adapter("MyApp.PubSub"), "Elixir.MyApp.PubSub.Adapter");

@@ -2,7 +2,7 @@
 //! cluster, and restarts workers that exit.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Once, Weak};
 use std::time::Duration;
 
 use beamline_node::{ErrorChain, LocalRegisterError, Pg, Process};
@@ -56,13 +56,20 @@ impl PubSubState {
     }
 }
 
-/// Delivers incoming broadcasts to local subscribers. Like Phoenix, it ignores other messages.
+/// Delivers incoming broadcasts to local subscribers. Like Phoenix, it ignores other messages. It reports the first, because
+/// a later phoenix_pubsub could change their form.
 async fn run_worker(mut me: Process, topics: Arc<CloseGuard>) {
     me.set_mailbox_limit(MAILBOX_LIMIT);
+    let warning = Once::new();
     while let Some(message) = me.receive().await {
         match Broadcast::parse(message.encoded()) {
             Some(broadcast) => topics.0.deliver(&broadcast),
-            None => tracing::debug!(bytes = message.len(), "PubSub worker ignored a message that is not a broadcast"),
+            None => warning.call_once(|| {
+                tracing::warn!(
+                    "PubSub ignores messages that it cannot read as a broadcast; check that topics are UTF-8, and that \
+                     Beamline supports the peers' phoenix_pubsub"
+                );
+            }),
         }
     }
 }

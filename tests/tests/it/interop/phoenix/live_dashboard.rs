@@ -63,7 +63,7 @@ fn real_dashboard_shows_a_rust_node() {
     });
 }
 
-/// The calls are those of phoenix_live_dashboard 0.8.7, and the patterns are what its pages need.
+/// The calls are those of phoenix_live_dashboard 0.8.7 and 0.9.1, and the patterns are what its pages need.
 #[test]
 fn answers_the_dashboards_calls_and_shows_data_only_with_the_observer() {
     Otp::Host.run("phoenix::live_dashboard::answers_the_dashboards_calls_and_shows_data_only_with_the_observer", |otp| {

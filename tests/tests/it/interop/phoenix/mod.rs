@@ -1,5 +1,6 @@
 //! PubSub, channels, Presence and LiveDashboard, with the real Phoenix and with messages that were recorded from it.
 
+mod channel_guard;
 mod live_dashboard;
 mod presence;
 mod upload;
@@ -151,8 +152,8 @@ fn real_channel_receives_json_and_binary_events() {
     });
 }
 
-/// The messages that `Endpoint.broadcast/3` of phoenix 1.8.1 and phoenix_pubsub 2.2.0 sent to another node, with the
-/// PubSub `:my_pubsub`.
+/// The messages that `Endpoint.broadcast/3` of phoenix 1.8.19 and phoenix_pubsub 2.4.1 sent to another node, with the
+/// PubSub `:my_pubsub`. Those of 1.8.1 and 2.2.0 are the same.
 const RECORDED: [&str; 2] = [
     r#"{:forward_to_local, "room:1", %{__struct__: Phoenix.Socket.Broadcast, event: "new",
         payload: %{id: 17, items: ["tea", nil, 1.5]}, topic: "room:1"}, Phoenix.Channel.Server}"#,
@@ -167,7 +168,7 @@ const STAND_IN: &str = r#"
     :ok = :pg.join(Phoenix.PubSub, group, self());
     defmodule Strict do def fastlane!(_event), do: raise(ArgumentError) end;
     {:ok, _} = Registry.start_link(keys: :duplicate, name: :my_pubsub);
-    {:ok, _} = Registry.register(:my_pubsub, "room:1", {:fastlane, self(), Strict, []})"#;
+    {:ok, _} = Registry.register(:my_pubsub, "room:1", [Phoenix.Channel.Server | {self(), Strict, []}])"#;
 
 #[test]
 fn channel_events_equal_the_recorded_ones() {
