@@ -34,6 +34,9 @@
 //! | a node drains, or drops its last handle | remove its entries at once |
 //! | a node crashes or is cut off | remove its entries after `down_period`, which is 30 s by default, and restore them if it returns |
 //!
+//! A tracker that starts before its VM has a name, as under `mix phx.server`, also takes part. If it restarts, its earlier
+//! entries stay for `down_period`.
+//!
 //! A node lists no entries of a node that it is not connected to. Elixir nodes that disagree on the members keep asking
 //! each other for their state.
 //!

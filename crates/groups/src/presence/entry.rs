@@ -35,7 +35,7 @@ impl Entry {
         Entry(Arc::new(Contents { serial, pid, topic: topic.into(), key, meta, size }))
     }
 
-    /// Returns the key: usually a string, or an integer if that is what was tracked.
+    /// Returns the key: usually a string. A plain `Phoenix.Tracker` and a Phoenix before 1.8.17 keep any term that was tracked.
     pub fn key(&self) -> &Term {
         &self.0.key
     }

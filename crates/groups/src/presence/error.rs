@@ -35,7 +35,7 @@ pub enum PresenceError {
     /// The metadata could not be serialized as a term.
     #[error("cannot encode the metadata")]
     Encode(#[from] beamline_term::serde::Error),
-    /// The entry could crash Phoenix, so it was not tracked.
+    /// Phoenix could not find or encode the entry, so it was not tracked.
     #[error("cannot track the entry: {reason}")]
     #[non_exhaustive]
     Invalid {

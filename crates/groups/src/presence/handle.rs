@@ -30,6 +30,11 @@ const FORGET_PERIOD: Duration = Duration::from_secs(20 * 60);
 
 const BROADCAST_PERIODS: std::ops::RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(3600);
 
+/// Converting the key would silently change what a plain tracker, or a Phoenix before 1.8.17, finds under it.
+const KEY_IS_NO_STRING: &str = "the key is not a string, and Phoenix.Presence only finds strings; pass \
+                                `key.to_string()`, or start the presence with `allow_any_term()` for a plain \
+                                Phoenix.Tracker";
+
 /// A handle to a presence on this node.
 ///
 /// Clones share the same presence. The node's entries leave when it drains, or once all clones, [`Tracked`] guards and
@@ -98,10 +103,10 @@ impl PresenceBuilder {
         self
     }
 
-    /// Allows keys and metadata that JSON cannot hold, such as tuples and pids.
+    /// Allows any term as a key, such as an integer, and metadata that JSON cannot hold, such as tuples and pids.
     ///
-    /// Use this only with Rust nodes and `Phoenix.Tracker`. `Phoenix.Presence` sends entries to browsers, and crashes on
-    /// one that it cannot encode.
+    /// Use this with Rust nodes and a plain `Phoenix.Tracker`, which keep a key as it is. `Phoenix.Presence` only finds keys
+    /// that are strings. It also sends entries to browsers, and crashes on one that it cannot encode.
     pub fn allow_any_term(mut self) -> PresenceBuilder {
         self.allows_any_term = true;
         self
@@ -160,8 +165,9 @@ impl Presence {
     /// next broadcast.
     ///
     /// # Errors
-    /// Fails unless `key` is a string or an integer, and `meta` is a struct or map that JSON can hold. Also fails if the node
-    /// is draining.
+    /// Fails unless `key` is a string, and `meta` is a struct or map that JSON can hold. `Phoenix.Presence` converts its own
+    /// keys to strings, so pass `id.to_string()` for a number. [`PresenceBuilder::allow_any_term`] lifts both rules.
+    /// Also fails if the node is draining.
     pub fn track(&self, topic: &str, key: impl Into<Term>, meta: &impl Serialize) -> Result<Tracked, PresenceError> {
         let identity = self.shard(topic).track(None, topic, self.check_key(key.into())?, &self.check_meta(meta)?)?;
         Ok(Tracked { presence: self.clone(), identity })
@@ -197,13 +203,18 @@ impl Presence {
         key: impl Into<Term>,
         meta: &impl Serialize,
     ) -> Result<(), PresenceError> {
-        let identity = Identity { pid: pid.clone(), topic: topic.to_owned(), key: key.into() };
+        let identity = Identity { pid: pid.clone(), topic: topic.to_owned(), key: self.check_key(key.into())? };
         self.shard(topic).update(&identity, &self.check_meta(meta)?)
     }
 
-    /// Removes a process's entry, if this node has it.
+    /// Removes a process's entry, if this node has it. For a key that [`track`](Presence::track) would reject, it logs an error.
     pub fn untrack(&self, pid: &Pid, topic: &str, key: impl Into<Term>) {
-        self.shard(topic).untrack(&Identity { pid: pid.clone(), topic: topic.to_owned(), key: key.into() });
+        let key = key.into();
+        if !self.allows_key(&key) {
+            tracing::error!(presence = self.0.name, "cannot untrack the entry: {KEY_IS_NO_STRING}");
+            return;
+        }
+        self.shard(topic).untrack(&Identity { pid: pid.clone(), topic: topic.to_owned(), key });
     }
 
     /// Returns the entries of a topic on all nodes, in the order in which this node learned of them. It sends no message.
@@ -223,12 +234,12 @@ impl Presence {
         &shards[Term::from(topic).phash2(shards.len() as u32) as usize]
     }
 
+    fn allows_key(&self, key: &Term) -> bool {
+        self.0.allows_any_term || key.as_str().is_some()
+    }
+
     fn check_key(&self, key: Term) -> Result<Term, PresenceError> {
-        let is_plain = key.as_str().is_some() || matches!(key, Term::Integer(_) | Term::BigInteger(_));
-        if !is_plain && !self.0.allows_any_term {
-            return Err(invalid("the key is not a string or an integer"));
-        }
-        Ok(key)
+        if self.allows_key(&key) { Ok(key) } else { Err(invalid(KEY_IS_NO_STRING)) }
     }
 
     fn check_meta(&self, meta: &impl Serialize) -> Result<Map, PresenceError> {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Once, Weak};
 use std::time::Duration;
 
 use crate::pubsub::{Broadcast, PubSub, Subscription, envelope};
@@ -31,6 +31,8 @@ pub(crate) struct Shard {
     /// The PubSub topic that this shard's replicas share.
     channel: String,
     state: Mutex<State>,
+    /// Guards the warning about messages in an unknown form.
+    unreadable_warning: Once,
     /// Ends the shard's task when it is dropped.
     _alive: oneshot::Sender<()>,
 }
@@ -64,7 +66,13 @@ impl Shard {
         };
         let messages = pubsub.subscribe(channel.clone());
         let (alive, dropped) = oneshot::channel();
-        let shard = Arc::new(Shard { pubsub: pubsub.clone(), channel, state: Mutex::new(state), _alive: alive });
+        let shard = Arc::new(Shard {
+            pubsub: pubsub.clone(),
+            channel,
+            state: Mutex::new(state),
+            unreadable_warning: Once::new(),
+            _alive: alive,
+        });
         let task = Task { shard: Arc::downgrade(&shard), messages, dropped };
         node.spawn_task(task.run(period, node.draining()));
         shard
@@ -200,9 +208,18 @@ impl Shard {
     }
 
     fn receive(&self, broadcast: &Broadcast) {
-        match broadcast.term().ok().as_ref().and_then(wire::parse) {
-            Some((sender, message)) => self.change(|state| state.tracker.receive(sender, message)),
-            None => tracing::debug!(shard = self.channel, "ignored a message that is not from a tracker"),
+        let parsed = broadcast.term().ok().as_ref().and_then(wire::parse);
+        if parsed.as_ref().is_none_or(|(_, message)| message.has_unreadable_entries()) {
+            self.unreadable_warning.call_once(|| {
+                tracing::warn!(
+                    shard = self.channel,
+                    "cannot read a tracker's message, so presences may be missing; check that topics are strings, and \
+                     that Beamline supports the peers' phoenix_pubsub"
+                );
+            });
+        }
+        if let Some((sender, message)) = parsed {
+            self.change(|state| state.tracker.receive(sender, message));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tests presences among in-process nodes, connected over real sockets.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -76,18 +77,18 @@ async fn other_node_follows_a_guard() {
 async fn entry_lives_as_long_as_its_process() {
     let (a, b) = pair().await;
     let pid = a.node.spawn(|_| std::future::pending());
-    a.presence.track_process(&pid, "room", 7, &IDLE).unwrap();
-    assert!(matches!(a.presence.track_process(&pid, "room", 7, &IDLE), Err(PresenceError::AlreadyTracked)));
-    assert!(matches!(b.presence.track_process(&pid, "room", 7, &IDLE), Err(PresenceError::Invalid { .. })));
-    a.presence.untrack(&pid, "room", 7);
-    assert!(matches!(a.presence.update(&pid, "room", 7, &IDLE), Err(PresenceError::NotTracked)));
-    a.presence.track_process(&pid, "room", 7, &IDLE).unwrap();
-    a.presence.update(&pid, "room", 7, &Status { unread: 2 }).unwrap();
+    a.presence.track_process(&pid, "room", "7", &IDLE).unwrap();
+    assert!(matches!(a.presence.track_process(&pid, "room", "7", &IDLE), Err(PresenceError::AlreadyTracked)));
+    assert!(matches!(b.presence.track_process(&pid, "room", "7", &IDLE), Err(PresenceError::Invalid { .. })));
+    a.presence.untrack(&pid, "room", "7");
+    assert!(matches!(a.presence.update(&pid, "room", "7", &IDLE), Err(PresenceError::NotTracked)));
+    a.presence.track_process(&pid, "room", "7", &IDLE).unwrap();
+    a.presence.update(&pid, "room", "7", &Status { unread: 2 }).unwrap();
     until("b lists the entry", || unread(&b.presence.list("room")) == [2]).await;
 
     a.node.send_exit(&pid, atom("kill"));
     until("the entry has left", || b.presence.list("room").is_empty()).await;
-    a.presence.track_process(&pid, "room", 7, &IDLE).unwrap();
+    a.presence.track_process(&pid, "room", "7", &IDLE).unwrap();
     until("a dead process's entry has left", || a.presence.list("room").is_empty()).await;
 }
 
@@ -160,6 +161,70 @@ async fn rejects_what_phoenix_could_not_encode() {
     let tracker = Presence::builder(&a.pubsub, "tracker").allow_any_term().start().unwrap();
     assert!(tracker.track("room", (1, 2), &pair).is_ok());
     assert!(tracker.track("room", 1, &[1, 2]).is_err());
+}
+
+#[tokio::test]
+async fn key_that_is_no_string_is_an_error_with_advice() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let _log = test_support::subscribe(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+    let a = start("a", &own_epmd(), Visibility::Visible).await;
+    let pid = a.node.spawn(|_| std::future::pending());
+    a.presence.track_process(&pid, "room", "42", &IDLE).unwrap();
+    let keys = [term!(42), u64::MAX.into(), term!(:ada), term!(~c"42")];
+    for key in &keys {
+        for result in [
+            a.presence.track("room", key.clone(), &IDLE).map(drop),
+            a.presence.track_process(&pid, "room", key.clone(), &IDLE),
+            a.presence.update(&pid, "room", key.clone(), &IDLE),
+        ] {
+            assert_matches!(result, Err(PresenceError::Invalid { reason, .. }) if reason.contains("`key.to_string()`"));
+        }
+        a.presence.untrack(&pid, "room", key.clone());
+    }
+    assert_eq!(a.presence.list("room").len(), 1);
+    let log = std::fs::read_to_string(&file).unwrap();
+    assert_eq!(log.matches("cannot untrack the entry: the key is not a string").count(), keys.len(), "{log}");
+
+    let tracker = Presence::builder(&a.pubsub, "tracker").allow_any_term().start().unwrap();
+    tracker.track_process(&pid, "room", 42, &IDLE).unwrap();
+    tracker.update(&pid, "room", 42, &Status { unread: 1 }).unwrap();
+    assert_eq!(tracker.list("room")[0].key(), &term!(42));
+    tracker.untrack(&pid, "room", 42);
+    assert!(tracker.list("room").is_empty());
+}
+
+#[tokio::test]
+async fn messages_in_an_unknown_form_are_reported_once() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let _log = test_support::subscribe(tracing_subscriber::fmt().with_writer(file.reopen().unwrap()).finish());
+    let a = start("a", &own_epmd(), Visibility::Visible).await;
+    let presences = ["new_message", "new_entry"].map(|name| Presence::new(&a.pubsub, name).unwrap());
+    let pid = a.node.spawn(|_| std::future::pending());
+    let replica = || term!({:"b@host", 1});
+    let reply = |counter: i64, entry: Term| {
+        let context = Term::map([(replica(), counter.into())]);
+        let values = Term::map([((replica(), counter).into(), entry)]);
+        term!({:pub, :transfer_ack, nil, (replica()), {%{context: context}, values}})
+    };
+    let worker = atom("Elixir.App.PubSub.Adapter");
+    let forward = |name: &str, message: Term| term!({:forward_to_local, (format!("phx_presence:{name}_shard0")), message, Elixir.Phoenix.PubSub});
+    for _ in 0..2 {
+        for message in [
+            term!({:forward_to_local, "room", :message, Elixir.Phoenix.PubSub, []}),
+            forward("new_message", term!({:pub, :heartbeat, (replica())})),
+            forward("new_entry", reply(1, term!(%{topic: "room"}))),
+        ] {
+            a.node.send((worker.clone(), a.node.name()), &message).await.unwrap();
+        }
+    }
+    for name in ["new_message", "new_entry"] {
+        let message = forward(name, reply(2, term!({(pid.clone()), "room", "ada", %{}})));
+        a.node.send((worker.clone(), a.node.name()), &message).await.unwrap();
+    }
+    until("the last messages have arrived", || presences.iter().all(|it| it.list("room").len() == 1)).await;
+    let log = std::fs::read_to_string(&file).unwrap();
+    assert_eq!(log.matches("cannot read as a broadcast").count(), 1, "{log}");
+    assert_eq!(log.matches("cannot read a tracker's message").count(), 2, "{log}");
 }
 
 #[tokio::test]

@@ -16,7 +16,7 @@ use beamline_term::{Atom, Map, Pid, Term};
 
 use self::own::Own;
 use self::remote::Remote;
-use self::wire::{Message, Replica, State, Tag};
+use self::wire::{Message, Replica, State, Tag, UNNAMED};
 use super::entry::Entry;
 
 /// The size of this replica's entries. They must fit into one message.
@@ -49,11 +49,31 @@ pub(crate) enum Output {
 #[derive(Debug)]
 pub(crate) struct Full;
 
+/// The place of a replica among the others. A new run replaces the previous one in its place.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Node(Atom),
+    /// Several VMs can have unnamed replicas, so each run has a place of its own.
+    Unnamed {
+        version: i64,
+    },
+}
+
+impl Place {
+    fn of(replica: &Replica) -> Place {
+        if replica.node == UNNAMED {
+            Place::Unnamed { version: replica.version }
+        } else {
+            Place::Node(replica.node.clone())
+        }
+    }
+}
+
 pub(crate) struct Tracker {
     me: Replica,
     timeouts: Timeouts,
     own: Own,
-    remotes: BTreeMap<Atom, Remote>,
+    remotes: BTreeMap<Place, Remote>,
     remote_bytes: usize,
     max_remote_bytes: usize,
     /// The number of entries that were ever created.
@@ -155,7 +175,13 @@ impl Tracker {
     }
 
     fn request(&mut self, node: Atom, known: Option<(Replica, Option<Tag>)>) {
-        self.outputs.push(Output::Send(node, Message::TransferRequest { reference: Term::atom("nil"), known }));
+        self.send(node, Message::TransferRequest { reference: Term::atom("nil"), known });
+    }
+
+    /// Sends a request or a reply. Nothing shows which node has an unnamed replica, so all get its messages. That does
+    /// no harm, because any replica may be asked for its state, and can merge ours.
+    fn send(&mut self, node: Atom, message: Message) {
+        self.outputs.push(if node == UNNAMED { Output::Broadcast(message) } else { Output::Send(node, message) });
     }
 
     /// Records that ticks were left out, because the node was busy or paused. They only count towards its own next heartbeat.
@@ -174,19 +200,19 @@ impl Tracker {
         }
         let mut forgotten = Vec::new();
         let mut requests = Vec::new();
-        for (node, remote) in &mut self.remotes {
+        for (place, remote) in &mut self.remotes {
             remote.tick();
             if remote.is_up && remote.silent_ticks > self.timeouts.down {
                 remote.is_up = false;
                 self.outputs.extend(remote.entries.values().cloned().map(Output::Left));
             }
             if remote.silent_ticks > self.timeouts.forget {
-                forgotten.push(node.clone());
+                forgotten.push(place.clone());
             }
             requests.extend(remote.next_request());
         }
-        for node in forgotten {
-            self.forget(&node);
+        for place in forgotten {
+            self.forget(&place);
         }
         for (replica, counter) in requests {
             self.request(replica.node.clone(), Some((replica, counter)));
@@ -203,12 +229,13 @@ impl Tracker {
             Message::TransferRequest { reference, .. } => {
                 if !self.is_closed && self.answered.len() < MAX_REPLICAS && self.answered.insert(sender.clone()) {
                     let reply = Message::TransferReply { reference, state: self.own.whole_state() };
-                    self.outputs.push(Output::Send(sender.node, reply));
+                    self.send(sender.node, reply);
                 }
             }
             Message::Shutdown => {
-                if self.remotes.get(&sender.node).is_some_and(|remote| remote.replica == sender) {
-                    self.forget(&sender.node);
+                let place = Place::of(&sender);
+                if self.remotes.get(&place).is_some_and(|remote| remote.replica == sender) {
+                    self.forget(&place);
                 }
             }
         }
@@ -216,15 +243,16 @@ impl Tracker {
 
     fn merge(&mut self, sender: Replica, counter: Option<Tag>, state: State) {
         let node = sender.node.clone();
-        if self.remotes.get(&node).is_none_or(|remote| remote.replica != sender) {
-            self.forget(&node);
+        let place = Place::of(&sender);
+        if self.remotes.get(&place).is_none_or(|remote| remote.replica != sender) {
+            self.forget(&place);
             if self.remotes.len() >= MAX_REPLICAS {
                 return self.outputs.push(Output::Ignored(1));
             }
             // A new replica would otherwise not learn of this one until the next regular heartbeat.
             self.ticks_until_heartbeat = 0;
         }
-        let remote = self.remotes.entry(node.clone()).or_insert_with(|| Remote::new(sender));
+        let remote = self.remotes.entry(place).or_insert_with(|| Remote::new(sender));
         remote.silent_ticks = 0;
         if let Some(counter) = counter {
             remote.announce(counter);
@@ -256,8 +284,8 @@ impl Tracker {
         }
     }
 
-    fn forget(&mut self, node: &Atom) {
-        let Some(remote) = self.remotes.remove(node) else { return };
+    fn forget(&mut self, place: &Place) {
+        let Some(remote) = self.remotes.remove(place) else { return };
         self.remote_bytes -= remote.entries.values().map(Entry::size).sum::<usize>();
         if remote.is_up {
             self.outputs.extend(remote.entries.into_values().map(Output::Left));

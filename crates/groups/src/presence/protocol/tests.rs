@@ -176,7 +176,31 @@ fn closed_replica_leaves_at_once_and_stays_away() {
     cluster.run(1);
     assert_eq!(cluster.counts(), [1; 3]);
     cluster.run(TIMEOUTS.down);
-    assert!(!cluster.members[2].tracker.remotes.contains_key(&atom(NODES[0])));
+    assert!(!cluster.members[2].tracker.remotes.contains_key(&Place::Node(atom(NODES[0]))));
+}
+
+#[test]
+fn replicas_that_started_before_their_nodes_had_names_are_followed() {
+    for unnamed in 1..=2 {
+        let mut cluster = Cluster::new();
+        for (version, member) in (1..).zip(&mut cluster.members[1..=unnamed]) {
+            member.tracker = Tracker::new(Replica { node: atom("nonode@nohost"), version }, TIMEOUTS);
+        }
+        // Nobody hears of the first entries, so only a transfer brings them.
+        for index in 0..3 {
+            cluster.join(index, None);
+            cluster.act(index, Tracker::tick);
+        }
+        cluster.in_flight.clear();
+        cluster.join(1, None);
+        cluster.run(TIMEOUTS.down);
+        for _ in 0..TIMEOUTS.down {
+            cluster.run(1);
+            assert_eq!(cluster.counts()[0], 4);
+        }
+        let keys: BTreeSet<Term> = cluster.members[1].view().into_iter().map(|(key, _)| key).collect();
+        assert!(keys.contains(&1.into()), "an unnamed replica should get its reply");
+    }
 }
 
 #[test]
@@ -243,8 +267,11 @@ fn repeated_requests_get_one_reply_per_tick() {
     assert_eq!(cluster.in_flight.len(), 1);
 }
 
-fn recorded(name: &str) -> Term {
-    let mut lines = include_str!("recorded.txt").lines();
+/// The messages of phoenix_pubsub 2.4.1 and 2.2.0.
+const RECORDINGS: [&str; 2] = [include_str!("recorded.txt"), include_str!("recorded_2_2.txt")];
+
+fn recorded(recording: &str, name: &str) -> Term {
+    let mut lines = recording.lines();
     let hex = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).expect("a recorded message");
     let byte = |start| u8::from_str_radix(&hex[start..start + 2], 16).expect("two digits");
     Term::decode(&(0..hex.len()).step_by(2).map(byte).collect()).expect("a term")
@@ -261,21 +288,25 @@ fn follows_the_messages_of_phoenix() {
         ("join empty full_reply", vec![1]),
         ("join shutdown", vec![]),
     ] {
-        let mut cluster = Cluster::new();
-        for name in messages.split(' ') {
-            cluster.deliver((0, recorded(name)));
+        for recording in RECORDINGS {
+            let mut cluster = Cluster::new();
+            for name in messages.split(' ') {
+                cluster.deliver((0, recorded(recording, name)));
+            }
+            let version = |entry: &Entry| entry.meta_term().as_map()?.get_atom("version")?.as_i64();
+            let versions: Vec<i64> = cluster.members[0].listed.values().filter_map(version).collect();
+            assert_eq!(versions, expected, "{messages}");
         }
-        let version = |entry: &Entry| entry.meta_term().as_map()?.get_atom("version")?.as_i64();
-        let versions: Vec<i64> = cluster.members[0].listed.values().filter_map(version).collect();
-        assert_eq!(versions, expected, "{messages}");
     }
 }
 
 #[test]
 fn writes_messages_like_phoenix() {
-    for name in ["join", "update", "empty", "shutdown"] {
-        let (sender, message) = wire::parse(&recorded(name)).expect("a valid message");
-        // Printing leaves out the `version` that Elixir 1.14 has in a `MapSet`.
-        assert_eq!(wire::encode(&sender, message).to_string(), recorded(name).to_string());
+    for recording in RECORDINGS {
+        for name in ["join", "update", "empty", "shutdown"] {
+            let (sender, message) = wire::parse(&recorded(recording, name)).expect("a valid message");
+            // Printing leaves out the `version` that Elixir 1.14 has in a `MapSet`.
+            assert_eq!(wire::encode(&sender, message).to_string(), recorded(recording, name).to_string());
+        }
     }
 }

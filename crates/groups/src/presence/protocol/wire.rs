@@ -1,4 +1,4 @@
-//! The messages of `Phoenix.Tracker`, as phoenix_pubsub 2.0 to 2.2 sends them.
+//! The messages of `Phoenix.Tracker`, as phoenix_pubsub 2.0 to 2.4 sends them.
 //!
 //! A malformed message crashes an Elixir shard, and with it every process that the shard tracks. So only this file builds
 //! messages, from values whose types admit nothing else. Parsing keeps only what a replica says about itself.
@@ -6,6 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use beamline_term::{Atom, Map, Pid, Term, atom};
+
+/// The name that a replica keeps for good if it starts before its VM has a name, as under `mix phx.server`.
+pub(crate) const UNNAMED: Atom = atom("nonode@nohost");
 
 /// One run of a shard on one node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,6 +64,17 @@ pub(crate) enum Message {
         state: State,
     },
     Shutdown,
+}
+
+impl Message {
+    pub(crate) fn has_unreadable_entries(&self) -> bool {
+        match self {
+            Message::Heartbeat { delta: Some(state), .. } | Message::TransferReply { state, .. } => {
+                state.values.values().any(Option::is_none)
+            }
+            _ => false,
+        }
+    }
 }
 
 impl Replica {

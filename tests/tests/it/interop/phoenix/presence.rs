@@ -166,14 +166,39 @@ fn shares_entries_with_real_trackers_of_ten_shards() {
 }
 
 #[test]
+fn shares_entries_with_a_real_tracker_that_started_before_its_vm_had_a_name() {
+    let test = "phoenix::presence::shares_entries_with_a_real_tracker_that_started_before_its_vm_had_a_name";
+    let options =
+        Options { pool_size: 1, broadcast_period: Duration::from_millis(100), down_period: Duration::from_secs(5) };
+    let Some(folder) = elixir_libraries(test, "phoenix_pubsub") else { return };
+    Otp::Host.run(test, |otp| {
+        let runtime = Runtime::new().expect("a runtime");
+        let epmd = Epmd::beamline();
+        let mut beam = Beam::start(otp, &unique("shop"), epmd.port(), "secret");
+        run_script(&mut beam, &folder, "tracker.exs");
+        beam.eval(&format!(
+            r#"Online.start(adapter: Unnamed, broadcast_period: 100, down_period: 5000); Online.join("early", {ROOMS})"#
+        ));
+        // The delta goes out while nobody can receive it.
+        beam.eval_until("Phoenix.Tracker.State.has_delta?(:sys.get_state(Online_shard0).presences)", "false");
+        let member = Member::start(&runtime, &epmd, Visibility::Hidden, options);
+        let _bot = member.join("bot");
+        member.connect(&runtime, beam.name());
+        beam.eval(&format!(r#"Online.join("late", {ROOMS})"#));
+        agree(&mut [beam], &[&member], "bot=0 early=0 late=0");
+    });
+}
+
+#[test]
 fn real_channel_gets_presence_diffs() {
     with_real_channel("phoenix::presence::real_channel_gets_presence_diffs", |fixture, browser| {
         fixture.beam.eval("defmodule Who do use Phoenix.Presence, otp_app: :shop, pubsub_server: :my_pubsub end; :ok");
         fixture.beam.eval("{:ok, _} = Supervisor.start_link([Who], strategy: :one_for_one, max_restarts: 0)");
         let presence = Presence::new(&fixture.pubsub, "Who").expect("valid options");
-        let _ada = presence.track("room:1", 17, &Meta { version: 3 }).expect("a valid entry");
+        let _ada = presence.track("room:1", "17", &Meta { version: 3 }).expect("a valid entry");
         let (event, joined) = browser.event();
         assert_eq!((event, &joined["joins"]["17"]["metas"][0]["version"]), (json!("presence_diff"), &json!(3)));
+        assert_eq!(fixture.beam.eval(r#"length(Who.get_by_key("room:1", "17").metas)"#), "1");
 
         // The entry leaves long before the down period of 30 s.
         let started = std::time::Instant::now();
@@ -203,7 +228,7 @@ fn long_shares_100_000_entries() {
         let mut count = 0;
         for total in [10_000, 50_000, 100_000] {
             for key in count..total {
-                entries.push(member.presence.track("rust", key, &Meta { version: 0 }).expect("a valid entry"));
+                entries.push(member.presence.track("rust", key.to_string(), &Meta { version: 0 }).expect("a valid entry"));
             }
             beam.eval_until(r#"length(Phoenix.Tracker.list(Online, "rust"))"#, &total.to_string());
             beam.eval(&format!(

@@ -3,14 +3,23 @@
 {:ok, _} = Application.ensure_all_started(:phoenix_pubsub)
 Logger.configure(level: :warning)
 
+# The default adapter, with the name that it reports while a VM has none.
+defmodule Unnamed do
+  def node_name(_adapter), do: :nonode@nohost
+  defdelegate child_spec(options), to: Phoenix.PubSub.PG2
+  defdelegate broadcast(adapter, topic, message, dispatcher), to: Phoenix.PubSub.PG2
+  defdelegate direct_broadcast(adapter, node, topic, message, dispatcher), to: Phoenix.PubSub.PG2
+end
+
 defmodule Online do
   use Phoenix.Tracker
 
   def start(options) do
+    {adapter, options} = Keyword.pop(options, :adapter, Phoenix.PubSub.PG2)
     options = [name: Online, pubsub_server: :my_pubsub] ++ options
 
     children = [
-      {Phoenix.PubSub, name: :my_pubsub},
+      {Phoenix.PubSub, name: :my_pubsub, adapter: adapter},
       %{id: Online, start: {Phoenix.Tracker, :start_link, [Online, [], options]}}
     ]
 
