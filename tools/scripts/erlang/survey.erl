@@ -34,8 +34,12 @@ fun(Tool, Names, Timeout) ->
 
     %% Both libraries accept a regex, or a string that is either the whole name or a regex.
     Matching = fun(Name, Patterns) ->
-        [Source || #{source := Source, re_pattern := Regex} <- Patterns, Matches(Name, Regex)] ++
-            [Text || Text <- Patterns, is_binary(Text), Text =:= Name orelse Matches(Name, Text)]
+        Match = fun
+            (#{source := Source, re_pattern := Regex}) -> [Source || Matches(Name, Regex)];
+            (Text) when is_binary(Text) -> [Text || Text =:= Name orelse Matches(Name, Text)];
+            (_) -> throw(unrecognised)
+        end,
+        lists:flatmap(Match, Patterns)
     end,
 
     %% In both libraries, a list of included names overrides the excluded ones.
@@ -78,6 +82,13 @@ fun(Tool, Names, Timeout) ->
     end,
 
     Libring = fun() ->
+        true = erlang:module_loaded('Elixir.HashRing.Worker'),
+        %% Before 1.8, a ring starts with every connected node, whatever its node type.
+        StartsWithConnected =
+            case application:get_key(libring, vsn) of
+                {ok, Version} -> Matches(Version, <<"^(0|1\\.[0-7])\\.">>);
+                undefined -> true
+            end,
         Each(libring, Registered("libring_", ""), fun(Name, Text) ->
             Server = binary_to_existing_atom(<<"libring_", Text/binary>>),
             %% Older versions have no table, and other defaults.
@@ -98,7 +109,10 @@ fun(Tool, Names, Timeout) ->
                 Off when Off =:= false; Off =:= nil -> [];
                 _ ->
                     Ring(
-                        #{library => libring, name => Name, node_type => Type, starts_with_connected => true},
+                        #{
+                            library => libring, name => Name, node_type => Type,
+                            starts_with_connected => StartsWithConnected
+                        },
                         proplists:get_value(node_whitelist, Options, []),
                         proplists:get_value(node_blacklist, Options)
                     )
@@ -108,18 +122,33 @@ fun(Tool, Names, Timeout) ->
 
     %% The table has a `cache` record for each cache. The position of its `router` record depends on the version.
     Cachex = fun() ->
-        ets:info(cachex_overseer_table, size) =< MaxRegistered orelse throw(too_many),
-        Spec = [
-            {{'$1', '$2'}, [{'=:=', {element, 3, Router}, 'Elixir.Cachex.Router.Ring'}],
-                [{{'$1', {element, 2, Router}}}]}
-         || Position <- lists:seq(2, 20), Router <- [{element, Position, '$2'}]
-        ],
-        Caches =
-            case ets:select(cachex_overseer_table, Spec, MaxItems + 1) of
+        Size = ets:info(cachex_overseer_table, size),
+        true = is_integer(Size),
+        Size =< MaxRegistered orelse throw(too_many),
+        Select = fun(Spec, Limit) ->
+            case ets:select(cachex_overseer_table, Spec, Limit) of
                 {Found, _} -> Found;
                 '$end_of_table' -> []
+            end
+        end,
+        Routers = [{element, Position, '$2'} || Position <- lists:seq(2, 20)],
+        IsRing = [
+            {{'$1', '$2'}, [{'=:=', {element, 3, Router}, 'Elixir.Cachex.Router.Ring'}],
+                [{{'$1', {element, 2, Router}}}]}
+         || Router <- Routers
+        ],
+        HasRouter = [
+            {{'_', '$2'}, [{'=:=', {element, 1, Router}, router}, {is_atom, {element, 3, Router}}], [[]]}
+         || Router <- Routers
+        ],
+        %% Cachex 3 has no routers. In a later one, a cache without that record has a form that we do not know.
+        Unknown =
+            case erlang:module_loaded('Elixir.Cachex.Router.Ring') of
+                true -> lists:append(Select(HasRouter ++ [{{'$1', '_'}, [], [[{{'$1', unknown}}]]}], MaxRegistered));
+                false -> []
             end,
-        Each(cachex, Caches, fun(Name, Options) ->
+        Caches = Select(IsRing, MaxItems + 1) ++ Unknown,
+        Each(cachex, Caches, fun(Name, Options) when is_list(Options) ->
             %% Cachex replaces an invalid option with its default.
             Option = fun(Key, IsValid, Default) ->
                 Value = proplists:get_value(Key, Options),
@@ -139,7 +168,11 @@ fun(Tool, Names, Timeout) ->
         end)
     end,
 
+    HordeModules = case application:get_key(horde, modules) of {ok, Modules} -> Modules; undefined -> [] end,
+    HordeHasChanged = HordeModules =/= [] andalso not lists:member('Elixir.Horde.DynamicSupervisorImpl', HordeModules),
+
     Horde = fun() ->
+        false = HordeHasChanged,
         Each(horde, Registered("", ".ProcessesSupervisor"), fun(Name, Text) ->
             Pid = whereis(binary_to_existing_atom(<<Text/binary, ".Supervisor">>)),
             'Elixir.Horde.DynamicSupervisor' = Supervisor(Pid),
@@ -157,10 +190,13 @@ fun(Tool, Names, Timeout) ->
     end,
 
     Survey = fun() ->
+        %% A library that has renamed what we look for is still noticed by its public names, and counts as unrecognised.
+        IsLoaded = fun(Candidates) -> lists:any(fun erlang:module_loaded/1, Candidates) end,
+        HasCaches = ets:whereis(cachex_overseer_table) =/= undefined,
         Libraries = [
-            {libring, erlang:module_loaded('Elixir.HashRing.Worker'), Libring},
-            {cachex, ets:whereis(cachex_overseer_table) =/= undefined, Cachex},
-            {horde, erlang:module_loaded('Elixir.Horde.DynamicSupervisorImpl'), Horde}
+            {libring, IsLoaded(['Elixir.HashRing.Worker', 'Elixir.HashRing.Managed']), Libring},
+            {cachex, HasCaches orelse IsLoaded(['Elixir.Cachex.Router.Ring']), Cachex},
+            {horde, HordeHasChanged orelse IsLoaded(['Elixir.Horde.DynamicSupervisorImpl']), Horde}
         ],
         Results = [
             Result

@@ -5,7 +5,7 @@ use whole_clusters::{Beam, Epmd, Otp, Program, for_each_otp, unique};
 
 use super::{run, start_real, start_recorded, with_real_libraries};
 
-for_each_otp!(reports_recorded_libraries; long: reports_what_it_cannot_check, stops_when_the_doctor_exits);
+for_each_otp!(reports_recorded_libraries, reports_forms_that_it_does_not_know; long: reports_what_it_cannot_check, stops_when_the_doctor_exits);
 
 const RUST_NODE: &str = "resizer@127.0.0.1";
 
@@ -29,7 +29,44 @@ fn findings(epmd: &Epmd, beam: &Beam) -> Vec<String> {
 
 fn reports_recorded_libraries(otp: Otp) {
     let epmd = Epmd::beamline();
-    reports_harmful_options(&epmd, start_recorded(otp, &epmd));
+    for version in ["1.7.0", "1.8.0"] {
+        let mut beam = start_recorded(otp, &epmd);
+        beam.eval(&format!(":ok = :application.load({{:application, :libring, vsn: ~c{version:?}}})"));
+        reports_harmful_options(&epmd, beam);
+    }
+}
+
+/// Returns whether the node's libring starts a ring only with the nodes of its `:node_type`.
+fn applies_node_type_at_start(beam: &mut Beam) -> bool {
+    beam.eval(r#"Version.match?(to_string(Application.spec(:libring, :vsn)), ">= 1.8.0")"#) == "true"
+}
+
+fn reports_forms_that_it_does_not_know(otp: Otp) {
+    let epmd = Epmd::beamline();
+    let mut beam = start_recorded(otp, &epmd);
+    let assert_unchecked = |beam: &Beam, subjects: &[&str]| {
+        let found = findings(&epmd, beam);
+        assert_eq!(found.len(), subjects.len(), "{found:?}");
+        for (line, subject) in found.iter().zip(subjects) {
+            assert!(line.starts_with(&format!("BL633 cannot check {subject}: the options are not where")), "{line}");
+        }
+    };
+    // Cachex 3 has no routers.
+    beam.eval(":ets.insert(:cachex_overseer_table, {:pages, {:cache, :pages, %{router: Cachex.Router.Ring}}})");
+    assert_unchecked(&beam, &[]);
+    beam.eval(
+        r#"defmodule Cachex.Router.Ring do end;
+        Rings.libring(:users, monitor_nodes: true, node_whitelist: [%{__struct__: Regex, compiled: "res"}])"#,
+    );
+    assert_unchecked(&beam, &["the Cachex cache :pages", "the libring ring :users"]);
+    beam.eval(
+        ":ets.rename(:cachex_overseer_table, :caches);
+        defmodule HashRing.Managed do end;
+        true = :code.delete(HashRing.Worker);
+        true = :code.delete(Horde.DynamicSupervisorImpl);
+        :ok = :application.load({:application, :horde, modules: [Horde.DynamicSupervisor]})",
+    );
+    assert_unchecked(&beam, &["all Cachex caches", "all Horde supervisors", "all libring rings"]);
 }
 
 #[test]
@@ -68,6 +105,7 @@ fn reports_harmful_options(epmd: &Epmd, mut beam: Beam) {
     let list = "[~r/^remsh.*$/, ~r/^rem-.*$/, ~r/^resizer@/]";
     let hide = "leave the Rust node at its default visibility, `rust-only`";
     let keys = format!("would give keys to {RUST_NODE}");
+    let hide_from_own = if applies_node_type_at_start(&mut beam) { format!(" | {hide}") } else { String::new() };
     let expected = [
         format!(
             "BL631 the Cachex cache :pages {keys} | set `monitor_excludes: {list}` | set `monitor_type: :visible, \
@@ -78,7 +116,7 @@ fn reports_harmful_options(epmd: &Epmd, mut beam: Beam) {
             "BL631 the libring ring :custom {keys} and Beamline's tools | add `~r/^resizer@/, ~r/^rem-/` to \
              node_blacklist"
         ),
-        format!("BL631 the libring ring :own {keys} | set `node_blacklist: {list}`"),
+        format!("BL631 the libring ring :own {keys}{hide_from_own} | set `node_blacklist: {list}`"),
         format!("BL631 the libring ring :users {keys} | set `node_blacklist: {list}`"),
         format!(
             "BL631 the libring ring :wide {keys} | narrow node_whitelist, so that ~r/^(shop|res)/ does not match \
@@ -122,10 +160,12 @@ fn printed_options_keep_a_hidden_rust_node_out() {
         beam.eval_until(&format!("Node.connect(:{RUST_NODE:?})"), "true");
         beam.eval_until(&owns_keys(":libring", "users"), "true");
         beam.eval_until(&owns_keys(":cachex", "pages"), "true");
-        // These rings start while the node is connected, as after a restart. The node type alone does not help them.
+        // These rings start while the node is connected, as after a restart. The node type alone does not help them
+        // before libring 1.8.
         start_fixed(&mut beam, "late");
         beam.eval("Rings.libring(:typed, monitor_nodes: true, node_type: :visible)");
-        assert_eq!(beam.eval(&owns_keys(":libring", "typed")), "true");
+        let is_kept_out = applies_node_type_at_start(&mut beam);
+        assert_eq!(beam.eval(&owns_keys(":libring", "typed")), (!is_kept_out).to_string());
         for prefix in ["early", "late"] {
             for (index, (library, options)) in fixed.iter().enumerate() {
                 assert_eq!(beam.eval(&owns_keys(library, &format!("{prefix}{index}"))), "false", "{prefix}: {options}");

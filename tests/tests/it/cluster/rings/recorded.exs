@@ -1,5 +1,5 @@
 # Stands in for the libraries, with the names, child specifications and table rows that were recorded from libring
-# 1.7.0, Cachex 4.1.1 and Horde 0.10.0. real.exs has the same functions.
+# 1.7.0 and 1.8.0, Cachex 4.1.1 and Horde 0.10.0. real.exs has the same functions.
 defmodule HashRing.Worker do
   def child_spec(options), do: %{id: __MODULE__, start: {__MODULE__, :start_link, [options]}}
 

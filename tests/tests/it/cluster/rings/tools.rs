@@ -67,7 +67,7 @@ fn connect_every_tool(epmd: &Epmd, beam: &mut Beam, mut check: impl FnMut(&mut B
 fn rings_skip_the_name_of_every_tool(otp: Otp) {
     let epmd = Epmd::beamline();
     let mut beam = Beam::start(otp, &unique("shop"), epmd.port(), "c");
-    // The default patterns of libring 1.7.0 and Cachex 4.1.1.
+    // The default patterns of libring 1.7.0 and 1.8.0, and of Cachex 4.1.1.
     beam.eval(
         "skipped = [~r/^remsh.*$/, ~r/^rem-.*$/];
          watcher = spawn(fn -> :net_kernel.monitor_nodes(true, node_type: :all); Process.sleep(:infinity) end);

@@ -45,7 +45,7 @@ pub(super) fn finding(ring: &Ring, tool: &NodeName) -> Option<Finding> {
         Filter::Excludes => format!("add `{patterns}` to {excludes}"),
         Filter::Includes => format!("narrow {includes}, so that {}", narrowings.join(" and ")),
     });
-    // libring has no equivalent, because it always starts with every connected node.
+    // Before 1.8, libring has no equivalent, because it starts with every connected node.
     if ring.library == Library::Cachex && !skips_hidden {
         finding = finding.fix(format!("set `monitor_type: :visible, nodes: [node() | Node.list()]`, and {RUST_ONLY}"));
     }

@@ -31,7 +31,7 @@ pub(super) struct Ring {
     pub(super) library: Library,
     pub(super) name: Atom,
     pub(super) node_type: NodeType,
-    /// Whether the ring starts with all connected nodes. Neither library applies the node type to those.
+    /// Whether the ring starts with all connected nodes, whatever its node type.
     pub(super) starts_with_connected: bool,
     pub(super) filter: Filter,
     /// The names that pass the filter, each with the pattern that includes it, or an empty one.
