@@ -1,7 +1,7 @@
 //! Runs the user's `ssh`, `docker` or command for a shell, and cleans up after them.
 //!
-//! Clean-up never relies on a destructor, because the tool may be killed. Each helper process reads a pipe that only
-//! this process holds, and exits when the system closes it.
+//! Clean-up never relies on a destructor, because the tool may be killed. A [`Guard`] ends each command until that
+//! command reads its input. From then on, it exits when the system closes that pipe, which only this process holds.
 
 use std::io;
 use std::net::IpAddr;
@@ -14,6 +14,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufRead
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::tunnels::guard::Guard;
 use crate::tunnels::{ErrorKind, ReachError, Stream};
 
 /// The most output that is read from a command. `docker inspect` prints about 10 kB for each container.
@@ -34,9 +35,10 @@ const MAX_LINE: u64 = 4096;
 /// The longest temporary folder that leaves room for a socket's name. macOS limits that path to 104 bytes.
 const MAX_TEMPORARY_PATH: usize = 56;
 
-/// A running command with its three pipes. It is killed when dropped.
+/// A running command with its three pipes. It is killed when dropped, or when this process is killed.
 pub(crate) struct Piped {
     child: Child,
+    guard: Guard,
     pub(crate) stdin: ChildStdin,
     pub(crate) stdout: BufReader<ChildStdout>,
     pub(crate) stderr: BufReader<ChildStderr>,
@@ -45,40 +47,41 @@ pub(crate) struct Piped {
 impl Piped {
     /// Starts a command in a new process group, so that Ctrl-C in a shell does not break a tunnel.
     pub(crate) fn spawn(command: &mut Command) -> Result<Piped, ReachError> {
-        #[cfg(unix)]
-        command.process_group(0);
-        Piped::spawn_in_foreground(command)
+        let guard = Guard::of_group(command)?;
+        Ok(Piped::new(spawn_with_pipes(command)?, guard))
     }
 
-    /// Starts a command that can prompt on the terminal.
-    pub(crate) fn spawn_in_foreground(command: &mut Command) -> Result<Piped, ReachError> {
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().map_err(|error| cannot_run(command, &error))?;
+    /// Starts a command line for `sh` that can prompt on the terminal.
+    pub(crate) async fn spawn_in_foreground(command_line: &str) -> Result<Piped, ReachError> {
+        // The guard needs the shell's id, so the shell waits for a line that says that the guard is running.
+        let script = format!("read -r _ || exit; {command_line}");
+        let child = spawn_with_pipes(Command::new("/bin/sh").args(["-c", &script]))?;
+        let guard = Guard::of_process(child.id().expect("it has not been awaited"))?;
+        let mut piped = Piped::new(child, guard);
+        // If the write fails, the command's output has the reason.
+        let _ = piped.stdin.write_all(b"\n").await;
+        Ok(piped)
+    }
+
+    fn new(mut child: Child, guard: Guard) -> Piped {
         let stdin = child.stdin.take().expect("stdin is piped");
         let stdout = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let stderr = BufReader::new(child.stderr.take().expect("stderr is piped"));
-        Ok(Piped { child, stdin, stdout, stderr })
+        Piped { child, guard, stdin, stdout, stderr }
     }
 
-    /// Returns a guard that ends the command and its children when it is dropped, or when this process is killed.
-    pub(crate) fn guard(&self) -> Result<Guard, ReachError> {
-        const SCRIPT: &str =
-            r#"trap '' HUP INT TERM; read -r _ && exit; kill -s TERM -- "-$0" || pkill -P "$0"; kill "$0""#;
-        let mut guard = Command::new("/bin/sh");
-        #[cfg(unix)]
-        guard.process_group(0);
-        guard.args(["-c", SCRIPT]).arg(self.child.id().expect("it has not been awaited").to_string());
-        guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        let mut child = guard.spawn().map_err(|error| cannot_run(&guard, &error))?;
-        Ok(Guard(child.stdin.take().expect("stdin is piped")))
+    /// Relies on the command to exit when its input closes. The processes that it has started then keep running.
+    pub(crate) fn dismiss_guard(&mut self) {
+        self.guard.dismiss();
     }
 
     /// Closes the command's input, and waits for it to exit.
     pub(crate) async fn output(self) -> Result<Output, ReachError> {
-        let Piped { mut child, stdin, stdout, stderr } = self;
+        let Piped { mut child, mut guard, stdin, stdout, stderr } = self;
         drop(stdin);
         let all = tokio::try_join!(child.wait(), read_all(stdout), read_all(stderr));
         let (status, stdout, stderr) = all.map_err(|error| ReachError::from_io(&error))?;
+        guard.dismiss();
         Ok(Output { status, stdout, stderr })
     }
 
@@ -96,19 +99,17 @@ impl Piped {
 
     /// Like [`Piped::into_stream`], and holds a permit for as long as the tunnel lasts.
     pub(crate) fn into_limited_stream(self, permit: Option<OwnedSemaphorePermit>) -> Stream {
-        let Piped { child, stdin, stdout, mut stderr } = self;
+        let Piped { child, mut guard, stdin, stdout, mut stderr } = self;
+        // A relay exits when its input closes, and must deliver the last bytes first.
+        guard.dismiss();
         tokio::spawn(async move { tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await });
         Stream::new(TunnelOutput { stdout, child: Some(child), _permit: permit }, stdin)
     }
 }
 
-/// The input of a process that acts once this closes without a line.
-pub(crate) struct Guard(ChildStdin);
-
-impl Guard {
-    pub(crate) async fn dismiss(mut self) {
-        let _ = self.0.write_all(b"\n").await;
-    }
+fn spawn_with_pipes(command: &mut Command) -> Result<Child, ReachError> {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command.spawn().map_err(|error| cannot_run(command, &error))
 }
 
 /// A tunnel's output, which keeps its process running.
@@ -192,7 +193,7 @@ pub(crate) fn check_host(host: &str) -> Result<(), ReachError> {
 /// A folder that only this user can enter. It is removed when dropped, or when this process is killed.
 pub(crate) struct PrivateFolder {
     folder: tempfile::TempDir,
-    _remover: Child,
+    _remover: Guard,
 }
 
 impl PrivateFolder {
@@ -204,19 +205,20 @@ impl PrivateFolder {
         if !is_plain || !parent.is_absolute() || bytes.len() > MAX_TEMPORARY_PATH {
             parent = PathBuf::from("/tmp");
         }
+        // The name is chosen first, so that the folder never exists without its remover.
+        let name = format!("beamline-{:012x}", rand::random::<u64>() >> 16);
+        let mut remover = Guard::of_folder(&parent.join(&name))?;
         let mut builder = tempfile::Builder::new();
-        let mut remover = Command::new("/bin/sh");
         #[cfg(unix)]
-        {
-            builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
-            remover.process_group(0);
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        match builder.prefix(&name).rand_bytes(0).tempdir_in(parent) {
+            Ok(folder) => Ok(PrivateFolder { folder, _remover: remover }),
+            Err(error) => {
+                remover.dismiss();
+                let cause = format!("cannot create a temporary folder: {error}");
+                Err(ReachError::new(ErrorKind::Config, cause, "check TMPDIR"))
+            }
         }
-        let folder = builder.prefix("beamline-").tempdir_in(parent).map_err(|error| {
-            ReachError::new(ErrorKind::Config, format!("cannot create a temporary folder: {error}"), "check TMPDIR")
-        })?;
-        remover.args(["-c", r#"trap '' HUP INT TERM; read -r _; command -p rm -rf -- "$0""#]).arg(folder.path());
-        remover.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(PrivateFolder { folder, _remover: remover.spawn().map_err(|error| cannot_run(&remover, &error))? })
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -14,6 +14,7 @@ mod docker;
 mod epmd;
 mod error;
 mod exec;
+mod guard;
 mod identify;
 mod jar;
 mod kubernetes;

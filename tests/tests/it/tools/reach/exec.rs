@@ -1,11 +1,13 @@
 //! `--exec` with commands that give a shell on this machine, and count their runs.
 
 use std::fs;
-use std::process::Command;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use tempfile::TempDir;
-use whole_clusters::{DEADLINE, Epmd, Program, skip, unique, wait_until};
+use whole_clusters::{DEADLINE, Epmd, Program, path, skip, unique, wait_until};
 
 const COOKIE: &str = "hush hush\n";
 
@@ -94,9 +96,65 @@ fn idle_tool_runs_nothing_and_a_killed_one_leaves_nothing() {
     logs.kill();
     logging_in.kill();
     host.node.wait_for_log("is down");
+    wait_until_ended(&runs);
+}
+
+#[track_caller]
+fn wait_until_ended(runs: &[String]) {
     wait_until("every run has ended", DEADLINE, || {
         let states = runs.iter().filter_map(|id| fs::read_to_string(format!("/proc/{id}/stat")).ok());
         let living = Vec::from_iter(states.filter(|state| !state.contains(") Z ")));
         if living.is_empty() { Ok(()) } else { Err(living.concat()) }
     });
+}
+
+/// Each command kills the tool as soon as it starts. Both share one CPU, and under the batch policy the tool does not preempt
+/// its child, so it dies before it returns from starting the command.
+#[test]
+fn tool_that_is_killed_as_its_command_starts_leaves_nothing() {
+    let Ok(status) = fs::read_to_string("/proc/self/status") else {
+        return skip("reach::exec::tool_that_is_killed_as_its_command_starts_leaves_nothing", "/proc");
+    };
+    let allowed = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:")).unwrap();
+    let cpu = allowed.trim().split([',', '-']).next().unwrap();
+    let host = Host::start();
+    let folder = host.folder.path().display();
+    let kill = format!("echo $$ >> {folder}/runs; kill -9 $PPID; exec sleep 600");
+    let later = format!("if [ -e {folder}/first ]; then {kill}; fi; : > {folder}/first; exec sh");
+    for command in [&kill, &later].repeat(5) {
+        let _ = fs::remove_file(host.folder.path().join("first"));
+        let mut tool = Command::new("chrt");
+        tool.args(["--batch", "0", "taskset", "--cpu-list", cpu]).arg(path("beamline"));
+        tool.args(["ping", "--exec", command]).env("ERL_EPMD_PORT", host.epmd.port().to_string());
+        assert_eq!(tool.stdin(Stdio::null()).status().unwrap().signal(), Some(9));
+    }
+    assert_eq!(host.runs().len(), 10);
+    wait_until_ended(&host.runs());
+}
+
+#[test]
+fn killed_tool_ends_the_descendants_of_a_login() {
+    let host = Host::start();
+    let login = host.command("sh -c 'sleep 600 & echo $! >> runs; wait'; :");
+    let mut tool = Program::start("beamline", host.epmd.port(), &["ping", "--exec", &login], &[]);
+    wait_until("its login hangs", DEADLINE, || if host.runs().len() == 2 { Ok(()) } else { Err("it has not begun") });
+    tool.kill();
+    wait_until_ended(&host.runs());
+}
+
+/// Neither `docker ps` nor `ssh -G` reads its input, so only a guard ends them.
+#[test]
+fn killed_tool_ends_a_docker_or_ssh_that_hangs() {
+    for (program, way_in) in [("docker", "--docker=shop"), ("ssh", "--ssh=127.0.0.1")] {
+        let host = Host::start();
+        let mock = host.folder.path().join(program);
+        fs::write(&mock, format!("#!/bin/sh\n{}\n", host.command("exec sleep 600"))).unwrap();
+        fs::set_permissions(&mock, fs::Permissions::from_mode(0o755)).unwrap();
+        let search_path = format!("{}:{}", host.folder.path().display(), std::env::var("PATH").unwrap());
+        let variables = [("PATH", search_path.as_str()), ("DOCKER_HOST", "")];
+        let mut tool = Program::start("beamline", host.epmd.port(), &["ping", way_in], &variables);
+        wait_until("it hangs", DEADLINE, || if host.runs().is_empty() { Err(tool.log()) } else { Ok(()) });
+        tool.kill();
+        wait_until_ended(&host.runs());
+    }
 }

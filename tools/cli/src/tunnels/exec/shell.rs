@@ -50,16 +50,15 @@ pub(super) struct Shell {
 
 impl Shell {
     pub(super) async fn start(command_line: &str, run: Run) -> Result<Shell, ReachError> {
-        let mut local = Command::new("/bin/sh");
-        local.args(["-c", command_line]);
-        if run == Run::Later {
-            // This makes an `ssh` fail that would wait for a password.
-            local.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
-        }
-        let mut command =
-            if run == Run::First { Piped::spawn_in_foreground(&mut local) } else { Piped::spawn(&mut local) }?;
-        // A login does not read its input yet, and so would not notice that the tool has gone.
-        let guard = command.guard()?;
+        let mut command = match run {
+            Run::First => Piped::spawn_in_foreground(command_line).await?,
+            Run::Later => {
+                let mut local = Command::new("/bin/sh");
+                // This makes an `ssh` fail that would wait for a password.
+                local.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
+                Piped::spawn(local.args(["-c", command_line]))?
+            }
+        };
         let Piped { stdin, stdout, stderr, .. } = &mut command;
         let mut diagnostics = Vec::new();
         let lines = {
@@ -84,7 +83,8 @@ impl Shell {
                 () = &mut listening => greeting.await,
             }
         };
-        guard.dismiss().await;
+        // Unlike a login, the shell reads its input, and so notices when the tool has gone.
+        command.dismiss_guard();
         let Some([kind, name, id, relay, own_addresses]) = lines else {
             let cause = format!("the command of --exec has ended without giving a shell: {}", last_line(&diagnostics));
             let fix = "check that it runs `sh` without -t, and passes on its standard input, as `docker exec -i NAME sh` does";
