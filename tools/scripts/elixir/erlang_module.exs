@@ -10,7 +10,8 @@ end
 encoding_reply = fn
   :getopts -> [binary: false, encoding: :unicode]
   {:setopts, _} -> :ok
-  _read -> :eof
+  read when elem(read, 0) in [:get_chars, :get_line] -> :eof
+  _ -> {:error, :request}
 end
 
 # The preprocessor reads only from files, and the node may have no writable folder. This process acts as an open file.

@@ -14,7 +14,13 @@ Serve = fun Serve(Text) ->
             Serve(Rest);
         %% The other requests look for an encoding comment. The text is already decoded.
         {io_request, From, Tag, Request} ->
-            Reply = case Request of getopts -> [{binary, false}, {encoding, unicode}]; {setopts, _} -> ok; _ -> eof end,
+            Reply =
+                case Request of
+                    getopts -> [{binary, false}, {encoding, unicode}];
+                    {setopts, _} -> ok;
+                    _ when element(1, Request) =:= get_chars; element(1, Request) =:= get_line -> eof;
+                    _ -> {error, request}
+                end,
             From ! {io_reply, Tag, Reply},
             Serve(Text);
         {file_request, From, Tag, _Position} ->

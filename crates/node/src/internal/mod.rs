@@ -41,6 +41,11 @@ pub mod gate {
     pub use crate::process::gate::{Gate, opened, poll_opened, scope};
 }
 
+/// The requests and options of the Erlang I/O protocol.
+pub mod io_protocol {
+    pub use crate::service::io_protocol::{IoFunction, IoOptions, IoRequest, ReadAmount, error_reply, is_error};
+}
+
 /// Resolves a node's settings, and reports those that lose to others.
 pub mod precedence {
     pub use crate::settings::environment::precedence::{Given, IgnoredSetting, Resolved, first_value};

@@ -6,6 +6,7 @@ pub(crate) mod global;
 mod global_group;
 mod io;
 mod io_lib;
+pub(crate) mod io_protocol;
 #[cfg(test)]
 mod log_capture;
 mod logger;
@@ -43,7 +44,7 @@ impl Services {
     pub(crate) fn start(calls: &Arc<Calls>, stop: StopNode) -> Services {
         // The group leader for our remote calls must keep its pid across restarts.
         let user = calls.processes().caller().clone();
-        Service::new("user", |me| serve(me, io::handle)).with_pid(user).supervise(calls);
+        Service::new("user", io::run).with_pid(user).supervise(calls);
         let introductions = Arc::new(Introductions::default());
         let received = Arc::clone(&introductions);
         let handle = move |me: &Process, message| net_kernel::handle(&received, me, message);
@@ -104,7 +105,7 @@ impl Services {
 }
 
 /// Runs a service with a synchronous message handler. Messages that cannot be decoded are dropped.
-async fn serve(mut me: Process, handle: impl Fn(&Process, Term)) {
+async fn serve(mut me: Process, mut handle: impl FnMut(&Process, Term)) {
     while let Some(message) = me.receive().await {
         if let Ok(term) = message.term() {
             handle(&me, term);

@@ -11,12 +11,11 @@ use beamline_proto::NodeName;
 use beamline_scripts::Script;
 use beamline_scripts::erlang::{self, Source};
 use beamline_term::print::Erlang;
-use beamline_term::{Atom, Term};
+use beamline_term::{Atom, Encoding, Term};
 use tokio::sync::OnceCell;
 
 use super::local::LocalEvaluator;
 use super::{EvalRequest, Evaluated, GroupLeader, Table};
-use crate::console::io_server::text as characters;
 use crate::console::oneshot::EVAL_TIMEOUT;
 
 /// An error message, with the line that it refers to.
@@ -73,7 +72,7 @@ impl ErlangEvaluator<'_> {
         let reply = self.call("erlang", "apply", vec![script, arguments]).await?;
         match reply.as_tuple() {
             Some([tag, value, variables]) if tag.is_atom("ok") => self.bind(variables).map(|()| value.clone()),
-            Some([_, line, message]) if let Some(message) = characters(message, false) => {
+            Some([_, line, message]) if let Some(message) = message.chardata(Encoding::Unicode) => {
                 Err((message.trim_end().to_owned(), line.as_u64().and_then(|line| line.try_into().ok())))
             }
             _ => Err(unexpected(&reply)),

@@ -11,16 +11,17 @@ mod relays;
 mod remote;
 mod table;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::remsh::GroupLeaders;
 use beamline_node::{CallError, Node};
 use beamline_proto::NodeName;
 use beamline_term::Pid;
+use beamline_util::lock;
 use tokio::sync::oneshot;
 
-use crate::console::io_server::{self, BinaryMode, Device};
+use crate::console::io_server::{self, Device, SharedOptions};
 use crate::console::kind::Kind;
 pub(crate) use local::DeviceOutput;
 use local::LocalEvaluator;
@@ -158,7 +159,9 @@ pub struct GroupLeader {
     device: Arc<dyn Device>,
     pid: Pid,
     relays: Arc<dyn GroupLeaders>,
-    as_binaries: BinaryMode,
+    options: SharedOptions,
+    /// The language of the last evaluation.
+    language: Mutex<Language>,
     _stop: oneshot::Sender<()>,
 }
 
@@ -166,10 +169,10 @@ impl GroupLeader {
     /// Starts a group leader for `device`.
     pub fn new(node: &Node, device: Arc<dyn Device>) -> GroupLeader {
         let (stop, stopped) = oneshot::channel();
-        let as_binaries = BinaryMode::new();
-        let pid = io_server::serve(node, Arc::clone(&device), as_binaries.clone(), stopped);
+        let options = SharedOptions::default();
+        let pid = io_server::serve(node, Arc::clone(&device), Arc::clone(&options), stopped);
         let relays = Arc::new(Relays::new(node, pid.clone()));
-        GroupLeader { pid, relays, device, as_binaries, _stop: stop }
+        GroupLeader { pid, relays, device, options, language: Mutex::new(Language::Elixir), _stop: stop }
     }
 
     /// Returns the pid of the group leader.
@@ -180,6 +183,15 @@ impl GroupLeader {
     /// Returns the group leaders that stand in for this one on the nodes that a prompt calls.
     pub(crate) fn relays(&self) -> Arc<dyn GroupLeaders> {
         Arc::clone(&self.relays)
+    }
+
+    /// `io:get_line` returns a charlist in the Erlang shell and a binary in IEx. The user's own `setopts` lasts until the
+    /// language changes.
+    fn set_language(&self, language: Language) {
+        let previous = std::mem::replace(&mut *lock(&self.language), language);
+        if previous != language {
+            lock(&self.options).is_binary = language == Language::Elixir;
+        }
     }
 
     /// Returns the device.
@@ -235,8 +247,7 @@ impl Evaluator {
     ///
     /// Use [`Evaluator::interrupt`] to stop it early. Dropping the future may leave the code running.
     pub async fn evaluate(&self, request: &EvalRequest<'_>, leader: &GroupLeader) -> Evaluated {
-        // `io:get_line` returns a charlist in the Erlang shell and a binary in IEx.
-        leader.as_binaries.set(request.language == Language::Elixir);
+        leader.set_language(request.language);
         match &self.backend {
             Backend::Remote(remote, _) => remote.evaluate(request, &leader.pid).await,
             Backend::Local(local) if request.language == Language::Erlang => {

@@ -3,22 +3,20 @@
 
 mod library;
 mod read;
-mod request;
 
 use std::pin::{Pin, pin};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use beamline_node::internal::io_protocol::{IoFunction, IoOptions, IoRequest, error_reply, is_error};
 use beamline_node::{Message, Node, Process};
 use beamline_proto::NodeName;
-use beamline_term::{Pid, Term, atom};
+use beamline_term::{Atom, Encoding, Pid, Term, atom};
+use beamline_util::lock;
 use tokio::sync::oneshot;
 
 pub use library::{LibraryCall, LibraryReply};
 use read::Reader;
-pub(crate) use request::text;
-use request::{Call, Characters, Request, error_reply};
 
 /// A future for one line of input, including its newline, or `None` at the end of input. Dropping it cancels the read.
 pub type ReadLineFuture = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
@@ -62,34 +60,19 @@ pub trait Device: Send + Sync + 'static {
 /// The memory limit for queued output. Clients normally wait for each reply, but nothing forces them to.
 const MAILBOX_LIMIT: usize = 32 << 20;
 
-/// A shared flag that selects whether input is returned as binaries or charlists.
-#[derive(Debug, Clone)]
-pub(crate) struct BinaryMode(Arc<AtomicBool>);
-
-impl BinaryMode {
-    pub(crate) fn new() -> BinaryMode {
-        BinaryMode(Arc::new(AtomicBool::new(true)))
-    }
-
-    pub(crate) fn set(&self, is_set: bool) {
-        self.0.store(is_set, Ordering::Relaxed);
-    }
-
-    fn get(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
-}
+/// A device's options, which its evaluator also changes.
+pub(crate) type SharedOptions = Arc<Mutex<IoOptions>>;
 
 /// Spawns a process that serves `device` until `stopped` completes or the node stops.
 pub(crate) fn serve(
     node: &Node,
     device: Arc<dyn Device>,
-    as_binaries: BinaryMode,
+    options: SharedOptions,
     stopped: oneshot::Receiver<()>,
 ) -> Pid {
     let weak = node.weak();
-    let printer = Printer { node: weak.clone(), device: Arc::clone(&device) };
-    let mut server = Server { printer, reader: Reader::new(&weak, device, as_binaries) };
+    let reader = Reader::new(&weak, Arc::clone(&device), Arc::clone(&options));
+    let mut server = Server { responder: Responder { node: weak, device, options }, reader };
     node.spawn(move |mut me| async move {
         me.set_mailbox_limit(MAILBOX_LIMIT);
         tokio::select! {
@@ -102,21 +85,23 @@ pub(crate) fn serve(
 }
 
 /// An `{io_request, From, ReplyAs, Request}` message.
-struct IoRequest {
+struct IoMessage {
     from: Pid,
     reply_as: Term,
-    request: Term,
+    requests: Vec<IoRequest>,
 }
 
-impl IoRequest {
-    fn read(message: &Message) -> Option<IoRequest> {
+impl IoMessage {
+    fn read(message: &Message) -> Option<IoMessage> {
         if !message.is_tagged("io_request", 4) {
             return None;
         }
         match message.term().ok()?.as_tuple()? {
-            [_, Term::Pid(from), reply_as, request] => {
-                Some(IoRequest { from: from.clone(), reply_as: reply_as.clone(), request: request.clone() })
-            }
+            [_, Term::Pid(from), reply_as, request] => Some(IoMessage {
+                from: from.clone(),
+                reply_as: reply_as.clone(),
+                requests: IoRequest::parse_all(request),
+            }),
             _ => None,
         }
     }
@@ -127,69 +112,51 @@ impl IoRequest {
         let _ = me.send(&self.from, &reply).await;
     }
 
-    /// Returns whether this is an output request, which can be served while a read is pending.
-    fn is_output(&self) -> bool {
-        matches!(Request::read(&self.request), Some(Request::Print { .. } | Request::Call(_)))
+    /// Returns whether the message asks for input, and so must wait for an earlier read.
+    fn reads(&self) -> bool {
+        self.requests.iter().any(|request| matches!(request, IoRequest::Read(..)))
     }
 }
 
 struct Server {
-    printer: Printer,
+    responder: Responder,
     reader: Reader,
 }
 
 impl Server {
     async fn run(&mut self, me: &mut Process) {
         while let Some(message) = me.receive().await {
-            if let Some(io_request) = IoRequest::read(&message)
-                && let Some(reply) = self.handle(me, &io_request.from, &io_request.request).await
+            if let Some(message) = IoMessage::read(&message)
+                && let Some(reply) = self.handle(me, &message).await
             {
-                io_request.reply(me, reply).await;
+                message.reply(me, reply).await;
             }
         }
     }
 
-    /// Handles a request and returns the reply, or `None` if the client exits first.
-    async fn handle(&mut self, me: &mut Process, from: &Pid, request: &Term) -> Option<Term> {
-        let device = &self.printer.device;
-        Some(match Request::read(request) {
-            Some(Request::Print { characters, is_latin1 }) => self.printer.print(from, characters, is_latin1).await,
-            Some(Request::Call(call)) => self.printer.call(from, &call).await,
-            Some(Request::Read { .. }) if !device.reads() => error_reply("enotsup"),
-            Some(Request::Read { amount, prompt, is_latin1 }) => {
-                let Server { printer, reader } = self;
-                let reading = reader.read(from, amount, prompt, is_latin1);
-                return print_while_reading(me, printer, from, reading).await;
-            }
-            Some(Request::Batch(list)) => {
-                let mut last = Term::atom("ok");
-                for request in list {
-                    last = Box::pin(self.handle(me, from, &request)).await?;
-                    if last.as_tuple().and_then(<[Term]>::first).is_some_and(|tag| tag.is_atom("error")) {
-                        break;
-                    }
+    /// Runs a message's requests and returns the reply, or `None` if the client exits during a read.
+    async fn handle(&mut self, me: &mut Process, message: &IoMessage) -> Option<Term> {
+        let mut reply = Term::atom("ok");
+        for request in &message.requests {
+            reply = match request {
+                IoRequest::Read(encoding, prompt, amount) if self.responder.device.reads() => {
+                    let reading = self.reader.read(&message.from, amount, prompt, *encoding);
+                    respond_while_reading(me, &self.responder, &message.from, reading).await?
                 }
-                last
+                _ => self.responder.respond(&message.from, request).await,
+            };
+            if is_error(&reply) {
+                break;
             }
-            Some(Request::Columns) => device.size().map_or(error_reply("enotsup"), |size| i64::from(size.0).into()),
-            Some(Request::Rows) => device.size().map_or(error_reply("enotsup"), |size| i64::from(size.1).into()),
-            Some(Request::Options) => {
-                let binary = Term::from((atom("binary"), self.reader.as_binaries.get()));
-                Term::list([binary, (atom("encoding"), atom("unicode")).into()])
-            }
-            Some(Request::SetOptions { as_binaries }) => {
-                as_binaries.into_iter().for_each(|is_set| self.reader.as_binaries.set(is_set));
-                Term::atom("ok")
-            }
-            None => error_reply("request"),
-        })
+        }
+        Some(reply)
     }
 }
 
-/// Waits for input while serving output requests. If the client exits first, cancels the read and returns `None`.
-async fn print_while_reading(
+/// Waits for input while serving all other requests. If the client exits first, cancels the read and returns `None`.
+async fn respond_while_reading(
     me: &mut Process,
-    printer: &Printer,
+    responder: &Responder,
     from: &Pid,
     reading: impl Future<Output = Term>,
 ) -> Option<Term> {
@@ -197,53 +164,68 @@ async fn print_while_reading(
     let mut reading = pin!(reading);
     let reply = loop {
         let is_down = |message: &Message| message.as_down().is_some_and(|down| down.reference == monitor);
-        let is_output = |message: &Message| IoRequest::read(message).is_some_and(|io_request| io_request.is_output());
+        let needs_no_input = |message: &Message| IoMessage::read(message).is_some_and(|message| !message.reads());
         let message = tokio::select! {
             reply = &mut reading => break Some(reply),
-            message = me.receive_matching(|message| is_down(message) || is_output(message)) => message?,
+            message = me.receive_matching(|message| is_down(message) || needs_no_input(message)) => message?,
         };
-        let Some(io_request) = IoRequest::read(&message) else { break None };
-        let reply = match Request::read(&io_request.request) {
-            Some(Request::Print { characters, is_latin1 }) => {
-                printer.print(&io_request.from, characters, is_latin1).await
+        let Some(message) = IoMessage::read(&message) else { break None };
+        let mut reply = Term::atom("ok");
+        for request in &message.requests {
+            reply = responder.respond(&message.from, request).await;
+            if is_error(&reply) {
+                break;
             }
-            Some(Request::Call(call)) => printer.call(&io_request.from, &call).await,
-            _ => continue,
-        };
-        io_request.reply(me, reply).await;
+        }
+        message.reply(me, reply).await;
     };
     me.demonitor_flush(&monitor).await;
     reply
 }
 
-struct Printer {
+/// The part of the server that never waits for input.
+struct Responder {
     node: Node,
     device: Arc<dyn Device>,
+    options: SharedOptions,
 }
 
-impl Printer {
-    async fn print(&self, from: &Pid, characters: Characters, is_latin1: bool) -> Term {
-        let characters = match characters {
-            Characters::Literal(characters) => Some(characters),
-            Characters::Computed { module, function, arguments } => {
-                // The formatting function runs on the client's node.
-                let Ok(node) = NodeName::from_atom(from.node()) else { return error_reply("put_chars") };
-                self.node.call(&node, (module, function), arguments).kill_on_drop().await.ok()
+impl Responder {
+    async fn respond(&self, from: &Pid, request: &IoRequest) -> Term {
+        let unsupported = || error_reply("enotsup");
+        match request {
+            IoRequest::Print(encoding, characters) => self.print(characters, *encoding).await,
+            IoRequest::PrintResult(encoding, IoFunction { module, function, arguments }) => {
+                match call_client(&self.node, from, (module.clone(), function.clone()), arguments.clone()).await {
+                    Some(characters) => self.print(&characters, *encoding).await,
+                    None => error_reply("put_chars"),
+                }
             }
-        };
-        let Some(text) = characters.and_then(|characters| text(&characters, is_latin1)) else {
-            return error_reply("put_chars");
-        };
+            IoRequest::Columns => self.device.size().map_or_else(unsupported, |size| i64::from(size.0).into()),
+            IoRequest::Rows => self.device.size().map_or_else(unsupported, |size| i64::from(size.1).into()),
+            IoRequest::GetOptions => lock(&self.options).get(),
+            IoRequest::SetOptions(list) => lock(&self.options).set(list),
+            IoRequest::Read(..) | IoRequest::Unsupported => unsupported(),
+            IoRequest::Unknown(request) => self.call_library(from, request).await.unwrap_or(error_reply("request")),
+        }
+    }
+
+    async fn print(&self, characters: &Term, encoding: Encoding) -> Term {
+        let Some(text) = characters.chardata(encoding) else { return error_reply("put_chars") };
         self.device.print(&text);
         self.throttle().await;
         Term::atom("ok")
     }
 
-    async fn call(&self, from: &Pid, call: &Call) -> Term {
-        let (module, function) = (call.module.as_str(), call.function.as_str());
+    /// Returns `None` unless the request calls a library that the device implements.
+    async fn call_library(&self, from: &Pid, request: &Term) -> Option<Term> {
+        let (_, call) = request.as_tuple()?.split_first().filter(|(tag, _)| tag.is_atom("beamline_call"))?;
+        let call = IoFunction::parse(call)?;
+        let module = call.module.as_str();
+        let function = call.function.as_str();
         let reply = self.device.call(LibraryCall { module, function, arguments: &call.arguments, caller: Some(from) });
         self.throttle().await;
-        reply.map_or_else(|| error_reply("request"), LibraryReply::into_term)
+        reply.map(LibraryReply::into_term)
     }
 
     /// Delays a reply to slow the client down, instead of buffering its output.
@@ -253,4 +235,10 @@ impl Printer {
             tokio::time::sleep(pressure).await;
         }
     }
+}
+
+/// Calls a function that formats or parses, on the client's node. Returns `None` if the call fails.
+async fn call_client(node: &Node, client: &Pid, function: (Atom, Atom), arguments: Vec<Term>) -> Option<Term> {
+    let peer = NodeName::from_atom(client.node()).ok()?;
+    node.call(&peer, function, arguments).kill_on_drop().await.ok()
 }

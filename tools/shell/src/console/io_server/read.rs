@@ -4,65 +4,79 @@
 use std::sync::Arc;
 
 use beamline_node::Node;
-use beamline_proto::NodeName;
-use beamline_term::{Pid, Term, atom};
+use beamline_node::internal::io_protocol::{IoFunction, ReadAmount, error_reply};
+use beamline_term::{Encoding, Pid, Term, atom};
+use beamline_util::lock;
 
-use super::request::{ReadAmount, error_reply, text};
-use super::{BinaryMode, Device};
+use super::{Device, SharedOptions, call_client};
 
 pub(super) struct Reader {
     node: Node,
     device: Arc<dyn Device>,
     /// Input that no request has consumed yet.
     unread: String,
-    pub(super) as_binaries: BinaryMode,
+    options: SharedOptions,
 }
 
 impl Reader {
-    pub(super) fn new(node: &Node, device: Arc<dyn Device>, as_binaries: BinaryMode) -> Reader {
-        Reader { node: node.clone(), device, unread: String::new(), as_binaries }
+    pub(super) fn new(node: &Node, device: Arc<dyn Device>, options: SharedOptions) -> Reader {
+        Reader { node: node.clone(), device, unread: String::new(), options }
     }
 
     /// Serves a read request. Dropping the future cancels it.
-    pub(super) async fn read(&mut self, from: &Pid, amount: ReadAmount, prompt: String, is_latin1: bool) -> Term {
+    pub(super) async fn read(&mut self, from: &Pid, amount: &ReadAmount, prompt: &Term, encoding: Encoding) -> Term {
+        let prompt = self.prompt_text(from, prompt).await.unwrap_or_default();
         let read = match amount {
             ReadAmount::Line => self.line(&prompt).await,
-            ReadAmount::Characters(count) => self.characters(&prompt, count).await,
-            ReadAmount::Until { module, function, arguments } => {
-                let Ok(node) = NodeName::from_atom(from.node()) else { return error_reply("get_until") };
-                let mut continuation = Term::nil();
-                loop {
-                    let line = self.line(&prompt).await;
-                    let is_end = line.is_none();
-                    let line = line.map_or(Term::atom("eof"), |line| Term::charlist(&line));
-                    let list: Vec<Term> = [continuation, line].into_iter().chain(arguments.iter().cloned()).collect();
-                    // The parsing function runs on the client's node.
-                    let reply = self.node.call(&node, (module.clone(), function.clone()), list).kill_on_drop().await;
-                    let reply: Term = reply.unwrap_or_else(|_| error_reply("get_until"));
-                    match reply.as_tuple() {
-                        Some([done, result, rest]) if done.is_atom("done") => {
-                            // The rest can also be the atom `eof`.
-                            let rest = text(rest, false).filter(|_| rest.as_atom().is_none());
-                            self.unread.insert_str(0, &rest.unwrap_or_default());
-                            return match result {
-                                Term::List(list) => {
-                                    list.to_text().map_or(result.clone(), |text| self.encode(&text, false))
-                                }
-                                _ => result.clone(),
-                            };
-                        }
-                        Some([more, next]) if more.is_atom("more") && !is_end => continuation = next.clone(),
-                        _ => return error_reply("get_until"),
-                    }
-                }
+            ReadAmount::Characters(count) => self.characters(&prompt, *count).await,
+            ReadAmount::Until(parser) => {
+                return self.until(from, parser, &prompt, encoding).await.unwrap_or(error_reply("get_until"));
             }
         };
-        read.map_or(Term::atom("eof"), |read| self.encode(&read, is_latin1))
+        read.map_or(Term::atom("eof"), |read| self.encode(&read, encoding))
     }
 
-    fn encode(&self, text: &str, is_latin1: bool) -> Term {
+    /// A prompt can be any term, such as `{format, Format, Arguments}`.
+    async fn prompt_text(&self, from: &Pid, prompt: &Term) -> Option<String> {
+        if let Term::Atom(name) = prompt {
+            return Some(name.as_str().to_owned());
+        }
+        if let Some(text) = prompt.chardata(Encoding::Unicode) {
+            return Some(text);
+        }
+        let arguments = vec![prompt.clone(), Term::atom("unicode")];
+        call_client(&self.node, from, (atom("io_lib"), atom("format_prompt")), arguments)
+            .await?
+            .chardata(Encoding::Unicode)
+    }
+
+    /// Passes lines to `parser` until it has a result. Returns `None` if it fails.
+    async fn until(&mut self, from: &Pid, parser: &IoFunction, prompt: &str, encoding: Encoding) -> Option<Term> {
+        let mut continuation = Term::nil();
+        loop {
+            let line = self.line(prompt).await;
+            let is_end = line.is_none();
+            let mut arguments = vec![continuation, line.map_or(Term::atom("eof"), |line| Term::charlist(&line))];
+            arguments.extend_from_slice(&parser.arguments);
+            let name = (parser.module.clone(), parser.function.clone());
+            match call_client(&self.node, from, name, arguments).await?.as_tuple()? {
+                [done, result, rest] if done.is_atom("done") => {
+                    // The rest can also be the atom `eof`.
+                    self.unread.insert_str(0, &rest.chardata(Encoding::Unicode).unwrap_or_default());
+                    let text = result.as_list().and_then(|list| list.to_text());
+                    return Some(text.map_or_else(|| result.clone(), |text| self.encode(&text, encoding)));
+                }
+                [more, next] if more.is_atom("more") && !is_end => continuation = next.clone(),
+                _ => return None,
+            }
+        }
+    }
+
+    fn encode(&self, text: &str, encoding: Encoding) -> Term {
+        let is_latin1 = encoding == Encoding::Latin1;
+        let is_binary = lock(&self.options).is_binary;
         let bytes: Option<Vec<u8>> = text.chars().map(|next| u8::try_from(u32::from(next)).ok()).collect();
-        match (self.as_binaries.get(), bytes) {
+        match (is_binary, bytes) {
             (_, None) if is_latin1 => {
                 let reason = (atom("no_translation"), atom("unicode"), atom("latin1"));
                 (atom("error"), Term::from(reason)).into()
