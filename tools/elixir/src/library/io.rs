@@ -7,14 +7,21 @@ use super::{Context, Task, natives};
 use crate::exception::Exception;
 use crate::value::Value;
 
-/// Returns the bytes that `IO.puts` or `IO.write` should print. Only the standard devices are accepted.
+/// Accepts only the standard devices.
+fn check_device(cx: &Context<'_>, device: &Value) -> Result<(), Exception> {
+    if device.is_atom("stdio") || device.is_atom("standard_io") || device.is_atom("stderr") {
+        return Ok(());
+    }
+    Err(Exception::argument(format!("cannot write to {}: only :stdio and :stderr are supported", cx.show(device))))
+}
+
+/// Returns the bytes that `IO.puts` or `IO.write` should print.
 fn output_bytes(cx: &Context<'_>, arguments: &[Value]) -> Result<Vec<u8>, Exception> {
     let data = match arguments {
-        [device, _] if !(device.is_atom("stdio") || device.is_atom("standard_io") || device.is_atom("stderr")) => {
-            let message = format!("cannot write to {}: only :stdio and :stderr are supported", cx.show(device));
-            return Err(Exception::argument(message));
+        [device, data] => {
+            check_device(cx, device)?;
+            data
         }
-        [_, data] => data,
         _ => &arguments[0],
     };
     let mut out = Vec::new();
@@ -29,7 +36,10 @@ fn inspect(cx: &Context<'_>, arguments: &[Value]) -> Result<Task, Exception> {
     let (value, options) = match arguments {
         [value] => (value.clone(), Value::empty_list()),
         [value, options] => (value.clone(), options.clone()),
-        _ => (argument(arguments, 1), argument(arguments, 2)),
+        _ => {
+            check_device(cx, &arguments[0])?;
+            (argument(arguments, 1), argument(arguments, 2))
+        }
     };
     let label = super::kernel::access(cx, &options, &Value::static_atom("label"), &Value::NIL)?;
     let mut text = Vec::new();

@@ -2,6 +2,7 @@
 //! concern the prompt's own node.
 
 mod multicall;
+mod send;
 mod time;
 
 use std::collections::HashSet;
@@ -28,7 +29,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallScope {
-    /// The operator of the local node. The prompt can also connect to nodes, call them and send messages.
+    /// The operator of the local node. The prompt can also connect to nodes and call them.
     Own,
     /// A tool attached to another node. Calls go to that node, and `:rpc.call` goes directly to the node that it names.
     Other(NodeName),
@@ -203,6 +204,9 @@ impl Dispatcher {
         match (module.as_str(), call.function.as_str(), call.arguments.len()) {
             ("rpc", "multicall", 3..=5) if is_undefined(call, &error) => multicall::rpc(self, call).await,
             ("erpc", "multicall", 4 | 5) if is_undefined(call, &error) => multicall::erpc(self, call).await,
+            ("erlang", "send", 2) | ("Elixir.Process", "send", 3) if is_undefined(call, &error) => {
+                send::send(self, call).await
+            }
             ("timer", "sleep", 1) if is_undefined(call, &error) => time::sleep(&call.arguments[0]).await,
             _ => Err(self.explain_failure(None, call, error).await),
         }
@@ -319,8 +323,8 @@ impl Dispatcher {
                 Ok(_) => Term::atom("pang"),
                 Err(error) => return Some(Err(error)),
             },
-            ("erlang", "send", [to, message]) | ("Elixir.Process", "send", [to, message, _]) => {
-                return Some(self.send(to, message).await);
+            ("erlang", "send", [_, _]) | ("Elixir.Process", "send", [_, _, _]) => {
+                return Some(send::send(self, call).await);
             }
             ("global", "whereis_name", [name]) => match self.node.global().whereis(name) {
                 Some(pid) => pid.into(),
@@ -352,25 +356,6 @@ impl Dispatcher {
                 false.into()
             }
         }
-    }
-
-    async fn send(&self, to: &Term, message: &Term) -> Result<Term, Exception> {
-        let no_destination = || Exception::error("ArgumentError", format!("invalid destination: {to}"));
-        let sent = match (to, to.as_tuple()) {
-            (Term::Pid(pid), _) => self.node.send(pid, message).await,
-            (Term::Atom(name), _) if self.node.whereis(name.as_str()).is_none() => return Err(no_destination()),
-            (Term::Atom(name), _) => self.node.send(name.clone(), message).await,
-            (_, Some([Term::Atom(name), Term::Atom(node)])) => {
-                let node = NodeName::from_atom(node).map_err(|_| no_destination())?;
-                self.node.send((name.clone(), &node), message).await
-            }
-            _ => return Err(no_destination()),
-        };
-        // As in Erlang, sending to a dead or unreachable process does not fail.
-        if let Err(error) = sent {
-            tracing::warn!("{}", ErrorChain(&error));
-        }
-        Ok(message.clone())
     }
 }
 
