@@ -50,6 +50,23 @@ pub(crate) fn tokens(source: &str, limits: &Limits) -> Result<Vec<Token>> {
     lexed.error.map_or(Ok(lexed.tokens), Err)
 }
 
+/// Returns the operator that `source` starts with, after any comments. The rest of the source can be invalid.
+///
+/// ```
+/// use beamline_elixir::first_operator;
+///
+/// assert_eq!(first_operator("|> Enum.map(fn"), Some("|>"));
+/// assert_eq!(first_operator("<<1>>"), None);
+/// ```
+pub fn first_operator(source: &str) -> Option<&'static str> {
+    let limits = Limits::default();
+    let start = &source[..source.floor_char_boundary(limits.source_bytes)];
+    match lex(start, &limits).tokens.first()?.tok {
+        Tok::Operator(operator) => Some(operator),
+        _ => None,
+    }
+}
+
 /// Lexes `source` up to the first error.
 pub(crate) fn lex(source: &str, limits: &Limits) -> Lexed {
     let mut lexer = Lexer::new(source, 0, 0, limits);

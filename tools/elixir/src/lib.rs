@@ -141,6 +141,7 @@ pub use eval::{Call, EvalError, Evaluation, Event, Host, InterceptFilter, Interc
 pub use exception::Exception;
 pub use format::source as format;
 pub use highlight::{Highlight, highlight};
+pub use lexer::first_operator;
 pub use library::{Documentation, documentation, functions};
 pub use limits::Limits;
 pub use parser::{parse, parse_with};

@@ -29,8 +29,9 @@ Keys:
   Ctrl-C     Cancel the running expression, also at a prompt of IO.gets
   Ctrl-D     Exit, or return :eof at a prompt of IO.gets
 
-  A line that starts with an operator, such as |> Enum.sort(), continues from
-  the last value. A line with only #iex:break discards an incomplete expression.
+  A line that starts with an operator, such as |> Enum.sort(), continues the
+  previous line. As in IEx, it does not run after a failure or a match.
+  A line with only #iex:break discards an incomplete expression.
   If stdin is not a terminal, the shell evaluates the expressions from it in
   order. It respects NO_COLOR and TERM=dumb.
 
@@ -56,7 +57,7 @@ On a Rust or Erlang node:
 
 Without NODE:
   A node's own shell can also use functions that peers cannot call:
-  Node.connect, Node.disconnect, Node.ping, send and :global.whereis_name.
+  Node.connect, Node.disconnect, Node.ping and :global.whereis_name.
   :rpc.call and :erpc.call go directly from the shell to any node. The node
   stops when its shell exits.";
 

@@ -71,7 +71,6 @@ impl Dispatcher {
                     columns(&names)
                 }))
             }
-            ("flush", []) => Ok(HelperResult::Text(self.flush().await)),
             ("process_info", [pid @ Term::Pid(_)]) => {
                 let call =
                     Call { module: Some(atom("Elixir.Process")), function: atom("info"), arguments: vec![pid.clone()] };
@@ -87,7 +86,8 @@ impl Dispatcher {
         }
     }
 
-    async fn flush(&self) -> String {
+    /// Removes the messages of `self()`, and returns them as text.
+    pub(crate) async fn flush(&self) -> String {
         let (messages, dropped) = self.mailbox().take().await;
         let mut text: String =
             messages.iter().map(|message| format!("{}\n", Inspect::new(message).width(80))).collect();

@@ -6,6 +6,7 @@
 //!
 //! This module never evaluates code from a peer unless the program enables [`Remsh`].
 
+pub(crate) mod continuation;
 mod dispatcher;
 mod docs;
 mod error_format;
@@ -26,5 +27,5 @@ pub use group_leader_call::call_with_group_leader;
 pub use group_leaders::{GroupLeaderFuture, GroupLeaders};
 pub use interceptor::{InterceptFuture, Interceptor};
 pub use io_client::Line;
-pub use prompt::{InputStatus, Outcome, Output, Prompt, prepend_last_value};
+pub use prompt::{InputStatus, Outcome, Output, Prompt};
 pub use service::{Remsh, completion_names};

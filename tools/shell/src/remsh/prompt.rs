@@ -9,6 +9,7 @@ use beamline_node::Node;
 use beamline_proto::NodeName;
 use beamline_term::{Atom, Pid, Term};
 
+use crate::remsh::continuation::Previous;
 use crate::remsh::dispatcher::{CallScope, Dispatcher};
 use crate::remsh::error_format;
 use crate::remsh::group_leaders::GroupLeaders;
@@ -156,10 +157,11 @@ impl Prompt {
         if text.trim().is_empty() {
             return InputStatus::Nothing;
         }
-        if text.lines().last().is_some_and(|line| line.trim() == "#iex:break") || topic(text).is_some() {
-            return InputStatus::Whole;
-        }
-        match parse_with(&prepend_last_value(text), &Limits::default()) {
+        let code = match Previous::Value.code_for(text) {
+            Ok(code) if topic(text).is_none() => code,
+            _ => return InputStatus::Whole,
+        };
+        match parse_with(&code, &Limits::default()) {
             Err(SyntaxError::Incomplete { .. }) => InputStatus::More,
             _ => InputStatus::Whole,
         }
@@ -177,10 +179,6 @@ impl Prompt {
         output: &mut impl Output,
         interceptor: Option<&dyn Interceptor>,
     ) -> Outcome {
-        if text.lines().last().is_some_and(|line| line.trim() == "#iex:break") {
-            let message = "** (TokenMissingError) incomplete expression discarded by #iex:break".to_owned();
-            return Outcome::Failed { told: message, is_wrong: true, line: text.lines().count() };
-        }
         // A variable named `h` takes precedence over the helper.
         let is_variable = text.trim() == "h" && self.session.get("h").is_some();
         if let Some(topic) = topic(text).filter(|_| !is_variable) {
@@ -189,9 +187,8 @@ impl Prompt {
             output.write(message.as_bytes()).await;
             return Outcome::Silent;
         }
-        let text = prepend_last_value(text);
         let (mut silent, mut offset) = (None, 0);
-        let result = self.run(&text, output, interceptor, &mut silent, &mut offset).await;
+        let result = self.run(text, output, interceptor, &mut silent, &mut offset).await;
         let is_helper_result =
             || result.as_ref().is_ok_and(|value| value.to_printable_term() == Term::from(DO_NOT_SHOW));
         let silent = silent.filter(|outcome| *outcome != Outcome::Silent || is_helper_result());
@@ -216,7 +213,7 @@ impl Prompt {
             }
             (Err(error), _) => {
                 self.counter += usize::from(!matches!(error, EvalError::Syntax(_)));
-                error_format::to_outcome(error, &text, offset, self.session.elixir())
+                error_format::to_outcome(error, text, offset, self.session.elixir())
             }
         }
     }
@@ -285,6 +282,10 @@ async fn helper(
             output.write(help().as_bytes()).await;
             *silent = Some(Outcome::Silent);
         }
+        ("flush", _) => {
+            output.write(dispatcher.flush().await.as_bytes()).await;
+            return Ok(Term::atom("ok"));
+        }
         ("clear", _) => *silent = Some(Outcome::Clear),
         ("respawn", _) => *silent = Some(Outcome::Respawned),
         (name, arguments) => match dispatcher.run_helper(name, arguments).await? {
@@ -332,21 +333,6 @@ fn topic(text: &str) -> Option<&str> {
     (inner.chars().all(plain) && !inner.starts_with('(')).then_some(inner)
 }
 
-/// A line that starts with one of these operators continues from the last value.
-const CONTINUATION_OPERATORS: [&str; 20] = [
-    "|>", "<>", "++", "--", "&&", "||", "==", "!=", "=~", "<=", ">=", "**", "..", "|||", "&&&", "<", ">", "*", "/",
-    "and ",
-];
-
-/// Prepends `v()` to code that starts with an operator, so that `|> Enum.sort()` applies to the last value.
-pub fn prepend_last_value(text: &str) -> String {
-    let start = text.trim_start();
-    let continues =
-        CONTINUATION_OPERATORS.iter().any(|operator| start.starts_with(operator)) || start.starts_with("or ");
-    // `<<1, 2>>` is a binary, and `..` alone is a range.
-    if continues && !start.starts_with("<<") && start.trim() != ".." { format!("v() {start}") } else { text.to_owned() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -365,15 +351,6 @@ mod tests {
             ("\"open", InputStatus::More),
         ] {
             assert_eq!(Prompt::input_status(text), entered, "{text}");
-        }
-    }
-
-    #[test]
-    fn leading_operator_continues_from_last_value() {
-        assert_eq!(prepend_last_value("|> hd()"), "v() |> hd()");
-        assert_eq!(prepend_last_value("* 2"), "v() * 2");
-        for text in ["<<1>>", "-1", "[1] ++ [2]", "x |> y", "..", "&(&1)"] {
-            assert_eq!(prepend_last_value(text), text);
         }
     }
 

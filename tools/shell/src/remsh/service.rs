@@ -17,6 +17,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, info, warn};
 
+use crate::remsh::continuation::Previous;
 use crate::remsh::dispatcher::CallScope;
 use crate::remsh::io_client::{Line, Terminal};
 use crate::remsh::prompt::{InputStatus, Outcome, Prompt};
@@ -33,7 +34,8 @@ use crate::remsh::prompt::{InputStatus, Outcome, Prompt};
 /// # }
 /// ```
 ///
-/// The evaluator has no I/O, and rejects `:rpc.call` to other nodes. The logged hash is the first half of the code's
+/// The evaluator has no I/O, and rejects `:rpc.call` and `send` to other nodes. The client's node sends the messages of
+/// `send`, so they have that node's permissions. The logged hash is the first half of the code's
 /// SHA-256; the code itself is not logged. `erl -remsh` gets a message that the node cannot evaluate Erlang.
 #[derive(Debug, Clone)]
 pub struct Remsh {
@@ -211,6 +213,7 @@ impl Service {
 
     async fn read_eval_loop(&self, terminal: &mut Terminal, prompt: &Mutex<Prompt>, guest: &NodeName) {
         let mut text = String::new();
+        let mut previous = Previous::Value;
         loop {
             let before = if text.is_empty() { "iex" } else { "..." };
             let shown = {
@@ -228,6 +231,7 @@ impl Service {
             match Prompt::input_status(&text) {
                 InputStatus::More if text.len() <= self.settings.limits.source_bytes => continue,
                 InputStatus::Nothing => {
+                    previous = Previous::Blank;
                     text.clear();
                     continue;
                 }
@@ -237,7 +241,7 @@ impl Service {
             let who = terminal.leader.clone();
             let hash = short_hex(&Sha256::digest(entered.as_bytes()));
             info!(target: "beamline::remsh", %who, node = %guest, code = %hash, bytes = entered.len(), "evaluating");
-            let outcome = prompt.lock().await.evaluate(entered.trim_end(), terminal).await;
+            let outcome = evaluate(&mut *prompt.lock().await, &mut previous, entered.trim_end(), terminal).await;
             let message = match outcome {
                 Outcome::Value(value) => {
                     let width = terminal.columns().await;
@@ -278,6 +282,27 @@ impl Service {
         let matches = Term::list(matches.iter().map(|found| Term::charlist(found)));
         (atom("yes"), Term::charlist(&insert), matches).into()
     }
+}
+
+/// Evaluates an entry, which can continue the previous one, and records how it ended.
+async fn evaluate(prompt: &mut Prompt, previous: &mut Previous, entry: &str, terminal: &mut Terminal) -> Outcome {
+    let code = match previous.code_for(entry) {
+        Ok(code) => code,
+        Err(message) => {
+            *previous = Previous::Failure;
+            prompt.set_counter(prompt.counter() + 1);
+            return Outcome::Failed { told: message.to_owned(), is_wrong: true, line: 1 };
+        }
+    };
+    let outcome = prompt.evaluate(&code, terminal).await;
+    *previous = match outcome {
+        Outcome::Value(_) => Previous::after(&code, Previous::Value),
+        Outcome::Silent | Outcome::Clear => Previous::after(&code, Previous::Helper),
+        // The empty history rejects a continuation.
+        Outcome::Respawned => Previous::Value,
+        Outcome::Failed { .. } => Previous::Failure,
+    };
+    outcome
 }
 
 /// Returns the text that Tab inserts, or the list of candidates if there is nothing to insert.

@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::remsh::prepend_last_value;
 use beamline_elixir::complete::cursor;
 use beamline_node::{CallError, Node, Process};
 use beamline_proto::NodeName;
@@ -27,7 +26,6 @@ fn session_arguments(owner: &Pid, options: &EvalOptions) -> (&'static str, Term)
 
 /// A client for a remote session.
 pub(super) struct RemoteEvaluator {
-    recalls: bool,
     commands: mpsc::Sender<Command>,
     number: AtomicU64,
     shared: Arc<Shared>,
@@ -65,7 +63,7 @@ impl RemoteEvaluator {
         let (ready, started) = oneshot::channel();
         let shared = Arc::new(Shared::default());
         let owner = Owner { shared: Arc::clone(&shared) };
-        let (target, leader, options, recalls) = (peer.clone(), leader.clone(), options.clone(), options.recalls);
+        let (target, leader, options) = (peer.clone(), leader.clone(), options.clone());
         node.spawn(move |mut me| async move {
             me.trap_exit(true);
             me.set_group_leader(&leader, &me.pid().clone());
@@ -82,7 +80,7 @@ impl RemoteEvaluator {
             }
         });
         started.await.map_err(|_| CallError::node_down(peer.clone()))??;
-        Ok(RemoteEvaluator { recalls, commands: send, number: AtomicU64::new(0), shared })
+        Ok(RemoteEvaluator { commands: send, number: AtomicU64::new(0), shared })
     }
 
     /// Evaluates code. Dropping the future leaves the code running.
@@ -92,7 +90,6 @@ impl RemoteEvaluator {
             Language::Elixir => "elixir",
             Language::Erlang => "erlang",
         };
-        let code = if self.recalls { prepend_last_value(request.code) } else { request.code.to_owned() };
         let job = [
             ("id", number.into()),
             ("lane", request.lane.0.into()),
@@ -100,7 +97,7 @@ impl RemoteEvaluator {
             ("above", request.above.map_or(Term::atom("nil"), |above| above.0.into())),
             ("leader", leader.clone().into()),
             ("language", Term::atom(language)),
-            ("code", code.into()),
+            ("code", request.code.into()),
             ("file", request.file.into()),
             ("line", (request.line as u64).into()),
             ("width", (request.width as u64).into()),

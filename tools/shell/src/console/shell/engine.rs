@@ -11,6 +11,7 @@ use crate::console::evaluator::{
     Completion, Context, EvalOptions, EvalRequest, Evaluated, Evaluator, GroupLeader, Lane, Language,
 };
 use crate::console::kind::Kind;
+use crate::remsh::continuation::Previous;
 
 /// A shell has one context, which every entry extends.
 const CONTEXT: Context = Context(0);
@@ -20,6 +21,7 @@ pub(crate) struct Engine {
     evaluator: Evaluator,
     leader: GroupLeader,
     counter: usize,
+    previous: Previous,
 }
 
 impl Engine {
@@ -34,7 +36,7 @@ impl Engine {
         let leader = GroupLeader::new(node, device);
         let options = EvalOptions { colours: screen.colours(), recalls: true, ..EvalOptions::default() };
         let evaluator = Evaluator::start(node, peer.unwrap_or(node.name()), options, &leader, timeout).await?;
-        Ok(Engine { evaluator, leader, counter: 1 })
+        Ok(Engine { evaluator, leader, counter: 1, previous: Previous::Value })
     }
 
     pub(crate) fn kind(&self) -> Kind {
@@ -53,10 +55,34 @@ impl Engine {
     /// Evaluates an entry, and interrupts it if `interrupted` completes first.
     pub(crate) async fn evaluate(
         &mut self,
-        code: &str,
+        entry: &str,
         screen: &Screen,
         interrupted: impl Future<Output = ()>,
     ) -> Evaluated {
+        if entry.trim().is_empty() {
+            self.previous = Previous::Blank;
+            return Evaluated::Silent;
+        }
+        let code = match self.previous.code_for(entry) {
+            Ok(code) => code,
+            Err(message) => {
+                self.previous = Previous::Failure;
+                self.counter += 1;
+                return Evaluated::Failed { told: message.to_owned(), line: None };
+            }
+        };
+        let evaluated = self.run(&code, screen, interrupted).await;
+        self.previous = match evaluated {
+            Evaluated::Value { .. } => Previous::after(&code, Previous::Value),
+            // After `respawn`, the empty history rejects a continuation.
+            Evaluated::Silent if self.counter == 1 => Previous::Value,
+            Evaluated::Silent | Evaluated::Clear => Previous::after(&code, Previous::Helper),
+            Evaluated::Failed { .. } | Evaluated::Ended(_) | Evaluated::Lost => Previous::Failure,
+        };
+        evaluated
+    }
+
+    async fn run(&mut self, code: &str, screen: &Screen, interrupted: impl Future<Output = ()>) -> Evaluated {
         match code.trim().trim_end_matches("()") {
             "clear" => return Evaluated::Clear,
             "respawn" => {

@@ -186,7 +186,6 @@ impl Session {
             match Prompt::input_status(&text) {
                 InputStatus::More if length > 0 => continue,
                 InputStatus::Nothing if length == 0 => return Ok(()),
-                InputStatus::Nothing => text.clear(),
                 _ => self.evaluate(&std::mem::take(&mut text), None)?,
             }
         }
@@ -194,9 +193,6 @@ impl Session {
     }
 
     fn evaluate(&self, text: &str, editor: Option<&mut LineEditor>) -> Result<(), ShellError> {
-        if text.trim().is_empty() {
-            return Ok(());
-        }
         let evaluated = self.runtime.block_on(async {
             let mut engine = self.engine.lock().await;
             engine.evaluate(text.trim_end(), &self.screen, self.screen.interrupted()).await
