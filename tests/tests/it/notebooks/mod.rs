@@ -2,7 +2,7 @@
 
 pub(crate) mod evaluator;
 mod heavy_browser;
-mod notebook;
+pub(crate) mod notebook;
 mod notebook_kino;
 mod notebook_runtime;
 mod notebook_saving;

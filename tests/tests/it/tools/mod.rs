@@ -15,4 +15,5 @@ mod reach;
 mod rpc;
 mod shell;
 mod shell_keys;
+mod shell_language;
 mod terminal_observer;

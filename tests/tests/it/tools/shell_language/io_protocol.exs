@@ -1,0 +1,30 @@
+fn device ->
+  for {request, expected} <- [
+        {{:put_colour, [], :red}, {:error, :request}},
+        {:nonsense, {:error, :request}},
+        {{:put_chars}, {:error, :request}},
+        {{:put_chars, :unicode, ""}, :ok},
+        {{:put_chars, :unicode, :atom}, {:error, :put_chars}},
+        {{:put_chars, :unicode, :io_lib, :format, ["~s", [""]]}, :ok},
+        {{:get_geometry, :columns}, {:error, :enotsup}},
+        {{:get_geometry, :rows}, {:error, :enotsup}},
+        {{:get_geometry, :depth}, {:error, :enotsup}},
+        {{:get_password, :unicode}, {:error, :enotsup}},
+        {:getopts, [binary: true, encoding: :unicode]},
+        {{:setopts, [:list, colour: true]}, {:error, :enotsup}},
+        {{:setopts, [encoding: :ebcdic]}, {:error, :enotsup}},
+        {:getopts, [binary: true, encoding: :unicode]},
+        {{:setopts, [:list, :binary, encoding: :latin1]}, :ok},
+        {:getopts, [binary: false, encoding: :latin1]},
+        {{:requests, []}, :ok},
+        {{:requests, [:nonsense, {:setopts, [:binary]}]}, {:error, :request}},
+        {:getopts, [binary: false, encoding: :latin1]},
+        {{:requests, [{:requests, [{:setopts, [:binary, encoding: :utf8]}]}, :getopts]},
+         [binary: true, encoding: :unicode]}
+      ],
+      tag = make_ref(),
+      send(device, {:io_request, self(), tag, request}),
+      reply = receive(do: ({:io_reply, ^tag, reply} -> reply)),
+      reply != expected,
+      do: {request, reply}
+end
