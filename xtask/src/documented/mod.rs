@@ -17,7 +17,7 @@ use crate::report::Report;
 use crate::run::{cargo, output, root, succeeds, target_folder};
 
 /// The commit of the last release.
-const RELEASE: &str = "7551fb2e";
+const RELEASE: &str = "1502a50f";
 
 const EXCEPTIONS: &str = "xtask/src/documented/exceptions.txt";
 

@@ -43,7 +43,7 @@ pub(crate) fn remote_pid(beam: &mut Beam, variable: &str, runtime: &Runtime, nod
 }
 
 /// The last release, whose programs must work next to today's.
-const RELEASE: &str = "7551fb2e";
+const RELEASE: &str = "1502a50f";
 
 /// Builds a program of the last release, unless that was done before. `program` is its path in the profile's folder.
 ///
@@ -76,10 +76,10 @@ pub(crate) fn build_released(cargo_arguments: &str, program: &str) -> PathBuf {
 pub(crate) fn build_with_release(source: &str) -> PathBuf {
     // The name keeps the cache from answering for another source.
     let name = format!("program_{:x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(source));
-    let examples = Path::new(env!("CARGO_TARGET_TMPDIR")).join(RELEASE).join("crates/port/examples");
+    let examples = Path::new(env!("CARGO_TARGET_TMPDIR")).join(RELEASE).join("crates/service/examples");
     fs::create_dir_all(&examples).expect("a folder");
     fs::write(examples.join(&name).with_extension("rs"), source).expect("a file");
-    build_released(&format!("--package beamline-port --example {name}"), &format!("examples/{name}"))
+    build_released(&format!("--package beamline-service --example {name}"), &format!("examples/{name}"))
 }
 
 /// Puts a folder of the last release under `root`.

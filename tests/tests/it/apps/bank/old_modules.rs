@@ -16,8 +16,8 @@ fn modules_of_the_last_release_still_call_the_bank(otp: Otp) {
     let _bank = Program::start("examples/recorded_bank", epmd.port(), &arguments, &[("DATABASE_URL", &database.url())]);
     Program::wait_until_ready(HOST, port);
     let mut beam = start_with_package(otp, &epmd, "c");
-    compile(&mut beam, include_str!("7551fb2e/account.ex"));
-    compile(&mut beam, include_str!("7551fb2e/interest.ex"));
+    compile(&mut beam, include_str!("1502a50f/account.ex"));
+    compile(&mut beam, include_str!("1502a50f/interest.ex"));
     call_bank(&mut beam, &name);
 
     assert_eq!(beam.eval(r#"Bank.Account.snapshot("bob") == %{balance: 200, last_event: 1}"#), "true");

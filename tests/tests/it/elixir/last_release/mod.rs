@@ -72,7 +72,7 @@ fn long_streams_and_packed_calls_work_in_both_directions() {
     }
     let sources = tempfile::tempdir().expect("a temporary directory");
     unpack_released("elixir/beamline", sources.path());
-    let old_fixture = build_released("--package beamline-port --example port_fixture", "examples/port_fixture");
+    let old_fixture = build_released("--package beamline-service --example port_fixture", "examples/port_fixture");
     let source = format!("//! A reader.\nmod reader {{\n{}}}\n{READER_MAIN}", include_str!("reader.rs"));
     let old_reader = build_with_release(&source);
     let old = Release::new(sources.path(), old_fixture);

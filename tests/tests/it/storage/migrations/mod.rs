@@ -26,7 +26,7 @@ mod bank;
 mod current;
 mod database;
 mod fixtures;
-mod fixtures_of_7551fb2e;
+mod fixtures_of_releases;
 mod fixtures_with_jobs;
 mod fixtures_with_step_3;
 mod hosts;

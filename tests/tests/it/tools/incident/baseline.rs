@@ -89,7 +89,7 @@ fn long_health_prints_the_keys_of_the_last_release_for_an_outage() {
         cart.kill();
         let output = Program::run("beamline", epmd.port(), &["health", shop.name(), "--cookie", "c", "-o", "json"]);
         let today: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let old = assert_has_keys_of(&today, include_str!("7551fb2e/health-outage.json"));
+        let old = assert_has_keys_of(&today, include_str!("1502a50f/health-outage.json"));
         assert_eq!(today["schema_version"], old["schema_version"]);
         assert_eq!(kinds(&today), kinds(&old), "{today:#}");
         assert_eq!(output.status.code(), Some(1));
@@ -119,7 +119,7 @@ fn long_health_prints_the_keys_of_the_last_release_for_failures() {
         assert_eq!(shop.eval(&format!("Failing.every_request_raises(); Node.connect(:{name:?})")), "true");
         let output = Program::run("beamline", epmd.port(), &["health", shop.name(), "--cookie", "c", "-o", "json"]);
         let today: Value = serde_json::from_slice(&output.stdout).unwrap();
-        let old = assert_has_keys_of(&today, include_str!("7551fb2e/health-failures.json"));
+        let old = assert_has_keys_of(&today, include_str!("1502a50f/health-failures.json"));
         assert_eq!(today["schema_version"], old["schema_version"]);
         assert_eq!(kinds(&today), kinds(&old), "{today:#}");
         assert_eq!(output.status.code(), Some(1));
@@ -136,8 +136,8 @@ fn services_prints_the_keys_of_the_last_release() {
         let arguments = [&["services", &name, "--cookie", "c", "-o", "json"], flags].concat();
         serde_json::from_slice::<Value>(&Program::run("beamline", epmd.port(), &arguments).stdout).unwrap()
     };
-    assert_has_keys_of(&services(&[]), include_str!("7551fb2e/services.json"));
-    assert_has_keys_of(&services(&["--entities"]), include_str!("7551fb2e/entities.json"));
+    assert_has_keys_of(&services(&[]), include_str!("1502a50f/services.json"));
+    assert_has_keys_of(&services(&["--entities"]), include_str!("1502a50f/entities.json"));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn activity_query_has_the_keys_of_the_last_release() {
         let name = unique("bank");
         let _bank = start_bank(&epmd, &database, &name);
         let mut beam = Beam::start(otp, &unique("tool"), epmd.port(), "c");
-        beam.eval(&format!("old = :erlang.binary_to_term(File.read!(\"{FOLDER}/7551fb2e/activity.etf\")); :ok"));
+        beam.eval(&format!("old = :erlang.binary_to_term(File.read!(\"{FOLDER}/1502a50f/activity.etf\")); :ok"));
         beam.eval(&format!("today = :erpc.call(:{name:?}, :net_kernel, :beamline_activity, []); :ok"));
         assert_eq!(beam.eval("Map.keys(old) -- Map.keys(today)"), "[]");
         for rows in ["methods", "kinds"] {
@@ -167,12 +167,14 @@ fn dashboard_replays_the_recording_of_32ea49bd() {
 }
 
 #[test]
-fn dashboard_replays_the_recording_of_7551fb2e() {
+fn dashboard_replays_the_recordings_of_7551fb2e_and_1502a50f() {
     let epmd = Epmd::beamline();
-    let replay = Site::start(epmd.port(), &["dashboard", "--replay", &format!("{FOLDER}/7551fb2e")]);
-    let incident = replay.json("/").1;
-    let page = replay.get(&format!("/?at={}", incident["last_ms"]), "text/html").1;
-    assert!(page.contains("Shop.Catalog.title/1 (failures.exs:21) has failed"), "{page}");
+    for commit in ["7551fb2e", "1502a50f"] {
+        let replay = Site::start(epmd.port(), &["dashboard", "--replay", &format!("{FOLDER}/{commit}")]);
+        let incident = replay.json("/").1;
+        let page = replay.get(&format!("/?at={}", incident["last_ms"]), "text/html").1;
+        assert!(page.contains("Shop.Catalog.title/1 (failures.exs:21) has failed"), "{page}");
+    }
 }
 
 /// Opens a commit's recording, and returns it with its last frame that has findings.
@@ -194,8 +196,8 @@ fn recording_of_2d1a66b1_keeps_its_events_findings_and_processes() {
 }
 
 #[test]
-fn recordings_of_32ea49bd_and_7551fb2e_keep_their_findings() {
-    for commit in ["32ea49bd", "7551fb2e"] {
+fn recordings_since_32ea49bd_keep_their_findings() {
+    for commit in ["32ea49bd", "7551fb2e", "1502a50f"] {
         let (_, frame) = open_recording(commit);
         assert_eq!(frame.nodes.len(), 2, "{commit}");
         let finding = &frame.findings[0];
