@@ -19,7 +19,8 @@ use beamline::prelude::*;
 use beamline::stored::{Job, JobError, Json, Store};
 use beamline::{App, EntitySet};
 use beamline_stored::internal::{
-    Backend, Claim, Fence, IfMissing, Memory, Question, ShardWrite, StoreFuture, Time, custom_store,
+    Backend, Claim, EventBatch, EventRange, Fence, IfMissing, Memory, Question, ShardWrite, StoreFuture, Time,
+    custom_store,
 };
 use futures_util::{StreamExt, stream};
 use hyper_util::rt::TokioIo;
@@ -123,6 +124,22 @@ impl Backend for Fuse {
     fn read<'a>(&'a self, questions: &'a [Question]) -> StoreFuture<'a, Vec<Json>> {
         assert!(!self.is_blown.load(Relaxed), "a planted panic");
         self.memory.read(questions)
+    }
+
+    fn read_events(&self, kind: &'static str, range: EventRange) -> StoreFuture<'_, EventBatch> {
+        self.memory.read_events(kind, range)
+    }
+
+    fn read_fields(&self, kind: &'static str) -> StoreFuture<'_, Option<String>> {
+        self.memory.read_fields(kind)
+    }
+
+    fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()> {
+        self.memory.write_fields(kind, record)
+    }
+
+    fn has_rows(&self, kind: &'static str) -> StoreFuture<'_, bool> {
+        self.memory.has_rows(kind)
     }
 
     fn expire(&self, since: Time, until: Time) -> StoreFuture<'_, Option<Time>> {

@@ -73,27 +73,19 @@ pub trait Backend: Send + Sync {
 
     /// Returns the events in a range that are JSON and not too large for it, in order. It may leave out others too, so only the
     /// query `Events` shows that one is gone.
-    fn read_events(&self, _kind: &'static str, _range: EventRange) -> StoreFuture<'_, EventBatch> {
-        Box::pin(async { Ok(EventBatch::default()) })
-    }
+    fn read_events(&self, kind: &'static str, range: EventRange) -> StoreFuture<'_, EventBatch>;
 
     /// Removes some keys and events that have expired in this period. Returns the time from which others may be left.
     fn expire(&self, since: Time, until: Time) -> StoreFuture<'_, Option<Time>>;
 
-    /// Returns the record of a kind's fields. A backend that keeps none lets every release start.
-    fn read_fields(&self, _kind: &'static str) -> StoreFuture<'_, Option<String>> {
-        Box::pin(async { Ok(None) })
-    }
+    /// Returns the record of a kind's fields.
+    fn read_fields(&self, kind: &'static str) -> StoreFuture<'_, Option<String>>;
 
     /// Replaces that record.
-    fn write_fields(&self, _kind: &'static str, _record: String) -> StoreFuture<'_, ()> {
-        Box::pin(async { Ok(()) })
-    }
+    fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()>;
 
     /// Returns whether a kind can have rows of entities, existing or not.
-    fn has_rows(&self, _kind: &'static str) -> StoreFuture<'_, bool> {
-        Box::pin(async { Ok(true) })
-    }
+    fn has_rows(&self, kind: &'static str) -> StoreFuture<'_, bool>;
 
     /// Returns who has access, if the database has roles.
     fn roles(&self) -> StoreFuture<'_, Option<Roles>> {

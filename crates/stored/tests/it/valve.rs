@@ -102,6 +102,18 @@ impl Backend for Valve {
         self.memory.read_events(kind, range)
     }
 
+    fn read_fields(&self, kind: &'static str) -> StoreFuture<'_, Option<String>> {
+        self.memory.read_fields(kind)
+    }
+
+    fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()> {
+        self.memory.write_fields(kind, record)
+    }
+
+    fn has_rows(&self, kind: &'static str) -> StoreFuture<'_, bool> {
+        self.memory.has_rows(kind)
+    }
+
     fn expire(&self, since: Time, until: Time) -> StoreFuture<'_, Option<Time>> {
         self.memory.expire(since, until)
     }

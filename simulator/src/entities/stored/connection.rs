@@ -10,8 +10,8 @@ use beamline::stored::{Json, Store, StoreError};
 use beamline_entities::internal::{Renewed, Renewer, renewing_leases};
 use beamline_postgres::primaries::Primaries;
 use beamline_stored::internal::{
-    Backend, Cause, Claim, Fence, IfMissing, PAGE, Query, Question, ShardWrite, StoreFuture, Time, custom_store,
-    store_error,
+    Backend, Cause, Claim, EventBatch, EventRange, Fence, IfMissing, Memory, PAGE, Query, Question, ShardWrite,
+    StoreFuture, Time, custom_store, store_error,
 };
 use beamline_util::lock;
 use tokio::time::{Instant, sleep};
@@ -177,6 +177,17 @@ impl Connection {
         Err(store_error(Cause::Outage, "the server has changed"))
     }
 
+    /// Answers a request that writes nothing.
+    fn query<'a, T: Send>(&'a self, answer: impl FnOnce(&Memory) -> T + Send + 'a) -> StoreFuture<'a, T> {
+        Box::pin(async move {
+            let server = self.connect()?;
+            self.travel(&server, None).await?;
+            let answer = answer(&server.memory);
+            self.finish(&server, Written::Nothing, false).await?;
+            Ok(answer)
+        })
+    }
+
     /// The write stays on the primary however this ends.
     async fn wait_for_standby(&self, server: &Server, write: usize) -> Result<(), StoreError> {
         let end = Instant::now() + random_millis(20..=3000);
@@ -248,10 +259,8 @@ impl Backend for Connection {
     }
 
     fn read<'a>(&'a self, questions: &'a [Question]) -> StoreFuture<'a, Vec<Json>> {
-        Box::pin(async move {
-            let server = self.connect()?;
-            self.travel(&server, None).await?;
-            let mut answers = at_once(Backend::read(&server.memory, questions));
+        self.query(|memory| {
+            let mut answers = at_once(Backend::read(memory, questions));
             let is_alarm = |queue: &Json| queue["sender_kind"] == "";
             for (Question { query, .. }, answer) in questions.iter().zip(&mut answers) {
                 match (self.database.defect, query, answer) {
@@ -269,9 +278,29 @@ impl Backend for Connection {
                     _ => {}
                 }
             }
-            self.finish(&server, Written::Nothing, false).await?;
-            Ok(answers)
+            answers
         })
+    }
+
+    fn read_events(&self, kind: &'static str, range: EventRange) -> StoreFuture<'_, EventBatch> {
+        self.query(move |memory| at_once(memory.read_events(kind, range)))
+    }
+
+    fn read_fields(&self, kind: &'static str) -> StoreFuture<'_, Option<String>> {
+        self.query(move |memory| at_once(memory.read_fields(kind)))
+    }
+
+    fn write_fields(&self, kind: &'static str, record: String) -> StoreFuture<'_, ()> {
+        Box::pin(async move {
+            let server = self.connect()?;
+            self.travel(&server, None).await?;
+            at_once(server.memory.write_fields(kind, record));
+            self.finish(&server, Written::Rows, true).await
+        })
+    }
+
+    fn has_rows(&self, kind: &'static str) -> StoreFuture<'_, bool> {
+        self.query(move |memory| at_once(memory.has_rows(kind)))
     }
 
     /// No run lasts long enough for a key or an event to expire.
