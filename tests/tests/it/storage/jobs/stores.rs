@@ -11,30 +11,16 @@ use super::agent::Act::*;
 use super::{Host, names};
 use crate::common::{Database, start_node};
 
-async fn run_suite(database: Option<Database>) -> Outcome {
-    let Some(database) = database else { return Ok(()) };
-    let epmd = Epmd::beamline();
-    let host = Host::on(start_node(&epmd).await?, &database.store(), &Arc::default()).await?;
-    name_is_in_use_until_the_result(&host).await?;
-    values_arrive_as_they_are(&host).await?;
-    renewed_alarm_keeps_its_time_after_a_failure(&host).await?;
-    operator_retries_and_discards(&host, &epmd).await?;
-    restore_brings_a_job_back_under_its_id(&host, &database).await
-}
+for_each_store!(
+    name_is_in_use_until_the_result,
+    values_arrive_as_they_are,
+    renewed_alarm_keeps_its_time_after_a_failure,
+    operator_retries_and_discards,
+    restore_brings_a_job_back_under_its_id,
+);
 
-#[tokio::test(flavor = "multi_thread")]
-async fn suite_passes_in_memory() -> Outcome {
-    run_suite(Some(Database::memory())).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn suite_passes_with_sqlite() -> Outcome {
-    run_suite(Some(Database::sqlite())).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn suite_passes_with_postgres() -> Outcome {
-    run_suite(Database::postgres("suite_passes_with_postgres")).await
+async fn start(database: &Database) -> Outcome<Host> {
+    Host::with_epmd(&database.store(), &Arc::default(), |agents| agents).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -55,7 +41,8 @@ async fn heavy_fan_out_beyond_a_page_runs_each_job_once() -> Outcome {
     Ok(())
 }
 
-async fn name_is_in_use_until_the_result(host: &Host) -> Outcome {
+async fn name_is_in_use_until_the_result(database: &Database) -> Outcome {
+    let host = start(database).await?;
     let agent = host.entities.get("names");
     // The second request runs before the first is committed.
     let results = tokio::join!(biased; host.start("names", "x", &[Wait]), agent.start_echo("x".into(), 1.into()));
@@ -71,7 +58,8 @@ async fn name_is_in_use_until_the_result(host: &Host) -> Outcome {
     Ok(())
 }
 
-async fn values_arrive_as_they_are(host: &Host) -> Outcome {
+async fn values_arrive_as_they_are(database: &Database) -> Outcome {
+    let host = start(database).await?;
     let id = format!("' \"\n{}", "é".repeat(510));
     let terms: [Term; 3] = [(atom("error"), atom("timeout")).into(), atom("nil").into(), (1.5, "\0").into()];
     for (name, term) in ["", "{\"a\", \\}", &"n".repeat(255)].into_iter().zip(terms) {
@@ -81,7 +69,8 @@ async fn values_arrive_as_they_are(host: &Host) -> Outcome {
     Ok(())
 }
 
-async fn renewed_alarm_keeps_its_time_after_a_failure(host: &Host) -> Outcome {
+async fn renewed_alarm_keeps_its_time_after_a_failure(database: &Database) -> Outcome {
+    let host = start(database).await?;
     host.outside.failures.store(1, Relaxed);
     host.entities.get("subscriber").subscribe().await?;
     host.wait_for_lines("subscriber", &["renewed"]).await;
@@ -91,7 +80,9 @@ async fn renewed_alarm_keeps_its_time_after_a_failure(host: &Host) -> Outcome {
     Ok(())
 }
 
-async fn operator_retries_and_discards(host: &Host, epmd: &Epmd) -> Outcome {
+async fn operator_retries_and_discards(database: &Database) -> Outcome {
+    let host = start(database).await?;
+    let epmd = host.epmd();
     let node = host.node.name().as_str();
     let tool = |command, rest: &[&str]| {
         let arguments = [&["stored", command, node, "agent", "--cookie", "c", "--timeout", "60s"], rest].concat();
@@ -128,7 +119,8 @@ async fn operator_retries_and_discards(host: &Host, epmd: &Epmd) -> Outcome {
     Ok(())
 }
 
-async fn restore_brings_a_job_back_under_its_id(host: &Host, database: &Database) -> Outcome {
+async fn restore_brings_a_job_back_under_its_id(database: &Database) -> Outcome {
+    let host = start(database).await?;
     let earlier = host.outside.starts().len();
     host.start("restored", "x", &[Wait]).await?;
     until("the job runs", || host.outside.waiting() == 1).await;

@@ -10,15 +10,16 @@ use whole_clusters::{DEADLINE, Epmd};
 use super::notes::NotesClient;
 use super::{Database, Host, start_node};
 
-pub(super) async fn run(host: &Host, database: &Database) -> Outcome {
-    data_goes_and_counters_stay(host, database).await?;
-    sent_messages_stay(host).await?;
-    waiting_messages_need_force(host).await?;
-    unreadable_state_is_erased(host, database).await?;
-    more_rows_than_one_commit_takes_are_erased(host, database).await
-}
+for_each_store!(
+    data_goes_and_counters_stay,
+    sent_messages_stay,
+    waiting_messages_need_force,
+    unreadable_state_is_erased,
+    more_rows_than_one_commit_takes_are_erased,
+);
 
-async fn data_goes_and_counters_stay(host: &Host, database: &Database) -> Outcome {
+async fn data_goes_and_counters_stay(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let [person, neighbour] = ["legacy person", "legacy person 2"].map(|id| host.entities.get(id));
     for notes in [&person, &neighbour] {
         assert_eq!(notes.add("private".into()).idempotency_key("first").await?, 2);
@@ -48,7 +49,8 @@ async fn data_goes_and_counters_stay(host: &Host, database: &Database) -> Outcom
     Ok(())
 }
 
-async fn sent_messages_stay(host: &Host) -> Outcome {
+async fn sent_messages_stay(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let payer = host.entities.get("payer");
     payer.forward("payee".into(), vec!["fail".into(), "sent before".into()]).await?;
     let task = host.wait_for_failures("payee").await;
@@ -59,7 +61,8 @@ async fn sent_messages_stay(host: &Host) -> Outcome {
     Ok(())
 }
 
-async fn waiting_messages_need_force(host: &Host) -> Outcome {
+async fn waiting_messages_need_force(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let addressee = host.entities.get("addressee");
     addressee.add("private".into()).await?;
     host.entities.get("writer").forward("addressee".into(), vec!["fail".into(), "waiting".into()]).await?;
@@ -79,7 +82,8 @@ async fn waiting_messages_need_force(host: &Host) -> Outcome {
     Ok(())
 }
 
-async fn unreadable_state_is_erased(host: &Host, database: &Database) -> Outcome {
+async fn unreadable_state_is_erased(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     for (id, version, state) in [("garbled", 1, r#"{"lines":7}"#), ("from a later release", 9, "{}")] {
         contract::put_state(&database.store(), "notes", id, version, state).await?;
         let notes = host.entities.get(id);
@@ -91,7 +95,8 @@ async fn unreadable_state_is_erased(host: &Host, database: &Database) -> Outcome
     Ok(())
 }
 
-async fn more_rows_than_one_commit_takes_are_erased(host: &Host, database: &Database) -> Outcome {
+async fn more_rows_than_one_commit_takes_are_erased(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let count = contract::overfill(&database.store(), "notes", "hoarder").await?;
     let alarms = (1..=count).map(|number| (number.to_string(), u64::MAX, String::new())).collect();
     host.entities.get("hoarder").schedule(alarms).await?;

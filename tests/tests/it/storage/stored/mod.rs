@@ -24,45 +24,17 @@ use whole_clusters::Program;
 use self::notes::Notes;
 use crate::common::{Database, start_node};
 
-async fn run_suite(database: Option<Database>) -> Outcome {
-    let Some(database) = database else { return Ok(()) };
-    let host = Host::start(&database).await?;
-    tokio::try_join!(
-        async { Ok(contract::late_and_repeated_writes_change_nothing(&database.store()).await?) },
-        requests::failed_request_changes_nothing(&host),
-        requests::key_remembers_replies_and_refusals(&host),
-        requests::entity_is_imported_listed_and_deleted(&host, &database),
-        requests::events_follow_from_any_number(&host),
-        tasks::alarms_are_replaced_and_cancelled(&host),
-        tasks::due_alarms_run_before_the_next_call(&host),
-        tasks::failing_alarm_keeps_its_id_until_an_operator_retries_it(&host),
-        tasks::failing_message_holds_up_only_its_own_queue(&host),
-        tasks::refusal_returns_to_its_sender(&host, &database),
-    )?;
-    contract::pages_end_at_their_size_or_their_bytes(&database.store()).await?;
-    erasure::run(&host, &database).await?;
-    restarts::restore_is_noticed(&host, &database).await?;
-    restarts::deployment_and_rollback_lose_nothing(host, &database).await
+for_each_store!(late_and_repeated_writes_change_nothing, pages_end_at_their_size_or_their_bytes);
+
+async fn late_and_repeated_writes_change_nothing(database: &Database) -> Outcome {
+    // A host creates the tables.
+    let _host = Host::start(database).await?;
+    Ok(contract::late_and_repeated_writes_change_nothing(&database.store()).await?)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn suite_passes_in_memory() -> Outcome {
-    run_suite(Some(Database::memory())).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn suite_passes_with_sqlite() -> Outcome {
-    run_suite(Some(Database::sqlite())).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn suite_passes_with_postgres() -> Outcome {
-    run_suite(Database::postgres("suite_passes_with_postgres")).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn heavy_suite_passes_behind_pgbouncer() -> Outcome {
-    run_suite(Database::pooled("heavy_suite_passes_behind_pgbouncer")).await
+async fn pages_end_at_their_size_or_their_bytes(database: &Database) -> Outcome {
+    let _host = Host::start(database).await?;
+    Ok(contract::pages_end_at_their_size_or_their_bytes(&database.store()).await?)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,10 +7,18 @@ use beamline::{FailureKind, Outcome};
 use super::notes::{Added, Notes, Unwanted};
 use super::{Database, Host};
 
+for_each_store!(
+    failed_request_changes_nothing,
+    key_remembers_replies_and_refusals,
+    entity_is_imported_listed_and_deleted,
+    events_follow_from_any_number,
+);
+
 /// A text that would end a literal in SQL.
 const HOSTILE: &str = "'\"\\ $q$); -- é😀\n$q";
 
-pub(super) async fn failed_request_changes_nothing(host: &Host) -> Outcome {
+async fn failed_request_changes_nothing(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let notes = host.entities.get("failing");
     notes.add("first".into()).await?;
     let long = "a".repeat(65 << 10);
@@ -40,7 +48,8 @@ pub(super) async fn failed_request_changes_nothing(host: &Host) -> Outcome {
     Ok(())
 }
 
-pub(super) async fn key_remembers_replies_and_refusals(host: &Host) -> Outcome {
+async fn key_remembers_replies_and_refusals(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let notes = host.entities.get(HOSTILE);
     let add = |line: &str, key: &str| notes.add(line.into()).idempotency_key(key);
     assert_eq!(tokio::try_join!(add(HOSTILE, HOSTILE), add(HOSTILE, HOSTILE), add("b", "b"))?, (1, 1, 2));
@@ -58,7 +67,8 @@ pub(super) async fn key_remembers_replies_and_refusals(host: &Host) -> Outcome {
     Ok(())
 }
 
-pub(super) async fn entity_is_imported_listed_and_deleted(host: &Host, database: &Database) -> Outcome {
+async fn entity_is_imported_listed_and_deleted(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let notes = host.entities.get("legacy 1");
     assert_eq!(notes.add("secret".into()).await?, 2);
     assert!(host.entities.get("legacy 2").exists().await?);
@@ -80,10 +90,11 @@ pub(super) async fn entity_is_imported_listed_and_deleted(host: &Host, database:
     assert!(host.tool("list", &["--after", "legacy"])?.starts_with("legacy 2\n"));
     assert_eq!(notes.add("again".into()).await?, 1);
     assert_eq!(host.entities.events("legacy 1", 1).next().await.expect("an item")?.decode::<Added>()?.line, "again");
-    Ok(host.entities.get("legacy 2").delete().await?)
+    Ok(())
 }
 
-pub(super) async fn events_follow_from_any_number(host: &Host) -> Outcome {
+async fn events_follow_from_any_number(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let read = async |after: u64| -> Outcome {
         let mut events = host.entities.events("events", after);
         for number in after + 1..=80 {

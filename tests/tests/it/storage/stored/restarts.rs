@@ -10,7 +10,10 @@ use whole_clusters::{DEADLINE, Epmd};
 use super::notes::Unwanted;
 use super::{Database, Host, start_node};
 
-pub(super) async fn restore_is_noticed(host: &Host, database: &Database) -> Outcome {
+for_each_store!(restore_is_noticed, deployment_and_rollback_lose_nothing,);
+
+async fn restore_is_noticed(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let [idle, busy] = ["idle", "busy"].map(|id| host.entities.get(id));
     tokio::try_join!(idle.add("kept".into()), busy.add("kept".into()))?;
     let restore = database.back_up();
@@ -101,8 +104,14 @@ async fn host<E: StoredEntity<Shared = ()>>(node: &Node, database: &Database) ->
         .await?)
 }
 
-pub(super) async fn deployment_and_rollback_lose_nothing(old: Host, database: &Database) -> Outcome {
+async fn deployment_and_rollback_lose_nothing(database: &Database) -> Outcome {
     let epmd = Epmd::beamline();
+    let old = Host::start(database).await?;
+    old.entities.get("idle").add("kept".into()).await?;
+    old.entities.get("legacy 2").delete().await?;
+    for number in 1..=80 {
+        old.entities.get("events").add(number.to_string()).idempotency_key(number).await?;
+    }
     old.entities.get("sleeper").schedule(vec![("wake".into(), 1500, "woken".into())]).await?;
     assert!(old.node.drain(DEADLINE).await);
 

@@ -5,10 +5,19 @@ use std::sync::atomic::Ordering::Relaxed;
 use beamline::prelude::*;
 use beamline::{Context, Outcome};
 
-use super::Host;
 use super::notes::{NotesClient, Unwanted};
+use super::{Database, Host};
 
-pub(super) async fn alarms_are_replaced_and_cancelled(host: &Host) -> Outcome {
+for_each_store!(
+    alarms_are_replaced_and_cancelled,
+    due_alarms_run_before_the_next_call,
+    failing_alarm_keeps_its_id_until_an_operator_retries_it,
+    failing_message_holds_up_only_its_own_queue,
+    refusal_returns_to_its_sender,
+);
+
+async fn alarms_are_replaced_and_cancelled(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     // The first two are due together, and the first cancels the second.
     let alarms = [("first", 0, "cancel"), ("second", 0, "cancelled"), ("third", 0, "replaced"), ("third", 500, "last")];
     host.entities
@@ -20,7 +29,8 @@ pub(super) async fn alarms_are_replaced_and_cancelled(host: &Host) -> Outcome {
 }
 
 /// A store looks for an entity's next alarms in another way if it has 200 or more.
-pub(super) async fn due_alarms_run_before_the_next_call(host: &Host) -> Outcome {
+async fn due_alarms_run_before_the_next_call(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     for count in [3, 250] {
         let notes = host.entities.get(format!("{count} alarms"));
         let lines = Vec::from_iter((0..count).map(|number| format!("{number:03}")));
@@ -34,7 +44,8 @@ pub(super) async fn due_alarms_run_before_the_next_call(host: &Host) -> Outcome 
     Ok(())
 }
 
-pub(super) async fn failing_alarm_keeps_its_id_until_an_operator_retries_it(host: &Host) -> Outcome {
+async fn failing_alarm_keeps_its_id_until_an_operator_retries_it(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     host.entities.get("card").schedule(vec![("pay".into(), 0, "charge".into())]).await?;
     let task = host.wait_for_failures("card").await;
     let id = task["delivery_id"].as_str().expect("an id");
@@ -51,7 +62,8 @@ pub(super) async fn failing_alarm_keeps_its_id_until_an_operator_retries_it(host
     Ok(())
 }
 
-pub(super) async fn failing_message_holds_up_only_its_own_queue(host: &Host) -> Outcome {
+async fn failing_message_holds_up_only_its_own_queue(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let numbers: Vec<String> = (0..70).map(|number| number.to_string()).collect();
     let sender = host.entities.get("sender");
     sender.forward("stuck".into(), vec!["before".into(), "panic".into()]).await?;
@@ -86,7 +98,8 @@ impl Clerk {
     }
 }
 
-pub(super) async fn refusal_returns_to_its_sender(host: &Host, database: &super::Database) -> Outcome {
+async fn refusal_returns_to_its_sender(database: &Database) -> Outcome {
+    let host = Host::start(database).await?;
     let clerk = host.node.host::<Clerk>().store(database.store()).join_timeout(Duration::ZERO).start().await?.get(1);
     for (number, line) in (1..).zip(["refuse", "taken", "refuse"]) {
         clerk.file(number, line.into()).await?;
