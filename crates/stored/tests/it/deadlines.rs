@@ -134,8 +134,7 @@ async fn messages_behind_a_slow_retry_keep_their_place() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "long"]
-async fn long_queue_behind_a_retry_follows_the_alarm_with_and_without_a_read() -> Outcome {
+async fn many_messages_behind_a_retry_follow_the_alarm_with_and_without_a_read() -> Outcome {
     behind_a_retry(70, &format!("flaky END slow{}", " paid".repeat(70))).await
 }
 
