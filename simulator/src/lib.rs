@@ -9,6 +9,7 @@
 //! | `fault` | the faults and their random selection |
 //! | `ledger`, `check` | the record of what really happened, and the checks against it |
 //! | [`chaos`], [`changing_lists`], [`entities`], [`scale`] | the kinds of run |
+//! | [`scripts`] | the runs with a fixed order of faults |
 //!
 //! Nothing here may use a real socket, clock or second thread. The binary seeds the process's entropy source, so
 //! `rand::random`, `HashMap` and `tokio::select!` are deterministic.
@@ -158,9 +159,9 @@ mod ledger;
 mod network;
 mod otp;
 mod presence;
-#[cfg(test)]
 mod regressions;
 pub mod scale;
+pub mod scripts;
 mod service;
 mod slow_start;
 pub mod trace;

@@ -12,7 +12,7 @@ use cap::Cap;
 use clap::Parser;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use simulator::{Violation, changing_lists, chaos, entities, scale, trace};
+use simulator::{Violation, changing_lists, chaos, entities, scale, scripts, trace};
 
 #[global_allocator]
 static HEAP: Cap<System> = Cap::new(System, usize::MAX);
@@ -67,6 +67,11 @@ struct Arguments {
     /// Measure a cluster of this shape instead of injecting faults
     #[arg(long, requires = "nodes")]
     scale: Option<scale::Shape>,
+    /// Run the script with this name, instead of random faults
+    #[arg(long, value_parser = scripts::find, conflicts_with_all = [
+        "nodes", "otp", "mixed", "hours", "entities", "operations", "stored", "lists", "rollouts",
+    ])]
+    script: Option<scripts::Script>,
     /// Print the faults and the nodes' logs
     #[arg(long)]
     trace: bool,
@@ -121,6 +126,7 @@ fn run(
         plant,
         hours,
         scale,
+        script,
         ..
     }: Arguments,
 ) -> Result<String, Violation> {
@@ -129,6 +135,7 @@ fn run(
     // A new thread has not drawn any entropy yet, and frees its thread-local caches when it exits.
     let simulation = std::thread::spawn(move || match scale.zip(nodes) {
         Some((shape, nodes)) => scale::run(shape, nodes, || HEAP.allocated()),
+        None if let Some(script) = script => script().map(|()| "the script has ended".to_owned()),
         None if lists => changing_lists::run(nodes, lying_keepers),
         None if entities => entities::run(nodes),
         None if stored => entities::stored::run(nodes, trouble, plant),

@@ -65,8 +65,7 @@ fn messages_during(world: &mut World, duration: Duration) -> Result<u64, Violati
     Ok(world.network.traffic().messages - before)
 }
 
-#[test]
-fn link_over_a_stale_connection_does_not_report_a_live_process_as_dead() -> Result<(), Violation> {
+pub(crate) fn link_over_a_stale_connection_does_not_report_a_live_process_as_dead() -> Result<(), Violation> {
     let mut world = cluster(&[Beamline; 2])?;
     world.network.sever(|route| route == (Host(1), Host(0)));
     world.network.set_conditions(Conditions { blocked: [(Host(1), Host(0))].into(), ..Conditions::default() });
@@ -87,8 +86,7 @@ fn link_over_a_stale_connection_does_not_report_a_live_process_as_dead() -> Resu
     Ok(())
 }
 
-#[test]
-fn name_that_is_lost_after_a_clean_audit_is_restored() -> Result<(), Violation> {
+pub(crate) fn name_that_is_lost_after_a_clean_audit_is_restored() -> Result<(), Violation> {
     let mut world = cluster(&[Beamline, Otp, Otp])?;
     let (name, _) = world.apps()?[1].names().remove(0);
     tamper(&mut world, Host(1), term!({:unregister, name}))?;
@@ -96,8 +94,7 @@ fn name_that_is_lost_after_a_clean_audit_is_restored() -> Result<(), Violation> 
     world.run_until(10 * SECOND, check::names).map(drop)
 }
 
-#[test]
-fn lock_on_the_holders_own_node_is_left_alone() -> Result<(), Violation> {
+pub(crate) fn lock_on_the_holders_own_node_is_left_alone() -> Result<(), Violation> {
     let mut world = cluster(&[Beamline, Otp, Otp])?;
     tamper(&mut world, Host(1), term!({:set_lock, {:global, :waiting}}))?;
     world.run_for(10 * SECOND)?;
@@ -105,8 +102,7 @@ fn lock_on_the_holders_own_node_is_left_alone() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn resumed_node_sends_a_tick_at_once() -> Result<(), Violation> {
+pub(crate) fn resumed_node_sends_a_tick_at_once() -> Result<(), Violation> {
     let mut world = cluster(&[Beamline; 2])?;
     // Let the audit finish.
     world.run_for(100 * SECOND)?;
@@ -121,8 +117,7 @@ fn resumed_node_sends_a_tick_at_once() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn blocked_merge_backs_off() -> Result<(), Violation> {
+pub(crate) fn blocked_merge_backs_off() -> Result<(), Violation> {
     let mut world = cluster(&[Beamline; 4])?;
     tamper(&mut world, Host(3), term!({:set_lock, {:global, :slow}}))?;
     world.set_running(Host(0), false);
@@ -134,8 +129,7 @@ fn blocked_merge_backs_off() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn crash_costs_each_node_a_linear_number_of_messages() -> Result<(), Violation> {
+pub(crate) fn crash_costs_each_node_a_linear_number_of_messages() -> Result<(), Violation> {
     let mut world = cluster(&[Beamline; 16])?;
     world.set_running(Host(8), false);
     let per_node = messages_during(&mut world, SECOND / 2)? / 16;
@@ -143,8 +137,7 @@ fn crash_costs_each_node_a_linear_number_of_messages() -> Result<(), Violation> 
     Ok(())
 }
 
-#[test]
-fn scope_that_starts_late_is_found_within_two_seconds() -> Result<(), Violation> {
+pub(crate) fn scope_that_starts_late_is_found_within_two_seconds() -> Result<(), Violation> {
     for visibility in [Visibility::Hidden, Visibility::RustOnly] {
         let mut world = start(vec![config(Otp, Visibility::Visible, 1), config(Beamline, visibility, 1)])?;
         for host in [Host(1), Host(0)] {
@@ -163,8 +156,7 @@ fn scope_that_starts_late_is_found_within_two_seconds() -> Result<(), Violation>
     Ok(())
 }
 
-#[test]
-fn rust_only_node_polls_one_member_however_many_there_are() -> Result<(), Violation> {
+pub(crate) fn rust_only_node_polls_one_member_however_many_there_are() -> Result<(), Violation> {
     let mut configs = vec![config(Otp, Visibility::Visible, 6); 6];
     configs.push(config(Beamline, Visibility::RustOnly, 1));
     let mut world = start(configs)?;
@@ -174,8 +166,7 @@ fn rust_only_node_polls_one_member_however_many_there_are() -> Result<(), Violat
     Ok(())
 }
 
-#[test]
-fn rust_only_node_finds_a_new_member_after_the_polled_one_hangs() -> Result<(), Violation> {
+pub(crate) fn rust_only_node_finds_a_new_member_after_the_polled_one_hangs() -> Result<(), Violation> {
     for hanging in [Host(0), Host(1)] {
         let mut configs = vec![config(Otp, Visibility::Visible, 2); 3];
         configs.push(config(Beamline, Visibility::RustOnly, 1));
@@ -195,8 +186,7 @@ fn cluster_with_tick(modes: &[GlobalMode], tick_time: Duration) -> Result<World,
     start(modes.iter().map(config).collect())
 }
 
-#[test]
-fn heavy_cluster_settles_while_one_link_drops_packets() -> Result<(), Violation> {
+pub(crate) fn heavy_cluster_settles_while_one_link_drops_packets() -> Result<(), Violation> {
     for (nodes, one, other) in [(3, 0, 1), (3, 0, 2), (3, 1, 2), (5, 1, 3)] {
         for tick_time in [4 * SECOND, 60 * SECOND] {
             let mut world = cluster_with_tick(&vec![Beamline; nodes], tick_time)?;
@@ -209,8 +199,7 @@ fn heavy_cluster_settles_while_one_link_drops_packets() -> Result<(), Violation>
     Ok(())
 }
 
-#[test]
-fn cluster_settles_when_a_link_breaks_soon_after_another_node_restarted() -> Result<(), Violation> {
+pub(crate) fn cluster_settles_when_a_link_breaks_soon_after_another_node_restarted() -> Result<(), Violation> {
     for (one, other) in [(0, 1), (0, 2), (1, 2)] {
         let mut world = cluster_with_tick(&[Beamline; 4], 4 * SECOND)?;
         world.set_running(Host(3), false);
@@ -225,8 +214,7 @@ fn cluster_settles_when_a_link_breaks_soon_after_another_node_restarted() -> Res
     Ok(())
 }
 
-#[test]
-fn gossip_finds_a_node_that_restarts_at_once_within_two_seconds() -> Result<(), Violation> {
+pub(crate) fn gossip_finds_a_node_that_restarts_at_once_within_two_seconds() -> Result<(), Violation> {
     let gossip = AppConfig { discovery: Discovery::Gossip, ..config(Beamline, Visibility::Visible, 0) };
     let mut world = start(vec![gossip; 2])?;
     for _ in 0..20 {
@@ -239,8 +227,7 @@ fn gossip_finds_a_node_that_restarts_at_once_within_two_seconds() -> Result<(), 
     Ok(())
 }
 
-#[test]
-fn heavy_mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Result<(), Violation> {
+pub(crate) fn heavy_mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() -> Result<(), Violation> {
     for modes in [[Beamline, Otp, Otp], [Otp, Otp, Beamline], [Beamline, Otp, Beamline]] {
         let mut world = cluster(&modes)?;
         broken_link::begin(&mut world, Host(0), Host(2));
@@ -251,8 +238,7 @@ fn heavy_mixed_cluster_settles_if_one_end_of_the_broken_link_is_a_rust_node() ->
     Ok(())
 }
 
-#[test]
-fn heavy_cluster_settles_again_when_a_node_restarts_behind_the_broken_link() -> Result<(), Violation> {
+pub(crate) fn heavy_cluster_settles_again_when_a_node_restarts_behind_the_broken_link() -> Result<(), Violation> {
     for restarted in [Host(0), Host(1), Host(2)] {
         let mut world = cluster_with_tick(&[Beamline; 3], 30 * SECOND)?;
         broken_link::begin(&mut world, Host(0), Host(2));
@@ -266,8 +252,7 @@ fn heavy_cluster_settles_again_when_a_node_restarts_behind_the_broken_link() -> 
     Ok(())
 }
 
-#[test]
-fn node_that_stepped_aside_returns_when_the_other_end_crashes() -> Result<(), Violation> {
+pub(crate) fn node_that_stepped_aside_returns_when_the_other_end_crashes() -> Result<(), Violation> {
     let mut world = cluster_with_tick(&[Beamline; 3], 4 * SECOND)?;
     broken_link::begin(&mut world, Host(0), Host(2));
     world.run_for(20 * SECOND)?;
@@ -280,8 +265,7 @@ fn node_that_stepped_aside_returns_when_the_other_end_crashes() -> Result<(), Vi
     Ok(())
 }
 
-#[test]
-fn silent_peers_in_discovery_hold_up_no_call() -> Result<(), Violation> {
+pub(crate) fn silent_peers_in_discovery_hold_up_no_call() -> Result<(), Violation> {
     const SILENT: usize = 40;
     let unlisted = Host(SILENT as u16 + 1);
     let caller = Host(SILENT as u16 + 2);
@@ -349,8 +333,7 @@ impl GossipSocket for UnreachableCrowd {
     }
 }
 
-#[test]
-fn failed_dials_only_cause_early_heartbeats_in_a_small_cluster() -> Result<(), Violation> {
+pub(crate) fn failed_dials_only_cause_early_heartbeats_in_a_small_cluster() -> Result<(), Violation> {
     for (pause, expected) in [(SECOND / 10, 17..=30), (SECOND / 100, 4..=13)] {
         let crowd = UnreachableCrowd { pause, sent: Arc::default() };
         let discovery = Discovery::Custom(Topology::new("crowd", crowd.clone()));

@@ -3,8 +3,7 @@
 //! *Pruners* disconnect the nodes that leave their list, and *keepers* never do. Each node has a separate list, because
 //! the answers of a real directory reach its clients at different times.
 
-#[cfg(test)]
-mod scripts;
+pub(crate) mod scripts;
 
 use std::time::Duration;
 

@@ -32,8 +32,7 @@ fn stays_whole(world: &mut World) -> Result<(), Violation> {
     check::names(world)
 }
 
-#[test]
-fn unlisted_node_stays_until_its_keeper_is_gone() -> Result<(), Violation> {
+pub(crate) fn unlisted_node_stays_until_its_keeper_is_gone() -> Result<(), Violation> {
     for (visibility, global) in [(Visible, Beamline), (Visible, Otp), (RustOnly, Otp), (Hidden, Beamline)] {
         let directory = Directory::new(&[0, 1, 2, 3]);
         let keeper = AppConfig { global, ..directory.keeper() };
@@ -49,8 +48,7 @@ fn unlisted_node_stays_until_its_keeper_is_gone() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn member_that_was_never_listed_can_be_the_keeper() -> Result<(), Violation> {
+pub(crate) fn member_that_was_never_listed_can_be_the_keeper() -> Result<(), Violation> {
     for visibility in [Visible, RustOnly] {
         let directory = Directory::new(&[0, 2]);
         let mut world = start(vec![directory.pruner(visibility), Directory::new(&[2]).keeper(), passive()])?;
@@ -60,8 +58,7 @@ fn member_that_was_never_listed_can_be_the_keeper() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn unlisted_nodes_do_not_keep_each_other() -> Result<(), Violation> {
+pub(crate) fn unlisted_nodes_do_not_keep_each_other() -> Result<(), Violation> {
     let directory = Directory::new(&[0, 1, 2, 3]);
     let mut world = start(vec![directory.pruner(Visible), directory.pruner(Visible), passive(), passive()])?;
     directory.list(&[0, 1]);
@@ -71,8 +68,7 @@ fn unlisted_nodes_do_not_keep_each_other() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn unlisted_node_outlasts_a_pause_of_its_keeper_but_not_its_own() -> Result<(), Violation> {
+pub(crate) fn unlisted_node_outlasts_a_pause_of_its_keeper_but_not_its_own() -> Result<(), Violation> {
     let directory = Directory::new(&[0, 1, 2]);
     let mut world = start(vec![directory.pruner(Visible), directory.keeper(), passive()])?;
     directory.list(&[0, 1]);
@@ -85,8 +81,7 @@ fn unlisted_node_outlasts_a_pause_of_its_keeper_but_not_its_own() -> Result<(), 
     Ok(())
 }
 
-#[test]
-fn vanished_list_disconnects_only_silent_nodes_until_it_returns() -> Result<(), Violation> {
+pub(crate) fn vanished_list_disconnects_only_silent_nodes_until_it_returns() -> Result<(), Violation> {
     for visibility in [Visible, RustOnly, Hidden] {
         let directory = Directory::new(&[0, 1, 2, 3]);
         let mut configs = vec![directory.pruner(visibility); 4];
@@ -108,8 +103,7 @@ fn vanished_list_disconnects_only_silent_nodes_until_it_returns() -> Result<(), 
     Ok(())
 }
 
-#[test]
-fn member_whose_list_vanished_is_a_keeper() -> Result<(), Violation> {
+pub(crate) fn member_whose_list_vanished_is_a_keeper() -> Result<(), Violation> {
     let working = Directory::new(&[0, 1, 2]);
     let broken = Directory::new(&[0, 1, 2]);
     let mut world = start(vec![working.pruner(Visible), broken.pruner(Visible), passive()])?;
@@ -118,8 +112,7 @@ fn member_whose_list_vanished_is_a_keeper() -> Result<(), Violation> {
     stays_whole(&mut world)
 }
 
-#[test]
-fn unlisted_node_finishes_its_drain() -> Result<(), Violation> {
+pub(crate) fn unlisted_node_finishes_its_drain() -> Result<(), Violation> {
     // The first review comes 10 to 11 s after the change, so one of these starts the drain just before it.
     for (delay, pauses) in [(0, false), (0, true), (9_600, false), (9_900, false)] {
         let directory = Directory::new(&[0, 1, 2]);
@@ -145,8 +138,7 @@ fn unlisted_node_finishes_its_drain() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn draining_node_that_falls_silent_is_pruned() -> Result<(), Violation> {
+pub(crate) fn draining_node_that_falls_silent_is_pruned() -> Result<(), Violation> {
     let directory = Directory::new(&[0, 1]);
     let mut world = start(vec![directory.pruner(Visible); 2])?;
     world.spawn(Host(0), |app| async move {
@@ -169,8 +161,7 @@ fn stays_connected(world: &mut World) -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn without_pruning_a_lost_node_gets_no_calls_and_is_forgotten() -> Result<(), Violation> {
+pub(crate) fn without_pruning_a_lost_node_gets_no_calls_and_is_forgotten() -> Result<(), Violation> {
     let directory = Directory::new(&[0, 1, 2]);
     let mut world = start(vec![AppConfig { has_service: true, ..directory.keeper() }; 3])?;
     directory.list(&[0, 1]);

@@ -22,8 +22,6 @@ struct State {
     outages: BTreeMap<Host, Duration>,
     /// The writes that are stuck in the network. They arrive during later requests, long after their senders gave up.
     stuck: Vec<Write>,
-    /// How long each request and each response travels. Without it, each takes a random 0 to 5 ms.
-    steady_delay: Option<Duration>,
 }
 
 struct Write {
@@ -38,11 +36,6 @@ pub(super) struct StoreClient(pub(super) Store, pub(super) Host);
 impl Store {
     pub(super) fn cut_off(&self, host: Host, duration: Duration) {
         lock(&self.0).outages.insert(host, now() + duration);
-    }
-
-    #[cfg(test)]
-    pub(super) fn set_steady_delay(&self, delay: Duration) {
-        lock(&self.0).steady_delay = Some(delay);
     }
 
     pub(super) fn had_outage_within(&self, time: Duration) -> bool {
@@ -69,8 +62,7 @@ impl State {
 impl StoreClient {
     /// Waits for a request or a response to travel, and returns whether it arrived.
     pub(super) async fn travel(&self) -> bool {
-        let steady_delay = lock(&self.0.0).steady_delay;
-        sleep(steady_delay.unwrap_or_else(|| random_millis(0..=5))).await;
+        sleep(random_millis(0..=5)).await;
         let mut state = lock(&self.0.0);
         if let Some(write) = state.stuck.pop_if(|_| rand::random_ratio(1, 10)) {
             state.apply(write);

@@ -7,6 +7,8 @@ use beamline::cluster::{Reports, Running, StartFailure, Topology};
 use beamline::prelude::*;
 use beamline::term::Binary;
 use beamline_entities::status::hosts_on;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -18,15 +20,17 @@ use crate::common::{
 /// Sends bursts of numbered calls and casts without waiting in between, and checks that each entity has them in order.
 fn start_load(lists: &Lists, is_done: &Arc<AtomicBool>) -> JoinSet<()> {
     let mut load = JoinSet::new();
+    let mut seeds = StdRng::seed_from_u64(test_support::seed());
     for id in ids().take(20) {
         let list = lists.get(id);
+        let mut random = StdRng::from_rng(&mut seeds);
         let is_done = Arc::clone(is_done);
         load.spawn(async move {
             let push = |number| list.call_server::<Vec<u64>>(Command::Push(number));
             let mut next = 0;
             while !is_done.load(Relaxed) {
                 let late = async {
-                    sleep(Duration::from_millis(rand::random_range(0..60))).await;
+                    sleep(Duration::from_millis(random.random_range(0..60))).await;
                     push(next + 3).await
                 };
                 let slow = list.call_server::<Vec<u64>>(Command::Sleep(50));

@@ -6,8 +6,7 @@
 
 mod diary;
 mod nemesis;
-#[cfg(test)]
-mod tests;
+pub(crate) mod scripts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};

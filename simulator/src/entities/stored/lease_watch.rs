@@ -59,7 +59,6 @@ impl LeaseWatch {
     }
 
     /// Returns the token of each shard, which changes whenever that moves.
-    #[cfg(test)]
     pub(super) fn tokens(&self) -> Vec<u64> {
         lock(&self.0).tokens.clone()
     }

@@ -16,7 +16,7 @@ mod culprits;
 mod database;
 mod defect;
 mod delays;
-mod evictions;
+pub(crate) mod evictions;
 mod jobs;
 mod lease_watch;
 mod log;

@@ -40,6 +40,8 @@ fn run_tests(otp: Otp, filters: &[&str]) {
 fn run_tests_with(otp: Otp, filters: &[&str], variables: &[(&str, &Path)]) {
     let ((_copy, mut mix), epmd) = (mix(otp), Epmd::beamline());
     mix.args(["do", "compile", "--warnings-as-errors", "+", "test", "--warnings-as-errors"])
+        // ExUnit takes 0 to mean the order of the file.
+        .args(["--seed", &test_support::seed().wrapping_add(1).to_string()])
         .args(filters)
         .envs(variables.iter().copied());
     mix.env("ERL_EPMD_PORT", epmd.port().to_string()).env("ELIXIR_ERL_OPTIONS", "-setcookie secret");
@@ -93,7 +95,7 @@ fn long_program_of_the_last_release_works() {
 
 fn program_of_the_last_release_works(otp: Otp) {
     let program =
-        crate::common::build_released("--package beamline-port --example port_fixture", "examples/port_fixture");
+        crate::common::build_released("--package beamline-service --example port_fixture", "examples/port_fixture");
     run_tests_with(otp, &["--only=old_program"], &[("BEAMLINE_OLD_FIXTURE", &program)]);
 }
 

@@ -6,7 +6,6 @@ use beamline_elixir::{
 };
 use beamline_term::{Atom, BigInt};
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 fn expr(kind: Kind) -> Expr {
     Expr::new(kind, Span::default())
@@ -227,16 +226,8 @@ fn tree() -> impl Strategy<Value = Expr> {
     leaf().boxed().prop_recursive(5, 40, 4, branch)
 }
 
-/// Uses a fixed seed, so that a rare formatter bug cannot fail an unrelated change. Set `PROPTEST_RNG_SEED` to explore
-/// other cases.
 fn config() -> ProptestConfig {
-    let seed = std::env::var("PROPTEST_RNG_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
-    ProptestConfig {
-        cases: 2000,
-        failure_persistence: None,
-        rng_seed: RngSeed::Fixed(seed),
-        ..ProptestConfig::default()
-    }
+    ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(2000) }
 }
 
 proptest! {

@@ -148,8 +148,7 @@ impl Deployment {
     }
 }
 
-#[cfg(test)]
-mod tests {
+pub(crate) mod scripts {
     use super::*;
     use crate::fault::{Fault, Faults};
 
@@ -157,16 +156,14 @@ mod tests {
         Deployment::start(3, Database::new(false, None), Visibility::Visible, prunes)
     }
 
-    #[test]
-    fn slow_scale_down_fails_no_request_unless_the_hosts_prune() -> Result<(), Violation> {
+    pub(crate) fn slow_scale_down_fails_no_request_unless_the_hosts_prune() -> Result<(), Violation> {
         three_hosts(false)?.scale_down(vec![2], 25 * SECOND)?;
         let violation = three_hosts(true)?.scale_down(vec![2], 25 * SECOND).expect_err("pruning splits the hosts");
         assert!(violation.contains("has failed"), "{violation}");
         Ok(())
     }
 
-    #[test]
-    fn survivor_takes_over_long_before_ticks_find_the_lost_hosts() -> Result<(), Violation> {
+    pub(crate) fn survivor_takes_over_long_before_ticks_find_the_lost_hosts() -> Result<(), Violation> {
         let mut deployment = three_hosts(false)?;
         deployment.serving = vec![2];
         deployment.world.run_until(PATIENCE, |world| world.ledger.all_finished())?;

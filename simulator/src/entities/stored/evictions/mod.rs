@@ -4,10 +4,9 @@
 
 mod clients;
 mod history;
-pub(super) mod lists;
+pub(crate) mod lists;
 mod nemesis;
-#[cfg(test)]
-mod regressions;
+pub(crate) mod regressions;
 mod tally;
 
 use std::collections::{BTreeMap, BTreeSet};

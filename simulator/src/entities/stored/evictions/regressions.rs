@@ -123,8 +123,7 @@ impl Cluster {
     }
 }
 
-#[test]
-fn reset_connection_evicts_no_host() -> Result<(), Violation> {
+pub(crate) fn reset_connection_evicts_no_host() -> Result<(), Violation> {
     for nodes in [2, 3] {
         let mut cluster = Cluster::start(nodes, BTreeSet::new())?;
         let (owner, other) = cluster.owner_and_other();
@@ -138,8 +137,7 @@ fn reset_connection_evicts_no_host() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn slow_database_moves_no_shard() -> Result<(), Violation> {
+pub(crate) fn slow_database_moves_no_shard() -> Result<(), Violation> {
     for (nodes, millis) in [(3, 50..=250), (3, 150..=700), (6, 150..=500)] {
         let mut cluster = Cluster::start(nodes, BTreeSet::new())?;
         let tokens = cluster.tokens();
@@ -151,8 +149,7 @@ fn slow_database_moves_no_shard() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn busy_hosts_move_no_shard() -> Result<(), Violation> {
+pub(crate) fn busy_hosts_move_no_shard() -> Result<(), Violation> {
     let mut cluster = Cluster::start(3, BTreeSet::new())?;
     let tokens = cluster.tokens();
     for host in cluster.world.hosts() {
@@ -163,8 +160,7 @@ fn busy_hosts_move_no_shard() -> Result<(), Violation> {
     cluster.finish(0)
 }
 
-#[test]
-fn starved_host_leaves_its_shards_to_the_others() -> Result<(), Violation> {
+pub(crate) fn starved_host_leaves_its_shards_to_the_others() -> Result<(), Violation> {
     let mut cluster = Cluster::start(3, BTreeSet::new())?;
     // A host only relieves another once it has been well for longer than a lease.
     cluster.serve(15 * SECOND)?;
@@ -179,8 +175,7 @@ fn starved_host_leaves_its_shards_to_the_others() -> Result<(), Violation> {
     finish(cluster.world, &cluster.shared)
 }
 
-#[test]
-fn crash_next_to_a_slow_database_moves_shards_once() -> Result<(), Violation> {
+pub(crate) fn crash_next_to_a_slow_database_moves_shards_once() -> Result<(), Violation> {
     let mut cluster = Cluster::start(4, BTreeSet::new())?;
     let (owner, other) = cluster.owner_and_other();
     cluster.delay_each_way(100..=300);
@@ -196,8 +191,7 @@ fn crash_next_to_a_slow_database_moves_shards_once() -> Result<(), Violation> {
     cluster.finish(evictions.len())
 }
 
-#[test]
-fn heavy_hosts_that_reach_only_the_database_settle_without_an_eviction() -> Result<(), Violation> {
+pub(crate) fn heavy_hosts_that_reach_only_the_database_settle_without_an_eviction() -> Result<(), Violation> {
     for (nodes, closes) in [(2, false), (2, true), (3, false), (3, true)] {
         let mut cluster = Cluster::start(nodes, BTreeSet::new())?;
         let (owner, _) = cluster.owner_and_other();
@@ -214,12 +208,9 @@ fn heavy_hosts_that_reach_only_the_database_settle_without_an_eviction() -> Resu
     Ok(())
 }
 
-#[test]
-fn entities_are_back_within_a_second_of_a_kill() -> Result<(), Violation> {
+pub(crate) fn entities_are_back_within_a_second_of_a_kill() -> Result<(), Violation> {
     for nodes in [2, 3] {
         let mut cluster = Cluster::start(nodes, BTreeSet::new())?;
-        // A takeover takes 810 ms and more than a dozen round trips, so the limit only holds for a database that is near.
-        cluster.shared.database.links.set_steady_delay(Duration::from_millis(1));
         let (owner, other) = cluster.owner_and_other();
         cluster.inject(Fault::Crash(owner));
         let gap = cluster.time_to_write(other)?;
@@ -229,8 +220,7 @@ fn entities_are_back_within_a_second_of_a_kill() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn entities_are_back_within_three_seconds_of_a_freeze() -> Result<(), Violation> {
+pub(crate) fn entities_are_back_within_three_seconds_of_a_freeze() -> Result<(), Violation> {
     for fault in [Fault::Pause, Fault::PowerLoss] {
         let mut cluster = Cluster::start(3, BTreeSet::new())?;
         let (owner, other) = cluster.owner_and_other();
@@ -242,8 +232,7 @@ fn entities_are_back_within_three_seconds_of_a_freeze() -> Result<(), Violation>
     Ok(())
 }
 
-#[test]
-fn task_that_blocks_for_less_than_a_lease_finishes() -> Result<(), Violation> {
+pub(crate) fn task_that_blocks_for_less_than_a_lease_finishes() -> Result<(), Violation> {
     for (is_alarm, length) in [(true, 4 * SECOND), (false, 8 * SECOND)] {
         let mut cluster = Cluster::start(5, BTreeSet::new())?;
         cluster.world.spawn(Host(0), move |app| async move { drop(tallies(&app).get(0).order_block(is_alarm).await) });
@@ -264,8 +253,7 @@ fn task_that_blocks_for_less_than_a_lease_finishes() -> Result<(), Violation> {
     Ok(())
 }
 
-#[test]
-fn lone_host_is_back_within_a_second_of_its_restart() -> Result<(), Violation> {
+pub(crate) fn lone_host_is_back_within_a_second_of_its_restart() -> Result<(), Violation> {
     let mut cluster = Cluster::start(1, BTreeSet::new())?;
     cluster.inject(Fault::Crash(Host(0)));
     cluster.world.run_for(SECOND / 10)?;
@@ -275,8 +263,7 @@ fn lone_host_is_back_within_a_second_of_its_restart() -> Result<(), Violation> {
     cluster.finish(1)
 }
 
-#[test]
-fn host_with_a_whole_lease_keeps_it_after_a_kill() -> Result<(), Violation> {
+pub(crate) fn host_with_a_whole_lease_keeps_it_after_a_kill() -> Result<(), Violation> {
     let mut cluster = Cluster::start(3, (0..3).map(Host).collect())?;
     let (owner, other) = cluster.owner_and_other();
     cluster.inject(Fault::Crash(owner));

@@ -44,6 +44,7 @@ fn heavy_phash2_equals_otps(otp: Otp) {
     };
     let (mut beam, _node, _epmd, _runtime) = start(otp, Module::new("Elixir.Test").function("hash", hash));
     compile(&mut beam, include_str!("terms.exs"));
+    beam.eval(&format!(":rand.seed(:exsss, {}); :ok", test_support::seed()));
     let different = "for n <- 1..100, term = [Terms.random(rem(n, 4))], range = Enum.random([10, 4_294_967_296, 4_294_967_296]),
         :erlang.phash2(hd(term), range) != :erpc.call(rust, Test, :hash, [:erlang.term_to_binary(hd(term)), range]), do: hd(term)";
     // Each evaluation has a deadline, which 2000 calls can exceed on a busy machine.

@@ -52,12 +52,7 @@ runs! {
 
 /// Does each operation `rounds` times. `isolation` is the default of the bank's role.
 fn run(test: &str, isolation: &str, route: Route, rounds: usize) {
-    let seed = match std::env::var("ROUTINE_WORK_SEED") {
-        Ok(text) => text.parse().expect("the seed should be a number"),
-        Err(_) => u64::from(rand::random::<u32>()),
-    };
-    println!("ROUTINE_WORK_SEED={seed}");
-    let mut random = StdRng::seed_from_u64(seed);
+    let mut random = StdRng::seed_from_u64(test_support::seed());
 
     let Some(server) = servers::start(test) else { return };
     server.execute(&[&format!("ALTER ROLE {USER} SET default_transaction_isolation = '{isolation}'")]);

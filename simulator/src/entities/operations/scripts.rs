@@ -34,8 +34,7 @@ fn thaw_and_check(world: &mut World, shared: &Shared) -> Result<(), Violation> {
     compare(&lock(&shared.records), &Losses::default(), true).map(drop)
 }
 
-#[test]
-fn every_other_host_is_replaced_while_one_is_frozen() -> Result<(), Violation> {
+pub(crate) fn every_other_host_is_replaced_while_one_is_frozen() -> Result<(), Violation> {
     let shared = Shared::default();
     let mut world = start_settled(&shared, 3)?;
     assert_eq!(write_all(&mut world, &shared, Host(0))?, usize::from(IDS));
@@ -52,8 +51,7 @@ fn every_other_host_is_replaced_while_one_is_frozen() -> Result<(), Violation> {
     thaw_and_check(&mut world, &shared)
 }
 
-#[test]
-fn frozen_host_holds_up_no_takeover_and_overrules_nothing() -> Result<(), Violation> {
+pub(crate) fn frozen_host_holds_up_no_takeover_and_overrules_nothing() -> Result<(), Violation> {
     let shared = Shared::default();
     let mut world = start_settled(&shared, 4)?;
     world.set_paused(FROZEN, true);
