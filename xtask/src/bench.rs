@@ -4,7 +4,8 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 
 use crate::packages::{Packages, TARGETS};
-use crate::run::{ALLOCATOR_SETTINGS, cargo, succeeds, target_folder};
+use crate::report::Report;
+use crate::run::{ALLOCATOR_SETTINGS, background_cargo, cargo, succeeds, target_folder};
 use crate::{assets, timed_tests};
 
 const MANIFEST: &str = "bench/Cargo.toml";
@@ -72,6 +73,13 @@ fn build() -> Option<&'static str> {
         build.args(["build", "--release", "--manifest-path", MANIFEST, "--bins", "--features", feature]);
         succeeds(&mut build)
     })
+}
+
+/// Checks that the benchmarks compile. This leaves out the rival on ractor, whose C library takes minutes to build.
+pub(crate) fn check(report: &mut Report) {
+    report.stage("the benchmarks' build");
+    let arguments = ["check", "--locked", "--manifest-path", MANIFEST, "--bins", "--features", "network"];
+    report.check("benchmarks (cargo check)", succeeds(background_cargo().args(arguments)));
 }
 
 /// Runs the driver. Unless the arguments select a part, the other benchmarks follow, also after a miss.

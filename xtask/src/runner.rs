@@ -12,7 +12,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 use crate::report::{Report, Runner};
 use crate::run::{self, cargo, output, run_and_capture};
-use crate::scope::Scope;
+use crate::scope::{LONG, Scope};
 use crate::{assets, epmds, tools};
 
 /// The test binary whose tests must not run in parallel with each other.
@@ -22,9 +22,9 @@ const ALONE: &str = "alone";
 const TESTS_PER_CORE: usize = 4;
 
 /// Which tests run, and with which programs.
-pub(crate) struct Selection {
+pub(crate) struct Selection<'a> {
     pub(crate) scope: Scope,
-    pub(crate) filters: Vec<&'static str>,
+    pub(crate) filters: Vec<&'a str>,
     pub(crate) binaries: Binaries,
     /// The paths of programs that are not this machine's usual ones.
     pub(crate) variables: Vec<(&'static str, PathBuf)>,
@@ -37,10 +37,21 @@ pub(crate) enum Binaries {
     WithoutAlone,
 }
 
-impl Selection {
-    pub(crate) fn of(scope: Scope) -> Selection {
+impl<'a> Selection<'a> {
+    pub(crate) fn of(scope: Scope) -> Self {
         let binaries = if matches!(scope, Scope::Core | Scope::Quick) { Binaries::WithoutAlone } else { Binaries::All };
         Selection { scope, filters: scope.filters(), binaries, variables: Vec::new() }
+    }
+
+    /// Selects the tests whose path has one of these texts. A short text must not start hours of long tests.
+    pub(crate) fn matching(texts: &[&'a str]) -> Self {
+        let mut filters = texts.to_vec();
+        if texts.iter().any(|text| text.contains(LONG.trim_start_matches(':'))) {
+            filters.push("--include-ignored");
+        } else {
+            filters.extend(["--skip", LONG]);
+        }
+        Selection { filters, ..Selection::of(Scope::Extended) }
     }
 
     fn apply(&self, command: &mut Command) {
@@ -114,8 +125,6 @@ pub(crate) fn doctests(report: &mut Report, scope: Scope) {
 /// Runs a test command, and records its results, its skips and the epmds that it leaves behind.
 pub(crate) fn run_tests(report: &mut Report, runner: Runner, command: &mut Command, scope: Scope) {
     prepare(command);
-    // The default, ChaCha, is slow without optimisation.
-    command.env("PROPTEST_RNG_ALGORITHM", "xs");
     // An idle scheduler that spins takes the CPU from other tests. Unlike `ERL_FLAGS`, Rust nodes do not read these.
     for release in 25..=29 {
         command.env(format!("ERL_OTP{release}_FLAGS"), "+sbwt none +sbwtdcpu none +sbwtdio none");

@@ -29,6 +29,7 @@ The trace of a failure is saved in target/traces.
   --plant DEFECT  Give that store a defect, to see that the checks find it
   --hours H       Repeat rounds of faults for this many simulated hours [default: one round]
   --scale SHAPE   Measure a cluster instead of injecting faults: mesh, plain-mesh or sparse
+  --script NAME   Run a script from simulator/src/scripts.rs, instead of random faults
   --trace         Print the faults and the nodes' logs
   --wire          Also print every message between nodes";
 

@@ -7,7 +7,7 @@ use crate::packages::Packages;
 use crate::report::Report;
 use crate::runner::{self, Selection};
 use crate::scope::Scope;
-use crate::{book, checks, compile_fail, documented, fuzz, image, long, mix, platforms, tools};
+use crate::{bench, book, checks, compile_fail, documented, fuzz, image, long, mix, platforms, tools};
 
 const USAGE: &str = "\
 Check the formatting and the project rules, then run the workspace's tests, and the tests
@@ -17,13 +17,16 @@ When run as root on Debian, this first installs Erlang, Elixir, PostgreSQL and t
 tools with apt. It neither starts nor enables their services. With CI=true, a test that is skipped
 for a tool that apt can install counts as failed.
 
-Usage: cargo xtask test [--core | --quick | --extended | --long [STAGE...]]
+Usage: cargo xtask test [--core | --quick | --extended | --long [STAGE...] | FILTER...]
 
+  FILTER       Build, and run only the tests that have this text in their path. That leaves the
+               long tests out, unless a filter has `long_` in it.
   --core       Lint and test only the crates in crates/, without installing anything
   --quick      Try fewer random cases, and skip the tests with fixed ports
   --extended   Run the second tier instead: clippy, rustdoc and its tests, Dialyzer, OTP 27 and 29,
                browsers, images, heavy tests, the examples, fuzzing, the last release's docs, the
-               compile errors, the book, the feature `tool`, and the library for macOS and Windows
+               compile errors, the book, the feature `tool`, the benchmarks' build, and the library
+               for macOS and Windows
   --long       Run the slow tests and checks instead, stage by stage; see `--long --help`";
 
 pub(crate) fn main(arguments: &[&str]) -> ExitCode {
@@ -36,6 +39,9 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
         ["--help" | "-h"] => {
             println!("{USAGE}");
             return ExitCode::SUCCESS;
+        }
+        filters if !filters.iter().any(|filter| filter.starts_with('-')) => {
+            return Report::run(|report| matching_tests(report, filters));
         }
         _ => {
             eprintln!("{USAGE}");
@@ -50,6 +56,19 @@ pub(crate) fn main(arguments: &[&str]) -> ExitCode {
         }
         runner::forbid_skips_in_ci(report);
     })
+}
+
+/// Installs nothing and runs no static check, so that a second run takes seconds.
+fn matching_tests(report: &mut Report, filters: &[&str]) {
+    let selection = Selection::matching(filters);
+    if !runner::build(report, selection.scope) {
+        return;
+    }
+    report.stage("tests");
+    runner::tests(report, &selection);
+    if report.passed == 0 && report.failed.is_empty() && report.skipped.is_empty() {
+        report.failed.push(format!("no test has `{}` in its path", filters.join("` or `")));
+    }
 }
 
 fn core(report: &mut Report) {
@@ -101,6 +120,7 @@ fn extended(report: &mut Report) {
     };
     report.in_parallel(in_build_folder, |report| {
         fuzz::check(report);
+        bench::check(report);
         platforms::check_library(report);
     });
 }
