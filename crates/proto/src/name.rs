@@ -249,6 +249,8 @@ impl fmt::Debug for Cookie {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use beamline_term::serde::{from_term, to_term};
     use beamline_term::term;
 
@@ -274,10 +276,7 @@ mod tests {
             let error = text.parse::<NodeName>().unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
         }
-        assert!(matches!(
-            format!("{}@h", "x".repeat(300)).parse::<NodeName>(),
-            Err(NameError::Long { characters: 302 })
-        ));
+        assert_matches!(format!("{}@h", "x".repeat(300)).parse::<NodeName>(), Err(NameError::Long { characters: 302 }));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Tests `beamline::testing` with in-process nodes, including its error messages.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -66,11 +67,11 @@ async fn killed_node_disconnects_and_can_restart() -> Result<(), Error> {
     let cluster = three_nodes_with_short_ticktime().await?;
     cluster.kill(2).await?;
     cluster.wait_until_lists(0, [1], DEADLINE).await?;
-    assert!(matches!(cluster.kill(2).await, Err(Error::NotRunning(_))));
-    assert!(matches!(cluster.node(2), Err(Error::NotRunning(_))));
+    assert_matches!(cluster.kill(2).await, Err(Error::NotRunning(_)));
+    assert_matches!(cluster.node(2), Err(Error::NotRunning(_)));
     cluster.start_again(2).await?;
     cluster.wait_until_connected(DEADLINE).await?;
-    assert!(matches!(cluster.start_again(2).await, Err(Error::Running(_))));
+    assert_matches!(cluster.start_again(2).await, Err(Error::Running(_)));
     Ok(())
 }
 
@@ -134,10 +135,10 @@ async fn reports_invalid_nodes_and_programs() -> Result<(), Error> {
     let cluster = LocalCluster::start("app_a", 2).await?;
     let error = cluster.stop("app_c1").await.expect_err("the node does not exist");
     assert_eq!(error.to_string(), "the cluster has no node app_c1; use one of app_a1@127.0.0.1, app_a2@127.0.0.1");
-    assert!(matches!(LocalCluster::start("a b@", 1).await, Err(Error::Name { .. })));
+    assert_matches!(LocalCluster::start("a b@", 1).await, Err(Error::Name { .. }));
     let start = |builder: NodeBuilder| builder.start();
     let twice = LocalCluster::builder().nodes("a", 1, start).nodes("a", 1, start).start().await;
-    assert!(matches!(twice, Err(Error::SameName(_))), "{twice:?}");
+    assert_matches!(twice, Err(Error::SameName(_)));
     let error = LocalCluster::programs("no_such_program", 1).await.expect_err("the program does not exist");
     assert!(error.to_string().contains("cargo build --bin"), "{error}");
     Ok(())
@@ -222,7 +223,7 @@ async fn silent_partition_of_one_link_leaves_one_node_out_until_it_heals() -> Re
     }
     cluster.partition_silently([0], [2])?;
     let ping = nodes[0].call::<bool>(nodes[2].name(), ("erlang", "is_alive"), ()).timeout(Duration::from_millis(200));
-    assert!(matches!(ping.await, Err(CallError::Timeout { .. })), "no connection closes");
+    assert_matches!(ping.await, Err(CallError::Timeout { .. }), "no connection closes");
 
     let is_out = async |node: &Node| {
         let rejection = node.connect(nodes[1].name()).await.err();

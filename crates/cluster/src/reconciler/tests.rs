@@ -1,5 +1,6 @@
 //! Tests each reconciler rule on a simulated clock, then all of them together in a seeded simulation.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 
 use beamline_proto::Creation;
@@ -600,10 +601,8 @@ fn stopped_node_is_only_reported_if_it_stays_listed() {
     }
     // A listed node is expected to be running, so its absence is eventually reported.
     let reported: Vec<_> = failures.iter().filter(|(_, _, class)| *class != FailureClass::Expected).collect();
-    assert!(
-        matches!(&reported[..], [(after, node, FailureClass::New)] if *after >= RECONNECT_WINDOW && *node == name("listed@there")),
-        "{failures:?}"
-    );
+    assert_matches!(&reported[..], [(after, node, FailureClass::New)] if *after >= RECONNECT_WINDOW && *node == name("listed@there"),
+        "{failures:?}");
 }
 
 #[test]

@@ -277,6 +277,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::Topologies;
 
@@ -294,8 +296,8 @@ mod tests {
         // Invalid hosts are skipped. If no host is left, the result is an error, because an empty list would remove
         // every node.
         assert_eq!(node_names_for(&["", "a@b", "10.0.0.7"]).unwrap(), ["app@10.0.0.7"]);
-        assert!(matches!(node_names_for(&[""]), Err(LookupError::NoNames { .. })));
-        assert!(matches!(node_names_for(&[]), Err(LookupError::NoNames { .. })));
+        assert_matches!(node_names_for(&[""]), Err(LookupError::NoNames { .. }));
+        assert_matches!(node_names_for(&[]), Err(LookupError::NoNames { .. }));
     }
 
     #[test]

@@ -210,6 +210,8 @@ fn host(text: &str) -> Option<(&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -239,11 +241,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("hosts");
         let config = ErlangHosts { path: Some(path.clone()), ..ErlangHosts::default() };
-        assert!(matches!(config.hosts(), Err(HostsError::NotFound)));
+        assert_matches!(config.hosts(), Err(HostsError::NotFound));
         std::fs::write(&path, "'a'.\n").unwrap();
         assert_eq!(config.hosts().unwrap(), ["a"]);
         std::fs::write(&path, "a").unwrap();
-        assert!(matches!(config.hosts(), Err(HostsError::Syntax { line: 1, .. })));
+        assert_matches!(config.hosts(), Err(HostsError::Syntax { line: 1, .. }));
     }
 
     #[tokio::test]
@@ -256,6 +258,6 @@ mod tests {
         let port = silent.local_addr().unwrap().port();
         let mut last_answers = LastAnswers::default();
         let result = tokio::time::timeout(Duration::from_secs(4), poll(&config, port, &mut last_answers)).await;
-        assert!(matches!(result, Ok(Err(HostsError::Silent { hosts })) if hosts == ["127.0.0.1"]));
+        assert_matches!(result, Ok(Err(HostsError::Silent { hosts })) if hosts == ["127.0.0.1"]);
     }
 }

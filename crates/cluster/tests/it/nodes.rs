@@ -1,5 +1,6 @@
 //! Tests with real nodes that discover each other through gossip or epmd, and then call each other.
 
+use std::assert_matches;
 use std::{future::pending, net::Ipv4Addr, sync::Arc, time::Duration};
 
 use beamline_cluster::{
@@ -148,7 +149,7 @@ async fn node_listed_by_its_own_address_reports_no_failure() {
     let builder = Cluster::builder(&node, [Topology::new("fixed", listed)].into_iter().collect());
     let mut events = builder.events();
     let cluster = builder.start().await.unwrap();
-    assert!(matches!(events.next().await, Some(ClusterEvent::Discovered { .. })));
+    assert_matches!(events.next().await, Some(ClusterEvent::Discovered { .. }));
     wait_for_peers(&cluster, "the alias is recognised", <[PeerStatus]>::is_empty).await;
     drop(cluster);
     assert_eq!(events.next().await, None, "no dial was reported as failed");

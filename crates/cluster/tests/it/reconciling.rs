@@ -1,5 +1,6 @@
 //! Tests how the reconciler reacts to answers and errors from custom strategies, using tokio's paused clock.
 
+use std::assert_matches;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -167,7 +168,7 @@ async fn error_keeps_last_answer_and_hanging_dial_blocks_no_other() {
         results.send(Err("403".to_owned())).unwrap();
         tokio::time::sleep(Duration::from_secs(1000)).await;
     }
-    assert!(matches!(next(&mut events).await, ClusterEvent::AnswerKept { reason, .. } if &*reason == "403"));
+    assert_matches!(next(&mut events).await, ClusterEvent::AnswerKept { reason, .. } if &*reason == "403");
     let status = &cluster.status().topologies[0];
     assert_eq!(status.last_answer.as_ref().map(|(nodes, _)| nodes.len()), Some(2));
     assert_eq!(status.last_error.as_ref().map(|(reason, _)| &**reason), Some("403"));
@@ -277,7 +278,7 @@ async fn last_answer_outlives_the_strategy() {
     drop(results);
     assert_eq!(node_of(next(&mut events).await).0, "unreachable");
     let peer = cluster.status().topologies[0].peers[0].clone();
-    assert!(matches!(peer.state, PeerState::Waiting { retry_in } if retry_in <= Duration::from_secs(1)), "{peer:?}");
+    assert_matches!(peer.state, PeerState::Waiting { retry_in } if retry_in <= Duration::from_secs(1), "{peer:?}");
     assert_eq!(peer.last_failure.as_deref(), Some("refused"));
     net.refusing.lock().unwrap().clear();
     assert_eq!(node_of(next(&mut events).await).0, "connected");
@@ -289,7 +290,7 @@ async fn restarts_panicking_strategy_with_backoff() {
     let begin = Instant::now();
     let (builder, mut events) = builder(&net, [Topology::new("ours", Flaky::default())]);
     let _cluster = builder.start().await.unwrap();
-    assert!(matches!(next(&mut events).await, ClusterEvent::AnswerKept { reason, .. } if reason.contains("panicked")));
+    assert_matches!(next(&mut events).await, ClusterEvent::AnswerKept { reason, .. } if reason.contains("panicked"));
     assert_eq!(node_of(next(&mut events).await), ("connected", "a@h".to_owned()));
     assert_eq!(begin.elapsed().as_secs(), 3);
 }

@@ -1,5 +1,6 @@
 //! Tests the strategies on real loopback sockets, with fake nodes.
 
+use std::assert_matches;
 use std::{
     collections::BTreeSet,
     convert::Infallible,
@@ -291,7 +292,7 @@ async fn accepts_only_heartbeats_with_the_same_secret() {
                 assert_eq!(node, member);
                 break;
             }
-            other => assert!(matches!(other, ClusterEvent::Discovered { .. }), "{other:?}"),
+            other => assert_matches!(other, ClusterEvent::Discovered { .. }),
         }
     }
     reasons.sort();

@@ -2,6 +2,7 @@
 
 mod versions;
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -121,7 +122,7 @@ impl Cluster {
                 }
                 // The last announcement of a crashed host can arrive after its shards have started again.
                 Effect::Report(Notice::Conflict { winner, .. }) => assert!(!living.contains(&winner), "{winner}"),
-                Effect::Report(notice) => assert!(matches!(notice, Notice::MovedIn | Notice::MovedOut), "{notice:?}"),
+                Effect::Report(notice) => assert_matches!(notice, Notice::MovedIn | Notice::MovedOut),
                 Effect::Sample(_) => panic!("these hosts exchange no samples"),
                 Effect::Store(..) | Effect::Discard(..) | Effect::Suspend(_) | Effect::Kill(_) | Effect::Extend(_) => {}
             }
@@ -343,7 +344,7 @@ fn reads_a_record_of_version_1() {
     let outcome = exchange(&mut Some(Record::parse(text).unwrap()), &mut tenancy(1), &needs, Duration::ZERO);
     assert_eq!(outcome.held, [1].into());
     assert_eq!(outcome.grants[&1].token.get(), 41);
-    assert!(matches!(Record::parse(r#"{"version":2}"#), Err(RecordError::Version(2))));
+    assert_matches!(Record::parse(r#"{"version":2}"#), Err(RecordError::Version(2)));
 }
 
 #[test]
@@ -352,7 +353,7 @@ fn number_of_shards_changes_only_once_the_other_hosts_are_gone() {
     let old = exchange(&mut store, &mut tenancy(1), &wanting(1), 100 * SECOND).grants[&1];
     let mut newcomer = Tenancy::new(HostId(2), "n2".to_owned(), 0, 8, LEASE_TIME);
     for now in [SECOND, 6 * SECOND] {
-        assert!(matches!(newcomer.plan(store.clone(), &wanting(5), now), Err(RecordError::Shards(2))));
+        assert_matches!(newcomer.plan(store.clone(), &wanting(5), now), Err(RecordError::Shards(2)));
     }
     assert!(exchange(&mut store, &mut newcomer, &wanting(5), 11 * SECOND).grants[&5].token > old.token);
 }

@@ -1,5 +1,7 @@
 //! Reaching an entity, and the ways in which a call fails.
 
+use std::assert_matches;
+
 use beamline::FailureKind;
 use beamline::entities::SetupError;
 use beamline::prelude::*;
@@ -145,10 +147,10 @@ async fn invalid_settings_stop_the_start() {
     cluster.add(1).await;
     let sums = |kind| cluster.nodes[&1].entities(kind, async |id: u64, _| Sum(id));
     for kind in [KIND, "erlang"] {
-        assert!(matches!(sums(kind).start().await, Err(SetupError::NameTaken { .. })));
+        assert_matches!(sums(kind).start().await, Err(SetupError::NameTaken { .. }));
     }
     for shards in [0, 4097] {
-        assert!(matches!(sums("sum").shards(shards).start().await, Err(SetupError::Shards { .. })));
+        assert_matches!(sums("sum").shards(shards).start().await, Err(SetupError::Shards { .. }));
     }
     assert_eq!(sums("sum").shards(4096).start().await.unwrap().get(1).call(Add(1)).await.unwrap(), 2);
 }

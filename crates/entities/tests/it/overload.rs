@@ -1,5 +1,6 @@
 //! An overloaded link recovers when its load does. Entities and services share the queue that this depends on.
 
+use std::assert_matches;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -98,8 +99,9 @@ where
         for calls in phases {
             failed.push(calls.join_all().await.iter().sum());
         }
-        assert!(
-            matches!(failed[..], [(1..), _, 0]),
+        assert_matches!(
+            failed[..],
+            [(1..), _, 0],
             "{failed:?} with requests of {request} and replies of {reply} bytes"
         );
     }

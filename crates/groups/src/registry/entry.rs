@@ -157,6 +157,8 @@ beamline_node::__raise_from! { RegistryError }
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -174,8 +176,8 @@ mod tests {
         let named = |name: Term| Rule::WithNode.name(name, &node).map(|name| name.to_string());
         assert_eq!(named(atom("service_a").into()).expect("an atom"), ":service_a_a@h");
         assert_eq!(named("service_a".into()).expect("an atom"), ":service_a_a@h");
-        assert!(matches!(named(7.into()), Err(RegistryError::NoText { .. })));
-        assert!(matches!(named("x".repeat(254).into()), Err(RegistryError::TooLong { .. })));
+        assert_matches!(named(7.into()), Err(RegistryError::NoText { .. }));
+        assert_matches!(named("x".repeat(254).into()), Err(RegistryError::TooLong { .. }));
         assert_eq!(Rule::AsGiven.name(7.into(), &node).expect("any term is accepted"), 7.into());
     }
 }

@@ -78,10 +78,10 @@ async fn entry_lives_as_long_as_its_process() {
     let (a, b) = pair().await;
     let pid = a.node.spawn(|_| std::future::pending());
     a.presence.track_process(&pid, "room", "7", &IDLE).unwrap();
-    assert!(matches!(a.presence.track_process(&pid, "room", "7", &IDLE), Err(PresenceError::AlreadyTracked)));
-    assert!(matches!(b.presence.track_process(&pid, "room", "7", &IDLE), Err(PresenceError::Invalid { .. })));
+    assert_matches!(a.presence.track_process(&pid, "room", "7", &IDLE), Err(PresenceError::AlreadyTracked));
+    assert_matches!(b.presence.track_process(&pid, "room", "7", &IDLE), Err(PresenceError::Invalid { .. }));
     a.presence.untrack(&pid, "room", "7");
-    assert!(matches!(a.presence.update(&pid, "room", "7", &IDLE), Err(PresenceError::NotTracked)));
+    assert_matches!(a.presence.update(&pid, "room", "7", &IDLE), Err(PresenceError::NotTracked));
     a.presence.track_process(&pid, "room", "7", &IDLE).unwrap();
     a.presence.update(&pid, "room", "7", &Status { unread: 2 }).unwrap();
     until("b lists the entry", || unread(&b.presence.list("room")) == [2]).await;
@@ -114,8 +114,8 @@ async fn drain_removes_the_entries_and_ends_the_diffs() {
     until("b lists the entry", || b.presence.list("room").len() == 1).await;
     assert!(a.node.drain(DEADLINE).await);
     until("the entry has left", || b.presence.list("room").is_empty()).await;
-    assert!(matches!(ada.update(&IDLE), Err(PresenceError::Stopped)));
-    assert!(matches!(a.presence.track("room", "bob", &IDLE), Err(PresenceError::Stopped)));
+    assert_matches!(ada.update(&IDLE), Err(PresenceError::Stopped));
+    assert_matches!(a.presence.track("room", "bob", &IDLE), Err(PresenceError::Stopped));
     assert_eq!(next(&mut diffs).await.leaves.len(), 1);
     assert!(timeout(DEADLINE, diffs.next()).await.unwrap().is_none());
 }
@@ -126,7 +126,7 @@ async fn dropping_the_last_handle_removes_the_entries_and_frees_the_name() {
     let pid = a.node.spawn(|_| std::future::pending());
     a.presence.track_process(&pid, "room", "ada", &IDLE).unwrap();
     until("b lists the entry", || b.presence.list("room").len() == 1).await;
-    assert!(matches!(Presence::new(&a.pubsub, "Elixir.App.Presence"), Err(PresenceError::AlreadyRunning { .. })));
+    assert_matches!(Presence::new(&a.pubsub, "Elixir.App.Presence"), Err(PresenceError::AlreadyRunning { .. }));
     drop(a.presence);
     until("the entry has left", || b.presence.list("room").is_empty()).await;
     assert!(Presence::new(&a.pubsub, "App.Presence").is_ok());
@@ -231,10 +231,10 @@ async fn messages_in_an_unknown_form_are_reported_once() {
 async fn rejects_options_that_cannot_work() {
     let a = start("a", &own_epmd(), Visibility::Visible).await;
     let builder = || Presence::builder(&a.pubsub, "Other");
-    assert!(matches!(builder().pool_size(0).start(), Err(PresenceError::PoolSize { .. })));
+    assert_matches!(builder().pool_size(0).start(), Err(PresenceError::PoolSize { .. }));
     for period in [Duration::ZERO, Duration::MAX] {
-        assert!(matches!(builder().broadcast_period(period).start(), Err(PresenceError::Periods { .. })));
+        assert_matches!(builder().broadcast_period(period).start(), Err(PresenceError::Periods { .. }));
     }
-    assert!(matches!(builder().down_period(Duration::from_secs(2)).start(), Err(PresenceError::Periods { .. })));
+    assert_matches!(builder().down_period(Duration::from_secs(2)).start(), Err(PresenceError::Periods { .. }));
     assert!(builder().down_period(Duration::MAX).start().is_ok());
 }

@@ -1,5 +1,6 @@
 //! Tests PubSub with in-process nodes connected over real sockets.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::common::{own_epmd, until};
@@ -141,7 +142,7 @@ async fn slowest_subscriber_of_the_node_loses_its_oldest_messages_with_a_warning
 
     let mut metrics = recorder.snapshotter().snapshot().into_vec();
     metrics.retain(|(key, ..)| key.key().name() == "beamline_pubsub_dropped_total");
-    assert!(matches!(metrics[..], [(.., DebugValue::Counter(3000))]), "{metrics:?}");
+    assert_matches!(metrics[..], [(.., DebugValue::Counter(3000))]);
     let log = std::fs::read_to_string(&file).unwrap();
     assert_eq!(log.matches("dropping 3000 broadcasts").count(), 1, "{log}");
     assert!(log.contains("stalled"), "{log}");
@@ -193,10 +194,10 @@ async fn pool_uses_phoenix_process_names() {
     for (topic, subscription) in remote_sub.iter_mut().enumerate() {
         assert_eq!(next_message(subscription).await, topic.to_string());
     }
-    assert!(matches!(pool(&a).await, Err(PubSubError::Taken { .. })));
+    assert_matches!(pool(&a).await, Err(PubSubError::Taken { .. }));
     drop(local);
     until("the worker names are unregistered", || a.whereis("bus").is_none()).await;
-    assert!(matches!(PubSub::new(&a, "x".repeat(300)).await, Err(PubSubError::Name { .. })));
+    assert_matches!(PubSub::new(&a, "x".repeat(300)).await, Err(PubSubError::Name { .. }));
 }
 
 #[tokio::test]

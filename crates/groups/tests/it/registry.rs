@@ -1,5 +1,6 @@
 //! Tests the registry with in-process nodes connected over real sockets.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -63,7 +64,7 @@ async fn entries_are_found_by_name_and_prefix() {
     assert!(reg_b.random_node_with_prefix("app_a").is_some());
     assert_eq!(reg_b.random_node_with_prefix("x"), None);
     let taken = reg_c.register("app_a_1").await.unwrap_err();
-    assert!(matches!(&taken, RegistryError::Taken { node, .. } if node == a.name().as_atom()), "{taken}");
+    assert_matches!(&taken, RegistryError::Taken { node, .. } if node == a.name().as_atom(), "{taken}");
     drop(three);
     until("the name is unregistered", || reg_a.all().len() == 2).await;
 }
@@ -90,7 +91,7 @@ async fn nodes_report_their_entries() {
     assert_eq!(call_info("all").await.unwrap().as_list().unwrap().len(), 2);
     let unregistered =
         nodes[0].0.call::<Term>(nodes[2].0.name(), ("Elixir.NodeRegistry", "info"), (atom("self"),)).await;
-    assert!(matches!(unregistered, Err(CallError::Exited { .. })), "{unregistered:?}");
+    assert_matches!(unregistered, Err(CallError::Exited { .. }));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -109,7 +110,7 @@ async fn remote_calls_a_node_with_the_prefix() {
     let nodes = mesh(&["a", "b", "c"]).await;
     let registry = &nodes[0].1;
     let none = registry.remote::<Term>("app", ("Elixir.Service", "whoami"), ()).await.unwrap_err();
-    assert!(matches!(none, RemoteError::NoNode { .. }));
+    assert_matches!(none, RemoteError::NoNode { .. });
     let _entries = (nodes[1].1.register("app_1").await.unwrap(), nodes[2].1.register("app_2").await.unwrap());
     let mut seen = BTreeSet::new();
     for _ in 0..2 {
@@ -120,7 +121,7 @@ async fn remote_calls_a_node_with_the_prefix() {
     let near = registry.choose("app", Choice::LeastLatency).await.unwrap();
     assert!(registry.nodes_with_prefix("app").contains(&near));
     let raised = registry.remote::<Term>("app", ("Elixir.Service", "fail"), ()).repeatable(2).await.unwrap_err();
-    assert!(matches!(raised, RemoteError::Call { source: CallError::Raised { .. }, .. }), "raises are not retried");
+    assert_matches!(raised, RemoteError::Call { source: CallError::Raised { .. }, .. }, "raises are not retried");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,6 @@
 //! A service's methods, errors, streams and limits, on one node without sockets.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -121,7 +122,7 @@ async fn stream_ends_with_its_typed_refusal() -> Outcome {
     for serial in 0..3 {
         assert_eq!(serials.next().await.transpose()?, Some(serial));
     }
-    assert!(matches!(serials.next().await, Some(Err(ClientError::Refused(Refusal::OnlyLeft(3))))));
+    assert_matches!(serials.next().await, Some(Err(ClientError::Refused(Refusal::OnlyLeft(3)))));
     assert!(stock.serials(0).next().await.is_none());
     Ok(())
 }

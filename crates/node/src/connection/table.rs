@@ -282,6 +282,8 @@ impl ConnectionTable {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use beamline_proto::Creation;
     use beamline_proto::flags::Flags;
     use beamline_proto::handshake::Peer;
@@ -355,25 +357,25 @@ mod tests {
         let peer = name("b@h");
         let connection = connection();
         let needed = || table.begin_dial(&peer, ConnectIntent::Automatic, Priority::Needed);
-        assert!(matches!(needed(), DialDecision::Dial(_)));
+        assert_matches!(needed(), DialDecision::Dial(_));
         table.end_dial(&peer);
-        assert!(matches!(needed(), DialDecision::Dial(_)), "a peer that was never connected is not blocked");
+        assert_matches!(needed(), DialDecision::Dial(_), "a peer that was never connected is not blocked");
         install(&table, &connection, || ());
         table.end_dial(&peer);
-        assert!(matches!(needed(), DialDecision::Up));
+        assert_matches!(needed(), DialDecision::Up);
         assert!(table.remove(&connection, || ()));
-        assert!(matches!(needed(), DialDecision::Rejected(Cause::Barred)));
-        assert!(matches!(table.begin_dial(&peer, ConnectIntent::Explicit, Priority::Requested), DialDecision::Dial(_)));
-        assert!(matches!(needed(), DialDecision::Wait(_)), "joins the explicit attempt");
+        assert_matches!(needed(), DialDecision::Rejected(Cause::Barred));
+        assert_matches!(table.begin_dial(&peer, ConnectIntent::Explicit, Priority::Requested), DialDecision::Dial(_));
+        assert_matches!(needed(), DialDecision::Wait(_), "joins the explicit attempt");
         table.end_dial(&peer);
-        assert!(matches!(needed(), DialDecision::Dial(_)), "a failed explicit attempt also unblocks the peer");
+        assert_matches!(needed(), DialDecision::Dial(_), "a failed explicit attempt also unblocks the peer");
         table.end_dial(&peer);
         install(&table, &connection, || ());
         assert!(table.remove(&connection, || ()));
-        assert!(matches!(needed(), DialDecision::Rejected(Cause::Barred)));
+        assert_matches!(needed(), DialDecision::Rejected(Cause::Barred));
         admit(&table);
-        assert!(matches!(needed(), DialDecision::Rejected(Cause::Barred)), "blocked until the handshake finishes");
+        assert_matches!(needed(), DialDecision::Rejected(Cause::Barred), "blocked until the handshake finishes");
         install(&table, &connection, || ());
-        assert!(matches!(needed(), DialDecision::Up));
+        assert_matches!(needed(), DialDecision::Up);
     }
 }

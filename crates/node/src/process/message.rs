@@ -295,6 +295,8 @@ pub(super) fn is_atom(reason: &Bytes, text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use beamline_term::{BigInt, Creation, Origin, atom};
 
     use super::*;
@@ -335,7 +337,7 @@ mod tests {
         let exit = Message::from_term(&(atom("EXIT"), pid.clone(), reason.clone()).into());
         assert_eq!(exit.decode::<Exit>().unwrap(), Exit::new(pid, reason));
         assert!(exit.decode::<Down>().is_err());
-        assert!(matches!(exit.decode::<Info>().unwrap(), Info::Exit(_)));
+        assert_matches!(exit.decode::<Info>().unwrap(), Info::Exit(_));
         assert_eq!(Message::from_term(&1.into()).decode::<Info>().unwrap(), Info::Tick(1));
     }
 

@@ -1,5 +1,6 @@
 //! Tests for connection setup: transports, resolvers, guests, cookies, limits and misbehaving peers.
 
+use std::assert_matches;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -51,11 +52,11 @@ async fn connects_over_the_memory_transport() {
     let hello: Atom = a.call(b.name(), ("Elixir.Test", "hello"), ()).await.unwrap();
     assert_eq!((hello.as_str(), b.list()), ("world", vec![a.name().clone()]));
     let taken = builder_on(network.clone(), "b").start().await.unwrap_err();
-    assert!(matches!(taken, StartError::Listen { .. }), "{taken}");
+    assert_matches!(taken, StartError::Listen { .. }, "{taken}");
     b.stop().await;
     until("b is down", || a.list().is_empty()).await;
     let refused = a.connect(&"b@memory".parse().unwrap()).await.unwrap_err();
-    assert!(matches!(refused.cause(), Cause::PortRefused { .. }), "{refused}");
+    assert_matches!(refused.cause(), Cause::PortRefused { .. }, "{refused}");
 }
 
 /// A transport that uses four-byte length prefixes in the handshake, like TLS.
@@ -87,7 +88,7 @@ async fn transport_chooses_the_handshake_framing() {
     a.ping(b.name()).await.unwrap();
     let c = builder_on(network, "c").start().await.unwrap();
     let error = c.connect(b.name()).await.unwrap_err();
-    assert!(matches!(error.cause(), Cause::NotErlang { .. }), "{error}");
+    assert_matches!(error.cause(), Cause::NotErlang { .. }, "{error}");
 }
 
 #[tokio::test]
@@ -95,7 +96,7 @@ async fn resolver_error_is_reported_as_the_cause() {
     let a = builder_on(Memory::new(), "a").resolver(async |_| Err(std::io::Error::other("not on the list")));
     let a = a.start().await.unwrap();
     let error = a.connect(&"b@memory".parse().unwrap()).await.unwrap_err();
-    assert!(matches!(error.cause(), Cause::NotResolvable { host, .. } if host == "memory"), "{error}");
+    assert_matches!(error.cause(), Cause::NotResolvable { host, .. } if host == "memory", "{error}");
     assert_eq!(error.cause().code(), "BL201");
     assert!(ErrorChain(&error).to_string().contains("not on the list"), "{error}");
 }
@@ -147,9 +148,9 @@ async fn hanging_resolver_times_out() {
     let a = a.start().await.unwrap();
     let b = "b@memory".parse().unwrap();
     let error = a.connect(&b).await.unwrap_err();
-    assert!(matches!(error.cause(), Cause::TimedOut { step: Step::Resolving, .. }), "{error}");
+    assert_matches!(error.cause(), Cause::TimedOut { step: Step::Resolving, .. }, "{error}");
     let late = a.call::<Atom>(&b, ("erlang", "node"), ()).timeout(Duration::from_millis(10)).await.unwrap_err();
-    assert!(matches!(late, CallError::NotSent { step: Step::Resolving, .. }), "{late}");
+    assert_matches!(late, CallError::NotSent { step: Step::Resolving, .. }, "{late}");
 }
 
 #[tokio::test]
@@ -172,15 +173,13 @@ async fn guest_gets_a_name_and_stops_when_its_host_disconnects() {
     timeout(TIMEOUT, guest.stopped()).await.unwrap();
     until("c sees the guest disconnect", || c.nodes(NodeSet::Connected).is_empty()).await;
     let error = guest.connect(c.name()).await.unwrap_err();
-    assert!(matches!(error.cause(), Cause::Stopped), "{error}");
+    assert_matches!(error.cause(), Cause::Stopped, "{error}");
     let third = guest_builder().start().await.unwrap();
     assert_eq!((third.name(), third.creation().get()), (guest.name(), guest.creation().get().wrapping_add(1)));
 
     let rejected = guest_builder().cookie("other").start().await.unwrap_err();
-    assert!(
-        matches!(&rejected, StartError::Guest(error) if matches!(error.cause(), Cause::Cookie { side: Side::Theirs })),
-        "{rejected}"
-    );
+    assert_matches!(&rejected, StartError::Guest(error) if matches!(error.cause(), Cause::Cookie { side: Side::Theirs }),
+        "{rejected}");
 }
 
 #[tokio::test]
@@ -222,9 +221,9 @@ async fn disabled_auto_connect_requires_an_explicit_connect() {
     let b = builder_on(network, "b").start().await.unwrap();
     let not_connected = |error: &beamline_node::ConnectError| matches!(error.cause(), Cause::NotConnected);
     let error = a.call::<Atom>(b.name(), ("Elixir.Test", "hello"), ()).await.unwrap_err();
-    assert!(matches!(&error, CallError::Connect(error) if not_connected(error)), "{error}");
+    assert_matches!(&error, CallError::Connect(error) if not_connected(error), "{error}");
     let error = a.send(("echo", b.name()), &1).await.unwrap_err();
-    assert!(matches!(&error, SendError::Connect(error) if not_connected(error)), "{error}");
+    assert_matches!(&error, SendError::Connect(error) if not_connected(error), "{error}");
     let (tx, rx) = tokio::sync::oneshot::channel();
     let remote = b.spawn(|mut me| async move { while me.receive().await.is_some() {} });
     let watched = remote.clone();
@@ -257,7 +256,7 @@ async fn auto_connect_once_requires_an_explicit_reconnect() {
     disconnected().await;
     assert!(barred().await);
     let error = a.send(("echo", b.name()), &1).await.unwrap_err();
-    assert!(matches!(&error, SendError::Connect(error) if error.cause().code() == "BL604"), "{error}");
+    assert_matches!(&error, SendError::Connect(error) if error.cause().code() == "BL604", "{error}");
     assert!(ErrorChain(&error).to_string().contains("call `connect`"), "{error}");
     let (tx, rx) = tokio::sync::oneshot::channel();
     let remote = b.spawn(|mut me| async move { while me.receive().await.is_some() {} });
@@ -296,7 +295,7 @@ async fn connects_over_ipv6() {
     let at = move |address: IpAddr| async move { Ok(Route::port(address, port)) };
     let (v4, _) = start_on_loopback(Node::builder("d@::1").resolver(move |_| at(Family::V4.loopback()))).await;
     let error = v4.connect(c.name()).await.unwrap_err();
-    assert!(matches!(error.cause(), Cause::PortRefused { .. }), "{error}");
+    assert_matches!(error.cause(), Cause::PortRefused { .. }, "{error}");
     let (v6, _) = start_on_loopback(Node::builder("e@::1").resolver(move |_| at(Family::V6.loopback()))).await;
     v6.ping(c.name()).await.unwrap();
 }
@@ -332,7 +331,7 @@ async fn accepts_the_old_hello_of_otp_23() {
     old.packet(b"sok").unwrap();
     let Progress::Send(proof) = old.packet(&challenge).unwrap() else { panic!("expected the challenge reply") };
     write_packet(&mut socket, &proof).await;
-    assert!(matches!(old.packet(&read_packet(&mut socket).await), Ok(Progress::Done(..))));
+    assert_matches!(old.packet(&read_packet(&mut socket).await), Ok(Progress::Done(..)));
     until("the peer is connected", || node.list() == [local.name.clone()]).await;
 }
 
@@ -392,7 +391,7 @@ async fn reconnecting_peer_replaces_its_old_connection() {
                 panic!("expected the challenge reply")
             };
             write_packet(&mut socket, &proof).await;
-            assert!(matches!(initiator.packet(&read_packet(&mut socket).await), Ok(Progress::Done(..))));
+            assert_matches!(initiator.packet(&read_packet(&mut socket).await), Ok(Progress::Done(..)));
         } else {
             assert_eq!(read_packet(&mut socket).await, b"");
         }

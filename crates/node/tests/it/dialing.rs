@@ -1,5 +1,6 @@
 //! Tests for connecting to many nodes at once, and for simultaneous connection attempts, both real and spoofed.
 
+use std::assert_matches;
 use std::future::pending;
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -98,7 +99,7 @@ async fn slow_dial_breaks_up_no_cluster_that_is_still_growing() {
         sleep(Duration::from_secs(2)).await;
     }
     while let Ok(event) = timeout(Duration::from_secs(15), events.next()).await {
-        assert!(matches!(event, Some(NodeEvent::Up { .. })), "{event:?}");
+        assert_matches!(event, Some(NodeEvent::Up { .. }));
     }
     assert!(nodes[0].is_connected(nodes[1].name()));
 }
@@ -254,7 +255,7 @@ async fn crossing_attempts_leave_one_stable_connection() {
         }];
         for mut events in events {
             let first = timeout(Duration::from_millis(limit), events.next()).await.expect("timed out");
-            assert!(matches!(first, Some(NodeEvent::Up { .. })), "{first:?}");
+            assert_matches!(first, Some(NodeEvent::Up { .. }));
             let next = timeout(Duration::from_secs(15), events.next()).await;
             assert!(next.is_err(), "{next:?}");
         }
@@ -318,9 +319,9 @@ async fn slow_handshakes_that_cross_at_any_stage_make_one_connection() {
                 };
                 let case = format!("{delay:?} a packet, and n{} dials {step} quarters of that earlier", first + 1);
                 let results = tokio::join!(nodes[first].connect(nodes[1 - first].name()), second);
-                assert!(matches!(results, (Ok(()), Ok(()))), "{results:?} with {case}");
+                assert_matches!(results, (Ok(()), Ok(())), "{results:?} with {case}");
                 for mut events in events {
-                    assert!(matches!(events.next().await, Some(NodeEvent::Up { .. })), "{case}");
+                    assert_matches!(events.next().await, Some(NodeEvent::Up { .. }), "{case}");
                     let next = timeout(Duration::from_secs(15), events.next()).await;
                     assert!(next.is_err(), "{next:?} with {case}");
                 }
@@ -335,7 +336,7 @@ async fn only_a_prompt_close_is_blamed_on_the_cookie_alone() {
         let [a, b] = slow_pair(Duration::from_millis(delay), "another").await;
         a.connect(b.name()).await.unwrap_err().cause().clone()
     };
-    assert!(matches!(cause(300).await, Cause::Cookie { .. }));
+    assert_matches!(cause(300).await, Cause::Cookie { .. });
     let late = cause(2000).await.to_string();
     assert!(late.contains("waited too long") && late.contains("another cookie"), "{late}");
 }
@@ -359,7 +360,7 @@ async fn peer_that_dies_in_the_handshake_is_not_blamed_on_a_cookie_that_has_work
         b.stop().await;
     };
     let error = tokio::join!(a.connect(&peer), die).0.unwrap_err();
-    assert!(matches!(error.cause(), Cause::Cookie { .. }), "{error}");
+    assert_matches!(error.cause(), Cause::Cookie { .. }, "{error}");
     assert!(error.to_string().contains("either it has stopped, or it now has another cookie"), "{error}");
 }
 
@@ -463,7 +464,7 @@ async fn slow_handshake_of_an_otp_node_gives_one_connection() {
         let (connected, (_open, has_kept_own)) = tokio::join!(z.connect(&peer), otp);
         connected.unwrap();
         assert_eq!(has_kept_own, round_trip.as_secs() == 3, "{round_trip:?}");
-        assert!(matches!(events.next().await, Some(NodeEvent::Up { .. })));
+        assert_matches!(events.next().await, Some(NodeEvent::Up { .. }));
         let next = timeout(Duration::from_secs(15), events.next()).await;
         assert!(next.is_err(), "{next:?} with {round_trip:?}");
     }

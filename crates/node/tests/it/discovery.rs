@@ -1,6 +1,7 @@
 //! Tests for the node features that discovery relies on: reconnecting only to nodes that have not restarted, detecting
 //! a connection to itself, and using address hints.
 
+use std::assert_matches;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
@@ -54,7 +55,7 @@ async fn reconnect_accepts_the_same_incarnation_but_not_a_restarted_node() {
     // This is the first connection that the restarted node sees.
     a.reconnect(&peer, Some(creation)).await.unwrap();
     let up = timeout(DEADLINE, events.next()).await.unwrap();
-    assert!(matches!(up, Some(beamline_node::NodeEvent::Up { .. })), "{up:?}");
+    assert_matches!(up, Some(beamline_node::NodeEvent::Up { .. }));
     assert_eq!(a.list(), [peer]);
 }
 
@@ -85,7 +86,7 @@ async fn restarted_node_can_connect_and_be_connected_explicitly() {
 async fn detects_itself_under_another_name() {
     let node = node(&Memory::new(), 1).await;
     let error = node.connect(&"n1@10.0.0.1".parse().unwrap()).await.unwrap_err();
-    assert!(matches!(error.cause(), Cause::Itself), "{error}");
+    assert_matches!(error.cause(), Cause::Itself, "{error}");
 }
 
 /// A host resolver that fails `failures` times and then returns `address`.

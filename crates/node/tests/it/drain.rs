@@ -1,5 +1,6 @@
 //! Tests for draining, which stops a node without losing calls.
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
@@ -93,7 +94,7 @@ async fn running_calls_finish_and_new_ones_are_rejected() {
     let drained = pair.drain(LIMIT);
     timeout(DEADLINE, pair.node.draining()).await.unwrap();
     let rejected = pair.rejection().await;
-    assert!(matches!(&rejected, CallError::Rejected { reason, .. } if *reason == "draining"), "{rejected}");
+    assert_matches!(&rejected, CallError::Rejected { reason, .. } if *reason == "draining", "{rejected}");
     assert!(rejected.is_safe_to_retry());
     assert!(!drained.is_finished());
     pair.permits.add_permits(1);
@@ -126,7 +127,7 @@ async fn timeout_second_drain_stop_and_cancellation_each_end_a_drain() {
     let mut pair = Pair::start().await;
     let held = pair.call(1).await;
     assert!(!timeout(DEADLINE, pair.drain(Duration::from_millis(50))).await.unwrap().unwrap());
-    assert!(matches!(held.await.unwrap(), Err(CallError::NodeDown { .. })));
+    assert_matches!(held.await.unwrap(), Err(CallError::NodeDown { .. }));
 
     let mut pair = Pair::start().await;
     let _held = pair.call(1).await;
@@ -172,7 +173,7 @@ async fn names_and_groups_are_released_before_calls_are_rejected() {
     .await;
     assert_eq!(pg(&pair.caller, "news").members(&"workers".into()).remote().len(), 2);
     let again = pair.node.global().register("again", &worker).await;
-    assert!(matches!(again, Err(RegisterError::Stopped { .. })), "{again:?}");
+    assert_matches!(again, Err(RegisterError::Stopped { .. }));
     pg(&pair.node, "pg").join("workers", &[worker]).await;
     assert!(pg(&pair.node, "pg").members(&"workers".into()).local().is_empty());
     pair.permits.add_permits(1);
@@ -235,7 +236,7 @@ async fn servers_handle_their_messages_and_terminate() {
         tokio::spawn(async move { caller.call_server::<i64>(&pid, 5).await })
     }] {
         let rejected = timeout(DEADLINE, to).await.unwrap().unwrap().unwrap_err();
-        assert!(matches!(&rejected, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{rejected}");
+        assert_matches!(&rejected, CallError::Exited { reason, .. } if reason.is_atom("noproc"), "{rejected}");
         assert!(rejected.is_safe_to_retry());
     }
     // The sender of a cast would not notice a rejection.

@@ -1,5 +1,6 @@
 //! Tests for epmd over real sockets, combining Beamline's client and server with each other and with OTP's.
 
+use std::assert_matches;
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     process::{Command, Stdio},
@@ -53,8 +54,8 @@ async fn exercise_client(port: u16) {
         other => panic!("{other:?}"),
     }
     assert!(client.dump().await.unwrap().contains("active name     <visible> at port 1111, fd = "));
-    assert!(matches!(client.kill().await, Err(EpmdError::KillRefused { .. })));
-    assert!(matches!(client.stop(&name("visible")).await, Err(EpmdError::Closed { .. })));
+    assert_matches!(client.kill().await, Err(EpmdError::KillRefused { .. }));
+    assert_matches!(client.stop(&name("visible")).await, Err(EpmdError::Closed { .. }));
 
     let creation = visible.creation().unwrap();
     visible.unregister().await;
@@ -216,7 +217,7 @@ async fn concurrent_lookups_share_few_requests() {
         assert_eq!(port.await.unwrap().unwrap(), 2000 + number as u16);
     }
     let error = missing.await.unwrap().unwrap_err();
-    assert!(matches!(&error, EpmdError::NotRegistered { registered, .. } if registered.len() == 100), "{error}");
+    assert_matches!(&error, EpmdError::NotRegistered { registered, .. } if registered.len() == 100, "{error}");
     assert!(requests.load(Ordering::Relaxed) <= 3, "{requests:?}");
     // A lookup never returns a result that was fetched before it started.
     drop(registered.pop());
@@ -228,9 +229,9 @@ async fn concurrent_lookups_share_few_requests() {
 async fn missing_epmd_is_reported_as_unreachable() {
     let port = free_port();
     let error = Client::local(port).lookup(&name("a")).await.unwrap_err();
-    assert!(matches!(error, EpmdError::Unreachable { .. }), "{error}");
+    assert_matches!(error, EpmdError::Unreachable { .. }, "{error}");
     let error = register(&Epmd::External(Client::local(port).address()), &node("a", 1)).await.unwrap_err();
-    assert!(matches!(error, EpmdError::Unreachable { .. }), "{error}");
+    assert_matches!(error, EpmdError::Unreachable { .. }, "{error}");
 }
 
 #[tokio::test]
@@ -315,5 +316,5 @@ async fn loopback_is_always_served() {
         assert!(Client::new(address).names().await.unwrap().is_empty());
     }
     let error = Server::bind(on_loopback(server.port())).await.unwrap_err();
-    assert!(matches!(error, EpmdError::Bind { .. }), "{error}");
+    assert_matches!(error, EpmdError::Bind { .. }, "{error}");
 }

@@ -1,5 +1,6 @@
 //! Tests for `GenServer`, from the caller's point of view.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::common::{DEADLINE, own_epmd, system, until};
@@ -141,7 +142,7 @@ async fn replies_immediately_or_later_and_stops_on_request() {
     assert_eq!(rx.try_recv().unwrap(), "terminate :normal", "terminate runs before the last reply");
     until("the server exits", || node.whereis("counter").is_none()).await;
     let gone = server.call(&CounterCall::Get).await.unwrap_err();
-    assert!(matches!(&gone, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{gone}");
+    assert_matches!(&gone, CallError::Exited { reason, .. } if reason.is_atom("noproc"), "{gone}");
 }
 
 #[tokio::test]
@@ -199,7 +200,7 @@ async fn callers_get_the_exit_reason() {
     let start = async || node.start_server(Counter::new().0).await.unwrap();
     let server = start().await;
     let error = server.call(&CounterCall::Panic).await.unwrap_err();
-    assert!(matches!(&error, CallError::Exited { reason, .. } if reason.to_string().contains("asked to")), "{error}");
+    assert_matches!(&error, CallError::Exited { reason, .. } if reason.to_string().contains("asked to"), "{error}");
     let server = start().await;
     let pending = tokio::spawn({
         let server = server.clone();
@@ -208,7 +209,7 @@ async fn callers_get_the_exit_reason() {
     until("the call has arrived", || node.process_info(server.pid().unwrap()).unwrap().ties == 1).await;
     server.cast(&CounterCast::Stop("enough".to_owned())).await.unwrap();
     let error = pending.await.unwrap().unwrap_err();
-    assert!(matches!(&error, CallError::Exited { reason, .. } if *reason == "enough".into()), "{error}");
+    assert_matches!(&error, CallError::Exited { reason, .. } if *reason == "enough".into(), "{error}");
     let down = start().await.stop(atom("shutdown")).await.unwrap();
     assert!(down.reason.is_atom("shutdown"));
 }
@@ -238,7 +239,7 @@ async fn handles_system_messages() {
     server.cast(&CounterCast::Add(1)).await.unwrap();
     assert_eq!(system(&node, pid, atom("get_state")).await, (atom("ok"), 0).into());
     let late = server.call(&CounterCall::Get).timeout(Duration::from_millis(30)).await;
-    assert!(matches!(late, Err(CallError::Timeout { .. })));
+    assert_matches!(late, Err(CallError::Timeout { .. }));
     assert_eq!(system(&node, pid, atom("resume")).await, atom("ok").into());
     assert_eq!(server.call(&CounterCall::Get).await.unwrap(), 1);
     let unknown = system(&node, pid, Term::from((atom("replace_state"), 1))).await;
@@ -258,7 +259,7 @@ async fn start_reports_init_and_name_errors() {
     }
     node.start_server(Counter::new().0).name("counter").await.unwrap();
     let error = node.start_server(Counter::new().0).name("counter").await.unwrap_err();
-    assert!(matches!(error, StartServerError::Name(_)), "{error}");
+    assert_matches!(error, StartServerError::Name(_), "{error}");
 }
 
 /// Starts a server that is linked to a parent process, and waits until it is running.
@@ -382,7 +383,7 @@ async fn local_call_removes_its_monitor_however_it_ends() {
         assert_eq!(server.call(&CounterCall::Get).timeout(limit).await.unwrap(), 0);
         assert_eq!(ties(), 0, "after a reply");
         let error = server.call(&CounterCall::Later).timeout(limit).await.unwrap_err();
-        assert!(matches!(error, CallError::Timeout { .. }), "{error}");
+        assert_matches!(error, CallError::Timeout { .. }, "{error}");
         assert_eq!(ties(), 0, "after a timeout");
         let mut call = server.call(&CounterCall::Later).timeout(limit);
         assert!(timeout(limit / 2, &mut call).await.is_err());

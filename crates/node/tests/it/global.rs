@@ -1,5 +1,6 @@
 //! Tests for `global` names, conflicts and locks, with in-process nodes connected over real sockets.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -67,7 +68,7 @@ async fn send_reaches_the_owner_of_a_name() {
     assert_eq!(nodes[1].global().send(atom("sink"), &"hello").await.unwrap(), pid);
     assert_eq!(rx.await.unwrap(), Term::from("hello"));
     until("the name is unregistered after the exit", || nodes[1].global().names().is_empty()).await;
-    assert!(matches!(nodes[1].global().send(atom("sink"), &1).await, Err(GlobalSendError::NoName { .. })));
+    assert_matches!(nodes[1].global().send(atom("sink"), &1).await, Err(GlobalSendError::NoName { .. }));
 }
 
 /// Registers the same name on two separate nodes, then connects them. Returns the owner that each node sees, both
@@ -268,7 +269,7 @@ async fn apply_does_not_bypass_access_rules() {
     assert_eq!(open, "open");
     let arguments = (atom("Elixir.Secret"), atom("tell"), Vec::<Atom>::new());
     let rejected = nodes[1].call::<Atom>(nodes[0].name(), ("erlang", "apply"), &arguments).await.unwrap_err();
-    assert!(matches!(&rejected, CallError::Raised { reason, .. } if reason.is_atom("access_denied")), "{rejected}");
+    assert_matches!(&rejected, CallError::Raised { reason, .. } if reason.is_atom("access_denied"), "{rejected}");
     let own: Atom = nodes[0].call(nodes[0].name(), ("erlang", "apply"), &arguments).await.unwrap();
     assert_eq!(own, "secret");
 }

@@ -1,5 +1,6 @@
 //! Checks that a node stops when its last strong handle is dropped, even if its functions and processes refer to it.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use crate::common::gates::node;
@@ -38,7 +39,7 @@ async fn dropped_node_stops_despite_weak_handles() {
     a.ping(&name).await.unwrap();
     drop(b);
     let event = timeout(DEADLINE, events.next()).await.expect("timed out");
-    assert!(matches!(&event, Some(NodeEvent::Down { node, .. }) if *node == name), "{event:?}");
+    assert_matches!(&event, Some(NodeEvent::Down { node, .. }) if *node == name);
     assert_eq!(timeout(DEADLINE, weak.stopped()).await.expect("the node stops"), StopReason::Asked);
     until("the function's captures are dropped", || Arc::strong_count(&held) == 1).await;
     weak.export(capturing_module(&weak, &held));

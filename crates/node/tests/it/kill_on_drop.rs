@@ -1,5 +1,6 @@
 //! Tests for calls whose remote process stops when the caller gives up.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -80,7 +81,7 @@ async fn a_timeout_stops_the_function() {
     let pair = Pair::start().await;
     pair.caller.connect(pair.node.name()).await.unwrap();
     let error = pair.hang().timeout(Duration::from_millis(50)).await.unwrap_err();
-    assert!(matches!(error, CallError::Timeout { .. }), "{error:?}");
+    assert_matches!(error, CallError::Timeout { .. });
     // The node handles requests in order, so it has started the function by the time that it replies to this one.
     pair.caller.call::<Term>(pair.node.name(), ("Elixir.Test", "bytes"), (1,)).await.unwrap();
     pair.until_running(0).await;
@@ -93,7 +94,7 @@ async fn a_closed_connection_stops_the_function() {
     pair.until_running(1).await;
     pair.caller.disconnect(pair.node.name());
     let error = call.await.unwrap().unwrap_err();
-    assert!(matches!(error, CallError::NodeDown { .. }), "{error:?}");
+    assert_matches!(error, CallError::NodeDown { .. });
     pair.until_running(0).await;
 }
 

@@ -1,6 +1,7 @@
 //! Checks that each field of `Limits` is enforced. See `connections` for `setup_time` and `half_open`, and `replies`
 //! for `running_calls` and the other uses of `queue_reserve`.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -162,10 +163,10 @@ async fn running_bytes_limits_the_arguments_of_running_calls() {
     let keep = |size| a.call::<()>(b.name(), ("Elixir.Test", "keep"), (Binary::from(vec![7; size]),));
     for size in [4000, 20_000] {
         let error = keep(size).timeout(Duration::from_millis(100)).await.unwrap_err();
-        assert!(matches!(error, CallError::Timeout { .. }), "the call should still be running: {error}");
+        assert_matches!(error, CallError::Timeout { .. }, "the call should still be running: {error}");
     }
     let error = keep(1).await.unwrap_err();
-    assert!(matches!(&error, CallError::Rejected { reason, .. } if reason == "system_limit"), "{error}");
+    assert_matches!(&error, CallError::Rejected { reason, .. } if reason == "system_limit", "{error}");
 }
 
 #[tokio::test]
@@ -199,7 +200,7 @@ async fn call_timeout_is_the_default_for_calls() {
     let (a, b) = pair(limits_with(|limits| limits.call_timeout = Duration::from_millis(100))).await;
     let start = Instant::now();
     let error = b.call::<()>(a.name(), ("Elixir.Test", "never"), ()).await.unwrap_err();
-    assert!(matches!(error, CallError::Timeout { .. }), "{error}");
+    assert_matches!(error, CallError::Timeout { .. }, "{error}");
     assert_eq!(start.elapsed(), Duration::from_millis(100));
     let spawn = b.call::<()>(a.name(), ("Elixir.Test", "never"), ()).timeout(Duration::from_millis(300));
     let start = Instant::now();

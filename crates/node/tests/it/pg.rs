@@ -1,5 +1,6 @@
 //! Tests for process groups, with in-process nodes connected over real sockets.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -74,7 +75,7 @@ async fn scope_fails_to_start_if_its_name_is_taken() {
     let node = builder("a", &own_epmd()).start().await.unwrap();
     let pid = idle(&node);
     node.register("busy", &pid).unwrap();
-    assert!(matches!(node.pg("busy"), Err(PgError::Taken { pid: taken, .. }) if taken == pid));
+    assert_matches!(node.pg("busy"), Err(PgError::Taken { pid: taken, .. }) if taken == pid);
     assert!(node.pg("pg").is_ok() && node.pg("pg").is_ok());
 }
 

@@ -1,5 +1,6 @@
 //! Tests for processes on two nodes over real sockets: links, monitors, exits, aliases, names, spawns and limits.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -478,7 +479,7 @@ async fn panic_in_a_local_function_does_not_kill_the_caller() {
         Ok(())
     }));
     let error = node.call::<Term>(node.name(), ("Elixir.Bad", "panics"), ()).await.unwrap_err();
-    assert!(matches!(&error, CallError::Exited { reason, .. } if reason.to_string().contains("on purpose")), "{error}");
+    assert_matches!(&error, CallError::Exited { reason, .. } if reason.to_string().contains("on purpose"), "{error}");
 }
 
 #[tokio::test]
@@ -551,14 +552,14 @@ async fn process_has_at_most_one_name_until_it_exits() {
     let other = idle(&node);
     node.register("name", &pid).unwrap();
     assert_eq!(node.whereis("name"), Some(pid.clone()));
-    assert!(matches!(node.register("name", &other), Err(LocalRegisterError::Taken { pid: taken, .. }) if taken == pid));
-    assert!(matches!(node.register("second", &pid), Err(LocalRegisterError::HasName { name, .. }) if name == "name"));
+    assert_matches!(node.register("name", &other), Err(LocalRegisterError::Taken { pid: taken, .. }) if taken == pid);
+    assert_matches!(node.register("second", &pid), Err(LocalRegisterError::HasName { name, .. }) if name == "name");
     assert_eq!(node.whereis("second"), None);
     assert!(node.unregister("name") && !node.unregister("name"));
     node.register("second", &pid).unwrap();
     node.send_exit(&pid, atom("kill"));
     until("the name is gone", || node.whereis("second").is_none()).await;
-    assert!(matches!(node.register("x", &pid), Err(LocalRegisterError::NoProcess { .. })));
+    assert_matches!(node.register("x", &pid), Err(LocalRegisterError::NoProcess { .. }));
     node.register("second", &other).unwrap();
 }
 
@@ -603,7 +604,7 @@ async fn spawn_on_supports_links_and_monitors() {
     }
     let missing: NodeName = "nobody@127.0.0.1".parse().unwrap();
     let error = a.spawn_on(&missing, ("m", "f"), ()).await.unwrap_err();
-    assert!(matches!(error, CallError::Connect(_)), "{error}");
+    assert_matches!(error, CallError::Connect(_), "{error}");
 }
 
 #[tokio::test]
@@ -655,9 +656,9 @@ async fn calls_from_a_process_carry_its_pid() {
         assert_eq!(node.call_server::<Pid>((atom("local"), &own), atom("who")).await.unwrap().node(), own.as_atom());
         assert_eq!(me.call::<Atom>(&peer, ("Elixir.Test", "hello"), ()).await.unwrap(), "world");
         let missing = me.call_server::<Term>("nobody", 1).await.unwrap_err();
-        assert!(matches!(&missing, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{missing}");
+        assert_matches!(&missing, CallError::Exited { reason, .. } if reason.is_atom("noproc"), "{missing}");
         let late = me.call_server::<Term>("user", 1).timeout(Duration::from_millis(20)).await.unwrap_err();
-        assert!(matches!(late, CallError::Timeout { .. }), "{late}");
+        assert_matches!(late, CallError::Timeout { .. }, "{late}");
         assert!(me.receive_within(Duration::ZERO).await.is_none(), "replies bypass the mailbox");
     })
     .await;
@@ -685,7 +686,7 @@ async fn long_calls_over_the_limit_are_rejected() {
     }
     assert_eq!(running, 100_000);
     let error = a.call::<Term>(b.name(), ("Elixir.Test", "hello"), ()).await.unwrap_err();
-    assert!(matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit"), "{error}");
+    assert_matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit", "{error}");
     b.ping(a.name()).await.unwrap();
 }
 

@@ -1,5 +1,6 @@
 //! Tests for links and monitors that change while a process exits, a connection closes or a node stops.
 
+use std::assert_matches;
 use std::future::IntoFuture;
 use std::io;
 use std::sync::Arc;
@@ -188,5 +189,5 @@ async fn pending_spawn_fails_when_the_local_node_stops() {
     timeout(DEADLINE, running_rx.recv()).await.unwrap().unwrap();
     a.stop().await;
     let error = timeout(DEADLINE, started).await.expect("the spawn fails promptly").unwrap().unwrap_err();
-    assert!(matches!(error, CallError::NodeDown { .. }), "{error}");
+    assert_matches!(error, CallError::NodeDown { .. }, "{error}");
 }

@@ -1,5 +1,6 @@
 //! Checks that a node stays registered whether epmd is already running, is missing, or stops.
 
+use std::assert_matches;
 use std::{net::Ipv4Addr, time::Duration};
 
 use crate::common::daemons::{embedded_epmd, has_erlang, names, node, on_loopback, real_epmd};
@@ -149,7 +150,7 @@ async fn reports_another_program_on_the_epmd_port() {
             "" => assert!(matches!(error, EpmdError::Closed { .. }), "{error}"),
             "silence" => assert!(matches!(error, EpmdError::TimedOut { .. }), "{error}"),
             _ => {
-                assert!(matches!(error, EpmdError::NotEpmd { .. }), "{error}");
+                assert_matches!(error, EpmdError::NotEpmd { .. }, "{error}");
                 let text = ErrorChain(&error).to_string();
                 assert!(text.contains(&format!("port {port} on 127.0.0.1 is used by")), "{text}");
                 assert!(text.contains("ERL_EPMD_PORT"), "{text}");

@@ -1,5 +1,7 @@
 //! Tests that a failed or rejected call never looks like a reply.
 
+use std::assert_matches;
+
 use beamline::prelude::*;
 use beamline::term::term;
 use serde::Deserialize;
@@ -74,7 +76,7 @@ async fn unknown_function_and_bad_arguments_are_not_understood() {
     for node in [&a, &b] {
         let unknown = node.call::<Outcome>(b.name(), ("Elixir.Prices", "gross"), (1,)).await.unwrap_err();
         assert_not_understood(&unknown);
-        assert!(matches!(unknown, CallError::Raised { reason, .. } if reason.is_atom("undef")));
+        assert_matches!(unknown, CallError::Raised { reason, .. } if reason.is_atom("undef"));
         assert_not_understood(&node.call::<Outcome>(b.name(), ("Elixir.Prices", "net"), ("one",)).await.unwrap_err());
     }
 }
@@ -119,7 +121,7 @@ async fn bare_error_is_not_a_string_reply() {
     b.export(Module::new("m").function("echo", async |term: Term| Ok(term)));
     b.export(Module::new("m").function("level", async |level: String| Ok(level)));
     let error = a.call::<Option<String>>(b.name(), ("m", "echo"), (atom("error"),)).await.unwrap_err();
-    assert!(matches!(error, CallError::InvalidReply { .. }), "{error}");
+    assert_matches!(error, CallError::InvalidReply { .. }, "{error}");
     assert_eq!(a.call::<Atom>(b.name(), ("m", "echo"), (atom("error"),)).await.unwrap(), "error");
     assert_eq!(a.call::<String>(b.name(), ("m", "level"), (atom("error"),)).await.unwrap(), "error");
 }

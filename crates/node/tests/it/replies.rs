@@ -1,6 +1,7 @@
 //! Tests for backpressure on replies from servers, `rex` and timers, for the limits on calls through `rex`, and for
 //! signals to nodes that are not connected.
 
+use std::assert_matches;
 use std::future::IntoFuture;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -271,9 +272,9 @@ async fn rex_calls_and_spawn_requests_share_one_limit() {
     .await
     .unwrap();
     let error = a.call::<i64>(b.name(), ("Elixir.Test", "hold"), (4,)).await.unwrap_err();
-    assert!(matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit"), "{error}");
+    assert_matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit", "{error}");
     let error = a.spawn_on(b.name(), ("Elixir.Test", "hold"), (4,)).await.unwrap_err();
-    assert!(matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit"), "{error}");
+    assert_matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit", "{error}");
     assert_eq!(blocking.started().len(), 3);
     blocking.release.add_permits(3);
     assert_eq!(blocked.await.unwrap().unwrap().as_i64(), Some(1));
@@ -294,7 +295,7 @@ async fn abandoned_call_to_the_own_node_counts_towards_the_limit() {
     own.abort();
     assert!(own.await.unwrap_err().is_cancelled());
     let error = a.call::<i64>(b.name(), ("Elixir.Test", "hold"), (2,)).await.unwrap_err();
-    assert!(matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit"), "{error}");
+    assert_matches!(&error, CallError::Rejected { reason, .. } if *reason == "system_limit", "{error}");
     blocking.release.add_permits(2);
     until("the abandoned call ends", || blocking.release.available_permits() == 1).await;
     assert_eq!(a.call::<i64>(b.name(), ("Elixir.Test", "hold"), (3,)).await.unwrap(), 3);

@@ -1,5 +1,6 @@
 //! Tests for programs that do not run on Tokio.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
@@ -36,7 +37,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> T {
 fn start_outside_tokio_says_what_to_do() {
     for builder in [Node::builder("a@127.0.0.1"), Node::guest(&"a@127.0.0.1".parse().unwrap())] {
         let error = block_on(builder.cookie("secret").epmd(own_epmd()).start()).unwrap_err();
-        assert!(matches!(error, StartError::NoRuntime), "{error}");
+        assert_matches!(error, StartError::NoRuntime, "{error}");
         assert!(error.to_string().contains("`block_on` or `spawn`"), "{error}");
     }
 }
@@ -71,6 +72,6 @@ fn calls_fail_once_the_runtime_is_dropped() {
         drop(runtime);
         let call = node.call::<String>(daemon.name(), ("erlang", "node"), ()).timeout(Duration::from_secs(3600));
         let result = other.block_on(async { timeout(Duration::from_secs(60), call).await });
-        assert!(matches!(result, Ok(Err(_))), "{result:?}");
+        assert_matches!(result, Ok(Err(_)));
     }
 }

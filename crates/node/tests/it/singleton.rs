@@ -1,5 +1,6 @@
 //! Tests for children that run on one node of the cluster.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 
 use beamline::cluster::{self, Topology};
@@ -119,7 +120,7 @@ async fn crash_counts_as_a_restart_but_lost_name_does_not() {
     node.global().unregister("job").await;
     fixture.expect("+a -a +a").await;
     let crashed = call_job(&node, true).await;
-    assert!(matches!(&crashed, Err(CallError::Exited { reason, .. }) if reason.is_atom("boom")), "{crashed:?}");
+    assert_matches!(&crashed, Err(CallError::Exited { reason, .. }) if reason.is_atom("boom"));
     fixture.expect("+a -a +a -a +a").await;
     call_job(&node, true).await.unwrap_err();
     until("the supervisor gives up", || !supervisor.is_alive() && node.global().names().is_empty()).await;

@@ -1,5 +1,6 @@
 //! Tests with two in-process nodes, connected over real sockets through a private epmd.
 
+use std::assert_matches;
 use std::net::{Ipv4Addr, TcpListener};
 use std::time::Duration;
 
@@ -52,7 +53,7 @@ async fn coarse_timeout_fires_on_time_for_every_kind_of_call() {
     let late = async |call: Call<Term>| {
         let started_at = Instant::now();
         let outcome = call.timeout(time).await;
-        assert!(matches!(&outcome, Err(CallError::Timeout { after, .. }) if *after == time), "{outcome:?}");
+        assert_matches!(&outcome, Err(CallError::Timeout { after, .. }) if *after == time);
         let took = started_at.elapsed();
         assert!(took >= time, "{took:?}");
         assert!(took <= time + Duration::from_millis(50), "{took:?}");
@@ -76,15 +77,15 @@ async fn calls_return_values_and_every_kind_of_error() {
     assert_eq!(a.call::<i64>(peer, ("Elixir.Test", "add"), (2, 3)).await.unwrap(), 5);
     assert_eq!(a.call::<Atom>(peer, ("erlang", "node"), ()).await.unwrap(), *peer.as_atom());
     let raised = a.call::<Term>(peer, ("Elixir.Test", "raise"), ()).await.unwrap_err();
-    assert!(matches!(&raised, CallError::Raised { reason, .. } if reason.to_string().contains("oops")), "{raised}");
+    assert_matches!(&raised, CallError::Raised { reason, .. } if reason.to_string().contains("oops"), "{raised}");
     let thrown = a.call::<Term>(peer, ("Elixir.Test", "throw"), ()).await.unwrap_err();
-    assert!(matches!(&thrown, CallError::Thrown { value: Term::Integer(1), .. }), "{thrown}");
+    assert_matches!(&thrown, CallError::Thrown { value: Term::Integer(1), .. }, "{thrown}");
     let undefined = a.call::<Term>(peer, ("Elixir.Test", "nothing"), (1,)).await.unwrap_err();
-    assert!(matches!(&undefined, CallError::Raised { reason, .. } if reason.is_atom("undef")), "{undefined}");
+    assert_matches!(&undefined, CallError::Raised { reason, .. } if reason.is_atom("undef"), "{undefined}");
     let wrong = a.call::<i64>(peer, ("Elixir.Test", "hello"), ()).await.unwrap_err();
-    assert!(matches!(wrong, CallError::InvalidReply { .. }), "{wrong}");
+    assert_matches!(wrong, CallError::InvalidReply { .. }, "{wrong}");
     let late = a.call::<Term>(peer, ("Elixir.Test", "sleep"), ()).timeout(Duration::from_millis(50)).await;
-    assert!(matches!(late, Err(CallError::Timeout { .. })));
+    assert_matches!(late, Err(CallError::Timeout { .. }));
 }
 
 #[tokio::test]
@@ -96,7 +97,7 @@ async fn call_fails_when_the_peer_stops() {
     tokio::task::yield_now().await;
     b.stop().await;
     let error = timeout(Duration::from_secs(5), call).await.unwrap().unwrap().unwrap_err();
-    assert!(matches!(error, CallError::NodeDown { .. } | CallError::Connect(_)), "{error}");
+    assert_matches!(error, CallError::NodeDown { .. } | CallError::Connect(_), "{error}");
 }
 
 #[tokio::test]
@@ -109,13 +110,13 @@ async fn connection_errors_report_their_cause() {
         a.connect(&name).await.unwrap_err().cause().clone()
     };
     let cause = connect("b@127.0.0.1").await;
-    assert!(matches!(cause, Cause::Cookie { side: Side::Theirs }), "{cause}");
+    assert_matches!(cause, Cause::Cookie { side: Side::Theirs }, "{cause}");
     let cause = connect("nobody@127.0.0.1").await;
-    assert!(matches!(&cause, Cause::NotRegistered { registered } if registered.contains(&"b".to_owned())), "{cause}");
+    assert_matches!(&cause, Cause::NotRegistered { registered } if registered.contains(&"b".to_owned()), "{cause}");
     let cause = connect("b@no-such-host.invalid").await;
-    assert!(matches!(cause, Cause::NotResolvable { .. }), "{cause}");
+    assert_matches!(cause, Cause::NotResolvable { .. }, "{cause}");
     let cause = connect("a@127.0.0.1").await;
-    assert!(matches!(cause, Cause::Itself), "{cause}");
+    assert_matches!(cause, Cause::Itself, "{cause}");
     drop(other);
 
     let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -127,13 +128,13 @@ async fn connection_errors_report_their_cause() {
         socket.write_all(b"SSH-2.0-OpenSSH_9.2\r\n").unwrap();
     });
     let cause = c.connect(&"x@127.0.0.1".parse().unwrap()).await.unwrap_err().cause().clone();
-    assert!(matches!(cause, Cause::NotErlang { .. }), "{cause}");
+    assert_matches!(cause, Cause::NotErlang { .. }, "{cause}");
     greeter.join().unwrap();
     let cause = c.connect(&"x@127.0.0.1".parse().unwrap()).await.unwrap_err().cause().clone();
-    assert!(matches!(cause, Cause::PortRefused { .. }), "{cause}");
+    assert_matches!(cause, Cause::PortRefused { .. }, "{cause}");
     let no_epmd = node("d", &Epmd::External((Ipv4Addr::LOCALHOST, free_port()).into())).listen(Listen::Off);
     let cause = no_epmd.start().await.unwrap().connect(a.name()).await.unwrap_err().cause().clone();
-    assert!(matches!(cause, Cause::EpmdUnreachable(_)), "{cause}");
+    assert_matches!(cause, Cause::EpmdUnreachable(_), "{cause}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -204,7 +205,7 @@ async fn messages_monitors_and_links_cross_nodes() {
     }
     assert_eq!(a.call_server::<i64>((atom("counter"), b.name()), atom("sum")).await.unwrap(), 5050);
     let nobody = a.call_server::<i64>((atom("nobody"), b.name()), 1).await.unwrap_err();
-    assert!(matches!(&nobody, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{nobody}");
+    assert_matches!(&nobody, CallError::Exited { reason, .. } if reason.is_atom("noproc"), "{nobody}");
 
     let (tx, rx) = tokio::sync::oneshot::channel();
     let watched = counter.clone();
@@ -239,7 +240,7 @@ async fn restarted_node_has_a_new_creation() {
     a.connect(b.name()).await.unwrap();
     assert_ne!(b.creation(), creation);
     let error = a.call_server::<Term>(&old, 1).await.unwrap_err();
-    assert!(matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{error}");
+    assert_matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc"), "{error}");
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! Tests that run the two sides of the handshake against each other and against invalid input.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::*;
@@ -111,7 +113,7 @@ fn names_are_sent_in_latin1() {
     let recorded = b"N\x00\x00\x00\x0d\x07\xdf\x7f\xbd\x09iG\x91k%\x88\x85\x00\x04a@h\xe9";
     let (mut initiator, _) = Initiator::new(&local("b@hé"), "a@hé".parse().unwrap(), "c".into(), 1);
     initiator.packet(b"sok").unwrap();
-    assert!(matches!(initiator.packet(recorded), Ok(Progress::Send(_))));
+    assert_matches!(initiator.packet(recorded), Ok(Progress::Send(_)));
     let (_, hello) = Initiator::new(&local("a@hé"), "b@h".parse().unwrap(), "c".into(), 1);
     assert!(hello.ends_with(b"\0\x04a@h\xe9"));
     let mut acceptor = Acceptor::new(local("b@hé"), 1);
@@ -145,7 +147,7 @@ fn initiator_receives_a_dynamic_name() {
     // Trailing bytes are reserved for later releases.
     let (mut initiator, _) = dial_nameless("host");
     let named = initiator.packet(b"snamed:\0\x071X@host\0\0\0\x09tail").unwrap();
-    assert!(matches!(named, Progress::Named(name, creation) if name.as_str() == "1X@host" && creation.get() == 9));
+    assert_matches!(named, Progress::Named(name, creation) if name.as_str() == "1X@host" && creation.get() == 9);
 }
 
 #[test]
@@ -159,6 +161,8 @@ fn dynamic_name_must_be_requested_and_match_the_host() {
 
 /// The hello that OTP 23 and 24 send. The expected replies match OTP 27 and 29.
 mod old_hello {
+    use std::assert_matches;
+
     use super::*;
 
     fn hello(flags: Flags) -> Vec<u8> {
@@ -171,12 +175,12 @@ mod old_hello {
         let Progress::Hello(Hello::Named(_)) = acceptor.packet(&hello(offered)).unwrap() else { panic!() };
         let packets = acceptor.answer(status, &"c".into());
         if *status == Status::Alive {
-            assert!(matches!(acceptor.packet(b"strue"), Ok(Progress::Send(challenge)) if challenge[0] == b'N'));
+            assert_matches!(acceptor.packet(b"strue"), Ok(Progress::Send(challenge)) if challenge[0] == b'N');
         } else {
             assert_eq!((packets[0].as_slice(), packets[1][0]), (&b"sok"[..], b'N'));
         }
         let high = ((offered.bits() >> 32) as u32).to_be_bytes();
-        assert!(matches!(acceptor.packet(&[b"c", &high[..], &[0, 0, 0, 9]].concat()), Ok(Progress::Wait)));
+        assert_matches!(acceptor.packet(&[b"c", &high[..], &[0, 0, 0, 9]].concat()), Ok(Progress::Wait));
         let proof = digest::digest(&Cookie::from("c"), 5678);
         acceptor.packet(&[b"r".as_slice(), &[0, 0, 0, 1], &proof].concat())
     }
@@ -202,13 +206,13 @@ mod old_hello {
         assert!(Acceptor::new(local("b@h"), 1).packet(&unnamed).is_err());
         assert_eq!(acceptor.answer(&Status::NotAllowed, &"c".into()), [b"snot_allowed".to_vec()]);
         let late = finish(Flags::OFFERED.without(Flags::V4_NC), &Status::Ok).unwrap();
-        assert!(matches!(late, Progress::Rejected(packet, Flags::V4_NC) if packet == b"snot_allowed"));
+        assert_matches!(late, Progress::Rejected(packet, Flags::V4_NC) if packet == b"snot_allowed");
     }
 
     #[test]
     fn accepts_the_digest_flag_in_place_of_individual_flags() {
         let digest = Flags::MANDATORY_25_DIGEST | Flags::UNLINK_ID | Flags::V4_NC;
-        assert!(matches!(finish(digest, &Status::Ok), Ok(Progress::Done(..))));
+        assert_matches!(finish(digest, &Status::Ok), Ok(Progress::Done(..)));
     }
 
     #[test]

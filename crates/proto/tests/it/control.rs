@@ -1,5 +1,7 @@
 //! Tests for control messages: the exact bytes of each form, and round trips.
 
+use std::assert_matches;
+
 use beamline_proto::control::{
     Caller, Control, ControlError, Inbound, LocalTarget, Message, Signal, SpawnOptions, SpawnRequest, Target,
 };
@@ -132,7 +134,7 @@ fn older_and_traced_forms_decode_to_the_same_signal() {
         assert_eq!(message.control, *control, "{term}");
         assert_eq!(message.payload_term().unwrap().as_ref(), Some(&payload), "{term}");
         let bare = decode(&term, None);
-        assert!(matches!(bare, Err(FrameError::Control(ControlError::Payload { .. }))), "{term} without: {bare:?}");
+        assert_matches!(bare, Err(FrameError::Control(ControlError::Payload { .. })), "{term} without: {bare:?}");
     }
     let with_reason_inside = [
         (tuple([op(3), from.clone(), to.clone(), payload.clone()]), &exit),

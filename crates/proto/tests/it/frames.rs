@@ -1,5 +1,7 @@
 //! Tests for reading frames and fragments from a stream that arrives in chunks of any size.
 
+use std::assert_matches;
+
 use beamline_proto::control::{Control, Message};
 use beamline_proto::flags::Flags;
 use beamline_proto::frame::{
@@ -177,7 +179,7 @@ fn declared_length_is_not_preallocated() {
 #[test]
 fn rejects_an_oversized_frame_by_its_length() {
     let mut reader = Reader::new(Flags::OFFERED, 1000, BytesMut::from(&[0x7f, 0xff, 0xff, 0xff][..]));
-    assert!(matches!(reader.next_frame(), Err(FrameError::TooLarge { .. })));
+    assert_matches!(reader.next_frame(), Err(FrameError::TooLarge { .. }));
 }
 
 #[test]
@@ -193,7 +195,7 @@ fn size_limit_covers_all_partial_messages() {
             break;
         }
     }
-    assert!(matches!(error, Some(FrameError::TooLarge { limit: LIMIT, .. })), "{error:?}");
+    assert_matches!(error, Some(FrameError::TooLarge { limit: LIMIT, .. }));
 }
 
 #[test]
@@ -212,7 +214,7 @@ fn number_of_partial_messages_is_limited() {
             Err(error) => break error,
         }
     };
-    assert!(matches!(error, FrameError::TooMany { .. }), "{error}");
+    assert_matches!(error, FrameError::TooMany { .. }, "{error}");
     assert!(started > 10_000, "the limit must allow many concurrent senders");
 }
 
@@ -247,7 +249,7 @@ fn rejects_invalid_fragments() {
             let flags =
                 if case.contains("negotiated") { Flags::OFFERED.without(Flags::FRAGMENTS) } else { Flags::OFFERED };
             let result = read_all(&mut new_reader(flags), &stream, pieces);
-            assert!(matches!(result, Err(FrameError::Form { .. } | FrameError::Control(_))), "{case}: {result:?}");
+            assert_matches!(result, Err(FrameError::Form { .. } | FrameError::Control(_)), "{case}: {result:?}");
         }
     }
 }

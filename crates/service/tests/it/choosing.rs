@@ -1,5 +1,6 @@
 //! Which replica gets a call.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -132,7 +133,7 @@ async fn slow_peer_delays_only_the_first_all_and_none_of_its_calls() -> beamline
     for (timeout, expected) in [(SECOND, 1), (9 * SECOND, 1), (9 * SECOND, 0)] {
         let started = tokio::time::Instant::now();
         let results = cluster.client.call::<u8>("sleep", 0).timeout(timeout).all().await?;
-        assert!(matches!(results[..], [(_, Ok(1))]), "{results:?}");
+        assert_matches!(results[..], [(_, Ok(1))]);
         assert_eq!(started.elapsed().as_secs_f32().round() as u64, expected);
     }
     Ok(())

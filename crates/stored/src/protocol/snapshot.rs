@@ -134,6 +134,7 @@ impl<T: Serialize + DeserializeOwned> Reading<T> {
 #[cfg(test)]
 mod tests {
     use std::any::type_name;
+    use std::assert_matches;
     use std::cell::Cell;
     use std::collections::{BTreeMap, HashSet};
 
@@ -280,15 +281,15 @@ mod tests {
             |old| old.tagged = Some(Tagged::Two(old.list.remove(0))),
         ];
         for change in changes {
-            assert!(matches!(save(&stored, &[change]), Err(ValueError::WouldDrop(field)) if field == "new"));
+            assert_matches!(save(&stored, &[change]), Err(ValueError::WouldDrop(field)) if field == "new");
         }
     }
 
     #[test]
     fn values_that_json_would_change_are_refused() {
-        assert!(matches!(save("{}", &[|old| old.float = Some(f64::NAN)]), Err(ValueError::Lossy(..))));
-        assert!(matches!(save(r#"{"nested": "a"}"#, &[|old| old.nested = Some(None)]), Err(ValueError::Lossy(..))));
-        assert!(matches!(save("{}", &[|old| old.nested = Some(Some("\\\0".into()))]), Err(ValueError::Nul(..))));
+        assert_matches!(save("{}", &[|old| old.float = Some(f64::NAN)]), Err(ValueError::Lossy(..)));
+        assert_matches!(save(r#"{"nested": "a"}"#, &[|old| old.nested = Some(None)]), Err(ValueError::Lossy(..)));
+        assert_matches!(save("{}", &[|old| old.nested = Some(Some("\\\0".into()))]), Err(ValueError::Nul(..)));
         assert!(save("{}", &[|old| old.nested = Some(Some(r"\u0000".into()))]).is_ok());
         assert!(!save(r#"{"count": "secret"}"#, &[]).expect_err("a text").to_string().contains("secret"));
     }

@@ -1,5 +1,7 @@
 //! How many requests a reader needs to catch up, and that large pages change no result.
 
+use std::assert_matches;
+
 use beamline::node::{Limits, Listen};
 use beamline::prelude::*;
 use beamline::stored::{EventError, EventStream, Store};
@@ -101,7 +103,7 @@ async fn large_page_ends_at_expired_events() -> Outcome {
 
     let mut events = diaries.events(0, 0);
     read(&mut events, 1..=300).await?;
-    assert!(matches!(events.next().await, Some(Err(EventError::Expired))));
+    assert_matches!(events.next().await, Some(Err(EventError::Expired)));
     Ok(())
 }
 

@@ -1,5 +1,6 @@
 //! The work that a host saves itself, and that this changes no result.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::sync::Mutex;
 
@@ -297,7 +298,7 @@ async fn idle_reader_needs_no_query_and_notices_a_restore_or_an_erasure() -> Out
     events.next().await.transpose()?;
     timeout(SECOND * 3 / 2, events.next()).await.expect_err("there is no event");
     restore();
-    assert!(matches!(timeout(3 * SECOND, events.next()).await?, Some(Err(EventError::Restored))));
+    assert_matches!(timeout(3 * SECOND, events.next()).await?, Some(Err(EventError::Restored)));
     Ok(())
 }
 
@@ -324,7 +325,7 @@ async fn erased_events_are_gone_from_memory_too() -> Outcome {
     timeout(SECOND / 10, ledgers.events(0, 0).next()).await.expect_err("there is no event yet");
     ledgers.get(0).add(1).await?;
     ledgers.erase(0).await?;
-    assert!(matches!(ledgers.events(0, 0).next().await, Some(Err(EventError::Expired))));
+    assert_matches!(ledgers.events(0, 0).next().await, Some(Err(EventError::Expired)));
     Ok(())
 }
 

@@ -1,5 +1,7 @@
 //! Tests for atom cache references (tag 82), which refer to the atoms of a distribution header.
 
+use std::assert_matches;
+
 use crate::common::term;
 use beamline_term::codec::{Decoder, encode, tag};
 use beamline_term::{Atom, DecodeError, Term, atom};
@@ -70,7 +72,7 @@ fn rejects_unresolvable_cache_references() {
         message,
         "unexpected tag 82 at byte 0: expected a literal atom (atom cache references need a distribution header)"
     );
-    assert!(matches!(Decoder::new(&bytes).with_atoms(&atoms()).term(), Err(DecodeError::Invalid { .. })));
+    assert_matches!(Decoder::new(&bytes).with_atoms(&atoms()).term(), Err(DecodeError::Invalid { .. }));
     assert!(Decoder::new(&bytes).skip().is_err());
     assert!(Decoder::new(&bytes).with_atoms(&atoms()).skip().is_err());
     assert!(Decoder::new(&bytes).with_atoms(&atoms()).expand().is_err());
@@ -119,7 +121,7 @@ fn rejects_funs_with_the_wrong_size() {
 fn rejects_node_local_terms() {
     let bytes = Bytes::from_static(&[131, 121, 0, 0, 0, 0, 0, 0, 0, 0, 97, 1]);
     let error = Term::decode(&bytes).expect_err("a local term");
-    assert!(matches!(error, DecodeError::Tag { tag: tag::LOCAL, at: 1, .. }));
+    assert_matches!(error, DecodeError::Tag { tag: tag::LOCAL, at: 1, .. });
     assert!(error.to_string().contains("only valid on the node that encoded it"), "{error}");
 }
 

@@ -1,6 +1,7 @@
 //! Tests with malicious input, both known attacks on other decoders and attacks aimed at this one. Each must fail
 //! cleanly on a normal-sized stack, without allocating the memory that it claims.
 
+use std::assert_matches;
 use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, RandomState};
 
@@ -19,7 +20,7 @@ fn lengths_beyond_the_input_allocate_nothing() {
     for tag in [tag::LIST, tag::LARGE_TUPLE, tag::MAP, tag::BINARY, tag::LARGE_BIG, tag::RECORD, tag::BIT_BINARY] {
         for size in [[0xff; 4], [0x7f, 0xff, 0xff, 0xff], [0, 0xff, 0xff, 0xff]] {
             let bytes = with_version([tag].into_iter().chain(size));
-            assert!(matches!(Term::decode(&bytes), Err(DecodeError::Truncated { .. })), "{bytes:?}");
+            assert_matches!(Term::decode(&bytes), Err(DecodeError::Truncated { .. }), "{bytes:?}");
             assert!(Decoder::new(&bytes.slice(1..)).skip().is_err());
             assert!(serde::from_bytes::<Vec<u64>>(&bytes).is_err());
         }
@@ -36,14 +37,14 @@ fn nested_lists_cannot_claim_the_same_input() {
         bytes.extend_from_slice(&(size - 5 * (level + 1) as u32).to_be_bytes());
     }
     bytes.resize(size as usize + 1, tag::NIL);
-    assert!(matches!(Term::decode(&bytes.into()), Err(DecodeError::Truncated { .. })));
+    assert_matches!(Term::decode(&bytes.into()), Err(DecodeError::Truncated { .. }));
 }
 
 #[test]
 fn rejects_unknown_tags() {
     for tag in (0..=255_u8).filter(|tag| !(67..=120).contains(tag)).chain([82, 117]) {
         let bytes = with_version([tag, 0, 0, 0, 0, 0, 0, 0, 0]);
-        assert!(matches!(Term::decode(&bytes), Err(DecodeError::Tag { .. })), "tag {tag}");
+        assert_matches!(Term::decode(&bytes), Err(DecodeError::Tag { .. }), "tag {tag}");
     }
 }
 
@@ -73,7 +74,7 @@ fn heavy_enforces_the_default_depth_limit() {
     let levels = Limits::default().depth as usize + 1;
     for opening in OPENINGS {
         let bytes = nested(opening, levels, &[tag::NIL]);
-        assert!(matches!(Term::decode(&bytes), Err(DecodeError::Limit { what: "depth", .. })), "{opening:?}");
+        assert_matches!(Term::decode(&bytes), Err(DecodeError::Limit { what: "depth", .. }), "{opening:?}");
         assert!(Decoder::new(&bytes.slice(1..)).skip().is_ok(), "skipping does not recurse");
         assert!(serde::from_bytes::<::serde::de::IgnoredAny>(&bytes).is_ok());
         assert!(serde::from_bytes::<Term>(&bytes).is_err());
@@ -158,5 +159,5 @@ fn rejects_nested_compression_and_wrong_sizes() {
     let inner = compress(&[tag::NIL], 1);
     assert!(Term::decode(&compress(&inner[1..], inner.len() as u32 - 1)).is_err(), "compression must not nest");
     assert!(Term::decode(&compress(&vec![0; 50 << 20], 1)).is_err());
-    assert!(matches!(Term::decode(&compress(&[tag::NIL], u32::MAX)), Err(DecodeError::Limit { .. })));
+    assert_matches!(Term::decode(&compress(&[tag::NIL], u32::MAX)), Err(DecodeError::Limit { .. }));
 }

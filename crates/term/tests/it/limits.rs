@@ -1,6 +1,8 @@
 //! Boundary tests for each limit. Input at the limit decodes, and input just over it fails without panicking or
 //! allocating the memory that it claims.
 
+use std::assert_matches;
+
 use beamline_term::codec::{Decoder, encode, tag};
 use beamline_term::{BigInt, DecodeError, Limits, Term, atom};
 use bytes::Bytes;
@@ -17,7 +19,7 @@ fn decode(bytes: &Bytes, limits: Limits) -> Result<Term, DecodeError> {
 fn assert_boundary(term: &Term, fits: Limits, too_low: Limits, name: &str) {
     let bytes = Bytes::from(term.encode());
     assert_eq!(decode(&bytes, fits).as_ref(), Ok(term), "{name}");
-    assert!(matches!(decode(&bytes, too_low), Err(DecodeError::Limit { what, .. }) if what == name), "{name}");
+    assert_matches!(decode(&bytes, too_low), Err(DecodeError::Limit { what, .. }) if what == name, "{name}");
 }
 
 const TERM: usize = size_of::<Term>();
@@ -52,7 +54,7 @@ fn depth_limit_is_independent_of_stack_size() {
         }
         let deep = u32::try_from(levels).expect("fits in u32");
         assert!(decode(&bytes, limits.with_depth(deep)).is_ok());
-        assert!(matches!(decode(&bytes, limits.with_depth(deep - 1)), Err(DecodeError::Limit { what: "depth", .. })));
+        assert_matches!(decode(&bytes, limits.with_depth(deep - 1)), Err(DecodeError::Limit { what: "depth", .. }));
     }
 }
 
@@ -70,7 +72,7 @@ fn open_containers_count_towards_memory() {
     let levels = 100_000;
     let bytes: Bytes = [&[tag::VERSION][..], &[tag::SMALL_TUPLE, 1].repeat(levels), &[tag::NIL]].concat().into();
     let limits = Limits::default().with_memory_bytes(2 * levels * TERM);
-    assert!(matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. })));
+    assert_matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. }));
     // The memory is refunded when a container is complete.
     let row: Bytes = [&[tag::SMALL_TUPLE, 1].repeat(20)[..], &[tag::NIL]].concat().repeat(1000).into();
     let mut decoder = Decoder::with_limits(&row, Limits::default().with_memory_bytes((1000 * 20 + 100) * TERM));
@@ -131,7 +133,7 @@ fn memory_budget_spans_all_terms_of_a_decoder() {
     let bytes = Bytes::from(bytes);
     let mut decoder = Decoder::with_limits(&bytes, Limits::default().with_memory_bytes(4 * TERM));
     assert!(decoder.term().is_ok() && decoder.term().is_ok());
-    assert!(matches!(decoder.term(), Err(DecodeError::Limit { what: "memory", .. })));
+    assert_matches!(decoder.term(), Err(DecodeError::Limit { what: "memory", .. }));
 }
 
 #[test]
@@ -143,7 +145,7 @@ fn memory_limit_bounds_amplification() {
     bytes.resize(bytes.len() + count + 1, tag::NIL);
     let bytes = Bytes::from(bytes);
     let limits = Limits::default().with_memory_bytes(64 << 20);
-    assert!(matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. })));
+    assert_matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. }));
     assert!(Term::decode(&bytes).is_ok());
     // Lists nested in list tails are joined, and each element is charged every time it is moved.
     let mut bytes = vec![tag::VERSION];
@@ -153,7 +155,7 @@ fn memory_limit_bounds_amplification() {
     bytes.push(tag::NIL);
     let bytes = Bytes::from(bytes);
     let limits = Limits::default().with_memory_bytes(400 * 400 * TERM);
-    assert!(matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. })));
+    assert_matches!(decode(&bytes, limits), Err(DecodeError::Limit { what: "memory", .. }));
     assert_eq!(Term::decode(&bytes).map(|term| term.as_list().map(beamline_term::List::len)), Ok(Some(800)));
 }
 
@@ -165,13 +167,10 @@ fn enforces_inflated_size_limit() {
     let size = term.encode().len() - 1;
     assert_eq!(decode(&bytes, limits.with_inflated_bytes(size)).as_ref(), Ok(&term));
     let too_low = decode(&bytes, limits.with_inflated_bytes(size - 1));
-    assert!(matches!(too_low, Err(DecodeError::Limit { what: "inflated size", .. })));
+    assert_matches!(too_low, Err(DecodeError::Limit { what: "inflated size", .. }));
     // Decompressed data also counts towards the memory limit.
     assert!(decode(&bytes, limits.with_memory_bytes(size)).is_ok());
-    assert!(matches!(
-        decode(&bytes, limits.with_memory_bytes(size - 1)),
-        Err(DecodeError::Limit { what: "memory", .. })
-    ));
+    assert_matches!(decode(&bytes, limits.with_memory_bytes(size - 1)), Err(DecodeError::Limit { what: "memory", .. }));
 }
 
 #[test]
@@ -188,7 +187,7 @@ fn all_limits_apply_to_decompressed_data() {
     ] {
         let bytes = Bytes::from(term.encode_compressed());
         assert_eq!(bytes[1], tag::COMPRESSED);
-        assert!(matches!(decode(&bytes, limits), Err(DecodeError::Limit { what, .. }) if what == name), "{name}");
+        assert_matches!(decode(&bytes, limits), Err(DecodeError::Limit { what, .. }) if what == name, "{name}");
         assert_eq!(Term::decode(&bytes).as_ref(), Ok(&term), "{name}");
     }
 }

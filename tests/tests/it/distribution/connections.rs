@@ -1,6 +1,8 @@
 //! Connection setup between a Rust node and a BEAM node: dynamic names, restarts that the peer has not noticed, IPv6
 //! and per-peer cookies.
 
+use std::assert_matches;
+
 use beamline::node::{AutoConnect, CallError, Cause, DownReason, Epmd as EpmdConfig, Listen, NodeBuilder, Route, Side};
 use beamline::prelude::*;
 use tokio::runtime::Runtime;
@@ -69,7 +71,7 @@ fn guest_exchanges_calls_and_stops_on_disconnect(otp: Otp) {
     beam.eval(&format!("Node.disconnect({name})"));
     runtime.block_on(async { timeout(DEADLINE, node.stopped()).await }).expect("the node should stop");
     let error = runtime.block_on(node.connect(&host)).expect_err("a stopped guest should not connect");
-    assert!(matches!(error.cause(), Cause::Stopped), "{error}");
+    assert_matches!(error.cause(), Cause::Stopped, "{error}");
     let again = guest();
     assert_eq!((again.name(), again.creation().get()), (node.name(), node.creation().get() + 1));
     let wrong_cookie = Node::guest(&host).epmd(EpmdConfig::on_port(epmd.port())).cookie("other");
@@ -163,7 +165,7 @@ fn connects_over_ipv6(otp: Otp) {
         let mut events = node.events();
         assert_eq!(beam.eval(&format!("Node.disconnect({peer})")), "true");
         let event = runtime.block_on(async { timeout(DEADLINE, events.next()).await });
-        assert!(matches!(event, Ok(Some(NodeEvent::Down { .. }))), "{event:?}");
+        assert_matches!(event, Ok(Some(NodeEvent::Down { .. })));
         runtime.block_on(node.ping(&name_of(&beam))).expect("the ping should succeed");
         let output = Program::run("beamline", epmd.port(), &["ping", beam.name(), "--cookie", COOKIE]);
         assert_eq!(String::from_utf8_lossy(&output.stdout), "pong\n");
@@ -188,7 +190,7 @@ fn uses_per_peer_cookie(otp: Otp) {
     beam.eval_until("Node.list(:hidden)", "[]");
     node.set_cookie(&host, "wrong");
     let error = runtime.block_on(node.connect(&host)).expect_err("the wrong cookie should be refused");
-    assert!(matches!(error.cause(), Cause::Cookie { side: Side::Theirs }), "{error}");
+    assert_matches!(error.cause(), Cause::Cookie { side: Side::Theirs }, "{error}");
 }
 
 /// A BEAM or Rust node with `dist_auto_connect once`.

@@ -1,6 +1,8 @@
 //! C and Java nodes, which support neither monitors, spawn requests nor aliases. A Rust node and a BEAM node send them
 //! the same signals, and must get the same results.
 
+use std::assert_matches;
+
 use beamline::node::{CallError, Epmd as EpmdConfig};
 use beamline::prelude::*;
 use beamline::term::{Atom, Reference};
@@ -87,7 +89,7 @@ async fn send_from_rust(me: &Process, peer: &NodeName) -> (String, [Reference; 2
 
 #[track_caller]
 fn assert_notsup(result: Result<impl std::fmt::Debug, CallError>) {
-    assert!(matches!(&result, Err(CallError::Rejected { reason, .. }) if *reason == "notsup"), "{result:?}");
+    assert_matches!(&result, Err(CallError::Rejected { reason, .. }) if *reason == "notsup");
 }
 
 #[test]

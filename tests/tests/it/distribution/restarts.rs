@@ -1,6 +1,7 @@
 //! Kills and restarts a BEAM node while a Rust node has links, monitors and pending calls to it. Each is notified
 //! exactly once, and no signal for the old incarnation reaches the new one.
 
+use std::assert_matches;
 use std::future::IntoFuture;
 use std::time::Duration;
 
@@ -74,7 +75,7 @@ fn treats_restarted_peer_as_a_new_node(otp: Otp) {
             .block_on(async { timeout(PROMPTLY, call).await })
             .expect("should finish immediately")
             .expect("should run");
-        assert!(matches!(&call, Err(CallError::NodeDown { node, .. }) if *node == peer), "{call:?}");
+        assert_matches!(&call, Err(CallError::NodeDown { node, .. }) if *node == peer);
     }
     let down = NodeEvent::Down { node: peer.clone(), hidden: false, reason: DownReason::ConnectionClosed };
     assert_eq!(runtime.block_on(async { timeout(PROMPTLY, events.next()).await }), Ok(Some(down)));

@@ -1,6 +1,7 @@
 //! A Rust node and a BEAM node connect to each other simultaneously. Exactly one connection must result, regardless of
 //! which node has the greater name and which one sees both attempts.
 
+use std::assert_matches;
 use std::future::IntoFuture;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -93,7 +94,7 @@ fn connect_simultaneously(otp: Otp, rust_name: &str, beam_name: &str, delayed: D
         assert_eq!(beam.eval(":rpc.call(rust, :erlang, :node, []) == rust"), "true");
 
         assert!(node.disconnect(&peer));
-        assert!(matches!(next(), Some(NodeEvent::Down { .. })), "the node should come up only once");
+        assert_matches!(next(), Some(NodeEvent::Down { .. }), "the node should come up only once");
         let down = "receive do other -> other == {:nodedown, rust} after 5000 -> :silence end";
         assert_eq!(beam.eval(down), "true", "the node should come up only once");
     }

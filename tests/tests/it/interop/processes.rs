@@ -1,5 +1,7 @@
 //! Server calls, monitors and names between Rust and BEAM processes, in both directions.
 
+use std::assert_matches;
+
 use beamline::node::{CallError, Cause, Epmd as EpmdConfig, Request, Side};
 use beamline::prelude::*;
 use beamline::term::Reference;
@@ -68,7 +70,7 @@ fn rust_calls_and_monitors_an_elixir_process(otp: Otp) {
         assert!(registered.iter().any(|name| *name == "agent"));
         let error =
             node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
-        assert!(matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{error}");
+        assert_matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc"), "{error}");
 
         let agent: Pid = node.call(&peer, ("erlang", "whereis"), (atom("agent"),)).await.expect("a pid");
         let (tx, rx) = tokio::sync::oneshot::channel();
@@ -118,7 +120,7 @@ fn reports_wrong_cookie_as_the_cause(otp: Otp) {
     let beam = Beam::start(otp, &unique("a"), epmd.port(), COOKIE);
     let peer: NodeName = beam.name().parse().expect("a name");
     let error = runtime.block_on(node.connect(&peer)).expect_err("the wrong cookie should be refused");
-    assert!(matches!(error.cause(), Cause::Cookie { side: Side::Theirs }), "{error}");
+    assert_matches!(error.cause(), Cause::Cookie { side: Side::Theirs }, "{error}");
 }
 
 fn old_pids_are_dead_after_restart(otp: Otp) {

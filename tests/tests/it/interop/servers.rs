@@ -1,5 +1,6 @@
 //! Calls to servers and supervisors between a Rust node and a BEAM node, in both directions.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use beamline::node::{CallError, Epmd as EpmdConfig};
@@ -155,7 +156,7 @@ fn rust_calls_elixir_servers(otp: Otp) {
         assert_eq!(reply, term!({:a, 1}));
         let error =
             node.call_server::<Term>((atom("nobody"), &peer), 1).await.expect_err("the server should not exist");
-        assert!(matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc")), "{error}");
+        assert_matches!(&error, CallError::Exited { reason, .. } if reason.is_atom("noproc"), "{error}");
         let nodes = [peer.clone(), node.name().clone()];
         let outcome = node.multi_call::<Term>(&nodes, atom("echo"), &request).await;
         assert_eq!(outcome.replies, [(peer.clone(), term!({:a, 1}))]);
@@ -171,10 +172,8 @@ fn rust_calls_elixir_servers(otp: Otp) {
             .call_server::<Term>((atom("echo"), &peer), atom("nonsense"))
             .await
             .expect_err("the server should crash");
-        assert!(
-            matches!(&crash, CallError::Exited { reason, .. } if reason.to_string().contains("function_clause")),
-            "{crash}"
-        );
+        assert_matches!(&crash, CallError::Exited { reason, .. } if reason.to_string().contains("function_clause"),
+            "{crash}");
         let slow = node.call_server::<Term>((atom("agent"), &peer), 1).timeout(Duration::from_millis(1)).await;
         assert!(slow.is_err());
     });

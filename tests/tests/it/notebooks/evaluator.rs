@@ -7,6 +7,7 @@ mod local_notebooks;
 mod other_nodes;
 mod receives;
 
+use std::assert_matches;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -113,9 +114,9 @@ fn contexts_inherit_bindings(otp: Otp) {
         assert_eq!(fixture.value("binding() |> Enum.sort()", 0, 5, Some(4)).await, "[]");
         let inside = "defmodule M do\n  def f(x) do\n    1 / x\n  end\nend\n\nM.f(0)";
         let failed = fixture.run(inside, 0, 6, Some(1)).await;
-        assert!(matches!(failed, Evaluated::Failed { line: Some(3), .. }), "{failed:?}");
+        assert_matches!(failed, Evaluated::Failed { line: Some(3), .. });
         let unknown = fixture.run("a = 1\nunknown + a", 0, 6, Some(1)).await;
-        assert!(matches!(unknown, Evaluated::Failed { line: Some(2), .. }), "{unknown:?}");
+        assert_matches!(unknown, Evaluated::Failed { line: Some(2), .. });
         // A list of maps with the same keys becomes a table.
         let rows = fixture.run("for n <- 1..12, do: %{n: n, name: \"row #{n}\"}", 0, 7, None).await;
         let Evaluated::Value { table: Some(table), .. } = rows else { panic!("{rows:?}") };
@@ -157,11 +158,11 @@ fn interrupts_running_evaluations(otp: Otp) {
             }
             fixture.evaluator.interrupt(Lane(0)).await;
             let outcome = tokio::time::timeout(DEADLINE, running).await.expect("the evaluation should stop in time");
-            assert!(matches!(outcome, Evaluated::Ended(_)), "{outcome:?}");
+            assert_matches!(outcome, Evaluated::Ended(_));
             assert_eq!(fixture.value(&format!("Process.whereis(:{name})"), 2, 9, None).await, "nil");
             // The other lane keeps running, and its context is intact.
             fixture.evaluator.interrupt(Lane(1)).await;
-            assert!(matches!(other.await, Evaluated::Ended(_)));
+            assert_matches!(other.await, Evaluated::Ended(_));
             assert_eq!(fixture.value("x", 0, 2, Some(1)).await, "1");
         }
         // Stopping the local node also kills its remote evaluations.
@@ -238,7 +239,7 @@ fn reads_input_on_elixir_node(otp: Otp) {
         queue_input(&["Ann", "yes"]);
         let read =
             fixture.run_as(Language::Erlang, "{io:get_line(\"who? \"), io:get_chars(\"\", 2)}", 0, 1, None).await;
-        assert!(matches!(&read, Evaluated::Value { text, .. } if text == r#"{"Ann\n","ye"}"#), "{read:?}");
+        assert_matches!(&read, Evaluated::Value { text, .. } if text == r#"{"Ann\n","ye"}"#);
     });
 }
 
@@ -286,7 +287,7 @@ fn reads_input_on_erlang_node(otp: Otp) {
                 above: None,
             };
             let read = evaluator.evaluate(&request, &leader).await;
-            assert!(matches!(&read, Evaluated::Value { text, .. } if text == expected), "{code}: {read:?}");
+            assert_matches!(&read, Evaluated::Value { text, .. } if text == expected, "{code}: {read:?}");
         }
     });
 }
@@ -342,7 +343,7 @@ fn interrupt_cancels_pending_input(otp: Otp) {
             () = others => {}
         }
         fixture.evaluator.interrupt(Lane(0)).await;
-        assert!(matches!(reading.await, Evaluated::Ended(_)));
+        assert_matches!(reading.await, Evaluated::Ended(_));
         // The group leader serves further requests.
         assert_eq!(fixture.value("IO.puts(\"after\")", 0, 1, None).await, ":ok");
         assert!(!device.is_reading.load(Ordering::SeqCst), "the input request should be cancelled");

@@ -1,5 +1,6 @@
 //! Requests HTML and JSON from `beamline dashboard`, attached to clusters of Rust and Elixir nodes.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -127,7 +128,7 @@ fn serves_every_page_for_a_mixed_cluster(otp: Otp) {
     assert_eq!(dashboard.json(&path)["is_alive"], true);
     assert_eq!(dashboard.status(&format!("{path}?reveal=state")), 403, "state should be hidden by default");
     let killed = dashboard.0.post(&format!("{path}/kill"), "sure=yes");
-    assert!(matches!(killed, 404 | 405), "the route should not exist: {killed}");
+    assert_matches!(killed, 404 | 405, "the route should not exist: {killed}");
     assert_eq!(one.eval("Agent.get(:keeper, & &1)"), ":secret_state");
     one.eval("Agent.stop(:keeper)");
     wait_until("the page shows that the process exited", DEADLINE, || {

@@ -9,6 +9,7 @@
 //! Those above the blank line had changed by 1.20. Those below it depend on the order of atom keys in maps, which
 //! is undefined since OTP 26.
 
+use std::assert_matches;
 use std::fmt::Write as _;
 use std::io::{Seek as _, Write as _};
 use std::process::Stdio;
@@ -280,7 +281,7 @@ fn failed_expression_leaves_bindings_unchanged() {
     }
     let names: Vec<&str> = session.bindings().map(|(name, _)| name).collect();
     assert_eq!(names, ["x", "z"]);
-    assert!(matches!(session.start("y"), Err(EvalError::Exception(Exception::Compile { .. }))));
+    assert_matches!(session.start("y"), Err(EvalError::Exception(Exception::Compile { .. })));
 }
 
 #[test]
@@ -335,5 +336,5 @@ fn closures_cannot_be_sent_to_another_node() {
     };
     assert!(exception.to_string().contains("cannot send an anonymous function to another node"), "{exception}");
     let mut evaluation = session.start("GenServer.call(:server, &String.upcase/1)").expect("the source compiles");
-    assert!(matches!(evaluation.resume(), Event::Call(call) if call.arguments.len() == 2));
+    assert_matches!(evaluation.resume(), Event::Call(call) if call.arguments.len() == 2);
 }

@@ -1,5 +1,6 @@
 //! Tests what a notebook needs from a session: shared variables, lasting aliases, and the lines of errors.
 
+use std::assert_matches;
 use std::collections::HashSet;
 
 use beamline_elixir::{Event, Session, SyntaxError, parse};
@@ -70,6 +71,6 @@ fn erlang_call_gets_its_elixir_spelling() {
         [("erlang:nodes().", "`:erlang.nodes()`"), ("lists:sum(x)", "`:lists.sum(..)`"), ("[a:b]", "`a: value`")]
     {
         let error = parse(source).unwrap_err();
-        assert!(matches!(&error, SyntaxError::Wrong { expected, .. } if expected.contains(hint)), "{error:?}");
+        assert_matches!(&error, SyntaxError::Wrong { expected, .. } if expected.contains(hint));
     }
 }

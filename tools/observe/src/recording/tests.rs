@@ -1,5 +1,6 @@
 //! Tests the ring of files: its size limit, crashes and format versions.
 
+use std::assert_matches;
 use std::fs;
 
 use super::*;
@@ -43,10 +44,10 @@ fn continues_after_a_torn_line() {
 fn rejects_a_second_recorder_an_empty_directory_and_a_newer_format() {
     let directory = tempfile::tempdir().unwrap();
     let _first = Recorder::open(directory.path(), 4000).unwrap();
-    assert!(matches!(Recorder::open(directory.path(), 4000), Err(RecordingError::InUse(_))));
-    assert!(matches!(Recording::open(directory.path()), Err(RecordingError::Empty(_))));
+    assert_matches!(Recorder::open(directory.path(), 4000), Err(RecordingError::InUse(_)));
+    assert_matches!(Recording::open(directory.path()), Err(RecordingError::Empty(_)));
     fs::write(directory.path().join(file_name(1)), r#"{"version":2}"#).unwrap();
-    assert!(matches!(Recording::open(directory.path()), Err(RecordingError::Version(_, 2))));
+    assert_matches!(Recording::open(directory.path()), Err(RecordingError::Version(_, 2)));
 }
 
 #[test]
@@ -71,7 +72,7 @@ fn damaged_version_only_loses_its_frame() {
     assert_eq!((recording.times().count(), recording.damaged_lines()), (18, 2));
 
     fs::write(directory.path().join(file_name(99)), "{\"version\":2}\n".repeat(2)).unwrap();
-    assert!(matches!(Recording::open(directory.path()), Err(RecordingError::Version(_, 2))));
+    assert_matches!(Recording::open(directory.path()), Err(RecordingError::Version(_, 2)));
 }
 
 #[cfg(target_os = "linux")]

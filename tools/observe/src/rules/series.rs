@@ -91,6 +91,8 @@ fn per_minute(older: &[(Duration, u64)], newer: &[(Duration, u64)]) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     /// Takes one value per second, and returns the verdict after each.
@@ -115,14 +117,14 @@ mod tests {
     fn leak_is_found_in_bursts_under_noise_and_when_it_starts_late() {
         assert_eq!(first_rise(&verdicts(60, |second| second / 5 * 50)), Some(24));
         assert_eq!(first_rise(&verdicts(60, |second| 10 * second + second % 3 * 40)), Some(24));
-        assert!(matches!(first_rise(&verdicts(200, |second| 10 * second.saturating_sub(100))), Some(115..=124)));
+        assert_matches!(first_rise(&verdicts(200, |second| 10 * second.saturating_sub(100))), Some(115..=124));
     }
 
     #[test]
     fn recovery_from_a_dip_is_no_leak_until_it_passes_the_earlier_level() {
         let dip = |second: u64| if second < 60 { 100 } else { 2 * (second - 60) };
         assert_eq!(first_rise(&verdicts(300, |second| dip(second).min(100))), None);
-        assert!(matches!(first_rise(&verdicts(300, dip)), Some(111..=120)));
+        assert_matches!(first_rise(&verdicts(300, dip)), Some(111..=120));
     }
 
     #[test]

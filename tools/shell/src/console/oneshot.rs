@@ -213,12 +213,14 @@ impl Device for Stdout {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
     fn rejects_incomplete_expression_without_connecting() {
-        assert!(matches!(check("AppB.hello("), Err(OneshotError::Wrong(message)) if message.contains("column")));
-        assert!(matches!(check("  "), Err(OneshotError::Wrong(_))));
+        assert_matches!(check("AppB.hello("), Err(OneshotError::Wrong(message)) if message.contains("column"));
+        assert_matches!(check("  "), Err(OneshotError::Wrong(_)));
         assert!(check("AppB.hello()").is_ok());
     }
 }

@@ -47,6 +47,8 @@ impl User {
 }
 
 mod tests {
+    use std::assert_matches;
+
     use beamline::{ClientError, Outcome, stored::Store, testing};
 
     use super::*;
@@ -75,7 +77,7 @@ mod tests {
         store.skip_time(Duration::ZERO).await;
         assert_eq!(users.get(winner).name().await?.as_deref(), Some("ada"));
         assert_eq!(users.get(loser).name().await?, None);
-        assert!(matches!(names.get("ada").claim(loser.into()).await, Err(ClientError::Refused(Taken))));
+        assert_matches!(names.get("ada").claim(loser.into()).await, Err(ClientError::Refused(Taken)));
         Ok(())
     }
 
@@ -88,7 +90,7 @@ mod tests {
             assert!(names.get(name).claim("1".into()).await.is_ok());
         }
         // A second grant would make the user release the name that it keeps.
-        assert!(matches!(names.get("ada").claim("1".into()).await, Err(ClientError::Refused(Taken))));
+        assert_matches!(names.get("ada").claim("1".into()).await, Err(ClientError::Refused(Taken)));
         let users = node.host::<User>().store(store.clone()).start().await?;
         store.skip_time(Duration::ZERO).await;
 

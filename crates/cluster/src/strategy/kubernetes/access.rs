@@ -352,6 +352,7 @@ fn parse_https_uri(host: &str) -> Result<Uri, KubernetesError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -381,7 +382,7 @@ mod tests {
         }
         let mut config = Kubernetes::new("app", "");
         config.master = Some("no host".to_owned());
-        assert!(matches!(server(&config, None, None), Err(KubernetesError::Address { .. })));
+        assert_matches!(server(&config, None, None), Err(KubernetesError::Address { .. }));
     }
 
     fn access(server: &str) -> Config {
@@ -394,13 +395,13 @@ mod tests {
         assert!(require_verified_server(&access("http://127.0.0.1:8001"), "").is_ok());
         assert!(require_verified_server(&access("http://[::1]:8001"), "").is_ok());
         let plain = require_verified_server(&access("http://10.0.0.1:8001"), "http://10.0.0.1:8001");
-        assert!(matches!(plain, Err(KubernetesError::Plain { .. })));
+        assert_matches!(plain, Err(KubernetesError::Plain { .. }));
         let mut proxied = access("http://127.0.0.1:8001");
         proxied.proxy_url = "http://10.0.0.1:3128".parse().ok();
-        assert!(matches!(require_verified_server(&proxied, ""), Err(KubernetesError::Plain { .. })));
+        assert_matches!(require_verified_server(&proxied, ""), Err(KubernetesError::Plain { .. }));
         let mut insecure = access("https://api:6443");
         insecure.accept_invalid_certs = true;
-        assert!(matches!(require_verified_server(&insecure, ""), Err(KubernetesError::Unverified { .. })));
+        assert_matches!(require_verified_server(&insecure, ""), Err(KubernetesError::Unverified { .. }));
     }
 
     #[test]
@@ -410,11 +411,11 @@ mod tests {
         config.service_account_path = folder.path().to_owned();
         fs::write(folder.path().join("token"), "hunter2\n").unwrap();
         let error = CredentialFiles::read(&config).err().unwrap();
-        assert!(matches!(&error, KubernetesError::File { path, .. } if path.ends_with("ca.crt")), "{error}");
+        assert_matches!(&error, KubernetesError::File { path, .. } if path.ends_with("ca.crt"), "{error}");
         fs::write(folder.path().join("ca.crt"), "none").unwrap();
         let files = CredentialFiles::read(&config).ok().unwrap();
         let error = files.open(&config).err().unwrap();
-        assert!(matches!(error, KubernetesError::NoCertificate { .. }), "{error}");
+        assert_matches!(error, KubernetesError::NoCertificate { .. }, "{error}");
     }
 
     #[test]
@@ -427,7 +428,7 @@ mod tests {
             fs::write(folder.path().join("token"), token).unwrap();
             let files = CredentialFiles::read(&config).ok().unwrap();
             let error = files.open(&config).err().unwrap();
-            assert!(matches!(&error, KubernetesError::File { path, .. } if path.ends_with("token")), "{error}");
+            assert_matches!(&error, KubernetesError::File { path, .. } if path.ends_with("token"), "{error}");
         }
     }
 

@@ -195,6 +195,7 @@ fn invalid(reason: &str) -> KubernetesError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use beamline_node::ErrorChain;
@@ -323,7 +324,7 @@ mod tests {
             assert!(error.contains(reason), "{error}");
         }
         let folder = Folder::new("", "");
-        assert!(matches!(CurrentContext::read(&[folder.path("huge")]), Err(KubernetesError::File { .. })));
+        assert_matches!(CurrentContext::read(&[folder.path("huge")]), Err(KubernetesError::File { .. }));
     }
 
     #[test]

@@ -165,6 +165,8 @@ impl MemberIndex {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use serde_json::json;
 
     use super::*;
@@ -312,7 +314,7 @@ mod tests {
         index.config.mode = Mode::Hostname;
         index.config.service_name = Some("beam".to_owned());
         index.replace_all(&[slice("a", "IPv4", &["10.0.0.1", "10.0.0.2"])]);
-        assert!(matches!(index.answer(), Err(KubernetesError::NoHostname { count: 2 })));
+        assert_matches!(index.answer(), Err(KubernetesError::NoHostname { count: 2 }));
         index.replace_all(&[slice("a", "IPv4", &[])]);
         assert!(names(&mut index).is_empty() && !index.is_empty());
     }

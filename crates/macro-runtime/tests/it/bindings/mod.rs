@@ -6,6 +6,7 @@ mod fidelity;
 mod shelf;
 mod stock;
 
+use std::assert_matches;
 use std::fs;
 
 use beamline::methods::BindingsError;
@@ -42,15 +43,15 @@ fn check_finds_stale_files_and_write_spares_other_code() -> Outcome {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("lib/cart.ex");
     let bindings = Bindings::elixir::<CartClient>("Shop.Cart");
-    assert!(matches!(bindings.check(&file), Err(BindingsError::Stale(_))));
+    assert_matches!(bindings.check(&file), Err(BindingsError::Stale(_)));
     bindings.write(&file)?;
     let source = fs::read_to_string(&file)?;
     assert!(source.contains(r"def add(id, item, opts \\ [])"), "{source}");
     fs::write(&file, format!("\u{feff}{}", source.replace('\n', "\r\n")))?;
     bindings.check(&file)?;
     fs::write(&file, source.replace("a minute", "an hour"))?;
-    assert!(matches!(bindings.check(&file), Err(BindingsError::Stale(_))));
+    assert_matches!(bindings.check(&file), Err(BindingsError::Stale(_)));
     fs::write(&file, "defmodule Shop.Cart do\nend\n")?;
-    assert!(matches!(bindings.write(&file), Err(BindingsError::NotGenerated(_))));
+    assert_matches!(bindings.write(&file), Err(BindingsError::NotGenerated(_)));
     Ok(())
 }

@@ -253,6 +253,7 @@ fn check_mode(_path: &Path, _others: u32) -> Result<(), CookieError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
@@ -273,9 +274,9 @@ mod tests {
             std::fs::remove_file(path).unwrap();
         }
         let path = file(folder.path(), "two\nlines", 0o600);
-        assert!(matches!(read_default(&path), Err(CookieError::Characters(_))));
+        assert_matches!(read_default(&path), Err(CookieError::Characters(_)));
         let path = file(folder.path(), "\n", 0o600);
-        assert!(matches!(read_default(&path), Err(CookieError::Empty(_))));
+        assert_matches!(read_default(&path), Err(CookieError::Empty(_)));
     }
 
     #[test]
@@ -305,7 +306,7 @@ mod tests {
             "HOME" => Some(home.clone()),
             _ => None,
         };
-        assert!(matches!(find(None, None, variables), Err(CookieError::Nowhere(_))));
+        assert_matches!(find(None, None, variables), Err(CookieError::Nowhere(_)));
         let xdg = folder.path().join(".config/erlang");
         std::fs::create_dir_all(&xdg).unwrap();
         file(&xdg, "xdg", 0o400);

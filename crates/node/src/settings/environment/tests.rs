@@ -1,5 +1,6 @@
 //! Tests of variable precedence. `tests/tests/it/distribution/environment.rs` compares it with a real `erl`.
 
+use std::assert_matches;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -82,7 +83,7 @@ fn never_ignores_tls_flags() {
         for variable in ["ELIXIR_ERL_OPTIONS", "ERL_FLAGS", "ERL_ZFLAGS"] {
             let error = read(&[("ERL_AFLAGS", "-proto_dist inet_tcp"), (variable, flag)]).unwrap_err();
             let text = error.to_string();
-            assert!(matches!(error, EnvironmentError::Encryption { .. }), "{text}");
+            assert_matches!(error, EnvironmentError::Encryption { .. }, "{text}");
             assert!(text.starts_with(variable) && text.contains("TLS"), "{text}");
         }
     }

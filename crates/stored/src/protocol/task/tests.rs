@@ -1,5 +1,6 @@
 //! Tables that lead from a released row to the rows that follow it.
 
+use std::assert_matches;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -220,7 +221,7 @@ fn start_depends_on_crashes_and_attempts() {
         let task = crashed(crashes).decode();
         let waiting = Job { runner: None, ..task.job().expect("a job").clone() };
         assert_eq!(format!("{:?}", waiting.may_start(&task, &runner, Time(5), max_attempts)), expected);
-        assert!(matches!(waiting.may_start(&task, &runner, Time(4), max_attempts), JobStart::Outdated));
+        assert_matches!(waiting.may_start(&task, &runner, Time(4), max_attempts), JobStart::Outdated);
     }
 }
 

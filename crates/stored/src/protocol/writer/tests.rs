@@ -1,5 +1,7 @@
 //! Plays the store for a writer with one shard.
 
+use std::assert_matches;
+
 use super::*;
 use crate::error::{Cause, store_error};
 use crate::protocol::journal::{Position, Progress};
@@ -20,7 +22,7 @@ impl Bench {
     fn new() -> Bench {
         let mut bench = Bench { writer: Writer::new(1, TRUST_TIME), now: Duration::ZERO, stamps: 0 };
         bench.writer.claim(CLAIM, "claim");
-        assert!(matches!(bench.request(), Some(Request::Take(_))));
+        assert_matches!(bench.request(), Some(Request::Take(_)));
         bench.answer(Answer::Fences(Ok(vec![FENCE])));
         assert_eq!(bench.effects(), ["release claim"]);
         assert!(bench.request().is_none());
@@ -124,7 +126,7 @@ fn answer_is_lost_then_the_probe_succeeds_then_the_database_is_restored() {
     assert_eq!(bench.commit(&["a"], other_stamp()), (old, new));
     assert_eq!(bench.effects(), ["rejected", "fail a"]);
     assert_eq!(bench.writer.journal.progress(position), Progress::Lost);
-    assert!(matches!(bench.request(), Some(Request::ReadFences)));
+    assert_matches!(bench.request(), Some(Request::ReadFences));
     bench.answer(Answer::Fences(Ok(vec![FENCE])));
 
     let mut recovery = Recovery::new("store".to_owned(), false);
@@ -135,7 +137,7 @@ fn answer_is_lost_then_the_probe_succeeds_then_the_database_is_restored() {
     assert_eq!(recovery.next_request(bench.now), None);
 
     bench.writer.claim(CLAIM, "claim");
-    assert!(matches!(bench.request(), Some(Request::Take(_))));
+    assert_matches!(bench.request(), Some(Request::Take(_)));
     bench.answer(Answer::Fences(Ok(vec![Fence { stamp: Stamp(-1), ..FENCE }])));
     bench.write("b");
     assert_eq!(bench.commit(&["b"], applied()).0, Stamp(-1));
@@ -151,7 +153,7 @@ fn batch_is_not_copied_and_trust_counts_from_its_request() {
     let address = writes.as_ptr();
     drop(writes);
     bench.answer(applied());
-    assert!(matches!(&bench.writer.take_effects()[..], [Effect::Release(_, writes)] if writes.as_ptr() == address));
+    assert_matches!(&bench.writer.take_effects()[..], [Effect::Release(_, writes)] if writes.as_ptr() == address);
     assert_eq!(bench.writer.journal.trusted_until(position), sent_at + TRUST_TIME);
 }
 
@@ -244,7 +246,7 @@ fn changed_stamp_is_a_restore_unless_the_token_is_later() {
         bench.write("a");
         assert!(!bench.writer.compare_fences(vec![FENCE]));
         assert!(bench.writer.compare_fences(vec![changed]));
-        assert!(matches!(bench.request(), Some(Request::ReadFences)));
+        assert_matches!(bench.request(), Some(Request::ReadFences));
         bench.answer(Answer::Fences(Ok(stored)));
         assert_eq!(bench.effects(), effects);
     }
@@ -256,7 +258,7 @@ fn failing_claims_do_not_starve_a_batch() {
     let claim = Claim { token: 8, ..CLAIM };
     bench.write("a");
     bench.writer.claim(claim, "first");
-    assert!(matches!(bench.request(), Some(Request::Take(_))));
+    assert_matches!(bench.request(), Some(Request::Take(_)));
     bench.answer(Answer::Fences(Err(store_error(Cause::Outage, "down"))));
     bench.writer.claim(claim, "second");
     assert!(bench.effects().is_empty());
@@ -270,7 +272,7 @@ fn stopped_writer_starts_no_session() {
     let mut bench = Bench::new();
     bench.write("a");
     bench.writer.claim(Claim { token: 8, ..CLAIM }, "claim");
-    assert!(matches!(bench.request(), Some(Request::Take(_))));
+    assert_matches!(bench.request(), Some(Request::Take(_)));
     assert_eq!(bench.writer.stop(), ["a"]);
     bench.answer(Answer::Fences(Ok(vec![FENCE])));
     bench.writer.claim(CLAIM, "late");

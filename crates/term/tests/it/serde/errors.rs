@@ -1,5 +1,6 @@
 //! Tests for error messages and paths.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use beamline_term::serde::{ErrorKind, Segment, from_bytes, to_bytes};
@@ -85,9 +86,7 @@ fn errors_expose_path_offset_and_kind() {
         [Segment::Key("a".into()), Segment::Index(0), Segment::Element(1), Segment::Variant("circle".into())]
     );
     assert_eq!(error.at(), Some(31));
-    assert!(
-        matches!(error.kind(), ErrorKind::Mismatch { expected, found } if expected == "a float" && found == "a binary")
-    );
+    assert_matches!(error.kind(), ErrorKind::Mismatch { expected, found } if expected == "a float" && found == "a binary");
 }
 
 #[test]
@@ -96,7 +95,7 @@ fn truncated_input_is_a_decode_error() {
     bytes.truncate(bytes.len() - 3);
     let error = from_bytes::<Vec<(String, i64)>>(&bytes.into()).unwrap_err();
     assert_eq!(error.to_string(), "[1].1: unexpected end of input at byte 26: at least 1 more byte(s) needed");
-    assert!(matches!(error.kind(), ErrorKind::Decode(_)));
+    assert_matches!(error.kind(), ErrorKind::Decode(_));
 }
 
 #[test]

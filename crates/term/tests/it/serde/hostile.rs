@@ -1,5 +1,6 @@
 //! Tests that deeply nested input for a recursive type hits the depth limit instead of overflowing the stack.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use beamline_term::codec::tag;
@@ -80,7 +81,7 @@ fn levels(levels: usize, opening: &[u8], inner: &[u8]) -> Bytes {
 #[track_caller]
 fn assert_too_deep<T: for<'a> Deserialize<'a> + std::fmt::Debug>(bytes: &Bytes) {
     let error = from_bytes::<T>(bytes).map(drop).expect_err("too deep");
-    assert!(matches!(error.kind(), ErrorKind::Decode(DecodeError::Limit { what: "depth", .. })), "{error:.200}");
+    assert_matches!(error.kind(), ErrorKind::Decode(DecodeError::Limit { what: "depth", .. }), "{error:.200}");
     assert!(error.path().count() <= 1024);
 }
 
@@ -125,7 +126,7 @@ fn nested_lists_cannot_claim_the_same_input() {
     }
     bytes.resize(size as usize + 1, tag::NIL);
     let error = from_bytes::<List>(&bytes.into()).map(drop).unwrap_err();
-    assert!(matches!(error.kind(), ErrorKind::Decode(DecodeError::Truncated { .. })), "{error:.200}");
+    assert_matches!(error.kind(), ErrorKind::Decode(DecodeError::Truncated { .. }), "{error:.200}");
 }
 
 #[test]
@@ -143,7 +144,7 @@ fn heavy_elements_count_towards_memory() {
         Wide([u64; 32]),
     }
     let assert_memory_limit = |error: beamline_term::serde::Error| {
-        assert!(matches!(error.kind(), ErrorKind::Decode(DecodeError::Limit { what: "memory", .. })), "{error:.200}");
+        assert_matches!(error.kind(), ErrorKind::Decode(DecodeError::Limit { what: "memory", .. }), "{error:.200}");
     };
     let count = 2_000_000_u32;
     let mut bytes = [&[tag::VERSION, tag::LIST][..], &count.to_be_bytes()].concat();

@@ -1,5 +1,6 @@
 //! Tests for the mapping between Rust types and terms.
 
+use std::assert_matches;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 
@@ -144,7 +145,7 @@ fn strings_and_bytes_borrow_from_the_input() {
     let bytes = Bytes::from(to_bytes(&value).unwrap());
     let read: Borrowed = from_bytes(&bytes).unwrap();
     assert_eq!(read, value);
-    assert!(matches!(read.cow, Cow::Borrowed("c")));
+    assert_matches!(read.cow, Cow::Borrowed("c"));
     assert!(bytes.as_ptr_range().contains(&read.data.as_ptr()));
     assert_eq!(from_bytes::<(&str, i64)>(&to_bytes(&("add", 2)).unwrap().into()).unwrap(), ("add", 2));
 }

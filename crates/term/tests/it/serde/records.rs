@@ -1,5 +1,7 @@
 //! Structs that are Erlang records.
 
+use std::assert_matches;
+
 use beamline_term::internal::{Rule, record_shape};
 use beamline_term::serde::shape::Shape;
 use beamline_term::serde::{from_bytes, to_term};
@@ -160,7 +162,7 @@ fn other_names_keep_their_meaning() {
     assert_term(&Hash { id: 1 }, "%{id: 1}");
     assert_term(&Variant::User { id: 1 }, r##"{:"#user{}", %{id: 1}}"##);
     let Shape::Union(variants) = Shape::of::<Variant>().unnamed().clone() else { panic!("an enum is a union") };
-    assert!(matches!(&variants[..], [Shape::Tuple(parts)] if matches!(parts[1].unnamed(), Shape::Struct(..))));
+    assert_matches!(&variants[..], [Shape::Tuple(parts)] if matches!(parts[1].unnamed(), Shape::Struct(..)));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tests that `to_rope` produces the same bytes as `write` and shares large binaries.
 
+use std::assert_matches;
+
 use beamline_term::serde::{Error, to_bytes, to_rope, write};
 use beamline_term::{Binary, Term, atom};
 use bytes::Bytes;
@@ -79,7 +81,7 @@ fn large_binaries_are_shared_at_any_position() {
 #[test]
 fn failed_serialization_leaves_no_state() {
     let broken = (binary(2000), f64::NAN);
-    assert!(matches!(to_rope(&broken, THRESHOLD), Err(Error { .. })));
+    assert_matches!(to_rope(&broken, THRESHOLD), Err(Error { .. }));
     assert_eq!(pieces(&(1, 2)), 1);
     assert_eq!(serialized(&binary(2000)).len(), 2005);
 }

@@ -1,5 +1,6 @@
 //! Clients that retry each request under its key on one node after another, and keep their own books.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::thread::{JoinHandle, sleep};
@@ -94,7 +95,7 @@ fn run_client(client: usize, nodes: &[String], books: &Books) {
         if number % 11 == 0 {
             assert_eq!(attempt(), response, "a repeat gets the first reply");
         }
-        assert!(matches!(response.0, 200 | 422), "{response:?}");
+        assert_matches!(response.0, 200 | 422, "{response:?}");
         if response.0 == 200 {
             let mut balances = books.balances.lock().expect("not poisoned");
             balances[to.unwrap_or(account)] += cents;

@@ -5,6 +5,7 @@ mod live_dashboard;
 mod presence;
 mod upload;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -137,7 +138,7 @@ fn real_channel_receives_json_and_binary_events() {
     with_real_channel("phoenix::real_channel_receives_json_and_binary_events", |fixture, browser| {
         let Fixture { runtime, pubsub, beam, .. } = fixture;
         let refused = runtime.block_on(pubsub.broadcast_event("room:1", "bad", &BTreeMap::from([("at", (1, 2))])));
-        assert!(matches!(refused, Err(PubSubError::Payload { .. })), "{refused:?}");
+        assert_matches!(refused, Err(PubSubError::Payload { .. }));
 
         let order = json!({"id": 17, "items": ["té", null, 1.5, true], "by": {}});
         runtime.block_on(pubsub.broadcast_event("room:1", "new", &order)).expect("the event should be sent");
@@ -223,7 +224,7 @@ fn hand_made_channel_event_crashes_no_real_channel() {
         };
         let pair = Term::map([(term!(:pair), term!({1, 2}))]);
         for result in send_each_way(&Event { topic: "room:1", event: "new", payload: pair.clone() }) {
-            assert!(matches!(result, Err(PubSubError::Payload { .. })), "{result:?}");
+            assert_matches!(result, Err(PubSubError::Payload { .. }));
         }
 
         // These payloads are not plain JSON either, but the application can handle them.

@@ -1,5 +1,6 @@
 //! Tests the Kino functions that the local evaluator implements itself, with a device that records what reaches it.
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use beamline::node::{ChildSpec, Listen, Node, Strategy, Supervisor};
@@ -55,7 +56,7 @@ impl Notebook {
     /// Runs a cell that subscribes to one control, and returns the subscriber.
     async fn listen(&mut self, cell: u64, code: &str) -> Pid {
         let result = self.run(cell, code).await;
-        assert!(matches!(result, Evaluated::Value { .. }), "{result:?}");
+        assert_matches!(result, Evaluated::Value { .. });
         let Term::Pid(pid) = self.next().await else { panic!("the listener should subscribe") };
         pid
     }
@@ -127,7 +128,7 @@ async fn explains_calls_that_cannot_work() {
         ("Kino.Process.sup_tree(self())", "not a running supervisor"),
     ] {
         let result = notebook.run(1, code).await;
-        assert!(matches!(&result, Evaluated::Failed { told, .. } if told.contains(expected)), "{code}: {result:?}");
+        assert_matches!(&result, Evaluated::Failed { told, .. } if told.contains(expected), "{code}: {result:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Checks that evaluated code can print, read and log on the other nodes that it calls.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -93,7 +94,7 @@ fn interrupt_cancels_the_input_of_a_second_node(otp: Otp) {
         is_reading(true);
         let waiting = fixture.run("Process.sleep(:infinity)", 0, 1, None);
         let (outcome, ()) = tokio::join!(biased; waiting, fixture.evaluator.interrupt(Lane(0)));
-        assert!(matches!(outcome, Evaluated::Ended(_)), "{outcome:?}");
+        assert_matches!(outcome, Evaluated::Ended(_));
         is_reading(false);
     });
 }

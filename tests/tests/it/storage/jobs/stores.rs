@@ -1,5 +1,6 @@
 //! Jobs in each of the three stores, and what operators do with them.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -46,7 +47,7 @@ async fn name_is_in_use_until_the_result(database: &Database) -> Outcome {
     let agent = host.entities.get("names");
     // The second request runs before the first is committed.
     let results = tokio::join!(biased; host.start("names", "x", &[Wait]), agent.start_echo("x".into(), 1.into()));
-    assert!(matches!(results, (Ok(()), Err(_))), "{results:?}");
+    assert_matches!(results, (Ok(()), Err(_)));
     until("the job runs", || host.outside.waiting() == 1).await;
     assert!(host.start("names", "x", &[Succeed]).await.is_err());
     tokio::try_join!(agent.cancel("x".into()), agent.cancel("x".into()))?;

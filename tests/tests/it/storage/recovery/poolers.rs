@@ -1,5 +1,6 @@
 //! A store needs neither cancel requests nor a timeline, since poolers and managed services may not offer them.
 
+use std::assert_matches;
 use std::fs;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
@@ -87,7 +88,7 @@ fn wait_for_count(server: &Postgres, rows: &str, count: usize) {
 
 #[track_caller]
 fn assert_timed_out(outcome: &Result<String, Failure>) {
-    assert!(matches!(outcome, Err(Failure::NoAnswer(ExternalError::TimedOut { .. }))), "{outcome:?}");
+    assert_matches!(outcome, Err(Failure::NoAnswer(ExternalError::TimedOut { .. })));
 }
 
 fn start_small_pooler(server: &Postgres, test: &str, mode: &str, size: usize) -> Option<(Program, u16)> {

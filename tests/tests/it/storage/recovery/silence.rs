@@ -2,6 +2,7 @@
 //!
 //! No timeout ends within these tests, so only the search can end a wait.
 
+use std::assert_matches;
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
@@ -83,7 +84,7 @@ async fn heavy_request_leaves_a_silent_primary_behind_pgbouncer() {
     new.promote();
     old.redirect_pooler(&pooler, "transaction", &new);
     let outcome = result(stuck).await;
-    assert!(matches!(outcome, Err(Failure::ServerChanged)), "{outcome:?}");
+    assert_matches!(outcome, Err(Failure::ServerChanged));
     assert_uses(&pool, &new).await;
 }
 
@@ -107,7 +108,7 @@ async fn heavy_slow_primary_gets_no_probe_and_is_not_left_for_another_server() {
 
     slow.execute(&["SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'PgSleep'"]);
     let outcome = result(request).await;
-    assert!(matches!(outcome, Err(Failure::Rejected { .. })), "{outcome:?}");
+    assert_matches!(outcome, Err(Failure::Rejected { .. }));
     assert_uses(&pool, &slow).await;
 }
 

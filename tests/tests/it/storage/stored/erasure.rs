@@ -1,5 +1,7 @@
 //! The suite's part about erasing an entity.
 
+use std::assert_matches;
+
 use beamline::prelude::*;
 use beamline::stored::{EraseErrorKind, EventError};
 use beamline::{FailureKind, Outcome};
@@ -36,11 +38,11 @@ async fn data_goes_and_counters_stay(database: &Database) -> Outcome {
     assert_eq!(neighbour.lines().await?, ["imported", "private", "private too"]);
     assert!(!person.exists().await?);
     assert!(person.lines().await?.is_empty(), "it is not imported again");
-    assert!(matches!(host.entities.events("legacy person", first).next().await, Some(Err(EventError::Expired))));
+    assert_matches!(host.entities.events("legacy person", first).next().await, Some(Err(EventError::Expired)));
 
     assert_eq!(person.add("new".into()).idempotency_key("first").await?, 1, "the key is forgotten");
-    assert!(matches!(host.entities.events("legacy person", 0).next().await, Some(Err(EventError::Expired))));
-    assert!(matches!(host.entities.events("legacy person", first).next().await, Some(Err(EventError::Expired))));
+    assert_matches!(host.entities.events("legacy person", 0).next().await, Some(Err(EventError::Expired)));
+    assert_matches!(host.entities.events("legacy person", first).next().await, Some(Err(EventError::Expired)));
     assert_eq!(host.entities.events("legacy person", last).next().await.expect("an item")?.number(), 3);
 
     host.entities.erase("legacy unseen").await?;

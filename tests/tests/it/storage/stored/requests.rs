@@ -1,5 +1,7 @@
 //! The suite's part about calls, keys and events.
 
+use std::assert_matches;
+
 use beamline::prelude::*;
 use beamline::stored::EventError;
 use beamline::{FailureKind, Outcome};
@@ -112,6 +114,6 @@ async fn events_follow_from_any_number(database: &Database) -> Outcome {
     };
     tokio::try_join!(read(0), write)?;
     read(7).await?;
-    assert!(matches!(host.entities.events("events", u64::MAX).next().await, Some(Err(EventError::Restored))));
+    assert_matches!(host.entities.events("events", u64::MAX).next().await, Some(Err(EventError::Restored)));
     Ok(())
 }

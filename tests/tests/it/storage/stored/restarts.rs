@@ -1,5 +1,7 @@
 //! The suite's part about a restored store, and about other releases.
 
+use std::assert_matches;
+
 use beamline::prelude::*;
 use beamline::stored::{EventError, Json, StoredEntity};
 use beamline::{Context, EntitySet, FailureKind, Outcome};
@@ -22,9 +24,9 @@ async fn restore_is_noticed(database: &Database) -> Outcome {
     let cursor = reader.next().await.expect("an item")?.cursor();
     restore();
     assert_eq!(busy.add("reuses 2".into()).idempotency_key("a").await?, 2);
-    assert!(matches!(reader.next().await, Some(Err(EventError::Restored))));
+    assert_matches!(reader.next().await, Some(Err(EventError::Restored)));
     busy.add("third".into()).await?;
-    assert!(matches!(host.entities.events("busy", cursor).next().await, Some(Err(EventError::Restored))));
+    assert_matches!(host.entities.events("busy", cursor).next().await, Some(Err(EventError::Restored)));
     host.wait_for_lines("idle", &["kept"]).await;
     Ok(())
 }

@@ -90,6 +90,8 @@ fn create(folder: &Path) -> Result<PathBuf, PathError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -102,9 +104,9 @@ mod tests {
         assert_eq!((opened.as_path(), path.as_str()), (folder.path(), "notebook.livemd"));
         let (opened, path) = resolve_path(folder.path().to_str().expect("path is UTF-8")).expect("path exists");
         assert_eq!((opened.as_path(), path.as_str()), (folder.path(), ""));
-        assert!(matches!(resolve_path("missing.livemd"), Err(PathError::Missing(_))));
+        assert_matches!(resolve_path("missing.livemd"), Err(PathError::Missing(_)));
         let other = folder.path().join("a.txt");
         std::fs::write(&other, "").expect("write the file");
-        assert!(matches!(resolve_path(other.to_str().expect("path is UTF-8")), Err(PathError::NotANotebook(_))));
+        assert_matches!(resolve_path(other.to_str().expect("path is UTF-8")), Err(PathError::NotANotebook(_)));
     }
 }

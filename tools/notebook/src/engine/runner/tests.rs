@@ -2,6 +2,7 @@
 
 mod widgets;
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -93,7 +94,7 @@ async fn engine(node: &Node, target: &NodeName, outline: &Outline) -> Engine {
     engine.set_outline(outline);
     engine.attach(target, None);
     let state = tokio::time::timeout(DEADLINE, engine.attached()).await.expect("attaching finishes in time");
-    assert!(matches!(state, RuntimeState::Ready { .. }), "{state:?}");
+    assert_matches!(state, RuntimeState::Ready { .. });
     engine
 }
 
@@ -136,7 +137,7 @@ async fn cookie_applies_only_while_attached() {
     a.disconnect(b.name());
     engine.reconnect();
     let state = tokio::time::timeout(DEADLINE, engine.attached()).await.expect("attaching finishes in time");
-    assert!(matches!(state, RuntimeState::Ready { .. }), "reconnecting reuses the cookie: {state:?}");
+    assert_matches!(state, RuntimeState::Ready { .. }, "reconnecting reuses the cookie: {state:?}");
 }
 
 #[tokio::test]
@@ -256,7 +257,7 @@ async fn headless_engine_rejects_input_requests() {
     engine.set_outline(&cells(&["IO.gets(\"name? \")"]));
     engine.attach(b.name(), None);
     let state = tokio::time::timeout(DEADLINE, engine.attached()).await.expect("attaching finishes in time");
-    assert!(matches!(state, RuntimeState::Ready { .. }), "{state:?}");
+    assert_matches!(state, RuntimeState::Ready { .. });
     run(&engine, RunScope::All);
     idle(&engine).await;
     let cell = engine.changes_since(0).cells.remove(0);

@@ -1,5 +1,7 @@
 //! Unsupported, oversized and malformed specifications are reported, and never reach the page as markup.
 
+use std::assert_matches;
+
 use beamline_notebook::chart::{Unsupported, render};
 use serde_json::{Value, json};
 
@@ -56,7 +58,7 @@ fn stops_at_the_limits() {
         ((0..40).fold(rows(1), |spec, _| json!({ "layer": [spec] })), 32),
     ] {
         let error = render(&spec).unwrap_err();
-        assert!(matches!(error, Unsupported::TooLarge { limit, .. } if limit == expected), "{error}");
+        assert_matches!(error, Unsupported::TooLarge { limit, .. } if limit == expected, "{error}");
     }
 }
 

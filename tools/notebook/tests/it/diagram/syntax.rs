@@ -1,5 +1,7 @@
 //! What the parsers accept. The description for screen readers shows what they read.
 
+use std::assert_matches;
+
 use beamline_notebook::diagram::{Error, render};
 
 use crate::diagram::picture::{between, svg};
@@ -82,6 +84,6 @@ fn errors_name_the_kind_or_the_line() {
         ("stateDiagram\na -> b", 2),
         ("stateDiagram\nnote left of a\ntext", 2),
     ] {
-        assert!(matches!(render(source), Err(Error::Syntax { line, .. }) if line == wanted), "{source}");
+        assert_matches!(render(source), Err(Error::Syntax { line, .. }) if line == wanted, "{source}");
     }
 }

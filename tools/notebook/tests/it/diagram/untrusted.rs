@@ -1,5 +1,7 @@
 //! No source can inject markup, or cause a panic or unbounded work.
 
+use std::assert_matches;
+
 use beamline_notebook::diagram::{Error, render};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -44,10 +46,8 @@ fn refuses_diagrams_beyond_the_limits() {
         ("sequenceDiagram", lines(251, |n| format!("actor {n}")), "participants"),
         ("sequenceDiagram", "a->>b: c\n".repeat(1001), "steps"),
     ] {
-        assert!(
-            matches!(render(&format!("{kind}\n{body}")), Err(Error::TooLarge { unit, .. }) if unit == wanted),
-            "{wanted}"
-        );
+        assert_matches!(render(&format!("{kind}\n{body}")), Err(Error::TooLarge { unit, .. }) if unit == wanted,
+            "{wanted}");
     }
     assert!(svg(&format!("graph; a[{}]", "a".repeat(50_000))).len() < 2000);
 }

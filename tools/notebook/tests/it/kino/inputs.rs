@@ -1,5 +1,7 @@
 //! Inputs, forms and events.
 
+use std::assert_matches;
+
 use beamline_notebook::kino::{Effect, Interaction, InteractionError, WidgetId};
 use beamline_term::term;
 
@@ -62,7 +64,7 @@ fn rejects_invalid_definitions() {
         ("Kino.Control.interval", term!([0])),
     ] {
         let result = try_call(&mut Store::default(), 0, name, arguments);
-        assert!(matches!(result, Err(CallError::Argument(_))), "{name}: {result:?}");
+        assert_matches!(result, Err(CallError::Argument(_)), "{name}: {result:?}");
     }
 }
 

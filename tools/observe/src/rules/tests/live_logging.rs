@@ -1,5 +1,6 @@
 //! Tests on real nodes that the filters of `health` and `logs` spare the processes that log, the log, and the logger.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use crate::agents::logs::{Level, LogEvent, LogJob};
@@ -41,7 +42,7 @@ impl<'a> Logs<'a> {
             client.attach(shop.name().parse().expect("a name"));
             updates.recv().await
         });
-        assert!(matches!(first, Some((_, Update::Ready))));
+        assert_matches!(first, Some((_, Update::Ready)));
         Logs { tool, updates, _stop: stop }
     }
 

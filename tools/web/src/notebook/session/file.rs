@@ -83,6 +83,8 @@ pub(super) fn save(file: &Path, path: &str, text: &str, expected: Option<&str>) 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -90,10 +92,10 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let file = folder.path().join("a.livemd");
         std::fs::write(&file, [0xff, 0xfe]).expect("the file is written");
-        assert!(matches!(read(&file, "a"), Err(FileError::NotUtf8 { .. })));
+        assert_matches!(read(&file, "a"), Err(FileError::NotUtf8 { .. }));
         let long = std::fs::File::create(&file).expect("the file is created");
         long.set_len(MAX_FILE_BYTES + 1).expect("the sparse file is extended");
-        assert!(matches!(read(&file, "a"), Err(FileError::TooLarge { .. })));
-        assert!(matches!(read(&folder.path().join("b"), "b"), Err(FileError::NotFound { .. })));
+        assert_matches!(read(&file, "a"), Err(FileError::TooLarge { .. }));
+        assert_matches!(read(&folder.path().join("b"), "b"), Err(FileError::NotFound { .. }));
     }
 }

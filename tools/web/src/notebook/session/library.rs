@@ -199,6 +199,8 @@ impl Library {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn library() -> (tempfile::TempDir, Library) {
@@ -243,7 +245,7 @@ mod tests {
             "sub/..",
             "up",
         ] {
-            assert!(matches!(library.resolve(path), Err(FileError::NotFound { .. })), "{path:?}");
+            assert_matches!(library.resolve(path), Err(FileError::NotFound { .. }), "{path:?}");
         }
         assert!(library.resolve("sub/b.livemd").is_ok());
         assert!(library.create("..", "x").is_err() && library.create("up", "x").is_err());
@@ -254,9 +256,9 @@ mod tests {
     fn create_rejects_invalid_and_duplicate_names() {
         let (_folder, library) = library();
         assert_eq!(library.create("sub", "My work-1").expect("the notebook is created"), "sub/My work-1.livemd");
-        assert!(matches!(library.create("sub", "My work-1.livemd"), Err(FileError::AlreadyExists { .. })));
+        assert_matches!(library.create("sub", "My work-1.livemd"), Err(FileError::AlreadyExists { .. }));
         for name in ["", ".livemd", "../x", "a/b", ".x", "a\0", "-x", "a\nb", &"x".repeat(300)] {
-            assert!(matches!(library.create("", name), Err(FileError::InvalidName { .. })), "{name:?}");
+            assert_matches!(library.create("", name), Err(FileError::InvalidName { .. }), "{name:?}");
         }
     }
 }

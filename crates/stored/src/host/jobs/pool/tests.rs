@@ -1,5 +1,6 @@
 //! Runs the pool with its real threads, also through random sequences of starts, wake-ups, cancellations and timeouts.
 
+use std::assert_matches;
 use std::collections::HashSet;
 
 use futures_util::future::join_all;
@@ -19,7 +20,7 @@ async fn wait_for_a_thread_does_not_count_against_the_limit() {
         pool.add_worker(&mut lock(&pool.state));
     };
     let (report, ()) = tokio::join!(pool.run(Box::pin(async { Report::Crashed }), LONG_STEP), release);
-    assert!(matches!(report, Some(Report::Crashed)));
+    assert_matches!(report, Some(Report::Crashed));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

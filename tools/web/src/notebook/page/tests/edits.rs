@@ -1,5 +1,7 @@
 //! Tests for editing through forms and JSON requests.
 
+use std::assert_matches;
+
 use serde_json::{Value, json};
 
 use super::TestSite;
@@ -134,7 +136,7 @@ async fn rejects_invalid_edits() {
         json!({}),
     ] {
         let response = site.post("edit/try.livemd", fields.clone()).await;
-        assert!(matches!(response.status, 400 | 404), "{fields}: {response:?}");
+        assert_matches!(response.status, 400 | 404, "{fields}: {response:?}");
     }
     assert_eq!(site.view().await["sections"][0]["cells"][1]["source"], "a = 20");
 }
