@@ -72,10 +72,11 @@ fn hostname_mode_needs_a_service_name() {
 #[test]
 fn srv_service_can_name_a_port() {
     let folder = tempfile::tempdir().unwrap();
-    let config = folder.path().join("runtime.exs");
+    let config = folder.path().join("beamline.toml");
     let codes = |service: &str| {
-        let options = format!("service: {service:?}, namespace: \"default\", application_name: \"cluster-app\"");
-        fs::write(&config, format!("[strategy: Cluster.Strategy.Kubernetes.DNSSRV, config: [{options}]]")).unwrap();
+        let options = format!("service = {service:?}, namespace = 'default', application_name = 'cluster-app'");
+        fs::write(&config, format!("[topologies.a]\nstrategy = 'kubernetes.dns_srv'\nconfig = {{ {options} }}"))
+            .unwrap();
         let found = findings(&deploy_folder("k8s_statefulset"), Some(&config)).unwrap();
         String::from_iter(found.iter().map(|finding| finding.code.id()))
     };
