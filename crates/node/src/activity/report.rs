@@ -33,7 +33,7 @@ pub struct Report {
     /// Set while the runtime is saturated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub saturation: Option<Saturation>,
-    /// The routes, functions, servers and outgoing calls. They have their own key, because the tools of 0.1.6 read both.
+    /// The routes, functions, servers and outgoing calls. They have their own key, because the tools of 0.1.7 read both.
     pub work: Vec<MethodRow>,
     /// What this node counts.
     pub counted: Vec<Counted>,

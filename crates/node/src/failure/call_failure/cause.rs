@@ -113,8 +113,8 @@ impl FaultCause {
         }
     }
 
-    /// Notes the cause in a stack frame, where other callers ignore it. An `idempotent` function is named, because a
-    /// function of 0.1.6 can pass the frame on unchanged.
+    /// Notes the cause in a stack frame, where other callers ignore it. An `idempotent` function is named, because
+    /// code that raises the exception again passes the frame on unchanged.
     pub(crate) fn mark(self, frame: &Term, idempotent: Option<(&'static str, &'static str)>) -> Option<Term> {
         let [module, function, arguments, location] = frame.as_tuple()? else { return None };
         let mut location = location.as_list()?.to_vec();

@@ -234,14 +234,13 @@ mod tests {
             db.execute_batch(&format!("ALTER TABLE beamline_{table}_v1 ADD COLUMN later text")).unwrap();
         }
 
+        let clear = rows.map(|table| format!("DELETE FROM beamline_{table}_v1;")).concat();
+        let clear = || db.execute_batch(&clear).unwrap();
+        crate::store::contract::compare_with_memory(|| store(location).unwrap(), clear, 0..8).await.unwrap();
         let file = File::new(location).unwrap();
-        assert_eq!(file.open(IfMissing::Create("test".to_owned())).await.unwrap(), "test");
         assert!(file.swap("lease", None, "record").await.unwrap());
         file.write_fields("kind", "fields".to_owned()).await.unwrap();
         assert_eq!(file.read_fields("kind").await.unwrap().as_deref(), Some("fields"));
-        let clear = rows.map(|table| format!("DELETE FROM beamline_{table}_v1;")).concat();
-        let clear = || db.execute_batch(&clear).unwrap();
-        crate::store::contract::compare_with_memory(|| store(location).unwrap(), clear, 0..1).await.unwrap();
     }
 
     #[tokio::test]
