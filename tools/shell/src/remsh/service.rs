@@ -241,7 +241,7 @@ impl Service {
             let who = terminal.leader.clone();
             let hash = short_hex(&Sha256::digest(entered.as_bytes()));
             info!(target: "beamline::remsh", %who, node = %guest, code = %hash, bytes = entered.len(), "evaluating");
-            let outcome = evaluate(&mut *prompt.lock().await, &mut previous, entered.trim_end(), terminal).await;
+            let outcome = evaluate(prompt, &mut previous, entered.trim_end(), terminal).await;
             let message = match outcome {
                 Outcome::Value(value) => {
                     let width = terminal.columns().await;
@@ -285,12 +285,14 @@ impl Service {
 }
 
 /// Evaluates an entry, which can continue the previous one, and records how it ended.
-async fn evaluate(prompt: &mut Prompt, previous: &mut Previous, entry: &str, terminal: &mut Terminal) -> Outcome {
+async fn evaluate(prompt: &Mutex<Prompt>, previous: &mut Previous, entry: &str, terminal: &mut Terminal) -> Outcome {
+    let mut prompt = prompt.lock().await;
     let code = match previous.code_for(entry) {
         Ok(code) => code,
         Err(message) => {
             *previous = Previous::Failure;
-            prompt.set_counter(prompt.counter() + 1);
+            let next = prompt.counter() + 1;
+            prompt.set_counter(next);
             return Outcome::Failed { told: message.to_owned(), is_wrong: true, line: 1 };
         }
     };

@@ -21,7 +21,7 @@ for_each_otp!(
 #[track_caller]
 fn check_table(session: impl FnOnce(&str) -> String) {
     let rows = include_str!("continuations.txt").lines().filter(|row| !row.starts_with('#'));
-    let rows = Vec::from_iter(rows.map(|row| row.split_once(" ⇒ ").unwrap()));
+    let rows = Vec::from_iter(rows.map(|row| row.split_once(" ⇒ ").expect("two columns")));
     let mut input = String::new();
     for (entries, _) in &rows {
         input.push_str(&format!("{}\n{PROBE}\nIO.puts(\"end of \" <> \"row\")\n", entries.replace(" ¶ ", "\n")));
@@ -41,7 +41,7 @@ fn check_table(session: impl FnOnce(&str) -> String) {
 
 /// Earlier releases of IEx go on after a failure.
 fn table_is_that_of_iex(otp: Otp) {
-    let minor: u32 = otp.elixir_version().split('.').nth(1).unwrap().parse().unwrap();
+    let minor: u32 = otp.elixir_version().split('.').nth(1).and_then(|minor| minor.parse().ok()).expect("a version");
     let mut iex = otp.command("iex");
     iex.args(["--dot-iex", ""]);
     if minor >= 19 {

@@ -38,10 +38,10 @@ fn all_examples() -> String {
     let mut checks = Vec::from(NEED_A_NODE.map(str::to_owned));
     for doc in documentation() {
         let mut session = Session::new();
-        let mut evaluation = session.start(&format!("inspect(({}))", doc.example)).unwrap();
+        let mut evaluation = session.start(&format!("inspect(({}))", doc.example)).expect("a valid example");
         let expected = loop {
             if let Event::Done(result) = evaluation.resume() {
-                break result.unwrap();
+                break result.expect("a working example");
             }
         };
         checks.push(format!("inspect(({})) == {expected}", doc.example));

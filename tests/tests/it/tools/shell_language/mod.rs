@@ -13,11 +13,11 @@ use crate::notebooks::notebook;
 
 /// Runs a command with this input, and returns all that it prints.
 fn piped(mut command: Command, input: &str) -> String {
-    let mut file = tempfile::tempfile().unwrap();
-    file.write_all(input.as_bytes()).unwrap();
-    file.rewind().unwrap();
-    let output = command.stdin(file).output().unwrap();
-    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    let mut file = tempfile::tempfile().expect("a file");
+    file.write_all(input.as_bytes()).expect("room for the input");
+    file.rewind().expect("a seekable file");
+    let output = command.stdin(file).output().expect("should run");
+    String::from_utf8([output.stdout, output.stderr].concat()).expect("text")
 }
 
 /// Pipes lines into `beamline shell`.
@@ -29,7 +29,7 @@ fn shell(epmd: &Epmd, node: &str, lines: &str) -> String {
 
 fn rpc(epmd: &Epmd, node: &str, code: &str) -> String {
     let output = Program::run("beamline", epmd.port(), &["rpc", node, code, "--cookie", "c", "--timeout", "60s"]);
-    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    String::from_utf8([output.stdout, output.stderr].concat()).expect("text")
 }
 
 /// Runs a notebook with one cell, and returns the cell's status and the first line of its result.
@@ -52,6 +52,6 @@ fn remsh(client: &mut Beam, node: &str, lines: &str) -> String {
            device |> StringIO.flush() |> Base.encode16()"#
     ));
     let digits = hex.trim_matches('"').as_bytes().chunks(2);
-    let bytes = digits.map(|pair| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap());
-    String::from_utf8(bytes.collect()).unwrap()
+    let bytes = digits.map(|pair| u8::from_str_radix(str::from_utf8(pair).expect("text"), 16).expect("hex"));
+    String::from_utf8(bytes.collect()).expect("text")
 }
