@@ -221,3 +221,25 @@ fn says_why_it_joins_none_of_the_nodes_that_it_finds() {
         wait_for_output(&epmd, &["cluster", "status", name], &[reason]);
     }
 }
+
+#[test]
+fn doctor_recognises_a_node_that_is_named_by_host() {
+    let test = "doctor_recognises_a_node_that_is_named_by_host";
+    if !whole_clusters::can_replace_hosts(test) {
+        return;
+    }
+    let Some(dns) = DnsServer::dnsmasq(test, &[&format!("127.0.0.1 {QUERY}")], &[]) else { return };
+    let hosts = dns.file("machine-hosts", "127.0.0.1 web2.internal\n");
+    for (strategy, expected) in [
+        ("dns_cluster", "found 1 node, including this one"),
+        ("dns_poll", "lists the address of shop@web2.internal, but builds the name shop@127.0.0.1"),
+    ] {
+        let settings = format!("query = {QUERY:?}, node_basename = \"shop\", nameserver = \"{}\"", dns.address());
+        let config =
+            dns.file("beamline.toml", &format!("[topologies.t]\nstrategy = {strategy:?}\nconfig = {{ {settings} }}"));
+        let mut doctor = whole_clusters::with_hosts(&hosts, &whole_clusters::path("beamline"));
+        doctor.args(["doctor", "shop@web2.internal", "--only", "strategy", "-v", "--config"]).arg(config);
+        let output = doctor.output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{output:?}");
+    }
+}
