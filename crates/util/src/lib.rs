@@ -42,8 +42,11 @@ pub fn boxed(task: impl Future<Output = ()> + Send + 'static) -> Pin<Box<dyn Fut
 }
 
 /// Returns an environment variable, unless it is empty.
+///
+/// A value that is not UTF-8 still counts as set, so that a broken credential fails instead of yielding to another source.
 pub fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| !value.is_empty())
+    let value = std::env::var_os(name).filter(|value| !value.is_empty())?;
+    Some(value.to_string_lossy().into_owned())
 }
 
 /// Locks a mutex, even if a thread has panicked while it held the lock.

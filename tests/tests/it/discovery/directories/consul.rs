@@ -151,6 +151,19 @@ fn broken_token_file_does_not_fall_through() {
 }
 
 #[test]
+fn token_file_whose_name_is_not_utf8_does_not_fall_through() {
+    use std::{ffi::OsStr, os::unix::ffi::OsStrExt};
+
+    let server = MockServer::start(api);
+    let setup = setup(&server, "", &[("CONSUL_HTTP_TOKEN", "hush")]);
+    let mut command = setup.command(&["doctor", "shop@127.0.0.11", "--peer-port", &setup.port, "--only", "strategy"]);
+    command.env("BEAMLINE_CONFIG", setup.file.path()).env("CONSUL_HTTP_TOKEN_FILE", OsStr::from_bytes(b"/cl\xe9"));
+    let output = command.output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("cannot read the token file"), "{output:?}");
+    assert!(server.state().requests.is_empty());
+}
+
+#[test]
 fn names_the_check_that_leaves_no_peer() {
     if !test_support::has_loopback_range() {
         return;
