@@ -180,7 +180,7 @@ fn shares_entries_with_a_real_tracker_that_started_before_its_vm_had_a_name() {
             r#"Online.start(adapter: Unnamed, broadcast_period: 100, down_period: 5000); Online.join("early", {ROOMS})"#
         ));
         // The delta goes out while nobody can receive it.
-        beam.eval_until("Phoenix.Tracker.State.has_delta?(:sys.get_state(Online_shard0).presences)", "false");
+        beam.eval_until("!Phoenix.Tracker.State.has_delta?(:sys.get_state(Online_shard0).presences)", "true");
         let member = Member::start(&runtime, &epmd, Visibility::Hidden, options);
         let _bot = member.join("bot");
         member.connect(&runtime, beam.name());
