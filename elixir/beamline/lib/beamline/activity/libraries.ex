@@ -116,7 +116,7 @@ defmodule Beamline.Activity.Libraries do
     do: {:request, {:accept, if(http1?(metadata[:conn]), do: {:fault, :killed}, else: :abandoned)}}
 
   # With HTTP/1, Bandit only notices that a client has left when it reads the request's body or writes the response.
-  def read(:bandit, :stop, %{conn: conn, error: error}) when error != nil,
+  def read(:bandit, :stop, %{conn: %{} = conn, error: error}) when error != nil,
     do: {:request, {:disconnect, if(http1?(conn) and conn.method in ~w(GET HEAD), do: :ok, else: :abandoned)}}
 
   def read(:bandit, :stop, %{conn: %{status: _} = conn}), do: {:request, {:finish, response_of(conn)}}
