@@ -145,7 +145,8 @@ impl PubSub {
                     tracing::warn!(
                         %peer,
                         "cannot tell which subscribers are channels, so an event that is not plain JSON is sent \
-                         unchecked; use broadcast_event for channels"
+                         unchecked; use broadcast_event for channels. Subscribers with the application's own metadata \
+                         also cause this warning, and are not at risk"
                     );
                 }),
                 Verdict::NoAnswer => silent.push(peer),

@@ -76,7 +76,6 @@ impl Trial {
             Ok(subscribers) => subscribers,
             // A node without Elixir has no channels.
             Err(CallError::Raised { reason, .. }) if reason.is_atom("undef") => return Verdict::Safe,
-            Err(CallError::Raised { .. } | CallError::InvalidReply { .. }) => return Verdict::Unknown,
             Err(error) => return unanswered(&error),
         };
         let mut verdict = Verdict::Safe;
@@ -114,6 +113,9 @@ fn unanswered(error: &CallError) -> Verdict {
     match error {
         // The send that follows skips a node that has left, or reports it.
         CallError::Connect(_) | CallError::NodeDown { .. } => Verdict::Safe,
-        _ => Verdict::NoAnswer,
+        CallError::Timeout { .. } | CallError::NotSent { .. } => Verdict::NoAnswer,
+        // Only a Rust node drains. It has no channels, and its subscribers still get broadcasts.
+        CallError::Rejected { reason, .. } if reason.as_str() == "draining" => Verdict::Safe,
+        _ => Verdict::Unknown,
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::common::{own_epmd, until};
 use beamline_groups::pubsub::{PubSub, PubSubError, Subscription};
-use beamline_node::{Epmd, Node};
+use beamline_node::{Epmd, Module, Node};
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use tokio::time::timeout;
 
@@ -336,5 +336,37 @@ async fn silent_node_is_only_asked_about_its_channels_once() {
     tokio::select! {
         message = next_message(&mut subscription) => assert!(message.contains("checked"), "{message}"),
         () = repeat => {}
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn draining_node_gets_an_event_that_is_not_json() {
+    let (a, b) = connected_pair().await;
+    let local = PubSub::new(&a, "App").await.unwrap();
+    let remote = PubSub::new(&b, "App").await.unwrap();
+    wait_for_workers(&a, &b, "Elixir.App.Adapter").await;
+    let mut subscription = remote.subscribe("t");
+    // A running call keeps the drain from ending.
+    let (started, mut is_running) = tokio::sync::mpsc::unbounded_channel();
+    b.export(Module::new("work").function("hang", move || {
+        let _ = started.send(());
+        std::future::pending::<Result<(), beamline_node::Raise>>()
+    }));
+    let limit = Duration::from_secs(600);
+    let hang = a.call::<()>(b.name(), ("work", "hang"), ()).timeout(limit);
+    let drain = async {
+        is_running.recv().await;
+        b.drain(limit).await
+    };
+    let broadcast = async {
+        let is_rejecting = async || a.call::<beamline_term::Term>(b.name(), ("erlang", "node"), ()).await.is_err();
+        test_support::until_async("the node rejects calls", is_rejecting).await;
+        let event = beamline_term::term!(%{__struct__: :"Elixir.Phoenix.Socket.Broadcast", topic: "t", event: "late", payload: {1}});
+        local.broadcast("t", &event).await.unwrap();
+        next_message(&mut subscription).await
+    };
+    tokio::select! {
+        message = broadcast => assert!(message.contains("late"), "{message}"),
+        ended = async { tokio::join!(hang, drain) } => panic!("the drain has ended: {ended:?}"),
     }
 }
