@@ -48,13 +48,14 @@ impl Piped {
     /// Starts a command in a new process group, so that Ctrl-C in a shell does not break a tunnel.
     pub(crate) fn spawn(command: &mut Command) -> Result<Piped, ReachError> {
         let guard = Guard::of_group(command)?;
-        Ok(Piped::new(spawn_with_pipes(command)?, guard))
+        Ok(Piped::new(spawn_with_pipes(command.kill_on_drop(true))?, guard))
     }
 
     /// Starts a command line for `sh` that can prompt on the terminal.
     pub(crate) async fn spawn_in_foreground(command_line: &str) -> Result<Piped, ReachError> {
         // The guard needs the shell's id, so the shell waits for a line that says that the guard is running.
         let script = format!("read -r _ || exit; {command_line}");
+        // Only the guard ends it, because the guard could not find the children of a shell that is already dead.
         let child = spawn_with_pipes(Command::new("/bin/sh").args(["-c", &script]))?;
         let guard = Guard::of_process(child.id().expect("it has not been awaited"))?;
         let mut piped = Piped::new(child, guard);
@@ -108,7 +109,7 @@ impl Piped {
 }
 
 fn spawn_with_pipes(command: &mut Command) -> Result<Child, ReachError> {
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().map_err(|error| cannot_run(command, &error))
 }
 
@@ -130,7 +131,11 @@ impl Drop for TunnelOutput {
         /// How long the process has to deliver the last bytes before it is killed.
         const GRACE: std::time::Duration = std::time::Duration::from_secs(5);
         if let (Some(mut child), Ok(runtime)) = (self.child.take(), tokio::runtime::Handle::try_current()) {
-            runtime.spawn(async move { tokio::time::timeout(GRACE, child.wait()).await });
+            runtime.spawn(async move {
+                if tokio::time::timeout(GRACE, child.wait()).await.is_err() {
+                    let _ = child.start_kill();
+                }
+            });
         }
     }
 }
@@ -229,6 +234,16 @@ impl PrivateFolder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn dropped_login_leaves_no_descendant() {
+        let mut login = Piped::spawn_in_foreground("sleep 600 & echo $!; wait").await.unwrap();
+        let id = read_line(&mut login.stdout).await.unwrap();
+        drop(login);
+        let state = || std::fs::read_to_string(format!("/proc/{id}/stat"));
+        test_support::until("the login has ended", || state().map_or(true, |state| state.contains(") Z "))).await;
+    }
 
     #[test]
     fn accepts_only_names_and_addresses_as_hosts() {
