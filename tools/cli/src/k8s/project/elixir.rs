@@ -8,6 +8,7 @@ use super::libcluster;
 use crate::k8s::discovery::{Strategy, Topology};
 use crate::k8s::source::Source;
 use crate::k8s::variables::UNKNOWN;
+use crate::k8s::yaml::Location;
 
 /// If a topology's options are computed, the checks must not assume the defaults of these.
 const OPTIONS_WITH_DEFAULTS: [&str; 4] =
@@ -16,7 +17,8 @@ const OPTIONS_WITH_DEFAULTS: [&str; 4] =
 /// The strategies of libcluster that a project usually has for development, next to the one for its pods.
 const FOR_DEVELOPMENT: [&str; 5] = ["Epmd", "LocalEpmd", "ErlangHosts", "Gossip", "AuthenticatedGossip"];
 
-/// Returns the topologies that are written as `[strategy: .., config: [..]]`, except for those for development.
+/// Returns the topologies that are written as `[strategy: .., config: [..]]`. One for development only counts if libcluster
+/// would reject it.
 pub(super) fn topologies(source: &Source) -> Result<Vec<Topology>, String> {
     let code =
         parse(&source.text).map_err(|error| format!("{}: invalid Elixir", source.location(error.span().start)))?;
@@ -27,34 +29,37 @@ fn topology(list: &Expr, source: &Source) -> Option<Topology> {
     let module = keyword(list, "strategy")?;
     let config = keyword(list, "config")?;
     let location = source.location(module.span.start);
-    let strategy = match &module.kind {
-        Kind::Alias(name) if name.rsplit('.').next().is_some_and(|last| FOR_DEVELOPMENT.contains(&last)) => {
-            return None;
-        }
-        Kind::Alias(name) => Strategy::named(name),
+    let name = match &module.kind {
+        Kind::Alias(name) => name.as_str(),
         Kind::Atom(_) => return None,
-        _ => None,
+        _ => "",
     };
-    let Some(strategy) = strategy else {
-        return Some(Topology {
-            location,
-            strategy: Strategy::Computed,
-            options: BTreeMap::new(),
-            rejected: Vec::new(),
-        });
+    let topology = configured(name, config, location, source);
+    let is_for_development = name.rsplit('.').next().is_some_and(|last| FOR_DEVELOPMENT.contains(&last));
+    (!is_for_development || !topology.rejected.is_empty()).then_some(topology)
+}
+
+fn configured(name: &str, config: &Expr, location: Location, source: &Source) -> Topology {
+    let Some(strategy) = Strategy::named(name) else {
+        return Topology { location, strategy: Strategy::Computed, options: BTreeMap::new(), rejected: Vec::new() };
     };
     let Some(settings) = keywords(config) else {
         let options = OPTIONS_WITH_DEFAULTS.map(|key| (key.to_owned(), location.with(UNKNOWN.to_owned()))).into();
-        return Some(Topology { location, strategy, options, rejected: Vec::new() });
+        return Topology { location, strategy, options, rejected: Vec::new() };
     };
     let mut topology = Topology { location, strategy, options: BTreeMap::new(), rejected: Vec::new() };
+    let context = libcluster::Context {
+        strategy,
+        is_authenticated: name.ends_with("AuthenticatedGossip"),
+        has_host_names: keyword(config, "mode").is_some_and(|mode| template(mode) == "hostname"),
+    };
     for (key, value) in settings {
-        let rejection = libcluster::reject(strategy, key, value, source);
+        let rejection = libcluster::reject(&context, key, value, source);
         let text = if rejection.is_some() { UNKNOWN.to_owned() } else { template(value) };
         topology.options.insert(key.to_owned(), source.location(value.span.start).with(text));
         topology.rejected.extend(rejection);
     }
-    Some(topology)
+    topology
 }
 
 /// Returns the name of the release that a `mix.exs` builds, if there is only one.

@@ -9,41 +9,60 @@ use crate::k8s::discovery::Strategy;
 use crate::k8s::finding::{Code, Finding};
 use crate::k8s::source::Source;
 
+/// What decides which keys libcluster reads.
+pub(super) struct Context {
+    pub(super) strategy: Strategy,
+    pub(super) is_authenticated: bool,
+    pub(super) has_host_names: bool,
+}
+
 /// What libcluster needs for a key.
 enum Expected {
     Atom(&'static [&'static str]),
-    Integer,
+    /// An integer of at least this value.
+    Integer(u8),
     Text,
     TextOrNil,
+    NotNil,
+    /// `nil`, or a string that is not empty.
+    Secret,
 }
 
 /// What the code shows about a value.
 enum Actual<'e> {
     Atom(&'e str),
-    Integer,
+    /// The number is capped at 255.
+    Natural(u8),
     Text,
-    /// A float or a charlist.
+    /// A negative number, a float or a charlist.
     Other,
 }
 
 /// Returns a finding if libcluster does not accept the value.
-pub(super) fn reject(strategy: Strategy, key: &str, value: &Expr, source: &Source) -> Option<Finding> {
-    let fix = match (expected(strategy, key)?, actual(value)?) {
+pub(super) fn reject(context: &Context, key: &str, value: &Expr, source: &Source) -> Option<Finding> {
+    let mut written = source.text.get(value.span.start..value.span.end)?;
+    let fix = match (expected(context, key)?, actual(value)?) {
         (Expected::Atom(atoms), Actual::Atom(atom)) if atoms.contains(&atom) => return None,
-        (Expected::Integer, Actual::Integer)
-        | (Expected::Text | Expected::TextOrNil, Actual::Text)
-        | (Expected::TextOrNil, Actual::Atom("nil")) => return None,
+        (Expected::Integer(least), Actual::Natural(number)) if number >= least => return None,
+        (Expected::Secret, Actual::Text) if written != "\"\"" => return None,
+        (Expected::NotNil, Actual::Atom("nil")) => "give it a value".to_owned(),
+        (Expected::Text | Expected::TextOrNil, Actual::Text)
+        | (Expected::TextOrNil | Expected::Secret, Actual::Atom("nil"))
+        | (Expected::NotNil, _) => return None,
         (Expected::Atom(atoms), _) => format!("use one of the atoms :{}", atoms.join(", :")),
-        (Expected::Integer, _) => "use an integer".to_owned(),
+        (Expected::Integer(least), _) => format!("use an integer of at least {least}"),
         (Expected::Text | Expected::TextOrNil, _) => "use a string in double quotes".to_owned(),
+        (Expected::Secret, _) => {
+            written = "(hidden)";
+            "use a string in double quotes that is not empty".to_owned()
+        }
     };
-    let written = source.text.get(value.span.start..value.span.end)?;
     let text = format!("libcluster does not accept {key}: {written}");
     Some(Finding::new(Code::Strategy, &source.location(value.span.start), text, fix))
 }
 
-fn expected(strategy: Strategy, key: &str) -> Option<Expected> {
-    Some(match (strategy, key) {
+fn expected(context: &Context, key: &str) -> Option<Expected> {
+    Some(match (context.strategy, key) {
         (Strategy::Kubernetes, "mode") => Expected::Atom(&["ip", "hostname", "dns"]),
         (Strategy::Kubernetes, "kubernetes_ip_lookup_mode") => {
             Expected::Atom(&["endpoints", "pods", "endpoint_slices"])
@@ -51,7 +70,14 @@ fn expected(strategy: Strategy, key: &str) -> Option<Expected> {
         (Strategy::Kubernetes, "kubernetes_master") => Expected::Text,
         (Strategy::Kubernetes, "kubernetes_trusted_peer_cert_file") => Expected::TextOrNil,
         (Strategy::DnsCluster, "query" | "node_basename") => Expected::Text,
-        (_, "polling_interval") => Expected::Integer,
+        (Strategy::Kubernetes, "kubernetes_service_name") if context.has_host_names => Expected::Text,
+        (Strategy::Kubernetes, "kubernetes_selector" | "kubernetes_node_basename")
+        | (Strategy::Dns | Strategy::DnsSrv, "service" | "application_name") => Expected::NotNil,
+        (Strategy::Gossip, "secret") if context.is_authenticated => Expected::Secret,
+        (Strategy::Gossip, "max_clock_skew") if context.is_authenticated => Expected::Integer(1),
+        (Strategy::Gossip, "max_new_node_names") if !context.is_authenticated => Expected::Integer(0),
+        (Strategy::Gossip | Strategy::LocalEpmd, _) => return None,
+        (_, "polling_interval") => Expected::Integer(0),
         _ => return None,
     })
 }
@@ -60,8 +86,9 @@ fn actual(value: &Expr) -> Option<Actual<'_>> {
     Some(match (&value.kind, environment_arguments(value)) {
         (Kind::Text(_), _) | (_, [_] | [_, Expr { kind: Kind::Text(_), .. }]) => Actual::Text,
         (Kind::Atom(atom), _) => Actual::Atom(atom.as_str()),
-        (Kind::Integer(_), _) => Actual::Integer,
-        (Kind::Float(_) | Kind::Charlist(_), _) => Actual::Other,
+        (Kind::Integer(number), _) if *number >= 0.into() => Actual::Natural(number.try_into().unwrap_or(u8::MAX)),
+        (Kind::Unary("-", operand), _) if matches!(operand.kind, Kind::Integer(_)) => Actual::Other,
+        (Kind::Integer(_) | Kind::Float(_) | Kind::Charlist(_), _) => Actual::Other,
         _ => return None,
     })
 }

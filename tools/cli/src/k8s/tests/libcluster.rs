@@ -61,6 +61,23 @@ fn rejected_value_in_another_topology_is_a_warning() {
 }
 
 #[test]
+fn values_of_other_strategies_are_judged_without_showing_a_secret() {
+    for (strategy, setting, codes) in [
+        ("AuthenticatedGossip", "secret: \"\"", "k17"),
+        ("AuthenticatedGossip", "secret: :hush", "k17"),
+        ("AuthenticatedGossip", "max_clock_skew: 0", "k17"),
+        ("AuthenticatedGossip", "secret: System.get_env(\"SECRET\"), max_clock_skew: 30_000", ""),
+        ("Gossip", "max_new_node_names: -1", "k17"),
+        ("Gossip", "secret: \"\", max_new_node_names: 0", ""),
+        ("Kubernetes.DNS", "service: nil, application_name: \"b\"", "k17"),
+    ] {
+        let other = format!("b: [strategy: Cluster.Strategy.{strategy}, config: [{setting}]],");
+        expect(&[("# topology", &other)], codes);
+        assert!(!format!("{:?}", run(&[("# topology", &other)]).findings).contains("hush"));
+    }
+}
+
+#[test]
 fn hostname_mode_needs_a_service_name() {
     let findings = run(&[("config: [", "config: [mode: :hostname, ")]).findings;
     assert!(
