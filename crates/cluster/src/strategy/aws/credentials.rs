@@ -25,7 +25,8 @@ const SSO_KEYS: [&str; 5] = ["sso_session", "sso_start_url", "sso_region", "sso_
 /// The keys that only have a meaning next to `role_arn`.
 const ROLE_KEYS: [&str; 3] = ["source_profile", "credential_source", "web_identity_token_file"];
 /// The keys that show that a profile without credentials exists. `reqsign` returns an empty profile for a missing one.
-const GENERAL_KEYS: [&str; 2] = ["region", "output"];
+const GENERAL_KEYS: [&str; 9] =
+    ["region", "output", "s3", "services", "retry_mode", "max_attempts", "endpoint_url", "ca_bundle", "cli_pager"];
 
 /// The sources of credentials, in the order of the AWS SDKs.
 #[derive(Default)]
@@ -49,7 +50,10 @@ impl CredentialSources {
             return Ok(credential);
         }
         if let Some(name) = first_set(&WEB_IDENTITY_VARIABLES) {
-            let missing = format!("{name} is set, which needs both AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN");
+            let missing = format!(
+                "{name} is set, which needs both AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN; \
+                 if only your own code reads it, give it another name"
+            );
             let provider = AssumeRoleWithWebIdentityCredentialProvider::new();
             return ask(&provider, context, "the web identity", &missing).await;
         }

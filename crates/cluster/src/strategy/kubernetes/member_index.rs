@@ -101,7 +101,8 @@ impl MemberIndex {
         if self.is_self_deleted {
             let nodes = mem::take(&mut self.last.nodes);
             self.last.draining.extend(nodes);
-            self.last.skipped = BTreeMap::from([("all pods".to_owned(), "this node's own pod is leaving".to_owned())]);
+            self.last.skipped =
+                BTreeMap::from([(self.own.to_string(), "its pod is leaving, so it dials no other".to_owned())]);
             return Ok(self.last.clone());
         }
         let members: Vec<_> = running.into_iter().filter(|member| self.counts_as_ready(member)).collect();
@@ -136,13 +137,9 @@ impl MemberIndex {
     /// Returns the pods that are not dialed, each with the reason.
     fn skipped(&self) -> BTreeMap<String, String> {
         let mut skipped = BTreeMap::new();
-        let has_members = self.objects.values().any(|members| !members.is_empty());
         for (object, members) in &self.objects {
             if members.is_empty() && self.config.ip_lookup_mode == Lookup::Pods {
                 skipped.insert(object.clone(), "it is not running, or has no address".to_owned());
-            } else if !has_members {
-                let reason = "it lists no pod with an address; if that lasts, check the selector of its service";
-                skipped.insert(object.clone(), reason.to_owned());
             }
             for member in members {
                 let reason = if member.state == PodState::Terminating {
@@ -364,13 +361,14 @@ mod tests {
         assert_eq!(Vec::from_iter(index.answer().unwrap().skipped.into_keys()), ["app@10.0.0.1", "p2"]);
     }
 
+    /// Only an entry under another name leads to a warning.
     #[test]
-    fn says_so_if_the_service_has_no_endpoints() {
-        let mut index = index("app@10.0.0.9");
+    fn lone_pod_skips_no_other_while_it_starts_or_stops() {
+        let mut index = index("app@10.0.0.1");
         index.replace_all(&[slice("a", "IPv4", &[])]);
-        let skipped = index.answer().unwrap().skipped;
-        assert!(skipped.get("a").is_some_and(|reason| reason.contains("lists no pod")), "{skipped:?}");
-        index.upsert(&slice("b", "IPv4", &["10.0.0.1"]));
         assert_eq!(index.answer().unwrap().skipped, BTreeMap::new());
+        index.set_lookup(Lookup::Pods);
+        index.replace_all(&[pod("p1", "True", Some("now"))]);
+        assert_eq!(Vec::from_iter(index.answer().unwrap().skipped.into_keys()), ["app@10.0.0.1"]);
     }
 }
