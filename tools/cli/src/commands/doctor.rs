@@ -82,9 +82,9 @@ Discovery:
   interval.
 
 Impact:
-  - libring 1.7 is reported with monitor_nodes: true, if the name passes
-    node_whitelist or node_blacklist. node_type: :visible is no fix, because a
-    ring starts with every connected node, even a hidden one.
+  - libring is reported with monitor_nodes: true, if the name passes
+    node_whitelist or node_blacklist. Before 1.8, node_type: :visible is no fix,
+    because a ring starts with every connected node, even a hidden one.
   - Cachex 4's Ring router is reported with monitor: true, if the name passes
     monitor_includes or monitor_excludes. Setting both monitor_type: :visible
     and :nodes also keeps a hidden node out.
